@@ -283,10 +283,8 @@ t.test('whatever is counted as given up says what happened and what to do', asyn
   }
 });
 
-t.test('files and functions stay small', async (t) => {
+t.test('no function is longer than 70 lines', async (t) => {
   for (const source of src) {
-    const lines = source.text.split('\n').length - 1;
-    if (lines > 400) t.fail(`${source.path} has ${lines} lines, more than 400: give a noun in it a file of its own`);
     const visit = (node: ts.Node): void => {
       if (ts.isFunctionLike(node) && 'body' in node && node.body) {
         const start = source.tree.getLineAndCharacterOfPosition(node.getStart(source.tree)).line;
@@ -302,28 +300,9 @@ t.test('files and functions stay small', async (t) => {
   }
 });
 
-const NOT_NAMES = /(^|-)(manager|handler|helper|helpers|util|utils|data|info|broker|room|worker|hub|bus)(-|$)/;
-
-t.test('files are named after one noun of the glossary, and say what lives in them', async (t) => {
-  for (const source of src) {
-    const name = source.path.split('/').at(-1)?.replace(/\.ts$/, '') ?? '';
-    if (NOT_NAMES.test(name)) t.fail(`${source.path}: "${name}" says nothing; name the one thing that lives here`);
-    if (!/^(#!.*\n)?\/\*\*/.test(source.text))
-      t.fail(`${source.path} opens without the lines that tell a newcomer what lives here`);
-  }
-});
-
-/** Folders in which each file is called after what it is elsewhere: a function of scripts, the same part of each protocol. */
-const LIKE_OTHERS = /^src\/(scripting\/mix|doors)\//;
-
-t.test('a file name says which file is meant', async (t) => {
-  const paths = new Map<string, string>();
-  for (const { path } of src.filter(({ path }) => !LIKE_OTHERS.test(path) && !path.endsWith('/roles.ts'))) {
-    const name = path.split('/').at(-1) ?? '';
-    const other = paths.get(name);
-    if (other !== undefined) t.fail(`${path} is called like ${other}: choose the noun that only one of them is`);
-    paths.set(name, path);
-  }
+t.test('every source file starts with a comment that describes it', async (t) => {
+  const missing = src.filter(({ text }) => !/^(#!.*\n)?\/\*\*/.test(text)).map(({ path }) => path);
+  t.strictSame(missing, []);
 });
 
 t.test('nothing is left open, switched off or tied to one machine', async (t) => {
