@@ -125,7 +125,16 @@ function answerAll() {
 
 function meet(i) {
   const self = record(i);
-  const hello = { kind: 'hello', protocolMin: 1, protocolMax: 99, self, digest: '', members: [self], session: 1 };
+  const hello = {
+    kind: 'hello',
+    protocolMin: 1,
+    protocolMax: 99,
+    self,
+    digest: '',
+    members: [self],
+    session: 1,
+    features: [],
+  };
   return turn(() => {
     mesh.opened(i, null, 'memory');
     mesh.received(i, 'control', [{ ...hello, expects: '', lastEpoch: 0, lastReceived: 0, ready: true }]);

@@ -52,6 +52,8 @@ export interface Hello {
   readonly lastReceived: number;
   /** True when this node has passed its join gate. */
   readonly ready: boolean;
+  /** The protocol features that the sender supports (features.ts). */
+  readonly features: readonly string[];
 }
 /** The answer to HELLO that opens the session; precedes every other frame of it. */
 export interface Accept extends Omit<Hello, 'kind'> {

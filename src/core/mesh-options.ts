@@ -13,6 +13,8 @@ export interface NodeIdentity {
   /** host:port of the HTTP API, for people and tools; may be empty. */
   readonly api: string;
   readonly version: string;
+  /** The protocol features that the node announces. Defaults to all of features.ts; an empty list behaves like release 0.1.0. */
+  readonly features?: readonly string[];
 }
 
 /** The numbers of the mesh. */

@@ -288,6 +288,11 @@ export class Mesh extends KeptChannels implements LinkEvents {
     if (channel !== null) this.parts.presence?.missed(channel);
   }
 
+  /** Returns the IDs of the members that are known not to support a protocol feature (features.ts). */
+  membersLacking(feature: string): string[] {
+    return this.parts.peers.lacking(feature).map((peer) => peer.nodeId);
+  }
+
   self(): MemberRecord {
     return this.parts.membership.self();
   }

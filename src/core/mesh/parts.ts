@@ -3,6 +3,7 @@
  * uses; arrows are for parts further down. What the parts do together is neighbours.ts, incoming.ts and turn.ts.
  */
 
+import { FEATURES } from '../features.js';
 import type { MemberRecord, MembershipFrame } from '../frames.js';
 import { History } from '../history/history.js';
 import { JoinGate } from '../membership/join-gate.js';
@@ -105,7 +106,11 @@ export class Parts extends PartsBase {
     this.membership,
     this.peers,
     { ...this.ports, links: this.relays },
-    { handshakeMs: this.tuning.handshakeMs, mergeMembers: this.without !== 'merge-members' },
+    {
+      handshakeMs: this.tuning.handshakeMs,
+      mergeMembers: this.without !== 'merge-members',
+      features: this.options.node.features ?? FEATURES,
+    },
     {
       isReady: () => this.gate.open,
       hasLeft: () => this.mesh.leave()?.saidGoodbye ?? false,

@@ -41,6 +41,8 @@ export class Peer {
   readonly met: boolean = false;
   /** A session that was lost may still come back and be sent what waits (rule 16). */
   readonly resumable: boolean = false;
+  /** The protocol features that both sides listed for the latest session, or null before the first session. */
+  readonly features: ReadonlySet<string> | null = null;
 
   /** Digest that it announced, that it sent SYNC for, and that it acknowledged of ours, all in this session; empty: none. */
   readonly announced: string = '';
@@ -67,6 +69,10 @@ export class Peer {
   /** It was never anything but joining: it is not ready, and holds nothing. */
   get isJoining(): boolean {
     return this.session !== null && !this.met;
+  }
+  /** Returns true if this peer may be sent what belongs to `feature` (features.ts). */
+  supports(feature: string): boolean {
+    return this.features?.has(feature) ?? false;
   }
   /** The process that `outbox` and `inbox` belong to. */
   is(identity: Identity): boolean {

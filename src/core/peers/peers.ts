@@ -84,7 +84,8 @@ export class Peers {
   // ── sessions ──
 
   /** `number`: as in frames.ts Hello.session. */
-  sessionBegins(peer: Writable<Peer>, session: Session, number: number): void {
+  sessionBegins(peer: Writable<Peer>, session: Session, number: number, features: readonly string[] = []): void {
+    peer.features = new Set(features);
     peer.session = session;
     peer.latestSession = number;
     if (session.peerReady || isOwner(peer)) peer.met = true;
@@ -156,6 +157,11 @@ export class Peers {
     const { digest } = this;
     this.wholeNow ??= this.inView.every((peer) => peer.isJoining || (peer.acked === digest && peer.synced === digest));
     return this.wholeNow;
+  }
+
+  /** Returns the members that are known not to support `feature`. A member that has never had a session is not included. */
+  lacking(feature: string): Peer[] {
+    return this.inView.filter((peer) => peer.features !== null && !peer.supports(feature));
   }
 
   /** Members whose sync mark is not this view: they may have interest that this node's directory lacks (rule 6). */

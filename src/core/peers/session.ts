@@ -39,6 +39,8 @@ export interface SessionSettings {
   readonly handshakeMs: number;
   /** False leaves the rule `merge-members` out. */
   readonly mergeMembers: boolean;
+  /** The protocol features that this node supports. */
+  readonly features: readonly string[];
 }
 
 /** A link before it is a session. */
@@ -167,6 +169,7 @@ export class Sessions {
       lastEpoch: peer?.inbox.epoch ?? 0,
       lastReceived: peer?.inbox.last ?? 0,
       ready: this.events.isReady(),
+      features: this.settings.features,
     };
   }
 
@@ -321,7 +324,8 @@ export class Sessions {
       peerReady: speech.ready,
       bothReady: speech.ready && this.events.isReady(),
     };
-    this.peers.sessionBegins(peer, session, speech.session);
+    const features = this.settings.features.filter((feature) => speech.features.includes(feature));
+    this.peers.sessionBegins(peer, session, speech.session, features);
     peer.outbox.sessionBegins(speech.lastEpoch, speech.lastReceived);
     this.ports.log.info('opened a session with a peer', {
       peer: peer.nodeId,

@@ -64,7 +64,7 @@ function among(...others: MemberRecord[]) {
     membership,
     peers,
     { links, clock, log, meter },
-    { handshakeMs: 500, mergeMembers: true },
+    { handshakeMs: 500, mergeMembers: true, features: ['shared', 'local-only'] },
     events,
   );
   const run = (ms: number): string[] => {
@@ -296,3 +296,16 @@ t.test(
     t.same(heard, ['here.2']);
   },
 );
+
+t.test('Sessions: a peer supports only the features that both sides listed', async (t) => {
+  const [current, released, unseen] = [record('current', 2), record('released', 3), record('unseen', 4)];
+  const { peers, hears } = among(current, released, unseen);
+  peers.turnTo(new View([record('here', 1), current, released, unseen], { replicateAllUpTo: 8, replicas: 3 }));
+  hears(1, current, { features: ['shared', 'remote-only'] });
+  hears(2, released, { features: [] });
+  t.strictSame([...peers.find('current')!.features!], ['shared']);
+  t.strictSame(
+    peers.lacking('shared').map(({ nodeId }) => nodeId),
+    ['released'],
+  );
+});

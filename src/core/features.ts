@@ -1,0 +1,10 @@
+/**
+ * Optional extensions of the peer protocol. Each node lists the features that it supports in HELLO and ACCEPT, and a node sends a
+ * frame, field, enum value or request that belongs to a feature only to peers that listed it. Nodes of release 0.1.0 list none.
+ * A relay re-encodes the handshake, so a session through a 0.1.0 relay has no features either.
+ *
+ * The names travel between nodes and must never change.
+ */
+export const FEATURES: readonly string[] = [
+  // One line per feature, with a comment that states what the feature adds.
+];
