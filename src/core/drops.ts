@@ -161,8 +161,8 @@ export const DROPS: Readonly<Record<string, Drop>> = {
     cure: 'Raise it, or look at the script.',
   },
   presence_too_large: {
-    what: 'A client was shown without `user` and `info` on channels with presence, because they are over 255 bytes or 1 KB, or hold half a character.',
-    cure: 'Shorten what the script or the login says of it.',
+    what: 'A client is listed in presence without its `info`, because `info` is over 1 KB, `user` is over 255 bytes, or one of them is invalid Unicode. An invalid `user` is omitted too.',
+    cure: 'Shorten the `info` or `user` that the token, proxy or script sets.',
   },
   too_many_channels: {
     what: 'Clients of this node wanted more channels than there is memory for: a quarter of what V8 may use.',

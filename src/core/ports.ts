@@ -79,6 +79,8 @@ export interface Subscriber {
   readonly id: string;
   /** The id of the client that it stands for, where it has none. */
   readonly standsFor?: string;
+  /** False once the connection is closing or closed. The mesh refuses to subscribe it, because nothing would unsubscribe it again. */
+  readonly isOpen?: boolean;
   /** As whom it is on channels with presence, unless `Mesh.setPresence` said otherwise; absent: it is not shown. */
   readonly presence?: Who;
   /** Channels and patterns that it may be subscribed to; absent: no bound. */

@@ -182,18 +182,19 @@ export class Callbacks {
   /** Calls a function of the script in the connection's turn. */
   ask(connection: ScriptConnection, question: Question): void {
     const state = connection.notes as ConnectionState;
-    if (this.order.free(state)) this.runQuestion(state, question);
+    if (question.concurrent) this.parts.scheduler.later(() => this.runQuestion(state, question));
+    else if (this.order.free(state)) this.runQuestion(state, question);
     else this.order.add(state, { kind: 'question', question });
   }
 
   private runQuestion(state: ConnectionState, question: Question): void {
-    state.busy = true;
+    if (!question.concurrent) state.busy = true;
     const after: After = (rest, { results, error }) => {
       const answers = error === null ? this.answers.read(rest.L, results, question) : null;
       if (typeof answers === 'string') this.report(rest, answers);
       // First, since the client's end may be next.
       question.done(typeof answers === 'string' ? null : answers);
-      this.order.ended(state);
+      if (!question.concurrent) this.order.ended(state);
     };
     this.start(state, 'question', after, (L) => pushQuestion(this.parts.vm.stack, L, question), true, question.name);
   }

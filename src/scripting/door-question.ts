@@ -18,6 +18,8 @@ export interface Question {
   readonly headers?: HandshakeRequest['headers'];
   /** A table comes back as one JSON text; otherwise as its fields, of which tables are JSON texts. */
   readonly whole?: boolean;
+  /** Starts the function without waiting for the connection's other callbacks. The caller must await it before it reports the close. */
+  readonly concurrent?: boolean;
   /** Called once, perhaps at once. Null: the function failed, and the log says why. */
   done(answers: readonly Answer[] | null): void;
 }

@@ -176,6 +176,7 @@ export class Mesh extends KeptChannels implements LinkEvents {
     done: (outcome: SubscribeOutcome) => void,
     { allowDegraded = false, since }: SubscribeOptions = {},
   ): void {
+    if (subscriber.isOpen === false) return done({ ok: false, reason: 'closed' });
     if (!this.takesPart() || this.leaving?.draining) {
       return done({ ok: false, reason: this.phase === 'joining' ? 'not_ready' : 'leaving' });
     }

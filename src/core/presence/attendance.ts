@@ -93,9 +93,10 @@ export class Attendance {
   }
 
   private put(channel: string, client: string, who: Who): void {
-    const fits = whoProblem(who) === null;
-    if (!fits) giveUp(this.roles, 'presence_too_large', { client, channel });
-    const { user, info } = fits ? who : { user: '', info: '' };
+    const why = whoProblem(who);
+    if (why !== null) giveUp(this.roles, 'presence_too_large', { client, channel, why });
+    const info = why === null ? who.info : '';
+    const user = why === null || whoProblem({ user: who.user, info }) === null ? who.user : '';
     let here = this.here.get(channel);
     if (here === undefined) {
       here = { members: new Map(), sum: NO_SUM, changed: new Map() };

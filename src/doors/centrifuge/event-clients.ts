@@ -6,7 +6,7 @@
 import { Rejected } from '../../tokens/usable-key.js';
 import type { Due } from './agenda.js';
 import { ENDS, ERRORS, errorOf, FIRST_END } from './codes.js';
-import { grantsOf } from './grant.js';
+import { grantsOf, hasExpired, metaOf } from './grant.js';
 import type { Parts } from './parts.js';
 import { type Asker, maySubscribeTo } from './permission.js';
 import { infoText } from './presence.js';
@@ -22,6 +22,7 @@ const UNAUTHORIZED: ReadonlySet<number> = new Set([
   ENDS.invalidToken.code,
   ERRORS.unauthorized.code,
   ERRORS.tokenExpired.code,
+  ERRORS.expired.code,
 ]);
 
 /** Where its end is far off it is looked at again after so long: one that is gone must not stay in the agenda for as long as its token lasts. */
@@ -92,7 +93,14 @@ export class EventClients {
   ): void {
     const { socket } = client;
     socket.user = claims?.user ?? '';
-    const asked = { ...client.identity, token: tokenOf(request), claims: claims?.all, name: 'sse' };
+    const connection = {
+      name: 'sse',
+      transport: 'event_source',
+      protocol: 'json',
+      channels,
+      meta: metaOf(claims?.all),
+    };
+    const asked = { ...client.identity, ...connection, token: tokenOf(request), claims: claims?.all };
     client.ask('on_connect', { args: [socket.id, asked], headers: request.headers }, (ruling) => {
       if (ruling !== null && !ruling.yes) return decide(ruling);
       this.parts.script.letIn(socket);
@@ -105,6 +113,7 @@ export class EventClients {
         if (refused !== null) return decide(refused);
         const ends = channels.map((channel) => (known.get(channel) ?? grants.get(channel))?.expireAt ?? 0);
         ends.push(ruling?.number('expire_at') ?? claims?.expireAt ?? 0);
+        if (ends.some((end) => hasExpired(end, this.parts.unixTime()))) return decide(no(ERRORS.expired));
         decide(null, Math.min(...ends.filter((end) => end > 0)));
       });
     });
@@ -119,7 +128,8 @@ function tokenOf({ requestUri, headers }: Request): string {
 }
 
 /** A browser comes back by itself after an end of the connection, never after a status. */
-function answerOf({ code, reason }: No): { readonly status: number; readonly body: string } {
+function answerOf({ code, reason, kind }: No): { readonly status: number; readonly body: string } {
   const { message } = code < FIRST_END ? errorOf(code, reason) : { message: reason ?? 'refused' };
-  return { status: UNAUTHORIZED.has(code) ? 401 : code === ERRORS.internal.code ? 503 : 403, body: `${message}\n` };
+  const isTemporary = kind === 'temporary' || code === ERRORS.internal.code;
+  return { status: UNAUTHORIZED.has(code) ? 401 : isTemporary ? 503 : 403, body: `${message}\n` };
 }

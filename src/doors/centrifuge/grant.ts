@@ -47,6 +47,12 @@ export function grantsOf(channels: unknown): ReadonlyMap<string, Grant> {
   return new Map(Object.entries(channels).map(([channel, more]) => [channel, isObject(more) ? grantOf(more) : PLAIN]));
 }
 
+/** The `meta` claim as JSON text, because a Lua table would lose nulls and the digits of large integers. */
+export const metaOf = (claims: Claims | undefined): string | undefined => textOf(claims?.meta) || undefined;
+
+/** Whether an expiry time has passed. Zero means no expiry. */
+export const hasExpired = (expireAt: number, now: number): boolean => expireAt > 0 && expireAt <= now;
+
 const textOf = (value: unknown): string => (value === undefined || value === null ? '' : writeExact(value));
 
 function payloadOf(json: string, base64: unknown): Payload | null {

@@ -3,7 +3,7 @@
  * subscription is to be shown with. What others keep there is shown as the connection's.
  */
 
-import { channelProblem, utf8Length } from '../../core/channel.js';
+import { channelProblem } from '../../core/channel.js';
 import { parseExact, writeExact } from '../../core/exact-json.js';
 import type { Message, PresenceOutcome } from '../../core/message.js';
 import { type Change, type Member, presenceEvent } from '../../core/presence/entry.js';
@@ -13,16 +13,12 @@ import type { Fields } from './wire/frames.js';
 import { writeJson } from './wire/json.js';
 import { Payload } from './wire/payload.js';
 
-/** The mesh keeps no longer info with a client. */
-const MAX_INFO_BYTES = 1024;
-
 type PresenceMesh = Pick<Mesh, 'hasPresence' | 'presence'>;
 
-/** What is kept with a client; nothing where it is too long, since it is still there. */
+/** Encodes a client's presence info. If the text is too long, the mesh omits it and reports `presence_too_large`. */
 export function infoText(connection: Payload | null, subscription: Payload | null): string {
   if (connection === null && subscription === null) return '';
-  const text = writeJson({ conn_info: connection ?? undefined, chan_info: subscription ?? undefined });
-  return utf8Length(text) <= MAX_INFO_BYTES ? text : '';
+  return writeJson({ conn_info: connection ?? undefined, chan_info: subscription ?? undefined });
 }
 
 function clientInfo({ client, user, info }: Member): Fields {

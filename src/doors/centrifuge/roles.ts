@@ -4,7 +4,7 @@ import type { Mesh as WholeMesh } from '../../core/mesh/mesh.js';
 import type { Clock, Log, Meter, Random, Subscriber } from '../../core/ports.js';
 
 /** A client's socket. */
-export interface Socket extends Subscriber, Pick<WebSocketLine, OfLine> {
+export interface Socket extends Omit<Subscriber, 'isOpen'>, Pick<WebSocketLine, OfLine> {
   /** The door's own notes: its Client. */
   door: unknown;
 }
@@ -46,6 +46,7 @@ export interface Script {
       readonly args: readonly unknown[];
       readonly headers?: Headers;
       readonly whole?: boolean;
+      readonly concurrent?: boolean;
       /** Null: the callback failed, and the log says why. */
       done(answers: readonly Answer[] | null): void;
     },

@@ -10,6 +10,8 @@ export interface No {
   /** Below 3000 of an error, else of an end. */
   readonly code: number;
   readonly reason: string | null;
+  /** Set if the script named the kind of refusal. It takes precedence over the range of the code. */
+  readonly kind?: 'error' | 'temporary' | 'disconnect';
 }
 
 export class Yes {
@@ -53,6 +55,8 @@ export interface Asked {
   readonly headers?: Headers;
   /** A table that it returns is something to send. */
   readonly whole?: boolean;
+  /** The callback may overlap with other callbacks of the same connection. */
+  readonly concurrent?: boolean;
 }
 
 export function no({ code }: { readonly code: number }, reason: string | null = null): No {

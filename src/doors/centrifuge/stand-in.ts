@@ -35,6 +35,10 @@ export class StandIn implements Subscriber {
     return this.socket.id;
   }
 
+  get isOpen(): boolean {
+    return this.socket.isOpen;
+  }
+
   get maxSubscriptions(): number | undefined {
     return this.socket.maxSubscriptions;
   }

@@ -43,5 +43,5 @@ export function fieldsOf(headers = ''): Fields {
   if (info === undefined) return { tags };
   const payloadOf = (name: 'conn_info' | 'chan_info'): Payload | undefined =>
     info[name] === undefined ? undefined : Payload.ofText(memberText(headers, ['info', name]));
-  return { info: { ...info, conn_info: payloadOf('conn_info'), chan_info: payloadOf('chan_info') } };
+  return { info: { ...info, conn_info: payloadOf('conn_info'), chan_info: payloadOf('chan_info') }, tags };
 }
