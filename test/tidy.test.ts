@@ -39,7 +39,7 @@ function parse(folder: string, extension: string): Source[] {
 const src = sources('src');
 
 /** What each part of src/ may import of the others; a part may always import itself. */
-const SHELL = ['core', 'wire', 'errors', 'config', 'net', 'tokens', 'regularly', 'in-steps', 'shipped'];
+const SHELL = ['core', 'wire', 'errors', 'config', 'net', 'tokens', 'access', 'regularly', 'in-steps', 'shipped'];
 const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   main: ['cli'],
   index: ['node', 'core', 'config', 'errors', 'api'],
@@ -50,6 +50,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     'links',
     'gateway',
     'scripting',
+    'access',
     'api',
     'doors',
     'console',
@@ -66,7 +67,8 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   config: ['errors', 'net', 'regularly'],
   errors: [],
   net: ['errors'],
-  tokens: [],
+  tokens: ['core'],
+  access: ['core', 'config', 'errors', 'tokens'],
   regularly: [],
   'in-steps': [],
   shipped: [],

@@ -5,6 +5,7 @@
  */
 import * as z from 'zod';
 import { access, api } from './api-schema.js';
+import { clients } from './clients-schema.js';
 import { file, flag, hostPort, integer, liveFile, port, SECRET_FILE, secret, serverTls, text } from './fields.js';
 import { history, historyBytes, historyMetaTtlSeconds } from './history-schema.js';
 import { presence } from './presence-schema.js';
@@ -279,6 +280,7 @@ export const schema = z.strictObject({
   cluster: cluster.prefault({}),
   api: api.prefault({}),
   access: access.prefault({}),
+  clients,
   servers: z
     .array(server)
     .default(() => [server.parse({}), server.parse({ port: 6791, protocol: 'centrifuge' })])

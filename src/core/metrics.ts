@@ -30,6 +30,8 @@ export const METRICS = {
   publishes_total: { type: 'counter', help: 'Publishes that entered the mesh at this node.' },
   deliveries_total: { type: 'counter', help: 'Messages handed to local subscribers.' },
   drops_total: { type: 'counter', help: 'Messages or connections given up, by reason.', label: 'reason' },
+  tokens_rejected_total: { type: 'counter', help: 'Client tokens that were rejected, by reason.', label: 'reason' },
+  jwks_fetch_errors_total: { type: 'counter', help: 'Failed requests for a JSON Web Key Set.' },
   log_lines_dropped_total: { type: 'counter', help: 'Log lines that standard output did not take.' },
   lookups_total: { type: 'counter', help: 'Times that an owner was asked who is interested in a channel.' },
   floods_total: {

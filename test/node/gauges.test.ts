@@ -11,6 +11,8 @@ import { Client, post, startMesh } from './cluster.js';
 
 /** These count trouble, and what waits for somebody slow: the core's tests make it. */
 const OF_TROUBLE = [
+  'tokens_rejected_total',
+  'jwks_fetch_errors_total',
   'peer_queue_bytes',
   'log_lines_dropped_total',
   'floods_total',

@@ -1,0 +1,48 @@
+/** The `clients` section: authentication and channel rules for every client listener. */
+import * as z from 'zod';
+import { liveFile, SECRET_FILE, secret } from './fields.js';
+
+/** An empty key is refused rather than treated as unset, because that would turn authentication off. */
+const key = (doc: string, isSecret = false) =>
+  z
+    .string()
+    .min(1)
+    .optional()
+    .meta({ doc, ...(isSecret ? { secret: true } : {}) });
+const claim = (doc: string) => z.string().default('').meta({ doc });
+const patterns = (doc: string) => z.array(z.string()).optional().meta({ doc });
+
+const token = z.strictObject({
+  hmacSecret: key('Secret that verifies HS256, HS384 and HS512 tokens. With any key set, clients need a token.', true),
+  hmacSecretFile: liveFile(SECRET_FILE),
+  previousHmacSecret: secret('A second secret that is accepted while `hmacSecret` is being rotated.'),
+  previousHmacSecretFile: liveFile(`${SECRET_FILE} An empty file means no previous secret.`),
+  rsaPublicKey: key('RSA public key (PEM or JWK) that verifies RS and PS tokens.'),
+  rsaPublicKeyFile: liveFile('A file that contains `rsaPublicKey`.'),
+  ecdsaPublicKey: key('ECDSA or Ed25519 public key (PEM or JWK) that verifies ES and EdDSA tokens.'),
+  ecdsaPublicKeyFile: liveFile('A file that contains `ecdsaPublicKey`.'),
+  jwksUrl: key('URL of a JSON Web Key Set that contains the public keys.', true),
+  jwksUrlFile: liveFile('A file that contains `jwksUrl`, for a URL that includes credentials.'),
+  issuer: claim('Required value of the `iss` claim. Empty: any.'),
+  audience: claim('Required value of the `aud` claim. Empty: any.'),
+  userClaim: claim('Claim that contains the user ID. Empty: `sub`.'),
+});
+
+export const clients = z
+  .strictObject({
+    token: token.prefault({}),
+    subscribe: patterns(
+      'Channels that clients may subscribe to. `*` matches any characters and `{user}` is the user ID. Unset: all channels.',
+    ),
+    publish: patterns(
+      'Channels that clients may publish to, written like `subscribe`. Unset: none, except on a WebSocket or TCP listener that is bound to loopback.',
+    ),
+    publishesPerSecond: z.number().int().min(0).max(1_000_000_000).optional().meta({
+      doc: 'Maximum publish rate of one user, or of one anonymous connection, on one listener. Unset: no limit.',
+      unit: 'publishes/s',
+    }),
+  })
+  .prefault({})
+  .meta({ live: true });
+
+export type ClientsConfig = z.infer<typeof clients>;
