@@ -25,7 +25,7 @@ local function is_listed(channel, user)
 end
 
 -- Who has the right token, or needs none, is let in. With a function of this name you decide; without one, connecting costs less.
--- request: user, token, claims (of the token), data, name, version, headers, remote_addr.
+-- request: user, token, claims (of the token), data, name, version, channels, headers, transport, protocol, remote_addr.
 -- function on_connect(client_id, request)
 --   if request.name == "old app" then return false, 4500, "please update" end
 --   return { info = { name = request.claims.name }, channels = { "user." .. request.user } }   -- also: user, data, expire_at
@@ -43,7 +43,7 @@ function on_subscribe(request)
   end
 end
 
--- request: channel, user, data, subscribed, remote_addr. May return { data = … } to publish something else.
+-- request: channel, user, data, subscribed, remote_addr. May return { data = …, tags = …, skip_history = …, idempotency_key = … }.
 function on_publish(request)
   local has_proxy = proxies.has("publish")
   if not client_publish and not has_proxy then return false, 103, "permission denied" end
@@ -54,18 +54,21 @@ function on_publish(request)
   end
 end
 
-if proxies.has("connect") then
-  -- Who brings a token needs no other word.
+if proxies.has_any() then
   function on_connect(_, request)
-    proxies.keep_headers(request.headers)
-    if request.token ~= "" then return end
-    return proxies.decide("connect", { name = request.name, version = request.version }, request.data)
+    proxies.remember(request)
+    -- `claims` is set only if the listener has verified the token.
+    if request.claims or not proxies.has("connect") then return end
+    -- On /sse the token may come from the Authorization header, which the backend can verify itself.
+    if request.token ~= "" and request.transport ~= "event_source" then return false, 3500, "invalid token" end
+    local channels = #request.channels > 0 and request.channels or nil
+    return proxies.decide("connect", { name = request.name, version = request.version, channels = channels }, request.data)
   end
-end
 
-if proxies.has("refresh") then
   function on_refresh(request)
-    if not request.token then return proxies.renew("refresh", { user = request.user }) end
+    if request.token then return proxies.keep_meta(request.meta) end
+    if proxies.has("refresh") then return proxies.renew("refresh", { user = request.user }) end
+    return false
   end
 end
 
@@ -77,8 +80,8 @@ end
 
 if proxies.has("rpc") then
   function on_rpc(request)
-    local result, code, message = proxies.ask("rpc", { user = request.user, method = request.method }, request.data)
-    if not result then return nil, code, message end
+    local result, code, message, kind = proxies.ask("rpc", { user = request.user, method = request.method }, request.data)
+    if not result then return false, code, message, kind end
     return proxies.payload(result, "data")
   end
 end

@@ -1,80 +1,310 @@
--- Asks back ends as Centrifugo's HTTP proxies do, so that they stay as they are (docs/centrifugo.md "Proxies"). Options of the server:
---   connect_proxy, refresh_proxy, subscribe_proxy, sub_refresh_proxy, publish_proxy, rpc_proxy    a URL each
---   proxy_http_headers    the client's headers that go along: "Cookie, Authorization"
---   proxy_timeout         seconds for one answer; 1 unless told otherwise
+-- Calls a backend in the format of Centrifugo's HTTP proxies. Listener options:
+--   connect_proxy, refresh_proxy, subscribe_proxy, sub_refresh_proxy, publish_proxy, rpc_proxy    one URL each
+--   proxy_http_headers             request headers of the client to forward, such as "Cookie, Authorization"
+--   proxy_emulated_headers         headers from the client's connect command to forward
+--   proxy_include_connection_meta  true sends the connection's `meta` with every request after connect
+--   proxy_timeout                  request timeout in seconds (default 1)
+-- A failed request or a malformed response refuses the client's command. Payloads are passed on as JSON text and never re-encoded.
 
-local HEADERS = "proxy_http_headers"
-local timeout = tonumber(mix.server.option("proxy_timeout") or 1)
+local option = mix.server.option
+local KINDS = { "connect", "refresh", "subscribe", "sub_refresh", "publish", "rpc" }
+local INTERNAL, NOT_AVAILABLE, EXPIRED, BAD_REQUEST = 100, 108, 110, 3501
+-- Keys in the connection's context.
+local HEADERS, TRANSPORT, META = "proxy_http_headers", "proxy_transport", "proxy_meta"
+-- A connection or subscription is extended by this long while its refresh proxy is unavailable.
+local RETRY_SECONDS = 60
 
--- A payload is JSON, or bytes in base64.
-local function payload(result, name)
-  local base64 = result["b64" .. name]
-  if base64 then return mix.base64_decode(base64) end
-  local value = result[name]
-  return value ~= nil and mix.json_encode(value) or nil
+local timeout = tonumber(option("proxy_timeout") or 1)
+if not timeout or timeout <= 0 then error("option proxy_timeout: expected a positive number of seconds") end
+
+local BOOLEANS = { ["true"] = true, ["1"] = true, yes = true, ["false"] = false, ["0"] = false, no = false }
+local include_meta = BOOLEANS[tostring(option("proxy_include_connection_meta") or false):lower()]
+if include_meta == nil then error("option proxy_include_connection_meta: expected true or false") end
+
+local function header_names(name)
+  local names = {}
+  for header in tostring(option(name) or ""):gmatch("[^%s,]+") do names[header:lower()] = true end
+  return names
+end
+local http_headers, emulated_headers = header_names("proxy_http_headers"), header_names("proxy_emulated_headers")
+
+local function has(what) return (option(what .. "_proxy") or "") ~= "" end
+
+local function has_any()
+  for _, what in ipairs(KINDS) do
+    if has(what) then return true end
+  end
+  return false
 end
 
-local function has(what) return (mix.server.option(what .. "_proxy") or "") ~= "" end
+-- Reading a response. Decoding to Lua tables would lose nulls and large integers, so values are cut out of the text.
 
--- What the client sent, as a field of a request. In protobuf it may be any bytes: those go along in base64, since what is no JSON could
--- say something else of the request.
-local function sent(data)
+local function malformed(problem) error({ malformed = problem }) end
+
+-- Returns the position of the quote that closes the string opened at `at`.
+local function string_end(json, at)
+  repeat
+    at = json:find('["\\]', at + 1)
+    local is_escape = json:byte(at) == 92
+    if is_escape then at = at + 1 end
+  until not is_escape
+  return at
+end
+
+-- Returns the position of the last character of the value that starts at `at`.
+local function value_end(json, at)
+  if not json:sub(at, at):find('["[{]') then return json:find("[%s,}]", at) - 1 end
+  local depth = 0
+  while true do
+    local char = json:sub(at, at)
+    if char == '"' then
+      at = string_end(json, at)
+    else
+      depth = depth + ((char == "{" or char == "[") and 1 or -1)
+    end
+    if depth == 0 then return at end
+    at = json:find('[%[%]{}"]', at + 1)
+  end
+end
+
+-- Returns the JSON text of each member of a valid JSON object. Null members are omitted unless `keep_null` is set.
+local function members(json, what, keep_null)
+  if not json:find("^%s*{") then malformed(what .. " must be an object") end
+  local found = {}
+  local at = json:find('"', 1, true)
+  while at do
+    local name_end = string_end(json, at)
+    local first = json:find("[^%s:]", name_end + 1)
+    local last = value_end(json, first)
+    local text = json:sub(first, last)
+    if keep_null or text ~= "null" then found[mix.json_decode(json:sub(at, name_end))] = text end
+    at = json:find('"', last + 1, true)
+  end
+  return found
+end
+
+-- Field names are case-insensitive, as in Centrifugo.
+local function fields_of(json, what)
+  local fields = {}
+  for name, text in pairs(members(json, what)) do fields[name:lower()] = text end
+  return fields
+end
+
+local function field(fields, name, expected)
+  if fields[name] == nil then return nil end
+  local value = mix.json_decode(fields[name])
+  if type(value) ~= expected then malformed(name .. " must be a " .. expected) end
+  return value
+end
+
+-- Returns a payload that is given as JSON in `name` or as base64 in `b64<name>`.
+local function payload_of(fields, name)
+  local base64 = field(fields, "b64" .. name, "string")
+  if base64 == nil or base64 == "" then return fields[name] end
+  return mix.base64_decode(base64) or malformed("b64" .. name .. " must be base64")
+end
+
+local function expiry_of(fields)
+  local expire_at = field(fields, "expire_at", "number")
+  return expire_at and math.max(expire_at, 0)
+end
+
+-- Merges `channels` and `subs` into one table of subscription options by channel.
+local function channels_of(fields)
+  local channels = {}
+  if fields.channels then
+    if fields.channels:sub(1, 1) ~= "[" then malformed("channels must be a list") end
+    for _, channel in pairs(mix.json_decode(fields.channels)) do
+      if type(channel) ~= "string" then malformed("channels must contain only strings") end
+      channels[channel] = {}
+    end
+  end
+  for channel, text in pairs(members(fields.subs or "{}", "subs", true)) do
+    local sub = text == "null" and {} or fields_of(text, "each value in subs")
+    local info, data = payload_of(sub, "info"), payload_of(sub, "data")
+    channels[channel] = {
+      b64info = info and mix.base64_encode(info),
+      b64data = data and mix.base64_encode(data),
+      expire_at = expiry_of(sub),
+      override = field(sub, "override", "table"),
+    }
+  end
+  return next(channels) and channels or nil
+end
+
+local function read_result(text)
+  local fields = fields_of(text, "result")
+  local user = fields.user
+  -- A numeric user ID keeps its digits.
+  if user and not user:find("^%-?%d+$") then user = field(fields, "user", "string") end
+  for _, tag in pairs(members(fields.tags or "{}", "tags")) do
+    if tag:sub(1, 1) ~= '"' then malformed("tags must contain only strings") end
+  end
+  return {
+    user = user,
+    info = payload_of(fields, "info"),
+    data = payload_of(fields, "data"),
+    meta = fields.meta,
+    expired = field(fields, "expired", "boolean"),
+    expire_at = expiry_of(fields),
+    channels = channels_of(fields),
+    override = field(fields, "override", "table"),
+    skip_history = field(fields, "skip_history", "boolean"),
+    idempotency_key = field(fields, "idempotency_key", "string"),
+    tags = fields.tags,
+    version = field(fields, "version", "number"),
+  }
+end
+
+-- Returns { refusal = { code, reason, kind } }, { result = …, text = … }, or { is_empty = … } if the response has neither.
+local function read_response(body)
+  local _, problem = mix.json_decode(body)
+  if problem then malformed(problem) end
+  local response = fields_of(body, "the response")
+  if response.disconnect then
+    local fields = fields_of(response.disconnect, "disconnect")
+    return { refusal = { field(fields, "code", "number") or 0, field(fields, "reason", "string"), "disconnect" } }
+  end
+  if response.error then
+    local fields = fields_of(response.error, "error")
+    local code = field(fields, "code", "number") or 0
+    local kind = field(fields, "temporary", "boolean") and "temporary" or "error"
+    return { refusal = { code > 0 and code or INTERNAL, field(fields, "message", "string"), kind } }
+  end
+  if response.result then return { result = read_result(response.result), text = response.result } end
+  return { is_empty = next(response) == nil }
+end
+
+-- Sending a request.
+
+-- Protobuf clients may send any bytes. Data that is not JSON is sent as base64, so that it cannot inject other fields.
+local function data_field(data)
+  if data == nil or data == "" then return "" end
   local _, problem = mix.json_decode(data)
   if problem then return ',"b64data":"' .. mix.base64_encode(data) .. '"' end
   return ',"data":' .. data
 end
 
--- What the back end answered, or nil and what the callback is to return.
-local function ask(what, request, data)
+local function warn(what, problem) mix.log(mix.WARN, what .. "_proxy failed: " .. problem) end
+
+-- Returns the response as read_response does. After a failure it returns nil, and true if the backend was unavailable.
+local function call(what, request, data)
   local conn = mix.connection()
   request.client = conn:client_id()
-  local body = mix.json_encode(request)
-  if data and data ~= "" then body = body:sub(1, -2) .. sent(data) .. "}" end
-  local headers = conn:context_value(HEADERS) or {}
-  headers["Content-Type"] = "application/json"
-  local url = mix.server.option(what .. "_proxy")
-  local resp, err = mix.http.request("POST", url, { headers = headers, body = body, timeout = timeout })
-  local answer = not err and resp.status_code == 200 and mix.json_decode(resp.body)
-  if type(answer) ~= "table" then
-    mix.log(mix.WARN, "the " .. what .. " proxy did not answer: " .. tostring(err or ("status " .. resp.status_code)))
-    return nil, 100
+  for name, value in pairs(conn:context_value(TRANSPORT) or {}) do request[name] = value end
+  local meta = include_meta and what ~= "connect" and conn:context_value(META)
+  local body = mix.json_encode(request):sub(1, -2) .. data_field(data) .. (meta and ',"meta":' .. meta or "") .. "}"
+  local headers = {}
+  for name, value in pairs(conn:context_value(HEADERS) or {}) do headers[name:lower()] = value end
+  headers["content-type"] = "application/json"
+  local resp, err = mix.http.request("POST", option(what .. "_proxy"), { headers = headers, body = body, timeout = timeout })
+  if err or resp.status_code ~= 200 then
+    warn(what, err and tostring(err) or "expected status 200, got " .. resp.status_code)
+    return nil, err ~= nil or resp.status_code >= 500 or resp.status_code == 429
   end
-  local no = answer.disconnect or answer.error
-  if not no then return answer.result or {} end
-  -- The libraries try again after an error that is temporary, of which 100 is one.
-  local again = no.temporary and (what == "connect" or what == "subscribe")
-  return nil, again and 100 or no.code, no.message or no.reason
+  local ok, response = pcall(read_response, resp.body)
+  if ok then return response end
+  if type(response) ~= "table" then error(response, 0) end
+  warn(what, "malformed response: " .. response.malformed)
+  return nil, false
 end
 
--- For callbacks that may return a table with these fields.
+-- Returns a response with a result, or nil followed by the code, reason and kind of the refusal.
+local function request_result(what, request, data)
+  local response = call(what, request, data)
+  if not response then return nil, INTERNAL end
+  if response.refusal then return nil, response.refusal[1], response.refusal[2], response.refusal[3] end
+  if response.result then return response end
+  -- In Centrifugo's protocol, `{}` allows a subscribe, publish or RPC, but not a connection.
+  if response.is_empty and what ~= "connect" then return { result = {}, text = "{}" } end
+  warn(what, "the response has no result, error or disconnect field")
+  return nil, what == "connect" and BAD_REQUEST or INTERNAL
+end
+
+-- Functions for entry scripts.
+
+-- Maps each table that `ask` returned to its exact payloads.
+local exact = setmetatable({}, { __mode = "k" })
+
+-- Returns the decoded `result`, or nil followed by the values that the callback should return after `false`.
+local function ask(what, request, data)
+  local response, code, reason, kind = request_result(what, request, data)
+  if not response then return nil, code, reason, kind end
+  local decoded = mix.json_decode(response.text)
+  exact[decoded] = response.result
+  return decoded
+end
+
+-- Returns a payload of a result from `ask`. The `data` and `info` payloads are exactly as the backend wrote them.
+local function payload(result, name)
+  if exact[result] and (name == "data" or name == "info") then return exact[result][name] end
+  if result["b64" .. name] then return mix.base64_decode(result["b64" .. name]) end
+  return result[name] ~= nil and mix.json_encode(result[name]) or nil
+end
+
+-- Replaces the connection's `meta`, which is JSON text. Nil keeps the current value.
+local function keep_meta(meta)
+  if include_meta and meta then mix.connection():set_context_value(META, meta) end
+end
+
+-- Returns the return values for on_connect, on_subscribe or on_publish.
 local function decide(what, request, data)
-  local result, code, reason = ask(what, request, data)
-  if not result then return false, code, reason end
-  local channels = result.subs or {}
-  for _, channel in ipairs(result.channels or {}) do channels[channel] = channels[channel] or {} end
-  return {
-    user = result.user,
-    info = payload(result, "info"),
-    data = payload(result, "data"),
-    expire_at = result.expire_at,
-    channels = next(channels) and channels or nil,
-  }
+  local response, code, reason, kind = request_result(what, request, data)
+  if not response then return false, code, reason, kind end
+  local result = response.result
+  if what == "publish" and (result.version or 0) ~= 0 then
+    warn(what, "result.version is not supported; remove it from the response")
+    return false, NOT_AVAILABLE
+  end
+  local expire_at = what ~= "publish" and result.expire_at or 0
+  if expire_at > 0 and expire_at <= os.time() then return false, EXPIRED end
+  if what == "connect" then keep_meta(result.meta) end
+  return result
 end
 
--- Whether a connection or subscription goes on. A back end that does not answer has another minute.
+-- Returns the return values for on_refresh or on_sub_refresh.
 local function renew(what, request)
-  local result, code, reason = ask(what, request)
-  if not result and code ~= 100 then return false, code, reason end
-  if not result then return { expire_at = os.time() + 60 } end
-  if result.expired then return false end
-  return { expire_at = result.expire_at or 0, info = payload(result, "info") }
+  local response, is_unavailable = call(what, request)
+  if is_unavailable then return { expire_at = os.time() + RETRY_SECONDS } end
+  local result = response and response.result
+  if not result or result.expired then return false end
+  local expire_at = result.expire_at or 0
+  if what == "refresh" then
+    -- As in Centrifugo, a connection needs a new expiry time, while a subscription without one no longer expires.
+    if expire_at == 0 then return false end
+    keep_meta(result.meta)
+  end
+  return { expire_at = expire_at, info = result.info }
 end
 
--- For all requests about this client.
-local function keep_headers(headers)
+-- Stores the headers to forward. A request header overrides an emulated header of the same name.
+local function keep_headers(headers, client_headers)
   local kept = {}
-  for name in tostring(mix.server.option(HEADERS) or ""):gmatch("[^%s,]+") do kept[name] = headers[name] end
+  for name, value in pairs(client_headers or {}) do
+    if emulated_headers[name:lower()] then kept[name:lower()] = value end
+  end
+  for name, value in pairs(headers) do
+    if http_headers[name:lower()] then kept[name:lower()] = value end
+  end
   if next(kept) then mix.connection():set_context_value(HEADERS, kept) end
 end
 
-return { has = has, ask = ask, decide = decide, renew = renew, payload = payload, keep_headers = keep_headers }
+-- Stores the parts of an on_connect request that every later proxy request needs.
+local function remember(request)
+  keep_headers(request.headers, request.client_headers)
+  keep_meta(request.meta)
+  local transport = { transport = request.transport, protocol = request.protocol, encoding = "json" }
+  mix.connection():set_context_value(TRANSPORT, transport)
+end
+
+return {
+  has = has,
+  has_any = has_any,
+  ask = ask,
+  decide = decide,
+  renew = renew,
+  payload = payload,
+  remember = remember,
+  keep_headers = keep_headers,
+  keep_meta = keep_meta,
+}

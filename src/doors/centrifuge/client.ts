@@ -6,10 +6,10 @@ import { clientFields, giveUp } from '../../core/drops.js';
 import type { SubscribeOutcome } from '../../core/message.js';
 import type { Clock, Log, Meter } from '../../core/ports.js';
 import type { Due } from './agenda.js';
-import { ENDS, type EndCode, type ErrorCode, endOf, endOfError, errorOf, FIRST_END } from './codes.js';
+import { ENDS, type EndCode, type ErrorCode, endOf, endOfError, errorOf } from './codes.js';
 import { type Grant, PLAIN } from './grant.js';
 import type { Headers, Script, Socket } from './roles.js';
-import { type Asked, ask, type No, type Ruling } from './ruling.js';
+import { type Asked, ask, disconnects, type No, type Ruling } from './ruling.js';
 import type { StandIn } from './stand-in.js';
 import type { Enter, Subscription, Term, Wish } from './subscription.js';
 import type { Format } from './wire/format.js';
@@ -22,6 +22,10 @@ const WAITING_BYTES = 1_048_576;
 /** What others hear of: who sent it and went has still said it. */
 const HEARD_BY_OTHERS: ReadonlySet<Method | null> = new Set<Method>(['publish', 'rpc', 'send']);
 
+/** The callbacks of the commands that may overlap if the `concurrency` option is above 1. */
+const CONCURRENT_CALLBACKS: ReadonlySet<string> = new Set(['on_subscribe', 'on_publish', 'on_rpc']);
+const NO_CHANNELS: readonly string[] = [];
+
 /** `new`: has not asked to connect; `refused`: was told no, and has nothing more to say. */
 export type Phase = 'new' | 'connecting' | 'in' | 'refused' | 'gone';
 
@@ -31,6 +35,8 @@ export interface Surroundings {
   readonly log: Log;
   readonly meter: Meter;
   readonly script: Script;
+  /** Maximum number of commands of one client that wait for the script at the same time. */
+  readonly concurrency: number;
   carryOut(client: Client, command: Command<Method> & { readonly method: Method }): void;
   /** Its connection ends at another time than before, and it did not ask for that. */
   renewed(client: Client): void;
@@ -51,6 +57,10 @@ export class Client implements Term, Due {
   refreshes = false;
   /** Null: it came without a token. */
   tokenUser: string | null = null;
+  /** The channels that the current connection token subscribes the client to. */
+  tokenChannels = NO_CHANNELS;
+  /** Centrifugo's name for the transport, such as `websocket` or `uni_sse`. */
+  transport = '';
   readonly subscriptions = new Map<string, Subscription>();
   /** Is on channels for it until it is answered. */
   standIn: StandIn | null = null;
@@ -70,6 +80,10 @@ export class Client implements Term, Due {
   private backlog: readonly Command[] = [];
   private next = 0;
   private held = false;
+  /** The channel of each concurrent command in progress. An RPC has the empty string. */
+  private inFlight = NO_CHANNELS;
+  /** Resumes the backlog after it has stopped for a concurrent command. */
+  private unblock: (() => void) | null = null;
   private running = false;
   private paused = false;
   /** How this door ended it, for the script. */
@@ -114,6 +128,7 @@ export class Client implements Term, Due {
     if (this.isOver) return;
     try {
       const commands = this.format.read(frame);
+      if (commands.length === 0) return this.refuse('empty frame');
       this.backlog = this.next < this.backlog.length ? [...this.backlog.slice(this.next), ...commands] : commands;
       this.next = 0;
     } catch (error) {
@@ -136,20 +151,32 @@ export class Client implements Term, Due {
     if (this.held || this.running) return;
     this.running = true;
     while (this.next < this.backlog.length && !this.held && this.ended === null) {
-      if (this.around.script.mayGoOn(this.socket)) this.carryOut(this.backlog[this.next++]);
+      if (this.inFlight.length > 0 && this.mustWait(this.backlog[this.next])) this.unblock = this.hold();
+      else if (this.around.script.mayGoOn(this.socket)) this.carryOut(this.backlog[this.next++]);
       else this.around.clock.endOfTurn(this.hold());
     }
     this.running = false;
     if (this.held) return;
-    this.farewell?.();
-    this.farewell = null;
+    if (this.inFlight.length === 0) {
+      this.farewell?.();
+      this.farewell = null;
+    }
     if (!this.paused) return;
     this.paused = false;
     this.socket.resume();
   }
 
+  /** Commands for the same channel never overlap, so an unsubscribe or a publish cannot overtake an earlier command. */
+  private mustWait({ method, request }: Command): boolean {
+    if (method === null) return false;
+    if (this.inFlight.length >= this.around.concurrency) return true;
+    const { channel = '' } = request as { readonly channel?: string };
+    return channel !== '' && this.inFlight.includes(channel);
+  }
+
   private carryOut(command: Command): void {
     const { id, method } = command;
+    if (method === null && this.phase === 'new') return this.refuse('empty command before connect');
     // The answer to a ping: that it came is all there is to it. And what was sent along with a connect that failed is void.
     if (method === null || this.phase === 'refused') return;
     if (method !== 'connect' && this.phase !== 'in' && this.phase !== 'gone')
@@ -169,9 +196,23 @@ export class Client implements Term, Due {
     };
   }
 
+  /** Like `hold`, but lets other commands start up to the `concurrency` limit. */
+  occupy(channel = ''): () => void {
+    if (this.around.concurrency === 1) return this.hold();
+    this.inFlight = [...this.inFlight, channel];
+    return () => {
+      this.inFlight = this.inFlight.toSpliced(this.inFlight.indexOf(channel), 1);
+      const unblock = this.unblock;
+      this.unblock = null;
+      if (unblock === null) this.run();
+      else unblock();
+    };
+  }
+
   /** The script's word; null where it has no such callback. `done` is called once, perhaps at once. */
   ask(callback: string, asked: Asked, done: (ruling: Ruling | null) => void): void {
-    ask(this.around.script, this.socket, callback, asked, done);
+    const concurrent = this.inFlight.length > 0 && CONCURRENT_CALLBACKS.has(callback);
+    ask(this.around.script, this.socket, callback, concurrent ? { ...asked, concurrent } : asked, done);
   }
 
   // ── answers ──
@@ -194,9 +235,10 @@ export class Client implements Term, Due {
     this.write({ id, error: { code, message, temporary } });
   }
 
-  deny(id: number, { code, reason }: No): void {
-    if (code >= FIRST_END) this.end(endOf(code, reason));
-    else this.fail(id, errorOf(code, reason));
+  deny(id: number, { code, reason, kind }: No): void {
+    if (disconnects({ code, kind })) return this.end(endOf(code, reason));
+    const error = errorOf(code, reason);
+    this.fail(id, kind === undefined ? error : { ...error, temporary: kind === 'temporary' || undefined });
   }
 
   /** For frames that no client of the protocol sends. */
@@ -225,7 +267,7 @@ export class Client implements Term, Due {
     this.first.clear();
     this.backlog = rest;
     this.next = 0;
-    if (rest.length === 0) return farewell();
+    if (rest.length === 0 && this.inFlight.length === 0) return farewell();
     this.farewell = farewell;
     this.run();
   }

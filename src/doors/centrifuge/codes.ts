@@ -79,6 +79,8 @@ export function endOf(code: number, reason: string | null): EndCode {
 
 /** Codes from here on end the connection; lower ones answer a command. */
 export const FIRST_END = 3000;
+/** The highest WebSocket close code. */
+export const LAST_END = 4999;
 
 const END_OF_ERROR = new Map<number, EndCode>([
   [ERRORS.tokenExpired.code, ENDS.expired],

@@ -1,18 +1,19 @@
 /** The commands of a client that is in, one function each; what is not here is in connecting.ts. docs/centrifugo.md lists them. */
 import { channelProblem } from '../../core/channel.js';
-import type { PublishResult } from '../../core/message.js';
+import type { PublishOptions, PublishResult } from '../../core/message.js';
 import type { Client } from './client.js';
 import { badRequest, ENDS, ERRORS, type ErrorCode } from './codes.js';
-import type { Grant } from './grant.js';
+import { type Grant, hasExpired } from './grant.js';
 import { readHistory } from './history.js';
 import type { Parts } from './parts.js';
 import { maySubscribe } from './permission.js';
 import { readPresence, readPresenceStats } from './presence.js';
 import type { Mesh } from './roles.js';
+import type { Yes } from './ruling.js';
 import { Subscription } from './subscription.js';
 import type { Subscriptions } from './subscriptions.js';
 import { type Fields, type Method, REJECT_UNRECOVERED, type Requests, type SubscribeRequest } from './wire/frames.js';
-import { infoOf } from './wire/headers.js';
+import { infoOf, membersOf, tagsOf } from './wire/headers.js';
 import type { Payload } from './wire/payload.js';
 import { sinceOf } from './wire/publication.js';
 
@@ -31,9 +32,12 @@ export class Commands {
     if (request.channel === '') return client.refuse('subscribe without a channel');
     const problem = subscribeProblem(client, request);
     if (problem !== null) return client.fail(id, problem);
-    const go = client.hold();
+    const go = client.occupy(request.channel);
     maySubscribe(this.parts, client, request, (grant) => {
       if ('yes' in grant) client.deny(id, grant);
+      else if (hasExpired(grant.expireAt, this.parts.unixTime())) client.fail(id, ERRORS.expired);
+      // The server may have subscribed the client while the script was deciding.
+      else if (client.subscriptions.has(request.channel)) client.fail(id, ERRORS.alreadySubscribed);
       else if (client.phase === 'in') this.join(client, id, request, grant);
       go();
     });
@@ -42,7 +46,7 @@ export class Commands {
   private join(client: Client, id: number, request: SubscribeRequest, grant: Grant): void {
     const { channel, token, recover, join_leave: presence } = request;
     const subscription = new Subscription(channel, true);
-    subscription.refreshes = token !== '' && !this.parts.tokens.none;
+    subscription.refreshes = token !== '' && !this.parts.tokens.none && !this.parts.hasSubRefreshProxy();
     const since = recover ? sinceOf(request) : undefined;
     this.subscriptions.join(client, subscription, { grant, since, presence }, (enter) => {
       const { joined, after } = enter();
@@ -68,21 +72,28 @@ export class Commands {
     if (channel === '') return client.refuse('publish without a channel');
     const problem = type !== 0 ? ERRORS.notAvailable : data === null ? badRequest('no data') : channelError(channel);
     if (problem !== null || data === null) return client.fail(id, problem ?? ERRORS.badRequest);
-    const go = client.hold();
+    const go = client.occupy(channel);
     const asked = { ...client.identity, channel, data: data.data, subscribed: client.subscriptions.has(channel) };
     client.ask('on_publish', { args: [asked] }, (ruling) => {
       if (ruling === null) client.fail(id, ERRORS.permissionDenied);
       else if (!ruling.yes) client.deny(id, ruling);
       else {
-        const sent = ruling.data('data') ?? data;
-        this.publishAs(client, id, channel, sent);
+        const options = publishOptions(client, channel, ruling);
+        if (options === null) client.fail(id, INVALID_TAGS);
+        else this.publishAs(client, id, channel, ruling.data('data') ?? data, options);
       }
       go();
     });
   }
 
   /** Where messages are kept the answer says that this one is; elsewhere nobody need wait for its counts. */
-  private publishAs(client: Client, id: number, channel: string, { data, binary }: Payload): void {
+  private publishAs(
+    client: Client,
+    id: number,
+    channel: string,
+    { data, binary }: Payload,
+    options: PublishOptions,
+  ): void {
     const { mesh } = this.parts;
     const answer = (problem: string | undefined): void => {
       if (problem === undefined) client.reply(id, 'publish', {});
@@ -90,7 +101,7 @@ export class Commands {
     };
     const isKept = mesh.hasHistory(channel);
     const done = isKept ? ({ problem }: PublishResult) => answer(problem) : null;
-    const refused = mesh.publish(channel, data, binary, done, { headers: infoOf(client, channel) });
+    const refused = mesh.publish(channel, data, binary, done, options);
     if (refused !== null || !isKept) answer(refused ?? undefined);
   }
 
@@ -136,7 +147,7 @@ export class Commands {
   // ── calls of the script ──
 
   rpc(client: Client, id: number, { method, data }: Requests['rpc']): void {
-    const go = client.hold();
+    const go = client.occupy();
     const asked = { ...client.identity, method, data: data?.data };
     client.ask('on_rpc', { args: [asked], whole: true }, (ruling) => {
       if (ruling === null) client.fail(id, ERRORS.notAvailable);
@@ -153,6 +164,35 @@ export class Commands {
       if (ruling === null) client.end(ENDS.notAvailable);
       go();
     });
+  }
+}
+
+const INVALID_TAGS: ErrorCode = {
+  ...ERRORS.internal,
+  message: 'on_publish returned tags that are not a table of strings',
+};
+
+/** Reads the options that `on_publish` returned. Returns null if its tags are invalid. */
+function publishOptions(client: Client, channel: string, yes: Yes): PublishOptions | null {
+  const info = infoOf(client, channel);
+  const tags = readTags(yes.text('tags'));
+  if (tags === null) return null;
+  return {
+    headers: tags === '' ? info : `${info.slice(0, -1)}${membersOf(tags)}}`,
+    key: yes.text('idempotency_key') || undefined,
+    skipHistory: yes.flag('skip_history'),
+  };
+}
+
+/** Converts a JSON object of strings to message headers. Returns null for any other JSON. */
+function readTags(json: string | null): string | null {
+  if (json === null) return '';
+  try {
+    const tags = JSON.parse(json);
+    const isValid = !Array.isArray(tags) && typeof tags === 'object';
+    return isValid && Object.values(tags).every((tag) => typeof tag === 'string') ? tagsOf(tags) : null;
+  } catch {
+    return null;
   }
 }
 

@@ -4,7 +4,7 @@ import type { SubscribeOutcome } from '../../core/message.js';
 import { Rejected } from '../../tokens/usable-key.js';
 import type { Client } from './client.js';
 import { ENDS, ERRORS } from './codes.js';
-import { type Grant, grantsOf } from './grant.js';
+import { type Grant, grantsOf, hasExpired, metaOf } from './grant.js';
 import type { Parts } from './parts.js';
 import { maySubscribeTo } from './permission.js';
 import { infoText } from './presence.js';
@@ -52,9 +52,22 @@ export class Connecting {
     client.user = client.tokenUser ?? '';
     client.info = claims?.info ?? null;
     client.expireAt = claims?.expireAt ?? 0;
-    client.refreshes = claims !== null && client.format.speaks;
+    client.refreshes = claims !== null && client.format.speaks && !this.parts.hasRefreshProxy();
+    if (claims !== null && claims.subs.size > 0) client.tokenChannels = [...claims.subs.keys()];
     const { token, data, name, version, headers: client_headers } = request;
-    const asked = { ...client.identity, token, data: data?.data, name, version, client_headers, claims: claims?.all };
+    const asked = {
+      ...client.identity,
+      token,
+      data: data?.data,
+      name,
+      version,
+      client_headers,
+      channels: Object.keys(request.subs),
+      transport: client.transport,
+      protocol: client.format.binary ? 'protobuf' : 'json',
+      claims: claims?.all,
+      meta: metaOf(claims?.all),
+    };
     client.ask('on_connect', { args: [client.socket.id, asked], headers: client.headers }, (ruling) => {
       if (ruling !== null && !ruling.yes) return this.refuse(applicant, ruling);
       // Also when the client has gone meanwhile: the script has let it in, so it is told of its end.
@@ -69,6 +82,7 @@ export class Connecting {
     client.info = yes?.data('info') ?? client.info;
     client.socket.info = infoText(client.info, null);
     client.expireAt = yes?.number('expire_at') ?? client.expireAt;
+    if (hasExpired(client.expireAt, this.parts.unixTime())) return this.refuse(applicant, no(ERRORS.expired));
     const channels = new Map<string, Grant>([...(claims?.subs ?? []), ...grantsOf(yes?.json('channels'))]);
     this.addWanted(client, request, channels, () => this.join(applicant, yes, channels));
   }
@@ -82,7 +96,8 @@ export class Connecting {
       .filter(([channel]) => !channels.has(channel) && channelProblem(channel) === null)
       .map(([channel, sub]) => ({ ...sub, channel }));
     maySubscribeTo(this.parts, client, wanted, (grants) => {
-      for (const [channel, grant] of grants) channels.set(channel, grant);
+      for (const [channel, grant] of grants)
+        if (!hasExpired(grant.expireAt, this.parts.unixTime())) channels.set(channel, grant);
       then();
     });
   }

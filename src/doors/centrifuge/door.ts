@@ -4,6 +4,7 @@
  */
 import type { ServerConfig } from '../../config/schema.js';
 import type { Message } from '../../core/message.js';
+import { MeshError } from '../../errors.js';
 import { Agenda } from './agenda.js';
 import { Client, type Surroundings } from './client.js';
 import { ENDS, ERRORS, UNSUBSCRIBES } from './codes.js';
@@ -22,6 +23,7 @@ import { ONE_WAY, type Request, transportOf } from './wire/transports.js';
 
 /** As Centrifugo has it. Clients wait ten seconds longer before they look for another server. */
 const PING_SECONDS = 25;
+const MAX_CONCURRENCY = 1024;
 
 type Verdict = {
   readonly accept: true;
@@ -46,11 +48,16 @@ export class CentrifugeDoor {
     // Twice within the idle timeout: who answers is heard of in time.
     const pingSeconds =
       idleTimeoutSeconds > 0 ? Math.min(PING_SECONDS, Math.max(1, Math.floor(idleTimeoutSeconds / 2.2))) : PING_SECONDS;
+    const option = (wanted: string): string => String(options.findLast(({ name }) => name === wanted)?.value ?? '');
+    const hasProxy = (kind: string): (() => boolean) =>
+      option(`${kind}_proxy`) === '' ? () => false : () => roles.script.defines(`on_${kind}`);
     this.parts = {
       ...roles,
       tokens: new Tokens(options),
       agenda: new Agenda(roles.clock),
       pingSeconds,
+      hasRefreshProxy: hasProxy('refresh'),
+      hasSubRefreshProxy: hasProxy('sub_refresh'),
       version,
       open: isLoopback,
       plan: (client) => expiry.plan(client),
@@ -61,6 +68,7 @@ export class CentrifugeDoor {
     const commands = commandsOf(this.parts, subscriptions);
     this.surroundings = {
       ...roles,
+      concurrency: concurrencyOf(option('concurrency')),
       subscriptions,
       renewed: (client) => {
         expiry.plan(client);
@@ -76,6 +84,7 @@ export class CentrifugeDoor {
     const { format, protocol, first, emulated = false } = transportOf(request);
     this.parts.script.begin(socket);
     const client = new Client(socket, format, request.headers, this.surroundings);
+    client.transport = transportName(request);
     if (emulated) client.session = `${socket.id}.${this.secret()}`;
     socket.door = client;
     this.parts.plan(client);
@@ -119,6 +128,19 @@ export class CentrifugeDoor {
   stop(): void {
     this.parts.agenda.stop();
   }
+}
+
+/** Returns the last segment of the path, which is Centrifugo's name for the transport. */
+function transportName({ requestUri }: Request): string {
+  const [path] = requestUri.split('?', 1);
+  return path.slice(path.lastIndexOf('/') + 1);
+}
+
+/** As in Centrifugo, 0 and 1 both mean one command at a time. */
+function concurrencyOf(text: string): number {
+  const count = Number(text);
+  if (Number.isInteger(count) && count >= 0 && count <= MAX_CONCURRENCY) return Math.max(1, count);
+  throw new MeshError('invalid_argument', `option concurrency: expected an integer from 0 to ${MAX_CONCURRENCY}`);
 }
 
 type CommandTable = Readonly<Record<Method, (client: Client, id: number, request: never) => void>>;

@@ -2,6 +2,7 @@
 import type { Client } from './client.js';
 import { ENDS, UNSUBSCRIBES } from './codes.js';
 import type { Parts } from './parts.js';
+import { setInfo } from './renewal.js';
 import type { Term } from './subscription.js';
 import type { Subscriptions } from './subscriptions.js';
 
@@ -70,6 +71,7 @@ export class Expiry {
       const until = ruling?.yes ? ruling.number('expire_at') : null;
       if (until === null || (until !== 0 && until <= this.parts.unixTime())) return otherwise();
       term.expireAt = until;
+      setInfo(this.parts.mesh, client, term, ruling?.yes ? ruling.data('info') : null);
       this.plan(client);
     });
   }

@@ -9,6 +9,10 @@ export interface Parts extends DoorRoles {
   readonly agenda: Agenda;
   /** Between two pings of a client. */
   readonly pingSeconds: number;
+  /** The `refresh_proxy` option is set and the script handles it, so the server refreshes connections instead of the client. */
+  hasRefreshProxy(): boolean;
+  /** The same for `sub_refresh_proxy` and subscriptions. */
+  hasSubRefreshProxy(): boolean;
   /** Told to clients. */
   readonly version: string;
   /** Where the script has no on_subscribe, everybody may subscribe. */

@@ -2,12 +2,16 @@
 import { Rejected } from '../../tokens/usable-key.js';
 import type { Client } from './client.js';
 import { ENDS, ERRORS } from './codes.js';
-import type { Grant } from './grant.js';
+import { type Grant, metaOf } from './grant.js';
 import type { Parts } from './parts.js';
+import { infoText } from './presence.js';
+import type { Mesh } from './roles.js';
 import { type No, no } from './ruling.js';
-import type { Term } from './subscription.js';
+import { Subscription, type Term } from './subscription.js';
 import type { Subscriptions } from './subscriptions.js';
+import type { ConnectClaims } from './tokens.js';
 import type { Requests } from './wire/frames.js';
+import type { Payload } from './wire/payload.js';
 
 export class Renewal {
   constructor(
@@ -18,6 +22,7 @@ export class Renewal {
   connection(client: Client, id: number, { token }: Requests['refresh']): void {
     if (token === '') return client.refuse('refresh without a token');
     if (this.parts.tokens.none) return client.fail(id, ERRORS.notAvailable);
+    if (this.parts.hasRefreshProxy()) return client.refuse('the server refreshes this connection');
     this.renew(client, id, 'refresh', client, this.parts.tokens.connect(token, client.holder), { token });
   }
 
@@ -26,6 +31,7 @@ export class Renewal {
     if (this.parts.tokens.none) return client.fail(id, ERRORS.notAvailable);
     const subscription = client.subscriptions.get(channel);
     if (subscription === undefined) return client.fail(id, ERRORS.permissionDenied);
+    if (this.parts.hasSubRefreshProxy()) return client.refuse('the server refreshes this subscription');
     const granted = this.parts.tokens.subscribe(token, channel, client.holder);
     this.renew(client, id, 'sub_refresh', subscription, granted, { channel, token });
   }
@@ -35,7 +41,7 @@ export class Renewal {
     id: number,
     method: 'refresh' | 'sub_refresh',
     term: Term,
-    granted: Promise<Grant | Rejected>,
+    granted: Promise<Grant | ConnectClaims | Rejected>,
     request: object,
   ): void {
     const go = client.hold();
@@ -52,20 +58,54 @@ export class Renewal {
         client.fail(id, { ...ERRORS.tokenExpired, temporary: true });
         return go();
       }
-      client.ask(`on_${method}`, { args: [{ ...client.identity, ...request }] }, (ruling) => {
+      const claims = method === 'refresh' ? (grant as ConnectClaims) : null;
+      if (claims !== null && channelsDiffer(client, claims)) return denied(no(ENDS.insufficientState));
+      const asked = { ...client.identity, ...request, claims: claims?.all, meta: metaOf(claims?.all) };
+      client.ask(`on_${method}`, { args: [asked] }, (ruling) => {
         if (ruling !== null && !ruling.yes) return denied(ruling);
         const until = ruling?.number('expire_at') ?? grant.expireAt;
         if (until !== 0 && until <= this.parts.unixTime()) return denied(no(ERRORS.expired));
         term.expireAt = until;
         if (term !== client) client.hasExpiring = true;
         term.refreshes = true;
-        term.info = ruling?.data('info') ?? grant.info ?? term.info;
+        setInfo(this.parts.mesh, client, term, ruling?.data('info') ?? grant.info);
+        if (claims !== null) this.applyChannels(client, claims);
         const who = method === 'refresh' ? { client: client.socket.id, version: this.parts.version } : {};
         client.reply(id, method, { ...who, ...this.subscriptions.termOf(term) });
         if (client.phase === 'in') this.parts.plan(client);
         go();
       });
     });
+  }
+
+  /** Applies the new `info` and `expire_at` of the subscriptions that come from the connection token. */
+  private applyChannels(client: Client, { subs }: ConnectClaims): void {
+    for (const channel of client.tokenChannels) {
+      const subscription = client.subscriptions.get(channel);
+      const grant = subs.get(channel);
+      if (subscription === undefined || subscription.isAsked || grant === undefined) continue;
+      subscription.expireAt = grant.expireAt;
+      if (grant.expireAt > 0) client.hasExpiring = true;
+      setInfo(this.parts.mesh, client, subscription, grant.info);
+    }
+    client.tokenChannels = [...subs.keys()];
+  }
+}
+
+/** Whether a new connection token adds a channel, or drops one that the previous token subscribed the client to. */
+function channelsDiffer({ subscriptions, tokenChannels }: Client, { subs }: ConnectClaims): boolean {
+  if ([...subs.keys()].some((channel) => !subscriptions.has(channel))) return true;
+  return tokenChannels.some((channel) => !subs.has(channel) && subscriptions.get(channel)?.isAsked === false);
+}
+
+/** Replaces the info of a connection or subscription and updates presence. Null keeps the current info. */
+export function setInfo(mesh: Mesh, client: Client, term: Term, info: Payload | null): void {
+  if (info === null) return;
+  term.info = info;
+  if (term === client) client.socket.info = infoText(info, null);
+  for (const { channel, info } of term instanceof Subscription ? [term] : client.subscriptions.values()) {
+    if (mesh.hasPresence(channel))
+      mesh.setPresence(client.socket, { user: client.user, info: infoText(client.info, info) }, channel);
   }
 }
 

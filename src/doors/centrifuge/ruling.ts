@@ -1,7 +1,7 @@
 /** The word of a server's script on what a client wants: yes, perhaps with more to say, or no with a number. */
 import { isUtf8 } from 'node:buffer';
 import { parseExact } from '../../core/exact-json.js';
-import { ERRORS } from './codes.js';
+import { ENDS, ERRORS, FIRST_END, LAST_END } from './codes.js';
 import type { Answer, Headers, Script, Socket } from './roles.js';
 import { Payload } from './wire/payload.js';
 
@@ -38,6 +38,9 @@ export class Yes {
   number(name: string): number | null {
     const value = this.field(name);
     return typeof value === 'number' ? value : null;
+  }
+  flag(name: string): boolean {
+    return this.field(name) === true;
   }
   /** A table or list. */
   json(name: string): unknown {
@@ -77,10 +80,24 @@ export function ask(
   script.ask(socket, { name, ...asked, done: (answers) => done(answers === null ? FAILED : rulingOf(answers)) });
 }
 
-/** `false [, code [, reason]]` is a no, and so is nil with something behind it, as functions tell that they failed. */
-function rulingOf([first = null, code = null, reason = null]: readonly Answer[]): Ruling {
-  if (first !== false && (first !== null || code === null)) return new Yes(first);
-  return typeof code === 'number' ? no({ code }, Buffer.isBuffer(reason) ? reason.toString() : null) : DENIED;
+/** `false [, code [, reason [, kind]]]` is a refusal. So is nil followed by any value, which is how Lua functions report failure. */
+function rulingOf([first = null, ...rest]: readonly Answer[]): Ruling {
+  if (first !== false && (first !== null || rest.every((value) => value === null))) return new Yes(first);
+  const [code, text, named] = rest;
+  if (typeof code !== 'number') return DENIED;
+  const reason = Buffer.isBuffer(text) ? text.toString() : null;
+  const kind = KINDS.find((name) => name === String(named));
+  const isValid = Number.isInteger(code) && code > 0 && code <= MAX_ERROR_CODE;
+  if (!disconnects({ code, kind })) return { ...no(isValid ? { code } : DENIED, reason), kind };
+  return no(isValid && code >= FIRST_END && code <= LAST_END ? { code } : ENDS.serverError, reason);
+}
+
+const KINDS = ['error', 'temporary', 'disconnect'] as const;
+const MAX_ERROR_CODE = 0xffffffff;
+
+/** Whether a refusal closes the connection instead of answering the command with an error. */
+export function disconnects({ code, kind }: Pick<No, 'code' | 'kind'>): boolean {
+  return kind === undefined ? code >= FIRST_END : kind === 'disconnect';
 }
 
 function payloadOf(value: PlainAnswer): Payload | null {
