@@ -2,6 +2,7 @@
  * The JSON side of the API's contract: reading requests without losing digits of client ids, and the envelopes
  * `{"E":null,"r":…}` and `{"E":{"c":…,"m":…}}` with the request's id as `i`.
  */
+import { depthProblem } from '../core/exact-json.js';
 import type { MeshError } from '../errors.js';
 
 const BYTE_ORDER_MARK = 0xfeff;
@@ -12,10 +13,10 @@ export const SUCCESS = '{"s":true}';
 
 export type Params = Readonly<Record<string, unknown>>;
 
-/** Reads a JSON object; null when `text` is not one. A byte order mark before it is passed over (RFC 8259, 8.1). */
+/** Reads a JSON object; null when `text` is not one or is nested too deeply. A byte order mark before it is passed over (RFC 8259, 8.1). */
 export function parseObject(text: string): Params | null {
   // An exception costs as much as ten requests, and who floods a node with what is no JSON should not have it for that.
-  if (!OBJECT.test(text)) return null;
+  if (!OBJECT.test(text) || depthProblem(text) !== null) return null;
   try {
     const value: unknown = JSON.parse(text.charCodeAt(0) === BYTE_ORDER_MARK ? text.slice(1) : text);
     return typeof value === 'object' && value !== null && !Array.isArray(value) ? (value as Params) : null;

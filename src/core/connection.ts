@@ -58,9 +58,21 @@ export interface DoorClient {
   unsubscribeAll(): void;
 }
 
+/** Filters or encodes the messages of one channel for one connection. */
+export interface ChannelView {
+  /** Unwanted messages count neither as delivered nor as failed. */
+  wants(message: Message): boolean;
+  /** Returns the frame to send, or null to send nothing. It is called once per message, in order. */
+  published(message: Message): Message | null;
+  /** Reports that the last frame was not sent. */
+  dropped?(): void;
+}
+
 /** A connection of a websocket server, with what a door needs of it beside. */
 export interface WebSocketLine extends Connection {
   door: DoorClient | null;
+  /** Sets the view of a channel before subscribing to it. Null removes the view after unsubscribing. */
+  setView(channel: string, view: ChannelView | null): void;
   /** Writes a frame as it is, where `send` puts bytes into the door's idiom. `data` may be lent. */
   write(data: Uint8Array, binary: boolean): SendOutcome;
   /** The same, for messages that the client had missed: beyond the bound of what may wait for it, as `catchUp`. */

@@ -18,6 +18,33 @@ export function withLongIntegersAsText(text: string): string {
   });
 }
 
+/** The maximum nesting depth of JSON from clients and API callers. Parsing deeper input takes a disproportionate amount of CPU time. */
+export const MAX_JSON_DEPTH = 1000;
+
+/** Returns an error message if `text` exceeds MAX_JSON_DEPTH, and null otherwise. Call it before parsing; `text` need not be valid JSON. */
+export function depthProblem(text: string): string | null {
+  if (text.length <= MAX_JSON_DEPTH || countUpToLimit(text, '[') + countUpToLimit(text, '{') <= MAX_JSON_DEPTH)
+    return null;
+  let depth = 0;
+  let inString = false;
+  for (let i = 0; i < text.length; i++) {
+    const char = text[i];
+    if (char === '"') inString = !inString;
+    else if (inString) i += char === '\\' ? 1 : 0;
+    else if (char === ']' || char === '}') depth--;
+    else if ((char === '[' || char === '{') && ++depth > MAX_JSON_DEPTH)
+      return `JSON is nested more than ${MAX_JSON_DEPTH} levels deep`;
+  }
+  return null;
+}
+
+/** A native search rules out most texts faster than the loop in depthProblem. */
+function countUpToLimit(text: string, char: string): number {
+  let count = 0;
+  for (let at = text.indexOf(char); at >= 0 && count <= MAX_JSON_DEPTH; at = text.indexOf(char, at + 1)) count++;
+  return count;
+}
+
 /** What JSON.parse gives, but for integers that it would round. */
 export function parseExact(text: string): unknown {
   const value: unknown = JSON.parse(text);

@@ -7,4 +7,5 @@
  */
 export const FEATURES: readonly string[] = [
   // One line per feature, with a comment that states what the feature adds.
+  'centrifuge-override', // A subscribe order of Centrifugo's server API can carry `override`.
 ];

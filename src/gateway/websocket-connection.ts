@@ -5,9 +5,10 @@
  * and counted. Not read, it cannot be lost.
  */
 import type { TemplatedApp, WebSocket } from 'uWebSockets.js';
-import type { SendOutcome, WebSocketLine } from '../core/connection.js';
+import type { ChannelView, SendOutcome, WebSocketLine } from '../core/connection.js';
 import type { Message } from '../core/message.js';
 import type { Sender } from '../core/unfinished.js';
+import { ChannelViews } from './channel-views.js';
 import { ClientConnection } from './client-connection.js';
 import { CUT_OFF, type Ending, endOfClose, IDLE, SLOW_CONSUMER, TOO_LARGE, TOO_MANY_PINGS, UNREAD } from './close.js';
 import { Held } from './held.js';
@@ -52,6 +53,8 @@ export class WebSocketConnection extends ClientConnection<WebSocketScript> imple
   proven = false;
   /** Native topics that it is on: its sends keep their place between those of the topics (deferred.ts). */
   topics = 0;
+  views: ChannelViews | undefined;
+  wants: ((message: Message) => boolean) | undefined;
   /** Null before the handshake's end and after the close. */
   private ws: WebSocket<Attached> | null = null;
   private terms: Terms | null = null;
@@ -135,7 +138,11 @@ export class WebSocketConnection extends ClientConnection<WebSocketScript> imple
 
   take(message: Message, name = message.channel): boolean {
     const sent = this.worded(message, name);
-    if (sent === null || this.refusal(sent.data.length) !== null) return false;
+    if (sent === null) return false;
+    if (this.refusal(sent.data.length) !== null) {
+      this.views?.get(name)?.dropped?.();
+      return false;
+    }
     this.unheard += sent.data.length;
     this.queue(sent.data, sent.binary);
     return true;
@@ -161,8 +168,13 @@ export class WebSocketConnection extends ClientConnection<WebSocketScript> imple
     return this.idiom ?? (this.presents(channel) ? this.shared.presentation : null);
   }
 
+  setView(channel: string, view: ChannelView | null): void {
+    this.views = ChannelViews.update(this.views, channel, view);
+    this.wants = this.views?.wants;
+  }
+
   private worded(message: Message, name: string): Message | null {
-    const wording = this.wordingOf(name);
+    const wording = this.views?.get(name) ?? this.wordingOf(name);
     return wording === null ? message : wording.published(message);
   }
 

@@ -127,7 +127,7 @@ class NativeTopic {
 export class WideChannel {
   /** One per app and wording: usually one. */
   private topics: NativeTopic[] = [];
-  /** Subscribers that are no WebSocket clients. */
+  /** Subscribers that cannot share a topic: those without a WebSocket, and those with their own view of the channel. */
   private readonly others = new Set<Subscriber>();
 
   constructor(
@@ -144,7 +144,7 @@ export class WideChannel {
   }
 
   private join(subscriber: Subscriber): void {
-    if (!(subscriber instanceof WebSocketConnection)) {
+    if (!(subscriber instanceof WebSocketConnection) || subscriber.views?.has(this.audience.channel)) {
       this.others.add(subscriber);
       return;
     }
@@ -165,8 +165,7 @@ export class WideChannel {
   remove(subscriber: Subscriber): void {
     // Who leaves still gets what was published, and counted, before.
     this.turn.flush();
-    if (!(subscriber instanceof WebSocketConnection)) this.others.delete(subscriber);
-    else {
+    if (!this.others.delete(subscriber) && subscriber instanceof WebSocketConnection) {
       const topic = this.topicOf(subscriber);
       if (topic?.remove(subscriber) === false) this.topics = this.topics.filter((one) => one !== topic);
     }

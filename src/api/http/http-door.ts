@@ -11,8 +11,13 @@ export interface HttpDoor {
   readonly paths: readonly string[];
   /** The key that a request brings in the place of a login; empty: none, and the API's own login counts. */
   keyOf(header: (name: string) => string): string;
-  /** `may` counts a call and says why it may not run, null when it may. `answer` is called once, with JSON. */
-  serve(path: string, body: string, may: (role: Role) => MeshError | null, answer: (json: string) => void): void;
+  /** `may` counts a call and says why it may not run, null when it may. `answer` is called once, with JSON and a status that defaults to 200. */
+  serve(
+    path: string,
+    body: string,
+    may: (role: Role) => MeshError | null,
+    answer: (json: string, status?: number) => void,
+  ): void;
   /** The same calls over gRPC. */
   readonly grpc?: GrpcDoor;
 }
@@ -27,7 +32,9 @@ function post(gate: AccessGate, maxBodyBytes: number, door: HttpDoor, exchange: 
   exchange.receive(maxBodyBytes, identify, (caller, body) => {
     const may = (role: Role): MeshError | null => gate.refusal('http', caller, exchange.address, role);
     try {
-      door.serve(exchange.request.path, body, may, (json) => exchange.json(json));
+      door.serve(exchange.request.path, body, may, (json, status = 200) =>
+        exchange.answer({ status, type: 'application/json', body: json }),
+      );
     } catch (error) {
       exchange.refuse(gate.bug(error));
     }

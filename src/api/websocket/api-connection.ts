@@ -1,8 +1,10 @@
 /** One connection of the WebSocket API: reads requests, writes answers and events, and gives back what it held when it closes. */
+
 import { isUtf8 } from 'node:buffer';
 import type { ApiConfig } from '../../config/schema.js';
 import { Allowance } from '../../core/allowance.js';
 import { giveUp } from '../../core/drops.js';
+import { depthProblem } from '../../core/exact-json.js';
 import type { Message, PublishResult } from '../../core/message.js';
 import { CHANNELS, PATTERNS, type Subscribable } from '../../core/subscribable.js';
 import type { TokenBucket } from '../../core/token-bucket.js';
@@ -171,7 +173,8 @@ export class ApiConnection implements Consumer, Outlet {
   private handleText(text: string): void {
     if (text === 'ping') return this.write('pong');
     const envelope = parseObject(text);
-    if (envelope === null) return this.refuse(invalid('a message must be a JSON object, or the text ping'), null);
+    if (envelope === null)
+      return this.refuse(invalid(depthProblem(text) ?? 'a message must be a JSON object, or the text ping'), null);
     const id = requestId(envelope, text);
     if (id instanceof MeshError) return this.refuse(id, null);
     const { m, p } = envelope;

@@ -2,8 +2,10 @@
  * Clients that hear by an HTTP answer speak by requests of their own, which a load balancer may bring to any node. Each names a session:
  * the id of the connection, which tells its node, and a secret that only this client was told.
  */
+
 import { isUtf8 } from 'node:buffer';
 import { bootOfClientId } from '../../core/client-id.js';
+import { depthProblem } from '../../core/exact-json.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 import { Client } from './client.js';
 import type { Said } from './wire/frames.js';
@@ -51,8 +53,10 @@ const idOf = (session: string): string => session.split('.', 1)[0];
 
 function readJsonSaid(body: Uint8Array): Said | null {
   if (!isUtf8(body)) return null;
+  const text = Buffer.from(body).toString();
+  if (depthProblem(text) !== null) return null;
   try {
-    const { session, data } = JSON.parse(Buffer.from(body).toString());
+    const { session, data } = JSON.parse(text);
     return typeof session === 'string' && typeof data === 'string' ? { session, data: Buffer.from(data) } : null;
   } catch {
     return null;

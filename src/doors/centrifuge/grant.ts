@@ -1,5 +1,6 @@
 /** What a token or a callback says of a subscription, or of a connection. */
 import { writeExact } from '../../core/exact-json.js';
+import { type Override, readOverride } from './override.js';
 import { Payload } from './wire/payload.js';
 
 export interface Grant {
@@ -9,6 +10,7 @@ export interface Grant {
   readonly data: Payload | null;
   /** Seconds since 1970; 0: never. */
   readonly expireAt: number;
+  readonly override?: Override;
 }
 
 export type Claims = Readonly<Record<string, unknown>>;
@@ -21,6 +23,7 @@ export interface WrittenGrant {
   readonly b64info: string;
   readonly b64data: string;
   readonly expire_at: number;
+  readonly override?: Override;
 }
 
 /** Nothing more than that it may. */
@@ -33,11 +36,12 @@ export function grantOf(claims: Claims): Grant {
     info: payloadOf(textOf(claims.info), claims.b64info),
     data: payloadOf(textOf(claims.data), claims.b64data),
     expireAt: typeof until === 'number' ? until : 0,
+    override: readOverride(claims.override),
   };
 }
 
-export function readGrant({ info, b64info, data, b64data, expire_at: expireAt }: WrittenGrant): Grant {
-  return { info: payloadOf(info, b64info), data: payloadOf(data, b64data), expireAt };
+export function readGrant({ info, b64info, data, b64data, expire_at: expireAt, override }: WrittenGrant): Grant {
+  return { info: payloadOf(info, b64info), data: payloadOf(data, b64data), expireAt, override };
 }
 
 /** Channels as a list of names, or by name with more about each. */

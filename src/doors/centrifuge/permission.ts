@@ -3,6 +3,7 @@ import { Rejected } from '../../tokens/usable-key.js';
 import type { Client } from './client.js';
 import { ERRORS } from './codes.js';
 import { type Grant, PLAIN } from './grant.js';
+import { readOverride } from './override.js';
 import type { Parts } from './parts.js';
 import { rejection } from './renewal.js';
 import { type No, no } from './ruling.js';
@@ -72,6 +73,7 @@ function ask(
       info: ruling.data('info') ?? info,
       data: ruling.data('data') ?? data,
       expireAt: ruling.number('expire_at') ?? expireAt,
+      override: readOverride(ruling.json('override')) ?? granted?.override,
     });
   });
 }

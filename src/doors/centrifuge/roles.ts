@@ -17,6 +17,7 @@ type OfLine =
   | 'write'
   | 'writeMissed'
   | 'catchUp'
+  | 'setView'
   | 'close'
   | 'pause'
   | 'resume';

@@ -2,7 +2,7 @@
 import type { Since, SubscribeOutcome } from '../../core/message.js';
 import type { ErrorCode } from './codes.js';
 import type { Grant } from './grant.js';
-import type { Fields } from './wire/frames.js';
+import type { Fields, SubscribeRequest } from './wire/frames.js';
 import type { Payload } from './wire/payload.js';
 
 export interface Term {
@@ -20,6 +20,8 @@ export interface Wish {
   readonly since?: Since;
   /** The client also wants to hear who joins and who leaves. */
   readonly presence?: boolean;
+  /** The client's request, if it sent one for this channel. */
+  readonly request?: SubscribeRequest;
 }
 
 export type Refused = Extract<SubscribeOutcome, { ok: false }>['reason'];

@@ -5,14 +5,16 @@
 import { channelProblem } from '../../core/channel.js';
 import type { Since, SubscribeOutcome } from '../../core/message.js';
 import { presenceName } from '../../core/presence-name.js';
+import { type ChannelOptions, readChannelOptions } from './channel-options.js';
 import type { Client } from './client.js';
-import { type EndCode, ERRORS, type ErrorCode, UNSUBSCRIBES } from './codes.js';
+import { ENDS, type EndCode, ERRORS, type ErrorCode, UNSUBSCRIBES } from './codes.js';
+import { type Delivery, planDelivery } from './delivery.js';
+import type { Grant } from './grant.js';
 import type { Parts } from './parts.js';
 import { infoText, presencePush } from './presence.js';
 import { StandIn } from './stand-in.js';
 import { type Enter, type Joined, type Refused, Subscription, type Term, type Wish } from './subscription.js';
 import type { Fields } from './wire/frames.js';
-import { standingOf } from './wire/publication.js';
 
 const PROBLEMS: Readonly<Record<Refused, ErrorCode>> = {
   // The client tries these again by itself.
@@ -26,16 +28,28 @@ const PROBLEMS: Readonly<Record<Refused, ErrorCode>> = {
 };
 
 export class Subscriptions {
-  constructor(private readonly parts: Parts) {}
+  constructor(
+    private readonly parts: Parts,
+    private readonly options: ChannelOptions = readChannelOptions([]),
+  ) {}
 
   /** Asks the mesh. `known` is called once, perhaps at once, also where the client has left the channel meanwhile. */
   join(
     client: Client,
     subscription: Subscription,
-    { grant, since, presence = false }: Wish,
+    wish: Wish,
     known: (enter: Enter, outcome: SubscribeOutcome) => void,
   ): void {
     const { channel } = subscription;
+    const { grant } = wish;
+    const delivery = planDelivery(this.parts.mesh, this.options, client.format, channel, wish);
+    if ('code' in delivery) {
+      // The protocol has no error reply for one channel of a connect command.
+      const { code } = delivery.code === ERRORS.badRequest.code ? ENDS.badRequest : ENDS.notAvailable;
+      if (client.phase === 'connecting') client.end({ code, reason: delivery.message });
+      const joined = { error: delivery, reason: 'closed' } as const;
+      return known(() => ({ joined, after: NOTHING }), { ok: false, reason: 'closed' });
+    }
     client.subscriptions.set(channel, subscription);
     subscription.info = grant.info;
     subscription.expireAt = grant.expireAt;
@@ -43,11 +57,11 @@ export class Subscriptions {
     const { mesh } = this.parts;
     const begin = (hear: () => void): void => {
       client.standIn ??= new StandIn(client.socket, mesh, this.parts);
-      client.standIn.subscribe(channel, since, (outcome) =>
-        known(() => this.enter(client, subscription, { grant, since }, outcome, hear), outcome),
+      client.standIn.subscribe(channel, delivery.since, (outcome) =>
+        known(() => this.enter(client, subscription, grant, delivery, outcome, hear), outcome),
       );
     };
-    if (!presence || !mesh.hasPresence(channel)) return begin(NOTHING);
+    if (!delivery.joinLeave || !mesh.hasPresence(channel)) return begin(NOTHING);
     mesh.presence(channel, { limit: 0 }, (outcome) => {
       const hasLeft = client.isOver || client.subscriptions.get(channel) !== subscription;
       if (hasLeft) known(() => LEFT, JOINED);
@@ -58,7 +72,8 @@ export class Subscriptions {
   private enter(
     client: Client,
     subscription: Subscription,
-    wish: Wish,
+    grant: Grant,
+    delivery: Delivery,
     known: SubscribeOutcome,
     hear: () => void,
   ): ReturnType<Enter> {
@@ -66,7 +81,8 @@ export class Subscriptions {
     const { channel } = subscription;
     // Left while the mesh was being asked. The stand-in may be there for a later subscription.
     if (client.subscriptions.get(channel) !== subscription) return LEFT;
-    const { info } = wish.grant;
+    const { info } = grant;
+    client.socket.setView(channel, delivery.view);
     const [outcome, early] = known.ok && client.standIn ? client.standIn.handOver(channel, known) : [known, []];
     if (outcome.ok && info !== null && mesh.hasPresence(channel))
       mesh.setPresence(client.socket, { user: client.user, info: infoText(client.info, info) }, channel);
@@ -76,21 +92,23 @@ export class Subscriptions {
       hear();
       if (subscription.expireAt > 0) this.parts.plan(client);
     };
-    return { joined: this.joined(client, subscription, wish, outcome), after };
+    return { joined: this.joined(client, subscription, grant, delivery, outcome), after };
   }
 
   private joined(
     client: Client,
     subscription: Subscription,
-    { grant, since }: Wish,
+    grant: Grant,
+    delivery: Delivery,
     outcome: SubscribeOutcome,
   ): Joined {
     const { channel } = subscription;
     if (outcome.ok) {
-      const standing = standingOf(outcome.history, since !== undefined);
+      const standing = delivery.result(outcome.history);
       return { result: { ...this.termOf(subscription), ...standing, data: grant.data ?? undefined } };
     }
     client.subscriptions.delete(channel);
+    client.socket.setView(channel, null);
     return { error: PROBLEMS[outcome.reason], reason: outcome.reason };
   }
 
@@ -121,6 +139,7 @@ export class Subscriptions {
     client.subscriptions.delete(channel);
     client.standIn?.leave(channel);
     mesh.unsubscribe(client.socket, channel);
+    client.socket.setView(channel, null);
   }
 
   // ── not asked for by the client ──
@@ -137,7 +156,10 @@ export class Subscriptions {
       }
       const { joined, after } = enter();
       if ('error' in joined) return done({ ok: false, reason: joined.reason });
-      client.write({ push: { channel, subscribe: joined.result } }, joined.result.publications !== undefined);
+      // A subscribe push cannot carry publications, so those from automatic cache recovery follow it.
+      const { publications = [], ...subscribe } = joined.result;
+      client.write({ push: { channel, subscribe } });
+      for (const pub of publications as readonly Fields[]) client.write({ push: { channel, pub } }, true);
       after();
       done(JOINED);
     });

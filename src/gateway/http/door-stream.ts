@@ -21,8 +21,12 @@ export class DoorStream extends StreamConnection {
 
   protected give(message: Message, bounded: boolean): boolean {
     if (!this.isOpen) return this.refuseClosed() === 'sent';
-    const sent = this.idiom.published(message);
-    return sent !== null && this.put(bufferOf(sent.data), bounded) === 'sent';
+    const view = this.views?.get(message.channel);
+    const sent = (view ?? this.idiom).published(message);
+    if (sent === null) return false;
+    if (this.put(bufferOf(sent.data), bounded) === 'sent') return true;
+    view?.dropped?.();
+    return false;
   }
 
   send(data: Uint8Array, binary: boolean): SendOutcome {

@@ -5,8 +5,9 @@
  */
 import type { HttpResponse, TemplatedApp } from 'uWebSockets.js';
 import { Allowance } from '../../core/allowance.js';
-import type { SendOutcome, WebSocketLine } from '../../core/connection.js';
+import type { ChannelView, SendOutcome, WebSocketLine } from '../../core/connection.js';
 import type { Message } from '../../core/message.js';
+import { ChannelViews } from '../channel-views.js';
 import { ClientConnection } from '../client-connection.js';
 import { type Ending, SLOW_CONSUMER } from '../close.js';
 import type { WebSocketScript } from '../roles.js';
@@ -14,6 +15,8 @@ import type { ServerShare } from '../server-share.js';
 import { LongResponse } from './long-response.js';
 
 export abstract class StreamConnection extends ClientConnection<WebSocketScript> implements WebSocketLine {
+  protected views: ChannelViews | undefined;
+  wants: ((message: Message) => boolean) | undefined;
   readonly unheard = 0;
   protected readonly response: LongResponse;
   private readonly missed = new Allowance();
@@ -61,6 +64,11 @@ export abstract class StreamConnection extends ClientConnection<WebSocketScript>
   }
   get isAsked(): boolean {
     return this.phase === 'asked';
+  }
+
+  setView(channel: string, view: ChannelView | null): void {
+    this.views = ChannelViews.update(this.views, channel, view);
+    this.wants = this.views?.wants;
   }
 
   take(message: Message): boolean {

@@ -33,6 +33,8 @@ export function createCentrifugeApi({ mesh, backplane, gateway, subscribing }: H
   const calls = new ServerCalls({
     publish: (channel, data, binary, done, options) => backplane.publish(channel, data, binary, done, options),
     hasPresence: (channel) => mesh.hasPresence(channel),
+    hasHistory: (channel) => mesh.hasHistory(channel),
+    membersLacking: (feature) => mesh.membersLacking(feature),
     presence: (channel, options, done) => mesh.presence(channel, options, done),
     history: (channel, question, done) => backplane.history(channel, question, done),
     removeHistory: (channel, done) => mesh.removeHistory(channel, done),

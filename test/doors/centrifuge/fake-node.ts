@@ -38,6 +38,7 @@ export class FakeSocket implements Socket {
     this.frames.push(Buffer.from(JSON.stringify({ push: { channel, pub: { data: String(data) } } })));
     return true;
   }
+  setView(): void {}
   catchUp(messages: readonly Message[]): void {
     for (const message of messages) this.take(message);
   }

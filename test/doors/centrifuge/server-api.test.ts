@@ -218,7 +218,7 @@ t.test('who may, and what is wrong with a request', async (t) => {
     ['presence', { channel: 'x'.repeat(1025) }, /at most 1024 bytes/],
     ['channels', { pattern: 'a?' }, /only \* stands for others/],
     ['batch', { commands: 1 }, /commands must be a list/],
-    ['batch', { commands: [{}] }, /without a request/],
+    ['batch', { commands: [{}] }, /method not found/],
   ] as const) {
     t.match((await ask(`/${method}`, request)).text, why, `${method} ${JSON.stringify(request)}`);
   }

@@ -1,9 +1,9 @@
 /** Calls of Centrifugo's server API, whichever format they came in: who may, what is wrong with one, and several one after the other. */
 import type { MeshError } from '../../../errors.js';
 import { inSteps } from '../../../in-steps.js';
-import { badRequest, ERRORS, type ErrorCode } from '../codes.js';
+import { badRequest, ERRORS, type ErrorCode, notAvailable } from '../codes.js';
 import { type Fields, Malformed, type Shape } from '../wire/frames.js';
-import { AT_ONCE, type Done, type Request, SERVER_METHODS } from './methods.js';
+import { AT_ONCE, type Done, type Request, SERVER_METHODS, unsupportedField } from './methods.js';
 import type { ServerRoles } from './roles.js';
 
 /** Why the caller may not do what needs that role; null when it may. Each call is asked about, and counted. */
@@ -32,6 +32,8 @@ export class ServerCalls {
       if (!(error instanceof Malformed)) throw error;
       return done(badRequest(error.text), {});
     }
+    const unsupported = unsupportedField(request);
+    if (unsupported !== null) return done(notAvailable(unsupported), {});
     called.run(this.mesh, request, done);
   }
 

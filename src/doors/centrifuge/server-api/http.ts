@@ -1,7 +1,9 @@
 /**
  * Centrifugo's server API on the API port: its back ends change their URL and key. A request is one method (`/api/publish`), several in
  * a batch, or lines of `{"method":…,"params":…}` as its older clients send them. Answers have status 200 and `result` or `error`.
+ * A body that cannot be decoded gets status 400, and none of its commands run.
  */
+import { depthProblem } from '../../../core/exact-json.js';
 import { badRequest, type ErrorCode } from '../codes.js';
 import { type Fields, Malformed } from '../wire/frames.js';
 import { readFields, writeJson } from '../wire/json.js';
@@ -32,7 +34,7 @@ export class ServerApi {
     return header('x-api-key');
   }
 
-  serve(path: string, body: string, may: May, answer: (json: string) => void): void {
+  serve(path: string, body: string, may: May, answer: (json: string, status?: number) => void): void {
     try {
       if (path === '/api') return this.lines(body, may, answer);
       if (path === '/api/batch') return this.batch(body, may, answer);
@@ -40,7 +42,9 @@ export class ServerApi {
       this.calls.run(callOf(method, body.trim() || '{}'), may, (error, result) => answer(envelope(error, result)));
     } catch (error) {
       if (!(error instanceof Malformed)) throw error;
-      answer(envelope(badRequest(error.text), {}));
+      // A malformed request counts against the rate limit like any other.
+      may('read');
+      answer(envelope(badRequest(error.text), {}), 400);
     }
   }
 
@@ -58,13 +62,16 @@ export class ServerApi {
   }
 
   private batch(body: string, may: May, answer: (json: string) => void): void {
-    const { commands, parallel } = parsed(body);
+    const { commands = null, parallel = null } = parsed(body);
+    if (parallel !== null && typeof parallel !== 'boolean') throw new Malformed('parallel must be true or false');
+    if (commands === null) return answer('{}');
     if (!Array.isArray(commands) || commands.length > MAX_BATCH)
       throw new Malformed(`commands must be a list of at most ${MAX_BATCH}`);
     const calls = itemTexts(memberText(body, ['commands'])).map((text): Call => {
-      const [method] = Object.keys(parsed(text));
-      if (method === undefined) throw new Malformed('a command without a request');
-      return callOf(method, memberText(text, [method]));
+      const command = parsed(text);
+      // Other fields are skipped, as in Centrifugo. A command without a known method gets error 104.
+      const method = Object.keys(SERVER_METHODS).find((name) => (command[name] ?? null) !== null);
+      return method === undefined ? callOf('', '{}') : callOf(method, memberText(text, [method]));
     });
     this.calls.runAll(calls, parallel === true, may, (outcomes) => {
       const replies = outcomes.map(
@@ -77,12 +84,16 @@ export class ServerApi {
 
 const pathOf = (method: string): string => `/api/${method}`;
 
-const callOf = (method: string, json: string): Call => ({
-  method,
-  read: (shape) => readFields(shape, parsed(json), json, []),
-});
+/** Decodes the request immediately, so that a malformed command fails its whole batch before any command runs. */
+function callOf(method: string, json: string): Call {
+  const shape = Object.hasOwn(SERVER_METHODS, method) ? SERVER_METHODS[method].shape : {};
+  const request = readFields(shape, parsed(json), json, []);
+  return { method, read: () => request };
+}
 
 function parsed(json: string): Readonly<Record<string, unknown>> {
+  const tooDeep = depthProblem(json);
+  if (tooDeep !== null) throw new Malformed(tooDeep);
   let value: unknown;
   try {
     value = JSON.parse(json);

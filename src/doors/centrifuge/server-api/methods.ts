@@ -10,6 +10,7 @@ import { inSteps } from '../../../in-steps.js';
 import { isBase64 } from '../../../wire/texts.js';
 import { badRequest, ENDS, ERRORS, type ErrorCode, endOf, notAvailable } from '../codes.js';
 import { readHistory, removeHistory } from '../history.js';
+import { overrideProblem, readOverride } from '../override.js';
 import { readPresence, readPresenceStats } from '../presence.js';
 import type { Fields, Shape } from '../wire/frames.js';
 import { tagsOf } from '../wire/headers.js';
@@ -50,16 +51,30 @@ export interface Request {
   readonly reverse: boolean;
   readonly recover_since: object | null;
   readonly pattern: string;
+  readonly override: object | null;
+  readonly version_epoch: string;
+  readonly label_filter: object | null;
+  readonly all_users: boolean;
 }
 
-const TARGET: Shape = { user: 'text', client: 'text', session: 'text' };
+/** Fields of Centrifugo's API that are not implemented. A request that sets one is refused with error 108. */
+const UNSUPPORTED = ['version', 'version_epoch', 'recover_since', 'label_filter', 'all_users'] as const;
+
+export function unsupportedField(request: Request): string | null {
+  return UNSUPPORTED.find((name) => request[name]) ?? null;
+}
+
+const TARGET: Shape = { user: 'text', client: 'text', session: 'text', label_filter: 'object', all_users: 'flag' };
 const PUBLICATION: Shape = {
   data: 'payload',
   b64data: 'text',
   skip_history: 'flag',
   tags: 'texts',
   idempotency_key: 'text',
+  // Subscribers that negotiated delta encoding receive deltas whether or not the publisher sets this flag.
+  delta: 'flag',
   version: 'number',
+  version_epoch: 'text',
 };
 /** Channels that one answer lists. */
 const MAX_CHANNELS = 10_000;
@@ -78,27 +93,29 @@ export const SERVER_METHODS: Readonly<Record<string, ServerMethod>> = {
       b64data: 'text',
       expire_at: 'number',
       recover_since: 'position',
+      override: 'object',
     },
     run: subscribe,
   },
   unsubscribe: {
     role: 'write',
     shape: { ...TARGET, channel: 'text' },
-    run(mesh, { channel, ...target }, done) {
+    run(mesh, { channel, user, client, session }, done) {
       const problem = channel === '' ? null : channelProblem(channel);
       if (problem !== null) return done(badRequest(problem), {});
-      order(mesh, { act: 'unsubscribe', channel, ...target }, target.session, done);
+      order(mesh, { act: 'unsubscribe', channel, user, client }, session, done);
     },
   },
   disconnect: { role: 'write', shape: { ...TARGET, whitelist: 'list', disconnect: 'payload' }, run: disconnect },
   refresh: {
     role: 'write',
-    shape: { ...TARGET, expired: 'flag', expire_at: 'number' },
-    run(mesh, { expired, expire_at, ...target }, done) {
+    shape: { ...TARGET, expired: 'flag', expire_at: 'number', info: 'payload' },
+    run(mesh, { expired, expire_at, info, user, client, session }, done) {
+      if (info !== null && info.json !== 'null') return done(notAvailable('info'), {});
       const act = expired
         ? ({ act: 'disconnect', end: ENDS.expired, spared: [] } as const)
         : ({ act: 'refresh', expireAt: expire_at } as const);
-      order(mesh, { ...act, ...target }, target.session, done);
+      order(mesh, { ...act, user, client }, session, done);
     },
   },
   history: {
@@ -116,10 +133,9 @@ export const SERVER_METHODS: Readonly<Record<string, ServerMethod>> = {
 // ── publish ──
 
 /** What is to be published; or why it cannot be. */
-function payloadOf({ data, b64data, idempotency_key, version }: Request): Payload | ErrorCode {
+function payloadOf({ data, b64data, idempotency_key }: Request): Payload | ErrorCode {
   const key = idempotency_key === '' ? null : keyProblem(idempotency_key, 'idempotency_key');
   if (key !== null) return badRequest(key);
-  if (version !== 0) return notAvailable('version');
   if (b64data !== '') return isBase64(b64data) ? Payload.ofBase64(b64data) : badRequest('b64data');
   return data ?? badRequest('data is needed');
 }
@@ -184,9 +200,14 @@ function subscribe(mesh: ServerRoles, request: Request, done: Done): void {
   const { user, client, session, channel, info, b64info, data, b64data, expire_at } = request;
   const problem = channelProblem(channel);
   if (problem !== null) return done(badRequest(problem), {});
-  if (request.recover_since !== null) return done(notAvailable('recover_since'), {});
+  const override = readOverride(request.override);
+  if (override?.invalid !== undefined) return done(badRequest(override.invalid), {});
+  const conflict = overrideProblem(mesh, channel, override);
+  if (conflict !== null) return done(notAvailable(conflict), {});
+  const outdated = override === undefined ? [] : mesh.membersLacking('centrifuge-override');
+  if (outdated.length > 0) return done(notAvailable(`override requires upgrading ${outdated.join(', ')}`), {});
   if (!isBase64(b64info) || !isBase64(b64data)) return done(badRequest('b64info and b64data'), {});
-  const grant = { info: info?.json ?? '', b64info, data: data?.json ?? '', b64data, expire_at };
+  const grant = { info: info?.json ?? '', b64info, data: data?.json ?? '', b64data, expire_at, override };
   order(mesh, { act: 'subscribe', user, client, channel, grant }, session, done);
 }
 

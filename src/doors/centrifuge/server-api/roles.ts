@@ -19,7 +19,8 @@ interface ChannelPage {
   readonly next: string | null;
 }
 
-export interface ServerRoles extends Pick<Mesh, 'hasPresence' | 'presence' | 'history' | 'removeHistory'> {
+export interface ServerRoles
+  extends Pick<Mesh, 'hasPresence' | 'hasHistory' | 'membersLacking' | 'presence' | 'history' | 'removeHistory'> {
   /** `data` belongs to the mesh from here on. Returns why it cannot be accepted now, null when it was; then `done` is called once. */
   publish(
     channel: string,

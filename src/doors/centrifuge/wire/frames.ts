@@ -25,6 +25,10 @@ export interface SubscribeRequest {
   readonly positioned: boolean;
   readonly recoverable: boolean;
   readonly join_leave: boolean;
+  /** The delta encoding that the client accepts: `fossil`, or empty for none. */
+  readonly delta: string;
+  /** The tags filter, not yet validated. */
+  readonly tf: object | null;
   /** Bits; see REJECT_UNRECOVERED. */
   readonly flag: number;
   /** 0: a stream of publications, the only kind served. */
@@ -75,7 +79,7 @@ export interface Said {
 }
 
 /** Fields of a request. `list`: of texts; `texts`: by name; `subs` is a map of subscribe requests, `position` an offset in an epoch. */
-export type Kind = 'text' | 'number' | 'count' | 'flag' | 'payload' | 'list' | 'texts' | 'subs' | 'position';
+export type Kind = 'text' | 'number' | 'count' | 'flag' | 'payload' | 'list' | 'texts' | 'subs' | 'position' | 'object';
 export type Shape = Readonly<Record<string, Kind>>;
 
 const SUBSCRIBE: Shape = {
@@ -88,6 +92,8 @@ const SUBSCRIBE: Shape = {
   positioned: 'flag',
   recoverable: 'flag',
   join_leave: 'flag',
+  delta: 'text',
+  tf: 'object',
   flag: 'number',
   type: 'number',
 };
@@ -107,6 +113,25 @@ export const SHAPES: Readonly<Record<Method, Shape>> = {
   refresh: { token: 'text' },
   sub_refresh: { channel: 'text', token: 'text', type: 'number' },
 };
+
+/** Fields of map and shared poll subscriptions. Requests of those types get error 108, and the fields are invalid in any other. */
+const KEYED_FIELDS: Partial<Record<Method, readonly string[]>> = {
+  subscribe: ['phase', 'cursor', 'limit', 'asc'],
+  publish: ['key', 'removed'],
+  sub_refresh: ['track', 'untrack'],
+};
+
+/** Throws Malformed if a decoded request asks for something that its shape cannot express. */
+export function checkRequest(method: Method, raw: Readonly<Record<string, unknown>>): void {
+  if (method === 'subscribe' && raw.delta && raw.delta !== 'fossil')
+    throw new Malformed('subscribe.delta must be "fossil" or empty');
+  if (raw.type) return;
+  for (const name of KEYED_FIELDS[method] ?? []) {
+    const value = raw[name];
+    if (Array.isArray(value) ? value.length > 0 : value)
+      throw new Malformed(`${method}.${name} is not valid for a stream subscription`);
+  }
+}
 
 export const METHODS = Object.keys(SHAPES) as readonly Method[];
 

@@ -3,8 +3,10 @@
  * twenty digits is not for us to round, so payloads are cut out of the text and never parsed into values.
  */
 import { isUtf8 } from 'node:buffer';
+import { depthProblem } from '../../../core/exact-json.js';
 import {
   type Command,
+  checkRequest,
   type Fields,
   type Kind,
   Malformed,
@@ -32,6 +34,8 @@ export function readJson(frame: Uint8Array): Command[] {
 type Raw = Readonly<Record<string, unknown>>;
 
 function readLine(line: string): Command {
+  const tooDeep = depthProblem(line);
+  if (tooDeep !== null) throw new Malformed(tooDeep);
   let raw: unknown;
   try {
     raw = JSON.parse(line);
@@ -51,6 +55,7 @@ function readLine(line: string): Command {
 
 function readRequest(method: Method, raw: unknown, line: string): Requests[Method] {
   if (!isObject(raw)) throw new Malformed(`${method} must be an object`);
+  checkRequest(method, raw);
   return readFields(SHAPES[method], raw, line, [method]) as unknown as Requests[Method];
 }
 
@@ -84,6 +89,8 @@ function readField(kind: Kind, value: unknown, text: string, path: readonly stri
     case 'list':
       if (absent) return [];
       return expect(Array.isArray(value) && value.every(isText), value, path, 'a list of strings');
+    case 'object':
+      return absent ? null : expect(isObject(value), value, path, 'an object');
     case 'position':
       if (absent) return null;
       if (!isObject(value)) throw wrong(path, 'an object');
@@ -99,6 +106,7 @@ function readMap(kind: 'texts' | 'subs', value: unknown, text: string, path: rea
   const entries = Object.entries(value).map(([name, item]) => {
     if (kind === 'texts') return [name, expect(typeof item === 'string', item, [...path, name], 'a string')] as const;
     if (!isObject(item)) throw wrong([...path, name], 'an object');
+    checkRequest('subscribe', item);
     const within = [...path, name];
     return [name, readFields(SHAPES.subscribe, item, texts?.get(name) ?? '', within, within.length)] as const;
   });

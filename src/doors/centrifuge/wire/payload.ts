@@ -3,6 +3,7 @@
  * that is JSON as that value, other text as a string, and binary as a string in base64.
  */
 import { isUtf8 } from 'node:buffer';
+import { depthProblem } from '../../../core/exact-json.js';
 
 const LINE_BREAKS = /[\r\n]/g;
 /** How JSON may begin; everything else need not be tried. */
@@ -42,7 +43,7 @@ export function jsonOf(data: Uint8Array, binary: boolean): string {
 }
 
 function isJson(text: string): boolean {
-  if (!BEGINS_AS_JSON.test(text)) return false;
+  if (!BEGINS_AS_JSON.test(text) || depthProblem(text) !== null) return false;
   try {
     JSON.parse(text);
     return true;

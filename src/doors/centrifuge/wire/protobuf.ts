@@ -6,6 +6,7 @@ import { ByteReader, varintLength, writeVarint } from '../../../wire/bytes.js';
 import { readStrictly } from '../../../wire/texts.js';
 import {
   type Command,
+  checkRequest,
   type Fields,
   Malformed,
   METHODS,
@@ -52,7 +53,10 @@ function commandOf(raw: Raw): Command {
   throw new Malformed('a command without a request');
 }
 
-const requestOf = (method: Method, raw: Raw) => readMessage(SHAPES[method], raw) as unknown as Requests[Method];
+function requestOf(method: Method, raw: Raw): Requests[Method] {
+  checkRequest(method, raw);
+  return readMessage(SHAPES[method], raw) as unknown as Requests[Method];
+}
 
 /** Fields that were not sent have their empty values already. */
 export function readMessage(shape: Shape, raw: Raw): Record<string, unknown> {

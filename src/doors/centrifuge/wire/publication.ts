@@ -16,7 +16,11 @@ export function sinceOf({ epoch, offset }: { readonly epoch: string; readonly of
 }
 
 /** How a subscription begins, for its client; `recovering`: it asked for what it had missed. */
-export function standingOf(history: SubscribedAt | undefined, recovering: boolean): Fields {
+export function standingOf(
+  history: SubscribedAt | undefined,
+  recovering: boolean,
+  encode: (message: Message) => Fields = publicationOf,
+): Fields {
   const position = history?.position ?? null;
   if (position === null) return recovering ? { was_recovering: true } : {};
   // Before what it missed: each of those moves it, as far as the client takes them.
@@ -27,6 +31,6 @@ export function standingOf(history: SubscribedAt | undefined, recovering: boolea
     epoch: position.epoch,
     offset: missed === undefined ? position.offset : missed.offset - 1,
     ...(recovering ? { was_recovering: true, recovered: history?.recovered === true } : {}),
-    publications: history?.replay.length ? history.replay.map(publicationOf) : undefined,
+    publications: history?.replay.length ? history.replay.map(encode) : undefined,
   };
 }

@@ -1,0 +1,29 @@
+/** Listener options that enable a subscription feature, either for all channels (`true`) or for a list of channel patterns. */
+import type { ServerConfig } from '../../config/schema.js';
+import { Pattern, patternProblem } from '../../core/pattern.js';
+import { MeshError } from '../../errors.js';
+
+export const CHANNEL_OPTIONS = ['delta', 'cache_recovery', 'auto_cache_recover', 'force_push_join_leave'] as const;
+
+export type ChannelOptions = Readonly<Record<(typeof CHANNEL_OPTIONS)[number], (channel: string) => boolean>>;
+
+/** Throws a MeshError that names the option with an invalid value. */
+export function readChannelOptions(options: ServerConfig['options']): ChannelOptions {
+  const given = new Map(options.map(({ name, value }) => [name, String(value).trim()]));
+  const entries = CHANNEL_OPTIONS.map((name) => [name, channelMatcher(name, given.get(name) ?? 'false')]);
+  return Object.fromEntries(entries);
+}
+
+function channelMatcher(name: string, value: string): (channel: string) => boolean {
+  if (value === 'true' || value === 'false') return () => value === 'true';
+  const invalid = (why: string): MeshError =>
+    new MeshError('invalid_argument', `option ${name} must be true, false or space-separated channel patterns: ${why}`);
+  // Centrifugo's configuration lists delta types, and "fossil" would otherwise be taken for a channel name.
+  if (name === 'delta' && value === 'fossil') return () => true;
+  const patterns = value.split(/\s+/).map((text) => {
+    const problem = patternProblem(text);
+    if (problem !== null) throw invalid(problem);
+    return new Pattern(text);
+  });
+  return (channel) => patterns.some((pattern) => pattern.matches(channel));
+}

@@ -1,0 +1,14 @@
+/** The channels that one connection receives through a view of its own instead of the frames that all subscribers share. */
+import type { ChannelView } from '../core/connection.js';
+import type { Message } from '../core/message.js';
+
+export class ChannelViews extends Map<string, ChannelView> {
+  readonly wants = (message: Message): boolean => this.get(message.channel)?.wants(message) ?? true;
+
+  /** Sets or removes a view. Returns undefined if none is left, so that connections without views pay nothing for them. */
+  static update(views: ChannelViews | undefined, channel: string, view: ChannelView | null): ChannelViews | undefined {
+    if (view !== null) return (views ?? new ChannelViews()).set(channel, view);
+    views?.delete(channel);
+    return views?.size ? views : undefined;
+  }
+}
