@@ -51,8 +51,8 @@ export interface ApiOptions {
 }
 
 export interface Api {
-  /** Starts listening. Throws a MeshError that names the setting when a port cannot be had. */
-  listen(): Promise<void>;
+  /** Starts listening. Throws a MeshError that names the setting when a port cannot be opened. `open` may skip a secondary port. */
+  listen(open?: (setting: string, listen: () => Promise<void>) => Promise<void>): Promise<void>;
   /** The ports that were bound, once listening. */
   readonly httpPort: number;
   readonly grpcPort: number;
@@ -97,10 +97,12 @@ export async function createApi(options: ApiOptions): Promise<Api> {
   const doors = options.doors?.((transport) => entranceOf(gate, certificate, shares, transport)) ?? [];
   return {
     queue,
-    async listen() {
+    async listen(open = (_setting, listen) => listen()) {
       await listener.listen();
-      await rpc.listen(options.sharePort ?? false);
-      for (const door of doors) await door.listen();
+      if (api.grpcEnabled) await open('api.grpcPort', () => rpc.listen(options.sharePort ?? false));
+      for (const door of doors)
+        if (door.transport !== 'redis' || api.redisEnabled)
+          await open(`api.${door.transport}Port`, () => door.listen());
     },
     get httpPort() {
       return listener.port;

@@ -1,6 +1,8 @@
 /** How client commands reach a running node: the calls of its HTTP API, and what both APIs have in common. */
+
 import { readFileSync } from 'node:fs';
 import { Agent, type Dispatcher, fetch } from 'undici';
+import { readVariable } from '../config/variables.js';
 import { visible } from '../ops/visible.js';
 import { CommandError, EXIT } from './exit.js';
 
@@ -90,7 +92,7 @@ export function address({ api }: ClientOptions, path: string): URL {
 }
 
 export function login(options: ClientOptions): Record<string, string> {
-  const user = options.user ?? process.env.LUMESH_USER;
+  const user = options.user ?? readVariable(process.env, 'LUMESH_USER');
   if (user && !user.includes(':')) throw new CommandError(EXIT.usage, '--user (or LUMESH_USER) must be name:password');
   return user ? { authorization: `Basic ${Buffer.from(user).toString('base64')}` } : {};
 }

@@ -2,6 +2,8 @@
 import { randomBytes, scryptSync } from 'node:crypto';
 import { Document } from 'yaml';
 import { type Loaded, loadConfig, type Origins } from '../config/load.js';
+import { ConfigError } from '../config/problems.js';
+import { isSecretName, redactUrls } from '../config/redact.js';
 import type { Config } from '../config/schema.js';
 import { settings } from '../config/settings.js';
 import { memoryBounds, memoryFor } from '../node/memory.js';
@@ -45,16 +47,18 @@ interface Shown {
 }
 
 /** Each setting once; those of list items once per item. */
-function* shown({ config, sources }: Loaded): Generator<Shown> {
+function* shown({ config, sources, secretPaths }: Loaded): Generator<Shown> {
   const bounds: Readonly<Record<string, number>> = { ...memoryBounds(config, memoryFor(1)) };
   for (const { path, expected, unit, doc, live, secret } of settings()) {
     for (const full of expand(path.split('.'), config, [])) {
       const value = valueAt(full, config);
       const dotted = full.join('.');
+      const hasLogin = [value].flat().some((item) => typeof item === 'string' && redactUrls(item) !== item);
+      const isSecret = secret || hasLogin || isSecretOption(full, config, secretPaths);
       yield {
         path: dotted,
         here: value === 0 ? bounds[dotted] : undefined,
-        value: value && (secret || isSecretOption(full, config)) ? SECRET : value,
+        value: value && isSecret ? SECRET : value,
         source: sources.get(dotted) ?? 'default',
         expected,
         unit,
@@ -65,11 +69,11 @@ function* shown({ config, sources }: Loaded): Generator<Shown> {
   }
 }
 
-/** Options of a server's script are secret where their names say so, or who wrote them put them into a file. */
-function isSecretOption(path: readonly string[], config: unknown): boolean {
+/** A script option is secret if it is read from a file, or if its name or its variable's name suggests a secret. */
+function isSecretOption(path: readonly string[], config: unknown, secretPaths: ReadonlySet<string>): boolean {
   if (path.at(-1) !== 'value') return false;
   const { name, valueFile } = valueAt(path.slice(0, -1), config) as Config['servers'][number]['options'][number];
-  return Boolean(valueFile) || /(secret|password)$/i.test(name);
+  return Boolean(valueFile) || isSecretName(name) || secretPaths.has(path.join('.'));
 }
 
 function valueAt(path: readonly string[], config: unknown): unknown {
@@ -84,10 +88,14 @@ function expand(parts: readonly string[], at: unknown, done: readonly string[]):
   return expand(rest, (at as Record<string, unknown>)?.[part], [...done, part]);
 }
 
-/** Only checks; throws ConfigError with every problem. */
-export function checkConfig(file: string, print: Print): void {
-  loadConfig({ file });
-  print(`${file} is fine`);
+/** Checks the settings and loads the scripts as `start` would. Throws ConfigError with every problem. */
+export async function checkConfig(origins: Origins, print: Print, warn: Print): Promise<void> {
+  const loaded = loadConfig(origins);
+  const { checkScripts } = await import('../node/check-script.js');
+  const { problems, warnings } = await checkScripts(loaded);
+  for (const warning of warnings) warn(`warning: ${warning}`);
+  if (problems.length > 0) throw new ConfigError(problems, loaded.files);
+  print(`${origins.file} is fine`);
 }
 
 /** A password's hash for `access.users[].passwordHash`: `scrypt$N$r$p$salt$hash`, salt and hash in base64 (RFC 7914). */

@@ -1,6 +1,8 @@
 /** `lumesh connect`: a WebSocket client for the terminal. What is typed is sent, what arrives is printed. */
+
 import { createInterface } from 'node:readline';
 import type { WebSocket } from 'ws';
+import { redactUrls } from '../config/redact.js';
 import { visible } from '../ops/visible.js';
 import { causeOf, hintOf, type TrustOptions } from './api-client.js';
 import { converse } from './conversation.js';
@@ -27,7 +29,7 @@ export async function connect(url: string, options: ConnectOptions, print: Print
     throw new CommandError(EXIT.usage, `"${url}" is no WebSocket address; expected ws://host:port/path`);
   let answers: Answers | undefined;
   const begun = (socket: WebSocket): undefined => {
-    tell(`connected to ${url}; each line you type is sent`);
+    tell(`connected to ${redactUrls(url)}; each line you type is sent`);
     const waiting = new Answers(options.wait * 1000, () => socket.close(NORMAL));
     answers = waiting;
     const lines = createInterface({ input: process.stdin });

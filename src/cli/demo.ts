@@ -14,13 +14,13 @@ type Print = (text: string) => void;
 const PORT_STEP = 10;
 
 /** Runs until Ctrl-C; then all nodes leave politely. Settings of the environment hold for all nodes: LUMESH_API_PORT=7789 moves their ports. */
-export async function demo(nodes: number, print: Print): Promise<void> {
+export async function demo(nodes: number, print: Print, file?: string): Promise<void> {
   if (nodes < 1 || nodes > 100) throw new CommandError(EXIT.usage, '--nodes must be 1 to 100');
-  const { config } = loadConfig({ file: process.env.LUMESH_CONFIG, env: process.env });
+  const { config } = loadConfig({ file, env: process.env });
   if (config.cluster.port === 0 && nodes > 1)
     throw new CommandError(EXIT.usage, 'cluster.port must not be 0: the nodes find each other by it');
   print(`starting ${nodes} nodes …`);
-  const family = new Family(nodes, config, print);
+  const family = new Family(nodes, config, print, file === undefined ? [] : [file]);
   onSignals({ leave: () => family.leave(), endNow: () => family.leave('SIGKILL') });
   try {
     const reports = await family.begin();
@@ -55,6 +55,7 @@ class Family {
     private readonly size: number,
     private readonly config: Config,
     private readonly print: Print,
+    private readonly fileArguments: readonly string[],
   ) {
     this.ended = new Promise((resolve) => {
       this.over = resolve;
@@ -95,7 +96,9 @@ class Family {
   /** `seeds`: the nodes that it joins. Fulfilled when it is ready; rejected when it ended before. */
   private launch(index: number, seeds: readonly number[]): Promise<Report> {
     // A group of its own, so that Ctrl-C reaches only us and the nodes leave one after the other, politely.
-    const child = fork(MAIN, ['start', ...flagsOf(index, seeds, this.config)], { detached: true });
+    const child = fork(MAIN, ['start', ...this.fileArguments, ...flagsOf(index, seeds, this.config)], {
+      detached: true,
+    });
     this.nodes[index] = child;
     return new Promise((resolve, reject) => {
       let ready = false;

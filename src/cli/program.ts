@@ -2,8 +2,11 @@
 import { Command, CommanderError, InvalidArgumentError, Option } from 'commander';
 import { configurationDoc } from '../config/doc.js';
 import { ConfigError } from '../config/problems.js';
+import { redactUrls } from '../config/redact.js';
+import { readVariable } from '../config/variables.js';
 import { InvariantError } from '../errors.js';
 import { version } from '../ops/version.js';
+import { configFile, fileArgument } from './config-file.js';
 import { checkConfig, hashPassword, printConfig } from './configure.js';
 import { demo } from './demo.js';
 import { CommandError, EXIT } from './exit.js';
@@ -45,7 +48,7 @@ function endWithReader(error: NodeJS.ErrnoException): void {
 function explain(error: unknown): number {
   if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT.done : EXIT.usage;
   const [code, text] = wordsOf(error);
-  process.stderr.write(`lumesh: ${text}\n`);
+  process.stderr.write(`lumesh: ${redactUrls(text)}\n`);
   return code;
 }
 
@@ -62,6 +65,8 @@ function program(): Command {
     .description('A clustered pub/sub gateway for long-lived connections.')
     .version(version)
     .exitOverride()
+    // An unknown option is echoed with its value, which may be a password.
+    .configureOutput({ outputError: (text, write) => write(redactUrls(text).replace(/(option '--[\w-]+)=.*'/, "$1'")) })
     .showHelpAfterError('(lumesh --help lists the commands)');
   nodes(root);
   clients(root);
@@ -92,8 +97,13 @@ function program(): Command {
   root
     .command('migrate')
     .description("write CONNMIX' configuration as one of lumesh, and say what its scripts would not find")
-    .argument('<file>', 'connmix.yaml')
-    .action(async (file) => (await import('./migrate.js')).migrate(file, print, tell));
+    .argument('[file]', 'connmix.yaml')
+    .option('--config <file>', 'the same as the file argument')
+    .action(async (given, options) => {
+      const file = fileArgument(given, options.config);
+      if (file === undefined) throw new CommandError(EXIT.usage, 'migrate needs a file: lumesh migrate connmix.yaml');
+      await (await import('./migrate.js')).migrate(file, print, tell);
+    });
   root
     .command('version')
     .description('print the version')
@@ -102,29 +112,30 @@ function program(): Command {
 }
 
 function nodes(root: Command): void {
-  root
-    .command('start')
+  withConfigFile(root.command('start'))
     .description('run one node')
-    .argument('[file]', 'YAML file with the settings, also as --config')
-    .option('--config <file>', 'YAML file with the settings', process.env.LUMESH_CONFIG)
     .option('--set <path=value>', 'set one setting, such as cluster.port=6788 (repeatable)', collect, [])
     .option('--workers <n>', 'run so many nodes that share the client and API ports', atLeastOne, 1)
-    .action(async (file, options, command) => {
-      if (file && command.getOptionValueSource('config') === 'cli')
-        throw new CommandError(EXIT.usage, `which file: ${file}, or --config ${options.config}?`);
-      await (await import('./start.js')).start(file ? { ...options, config: file } : options);
-    });
-  root
-    .command('demo')
+    .action(async (file, options) =>
+      (await import('./start.js')).start({ ...options, config: configFile(file, options.config) }),
+    );
+  withConfigFile(root.command('demo'))
     .description('run three nodes on this machine and print what to try')
     .option('--nodes <n>', 'how many nodes', count, 3)
-    .action((options) => demo(options.nodes, print));
+    .action((file, options) => demo(options.nodes, print, configFile(file, options.config)));
+}
+
+function withConfigFile(command: Command): Command {
+  return command
+    .argument('[file]', 'YAML configuration file (default: LUMESH_CONFIG, or ./lumesh.yaml if it exists)')
+    .option('--config <file>', 'the same as the file argument');
 }
 
 function clients(root: Command): void {
+  const api = readVariable(process.env, 'LUMESH_API') || 'http://127.0.0.1:6789';
   const client = (name: string, does: string) =>
     trust(root.command(name).description(does))
-      .option('--api <url>', 'the node to ask', process.env.LUMESH_API || 'http://127.0.0.1:6789')
+      .addOption(new Option('--api <url>', 'the node to ask').default(api, redactUrls(api)))
       .option('--user <name:password>', 'login (or LUMESH_USER)')
       .option('--timeout <seconds>', 'how long the node may take to answer', seconds, 10)
       .option('--json', 'for machines');
@@ -199,20 +210,23 @@ function trust(command: Command): Command {
 
 function configuration(root: Command): void {
   const config = root.command('config').description('look at the configuration');
-  config
-    .command('print')
+  withConfigFile(config.command('print'))
     .description('every setting with value, source, unit, bounds and doc')
-    .option('--config <file>', 'YAML file with the settings', process.env.LUMESH_CONFIG)
     .option('--set <path=value>', 'set one setting (repeatable)', collect, [])
-    .option('--json', 'for machines')
-    .action((options) =>
-      printConfig({ file: options.config, env: process.env, flags: options.set }, options.json ?? false, print),
-    );
-  config
-    .command('check')
-    .description('only check a file')
-    .argument('<file>')
-    .action((file) => checkConfig(file, print));
+    .option('--json', 'print JSON')
+    .action((given, options) => {
+      const file = configFile(given, options.config);
+      printConfig({ file, env: process.env, flags: options.set }, options.json ?? false, print);
+    });
+  withConfigFile(config.command('check'))
+    .description('check the configuration and load its scripts, without starting a node')
+    .option('--set <path=value>', 'set one setting (repeatable)', collect, [])
+    .action(async (given, options) => {
+      const file = configFile(given, options.config);
+      if (file === undefined)
+        throw new CommandError(EXIT.usage, 'no configuration file to check: name one, or create ./lumesh.yaml');
+      await checkConfig({ file, env: process.env, flags: options.set }, print, tell);
+    });
   config
     .command('docs', { hidden: true })
     .description('write docs/configuration.md to standard output')

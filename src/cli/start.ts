@@ -36,6 +36,11 @@ export async function start(options: StartOptions): Promise<void> {
       siblings,
       processes: Number(sharing ?? 1),
     });
+    if (loaded.file === undefined)
+      node.log.info(
+        'no configuration file is in use; settings have their defaults unless a variable or flag sets them',
+      );
+    else node.log.info('using configuration file', { file: loaded.file });
     takeOverChanges(origins, loaded, node);
     endOnBugs(node);
     await life.of(node);

@@ -1,6 +1,6 @@
 /** The settings of the back ends' side: the API's ports, and who may use it. Part of schema.ts. */
 import * as z from 'zod';
-import { file, flag, integer, port, SECRET_FILE, secret, serverTls, text } from './fields.js';
+import { file, flag, integer, origin, port, SECRET_FILE, secret, serverTls, text } from './fields.js';
 
 const apiHttp = z.strictObject({
   maxConnections: integer('HTTP connections at the same time; one more is closed.', 10000, 1, 1000000, 'connections'),
@@ -39,7 +39,15 @@ export const api = z.strictObject({
   bind: text('Address of the HTTP, WebSocket and gRPC API.', '127.0.0.1'),
   port: port('Port of the HTTP and WebSocket API, the console, metrics and health.', 6789),
   grpcPort: port('Port of the gRPC API, and over HTTP/1.1 of discovery for clients of CONNMIX.', 6787),
+  grpcEnabled: flag(
+    'Whether to open `grpcPort`. If that port is not set and its default is in use, the node starts without it.',
+    true,
+  ),
   redisPort: port('Port of the Redis door: Redis Pub/Sub over RESP, see docs/redis.md.', 6786),
+  redisEnabled: flag(
+    'Whether to open `redisPort`. If that port is not set and its default is in use, the node starts without it.',
+    true,
+  ),
   redisCluster: flag(
     'The Redis door says that it is a Redis Cluster whose slots are all on this node, at the address by which its client reached it: for clients that are set up for one. Others may ask as well (StackExchange.Redis, rueidis), and then go by that address.',
     false,
@@ -116,12 +124,9 @@ export const api = z.strictObject({
     .meta({
       doc: 'Names under which a node without users may be called, beside addresses and localhost: others could be a page that gives its own name this address (DNS rebinding). *: any.',
     }),
-  origins: z
-    .array(z.string().regex(/^https?:\/\/[^\s/]+$/, 'an origin such as https://console.example.com'))
-    .default([])
-    .meta({
-      doc: 'Other origins whose web pages may call the API from a browser (CORS). Empty: only the console of the node itself.',
-    }),
+  origins: z.array(origin()).default([]).meta({
+    doc: 'Other origins whose web pages may call the API from a browser (CORS). Empty: only the console of the node itself.',
+  }),
   tracing: flag(
     'Publishes of callers that are traced (W3C `traceparent`), scripts among them, become spans for the OpenTelemetry SDK that the process was started with (docs/operations.md).',
     false,

@@ -20,6 +20,7 @@ export function brokenRules(config: Config): BrokenRule[] {
   ports(config, say);
   histories(config, say);
   proxies(config, say);
+  pemFiles(config, say);
   return broken;
 }
 
@@ -157,8 +158,8 @@ function ports({ cluster, api, servers }: Config, say: Say): void {
   };
   claim('cluster.port', cluster.port);
   claim('api.port', api.port);
-  claim('api.grpcPort', api.grpcPort);
-  claim('api.redisPort', api.redisPort);
+  if (api.grpcEnabled) claim('api.grpcPort', api.grpcPort);
+  if (api.redisEnabled) claim('api.redisPort', api.redisPort);
   for (const [i, server] of servers.entries()) claim(`servers.${i}.port`, server.port);
 }
 
@@ -166,6 +167,18 @@ function proxies({ trustedProxies }: Config, say: Say): void {
   for (const [i, text] of trustedProxies.entries()) {
     const problem = proxyProblem(text);
     if (problem !== null) say(`trustedProxies.${i}`, problem);
+  }
+}
+
+/** A private key that is given in place of its file name would otherwise appear in the error about the missing file. */
+function pemFiles({ cluster, api, servers }: Config, say: Say): void {
+  const groups = { cluster, api, ...Object.fromEntries(servers.map((server, i) => [`servers.${i}`, server])) };
+  for (const [path, { tls }] of Object.entries(groups)) {
+    for (const [name, file] of Object.entries(tls)) {
+      // LS0tLS1CRUdJT is the Base64 form of the same marker.
+      if (/-----BEGIN|^LS0tLS1CRUdJT/.test(String(file)))
+        say(`${path}.tls.${name}`, 'expected the name of a PEM file, not its content');
+    }
   }
 }
 

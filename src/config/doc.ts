@@ -14,11 +14,14 @@ servers:
   - port: 6790
 \`\`\`
 
-- Environment: the path in upper case with \`_\` between its parts, \`LUMESH_CLUSTER_SEEDS=a:6788,b:6788\`; items of a list by
-  index, \`LUMESH_SERVERS_0_PORT=7000\`. Where no list is given, that changes an item of the default one.
+- The file is the one named by \`FILE\`, \`--config FILE\` or \`LUMESH_CONFIG\`, or else \`./lumesh.yaml\`. It may be UTF-8 or UTF-16.
+- Values in the file may contain \`\${NAME}\` and \`\${NAME:-default}\`; write \`$\${\` for a literal \`\${\`. An unset variable is an error.
+- Durations may have a unit (\`10s\`, \`5m\`, \`1h\`), and so may sizes (\`64MB\`, \`2MiB\`; both are powers of 1024).
+- A variable's name is the setting's path in upper case, such as \`LUMESH_CLUSTER_SEEDS=a:6788,b:6788\` or \`LUMESH_DRAIN_SECONDS=5\`. An empty
+  variable is unset. An index selects a list item, or an item of the default list: \`LUMESH_SERVERS_0_PORT=7000\`.
 - Without \`servers\` there are two: WebSocket on 6790, and clients of Centrifugo on 6791 ([centrifugo.md](centrifugo.md)).
 - Flags: \`--set cluster.seeds=a:6788,b:6788 --set servers.0.port=7000\`.
-- \`lumesh config print\` shows every setting with its value and where it came from, as a file to begin with; \`lumesh config check FILE\` only checks.
+- \`lumesh config print\` shows every setting with its value and where it came from, as a file to begin with; \`lumesh config check FILE\` checks the settings and loads the scripts.
 - Unknown settings, wrong types and broken rules are reported all at once; the process exits with 2 and nothing has started.
 - Every secret has a \`…File\` twin that names a file with it (of the two the later source wins), keys of tokens in \`servers.0.options.0.valueFile\`. Secrets are never printed or logged.
 - *live* settings are taken over on SIGHUP or when the file changes; a broken file changes nothing and the log says why.

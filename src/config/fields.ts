@@ -10,6 +10,10 @@ export interface SettingDoc {
   readonly live?: boolean;
   /** Never printed or logged. */
   readonly secret?: boolean;
+  /** The name that the setting had in an earlier release, which is still accepted. */
+  readonly formerly?: string;
+  /** The documented spelling of enum values that are stored under another one. Both spellings are accepted. */
+  readonly shownAs?: Readonly<Record<string, string>>;
 }
 
 export function integer(doc: string, fallback: number, min: number, max: number, unit?: string) {
@@ -29,11 +33,14 @@ const PORT = /(?:[1-9][0-9]{0,3}|[1-5][0-9]{4}|6[0-4][0-9]{3}|65[0-4][0-9]{2}|65
 /** IPv6 in brackets. */
 export const HOST_PORT = new RegExp(`^(\\[[0-9a-fA-F:.]+\\]|[^\\s:[\\]]+):${PORT}$`);
 export const hostPort = () => z.string().regex(HOST_PORT, 'host:port with a port of 1 to 65535');
+/** An origin in any letter case, with wildcards or a trailing slash; net/origins.ts matches it. */
+export const origin = () =>
+  z.string().regex(/^https?:\/\/[^\s/]+\/?$/i, 'an origin such as https://app.example.com or https://*.example.com');
 /** Holds a secret that is live. */
 export const liveFile = (doc: string) => z.string().default('').meta({ doc, live: true });
 
 export const SECRET_FILE =
-  'A file that holds the secret; its last line break is not part of it. Instead of the setting without "File".';
+  'A file that holds the secret; blank lines around it are ignored. Use it instead of the setting without "File".';
 
 export function serverTls(who: string) {
   return z

@@ -3,15 +3,22 @@
  * valid configuration comes out or a ConfigError with every problem; no default ever replaces a wrong value.
  */
 import { existsSync, readFileSync } from 'node:fs';
+import { isIPv6 } from 'node:net';
 import { dirname, resolve } from 'node:path';
-import { parse as parseYaml, YAMLParseError } from 'yaml';
-import type { z } from 'zod';
 import { brokenRules } from './broken-rules.js';
+import { PREFIX, pathOfVariable, unknownVariable } from './environment.js';
 import { type Stamps, stampOf } from './file-changes.js';
 import { isLinkVariable } from './link-variables.js';
-import { ConfigError, fromZod, nearest, type Problem, unknownKey } from './problems.js';
+import { fromText, isTree, type NormalizeContext, normalize, type Tree } from './normalize.js';
+import { ConfigError, fromZod, type Problem, safeKey, unknownKey } from './problems.js';
+import { isSecretName } from './redact.js';
+import { parseBoolean } from './scalars.js';
 import { type Config, schema } from './schema.js';
-import { defaultItems, isArray, isObject, schemaAt } from './settings.js';
+import { readSecretFiles } from './secret-files.js';
+import { currentPath, defaultItems, isArray, isRequiredSecret, schemaAt } from './settings.js';
+import { decodeText } from './text-file.js';
+import { type Environment, expandVariables, readVariable, WHOLE_REFERENCE } from './variables.js';
+import { parseYaml } from './yaml.js';
 
 export interface Loaded {
   readonly config: Config;
@@ -21,12 +28,16 @@ export interface Loaded {
   readonly folder: string;
   /** Everything that was read for it, and the certificates that it names: a change of one of them is a change of the configuration. */
   readonly files: Stamps;
+  /** The absolute path of the configuration file, if there is one. */
+  readonly file?: string;
+  /** Paths of the settings that were expanded from a variable whose name suggests a secret. */
+  readonly secretPaths: ReadonlySet<string>;
 }
 
 export interface Origins {
   /** YAML file; undefined for none. */
   readonly file?: string;
-  readonly env?: Readonly<Record<string, string | undefined>>;
+  readonly env?: Environment;
   /** `path=value` of each --set. */
   readonly flags?: readonly string[];
   /** Settings given by a program instead of a file. */
@@ -43,161 +54,210 @@ export type DeepPartial<T> = T extends readonly (infer Item)[]
 /** Variables that start with LUMESH_ and are no settings. */
 const OTHER_VARIABLES = new Set(['LUMESH_USER', 'LUMESH_API', 'LUMESH_CONFIG']);
 
+/** Options of the bundled scripts that are booleans. The values of other options reach the script as they are written. */
+const BOOLEAN_OPTIONS: ReadonlySet<unknown> = new Set(['client_publish']);
+
 /** Loads and checks. Throws ConfigError with all problems. */
 export function loadConfig(origins: Origins): Loaded {
-  const problems: Problem[] = [];
-  const sources = new Map<string, string>();
   const files = new Map<string, string>();
-  const see = (path: string) => files.set(path, stampOf(path));
-  if (origins.file) see(resolve(origins.file));
-  const tree = origins.file ? readFile(origins.file, sources, problems) : given(origins.settings, sources);
-  // In the order of their names: a list comes before what is said of one of its items, wherever each stands in the environment.
-  for (const [name, value] of Object.entries(origins.env ?? {}).sort()) {
-    if (!name.startsWith('LUMESH_') || OTHER_VARIABLES.has(name) || value === undefined) continue;
-    if (isLinkVariable(name, value, origins.env ?? {})) continue;
-    const path = pathOfVariable(name);
-    if (typeof path === 'string') problems.push({ path: name, source: 'environment', text: path });
-    else put(tree, path, value, name, sources, problems);
-  }
-  for (const given of origins.flags ?? []) {
-    const cut = given.indexOf('=');
-    if (cut < 1)
-      problems.push({ path: given, source: '--set', text: 'expected path=value, such as cluster.port=6788' });
-    else put(tree, given.slice(0, cut).split('.'), given.slice(cut + 1), '--set', sources, problems);
-  }
+  const watch = (path: string) => void files.set(path, stampOf(path));
+  const file = origins.file ? resolve(origins.file) : undefined;
+  const layers = new Layers(origins.env ?? {});
+  if (file !== undefined) watch(file);
+  if (origins.file) layers.addFile(origins.file);
+  else layers.addSettings(origins.settings ?? {});
+  layers.addEnvironment();
+  for (const flag of origins.flags ?? []) layers.addFlag(flag);
+
+  const { tree, sources, problems, secretPaths } = layers;
   const sourceOf = (path: string) =>
     sources.get(path) ?? nearestSource(path, sources) ?? origins.file ?? (origins.settings ? 'createNode' : 'default');
-  const folder = resolve(origins.file ? dirname(origins.file) : '.');
-  readSecrets(tree, '', folder, sourceOf, problems, see);
+  const report = (parts: readonly string[], text: string) =>
+    void problems.push({ path: parts.join('.'), source: sourceOf(parts.join('.')), text });
+  const folder = file === undefined ? resolve('.') : dirname(file);
+  readSecretFiles(tree, [], { folder, watch, report });
+  completeSeeds(tree);
+  convertBooleanOptions(tree, report);
   const parsed = schema.safeParse(tree);
-  if (!parsed.success) problems.push(...fromZod(parsed.error.issues, tree, sourceOf));
-  else problems.push(...brokenRules(parsed.data).map((rule) => ({ ...rule, source: sourceOf(rule.path) })));
+  // A value that could not be expanded is missing from the tree, which must not be reported as a second problem.
+  const reported = new Set(problems.map(({ path }) => path));
+  const found = parsed.success
+    ? brokenRules(parsed.data).map((rule) => ({ ...rule, source: sourceOf(rule.path) }))
+    : fromZod(parsed.error.issues, tree, sourceOf, secretPaths);
+  problems.push(...found.filter(({ path }) => !reported.has(path)));
   if (!parsed.success || problems.length > 0) throw new ConfigError(problems, files);
-  certificateFiles(parsed.data).forEach(see);
-  return { config: parsed.data, sources, folder, files };
+  certificateFiles(parsed.data).forEach(watch);
+  return { config: parsed.data, sources, folder, files, file, secretPaths };
 }
 
-/** A copy of what a program gave, to be completed; its own object stays as it is. */
-function given(settings: DeepPartial<Config> | undefined, sources: Map<string, string>): Record<string, unknown> {
-  const tree = structuredClone(settings ?? {}) as Record<string, unknown>;
-  note(tree, '', 'createNode', sources);
-  return tree;
-}
+/** Merges the sources of a configuration. A later source overrides an earlier one. */
+class Layers {
+  tree: Tree = {};
+  readonly sources = new Map<string, string>();
+  readonly problems: Problem[] = [];
+  readonly secretPaths = new Set<string>();
+  /** Variables that values refer to. They need not be settings, even if their names begin with LUMESH_. */
+  private readonly referenced = new Set<string>();
+  /** How each path was spelled in the flags, to detect a setting that is given under both of its names. */
+  private readonly flagSpellings = new Map<string, string>();
 
-/** YAML reads `0123` as 123, but it may be a secret without quotes: it stays text here, and is refused where a number belongs. */
-const ZERO_FIRST = {
-  tag: 'tag:yaml.org,2002:str',
-  default: true,
-  test: /^[-+]?0[0-9]+$/,
-  resolve: (text: string) => text,
-};
-const readYaml = (text: string): unknown => parseYaml(text, { customTags: (tags) => [ZERO_FIRST, ...tags] });
+  constructor(private readonly env: Environment) {}
 
-function readFile(file: string, sources: Map<string, string>, problems: Problem[]): Record<string, unknown> {
-  if (!existsSync(file)) {
-    problems.push({ path: '', source: file, text: 'no such file' });
-    return {};
-  }
-  try {
-    // A line may end with a carriage return alone (YAML 1.2, 5.4), which the library takes for a part of a comment.
-    const text = readFileSync(file, 'utf8').replace(/\r(?!\n)/g, '\n');
-    // An empty file is rather one that is being written than a wish for all defaults; a comment is enough to say that.
-    if (text.trim() === '') {
-      problems.push({ path: '', source: file, text: 'is empty, expected settings as "name: value"' });
-      return {};
+  addFile(file: string): void {
+    const fail = (text: string) => void this.problems.push({ path: '', source: file, text });
+    if (!existsSync(file)) return fail('no such file');
+    let given: unknown;
+    try {
+      const text = decodeText(readFileSync(file));
+      // An empty file is probably still being written. A file with only a comment selects all defaults.
+      if (text.trim() === '') return fail('is empty, expected settings as "name: value"');
+      given = parseYaml(text) ?? {};
+    } catch (error) {
+      const { message } = error as Error;
+      return fail(`cannot be read${message.startsWith('at line') ? '' : ':'} ${message}`);
     }
-    const tree = readYaml(text) ?? {};
-    if (typeof tree !== 'object' || Array.isArray(tree)) {
-      problems.push({ path: '', source: file, text: 'expected settings as "name: value"' });
-      return {};
-    }
-    leaveOutEmpty(tree as Record<string, unknown>, []);
-    note(tree as Record<string, unknown>, '', file, sources);
-    return tree as Record<string, unknown>;
-  } catch (error) {
-    const where = error instanceof YAMLParseError && error.linePos ? ` at line ${error.linePos[0].line}` : '';
-    problems.push({
-      path: '',
-      source: file,
-      text: `cannot be read${where}: ${(error as Error).message.split('\n')[0]}`,
-    });
-    return {};
+    if (!isTree(given)) return fail('expected settings as "name: value"');
+    this.addTree(given, file, () => true);
   }
-}
 
-/** `password:` and `users:` with nothing behind them are an empty text, list or group: as if they were not there. */
-function leaveOutEmpty(tree: Record<string, unknown>, path: readonly string[]): void {
-  for (const [key, value] of Object.entries(tree)) {
-    const full = [...path, key];
-    if (value !== null && typeof value === 'object') leaveOutEmpty(value as Record<string, unknown>, full);
-    else if (value === null && !Array.isArray(tree)) {
-      const { node, unknown } = schemaAt(full);
-      if (unknown === null && (node.def.type === 'string' || isArray(node) || isObject(node))) delete tree[key];
-    }
+  /** The values of a program are never expanded, and its object is not modified. */
+  addSettings(settings: object): void {
+    this.addTree(structuredClone(settings), 'createNode', () => false);
   }
-}
 
-/** Remembers where a value came from, and each part of it. */
-function note(value: unknown, path: string, source: string, sources: Map<string, string>): void {
-  if (path !== '') sources.set(path, source);
-  if (value === null || typeof value !== 'object') return;
-  for (const [key, child] of Object.entries(value)) note(child, path ? `${path}.${key}` : key, source, sources);
-}
-
-/** LUMESH_SERVERS_0_PORT → servers.0.port by walking the schema; a text says what is unknown. */
-function pathOfVariable(name: string): string[] | string {
-  const path: string[] = [];
-  const parts = name.slice('LUMESH_'.length).split('_');
-  for (const part of parts) {
-    const { node } = schemaAt(path);
-    if (isObject(node)) {
-      const known = Object.keys(node.shape);
-      const key = known.find((k) => k.toUpperCase() === part);
-      if (!key) {
-        const variable = (k: string) => ['LUMESH', ...path, k].join('_').toUpperCase();
-        const near = nearest(part, known);
-        const meant = near && [variable(near), ...parts.slice(path.length + 1)].join('_');
-        return `unknown variable; ${meant ? `did you mean ${meant}?` : `known: ${known.map(variable).join(', ')}`}`;
+  addEnvironment(): void {
+    const variables = Object.keys(this.env)
+      .filter((name) => name.startsWith(PREFIX) && !OTHER_VARIABLES.has(name) && this.env[name] !== undefined)
+      .map((name) => ({ name, value: readVariable(this.env, name), path: pathOfVariable(name) }))
+      .filter(({ name, value }) => !isLinkVariable(name, value, this.env));
+    // Sorting by path sets a list before its items, and an option's name before its value.
+    const order = ({ name, path }: (typeof variables)[number]) => path?.join('.') ?? `~${name}`;
+    variables.sort((a, b) => (order(a) < order(b) ? -1 : order(a) > order(b) ? 1 : a.name < b.name ? -1 : 1));
+    const seen = new Map<string, string>();
+    for (const { name, value, path } of variables) {
+      if (path === null) {
+        if (value !== '' && !this.referenced.has(name))
+          this.problems.push({ path: name, source: 'environment', text: unknownVariable(name) });
+      } else if (value !== '' || this.keepsEmpty(path)) {
+        const dotted = path.join('.');
+        const other = seen.get(dotted);
+        seen.set(dotted, name);
+        if (other === undefined) this.set(path, value, name);
+        else
+          this.problems.push({ path: dotted, source: name, text: `both ${other} and ${name} are set; set only one` });
       }
-      path.push(key);
-    } else path.push(part);
-  }
-  return path;
-}
-
-/** Sets one text value at a path, as the type that stands there. */
-function put(
-  tree: Record<string, unknown>,
-  path: readonly string[],
-  value: string,
-  source: string,
-  sources: Map<string, string>,
-  problems: Problem[],
-): void {
-  const { node, unknown, known } = schemaAt(path);
-  const dotted = path.join('.');
-  if (unknown !== null) {
-    problems.push({ path: dotted, source, text: unknownKey(unknown, known) });
-    return;
-  }
-  let at = tree as Record<string, unknown> | unknown[];
-  for (let i = 0; i < path.length - 1; i++) {
-    const slot = at as Record<string, unknown>;
-    if (slot[path[i]] === null || typeof slot[path[i]] !== 'object') {
-      const here = path.slice(0, i + 1);
-      // One item is changed by its index: the others stay what they are by default.
-      slot[path[i]] = isArray(schemaAt(here).node) ? defaultItems(here) : {};
     }
-    at = slot[path[i]] as Record<string, unknown>;
   }
-  if (value !== '') replaceTwin(at as Record<string, unknown>, path, source, sources);
-  const read = fromText(node, value);
-  (at as Record<string, unknown>)[path[path.length - 1]] = read;
-  for (const known of [...sources.keys()]) if (known.startsWith(`${dotted}.`)) sources.delete(known);
-  note(read, dotted, source, sources);
+
+  addFlag(flag: string): void {
+    const source = '--set';
+    const cut = flag.indexOf('=');
+    const spelling = flag.slice(0, cut);
+    if (cut < 1 || safeKey(spelling) !== spelling) {
+      this.problems.push({ path: safeKey(flag), source, text: 'expected path=value, such as cluster.port=6788' });
+      return;
+    }
+    const path = currentPath(spelling.split('.'));
+    const dotted = path.join('.');
+    const { unknown, known } = schemaAt(path);
+    const other = this.flagSpellings.get(dotted) ?? spelling;
+    this.flagSpellings.set(dotted, spelling);
+    if (unknown !== null) this.problems.push({ path: dotted, source, text: unknownKey(unknown, known) });
+    else if (other === spelling) this.set(path, flag.slice(cut + 1), source);
+    else
+      this.problems.push({ path: dotted, source, text: `both ${other} and ${spelling} are set; set only ${dotted}` });
+  }
+
+  /**
+   * An empty variable is unset, except where that could open a listener: an option that the environment names would inherit the
+   * value of the option that it replaces, and a token key that no other source provides would turn authentication off.
+   */
+  private keepsEmpty(path: readonly string[]): boolean {
+    const { type, node } = schemaAt(path);
+    if (node.def.type === 'union') return kindOf(this.sources.get([...path.slice(0, -1), 'name'].join('.'))) === PREFIX;
+    const dotted = path.join('.');
+    const hasFile = Object.keys(this.env).some(
+      (name) => readVariable(this.env, name) !== '' && pathOfVariable(name)?.join('.') === `${dotted}File`,
+    );
+    return isRequiredSecret(type) && !hasFile && !this.sources.has(dotted) && !this.sources.has(`${dotted}File`);
+  }
+
+  private addTree(given: object, source: string, expands: (text: string) => boolean): void {
+    this.tree = normalize(schema, given, [], this.context(source, expands)) as Tree;
+    note(this.tree, [], source, this.sources);
+  }
+
+  private set(path: readonly string[], text: string, source: string): void {
+    const { type, node } = schemaAt(path);
+    const isPlain = !WHOLE_REFERENCE.test(text);
+    // The shell has expanded these values already. Only a value that is nothing but a reference cannot be meant literally.
+    const context = this.context(source, (value) => WHOLE_REFERENCE.test(value));
+    const value = normalize(type, isPlain ? fromText(node, text) : text, path, context);
+    if (value === undefined) return;
+    let group = this.tree;
+    for (const [i, key] of path.slice(0, -1).entries()) {
+      if (group[key] === null || typeof group[key] !== 'object') {
+        const here = path.slice(0, i + 1);
+        // Setting one item by its index leaves the other default items in place.
+        group[key] = isArray(schemaAt(here).node) ? defaultItems(here) : {};
+      }
+      group = group[key] as Tree;
+    }
+    if (text !== '') replaceTwin(group, path, source, this.sources);
+    group[path[path.length - 1]] = value;
+    const below = `${path.join('.')}.`;
+    for (const known of [...this.sources.keys()]) if (known.startsWith(below)) this.sources.delete(known);
+    note(value, path, source, this.sources);
+  }
+
+  private context(source: string, expands: (text: string) => boolean): NormalizeContext {
+    const report = (path: readonly string[], text: string) =>
+      void this.problems.push({ path: path.join('.'), source, text });
+    const expand = (value: string, path: readonly string[]) => {
+      if (!expands(value)) return value;
+      const { text, names, errors } = expandVariables(value, this.env);
+      for (const name of names) this.referenced.add(name);
+      if (names.some(isSecretName)) this.secretPaths.add(path.join('.'));
+      for (const error of errors) report(path, error);
+      return errors.length === 0 ? text : undefined;
+    };
+    return { expand, report };
+  }
 }
 
-const kindOf = (source: string): string => /^(LUMESH_|--set)/.exec(source)?.[0] ?? 'file';
+/** Records the source of a value and of each of its parts. */
+function note(value: unknown, path: readonly string[], source: string, sources: Map<string, string>): void {
+  if (path.length > 0) sources.set(path.join('.'), source);
+  if (value === null || typeof value !== 'object' || schemaAt(path).unknown !== null) return;
+  for (const [key, child] of Object.entries(value)) note(child, [...path, key], source, sources);
+}
+
+/** Splits comma-separated seeds, and gives a seed without a port this node's own `cluster.port`. */
+function completeSeeds({ cluster }: Tree): void {
+  if (!isTree(cluster) || !Array.isArray(cluster.seeds)) return;
+  const port = (typeof cluster.port === 'number' && cluster.port) || schema.shape.cluster.parse(undefined).port;
+  const complete = (seed: string): string => {
+    if (/^(\[[^\]]+\]|[^:]*[^:\d][^:]*)$/.test(seed)) return `${seed}:${port}`;
+    // In fd00::1:6788 the last group may be a port, so that form needs brackets.
+    return isIPv6(seed) && !/:\d{4}$/.test(seed) ? `[${seed}]:${port}` : seed;
+  };
+  cluster.seeds = cluster.seeds.flatMap((seeds: unknown) =>
+    typeof seeds === 'string' ? seeds.split(',').map((seed) => complete(seed.trim())) : [seeds],
+  );
+}
+
+function convertBooleanOptions({ servers }: Tree, report: NormalizeContext['report']): void {
+  for (const [i, server] of Array.isArray(servers) ? servers.entries() : []) {
+    for (const [k, option] of Array.isArray(server?.options) ? (server.options as unknown[]).entries() : []) {
+      if (!isTree(option) || !BOOLEAN_OPTIONS.has(option.name) || option.value === undefined) continue;
+      option.value = option.value === '' ? false : parseBoolean(option.value);
+      if (option.value === undefined)
+        report(['servers', `${i}`, 'options', `${k}`, 'value'], `the option ${option.name} must be true or false`);
+    }
+  }
+}
+
+const kindOf = (source = ''): string => /^(LUMESH_|--set)/.exec(source)?.[0] ?? 'file';
 
 /** A secret and the file that holds it are one setting: where a later source names one of them, an earlier one's other is over. */
 function replaceTwin(
@@ -213,76 +273,6 @@ function replaceTwin(
   if (its === undefined || kindOf(its) === kindOf(source)) return;
   delete group[twin];
   sources.delete(dotted);
-}
-
-/** A value given as text: numbers and booleans by type, lists by commas, structures as YAML. What does not fit stays text for the schema to refuse. */
-function fromText(node: z.ZodType, value: string): unknown {
-  const type = node.def.type;
-  if (type === 'number' && value.trim() !== '' && Number.isFinite(Number(value))) return Number(value);
-  if ((type === 'boolean' || type === 'union') && (value === 'true' || value === 'false')) return value === 'true';
-  // An option of a server, perhaps a secret: `0123` and `1e5` are texts, and so is what YAML would take for more than that.
-  if (type === 'union') return /^[-.0-9]+$/.test(value) && String(Number(value)) === value ? Number(value) : value;
-  const items = value
-    .split(',')
-    .map((item) => item.trim())
-    .filter((item) => item !== '');
-  const isYaml = isArray(node) && /^\s*\[/.test(value) && !areItems(node.element as z.ZodType, items);
-  if (isObject(node) || isYaml) {
-    try {
-      return readYaml(value);
-    } catch {
-      return value;
-    }
-  }
-  return isArray(node) ? items : value;
-}
-
-/** A list that begins with "[" may be YAML, or its first item does: "[fd00::11]:6788". */
-function areItems(element: z.ZodType, items: readonly string[]): boolean {
-  return !element.safeParse('[').success && items.every((item) => element.safeParse(item).success);
-}
-
-/** The setting that a `…File` beside it stands for; null for other names. */
-function filledBy(key: string, group: string): string | null {
-  const plain = /^(.+)File$/.exec(key)?.[1] ?? '';
-  const { node, unknown } = schemaAt(group === '' ? [] : group.split('.'));
-  return unknown === null && isObject(node) && Object.hasOwn(node.shape, plain) ? plain : null;
-}
-
-/** Fills every secret that has a `…File` twin from that file, and tells of the files. */
-function readSecrets(
-  value: unknown,
-  path: string,
-  folder: string,
-  sourceOf: (path: string) => string,
-  problems: Problem[],
-  see: (path: string) => void,
-): void {
-  if (value === null || typeof value !== 'object') return;
-  const tree = value as Record<string, unknown>;
-  for (const [key, child] of Object.entries(tree)) {
-    const full = path ? `${path}.${key}` : key;
-    const plain = filledBy(key, path);
-    if (plain === null) readSecrets(child, full, folder, sourceOf, problems, see);
-    else if (typeof child === 'string' && child !== '') {
-      const source = sourceOf(full);
-      see(resolve(folder, child));
-      if (tree[plain] !== undefined && tree[plain] !== '')
-        problems.push({ path: full, source, text: `set either this or ${plain}, not both` });
-      else {
-        try {
-          // Editors on Windows begin a file with a byte order mark.
-          tree[plain] = readFileSync(resolve(folder, child), 'utf8').replace(/^\ufeff|\r?\n$/g, '');
-          // An empty file is rather a secret that has not arrived than the wish for none.
-          if (tree[plain] === '' && plain !== 'previousSecret') throw new Error('it is empty');
-        } catch (error) {
-          problems.push({ path: full, source, text: `${child} cannot be read: ${(error as Error).message}` });
-          // Something stands there, or the rules would miss it and say so, too.
-          tree[plain] = '?';
-        }
-      }
-    }
-  }
 }
 
 function certificateFiles({ cluster, api, servers }: Config): string[] {

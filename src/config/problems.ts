@@ -1,7 +1,9 @@
 /** What is wrong with a configuration, all of it at once, each with path, value and what was expected. */
 import type { z } from 'zod';
 import type { Stamps } from './file-changes.js';
-import { expectedOf, schemaAt } from './settings.js';
+import { redactUrls } from './redact.js';
+import { unitHint } from './scalars.js';
+import { expectedOf, mayHoldSecret, metaOf, schemaAt } from './settings.js';
 
 export interface Problem {
   /** `servers.0.port`; empty for the whole file. */
@@ -13,13 +15,19 @@ export interface Problem {
 
 /** A configuration that cannot be used. Nothing has been started. */
 export class ConfigError extends Error {
+  readonly problems: readonly Problem[];
+
   constructor(
-    readonly problems: readonly Problem[],
-    /** What was read for it. */
+    problems: readonly Problem[],
+    /** The files that were read for the configuration. */
     readonly files: Stamps,
   ) {
-    super(problems.map((p) => `  ${p.path || '(configuration)'}: ${p.text} [${p.source}]`).join('\n'));
+    const redacted = problems.map((problem) => ({ ...problem, text: redactUrls(problem.text) }));
+    super(redacted.map((p) => `  ${p.path || '(configuration)'}: ${p.text} [${p.source}]`).join('\n'));
     this.name = 'ConfigError';
+    this.problems = redacted;
+    // Printing the error must not show a secret that was given as a file name.
+    Object.defineProperty(this, 'files', { enumerable: false });
   }
 }
 
@@ -31,11 +39,17 @@ export function unknownKey(key: string, known: readonly string[]): string {
     : `unknown setting; known here: ${known.join(', ') || 'none'}`;
 }
 
+/** Cuts a key off where it stops being a name: `password:abc`, with its space missing, is read as one key. */
+export function safeKey(key: string): string {
+  return key.replace(/([^\w.-]).+/s, '$1…');
+}
+
 /** Turns zod's issues into ours; `input` is what was validated, to show the values that are wrong. */
 export function fromZod(
   issues: readonly z.core.$ZodIssue[],
   input: unknown,
   sourceOf: (path: string) => string,
+  secretPaths: ReadonlySet<string>,
 ): Problem[] {
   const problems: Problem[] = [];
   for (const issue of issues) {
@@ -43,21 +57,32 @@ export function fromZod(
     if (issue.code === 'unrecognized_keys') {
       const known = schemaAt([...path, '\u0000']).known;
       for (const key of issue.keys) {
-        const full = [...path, key].join('.');
-        problems.push({ path: full, source: sourceOf(full), text: unknownKey(key, known) });
+        const source = sourceOf([...path, key].join('.'));
+        // In `{ password: abc,def }` the rest of the password becomes a key without a value.
+        const isFragment =
+          at(input, [...path, key]) === null && !/[:=]/.test(key) && nearest(key, known) === null && hasSecret(path);
+        const text = isFragment
+          ? 'a key has no value; put values that contain commas in quotes'
+          : unknownKey(key.split(/[:=]/)[0], known);
+        problems.push({ path: [...path, ...(isFragment ? [] : [safeKey(key)])].join('.'), source, text });
       }
       continue;
     }
     const dotted = path.join('.');
-    const { node, unknown } = schemaAt(path);
-    const secret = /password|secret/i.test(path.at(-1) ?? '');
-    const value = secret ? 'the value' : show(at(input, path));
+    const { type, unknown } = schemaAt(path);
+    const isSecret = mayHoldSecret(type) || [...secretPaths].some((one) => `${dotted}.`.startsWith(`${one}.`));
+    const value = show(at(input, path), isSecret, path.at(-1));
+    const isText = typeof at(input, path) === 'string';
+    const isEmpty = issue.code === 'too_small' && isText;
+    const isFraction = issue.code === 'invalid_type' && issue.expected === 'int';
+    const hint = isText || isFraction ? unitHint(metaOf(type).unit) : '';
+    const expected = isEmpty ? 'text that is not empty' : `${expectedOf(type)}${hint}`;
     const wanted =
       issue.code === 'invalid_format' && issue.message && !issue.message.startsWith('Invalid') ? issue.message : null;
     problems.push({
       path: dotted,
       source: sourceOf(dotted),
-      text: `${value} is not allowed, expected ${wanted ?? (unknown ? issue.message : expectedOf(node))}`,
+      text: `${value} is not allowed, expected ${wanted ?? (unknown ? issue.message : expected)}`,
     });
   }
   return problems;
@@ -97,7 +122,18 @@ function at(input: unknown, path: readonly string[]): unknown {
   return value;
 }
 
-function show(value: unknown): string {
-  const text = value === undefined ? 'nothing' : (JSON.stringify(value) ?? String(value));
+function hasSecret(group: readonly string[]): boolean {
+  return group.length > 0 && mayHoldSecret(schemaAt(group).type);
+}
+
+/** Lists and maps are never shown, because wrong indentation can move a secret into any of them. */
+function show(value: unknown, isSecret: boolean, key = ''): string {
+  if (value === undefined || value === null) return value === null ? 'null' : 'a missing value';
+  if (typeof value === 'object') return Array.isArray(value) ? 'a list' : 'a map';
+  if (isSecret || value === '') return value === '' ? 'an empty value' : 'the value';
+  if (typeof value !== 'string') return String(value);
+  // A user name may be followed by its password, and a malformed URL cannot be redacted reliably.
+  if (/url$/i.test(key)) return 'the value';
+  const text = JSON.stringify(key === 'username' ? value.replace(/([:\s]).+/s, '$1…') : redactUrls(value));
   return text.length > 80 ? `${text.slice(0, 77)}…` : text;
 }

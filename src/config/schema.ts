@@ -6,7 +6,19 @@
 import * as z from 'zod';
 import { access, api } from './api-schema.js';
 import { clients } from './clients-schema.js';
-import { file, flag, hostPort, integer, liveFile, port, SECRET_FILE, secret, serverTls, text } from './fields.js';
+import {
+  file,
+  flag,
+  hostPort,
+  integer,
+  liveFile,
+  origin,
+  port,
+  SECRET_FILE,
+  secret,
+  serverTls,
+  text,
+} from './fields.js';
 import { history, historyBytes, historyMetaTtlSeconds } from './history-schema.js';
 import { presence } from './presence-schema.js';
 
@@ -29,7 +41,7 @@ const cluster = z.strictObject({
     '',
   ),
   seeds: z.array(hostPort()).default([]).meta({
-    doc: 'host:port of nodes to join through; a name is resolved to all its addresses, again and again. Empty: start a mesh of its own.',
+    doc: 'Nodes to join through, as host:port; without a port, `cluster.port` is used. A name is resolved repeatedly to all its addresses. Empty: start a new cluster.',
   }),
   beginAlone: z.enum(['auto', 'always', 'never']).default('auto').meta({
     doc: 'When a node with seeds may begin a mesh by itself. auto: when every seed was resolved, and refused the connection or is the node itself. always, for the first node of a cold start: also when seeds cannot be resolved or do not answer for 10 s. never: only together with another node.',
@@ -90,7 +102,7 @@ const option = z.strictObject({
   name: z.string().min(1).meta({ doc: 'Name for mix.server.option.' }),
   value: z.union([z.string(), z.number(), z.boolean()]).meta({ doc: 'What mix.server.option(name) returns.' }),
   valueFile: z.string().optional().meta({
-    doc: 'A file that holds the value, for keys of tokens and other secrets; its last line break is not part of it. Instead of `value`.',
+    doc: 'A file that holds the value, for keys of tokens and other secrets; blank lines around it are ignored. Instead of `value`.',
   }),
 });
 
@@ -155,12 +167,9 @@ const server = z.strictObject({
     1000000,
     'patterns',
   ),
-  origins: z
-    .array(z.string().regex(/^https?:\/\/[^\s/]+$/, 'an origin such as https://app.example.com'))
-    .default([])
-    .meta({
-      doc: 'Origins whose web pages may connect to a websocket server; a request without an Origin is no web page’s and may. Empty: all. Set it where cookies are the login.',
-    }),
+  origins: z.array(origin()).default([]).meta({
+    doc: 'Origins whose web pages may connect to a websocket server; a request without an Origin is no web page’s and may. Empty: all. Set it where cookies are the login.',
+  }),
   maxHeaderBytes: integer(
     'Largest head of an upgrade request, all headers together; a larger one is answered 431, or closed. uWebSockets.js has one bound for the whole process: the largest of all servers.',
     16384,

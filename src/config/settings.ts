@@ -20,6 +20,8 @@ export function settings(): Setting[] {
 
 /** The schema node at a path, or the deepest one on the way there with the part that is not known. */
 export function schemaAt(path: readonly (string | number)[]): {
+  /** With its default and metadata. */
+  type: z.ZodType;
   node: z.ZodType;
   unknown: string | null;
   known: string[];
@@ -29,14 +31,55 @@ export function schemaAt(path: readonly (string | number)[]): {
     const inner = unwrap(node);
     if (isObject(inner)) {
       const next = Object.hasOwn(inner.shape, part) ? inner.shape[part] : undefined;
-      if (!next) return { node: inner, unknown: String(part), known: Object.keys(inner.shape) };
+      if (!next) return { type: node, node: inner, unknown: String(part), known: Object.keys(inner.shape) };
       node = next;
     } else if (isArray(inner)) {
-      if (!/^[0-9]{1,4}$/.test(String(part))) return { node: inner, unknown: String(part), known: ['0', '1', '…'] };
+      if (!/^[0-9]{1,4}$/.test(String(part)))
+        return { type: node, node: inner, unknown: String(part), known: ['0', '1', '…'] };
       node = inner.element as z.ZodType;
-    } else return { node: inner, unknown: String(part), known: [] };
+    } else return { type: node, node: inner, unknown: String(part), known: [] };
   }
-  return { node: unwrap(node), unknown: null, known: [] };
+  return { type: node, node: unwrap(node), unknown: null, known: [] };
+}
+
+/** Returns a setting's metadata, wherever among its wrappers it was attached. */
+export function metaOf(type: z.ZodType): Partial<SettingDoc> {
+  const inner = (type.def as { innerType?: z.ZodType }).innerType;
+  return { ...(inner && metaOf(inner)), ...type.meta() };
+}
+
+/** Returns the current and former names of a group's settings. */
+export function namesOf(group: z.ZodObject): string[] {
+  return Object.entries(group.shape).flatMap(([name, type]) => [name, metaOf(type).formerly ?? []].flat());
+}
+
+/** Returns the current name for a current or former one, or undefined if the group has no such setting. */
+export function currentName(group: z.ZodObject, name: string): string | undefined {
+  if (Object.hasOwn(group.shape, name)) return name;
+  return Object.keys(group.shape).find((key) => metaOf(group.shape[key]).formerly === name);
+}
+
+/** Replaces the former names in a path with the current ones. */
+export function currentPath(given: readonly string[]): string[] {
+  const path: string[] = [];
+  for (const part of given) {
+    const { node } = schemaAt(path);
+    path.push((isObject(node) && currentName(node, part)) || part);
+  }
+  return path;
+}
+
+/** Returns true for a secret that must not be empty if it is given at all, such as the key that turns authentication on. */
+export function isRequiredSecret(type: z.ZodType): boolean {
+  return metaOf(type).secret === true && !type.safeParse('').success;
+}
+
+/** Returns true if the setting is a secret or a script option, or is a group or list that contains one. */
+export function mayHoldSecret(type: z.ZodType): boolean {
+  const node = unwrap(type);
+  if (metaOf(type).secret || node.def.type === 'union') return true;
+  if (isArray(node)) return mayHoldSecret(node.element as z.ZodType);
+  return isObject(node) && Object.values(node.shape).some(mayHoldSecret);
 }
 
 /** What a list holds where nobody sets it. Through text, because structuredClone would keep what its items share. */
@@ -50,7 +93,7 @@ export function defaultItems(path: readonly string[]): unknown[] {
 export function expectedOf(type: z.ZodType): string {
   const node = unwrap(type);
   if (isNumber(node)) return `${node.format === 'safeint' ? 'integer' : 'number'} ${node.minValue} to ${node.maxValue}`;
-  if (isEnum(node)) return `one of ${node.options.join(', ')}`;
+  if (isEnum(node)) return `one of ${node.options.map((value) => metaOf(type).shownAs?.[value] ?? value).join(', ')}`;
   if (isArray(node)) return `list of ${expectedOf(node.element as z.ZodType)}`;
   if (isObject(node)) return `settings ${Object.keys(node.shape).join(', ')}`;
   if (node.def.type === 'boolean') return 'true or false';
@@ -67,7 +110,7 @@ export function isArray(node: z.ZodType): node is z.ZodArray {
 function isNumber(node: z.ZodType): node is z.ZodNumber {
   return node.def.type === 'number';
 }
-function isEnum(node: z.ZodType): node is z.ZodEnum {
+export function isEnum(node: z.ZodType): node is z.ZodEnum {
   return node.def.type === 'enum';
 }
 
@@ -81,7 +124,7 @@ export function unwrap(type: z.ZodType): z.ZodType {
 
 /** `within`: a list or group that is live as a whole. */
 function collect(type: z.ZodType, path: string, within: boolean | undefined, into: Setting[]): void {
-  const meta = (type.meta() ?? {}) as Partial<SettingDoc>;
+  const meta = metaOf(type);
   const live = meta.live ?? within;
   const node = unwrap(type);
   if (isObject(node)) {
@@ -99,7 +142,7 @@ function collect(type: z.ZodType, path: string, within: boolean | undefined, int
     live,
     doc: meta.doc ?? '',
     path,
-    expected: expectedOf(node),
+    expected: expectedOf(type),
     fallback: fallback.success ? fallback.data : undefined,
   });
 }

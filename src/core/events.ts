@@ -4,6 +4,7 @@
  */
 export const EVENTS = {
   ready: 'The node is ready: it takes clients.',
+  bootstrapped: 'The node started a new cluster because its seeds refused the connection.',
   leaving: 'The node leaves the mesh politely.',
   joined: 'A node has become a member.',
   suspected: 'A member does not answer; it has some time to do so.',

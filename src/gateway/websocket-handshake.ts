@@ -1,9 +1,11 @@
 /** The HTTP side of a websocket server: which upgrade requests are none, what the script learns of one, and the answers that refuse one. */
+
 import type { HttpRequest, HttpResponse, us_socket_context_t } from 'uWebSockets.js';
 import { STATUS_CODES } from 'node:http';
 import type { ServerConfig } from '../config/schema.js';
 import type { HandshakeRequest } from '../core/connection.js';
 import { type Endpoint, ipOfBytes } from '../net/address.js';
+import { matchesOrigin } from '../net/origins.js';
 import type { TrustedProxies } from '../net/trusted-proxies.js';
 import { readBody } from './http/body.js';
 import type { HandshakeVerdict } from './roles.js';
@@ -86,7 +88,7 @@ export function headRefusal(req: HttpRequest, { maxHeaderBytes }: ServerConfig):
 
 export function originRefusal(req: HttpRequest, { origins }: ServerConfig): Refusal | null {
   const origin = req.getHeader('origin');
-  if (origin === '' || origins.length === 0 || origins.includes(origin)) return null;
+  if (origin === '' || origins.length === 0 || matchesOrigin(origins, origin)) return null;
   return {
     status: 403,
     body: `Pages of ${origin} may not connect: it is not in this server’s origins.\n`,

@@ -72,8 +72,7 @@ async function freePort(bind: string): Promise<number> {
 export async function portError(bind: string, port: number, code?: string): Promise<MeshError> {
   const reason = code ?? (await probePort(bind, port));
   const where = `port ${port} on ${bind}`;
-  if (reason === 'EADDRINUSE')
-    return new MeshError('invalid_argument', `${where} is taken by another process. Free it, or set another`);
+  if (reason === 'EADDRINUSE') return new MeshError('invalid_argument', `${where} ${IN_USE}. Free it, or set another`);
   if (reason === 'EACCES') return new MeshError('invalid_argument', `${where} may not be opened by this user`);
   if (reason === 'EADDRNOTAVAIL' || reason === 'ENOTFOUND' || reason === 'EAI_AGAIN') {
     return new MeshError('invalid_argument', `${where} can't be opened: this machine has no address ${bind}`);
@@ -82,6 +81,13 @@ export async function portError(bind: string, port: number, code?: string): Prom
     'invalid_argument',
     `${where} can't be opened${typeof reason === 'string' ? `: ${reason}` : ''}`,
   );
+}
+
+const IN_USE = 'is taken by another process';
+
+/** Returns true if the error, or one whose message it repeats, is portError's report of a port that is in use. */
+export function isPortInUse(error: unknown): boolean {
+  return error instanceof MeshError && error.message.includes(IN_USE);
 }
 
 /** Opens and closes it: the port's number, or the system's code for why it can't be opened. */

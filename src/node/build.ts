@@ -31,6 +31,7 @@ import { createLocalConnections } from './local-connections.js';
 import { ofMachine } from './machine.js';
 import { type MemoryBounds, memoryBounds, memoryFor } from './memory.js';
 import { meshSettings } from './mesh-settings.js';
+import { createPortOpener, type PortOpener } from './optional-ports.js';
 import { Reach } from './reach.js';
 import type { SelfReport } from './reports/node-list.js';
 import { Events } from './reports/recent-events.js';
@@ -64,6 +65,7 @@ export interface NodeParts extends MeshParts {
   readonly figures: OwnFigures;
   readonly certificates: Certificates;
   readonly api: Api;
+  readonly openPort: PortOpener;
   readonly state: NodeState;
 }
 
@@ -108,11 +110,12 @@ export async function build(loaded: Loaded, options: NodeOptions, takedown: Take
   const api = await buildApi(parts, subscribing, queue, options);
   takedown.add(() => tellLeft(queue, log));
   takedown.add(() => api.close());
+  const openPort = createPortOpener(loaded, log);
   if (options.api !== false) {
-    await api.listen();
+    await api.listen(openPort);
     mesh.apiAt(`${reachable(config.api.bind)}:${api.httpPort}`);
   }
-  return { ...parts, api };
+  return { ...parts, api, openPort };
 }
 
 /** Warns of values of the queue that nobody has acknowledged: they go with the process. */
@@ -195,7 +198,7 @@ function defaultName(port: number): string {
 }
 
 function buildApi(
-  parts: Omit<NodeParts, 'api'>,
+  parts: Omit<NodeParts, 'api' | 'openPort'>,
   subscribing: Subscribing,
   queue: Queue,
   { share, siblings }: NodeOptions,

@@ -1,12 +1,16 @@
 /** Looks at a script before there is a node: whether it loads, and which names of the function library it uses that are not there. */
 import { dirname } from 'node:path';
+import type { Loaded } from '../config/load.js';
+import type { Problem } from '../config/problems.js';
 import type { LuaConfig, ServerConfig } from '../config/schema.js';
 import { MeshError } from '../errors.js';
+import { callbacksOf } from '../scripting/callback-names.js';
 import type { ScriptHost } from '../scripting/roles.js';
 import { createScript } from '../scripting/script.js';
 import { ScriptFiles } from '../scripting/script-files.js';
 import { usedNames } from '../scripting/used-names.js';
 import { shipped } from '../shipped.js';
+import { entryFile } from './scripts.js';
 
 export interface ScriptCheck {
   /** Why it does not load, with file and line; null when it does. */
@@ -23,9 +27,29 @@ export async function checkScript(lua: LuaConfig, server: ServerConfig, entry: s
   return { problem: await problemOf(lua, server, entry), missing: await missingIn(lua, server, entry) };
 }
 
-async function problemOf(lua: LuaConfig, server: ServerConfig, entry: string): Promise<string | null> {
+/** Loads every listener's script. `warnings` holds what a node would log while it loads them, such as mistyped callbacks. */
+export async function checkScripts({ config, folder, file, sources }: Loaded): Promise<{
+  readonly problems: readonly Problem[];
+  readonly warnings: readonly string[];
+}> {
+  const problems: Problem[] = [];
+  const warnings: string[] = [];
+  for (const [i, server] of config.servers.entries()) {
+    const path = `servers.${i}.entry`;
+    const entry = entryFile(server, folder);
+    const warn = (message: string) => void warnings.push(`${entry}: ${message}`);
+    const text = await problemOf(config.lua, server, entry, { ...NOWHERE, log: { ...NOWHERE.log, warn } });
+    if (text !== null) problems.push({ path, source: sources.get(path) ?? file ?? 'default', text });
+  }
+  return { problems, warnings };
+}
+
+async function problemOf(lua: LuaConfig, server: ServerConfig, entry: string, host = NOWHERE): Promise<string | null> {
   try {
-    const script = await createScript({ ...lua, ...server, reloadSeconds: 0, entry }, NOWHERE);
+    const script = await createScript({ ...lua, ...server, reloadSeconds: 0, entry }, host);
+    const callbacks = callbacksOf(server.protocol);
+    if (!callbacks.some((name) => script.defines(name)))
+      host.log.warn(`the script defines no callback; expected a global function named one of ${callbacks.join(', ')}`);
     script.close();
     return null;
   } catch (error) {

@@ -86,8 +86,10 @@ async function openClients(parts: NodeParts & ClientDoorParts, clients: string[]
   const { config, scripts, log, mesh, api, state } = parts;
   for (const [i, server] of config.servers.entries()) {
     try {
-      const { port } = await listenForClients(parts, server, scripts[i]);
-      clients.push(`${reachable(server.bind)}:${port}`);
+      await parts.openPort(`servers.${i}.port`, async () => {
+        const { port } = await listenForClients(parts, server, scripts[i]);
+        clients.push(`${reachable(server.bind)}:${port}`);
+      });
     } catch (error) {
       throw new StartError(`servers.${i}: ${(error as Error).message}`);
     }

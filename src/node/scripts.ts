@@ -24,7 +24,7 @@ export async function loadScripts(
 }
 
 /** A script's path: from the configuration's folder, or, for a default script that is not there, the one that ships with lumesh. */
-function entryFile(server: ServerConfig, folder: string): string {
+export function entryFile(server: ServerConfig, folder: string): string {
   const entry = server.entry || `lua/entry.${server.protocol}.lua`;
   const own = isAbsolute(entry) ? entry : resolve(folder, entry);
   if (existsSync(own) || isAbsolute(entry)) return own;

@@ -12,11 +12,16 @@ const OWN: Readonly<Record<Protocol, readonly string[]>> = {
 };
 const KNOWN = new Set([...SHARED, ...Object.values(OWN).flat()]);
 
+/** Returns the callbacks that a listener of this protocol calls. */
+export function callbacksOf(protocol: Protocol): string[] {
+  return [...SHARED, ...OWN[protocol]];
+}
+
 /** What to tell of the global functions of a script: mistyped callbacks, and those of another protocol. */
 export function neverCalled(functions: readonly string[], protocol: Protocol): string[] {
   const problems: string[] = [];
   for (const name of functions) {
-    const meant = KNOWN.has(name) ? null : nearest(name, [...SHARED, ...OWN[protocol]]);
+    const meant = KNOWN.has(name) ? null : nearest(name, callbacksOf(protocol));
     if (meant !== null) problems.push(`nothing calls the script's function ${name}; did you mean ${meant}?`);
   }
   // A script may serve servers of several protocols.

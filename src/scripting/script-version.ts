@@ -97,7 +97,7 @@ function versionOf(
         const isNamed =
           stack.type(L, before + 2) === LUA_TYPE.string && stack.type(L, before + 3) === LUA_TYPE.function;
         const name = isNamed ? stack.checkText(L, before + 2) : '';
-        if (/^(on|protocol)_/.test(name)) names.push(name);
+        if (/^(on|protocol)/i.test(name)) names.push(name);
         stack.setTop(L, before + 2);
       }
       stack.setTop(L, before);

@@ -201,7 +201,7 @@ t.test('a secret can come from a file, and never from two places', async (t) => 
   writeFileSync(join(folder, 'secret'), '\ufefffrom Windows\r\n');
   t.equal(loadConfig({ file: yaml('cluster: { secretFile: secret }') }).config.cluster.secret, 'from Windows');
   t.match(problemsOf({ file: yaml('cluster: { secretFile: secret, secret: x }') })[0], /either this or secret/);
-  t.match(problemsOf({ file: yaml('cluster: { secretFile: missing }') })[0], /missing cannot be read/);
+  t.match(problemsOf({ file: yaml('cluster: { secretFile: ./missing }') })[0], /missing cannot be read/);
   const env = { LUMESH_CLUSTER_SECRET: 'of env' };
   const ofEnv = loadConfig({ file: yaml('cluster: { secretFile: missing }'), env });
   t.equal(ofEnv.config.cluster.secret, 'of env', 'the later source wins');
@@ -309,7 +309,7 @@ t.test(
     t.same(loadConfig({ flags: ['cluster.seeds=[::1]:1,a:2'] }).config.cluster.seeds, ['[::1]:1', 'a:2']);
     t.same(seeds('["[::1]:1", "a:2"]'), ['[::1]:1', 'a:2']);
     t.same(seeds('[a:1, b:2]'), ['a:1', 'b:2']);
-    t.throws(() => seeds('[fd00::11]'), /cluster\.seeds/);
+    t.strictSame(seeds('[fd00::11]'), ['[fd00::11]:6788']);
   },
 );
 

@@ -72,7 +72,7 @@ t.test('a secret whose file was emptied stays', async (t) => {
 t.test('what a refused configuration misses may come later', async (t) => {
   const { write, rename, look } = followed(t);
   write('lumesh.yaml', USERS.replace('passwordFile: password', 'passwordFile: other'));
-  t.match(look(3), [/other cannot be read/]);
+  t.match(look(3), [/the file cannot be read/]);
   rename('password', 'other');
   t.same(look(3), ['one']);
 });

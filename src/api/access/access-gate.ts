@@ -2,10 +2,12 @@
  * What every call passes before it runs, whatever it came by: login, role, rate limits; and what is counted about it. One gate
  * serves all transports of a node.
  */
+
 import type { AccessConfig, ApiConfig } from '../../config/schema.js';
 import { giveUp } from '../../core/drops.js';
 import type { TokenBucket } from '../../core/token-bucket.js';
 import { MeshError } from '../../errors.js';
+import { matchesOrigin } from '../../net/origins.js';
 import type { Backplane } from '../roles.js';
 import { Access, type Caller, type Role } from './access.js';
 import type { Clients } from './clients.js';
@@ -29,7 +31,7 @@ export class AccessGate {
   readonly access: Access;
   /** From drain() on: readiness is false and no new connection is taken. */
   draining = false;
-  readonly allowedOrigins: ReadonlySet<string>;
+  readonly allowedOrigins: readonly string[];
   private readonly hosts: ReadonlySet<string>;
   /** The one that passed last: it is mostly the same. */
   private lastHost = '';
@@ -50,7 +52,7 @@ export class AccessGate {
   ) {
     this.access = new Access(access, now, undefined, (user, address) => this.wrongLogin(user, address));
     this.rate = new RateLimit(limits.requestsPerSecond, now);
-    this.allowedOrigins = new Set(limits.origins);
+    this.allowedOrigins = limits.origins;
     this.hosts = new Set(limits.hosts.map((name) => name.toLowerCase()));
   }
 
@@ -75,7 +77,7 @@ export class AccessGate {
    * that they call. A bearer is nothing that a browser remembers: who sends one knows it.
    */
   originRefusal(origin: string, host: string, authorization: string): MeshError | null {
-    if (origin === '' || this.allowedOrigins.has(origin)) return null;
+    if (origin === '' || matchesOrigin(this.allowedOrigins, origin)) return null;
     const page = /^https?:\/\/([^/]+)$/i.exec(origin);
     if (page !== null && isSameHost(nameOf(page[1]), nameOf(host))) return null;
     if (!this.access.open && /^bearer /i.test(authorization)) return null;

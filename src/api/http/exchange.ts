@@ -4,6 +4,7 @@
  */
 import { isUtf8 } from 'node:buffer';
 import { MeshError } from '../../errors.js';
+import { matchesOrigin } from '../../net/origins.js';
 import { textOfHead } from '../../wire/texts.js';
 import type { Caller, LoginDone, Role } from '../access/access.js';
 import type { AccessGate } from '../access/access-gate.js';
@@ -28,7 +29,7 @@ export class Exchange {
     }));
     this.authorization = gate.access.open ? '' : request.header('authorization');
     const origin = request.header('origin');
-    this.origin = origin !== '' && gate.allowedOrigins.has(origin) ? origin : '';
+    this.origin = origin !== '' && matchesOrigin(gate.allowedOrigins, origin) ? origin : '';
     const misled = gate.hostRefusal(request.host);
     const foreign = misled === null ? gate.originRefusal(origin, request.host, this.authorization) : null;
     if (misled !== null) this.refuse(misled, MISDIRECTED);

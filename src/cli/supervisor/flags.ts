@@ -23,8 +23,9 @@ export function flagsOf(place: Place, places: readonly Place[], config: Config, 
       ...shared,
       `node.id=${first.id}`,
       `cluster.port=${config.cluster.port || portOf(first.peers)}`,
-      `api.grpcPort=${portOf(first.grpc)}`,
-      `api.redisPort=${portOf(first.redis)}`,
+      // A port that is disabled, or that was taken, has no address.
+      ...(first.grpc === '' ? [] : [`api.grpcPort=${portOf(first.grpc)}`]),
+      ...(first.redis === '' ? [] : [`api.redisPort=${portOf(first.redis)}`]),
       // Looks for the mesh outside of this machine, too, as long as it lives.
       `cluster.seeds=${[...config.cluster.seeds, ...joins].join(',')}`,
     ];

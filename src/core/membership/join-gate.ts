@@ -127,6 +127,13 @@ export class JoinGate {
     return this.answers.get(address)?.end !== 'self';
   }
 
+  /** Returns the seed addresses that refused the connection, if this node has met no other node. */
+  refusedSeeds(): string[] {
+    const { peers, seeds } = this.roles;
+    if (peers.inView.length > 0) return [];
+    return seeds.addresses().filter((address) => this.answers.get(address)?.end === 'refused');
+  }
+
   /** Why it stays closed, in words; empty when this node may open it. */
   reasons(): string[] {
     return [...this.obstacles()];

@@ -350,6 +350,12 @@ export class Mesh extends KeptChannels implements LinkEvents {
     if (!isThrough) return;
     gate.open = true;
     this.phase = 'ready';
+    const seeds = gate.refusedSeeds();
+    if (seeds.length > 0)
+      this.ports.log.warn(
+        'no seed accepted a connection, so this node started a new cluster; if a cluster is already running, check cluster.seeds',
+        { event: 'bootstrapped', seeds },
+      );
     this.ports.log.info('the mesh is ready', { members: peers.inView.length + 1 });
     this.onReady();
   }

@@ -1,0 +1,124 @@
+/**
+ * Converts values as people write them into the form that the schema validates. The conversions follow each setting's type and
+ * metadata, so a new setting needs no code here. A value that cannot be converted is left for the schema to refuse.
+ */
+import type { z } from 'zod';
+import { parseBoolean, parseNumber } from './scalars.js';
+import { currentName, isArray, isEnum, isObject, isRequiredSecret, metaOf, unwrap } from './settings.js';
+import { NumberLiteral, parseYaml } from './yaml.js';
+
+export type Tree = Record<string, unknown>;
+
+export interface NormalizeContext {
+  /** Expands variable references. Returns undefined after it has reported a problem. */
+  expand(text: string, path: readonly string[]): string | undefined;
+  report(path: readonly string[], text: string): void;
+}
+
+export function isTree(value: unknown): value is Tree {
+  return typeof value === 'object' && value !== null && !Array.isArray(value) && !(value instanceof NumberLiteral);
+}
+
+/** Returns a converted copy of `value`, or undefined if the value means "not set". */
+export function normalize(
+  type: z.ZodType,
+  value: unknown,
+  path: readonly string[],
+  context: NormalizeContext,
+): unknown {
+  const node = unwrap(type);
+  if (typeof value === 'string') {
+    const text = context.expand(value, path);
+    if (text === undefined) return undefined;
+    if (text !== value) {
+      if (text === '' && !['string', 'union', 'array'].includes(node.def.type)) return undefined;
+      // A variable's value has no type of its own, and must not be expanded a second time.
+      return convert(type, fromText(node, text), path, { ...context, expand: (same) => same });
+    }
+  }
+  return convert(type, value, path, context);
+}
+
+/** Reads untyped text from a variable or flag: structures as YAML, and script options by their appearance. */
+export function fromText(node: z.ZodType, text: string): unknown {
+  if (node.def.type === 'number') return text.trim() !== '' && Number.isFinite(Number(text)) ? Number(text) : text;
+  if (node.def.type === 'union') {
+    if (text === 'true' || text === 'false') return text === 'true';
+    // A script option may be a secret, so `0123` and `1e5` stay text.
+    return /^[-.0-9]+$/.test(text) && String(Number(text)) === text ? Number(text) : text;
+  }
+  const isStructure = isArray(node) && (isObject(unwrap(node.element as z.ZodType)) ? /^\s*[[{]/ : /^\s*\[/).test(text);
+  if (!isObject(node) && !isStructure) return text;
+  try {
+    return parseYaml(text);
+  } catch {
+    // A list may also begin with a bracket because its first item does: "[fd00::11]:6788".
+    return text;
+  }
+}
+
+function convert(type: z.ZodType, value: unknown, path: readonly string[], context: NormalizeContext): unknown {
+  const node = unwrap(type);
+  const kind = node.def.type;
+  // `password:` or `users:` with nothing after the colon is the same as leaving the line out.
+  const mayBeBlank = (kind === 'string' && !isRequiredSecret(type)) || isArray(node) || isObject(node);
+  if (value === undefined || (value === null && mayBeBlank)) return undefined;
+  if (isObject(node) && isTree(value)) return convertGroup(node, value, path, context);
+  if (isArray(node)) {
+    const element = node.element as z.ZodType;
+    const items = itemsOf(element, value);
+    return items?.map((item, i) => normalize(element, item, [...path, String(i)], context) ?? null) ?? value;
+  }
+  if (kind === 'string' && value instanceof NumberLiteral) return value.source;
+  const plain = value instanceof NumberLiteral ? value.value : value;
+  if (kind === 'string') return typeof plain === 'number' && Number.isFinite(plain) ? String(plain) : plain;
+  if (kind === 'boolean') return parseBoolean(plain) ?? plain;
+  if (typeof plain !== 'string') return plain;
+  if (kind === 'number') return parseNumber(plain, metaOf(type).unit) ?? plain;
+  if (!isEnum(node)) return plain;
+  const word = plain.trim().toLowerCase();
+  const stored = Object.entries(metaOf(type).shownAs ?? {}).find(([, shown]) => shown === word)?.[0];
+  return stored ?? node.options.find((option) => String(option).toLowerCase() === word) ?? plain;
+}
+
+function convertGroup(node: z.ZodObject, given: Tree, path: readonly string[], context: NormalizeContext): Tree {
+  const entries: [string, unknown][] = [];
+  for (const [key, child] of Object.entries(given)) {
+    const name = currentName(node, key);
+    if (name === undefined) entries.push([key, child]);
+    else if (name !== key && child !== undefined && given[name] !== undefined)
+      context.report([...path, name], `${key} is the former name of ${name}; set only ${name}`);
+    else {
+      const value = normalize(node.shape[name], child, [...path, name], context);
+      if (value !== undefined) entries.push([name, value]);
+    }
+  }
+  return Object.fromEntries(entries);
+}
+
+/** Returns the items of a list, of comma-separated text, or of a single item. Returns undefined for any other value. */
+function itemsOf(element: z.ZodType, value: unknown): unknown[] | undefined {
+  const item = unwrap(element);
+  if (isObject(item)) {
+    const items = Array.isArray(value) ? value : isTree(value) ? [value] : value === '' ? [] : undefined;
+    return 'name' in item.shape && 'value' in item.shape ? items?.flatMap(optionsOf) : items;
+  }
+  if (Array.isArray(value)) return value;
+  if (typeof value === 'number' || value instanceof NumberLiteral) return [value];
+  // Text that still looks like a YAML list is a malformed one, unless it begins with an IPv6 address.
+  if (typeof value !== 'string' || /^\s*\[(?![\da-f.]*:[\da-f:.]*\])/i.test(value)) return undefined;
+  // White space also separates items, unless an item may contain it.
+  const pieces = value.split(',').map((piece) => piece.trim());
+  return pieces.flatMap((piece) => (element.safeParse(piece).success ? piece : piece.split(/\s+/))).filter(Boolean);
+}
+
+/** Turns `{ path: /ws, key: { valueFile: … } }` into `{ name, value }` items. An item in that form is returned as it is. */
+function optionsOf(item: unknown): unknown[] {
+  if (!isTree(item)) return [item];
+  const keys = Object.keys(item);
+  const isPair = keys.includes('value') || keys.includes('valueFile') || (keys.includes('name') && keys.length <= 2);
+  if (isPair) return [item];
+  return Object.entries(item).map(([name, value]) =>
+    isTree(value) && ('valueFile' in value || 'value' in value) ? { ...value, name } : { name, value },
+  );
+}

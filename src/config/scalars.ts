@@ -1,0 +1,62 @@
+/** Parses booleans, numbers, durations and sizes from text. */
+
+const BOOLEANS: ReadonlyMap<string, boolean> = new Map([
+  ...['true', 'yes', 'on', '1'].map((word) => [word, true] as const),
+  ...['false', 'no', 'off', '0'].map((word) => [word, false] as const),
+]);
+
+export function parseBoolean(value: unknown): boolean | undefined {
+  return typeof value === 'object' ? undefined : BOOLEANS.get(String(value).trim().toLowerCase());
+}
+
+const MILLISECONDS: readonly (readonly [RegExp, number])[] = [
+  [/^(ms|msecs?|milliseconds?)$/i, 1],
+  [/^(s|secs?|seconds?)$/i, 1000],
+  // A capital M alone could mean months.
+  [/^m$/, 60_000],
+  [/^(mins?|minutes?)$/i, 60_000],
+  [/^(h|hrs?|hours?)$/i, 3_600_000],
+  [/^(d|days?)$/i, 86_400_000],
+];
+
+/** The size of each unit of the schema, in milliseconds or bytes. */
+const DURATION_UNITS: Readonly<Record<string, number>> = { ms: 1, s: 1000 };
+const SIZE_UNITS: Readonly<Record<string, number>> = { bytes: 1, 'bytes/s': 1, MB: 2 ** 20 };
+
+/** Returns the number in the setting's `unit`, or undefined if the text is neither a number nor a quantity of that kind. */
+export function parseNumber(text: string, unit = ''): number | undefined {
+  const plain = text.trim().replace(/(?<=\d)_(?=\d)/g, '');
+  // A leading zero could mean octal.
+  if (plain === '' || /^[-+]?0\d/.test(plain)) return undefined;
+  if (Number.isFinite(Number(plain))) return Number(plain);
+  const isDuration = unit in DURATION_UNITS;
+  const amount = isDuration ? parseDuration(plain) : parseSize(unit === 'bytes/s' ? plain.replace(/\/s$/, '') : plain);
+  const divisor = isDuration ? DURATION_UNITS[unit] : SIZE_UNITS[unit];
+  return amount === undefined || divisor === undefined ? undefined : amount / divisor;
+}
+
+/** Describes the spellings that a setting with this unit accepts, for error messages. */
+export function unitHint(unit = ''): string {
+  if (unit in DURATION_UNITS)
+    return ` (in ${unit === 's' ? 'seconds' : 'milliseconds'}, or a duration such as 30s or 5m)`;
+  return unit in SIZE_UNITS ? ` (in ${unit}, or a size such as 64MB)` : '';
+}
+
+/** Returns milliseconds for `10s`, `5 minutes` or `1h30m`. */
+function parseDuration(text: string): number | undefined {
+  let total = 0;
+  let length = 0;
+  for (const [part, amount, name] of text.matchAll(/(\d+(?:\.\d+)?)\s*([a-z]+)\s*/giy)) {
+    total += Number(amount) * (MILLISECONDS.find(([names]) => names.test(name))?.[1] ?? Number.NaN);
+    length += part.length;
+  }
+  // Rounding removes floating-point error: 1.1h is a whole number of seconds.
+  return length === text.length && !Number.isNaN(total) ? Math.round(total * 1000) / 1000 : undefined;
+}
+
+/** Returns bytes. As in PostgreSQL and nginx, every prefix is a power of 1024, so `64MB` equals `64MiB`. */
+function parseSize(text: string): number | undefined {
+  const match = /^(\d+(?:\.\d+)?)\s*(?:([kmgt])i?b?|b|bytes?)$/i.exec(text);
+  if (match === null) return undefined;
+  return Math.round(Number(match[1]) * 1024 ** ' kmgt'.indexOf(match[2]?.toLowerCase() ?? ' '));
+}

@@ -1,0 +1,37 @@
+/** Expands `${NAME}` and `${NAME:-default}` in configuration values. `$${` is a literal `${`. */
+
+export type Environment = Readonly<Record<string, string | undefined>>;
+
+/** A value that consists of one reference and nothing else. */
+export const WHOLE_REFERENCE = /^\$\{[A-Za-z_]\w*(:-[^}]*)?\}$/;
+
+const ESCAPE_OR_REFERENCE = /\$\$\{|\$\{([A-Za-z_]\w*)([^}]*)\}/g;
+
+export interface Expansion {
+  readonly text: string;
+  /** The variables that the value refers to. */
+  readonly names: readonly string[];
+  readonly errors: readonly string[];
+}
+
+/** Returns a variable without the carriage return that a `.env` file from Windows leaves at its end; '' if it is unset. */
+export function readVariable(env: Environment, name: string): string {
+  return Object.hasOwn(env, name) ? (env[name] ?? '').replace(/\r$/, '') : '';
+}
+
+/** An empty variable counts as unset. The values of variables are not expanded again. */
+export function expandVariables(value: string, env: Environment): Expansion {
+  const names: string[] = [];
+  const errors: string[] = [];
+  const text = value.replace(ESCAPE_OR_REFERENCE, (_all, name: string | undefined, rest: string) => {
+    if (name === undefined) return '${';
+    names.push(name);
+    const found = readVariable(env, name);
+    if (rest !== '' && (!rest.startsWith(':-') || rest.includes('${')))
+      errors.push(`unsupported variable reference; write \${NAME} or \${NAME:-default}, or $\${ for a literal \${`);
+    else if (found === '' && rest === '')
+      errors.push(`the environment variable ${name} is not set or is empty; set it, or write \${${name}:-default}`);
+    return found || rest.slice(':-'.length);
+  });
+  return { text, names, errors };
+}

@@ -1,0 +1,32 @@
+/** Matches a request's Origin header against a configured list of origins. */
+import { domainToASCII } from 'node:url';
+
+const compiled = new WeakMap<readonly string[], RegExp>();
+
+/**
+ * Letter case, a default port and a trailing slash in the list make no difference. A leading `*.` matches one or more subdomain
+ * labels, `:*` matches any port, and any other `*` matches characters within one label. An empty list matches nothing.
+ */
+export function matchesOrigin(allowed: readonly string[], origin: string): boolean {
+  let pattern = compiled.get(allowed);
+  if (pattern === undefined) {
+    pattern = new RegExp(`^(?:${allowed.map(patternOf).join('|') || '(?!)'})$`, 'i');
+    compiled.set(allowed, pattern);
+  }
+  return origin.length <= MAX_ORIGIN_LENGTH && pattern.test(origin);
+}
+
+/** A host name has at most 253 characters. The limit also bounds the time that matching takes. */
+const MAX_ORIGIN_LENGTH = 300;
+
+function patternOf(origin: string): string {
+  const [, scheme, host, port] = /^(\w+):\/\/(.+?)(?::(\d+|\*))?\/?$/.exec(origin.toLowerCase()) ?? [];
+  if (host === undefined) return '(?!)';
+  // Browsers send international names as Punycode.
+  const hostPattern = (domainToASCII(host) || host)
+    .replace(/[\\^$.+?()[\]{}|]/g, '\\$&')
+    .replace(/^\*\\\.|\*+/g, (star) => (star.endsWith('.') ? '(?:[\\w-]+\\.)+' : '[\\w-]+'));
+  const defaultPort = scheme === 'https' ? '443' : '80';
+  if (port === '*') return `${scheme}://${hostPattern}(?::\\d+)?`;
+  return `${scheme}://${hostPattern}${(port ?? defaultPort) === defaultPort ? `(?::${defaultPort})?` : `:${port}`}`;
+}
