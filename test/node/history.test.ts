@@ -207,7 +207,7 @@ t.test('server-sent events go on after a break, on another node', async (t) => {
   };
   const first = await publishTexts('room.s', 's1', 's2');
   const one = await read(0, 'channel=room.s&channel=plain&lastEventId=0,-', 'retry');
-  t.match(one, /^id: .*:1,-\ndata: s1\n\nid: .*:2,-\ndata: s2\n\nid: .*:2,-\nretry: \d+\n\n$/);
+  t.match(one, /^id: .*:1,-\ndata: s1\n\nid: .*:2,-\ndata: s2\n\nevent: ready\nid: .*:2,-\nretry: \d+\ndata: {}\n\n$/);
   const last = await publishTexts('room.s', 's3');
   t.equal((await read(1, 'channel=room.s', 'retry', first)).split('\n\n')[0], `id: ${last}\ndata: s3`);
   const told = await read(2, 'channel=room.s&positions=true', 'retry', first);

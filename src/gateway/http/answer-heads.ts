@@ -14,7 +14,8 @@ interface Answering {
 /** Headers of a response that stays open. */
 export const STREAM_HEAD: Head = [
   ['connection', 'close'],
-  ['cache-control', 'no-store'],
+  // `no-transform` keeps compressing proxies from buffering the stream.
+  ['cache-control', 'no-store, no-transform'],
   // nginx passes on what comes, when it comes.
   ['x-accel-buffering', 'no'],
 ];
@@ -38,6 +39,16 @@ export function answerPreflight(shared: Answering, res: HttpResponse, req: HttpR
     ['access-control-allow-headers', req.getHeader('access-control-request-headers')],
     ['access-control-max-age', '300'],
   ]);
+}
+
+/** Sends a plain-text error and closes the connection. Without the CORS headers in `head`, a page would see only a network error. */
+export function refuseStream(res: HttpResponse, status: number, body: string, head: Head): void {
+  res.cork(() => {
+    res.writeStatus(`${status} ${STATUS_CODES[status] ?? 'Refused'}`);
+    for (const [name, value] of head) res.writeHeader(name, value);
+    res.writeHeader('content-type', 'text/plain; charset=utf-8');
+    res.end(body, true);
+  });
 }
 
 /** Sends a response without a body. */

@@ -6,8 +6,8 @@ import type { HttpRequest, HttpResponse, TemplatedApp } from 'uWebSockets.js';
 import { endpointText } from '../../net/address.js';
 import type { HandshakeVerdict, HttpClients, StreamIdiom, WebSocketScript } from '../roles.js';
 import type { ServerOptions, ServerShare } from '../server-share.js';
-import { headRefusal, originRefusal, refuse, refuseAny, remoteOf, requestOf } from '../websocket-handshake.js';
-import { answer, answerPreflight, crossOrigin, type Head, STREAM_HEAD } from './answer-heads.js';
+import { headRefusal, originRefusal, remoteOf, requestOf } from '../websocket-handshake.js';
+import { answer, answerPreflight, crossOrigin, type Head, refuseStream, STREAM_HEAD } from './answer-heads.js';
 import { readBody } from './body.js';
 import { DoorStream } from './door-stream.js';
 
@@ -40,14 +40,17 @@ export class DoorStreams {
   /** The head of an answer; null where there is nothing to answer any more. */
   private enter(res: HttpResponse, req: HttpRequest, methods: readonly string[]): Head | null {
     const { config } = this.options;
-    const refusal = headRefusal(req, config) ?? originRefusal(req, config);
-    const head = crossOrigin(req.getHeader('origin'), config);
+    const forbidden = originRefusal(req, config);
+    const refusal = headRefusal(req, config) ?? forbidden;
+    const head = forbidden === null ? crossOrigin(req.getHeader('origin'), config) : [];
     const method = req.getMethod();
+    const refuse = (status: number, body: string): void =>
+      readBody(res, req, 0, () => refuseStream(res, status, method === 'head' ? '' : body, head));
     if (refusal !== null) {
       this.shared.refused(this.addressOf(res, req), refusal);
-      refuseAny(res, req, refusal.status, refusal.body);
+      refuse(refusal.status, refusal.body);
     } else if (method === 'options') answerPreflight(this.shared, res, req);
-    else if (!methods.includes(method)) refuseAny(res, req, 405, `Use ${methods.join(' or ').toUpperCase()}.\n`);
+    else if (!methods.includes(method)) refuse(405, `Use ${methods.join(' or ').toUpperCase()}.\n`);
     else return head;
     return null;
   }
@@ -79,7 +82,7 @@ export class DoorStreams {
     if (!stream.isAsked) return;
     if (!verdict.accept) {
       stream.over();
-      return refuse(res, verdict.status, verdict.body);
+      return refuseStream(res, verdict.status, verdict.body, head);
     }
     stream.begin(verdict.idiom as StreamIdiom, [...head, ...STREAM_HEAD]);
     const first = body ?? verdict.first;

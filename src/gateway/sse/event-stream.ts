@@ -12,7 +12,7 @@ import { StreamConnection } from '../http/stream-connection.js';
 import type { WebSocketScript } from '../roles.js';
 import type { ServerShare } from '../server-share.js';
 import type { EventRequest } from './event-request.js';
-import { COMMENT, eventText, formatPlaces, type MessageEvents } from './event-text.js';
+import { COMMENT, eventText, formatPlaces, type MessageEvents, OVERSIZED_ID } from './event-text.js';
 
 export class EventStream extends StreamConnection {
   protected readonly filler = COMMENT;
@@ -23,6 +23,7 @@ export class EventStream extends StreamConnection {
     remoteAddress: string,
     app: TemplatedApp,
     readonly request: EventRequest,
+    private readonly maxIdLength: number,
     res: HttpResponse,
     shared: ServerShare<WebSocketScript>,
     private readonly events: MessageEvents,
@@ -48,13 +49,15 @@ export class EventStream extends StreamConnection {
   /** The mesh knows of all its channels. `retryMs`: when a client that lost its connection comes back. */
   begin(head: readonly (readonly [string, string])[], retryMs: number): void {
     this.phase = 'open';
-    // Behind what it missed. A break before the next message must not lose that: a client notes an id without data in silence.
-    this.response.add(eventText({ retry: retryMs, id: this.lastId }));
+    // This event follows the replay. It gives the client a position to resume from if the connection breaks before the first message.
+    this.response.add(eventText({ event: 'ready', id: this.lastId, retry: retryMs, data: '{}' }));
     this.response.begin(head);
   }
 
   private get lastId(): string | undefined {
-    return this.places.every((place) => place === null) ? undefined : formatPlaces(this.places);
+    if (this.places.every((place) => place === null)) return undefined;
+    const id = formatPlaces(this.places);
+    return id.length > this.maxIdLength ? OVERSIZED_ID : id;
   }
 
   // ── what it gets ──

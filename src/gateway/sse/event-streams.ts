@@ -6,11 +6,11 @@
 import type { HttpRequest, HttpResponse, TemplatedApp } from 'uWebSockets.js';
 import type { SubscribeOutcome } from '../../core/message.js';
 import { endpointText } from '../../net/address.js';
-import { answerPreflight, crossOrigin, type Head, STREAM_HEAD } from '../http/answer-heads.js';
+import { answerPreflight, crossOrigin, type Head, refuseStream, STREAM_HEAD } from '../http/answer-heads.js';
 import type { HandshakeVerdict, WebSocketScript } from '../roles.js';
 import type { ServerOptions, ServerShare } from '../server-share.js';
-import { headRefusal, originRefusal, refuse, remoteOf, requestOf } from '../websocket-handshake.js';
-import { readEventRequest } from './event-request.js';
+import { headRefusal, originRefusal, type Refusal, remoteOf, requestOf } from '../websocket-handshake.js';
+import { eventIdAllowance, readEventRequest } from './event-request.js';
 import { EventStream } from './event-stream.js';
 import { MessageEvents } from './event-text.js';
 
@@ -33,35 +33,44 @@ export class EventStreams {
 
   serve(app: TemplatedApp, res: HttpResponse, req: HttpRequest): void {
     const { config, newClientId, proxies } = this.options;
-    const refusal = headRefusal(req, config) ?? originRefusal(req, config);
     const remoteAddress = endpointText(remoteOf(res, req, proxies));
-    if (refusal !== null) {
+    const refuse = (refusal: Refusal, head: Head): void => {
       this.shared.refused(remoteAddress, refusal);
-      return refuse(res, refusal.status, refusal.body);
-    }
+      refuseStream(res, refusal.status, refusal.body, head);
+    };
+    const forbidden = originRefusal(req, config);
+    if (forbidden !== null) return refuse(forbidden, []);
     if (req.getMethod() === 'options') return answerPreflight(this.shared, res, req);
-    const head = [...EVENTS_HEAD, ...crossOrigin(req.getHeader('origin'), config)];
-    const asked = readEventRequest(req.getQuery() ?? '', req.getHeader('last-event-id'), config.maxSubscriptions);
-    if (typeof asked === 'string') return refuse(res, 400, `${asked}\n`);
+    const cors = crossOrigin(req.getHeader('origin'), config);
+    const [query, lastEventId] = [req.getQuery() ?? '', req.getHeader('last-event-id')];
+    const { usedBytes, maxIdLength } = eventIdAllowance(query, lastEventId, config.maxHeaderBytes);
+    const tooLarge = headRefusal(req, { ...config, maxHeaderBytes: config.maxHeaderBytes + usedBytes });
+    if (tooLarge !== null) {
+      const body = `The URL and headers exceed ${config.maxHeaderBytes} bytes (maxHeaderBytes). Request fewer channels or raise the limit.\n`;
+      return refuse({ ...tooLarge, body }, cors);
+    }
+    const asked = readEventRequest(query, lastEventId, config.maxSubscriptions);
+    if (typeof asked === 'string') return refuseStream(res, 400, `${asked}\n`, cors);
     if (this.isClosed(remoteAddress)) return void res.close();
     const request = requestOf(req, remoteAddress);
     const id = newClientId();
     const gone = (): void => void this.connections.delete(id);
-    const stream = new EventStream(id, remoteAddress, app, asked, res, this.shared, this.events, gone);
+    const stream = new EventStream(id, remoteAddress, app, asked, maxIdLength, res, this.shared, this.events, gone);
     this.connections.set(id, stream);
-    const decide = (verdict: HandshakeVerdict): void => this.decide(stream, verdict, head, res);
+    const decide = (verdict: HandshakeVerdict): void => this.decide(stream, verdict, cors, res);
     this.shared.tell(() => stream.isAsked && this.shared.script.events?.(stream, request, asked.channels, decide));
   }
 
-  private decide(stream: EventStream, verdict: HandshakeVerdict, head: Head, res: HttpResponse): void {
+  private decide(stream: EventStream, verdict: HandshakeVerdict, cors: Head, res: HttpResponse): void {
     if (!stream.isAsked) return;
     if (!verdict.accept) {
       stream.over();
       this.shared.refused(stream.remoteAddress, verdict);
-      return refuse(res, verdict.status, verdict.body);
+      return refuseStream(res, verdict.status, verdict.body, cors);
     }
     stream.accepted();
     const { channels, positions, places } = stream.request;
+    const head = [...EVENTS_HEAD, ...cors];
     let waiting = channels.length;
     for (const [i, channel] of channels.entries()) {
       const since = Array.isArray(places) ? (places[i] ?? undefined) : undefined;
@@ -77,7 +86,8 @@ export class EventStreams {
 
   /** What it missed has been given to it; where that was not possible, it is told. */
   private joined(stream: EventStream, channel: string, { history }: Extract<SubscribeOutcome, { ok: true }>): void {
-    if (stream.request.places === 'malformed') stream.tell('reset', channel, 'malformed');
+    const { places } = stream.request;
+    if (typeof places === 'string') stream.tell('reset', channel, places);
     if (history === undefined) return;
     stream.beginsAt(channel, history.position);
     if (history.recovered === false) stream.tell('reset', channel, history.reason ?? 'unavailable');

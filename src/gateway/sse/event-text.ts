@@ -20,8 +20,11 @@ export function parsePlaces(text: string, channels: number): Places | null {
   return places.some((place, i) => place === null && parts[i] !== NOWHERE) ? null : places;
 }
 
-/** Ignored by clients: it keeps proxies from taking the stream for dead, and pushes what is left of a write. */
-export const COMMENT = Buffer.from(':\n\n');
+/** The keep-alive. It has no blank line, because some readers report every blank line as an empty message. */
+export const COMMENT = Buffer.from(':\n');
+
+/** Replaces an event ID that would not fit into the client's next request. A client that reconnects with it receives `reset`. */
+export const OVERSIZED_ID = 'too-long';
 
 export interface Event {
   /** The name that a page listens for; "message" without one. */
@@ -29,8 +32,8 @@ export interface Event {
   readonly id?: string;
   /** Milliseconds until a client comes back. */
   readonly retry?: number;
-  /** Without it a client notes id and retry, and tells the page nothing. Line breaks of any kind arrive as "\n". */
-  readonly data?: string;
+  /** Every event needs data: some readers discard the ID of an event without it. Line breaks of any kind arrive as "\n". */
+  readonly data: string;
 }
 
 export function eventText({ event, id, retry, data }: Event): Buffer {
@@ -38,7 +41,7 @@ export function eventText({ event, id, retry, data }: Event): Buffer {
   if (event !== undefined) text += `event: ${event}\n`;
   if (id !== undefined) text += `id: ${id}\n`;
   if (retry !== undefined) text += `retry: ${retry}\n`;
-  if (data !== undefined) text += `data: ${data.replace(/\r\n|\r|\n/g, '\ndata: ')}\n`;
+  text += `data: ${data.replace(/\r\n|\r|\n/g, '\ndata: ')}\n`;
   return Buffer.from(`${text}\n`);
 }
 

@@ -147,7 +147,7 @@ t.test('tokens count here as well, and an end says why', async (t) => {
 
 t.test('GET /sse is there as on every port, for who may subscribe', async (t) => {
   const events = await Answer.open(at('/sse?channel=keep.sse&channel=news'));
-  t.match(await events.piece('\n\n'), /^id: .*\nretry: /);
+  t.match(await events.piece('\n\n'), /^event: ready\nid: .*\nretry: /);
   await post(two, '/v1/mesh/publish', { c: 'keep.sse', d: 'first' });
   const id = /^id: (.*)\ndata: first$/.exec(await events.piece('\n\n'))?.[1] as string;
   await events.close();
@@ -166,11 +166,11 @@ t.test('tokens count at /sse, also when they are over', async (t) => {
   for (const more of ['', '&token=wrong']) t.equal((await fetch(at(path + more, one, 1))).status, 401, more);
   const token = await sign({ sub: 'ann', exp: Math.ceil(Date.now() / 1000) + 2 });
   const events = await Answer.open(at(`${path}&token=${token}`, one, 1));
-  t.match(await events.piece('\n\n'), /^retry: /);
+  t.match(await events.piece('\n\n'), /^event: ready\nretry: /);
   t.match(await events.piece('\n\n'), /^event: close\ndata: {"code":3005,/);
   const authorization = `Bearer ${await sign({ sub: 'ann' })}`;
   const other = await Answer.open(at(path, one, 1), { headers: { authorization } });
-  t.match(await other.piece('\n\n'), /^retry: /);
+  t.match(await other.piece('\n\n'), /^event: ready\nretry: /);
   await other.close();
 });
 

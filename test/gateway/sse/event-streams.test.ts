@@ -92,12 +92,12 @@ t.test(
     ]);
     t.match(reader.response.headers, {
       'content-type': 'text/event-stream; charset=utf-8',
-      'cache-control': 'no-store',
+      'cache-control': 'no-store, no-transform',
       'x-accel-buffering': 'no',
     });
     t.equal(
-      await reader.until('retry: 750\n\n'),
-      'id: a-1:6,-,-\ndata: missed\n\nid: a-1:7,-,-\ndata: two\ndata: lines\n\nid: a-1:7,a-1:3,-\nretry: 750\n\n',
+      await reader.until('data: {}\n\n'),
+      'id: a-1:6,-,-\ndata: missed\n\nid: a-1:7,-,-\ndata: two\ndata: lines\n\nevent: ready\nid: a-1:7,a-1:3,-\nretry: 750\ndata: {}\n\n',
     );
     t.equal(connection.take(message('b', 'live', 4)), true);
     t.equal(connection.take(message('plain', 'x')), true);
@@ -122,8 +122,8 @@ t.test(
       'last-event-id': 'a-1:1',
     });
     t.equal(
-      await one.reader.until('retry: 750\n\n'),
-      'event: reset\nid: a-1:9\ndata: {"channel":"a","reason":"too_old"}\n\nid: a-1:9\nretry: 750\n\n',
+      await one.reader.until('data: {}\n\n'),
+      'event: reset\nid: a-1:9\ndata: {"channel":"a","reason":"too_old"}\n\nevent: ready\nid: a-1:9\nretry: 750\ndata: {}\n\n',
     );
     one.connection.take(message('a', 'x', 10));
     t.equal(await one.reader.until('\n\n'), 'id: a-1:10\ndata: <x>\n\n', 'as the script makes it');
@@ -173,7 +173,7 @@ t.test(
     audience.join(connection);
     await reader.until('retry');
     await clock.advance(31_000);
-    await reader.until(':\n\n');
+    await reader.until('\n\n:\n');
     reader.response.pause();
     let taken = 0;
     while (audience.publish(long).success === 1) {
@@ -247,4 +247,37 @@ t.test('a page of another origin may send headers of its own', async (t) => {
   t.equal(allowed.headers.get('access-control-allow-origin'), 'https://a.test');
   t.equal(allowed.headers.get('access-control-allow-headers'), 'authorization,last-event-id');
   t.equal((await ask('https://b.test')).status, 403);
+});
+
+t.test('SSE: errors carry CORS headers for allowed origins only', async (t) => {
+  const { port } = await listening(t, { origins: ['https://a.test'], maxHeaderBytes: 1024 });
+  const ask = async (query: string, origin = 'https://a.test') => {
+    const { response } = await Reader.open(port, query, { origin });
+    return [response.statusCode, response.headers['access-control-allow-origin']];
+  };
+  t.strictSame(await ask(''), [400, 'https://a.test']);
+  t.strictSame(await ask('channel=secret'), [403, 'https://a.test']);
+  t.strictSame(await ask(`channel=a&padding=${'x'.repeat(1024)}`), [431, 'https://a.test']);
+  t.strictSame(await ask('channel=a', 'https://b.test'), [403, undefined]);
+});
+
+t.test('SSE: a request near maxHeaderBytes is accepted again with its own event ID', async (t) => {
+  const { open } = await listening(t, { maxHeaderBytes: 1024 });
+  const channels = Array.from({ length: 75 }, (_, i) => `channel=c${i}`);
+  const query = channels.join('&');
+  const connect = async (offset: number, suffix = '', headers = {}) => {
+    const outcomes = channels.map(() => began({ position: at(offset) }));
+    const { reader, wishes } = await open(query + suffix, outcomes, headers);
+    const text = await reader.until('data: {}\n\n');
+    return { text, wish: wishes[74][1], id: /event: ready\nid: (.*)/.exec(text)![1] };
+  };
+  const { id } = await connect(123_456);
+  const resumed = { since: at(123_456), positions: false };
+  t.strictSame((await connect(123_456, '', { 'last-event-id': id })).wish, resumed, 'in the header');
+  const inUrl = await connect(123_456, `&lastEventId=${id}`);
+  t.strictSame(inUrl.wish, resumed, 'in the URL');
+  t.equal(inUrl.id, 'too-long', 'a second copy would not fit');
+  t.equal((await connect(10 ** 14)).id, 'too-long');
+  const { text } = await connect(1, `&lastEventId=${id}`, { 'last-event-id': 'too-long' });
+  t.equal(text.split('"reason":"id_too_long"').length - 1, 75, 'every channel is reset');
 });

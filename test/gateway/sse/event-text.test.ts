@@ -3,14 +3,13 @@ import t from 'tap';
 import { readEventRequest } from '../../../src/gateway/sse/event-request.js';
 import { eventText, formatPlaces, parsePlaces } from '../../../src/gateway/sse/event-text.js';
 
-t.test('line breaks of any kind make lines of data, and an event without data is whole as well', async (t) => {
+t.test('SSE events: every kind of line break starts a new data line', async (t) => {
   t.equal(eventText({ data: 'a\nb\r\nc\rd' }).toString(), 'data: a\ndata: b\ndata: c\ndata: d\n\n');
   t.equal(eventText({ data: '' }).toString(), 'data: \n\n');
   t.equal(
     eventText({ event: 'reset', id: '1', retry: 5, data: 'x' }).toString(),
     'event: reset\nid: 1\nretry: 5\ndata: x\n\n',
   );
-  t.equal(eventText({ id: 'a-1:5' }).toString(), 'id: a-1:5\n\n');
 });
 
 t.test('an id has a place for each channel, also for those without history', async (t) => {
