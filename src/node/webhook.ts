@@ -3,21 +3,28 @@
  * slowly. What a node that ends has not delivered is told by the next sequencer of the channel, under the same ids
  * (core/presence/herald.ts).
  */
-import { createHmac } from 'node:crypto';
+import { createHmac, randomUUID } from 'node:crypto';
 import type { WebhookConfig } from '../config/presence-schema.js';
 import { writeExact } from '../core/exact-json.js';
 import type { Log, Meter } from '../core/ports.js';
-import { messageOf } from '../errors.js';
+import { connectionErrorText, HttpConnections, takeBasicCredentials } from '../net/http-connections.js';
 
 interface Waiting {
   readonly events: readonly object[];
   readonly done: () => void;
 }
 
+interface DeliveryFailure {
+  readonly problem: string;
+  readonly status?: number;
+}
+
 /** Events of one request. */
 const AT_ONCE = 500;
 const FIRST_PAUSE_MS = 250;
 const LONGEST_PAUSE_MS = 30_000;
+const MAX_RETRY_AFTER_MS = 3_600_000;
+const GONE = 410;
 
 export class Webhook {
   private readonly waiting: Waiting[] = [];
@@ -25,6 +32,11 @@ export class Webhook {
   private readonly ended = new AbortController();
   /** The request under way; each has its own, since in Node.js `AbortSignal.any` leaves something behind in a signal that lives on. */
   private underWay = new AbortController();
+  private readonly connections = new HttpConnections(1);
+  /** The earliest time for the next request, from the endpoint's last `Retry-After`. It also applies to later batches. */
+  private notBefore = 0;
+  /** The endpoint responded with 410, so it receives no more requests. */
+  private disabled = false;
 
   constructor(
     private readonly config: WebhookConfig,
@@ -42,6 +54,7 @@ export class Webhook {
   stop(): void {
     this.ended.abort();
     this.underWay.abort();
+    this.connections.close();
   }
 
   private async post(): Promise<void> {
@@ -62,40 +75,69 @@ export class Webhook {
 
   /** False: this node ends, and somebody else is to tell it. */
   private async deliver(body: string): Promise<boolean> {
-    const { url, giveUpSeconds } = this.config;
-    const deadline = performance.now() + giveUpSeconds * 1000;
+    const deadline = performance.now() + this.config.giveUpSeconds * 1000;
+    if (this.disabled || this.notBefore > deadline) {
+      this.meter.count('webhook_requests_total', 1, 'given_up');
+      return true;
+    }
+    const id = `msg_${randomUUID()}`;
+    let nextAt = this.notBefore;
     for (let pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(2 * pauseMs, LONGEST_PAUSE_MS)) {
-      const problem = await this.request(body);
+      if (nextAt > performance.now()) await this.pause(nextAt - performance.now());
       if (this.ended.signal.aborted) return false;
-      if (problem === null) {
+      const failure = await this.request(id, body);
+      if (this.ended.signal.aborted) return false;
+      if (failure === null) {
         this.meter.count('webhook_requests_total', 1, 'delivered');
         return true;
       }
-      const isOver = performance.now() + pauseMs > deadline;
-      this.meter.count('webhook_requests_total', 1, isOver ? 'given_up' : 'failed');
-      const what = isOver ? 'a webhook was given up' : 'a webhook failed and is tried again';
-      this.log.warn(what, { event: 'webhook_failed', url: new URL(url).origin, problem });
+      this.disabled = failure.status === GONE;
+      nextAt = Math.max(performance.now() + pauseMs * (0.5 + Math.random() / 2), this.notBefore);
+      const isOver = this.disabled || nextAt > deadline;
+      this.report(failure, isOver);
       if (isOver) return true;
-      await this.pause(pauseMs * (0.5 + Math.random() / 2));
-      if (this.ended.signal.aborted) return false;
     }
   }
 
-  /** Null when the other side said 2xx. */
-  private async request(body: string): Promise<string | null> {
-    const { url, secret, timeoutSeconds } = this.config;
-    const headers = { 'content-type': 'application/json', ...(secret === '' ? {} : signed(secret, body)) };
-    const underWay = new AbortController();
-    this.underWay = underWay;
-    const late = setTimeout(() => underWay.abort(new Error(`no answer in ${timeoutSeconds} s`)), timeoutSeconds * 1000);
+  private report({ problem }: DeliveryFailure, isOver: boolean): void {
+    this.meter.count('webhook_requests_total', 1, isOver ? 'given_up' : 'failed');
+    const outcome = this.disabled
+      ? 'the endpoint is gone and receives no more events until this node restarts'
+      : isOver
+        ? 'dropping its events (giveUpSeconds)'
+        : 'retrying';
+    // Only the origin is logged, because the credentials, path and query may be secret.
+    const url = new URL(this.config.url).origin;
+    this.log.warn(`webhook request failed; ${outcome}`, { event: 'webhook_failed', url, problem });
+  }
+
+  /** Returns null for a 2xx response. */
+  private async request(id: string, body: string): Promise<DeliveryFailure | null> {
+    const { secret, timeoutSeconds } = this.config;
+    const url = new URL(this.config.url);
+    const authorization = takeBasicCredentials(url);
+    const headers = {
+      'content-type': 'application/json',
+      'user-agent': 'lumesh',
+      ...(authorization === null ? {} : { authorization }),
+      ...signatureHeaders(secret, id, body),
+    };
+    this.underWay = new AbortController();
+    const { signal } = this.underWay;
+    const late = setTimeout(() => this.underWay.abort(), timeoutSeconds * 1000);
     try {
-      const { signal } = underWay;
-      const response = await fetch(url, { method: 'POST', headers, body, redirect: 'error', signal });
-      await response.body?.cancel();
-      return response.ok ? null : `status ${response.status}`;
+      const response = await this.connections.send({ method: 'POST', url, headers, body: Buffer.from(body), signal });
+      // Only the status matters. The connection is reused if the whole body has already arrived.
+      response.on('error', () => undefined).resume();
+      setImmediate(() => response.complete || response.destroy());
+      const status = response.statusCode ?? 0;
+      if (status >= 200 && status < 300) return null;
+      const delayMs = retryAfterMs(response.headers['retry-after'], Date.now());
+      if (delayMs === 0) return { status, problem: `status ${status}` };
+      this.notBefore = performance.now() + delayMs;
+      return { status, problem: `status ${status}; no requests for ${Math.ceil(delayMs / 1000)} s (Retry-After)` };
     } catch (error) {
-      const { cause } = error as Error;
-      return messageOf(cause instanceof Error ? cause : (error as Error));
+      return { problem: signal.aborted ? `no answer in ${timeoutSeconds} s` : connectionErrorText(error as Error) };
     } finally {
       clearTimeout(late);
     }
@@ -114,9 +156,25 @@ export class Webhook {
   }
 }
 
-/** The time is signed, too, so that a request cannot be sent again much later by somebody who saw it. */
-function signed(secret: string, body: string): Record<string, string> {
+/** Parses `Retry-After`, which holds seconds or an HTTP date. Returns 0 if the header is missing or invalid. */
+function retryAfterMs(header: string | undefined, now: number): number {
+  if (header === undefined) return 0;
+  const ms = /^\d+$/.test(header) ? Number(header) * 1000 : Date.parse(header) - now;
+  return ms > 0 ? Math.min(ms, MAX_RETRY_AFTER_MS) : 0;
+}
+
+/** The Standard Webhooks headers and lumesh's own. Both signatures cover the time, so a receiver can reject replayed requests. */
+function signatureHeaders(secret: string, id: string, body: string): Record<string, string> {
   const time = String(Math.floor(Date.now() / 1000));
-  const signature = createHmac('sha256', secret).update(`${time}.${body}`).digest('hex');
-  return { 'x-lumesh-time': time, 'x-lumesh-signature': signature };
+  const unsigned = { 'webhook-id': id, 'webhook-timestamp': time };
+  if (secret === '') return unsigned;
+  // Standard Webhooks writes a key as "whsec_" followed by base64. Any other secret is the key itself.
+  const encoded = /^whsec_([A-Za-z0-9+/]{2,}={0,2})$/.exec(secret)?.[1];
+  const key = encoded === undefined ? secret : Buffer.from(encoded, 'base64');
+  return {
+    ...unsigned,
+    'webhook-signature': `v1,${createHmac('sha256', key).update(`${id}.${time}.${body}`).digest('base64')}`,
+    'x-lumesh-time': time,
+    'x-lumesh-signature': createHmac('sha256', secret).update(`${time}.${body}`).digest('hex'),
+  };
 }

@@ -1,21 +1,20 @@
 /**
- * Requests of scripts to other servers, through undici: one Agent per script keeps connections open; redirects, cookies on the
- * way, one time limit for all of it, and a bound on the body. Names and meaning as scripts know them (docs/lua.md). Texts of
- * headers have one character per byte here, as undici has them. Redirects are not undici's: it carries no cookies along and
- * takes a place that is redirected to itself for a loop (docs/dependencies.md).
+ * The HTTP client behind `mix.http` (docs/lua.md). It follows redirects, carries cookies between them, limits the response size, and
+ * applies one timeout to the whole request. Header strings have one character per byte.
  */
 
+import type { IncomingMessage } from 'node:http';
 import { createRequire } from 'node:module';
 import type * as Undici from 'undici';
 import type { HttpClientConfig } from '../../config/schema.js';
 import { giveUp } from '../../core/drops.js';
 import type { Log, Meter } from '../../core/ports.js';
-import { messageOf } from '../../errors.js';
+import { connectionErrorText, HttpConnections, takeBasicCredentials } from '../../net/http-connections.js';
 import { Refused } from './refused.js';
-import { percentDecode, percentEncode } from './text.js';
+import { percentEncode } from './text.js';
 
 const load = createRequire(import.meta.url);
-/** Loaded with the first request: it would be a twentieth of each node's start. */
+/** Provides the cookie parser. It is loaded on first use because it would add 5% to the startup time. */
 const undici = (): typeof Undici => load('undici');
 
 const MAX_REDIRECTS = 10;
@@ -58,14 +57,16 @@ interface Hop {
 }
 
 export class HttpClient {
-  private agent: Undici.Agent | null = null;
+  private readonly connections: HttpConnections;
   private pending = 0;
   private pendingBytes = 0;
 
   constructor(
     private readonly config: HttpClientConfig,
     private readonly tell: { readonly log: Log; readonly meter: Meter },
-  ) {}
+  ) {
+    this.connections = new HttpConnections(config.connections);
+  }
 
   async request(asked: HttpRequest): Promise<HttpResponse | Refused> {
     const first = firstHop(asked);
@@ -86,11 +87,7 @@ export class HttpClient {
       return await this.follow(first, signal);
     } catch (error) {
       if (signal.aborted) return new Refused(`timeout: ${asked.method} ${first.url.origin} took over ${timeoutMs} ms`);
-      if ((error as NodeJS.ErrnoException).code === 'UND_ERR_RES_EXCEEDED_MAX_SIZE') {
-        const most = this.config.maxResponseBytes;
-        return new Refused(`the response has more than ${most} bytes (lua.http.maxResponseBytes)`);
-      }
-      return new Refused(`${asked.method} ${first.url.origin}: ${reason(error as Error)}`);
+      return new Refused(`${asked.method} ${first.url.origin}: ${connectionErrorText(error as Error)}`);
     } finally {
       this.pending--;
       this.pendingBytes -= size;
@@ -99,17 +96,7 @@ export class HttpClient {
 
   /** Breaks off whatever is under way. */
   close(): void {
-    void this.agent?.destroy();
-  }
-
-  private newAgent(): Undici.Agent {
-    return new (undici().Agent)({
-      connections: this.config.connections,
-      // One time limit covers the whole request.
-      headersTimeout: 0,
-      bodyTimeout: 0,
-      maxResponseSize: this.config.maxResponseBytes,
-    });
+    this.connections.close();
   }
 
   private full({ url }: Hop, problem: string): Refused {
@@ -121,7 +108,7 @@ export class HttpClient {
     const received = new Map<string, string>();
     for (let hops = 0; ; hops++) {
       const answer = await this.ask(hop, signal);
-      const headers = flatten(answer.headers);
+      const headers = flatten(answer.headersDistinct);
       for (const { name, value, isGone } of setCookies(answer.headers['set-cookie'])) {
         for (const cookies of [received, hop.cookies]) {
           if (isGone) cookies.delete(name);
@@ -129,13 +116,15 @@ export class HttpClient {
         }
       }
       const location = headers.get('location');
-      if (![301, 302, 303, 307, 308].includes(answer.statusCode) || location === undefined) {
-        const body = await bodyOf(answer);
-        return { status: answer.statusCode, headers, cookies: received, body, url: hop.url.href };
+      const status = answer.statusCode ?? 0;
+      const { maxResponseBytes } = this.config;
+      const body = await bodyOf(answer, maxResponseBytes);
+      if (![301, 302, 303, 307, 308].includes(status) || location === undefined) {
+        if (body !== null) return { status, headers, cookies: received, body, url: hop.url.href };
+        return new Refused(`the response has more than ${maxResponseBytes} bytes (lua.http.maxResponseBytes)`);
       }
-      await answer.body.dump();
       if (hops === MAX_REDIRECTS) return new Refused(`stopped after ${MAX_REDIRECTS} redirects`);
-      const problem = redirect(hop, answer.statusCode, location);
+      const problem = redirect(hop, status, location);
       if (problem !== null) return problem;
     }
   }
@@ -144,17 +133,11 @@ export class HttpClient {
    * One answer. A server may close a kept connection at any moment, also while a request is on its way to it: what may be sent
    * twice is tried once more (RFC 9110, 9.2.2).
    */
-  private async ask(hop: Hop, signal: AbortSignal): Promise<Answer> {
-    this.agent ??= this.newAgent();
-    const dispatcher = this.agent;
-    const send = (): Promise<Answer> =>
-      undici().request(hop.url, {
-        dispatcher,
-        method: hop.method as 'GET',
-        headers: [...hop.headers, ...cookieHeader(hop.cookies)].flat(),
-        body: hop.body ?? null,
-        signal,
-      });
+  private async ask(hop: Hop, signal: AbortSignal): Promise<IncomingMessage> {
+    const { method, url, body } = hop;
+    const headers = Object.fromEntries(hop.headers);
+    if (hop.cookies.size > 0) headers.cookie = cookieHeader(headers.cookie, hop.cookies);
+    const send = (): Promise<IncomingMessage> => this.connections.send({ method, url, headers, body, signal });
     try {
       return await send();
     } catch (error) {
@@ -165,17 +148,22 @@ export class HttpClient {
   }
 }
 
-type Answer = Undici.Dispatcher.ResponseData;
-
-/** Methods of RFC 9110, 9.2.2, and how undici says that a connection was closed before the answer. */
+/** The idempotent methods (RFC 9110, 9.2.2), and the error codes of a connection that closed before the response. */
 const IDEMPOTENT = new Set(['GET', 'HEAD', 'OPTIONS', 'TRACE', 'PUT', 'DELETE']);
-const CLOSED = new Set(['UND_ERR_SOCKET', 'ECONNRESET', 'EPIPE']);
+const CLOSED = new Set(['ECONNRESET', 'EPIPE']);
+/** Headers that would change the framing or the protocol of a shared connection. */
+const RESERVED_HEADERS = new Set(['transfer-encoding', 'keep-alive', 'upgrade', 'expect']);
 
-/** A 304 has no body, though it may say how long the body would be (RFC 9110, 8.6); undici takes that for a body cut short. */
-async function bodyOf({ statusCode, body }: Answer): Promise<Buffer> {
-  if (statusCode !== 304) return Buffer.from(await body.arrayBuffer());
-  body.on('error', () => undefined).resume();
-  return Buffer.alloc(0);
+/** Returns null, and closes the connection, if the body is longer than `maxBytes`. */
+async function bodyOf(response: IncomingMessage, maxBytes: number): Promise<Buffer | null> {
+  const chunks: Buffer[] = [];
+  let bytes = 0;
+  for await (const chunk of response as AsyncIterable<Buffer>) {
+    bytes += chunk.length;
+    if (bytes > maxBytes) return null;
+    chunks.push(chunk);
+  }
+  return Buffer.concat(chunks, bytes);
 }
 
 /** Names of methods, headers and cookies (RFC 9110, 5.6.2). */
@@ -185,6 +173,7 @@ function firstHop(asked: HttpRequest): Hop | Refused {
   const url = httpUrl(asked.url);
   if (url instanceof Refused) return url;
   if (!TOKEN.test(asked.method)) return new Refused(`"${asked.method}" is not an HTTP method`);
+  if (asked.method === 'CONNECT') return new Refused('the CONNECT method is not supported');
   if (asked.query !== undefined && asked.query !== '') {
     url.search = url.search === '' ? asked.query : `${url.search}&${asked.query}`;
   }
@@ -192,20 +181,26 @@ function firstHop(asked: HttpRequest): Hop | Refused {
   for (const [name, value] of asked.headers ?? []) {
     if (!TOKEN.test(name)) return new Refused(`${JSON.stringify(name)} is not a header name`);
     if (/[\r\n\0]/.test(value)) return new Refused(`the value of header ${name} contains a line break or NUL`);
+    if (RESERVED_HEADERS.has(name.toLowerCase())) return new Refused(`scripts cannot set the ${name} header`);
     headers.set(name.toLowerCase(), value);
   }
+  const [declared, length] = [headers.get('content-length'), asked.body?.length ?? 0];
+  if (declared !== undefined && length > 0 && Number(declared) !== length)
+    return new Refused(
+      `${asked.method} ${url.origin}: the content-length header is ${declared}, but the body has ${length} bytes`,
+    );
+  headers.delete('content-length');
   for (const [name, value] of asked.cookies ?? []) {
     if (!TOKEN.test(name) || /[\r\n\0;]/.test(value)) {
       return new Refused(`${JSON.stringify(`${name}=${value}`)} is not a cookie`);
     }
   }
-  const login = asked.auth ?? userInfo(url);
-  if (login !== null && !headers.has('authorization')) {
-    const text = Buffer.from(`${login.username}:${login.password}`, 'latin1').toString('base64');
-    headers.set('authorization', `Basic ${text}`);
-  }
-  url.username = '';
-  url.password = '';
+  const fromUrl = takeBasicCredentials(url);
+  const { auth } = asked;
+  const login = auth
+    ? `Basic ${Buffer.from(`${auth.username}:${auth.password}`, 'latin1').toString('base64')}`
+    : fromUrl;
+  if (login !== null && !headers.has('authorization')) headers.set('authorization', login);
   return { method: asked.method, url, body: asked.body, headers, cookies: new Map(asked.cookies ?? []) };
 }
 
@@ -224,6 +219,8 @@ function redirect(hop: Hop, status: number, location: string): Refused | null {
     for (const name of ['authorization', 'cookie', 'proxy-authorization', 'host']) hop.headers.delete(name);
     hop.cookies.clear();
   }
+  // Credentials in a Location header are not sent, and must not reach the script's `response.url`.
+  takeBasicCredentials(url);
   hop.url = url;
   return null;
 }
@@ -234,18 +231,15 @@ function httpUrl(text: string, base?: URL): URL | Refused {
     if (url.protocol === 'http:' || url.protocol === 'https:') return url;
     return new Refused(`"${url.protocol.slice(0, -1)}" is not http or https`);
   } catch {
-    return new Refused(`${JSON.stringify(text)} is not an absolute http or https URL`);
+    // Scripts log this error, so everything that may be a password is masked.
+    const masked = text.replace(/^([a-z]+:\/\/)?.*@/is, '$1***@');
+    return new Refused(`${JSON.stringify(masked)} is not an absolute http or https URL`);
   }
 }
 
-function userInfo(url: URL): { username: string; password: string } | null {
-  if (url.username === '' && url.password === '') return null;
-  return { username: percentDecode(url.username, false), password: percentDecode(url.password, false) };
-}
-
-function cookieHeader(cookies: ReadonlyMap<string, string>): [string, string][] {
-  if (cookies.size === 0) return [];
-  return [['cookie', [...cookies].map(([name, value]) => `${name}=${value}`).join('; ')]];
+function cookieHeader(explicit: string | undefined, cookies: ReadonlyMap<string, string>): string {
+  const pairs = [...cookies].map(([name, value]) => `${name}=${value}`);
+  return (explicit === undefined ? pairs : [explicit, ...pairs]).join('; ');
 }
 
 interface SetCookie {
@@ -275,12 +269,6 @@ function flatten(headers: Readonly<Record<string, string | string[] | undefined>
     if (value !== undefined) flat.set(name.toLowerCase(), typeof value === 'string' ? value : value.join(', '));
   }
   return flat;
-}
-
-function reason(error: Error): string {
-  const code = (error as NodeJS.ErrnoException).code;
-  const inner = (error as { errors?: readonly Error[] }).errors?.[0];
-  return messageOf(error) || inner?.message || code || error.name;
 }
 
 /** `timeout` of a script: seconds, or "1h" "30s" "500ms" "1m30s", as Go writes durations. Null: neither. */

@@ -307,3 +307,39 @@ t.test('timeouts are seconds or durations', async (t) => {
   ];
   for (const [value, expected] of rows) t.equal(durationMs(value), expected, String(value));
 });
+
+t.test('mix.http: the timeout covers the TLS handshake and the wait for a connection', async (t) => {
+  const silent = createRawServer((socket) => socket.on('error', () => {}).resume()).listen(0, '127.0.0.1');
+  await once(silent, 'listening');
+  t.teardown(() => silent.close());
+  const url = `https://127.0.0.1:${(silent.address() as AddressInfo).port}/`;
+  const single = clientWith({ connections: 1 });
+  t.match((await ask({ url, timeoutMs: 20 }, single)).error, /^timeout/);
+  // This request holds the only connection until the client is closed.
+  const holding = ask({ url, timeoutMs: 3_600_000 }, single);
+  t.match((await ask({ url, timeoutMs: 20 }, single)).error, /^timeout/);
+  const queued = ask({ url, timeoutMs: 3_600_000 }, single);
+  single.close();
+  t.match((await holding).error, /closed/);
+  t.match((await queued).error, /closed/);
+});
+
+t.test('mix.http: unrequested informational responses are skipped', async (t) => {
+  paths.set('/continue', (_, response) => {
+    response.writeContinue();
+    response.writeProcessing();
+    response.end('done');
+  });
+  const { status, body } = await ask({ method: 'POST', url: `${base}/continue`, body: Buffer.from('x') });
+  t.strictSame([status, String(body)], [200, 'done']);
+});
+
+t.test('mix.http: a password in a URL appears in no error or response', async (t) => {
+  t.equal(
+    (await ask({ url: 'http://ann:s3cret@127.0.0.1:99999/' })).error,
+    '"http://***@127.0.0.1:99999/" is not an absolute http or https URL',
+  );
+  paths.set('/credentials', to(`${other.replace('//', '//ann:s3cret@')}/echo`, 302));
+  const { url, seen } = await ask({ url: `${base}/credentials` });
+  t.strictSame([url, seen?.headers.authorization], [`${other}/echo`, undefined]);
+});

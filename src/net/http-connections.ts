@@ -1,0 +1,122 @@
+/**
+ * A pool of outgoing HTTP/1.1 connections. It uses `node:http` because `fetch` refuses some ports and URL credentials, and undici
+ * closes the connection when a server sends an unrequested `100 Continue`.
+ */
+import * as http from 'node:http';
+import * as https from 'node:https';
+import { messageOf } from '../errors.js';
+
+/** Idle connections are closed before the 5-second keep-alive timeout that many servers use. */
+const IDLE_TIMEOUT_MS = 4000;
+
+export interface OutgoingRequest {
+  readonly method: string;
+  readonly url: URL;
+  readonly headers: Readonly<Record<string, string>>;
+  readonly body?: Buffer | undefined;
+  /** Aborts the request in every phase: queueing, connecting, the TLS handshake, and reading the response body. */
+  readonly signal: AbortSignal;
+}
+
+interface OriginQueue {
+  active: number;
+  readonly waiting: Set<() => void>;
+}
+
+export class HttpConnections {
+  private readonly plain: http.Agent;
+  private readonly secure: https.Agent;
+  /** Requests wait here rather than in the agent, which keeps an aborted request until a connection becomes free. */
+  private readonly origins = new Map<string, OriginQueue>();
+  private closed = false;
+
+  constructor(private readonly maxPerOrigin: number) {
+    const options = { keepAlive: true, maxSockets: maxPerOrigin, timeout: IDLE_TIMEOUT_MS };
+    this.plain = new http.Agent(options);
+    this.secure = new https.Agent(options);
+  }
+
+  /** Resolves with the final response. The caller must consume or destroy its body. */
+  async send({ method, url, headers, body, signal }: OutgoingRequest): Promise<http.IncomingMessage> {
+    const release = await this.acquire(url.origin, signal);
+    let request: http.ClientRequest;
+    try {
+      if (this.closed) throw new Error('the HTTP client is closed');
+      const length = body === undefined ? {} : { 'content-length': String(body.length) };
+      const options = { method, headers: { ...headers, ...length }, signal };
+      request =
+        url.protocol === 'https:'
+          ? https.request(url, { ...options, agent: this.secure })
+          : http.request(url, { ...options, agent: this.plain });
+    } catch (error) {
+      release();
+      throw error;
+    }
+    return new Promise((resolve, reject) => {
+      request.on('response', resolve).on('error', reject);
+      request.on('close', () => {
+        release();
+        reject(new Error('the connection closed without a response'));
+      });
+      request.end(body);
+    });
+  }
+
+  /** Fails all active and queued requests. */
+  close(): void {
+    this.closed = true;
+    this.plain.destroy();
+    this.secure.destroy();
+  }
+
+  /** Waits until the origin has a free connection, and returns the function that frees it again. */
+  private async acquire(origin: string, signal: AbortSignal): Promise<() => void> {
+    signal.throwIfAborted();
+    const queue = this.origins.get(origin) ?? { active: 0, waiting: new Set() };
+    this.origins.set(origin, queue);
+    if (queue.active < this.maxPerOrigin) queue.active++;
+    else await waitInQueue(queue.waiting, signal);
+    return () => {
+      const [next] = queue.waiting;
+      if (next !== undefined) next();
+      else if (--queue.active === 0) this.origins.delete(origin);
+    };
+  }
+}
+
+function waitInQueue(waiting: Set<() => void>, signal: AbortSignal): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const proceed = (): void => {
+      waiting.delete(proceed);
+      signal.removeEventListener('abort', abort);
+      resolve();
+    };
+    const abort = (): void => {
+      waiting.delete(proceed);
+      reject(signal.reason);
+    };
+    waiting.add(proceed);
+    signal.addEventListener('abort', abort, { once: true });
+  });
+}
+
+/** Describes a failed request in one line. */
+export function connectionErrorText(error: NodeJS.ErrnoException): string {
+  if (error.code === 'ECONNRESET') return 'the server closed the connection before the response was complete';
+  const tlsReason = /:SSL routines:[^:]*:([^:]+):/.exec(error.message)?.[1];
+  if (tlsReason !== undefined) return `SSL ${tlsReason}`;
+  // A host with several addresses fails with an AggregateError, which has no message.
+  const [first] = error instanceof AggregateError ? error.errors : [];
+  return messageOf(error) || first?.message || error.code || error.name;
+}
+
+/** Removes the user name and password from `url` and returns them as an `Authorization` value, or null if there are none. */
+export function takeBasicCredentials(url: URL): string | null {
+  if (url.username === '' && url.password === '') return null;
+  const bytes = `${url.username}:${url.password}`.replace(/%([0-9a-f]{2})/gi, (_, hex: string) =>
+    String.fromCharCode(Number.parseInt(hex, 16)),
+  );
+  url.username = '';
+  url.password = '';
+  return `Basic ${Buffer.from(bytes, 'latin1').toString('base64')}`;
+}

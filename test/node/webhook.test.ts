@@ -1,0 +1,87 @@
+/** Presence webhooks against a real HTTP server. */
+import { once } from 'node:events';
+import { createServer, type ServerResponse } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { text } from 'node:stream/consumers';
+import { Webhook as Verifier } from 'standardwebhooks';
+import t, { type Test } from 'tap';
+import { schema } from '../../src/config/schema.js';
+import { Webhook } from '../../src/node/webhook.js';
+
+type Respond = (response: ServerResponse, attempt: number) => void;
+
+async function setUp(t: Test, respond: Respond, settings: object = {}, credentials = '') {
+  const requests: { headers: Record<string, string>; body: string }[] = [];
+  const server = createServer(async (request, response) => {
+    requests.push({ headers: request.headers as Record<string, string>, body: await text(request) });
+    respond(response, requests.length);
+  }).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  t.teardown(() => server.close().closeAllConnections());
+  const url = `http://${credentials}127.0.0.1:${(server.address() as AddressInfo).port}/`;
+  const [lines, outcomes]: string[][] = [[], []];
+  const note = (message: string, fields?: object) => void lines.push(`${message} ${JSON.stringify(fields)}`);
+  const log = { debug: note, info: note, warn: note, error: note };
+  const meter = { count: (_: string, __?: number, outcome = '') => void outcomes.push(outcome), observe() {} };
+  const [config] = schema.parse({ presence: { webhooks: [{ url, ...settings }] } }).presence.webhooks;
+  const webhook = new Webhook(config, 'n1', log, meter);
+  t.teardown(() => webhook.stop());
+  const send = () => new Promise<void>((done) => webhook.tell([{ user: 'Zoë' }], done));
+  return { requests, lines, outcomes, send };
+}
+
+const failOnce: Respond = (response, attempt) => response.writeHead(attempt === 1 ? 500 : 204).end();
+
+t.test('Webhook: the Standard Webhooks library verifies requests, and a retry keeps its ID', async (t) => {
+  const encoded = `whsec_${Buffer.alloc(24, 0xfe).toString('base64')}`;
+  for (const [secret, verifier] of [
+    [encoded, new Verifier(encoded)],
+    ['plain text', new Verifier('plain text', { format: 'raw' })],
+  ] as const) {
+    const { requests, send } = await setUp(t, failOnce, { secret });
+    await send();
+    await send();
+    for (const { body, headers } of requests)
+      t.strictSame(verifier.verify(body, headers), { node: 'n1', events: [{ user: 'Zoë' }] });
+    const [first, retry, next] = requests.map(({ headers }) => headers['webhook-id']);
+    t.equal(retry, first);
+    t.not(next, first);
+  }
+});
+
+t.test('Webhook: URL credentials are sent as Basic authentication and are not logged', async (t) => {
+  const { requests, lines, send } = await setUp(t, failOnce, {}, 'hook:s3cret%40%C3%BC@');
+  await send();
+  t.equal(requests[1].headers.authorization, `Basic ${Buffer.from('hook:s3cret@ü').toString('base64')}`);
+  t.equal(lines.length, 1);
+  t.notMatch(lines[0], /s3cret/);
+});
+
+t.test('Webhook: no request is sent before Retry-After has passed', async (t) => {
+  for (const after of ['600', new Date(Date.now() + 600_000).toUTCString()]) {
+    const { requests, outcomes, send } = await setUp(t, (r) => r.writeHead(429, { 'retry-after': after }).end());
+    await send();
+    await send();
+    t.strictSame([requests.length, outcomes], [1, ['given_up', 'given_up']], 'it exceeds giveUpSeconds');
+  }
+  const { outcomes, send } = await setUp(t, (r, n) => r.writeHead(n === 1 ? 503 : 200, { 'retry-after': '1' }).end());
+  await send();
+  t.strictSame(outcomes, ['failed', 'delivered']);
+});
+
+t.test('Webhook: status 410 disables the endpoint', async (t) => {
+  const { requests, outcomes, lines, send } = await setUp(t, (response) => response.writeHead(410).end());
+  await send();
+  await send();
+  t.strictSame([requests.length, outcomes, lines.length], [1, ['given_up', 'given_up'], 1]);
+});
+
+t.test('Webhook: 100 Continue and an endless response body do not delay delivery', async (t) => {
+  const { outcomes, send } = await setUp(t, (response) => {
+    response.writeContinue();
+    response.write('more follows');
+  });
+  await send();
+  await send();
+  t.strictSame(outcomes, ['delivered', 'delivered']);
+});
