@@ -5,6 +5,7 @@
  */
 
 import { createRequire } from 'node:module';
+import { isIP } from 'node:net';
 import type * as IoRedis from 'ioredis';
 import type { RedisConfig } from '../../config/schema.js';
 import { messageOf } from '../../errors.js';
@@ -52,7 +53,7 @@ export class RedisLane {
     this.client.on('error', note);
     this.client.on('node error', note);
     this.client.on('end', () => events.over(this));
-    this.up = this.connect(delayMs).then(
+    this.up = this.connect(delayMs, config.db).then(
       () => {
         this.wasUp = true;
         this.problem = null;
@@ -90,16 +91,21 @@ export class RedisLane {
     this.client.disconnect();
   }
 
-  private async connect(delayMs: number): Promise<void> {
+  private async connect(delayMs: number, db: number): Promise<void> {
     if (delayMs > 0) await new Promise<void>((resolve) => setTimeout(resolve, delayMs).unref());
     if (this.closed) throw new Error('the connection was closed');
     await this.client.connect();
+    if (db === 0) return;
+    // The `db` option of ioredis is not used: if its SELECT fails, the connection silently stays on database 0.
+    await this.client.select(db).catch((error: Error) => {
+      throw new Error(`cannot select database ${db} (lua.redis[].db): ${error.message}`);
+    });
   }
 }
 
 function clientOf(config: RedisConfig): IoRedis.Redis | IoRedis.Cluster {
   const { Cluster, Redis } = ioredis();
-  const { username, password, db, timeoutSeconds, sentinels, cluster, tls } = config;
+  const { username, password, timeoutSeconds, sentinels, cluster, tls } = config;
   const common: IoRedis.RedisOptions = {
     ...(username !== '' ? { username } : {}),
     ...(password !== '' ? { password } : {}),
@@ -115,11 +121,15 @@ function clientOf(config: RedisConfig): IoRedis.Redis | IoRedis.Cluster {
     lazyConnect: true,
     retryStrategy: () => null,
   };
+  const endpointOf = (addr: string) => {
+    const address = addressOf(addr);
+    return tls ? { ...address, tls: serverNameOf(address.host) } : address;
+  };
   if (cluster.length > 0) {
-    return new Cluster(cluster.map(addressOf), {
+    return new Cluster(cluster.map(endpointOf), {
       redisOptions: common,
       // Certificates are for names.
-      ...(tls ? { dnsLookup: (host, found) => found(null, host) } : {}),
+      ...(tls ? { dnsLookup: (host, found) => found(null, host), natMap: endpointOf } : {}),
       lazyConnect: true,
       clusterRetryStrategy: () => null,
       // A command whose connection broke may have run.
@@ -127,34 +137,48 @@ function clientOf(config: RedisConfig): IoRedis.Redis | IoRedis.Cluster {
       slotsRefreshInterval: SLOTS_REFRESH_MS,
     });
   }
-  if (sentinels.length === 0) return new Redis({ ...common, ...addressOf(config.addr), db });
+  if (sentinels.length === 0) return new Redis({ ...common, ...endpointOf(config.addr) });
   const { sentinelMaster, sentinelUsername, sentinelPassword } = config;
   return new Redis({
     ...common,
-    db,
     sentinels: sentinels.map(addressOf),
     name: sentinelMaster,
-    ...(tls ? { sentinelTLS: {}, enableTLSForSentinelMode: true } : {}),
+    ...(tls ? { sentinelTLS: {}, enableTLSForSentinelMode: true, natMap: tlsAddressOf } : {}),
     ...(sentinelUsername !== '' ? { sentinelUsername } : {}),
     ...(sentinelPassword !== '' ? { sentinelPassword } : {}),
     sentinelCommandTimeout: CONNECT_TIMEOUT_MS,
     sentinelRetryStrategy: () => null,
     // Sentinels tell of a new primary at once; the old one hears of it ten seconds later, and would take writes until then.
     failoverDetector: true,
-    Connector: quietSentinels(),
+    Connector: quietSentinels(tls),
   });
 }
 
 /** ioredis prints the errors of its connections to Sentinels where nobody listens to them, as nobody does for failoverDetector's. */
-function quietSentinels() {
+function quietSentinels(tls: boolean) {
   return class extends ioredis().SentinelConnector {
     constructor(options: unknown) {
       super(options as IoRedis.SentinelConnectionOptions);
-      const own = this as unknown as { connectToSentinel(...args: readonly unknown[]): IoRedis.Redis };
+      const own = this as unknown as { connectToSentinel(to: { host: string }, options?: object): IoRedis.Redis };
       const connectToSentinel = own.connectToSentinel.bind(this);
-      own.connectToSentinel = (...args) => connectToSentinel(...args).on('error', () => undefined);
+      own.connectToSentinel = (to, options) =>
+        connectToSentinel(to, { ...options, ...(tls ? { tls: serverNameOf(to.host) } : {}) }).on(
+          'error',
+          () => undefined,
+        );
     }
   };
+}
+
+/** The TLS option for Server Name Indication, which Node.js does not send by default. IP addresses are not valid server names. */
+function serverNameOf(host: string): { servername?: string } {
+  return isIP(host) === 0 ? { servername: host } : {};
+}
+
+/** The options with which ioredis connects to the primary that a Sentinel reports. */
+function tlsAddressOf(addr: string): { host: string; port: number; servername?: string } {
+  const address = addressOf(addr);
+  return { ...address, ...serverNameOf(address.host) };
 }
 
 function addressOf(addr: string): { host: string; port: number } {

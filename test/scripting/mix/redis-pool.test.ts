@@ -1,4 +1,7 @@
 /** mix.redis against a real redis-server, started here. */
+import { once } from 'node:events';
+import type { AddressInfo } from 'node:net';
+import { createServer } from 'node:tls';
 import { fileURLToPath } from 'node:url';
 import t from 'tap';
 import { claimPort } from '../../ports.js';
@@ -13,6 +16,24 @@ t.test('a server that is away is named in the error, with the reason', async (t)
   );
   t.match(await ask(pool, 'get k'), /^refused: "GET K" is not the name of a Redis command/);
   t.match(await ask(pool, 'multi'), /^refused: MULTI needs a connection of its own/);
+});
+
+t.test('mix.redis: TLS connections send the host name with SNI', async (t) => {
+  const names: string[] = [];
+  const server = createServer({
+    SNICallback(name, done) {
+      names.push(name);
+      done(new Error('no certificate'));
+    },
+  }).listen(0, 'localhost');
+  await once(server, 'listening');
+  t.teardown(() => server.close());
+  const addr = `localhost:${(server.address() as AddressInfo).port}`;
+  for (const settings of [{ addr }, { sentinels: [addr] }, { cluster: [addr] }]) {
+    names.length = 0;
+    await ask(poolOf(t, { ...settings, tls: true }), 'ping');
+    t.strictSame([...new Set(names)], ['localhost'], Object.keys(settings)[0]);
+  }
 });
 
 if (!hasRedis)
@@ -64,6 +85,16 @@ else {
     const value = 'v'.repeat(1_000_000);
     t.equal(await ask(trusting, 'set', 'k', value), 'OK');
     t.equal(await ask(trusting, 'get', 'k'), value);
+  });
+
+  t.test('mix.redis: commands fail if the configured database does not exist', async (t) => {
+    const inDatabase = (db: number) => poolOf(t, { addr: server.addr, db });
+    const missing = inDatabase(20);
+    for (let i = 0; i < 2; i++)
+      t.match(await ask(missing, 'set', 'where', '20'), /cannot select database 20 .*DB index is out of range/);
+    t.equal(await ask(inDatabase(3), 'set', 'where', '3'), 'OK');
+    t.equal(await ask(inDatabase(3), 'get', 'where'), '3');
+    t.equal(await ask(inDatabase(0), 'get', 'where'), null);
   });
 
   t.test('a command that blocks holds up no other one', async (t) => {
