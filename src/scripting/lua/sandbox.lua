@@ -4,7 +4,7 @@
 local host, make_strings = ...
 local tick, at, stopping, quick, WAIT = host.tick, host.at, host.stopping, host.quick, host.wait_token
 local type, next, select, error, rawget, rawset, rawlen = type, next, select, error, rawget, rawset, rawlen
-local math_type = math.type
+local math_type, tointeger, tonumber, maxinteger, ult = math.type, math.tointeger, tonumber, math.maxinteger, math.ult
 local pristine, metatable_of = _G, debug.getmetatable
 local find, concat_list = string.find, table.concat
 
@@ -19,7 +19,15 @@ local function bad(position, name, expected, value, level)
     .. (value == nil and "no value" or type(value)) .. ")", level or 3)
 end
 
-local strings = make_strings(host, copy, bad)
+-- Converts an argument as Lua's C functions do, which accept 2.0 and "2" for 2.
+local function integer(position, name, value)
+  if math_type(value) == "integer" then return value end
+  local number = tonumber(value)
+  if number == nil then bad(position, name, "number", value, 4) end
+  return tointeger(number) or error("bad argument #" .. position .. " to '" .. name .. "' (number has no integer representation)", 3)
+end
+
+local strings = make_strings(host, copy, bad, integer)
 
 -- ── tables ──
 
@@ -28,66 +36,84 @@ local tables = copy(table)
 
 local function less(a, b) return a < b end
 
+-- Metamethods can make a C loop run for any length of time, and the CPU limit interrupts only Lua code.
+local function is_virtual(list)
+  local meta = metatable_of(list)
+  return meta ~= nil and (rawget(meta, "__len") ~= nil or rawget(meta, "__index") ~= nil or rawget(meta, "__newindex") ~= nil)
+end
+
+local function length_of(list)
+  return tointeger(tonumber(#list) or 0.5) or error("object length is not an integer", 3)
+end
+
 -- With a comparison in Lua the sorting can be stopped.
 function tables.sort(list, before)
-  if type(list) == "table" and #list > 100 then tick() end
-  if before == nil and (type(list) ~= "table" or metatable_of(list) ~= nil or #list > 5000 or not quick()) then before = less end
+  if type(list) == "table" and rawlen(list) > 100 then tick() end
+  if before == nil and (type(list) ~= "table" or is_virtual(list) or #list > 5000 or not quick()) then before = less end
   return sort(list, before)
 end
 
--- Shifting goes on for as many elements as "#" says, which a metatable may say wrongly.
 function tables.insert(list, ...)
   if type(list) == "table" and select("#", ...) == 2 then
-    local length, position, value = #list, ...
-    if metatable_of(list) ~= nil then
-      if math_type(position) ~= "integer" then bad(2, "insert", "number", position) end
-      if position < 1 or position > length + 1 then error("bad argument #2 to 'insert' (position out of bounds)", 2) end
+    if is_virtual(list) then
+      local length, position, value = length_of(list), ...
+      position = integer(2, "insert", position)
+      if not ult(position - 1, length + 1) then error("bad argument #2 to 'insert' (position out of bounds)", 2) end
       for i = length, position, -1 do list[i + 1] = list[i] end
       list[position] = value
       return
     end
-    if length > 1000 then tick() end
+    if #list > 1000 then tick() end
   end
   return insert(list, ...)
 end
 
-function tables.remove(list, ...)
-  if type(list) == "table" and select("#", ...) > 0 then
-    local length, position = #list, ...
-    if metatable_of(list) ~= nil and math_type(position) == "integer" and position >= 1 and position <= length then
+function tables.remove(list, position)
+  if type(list) == "table" and position ~= nil then
+    if is_virtual(list) then
+      local length = length_of(list)
+      position = integer(2, "remove", position)
+      if position ~= length and ult(length, position - 1) then error("bad argument #2 to 'remove' (position out of bounds)", 2) end
       local value = list[position]
       for i = position, length - 1 do list[i] = list[i + 1] end
-      list[length] = nil
+      list[position < length and length or position] = nil
       return value
     end
-    if length > 1000 then tick() end
+    if #list > 1000 then tick() end
   end
-  return remove(list, ...)
+  return remove(list, position)
 end
 
 function tables.move(from, first, last, to, into)
-  if math_type(first) == "integer" and math_type(last) == "integer" and math_type(to) == "integer"
-    and type(from) == "table" and (into == nil or type(into) == "table")
-    and (last - first > 1000 or last - first < 0) and last >= first then
-    local target = into or from
-    if to > last or to <= first or into ~= nil and into ~= from then
-      for i = 0, last - first do target[to + i] = from[first + i] end
-    else
-      for i = last - first, 0, -1 do target[to + i] = from[first + i] end
-    end
-    return target
+  first, last, to = integer(2, "move", first), integer(3, "move", last), integer(4, "move", to)
+  if last < first or ult(last - first, 1000) then return move(from, first, last, to, into) end
+  -- An empty move checks the types of both tables.
+  local target = move(from, 1, 0, 1, into)
+  if first <= 0 and last >= maxinteger + first then error("bad argument #3 to 'move' (too many elements to move)", 2) end
+  if to > maxinteger - (last - first) then error("bad argument #4 to 'move' (destination wrap around)", 2) end
+  if to > last or to <= first or target ~= from then
+    for i = 0, last - first do target[to + i] = from[first + i] end
+  else
+    for i = last - first, 0, -1 do target[to + i] = from[first + i] end
   end
-  return move(from, first, last, to, into)
+  return target
 end
 
 function tables.concat(list, separator, first, last)
-  if type(list) ~= "table" or metatable_of(list) == nil then
+  if type(list) ~= "table" or not is_virtual(list) then
     if type(list) == "table" and rawlen(list) > 1000 then tick() end
     return concat_list(list, separator, first, last)
   end
-  local plain = {}
-  for i = first or 1, last or #list do plain[#plain + 1] = list[i] end
-  return concat_list(plain, separator)
+  local length, plain = length_of(list), {}
+  first = first == nil and 1 or integer(3, "concat", first)
+  last = last == nil and length or integer(4, "concat", last)
+  for i = first, last do
+    local value = list[i]
+    plain[i] = value
+    -- The C function reports the invalid value.
+    if type(value) ~= "string" and type(value) ~= "number" then break end
+  end
+  return concat_list(plain, separator, first, last)
 end
 
 -- ── coroutines: a wait inside of one suspends the whole callback ──
@@ -151,7 +177,7 @@ end
 
 -- ── base ──
 
-local raw_setmetatable, raw_xpcall, raw_load = setmetatable, xpcall, load
+local getmetatable, raw_setmetatable, raw_xpcall, raw_load = getmetatable, setmetatable, xpcall, load
 
 -- A finalizer would run where the CPU limit does not look. Lua 5.1 ignores __gc of tables, and so do we.
 local function set_metatable(t, meta)
@@ -165,6 +191,14 @@ local function set_metatable(t, meta)
     end
   end
   return raw_setmetatable(t, meta)
+end
+
+-- Arrays from the host share a metatable that makes them encode as [] when empty (stack.ts). It stays hidden while an array has
+-- elements, so that a script which extends the metatable of one array does not change all of them.
+local function get_metatable(...)
+  local meta = getmetatable(...)
+  if type(meta) == "table" and rawget(meta, "__lumesh_array") and type((...)) == "table" and next((...)) ~= nil then return nil end
+  return meta
 end
 
 -- A message handler runs where the limit's hook is off, so a stopped callback's handler is skipped.
@@ -201,7 +235,7 @@ local function load_in(env)
   end
 end
 
-local BASE = { "assert", "error", "getmetatable", "ipairs", "next", "pairs", "pcall", "rawequal", "rawget", "rawlen", "rawset",
+local BASE = { "assert", "error", "ipairs", "next", "pairs", "pcall", "rawequal", "rawget", "rawlen", "rawset",
   "select", "tonumber", "tostring", "type", "_VERSION" }
 
 local string_metatable = metatable_of("")
@@ -213,7 +247,7 @@ local function make(version)
   local env = {}
   for i = 1, #BASE do env[BASE[i]] = pristine[BASE[i]] end
   env._G = env
-  env.setmetatable, env.xpcall, env.load = set_metatable, x_pcall, load_in(env)
+  env.getmetatable, env.setmetatable, env.xpcall, env.load = get_metatable, set_metatable, x_pcall, load_in(env)
   env.collectgarbage = function(what)
     if what == "count" then return pristine.collectgarbage("count") end
     return 0

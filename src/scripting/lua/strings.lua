@@ -1,6 +1,6 @@
 -- The string functions of the sandbox: patterns that may take long go through a matcher with a budget (lua-pattern.ts), and the clock is
 -- looked at before whatever takes more than a few microseconds. Run by sandbox.lua; returns the functions.
-local host, copy, bad = ...
+local host, copy, bad, integer = ...
 local tick, type, error, tostring, tonumber = host.tick, type, error, tostring, tonumber
 local byte, find, match, gmatch, gsub, rep = string.byte, string.find, string.match, string.gmatch, string.gsub, string.rep
 local sub, format, concat_list = string.sub, string.format, table.concat
@@ -94,7 +94,7 @@ function strings.gmatch(s, p, init)
     if init then return gmatch(s, p, init) end
     return gmatch(s, p)
   end
-  init = init or 1
+  init = init and integer(3, "gmatch", init) or 1
   if init < 0 then init = #s + init + 1 end
   local from, last = init < 1 and 1 or init, 0
   local function step(first, after, ...)
@@ -161,7 +161,7 @@ function strings.gsub(s, p, with, limit)
     if limit then return gsub(s, p, with, limit) end
     return gsub(s, p, with)
   end
-  return slow_gsub(s, p, with, limit or math.huge)
+  return slow_gsub(s, p, with, limit and integer(4, "gsub", limit) or math.huge)
 end
 
 function strings.rep(s, n, separator)

@@ -133,8 +133,7 @@ export class JsonDecoder {
       this.at++;
       return lua.pushEmptyArray(L);
     }
-    lua.createTable(L, this.elements[depth]!, 0);
-    const mayBeNulls = lua.nullIsNil && text[this.at] === LETTER_N;
+    lua.createList(L, this.elements[depth]!);
     for (let index = 1; ; index++) {
       this.value(depth);
       lua.rawSetI(L, -2, index < SMALL.length ? SMALL[index]! : BigInt(index));
@@ -143,7 +142,6 @@ export class JsonDecoder {
       this.at++;
       if (next === CLOSE_BRACKET) {
         this.elements[depth] = Math.min(index, MAX_EXPECTED);
-        if (mayBeNulls) lua.keepEmptyArray(L);
         return;
       }
       if (next !== COMMA) throw this.unexpected('"," or "]"', this.at - 1);

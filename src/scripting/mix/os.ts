@@ -1,5 +1,6 @@
 /** What scripts keep of Lua's `os`: time, date, clock, difftime, as the manual describes them. */
 import { LUA_TYPE, ScriptError, type Stack } from '../vm/stack.js';
+import { fromWallClock, isDaylightSaving, utcOffset, utcSeconds, zoneAbbreviation } from './local-time.js';
 import type { MakeModule } from './module.js';
 
 const DAYS = ['Sunday', 'Monday', 'Tuesday', 'Wednesday', 'Thursday', 'Friday', 'Saturday'];
@@ -20,6 +21,7 @@ interface Moment {
   readonly wday: number;
   readonly yday: number;
   readonly offsetMinutes: number;
+  readonly utc: boolean;
 }
 
 export const os: MakeModule = ({ stack }) => ({
@@ -38,13 +40,15 @@ export const os: MakeModule = ({ stack }) => ({
     },
     'os.date'(L) {
       const asked = stack.optText(L, 1) ?? '%c';
-      const seconds = stack.optNumber(L, 2) ?? Math.floor(Date.now() / 1000);
+      const seconds = Math.floor(stack.optNumber(L, 2) ?? Date.now() / 1000);
       const utc = asked.startsWith('!');
       const moment = momentOf(seconds, utc);
       const format = utc ? asked.slice(1) : asked;
       if (format.length > LONGEST_FORMAT) throw new ScriptError("bad argument #1 to 'date' (format too long)");
-      if (format.startsWith('*t')) pushMoment(stack, L, moment);
-      else stack.pushText(L, formatted(format, moment, seconds));
+      if (format.startsWith('*t')) {
+        stack.createTable(L, 0, 9);
+        setDateFields(stack, L, moment, seconds);
+      } else stack.pushText(L, formatted(format, moment, seconds));
       return 1;
     },
   },
@@ -53,8 +57,8 @@ export const os: MakeModule = ({ stack }) => ({
 function momentOf(seconds: number, utc: boolean): Moment {
   const at = new Date(seconds * 1000);
   if (Number.isNaN(at.getTime())) throw new ScriptError("bad argument #2 to 'date' (time out of bounds)");
-  const offsetMinutes = utc ? 0 : -at.getTimezoneOffset();
-  const local = new Date(at.getTime() + offsetMinutes * 60_000);
+  const offset = utc ? 0 : utcOffset(seconds);
+  const local = new Date((seconds + offset) * 1000);
   const year = local.getUTCFullYear();
   return {
     year,
@@ -64,22 +68,23 @@ function momentOf(seconds: number, utc: boolean): Moment {
     min: local.getUTCMinutes(),
     sec: local.getUTCSeconds(),
     wday: local.getUTCDay() + 1,
-    yday: Math.floor((local.getTime() - Date.UTC(year, 0, 1)) / 86_400_000) + 1,
-    offsetMinutes,
+    yday: Math.floor((seconds + offset - utcSeconds(year, 1, 1)) / 86_400) + 1,
+    offsetMinutes: Math.trunc(offset / 60),
+    utc,
   };
 }
 
-function pushMoment(stack: Stack, L: number, { offsetMinutes: _, ...fields }: Moment): void {
-  stack.createTable(L, 0, 9);
+/** Writes the date into the table at the top of the stack. */
+function setDateFields(stack: Stack, L: number, { offsetMinutes: _, utc, ...fields }: Moment, seconds: number): void {
   for (const [name, value] of Object.entries(fields)) {
     stack.pushCount(L, value);
     stack.setField(L, name);
   }
-  stack.pushBoolean(L, 0);
+  stack.pushBoolean(L, !utc && isDaylightSaving(seconds) ? 1 : 0);
   stack.setField(L, 'isdst');
 }
 
-/** Seconds of a table with year, month, day and perhaps hour, min, sec, in local time. */
+/** Converts a date table in local time to seconds, and normalizes the table's fields as Lua 5.4 does. */
 function timeOf(stack: Stack, L: number): number {
   stack.checkTable(L, 1);
   const field = (name: string, fallback: number | undefined): number => {
@@ -94,17 +99,25 @@ function timeOf(stack: Stack, L: number): number {
     return Math.trunc(value);
   };
   const [year, month, day] = [field('year', undefined), field('month', undefined), field('day', undefined)];
-  const at = new Date(year, month - 1, day, field('hour', 12), field('min', 0), field('sec', 0));
-  if (year >= 0 && year < 100) at.setFullYear(year);
-  const seconds = Math.floor(at.getTime() / 1000);
-  if (Number.isNaN(seconds)) throw new ScriptError('time result cannot be represented in this installation');
+  const [hour, min, sec] = [field('hour', 12), field('min', 0), field('sec', 0)];
+  const isDst = stack.getField(L, 1, 'isdst') === LUA_TYPE.nil ? undefined : stack.toBoolean(L, -1) === 1;
+  // As in mktime, seconds outside their range are elapsed time, so they count correctly across a DST transition.
+  const clockSec = Math.min(Math.max(sec, 0), 59);
+  const seconds = fromWallClock(utcSeconds(year, month, day, hour, min, clockSec), isDst) + sec - clockSec;
+  if (Number.isNaN(new Date(seconds * 1000).getTime()))
+    throw new ScriptError('time result cannot be represented in this installation');
+  stack.setTop(L, 1);
+  setDateFields(stack, L, momentOf(seconds, false), seconds);
   return seconds;
 }
 
 const two = (value: number): string => String(value).padStart(2, '0');
 
 function formatted(format: string, m: Moment, seconds: number): string {
-  return format.replace(/%([\s\S]?)/g, (_, code: string) => conversion(code, m, seconds));
+  // The modifiers E and O have no effect in the C locale.
+  return format.replace(/%(?:E(?=[cCxXyY])|O(?=[deHImMSuUVwWy]))?([\s\S]?)/g, (_, code: string) =>
+    conversion(code, m, seconds),
+  );
 }
 
 /** Weeks of the year so far, where each begins so many days after Sunday. */
@@ -112,9 +125,9 @@ const weeks = ({ yday, wday }: Moment, after: number): number => Math.floor((yda
 
 /** Year and number of the week by ISO 8601: those of its Thursday. */
 function isoWeek({ year, month, day, wday }: Moment): readonly [year: number, week: number] {
-  const thursday = new Date(Date.UTC(year, month - 1, day + 4 - (wday === 1 ? 7 : wday - 1)));
-  const its = thursday.getUTCFullYear();
-  return [its, 1 + Math.floor((thursday.getTime() - Date.UTC(its, 0, 1)) / (7 * 86_400_000))];
+  const thursday = utcSeconds(year, month, day + 4 - (wday === 1 ? 7 : wday - 1));
+  const its = new Date(thursday * 1000).getUTCFullYear();
+  return [its, 1 + Math.floor((thursday - utcSeconds(its, 1, 1)) / (7 * 86_400))];
 }
 
 /** One conversion of C99's strftime in the C locale. */
@@ -161,7 +174,7 @@ function conversion(code: string, m: Moment, seconds: number): string {
     y: () => two(m.year % 100),
     Y: () => String(m.year),
     z: () => `${m.offsetMinutes < 0 ? '-' : '+'}${two(Math.floor(zone / 60))}${two(zone % 60)}`,
-    Z: () => (m.offsetMinutes === 0 ? 'UTC' : `UTC${again('%z')}`),
+    Z: () => (m.utc ? 'UTC' : (zoneAbbreviation(seconds) ?? again('%z').replace(/00$/, ''))),
     '%': () => '%',
   };
   const text = texts[code];

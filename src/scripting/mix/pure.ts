@@ -100,7 +100,7 @@ function texts(stack: Stack): Functions {
         stack.pushLString(L, pointer + from, to - from);
         stack.rawSetI(L, -2, BigInt(++count));
       }
-      if (count === 0) stack.keepEmptyArray(L);
+      stack.keepEmptyArray(L);
       return 1;
     },
     'mix.parse_str': (L) => answer(stack, L, parseStr(queryOf(latin1(L)))),

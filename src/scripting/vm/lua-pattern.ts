@@ -81,8 +81,12 @@ export class LuaPattern {
       }
       const end = this.itemEnd(p);
       const suffix = end < pattern.length ? pattern[end] : 0;
+      if (!this.single(s, p, end)) {
+        if (suffix !== STAR && suffix !== MINUS && suffix !== QUESTION) break;
+        p = end + 1;
+        continue;
+      }
       if (suffix === STAR || suffix === PLUS) {
-        if (suffix === PLUS && !this.single(s, p, end)) break;
         found = this.longest(suffix === PLUS ? s + 1 : s, p, end);
         break;
       }
@@ -91,14 +95,11 @@ export class LuaPattern {
         break;
       }
       if (suffix === QUESTION) {
-        if (this.single(s, p, end)) {
-          found = this.at(s + 1, end + 1);
-          if (found !== -1) break;
-        }
+        found = this.at(s + 1, end + 1);
+        if (found !== -1) break;
         p = end + 1;
         continue;
       }
-      if (!this.single(s, p, end)) break;
       s++;
       p = end;
     }
@@ -279,6 +280,9 @@ function classOf(c: number, lower: number): boolean | undefined {
       return alpha || digit;
     case 120:
       return digit || (c >= 97 && c <= 102) || (c >= 65 && c <= 70);
+    // %z is deprecated, but Lua 5.4 still supports it.
+    case 122:
+      return c === 0;
     default:
       return undefined;
   }

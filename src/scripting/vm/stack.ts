@@ -251,12 +251,15 @@ export class Stack {
   /** A new table for so many values; it encodes as `[]` where there are none. */
   createList(L: number, length: number): void {
     this.lua.lua_createtable(L, length, 0);
-    if (length === 0) this.keepEmptyArray(L);
+    this.keepEmptyArray(L);
   }
   /** Makes the table at the top one that encodes as `[]` while it is empty. */
   keepEmptyArray(L: number): void {
     if (this.emptyArrayMetatable === 0) {
-      this.lua.lua_createtable(L, 0, 0);
+      this.lua.lua_createtable(L, 0, 1);
+      // sandbox.lua recognizes the metatable by this field.
+      this.pushBoolean(L, 1);
+      this.setField(L, '__lumesh_array');
       this.emptyArrayMetatable = this.lua.luaL_ref(L, REGISTRY);
     }
     this.lua.lua_rawgeti(L, REGISTRY, BigInt(this.emptyArrayMetatable));

@@ -158,6 +158,29 @@ t.test('find, match, gmatch and gsub agree with Lua', async (t) => {
   );
 });
 
+t.test('Lua patterns: every class, and arbitrary pattern text, match as in the VM', async (t) => {
+  const compare = await twoWorlds();
+  const differences: unknown[] = [];
+  const check = (call: string, ...args: (string | number)[]): void => {
+    const { ours, native } = compare(call, args);
+    if (ours !== native && differences.length < 5) differences.push({ call, args, ours, native });
+  };
+  const bytes = Array.from({ length: 256 }, (_, i) => String.fromCharCode(i));
+  for (const c of bytes) for (const p of [`%${c}`, `[%${c}]`]) check('gsub', bytes.join(''), p, '');
+  check('match', `a\0${'x'.repeat(20)}\0b`, '(.-)%z(.-)%z(.*)');
+  check('find', 'b', `${'a*'.repeat(250)}b`);
+  check('gmatch', 'abc', '.', '2');
+  check('gsub', 'abc', '.', 'x', '2');
+  const text = (alphabet: string, maxLength: number) => fc.string({ unit: fc.constantFrom(...alphabet), maxLength });
+  fc.assert(
+    fc.property(text('az\0\xff()]^-', 10), text('%%%azZbf1\0\xff()[]^$*+-?.', 8), (s, p) => {
+      for (const call of ['find', 'match', 'gmatch']) check(call, s, p);
+    }),
+    { numRuns: 4000 },
+  );
+  t.strictSame(differences, []);
+});
+
 t.test('a plain search finds what Buffer.indexOf finds', async () => {
   fc.assert(
     fc.property(
