@@ -12,6 +12,34 @@ export interface NodeLog extends Log {
 }
 export type Logging = Config['logging'];
 
+/** The start of a Lua traceback or a JavaScript stack trace within a string. */
+const STACK_TRACE = /\n(?=stack traceback:\n| {4}at )/;
+
+/**
+ * Formats a JSON log line for a terminal. Any field may hold text from a client, so pino-pretty, which prints some fields unescaped,
+ * receives only escaped text. Stack traces follow on indented lines, which cannot be mistaken for log records.
+ */
+function prettyFormatter(): (line: string) => string {
+  const prettify = prettyFactory({ translateTime: 'SYS:HH:MM:ss.l', colorize: process.stdout.isTTY === true });
+  return (line) => {
+    const record: Record<string, unknown> = JSON.parse(line);
+    let traces = '';
+    for (const [key, value] of Object.entries(record)) {
+      if (typeof value !== 'string') continue;
+      const start = value.search(STACK_TRACE);
+      if (start === -1) continue;
+      record[key] = value.slice(0, start);
+      for (const frame of value.slice(start + 1).split('\n')) traces += `    ${visible(frame.replace(/^\s+/, '  '))}\n`;
+    }
+    const { level, time, msg = '', ...fields } = record;
+    const text = Object.keys(fields).length === 0 ? String(msg) : `${msg} ${JSON.stringify(fields)}`;
+    return (
+      prettify({ level: typeof level === 'number' ? level : 0, time: visible(String(time)), msg: visible(text) }) +
+      traces
+    );
+  };
+}
+
 /**
  * Creates the log of a process; `fields` stand on every line. Lines are written synchronously: none is lost at an exit. Those that
  * standard output does not take are dropped and counted, and a line says so once it works again (output.ts).
@@ -25,18 +53,11 @@ export function createLog(
     dropped: (lines) => meter?.count('log_lines_dropped_total', lines),
     recovered: (lines, why) => logger.warn({ lines, why }, 'log lines could not be written'),
   });
-  const forPeople = prettyFactory({
-    translateTime: 'SYS:HH:MM:ss.l',
-    singleLine: true,
-    // A script may log what a client sent: that must not look like lines of ours.
-    messageFormat: (record, key) => visible(String(record[key] ?? '')),
-    customPrettifiers: { name: (name) => visible(String(name)) },
-    colorize: process.stdout.isTTY,
-  });
+  const forPeople = prettyFormatter();
   const isPretty = ({ format }: Logging): boolean =>
     format === 'pretty' || (format === 'auto' && process.stdout.isTTY === true);
   let pretty = isPretty(logging);
-  const target = { write: (line: string) => output.write(pretty ? String(forPeople(line)) : line) };
+  const target = { write: (line: string) => output.write(pretty ? forPeople(line) : line) };
   const options = { level: logging.level, base: fields, timestamp: pino.stdTimeFunctions.isoTime };
   const logger = pino(options, target);
   return {
