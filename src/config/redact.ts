@@ -11,7 +11,7 @@ export function isSecretName(name: string): boolean {
 /** Replaces the credentials and secret query parameters of every URL in `text` with `***`. The scheme may be missing. */
 export function redactUrls(text: string): string {
   return text
-    .replace(/(?<=:\/\/)(?:[^\s/?#"]+|[^\s/?#":]*:\S*)@/g, '***@')
+    .replace(/(?<=:\/\/)(?:[^\s/?#":]*:[^\s"]*|[^\s/?#"]+)@/g, '***@')
     .replace(/(?<=^|[\s"'])(?![^\s"']*:\/\/)[^\s"':]*:\S+@/g, '***@')
     .replace(/([?&])([\w.-]+)=[^\s&"]+/g, (all, mark: string, name: string) =>
       isSecretName(name) ? `${mark}${name}=***` : all,

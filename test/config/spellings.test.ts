@@ -1,0 +1,145 @@
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import t from 'tap';
+import { pathOfVariable } from '../../src/config/environment.js';
+import { settings } from '../../src/config/settings.js';
+import { type Input, loaderIn } from './loading.js';
+
+const folder = t.testdir({});
+const { load, errorOf } = loaderIn(folder);
+
+const option = (name: string, value: string) => `servers: [{ options: [{ name: ${name}, value: ${value} }] }]`;
+const utf16 = (text: string) => Buffer.from(text, 'utf16le');
+/** Returns `${body}`, which the linter would take for a mistake in a string literal. */
+const ref = (body: string) => `\${${body}}`;
+
+/** The clean form, followed by spellings that mean the same. */
+const EQUIVALENT: readonly (readonly [string, ...Input[]])[] = [
+  ['api: { tracing: true }', ...['TRUE', '1', 'yes', '"true"', 'On'].map((word) => `api: { tracing: ${word} }`)],
+  ['api: { tracing: true }', { env: { LUMESH_API_TRACING: 'TRUE' } }, { flags: ['api.tracing=1'] }],
+  ['api: { grpcEnabled: false }', ...['0', 'no', 'off'].map((word) => `api: { grpcEnabled: ${word} }`)],
+  [option('client_publish', 'true'), ...['TRUE', '1', 'yes', '"true"'].map((word) => option('client_publish', word))],
+  ['logging: { level: warn }', 'logging: { level: WARN }', { env: { LUMESH_LOGGING_LEVEL: 'Warn\r' } }],
+  ['api: { port: 7000 }', 'api: { port: "7000" }', 'api: { port: 7_000 }', { env: { LUMESH_API_PORT: '7000\r' } }],
+  ['node: { id: "1" }', 'node: { id: 1 }'],
+  ['node: { id: "1.10" }', 'node: { id: 1.10 }'],
+  ['cluster: { secret: "12345678901234567890" }', 'cluster: { secret: 12345678901234567890 }'],
+  ['drainSeconds: 90', 'drainSeconds: 90s', 'drainSeconds: 1.5m', 'drainSeconds: 1m30s', 'drainSeconds: 90 seconds'],
+  ['drainSeconds: 0.5', 'drainSeconds: 500ms', { env: { LUMESH_DRAIN_SECONDS: '500ms' } }],
+  ['historyMetaTtlSeconds: 3960', 'historyMetaTtlSeconds: 1.1h'],
+  ['lua: { cpuLimitMs: 2000, memoryLimitMb: 1024 }', 'lua: { cpuLimitMs: 2s, memoryLimitMb: 1GB }'],
+  ['historyBytes: 67108864', 'historyBytes: 64MB', 'historyBytes: 64 MiB', { env: { LUMESH_HISTORY_BYTES: '64m' } }],
+  ['drainSeconds: 5', { yaml: 'drainSeconds: 5', env: { LUMESH_DRAINSECONDS: '', LUMESH_UNKNOWN: '' } }],
+  [
+    option('path', '/ws'),
+    'servers: [{ options: { path: /ws } }]',
+    'servers: [{ options: [{ path: /ws }] }]',
+    'servers: { options: { name: path, value: /ws } }',
+    { yaml: 'servers: [{ options: { path: / } }]', env: { LUMESH_SERVERS_0_OPTIONS_0_VALUE: '/ws' } },
+    { yaml: option('path', '/ws'), env: { LUMESH_SERVERS_0_OPTIONS_0_VALUE: '' } },
+    { yaml: option('path', ref('WS_PATH')), env: { WS_PATH: '/ws' } },
+  ],
+  ['history: [{ channels: [room.*] }]', 'history: [{ channels: room.* }]', 'history: { channels: room.* }'],
+  [
+    'cluster: { seeds: [a:1, b:2] }',
+    ...['"a:1,b:2"', '"a:1 b:2"', '["a:1, b:2"]'].map((seeds) => `cluster: { seeds: ${seeds} }`),
+    { yaml: `cluster: { seeds: ${ref('SEEDS')} }`, env: { SEEDS: 'a:1,b:2' } },
+  ],
+  ['cluster: { seeds: [a:6788, 10.0.0.1:6788, "[::1]:6788"] }', 'cluster: { seeds: [a, 10.0.0.1, "::1"] }'],
+  ['cluster: { port: 7000, seeds: [a:7000] }', { yaml: 'cluster: { seeds: a }', flags: ['cluster.port=7000'] }],
+  [
+    'node: { id: é }',
+    utf16('\ufeffnode: { id: é }'),
+    utf16('\ufeffnode: { id: é }').swap16(),
+    utf16('node: { id: é }'),
+  ],
+  [
+    'api: { port: 7000 }',
+    `api: { port: ${ref('PORT:-7000')} }`,
+    { yaml: `api: { port: ${ref('PORT:-7000')} }`, env: { PORT: '' } },
+    { yaml: `api:\n  port: ${ref('LUMESH_MY_PORT')}`, env: { LUMESH_MY_PORT: '7000\r' } },
+    { env: { LUMESH_API_PORT: ref('PORT'), PORT: '7000' } },
+  ],
+];
+
+t.test('loadConfig: common spellings give the same result as the clean form', async (t) => {
+  for (const [clean, ...spellings] of EQUIVALENT)
+    for (const spelling of spellings) t.strictSame(load(spelling), load(clean), JSON.stringify(spelling).slice(0, 120));
+});
+
+t.test('loadConfig: an ambiguous or invalid value is refused with its cause', async (t) => {
+  const cases: readonly (readonly [Input, RegExp])[] = [
+    ['api: { tracing: maybe }', /api\.tracing: "maybe" is not allowed, expected true or false/],
+    [option('client_publish', 'maybe'), /the option client_publish must be true or false/],
+    ['drainSeconds: 5M', /"5M" is not allowed, .* a duration such as/],
+    ['drainSeconds: 5MB', /"5MB" is not allowed/],
+    ['historyBytes: 1,000', /"1,000" is not allowed, .* a size such as/],
+    ['historyMetaTtlSeconds: 1500ms', /1\.5 is not allowed, expected integer .*in seconds/],
+    ['cluster: { secret: false }', /cluster\.secret: the value is not allowed, expected text/],
+    ['cluster: { seeds: "fd00::1:6788" }', /cluster\.seeds\.0: .*expected host:port/],
+    [{ env: { LUMESH_TRUSTED_PROXIES: '[10.0.0.1' } }, /trustedProxies: .*expected list/],
+    [{ env: { LUMESH_DRAIN_SECONDS: '1', LUMESH_DRAINSECONDS: '2' } }, /both LUMESH_DRAINSECONDS and LUMESH_DRAIN_SEC/],
+    [{ env: { LUMESH_DRAIN_SECOND: '1' } }, /did you mean LUMESH_DRAINSECONDS\?/],
+    [Buffer.from('node:\n  id: caf\xe9\n', 'latin1'), /line 2 is not valid UTF-8.*lumesh\.yaml/],
+    [option('token_hmac_secret', ref('JWT_SECRET')), /^[^\n]*variable JWT_SECRET is not set[^\n]*$/],
+    [{ yaml: option('token_hmac_secret', ref('JWT_SECRET')), env: { JWT_SECRET: '' } }, /JWT_SECRET is not set/],
+    [`node: { id: "${ref('NAME:?required')}" }`, /unsupported variable reference/],
+    ['cluster:\n  secret: !abc\n', /at line 2, .*quotes/],
+    ['cluster:\n  secret: &abc\n', /at line 2, .*quotes/],
+    ['cluster: &a { ring: *a }', /at line 1, .*alias/],
+  ];
+  for (const [input, expected] of cases) t.match(errorOf(input).message, expected);
+});
+
+t.test('loadConfig: a variable is expanded once, as text, and can be escaped', async (t) => {
+  const secret = (text: string, value = '') =>
+    load({ yaml: `cluster:\n  secret: ${text}`, env: { VALUE: value } }).cluster.secret;
+  for (const value of ['a: b #c', '0123', '[x', ref('OTHER'), '$&']) t.equal(secret(ref('VALUE'), value), value);
+  t.equal(secret(`a-${ref('VALUE')}-${ref('UNSET:-c')}`, 'b'), 'a-b-c');
+  t.equal(secret(`$${ref('VALUE')}`), ref('VALUE'));
+  t.equal(secret('pa$$word$VALUE'), 'pa$$word$VALUE');
+  t.equal(load({ env: { LUMESH_CLUSTER_SECRET: `a${ref('b')}` } }).cluster.secret, `a${ref('b')}`);
+  t.equal(load({ settings: { cluster: { secret: ref('b') } } }).cluster.secret, ref('b'));
+});
+
+t.test('loadConfig: an empty value does not turn authentication off', async (t) => {
+  const env = { LUMESH_CLIENTS_TOKEN_HMAC_SECRET: '' };
+  for (const input of [{ env }, 'clients:\n  token:\n    hmacSecret:\n'])
+    t.match(errorOf(input).message, /clients\.token\.hmacSecret: .* is not allowed/);
+  t.equal(load({ yaml: 'clients: { token: { hmacSecret: abc } }', env }).clients.token.hmacSecret, 'abc');
+  t.strictSame(load(`clients: { subscribe: "${ref('UNSET:-')}" }`).clients.subscribe, []);
+});
+
+t.test('pathOfVariable: every setting is found with and without underscores between its words', async (t) => {
+  const wrong = settings().filter(({ path }) =>
+    [path, path.replace(/[A-Z]/g, '_$&')].some(
+      (name) => pathOfVariable(`LUMESH_${name.replaceAll('.', '_').toUpperCase()}`)?.join('.') !== path,
+    ),
+  );
+  t.strictSame(wrong, []);
+});
+
+t.test('secret files: the encoding and surrounding blank lines are not part of the secret', async (t) => {
+  const read = (content: string | Buffer) => {
+    writeFileSync(join(folder, 'secret'), content);
+    return load('servers: [{ options: { key: { valueFile: secret } } }]').servers[0].options[0].value;
+  };
+  for (const content of ['a é\n\n', '\na é\r\n \r\n', 'a é\r', utf16('\ufeffa é\r\n'), utf16('a é').swap16()])
+    t.equal(read(content), 'a é');
+  t.equal(read('one\n\ntwo \n'), 'one\n\ntwo ');
+  t.throws(() => read('\n\n'), { message: /it is empty/ });
+  t.throws(() => read(Buffer.from('caf\xe9', 'latin1')), {
+    message: /secret cannot be read: line 1 is not valid UTF-8/,
+  });
+});
+
+t.test('secret files: the cluster secret is also accepted as release 0.1.0 read it', async (t) => {
+  const read = (content: string | Buffer) => {
+    writeFileSync(join(folder, 'secret'), content);
+    const { secret, previousSecret } = load('cluster: { secretFile: secret }').cluster;
+    return [secret, previousSecret];
+  };
+  t.strictSame(read('abc\n'), ['abc', '']);
+  t.strictSame(read('abc\n\n'), ['abc', 'abc\n']);
+  t.strictSame(read(Buffer.from([0x61, 0xe9, 0x62])), ['a\ufffdb', '']);
+});
