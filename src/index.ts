@@ -317,11 +317,14 @@ function subscribe(
         guarded(() => received(receivedOf(message)));
         return true;
       },
+      catchUp(messages: readonly Message[]): void {
+        for (const message of messages) subscriber.take(message);
+      },
       gap: (channel: string | null) => guarded(() => onGap?.(channel)),
     };
     const done = (outcome: SubscribeOutcome): void => {
       if (outcome.ok) {
-        for (const message of outcome.history?.replay ?? []) subscriber.take(message);
+        subscriber.catchUp(outcome.history?.replay ?? []);
         const close = (): void => void mesh.unsubscribe(subscriber, name);
         return resolve({ channel: text, ...beginningOf(outcome.history), close });
       }

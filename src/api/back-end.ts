@@ -1,7 +1,7 @@
 /** A back end as a subscriber, whatever transport it came by: what it has subscribed to, all or nothing of a call, and the bound. */
 import { parsePosition, positionProblem } from '../core/history/position.js';
 import type { Message, SubscribedAt, SubscribeOutcome } from '../core/message.js';
-import type { Subscriber } from '../core/ports.js';
+import type { ReplaySubscriber, Subscriber } from '../core/ports.js';
 import { type Subscribable, WHY_NOT_SUBSCRIBED } from '../core/subscribable.js';
 import { MeshError } from '../errors.js';
 import { excerpt } from './json.js';
@@ -54,13 +54,16 @@ export class BackEnd {
     this.ofChannels = this.subscriber(null);
   }
 
-  private subscriber(pattern: string | null): Subscriber {
+  private subscriber(pattern: string | null): ReplaySubscriber {
     const { outlet } = this;
     return {
       id: this.backplane.newClientId(),
       take: (message) => outlet.take(message, pattern, false),
       gap: (channel) => outlet.gap(channel, pattern),
       hasRoom: () => outlet.hasRoom(),
+      catchUp: (messages) => {
+        for (const message of messages) outlet.take(message, pattern, true);
+      },
     };
   }
 

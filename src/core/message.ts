@@ -109,12 +109,19 @@ export interface SubscribedAt {
   readonly reason: NotRecovered | null;
   /** To be handed to the subscriber before the call that brings this ends; live messages come after them. */
   readonly replay: readonly Message[];
+  /** The number of missed messages that were passed to `ReplaySubscriber.catchUp` before `replay`. Absent if there were none. */
+  readonly streamed?: number;
+  /**
+   * `replay` is only the first page, and the subscriber is not subscribed. The caller must subscribe again from `position`. Set only
+   * for a subscriber with `acceptsPartialReplay`.
+   */
+  readonly partial?: boolean;
 }
 
 /**
  * Why a subscriber did not get everything since its position: `no_history`: the channel has none; `unknown_epoch`: the position is of
  * another channel, or the past cannot be proved; `future`: it is after the last message; `too_old`: entries since then are gone;
- * `rules_differ`: members have different rules of history; `held_too_much`: too many live messages came meanwhile; `unavailable`: no
+ * `rules_differ`: members have different rules of history; `held_too_much`: the subscriber stopped reading its replay; `unavailable`: no
  * sequencer answered in time; `subscribed`: the subscriber was on the channel already.
  */
 export type NotRecovered =

@@ -103,6 +103,17 @@ export interface Subscriber {
   gap?(channel: string | null): void;
 }
 
+/** A subscriber that can recover a replay of any size. */
+export interface ReplaySubscriber extends Subscriber {
+  /**
+   * Receives a large replay page by page before the subscribe completes. The next page is read when `hasRoom` is true. Without this
+   * method the whole replay is buffered, up to `historyHeld` messages and `historyHeldBytes`.
+   */
+  catchUp?(messages: readonly Message[]): void;
+  /** For protocols that must reply before they send messages: a large replay ends after its first page (`SubscribedAt.partial`). */
+  readonly acceptsPartialReplay?: boolean;
+}
+
 /** The local subscribers of one channel. Made and kept by core/routing/subscribers.ts. */
 export interface Audience {
   readonly channel: string;

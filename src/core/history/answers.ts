@@ -3,7 +3,7 @@ import type { Read, ReadAnswer } from '../history-frames.js';
 import type { RuleName } from '../rules.js';
 import type { Copies } from './copies.js';
 import { UNSIGNED } from './entry-log.js';
-import { chunks, type Keeper } from './keeper.js';
+import { CHUNK_BYTES, chunks, type Keeper } from './keeper.js';
 import type { Lead } from './lead.js';
 import { endOf, placeOf, positionIn } from './position.js';
 import type { Sequencer } from './sequencer.js';
@@ -15,6 +15,14 @@ export type ReadRequest = Omit<Read, 'kind' | 'id'>;
 export type ReadReply = Omit<ReadAnswer, 'kind' | 'id'>;
 
 const REFUSED: ReadReply = { outcome: 'refused', lineage: [], top: 0, first: 1, entries: [] };
+
+/**
+ * Whether a reply starts before the newest `size` messages. A sequencer briefly retains more than `size` messages for publish retries
+ * and for nodes that repair a gap, but clients must not see them.
+ */
+export function exceedsSize({ outcome, first, top }: ReadReply, size: number): boolean {
+  return outcome === 'ok' && top - first >= size;
+}
 
 /** Who is on a channel, as the sequencer of its hidden stream knows (presence/recorder.ts): at most so many, as an entry; null: not now. */
 export type MembersOf = (name: string, limit: number) => Uint8Array | null;
@@ -101,7 +109,7 @@ export class Answers {
 
   private found(stream: Stream, top: number, from: number, limit: number): ReadReply {
     const wanted = Math.max(0, Math.min(limit, top - from + 1));
-    const [entries] = chunks(this.keeper.told(stream.log.from(from, wanted)));
+    const [entries] = chunks(this.keeper.told(stream.log.from(from, wanted, CHUNK_BYTES)));
     return { outcome: 'ok', lineage: stream.lineage, top, first: from, entries };
   }
 

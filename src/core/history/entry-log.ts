@@ -112,15 +112,19 @@ export class EntryLog {
     this.marks?.set(nameOf({ key, by, seq }), offset);
   }
 
-  /** Entries from that offset on, `limit` at most. */
-  from(offset: number, limit = Number.POSITIVE_INFINITY): Entry[] {
+  /** Returns at most `limit` entries starting at `offset`. Reading stops once their payloads exceed `maxBytes`. */
+  from(offset: number, limit = Number.POSITIVE_INFINITY, maxBytes = Number.POSITIVE_INFINITY): Entry[] {
     const entries: Entry[] = [];
     const start = Math.max(offset, this.firstOffset);
     const count = Math.min(limit, this.firstOffset + this.length - start);
     if (count <= 0) return entries;
     this.expand();
     this.cursor.to(this.placeOf(start));
-    for (let i = 0; i < count; i++) entries.push(this.read(start + i, true));
+    for (let i = 0, bytes = 0; i < count && bytes <= maxBytes; i++) {
+      const entry = this.read(start + i, true);
+      entries.push(entry);
+      bytes += entry.data.length;
+    }
     return entries;
   }
 

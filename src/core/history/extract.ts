@@ -1,6 +1,6 @@
 /** One question about what is kept of a channel, answered from as many reads as that takes. */
 import { bytesOf, type HistoryOutcome, type Message, type NotRecovered } from '../message.js';
-import type { ReadReply, ReadRequest } from './answers.js';
+import { exceedsSize, type ReadReply, type ReadRequest } from './answers.js';
 import { positionAt, positionIn } from './position.js';
 import { type HistoryQuestion, MAX_READ } from './question.js';
 
@@ -28,7 +28,7 @@ export class Extract {
     private readonly maxBytes: number,
     private readonly done: (outcome: HistoryOutcome) => void,
   ) {
-    this.most = Math.min(question.limit ?? DEFAULT_LIMIT, MAX_READ);
+    this.most = Math.min(question.limit ?? DEFAULT_LIMIT, MAX_READ, request.size);
     this.newest = question.since === undefined || question.reverse === true;
   }
 
@@ -43,7 +43,9 @@ export class Extract {
   private read(request: ReadRequest): void {
     this.roles.read(request, (answer) => {
       if (answer === null) return this.done({ ok: false, reason: 'unavailable' });
-      const { lineage, top, outcome } = answer;
+      const { lineage, top } = answer;
+      const isFirstPage = request.what === 'after' && this.found.length === 0;
+      const outcome = isFirstPage && exceedsSize(answer, request.size) ? 'too_old' : answer.outcome;
       const position = positionAt(lineage, top);
       const { since } = this.question;
       const own = outcome === 'unknown_epoch' && since?.anyEpoch ? positionIn(answer, since) : null;

@@ -48,13 +48,13 @@ export interface StreamReport {
 export class History extends Workings {
   // ── what the node does ──
 
-  /** Whether the channel has a history, and somebody to keep it. */
+  /** Whether a history rule matches the channel. The answer does not depend on the state of the cluster. */
   has(channel: string): boolean {
     return this.ruleFor(channel) !== null;
   }
-  /** The channel's rule; null where nobody keeps anything of it. */
+  /** Returns the channel's history rule, or null if it has none. */
   ruleFor(channel: string): HistoryRule | null {
-    return this.hasKeepers ? this.rules.of(channel) : null;
+    return this.rules.of(channel);
   }
   /** Now or soon: not where all members leave, unless somebody joins meanwhile. */
   private get hasKeepers(): boolean {
@@ -68,6 +68,8 @@ export class History extends Workings {
     key: string | undefined,
     done: ((result: PublishResult) => void) | null,
   ): string | null {
+    if (!this.hasKeepers)
+      return `not ready: no node can store the history of ${message.channel} because all nodes are shutting down; retry when a node is ready`;
     return this.writer.publish(message, rule, key, done);
   }
 
@@ -78,6 +80,7 @@ export class History extends Workings {
     allowDegraded: boolean,
     done: (outcome: SubscribeOutcome) => void,
   ): void {
+    if (!this.hasKeepers) return done({ ok: false, reason: 'leaving' });
     this.recoveries.subscribe(subscriber, channel, since, allowDegraded, done);
   }
   /** Ends a subscribe that still recovers. False: there is none. */
@@ -108,8 +111,9 @@ export class History extends Workings {
     return this.followers.find(channel)?.position ?? null;
   }
 
-  /** What is kept of a channel: after a position, or the newest. `done` is called once, later. */
+  /** What is kept of a channel: after a position, or the newest. `done` is called once. */
   read(channel: string, question: HistoryQuestion, done: (outcome: HistoryOutcome) => void): void {
+    if (!this.hasKeepers) return done({ ok: false, reason: 'unavailable' });
     const roles = {
       read: this.reader.read.bind(this.reader),
       messages: (answer: ReadReply) => messagesOf(channel, answer),
@@ -120,6 +124,7 @@ export class History extends Workings {
 
   /** Nothing that was published on the channel until now is kept any more. `done(false)`: not all keepers have said so in time. */
   remove(channel: string, done: (isGone: boolean) => void): void {
+    if (!this.hasKeepers) return done(false);
     this.reader.read({ ...this.after(channel, null), what: 'remove' }, (answer) => done(answer !== null));
   }
 

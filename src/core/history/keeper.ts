@@ -16,7 +16,7 @@ import type { Streams } from './streams.js';
 export type KeepersOf = (channel: string) => readonly string[];
 
 /** Bytes of payload in one frame, from which on the rest goes into another one. */
-const CHUNK_BYTES = 524_288;
+export const CHUNK_BYTES = 524_288;
 /** Entries of one HAVE frame. */
 const HAVES = 500;
 

@@ -11,13 +11,17 @@ import {
   type Since,
   type SubscribeOutcome,
 } from '../message.js';
-import type { Cancel, Clock, Subscriber } from '../ports.js';
+import type { Cancel, Clock, ReplaySubscriber, Subscriber } from '../ports.js';
+import { presentOn } from '../presence-name.js';
 import type { Subscribers } from '../routing/subscribers.js';
 import type { RuleName } from '../rules.js';
-import type { ReadReply } from './answers.js';
+import { exceedsSize, type ReadReply } from './answers.js';
 import type { Follower } from './follower.js';
 import { type Lineage, positionAt, positionIn } from './position.js';
-import { RecoveryQueue } from './recovery-queue.js';
+import { RecoveryQueue, ROOM_MS } from './recovery-queue.js';
+
+/** A streamed replay is abandoned when the subscriber's send buffer stays full for this long. */
+const STALL_TIMEOUT_MS = 60_000;
 
 type Done = (outcome: SubscribeOutcome) => void;
 
@@ -29,19 +33,26 @@ export interface RecoveryRoles {
   follower(name: string): Follower | undefined;
   /** What came after that position; null: only where the channel stands. */
   read(name: string, after: Position | null, done: (answer: ReadReply | null) => void): void;
+  /** Returns the `size` of the channel's history rule. */
+  sizeOf(name: string): number;
   messages(name: string, answer: ReadReply): Message[];
   count(outcome: 'recovered' | NotRecovered): void;
 }
 
 interface Recovery {
-  readonly subscriber: Subscriber;
+  readonly subscriber: ReplaySubscriber;
   readonly name: string;
   readonly since: Since;
   readonly done: Done;
   degraded: boolean;
-  /** What it missed, as far as it is read. */
-  readonly replay: Message[];
+  /** Missed messages that have been read but not yet given to the subscriber, and their size. */
+  replay: Message[];
   bytes: number;
+  /** The number of messages already passed to `ReplaySubscriber.catchUp`, and the position of the last one. */
+  streamed: number;
+  streamedTo: Position | null;
+  /** Cancels the read timeout, or the timer that polls the subscriber's send buffer. */
+  cancelTimer: Cancel;
   /** The last offset that the reads reached; null while they go on. */
   top: number | null;
   lineage: Lineage;
@@ -104,6 +115,9 @@ export class Recoveries {
       degraded: false,
       replay: [],
       bytes: 0,
+      streamed: 0,
+      streamedTo: null,
+      cancelTimer: () => {},
       top: null,
       lineage: [],
       leave: () => {},
@@ -116,12 +130,17 @@ export class Recoveries {
     const acknowledged: Done = (outcome) => this.acknowledged(recovery, outcome);
     const leave = this.seats.attend(subscriber, name, allowDegraded, acknowledged);
     if (recovery.over) return leave();
-    const giveUp = (): void => this.fail(recovery, 'unavailable');
-    const forgive = this.roles.clock.after(2 * this.limits.subscribeTimeoutMs, giveUp);
-    recovery.leave = () => {
-      forgive();
-      leave();
-    };
+    recovery.leave = leave;
+    this.startTimeout(recovery);
+  }
+
+  private startTimeout(recovery: Recovery): void {
+    this.setTimer(recovery, 2 * this.limits.subscribeTimeoutMs, () => this.fail(recovery, 'unavailable'));
+  }
+
+  private setTimer(recovery: Recovery, ms: number, fn: () => void): void {
+    recovery.cancelTimer();
+    recovery.cancelTimer = this.roles.clock.after(ms, fn);
   }
 
   /** Without a position: live from now on, and told where that is. */
@@ -172,20 +191,32 @@ export class Recoveries {
   }
 
   private readMore(recovery: Recovery, after: Since): void {
-    const { name } = recovery;
+    const { name, subscriber, since } = recovery;
+    // Presence streams are consumed by the node itself, and their sequencer decides how much they retain.
+    const isPresence = presentOn(name) !== null;
     this.roles.read(name, after, (answer) => {
       if (recovery.over) return;
       if (answer === null) return this.fail(recovery, 'unavailable');
       const own = answer.outcome === 'unknown_epoch' && after.anyEpoch ? positionIn(answer, after) : null;
       if (own !== null) return this.readMore(recovery, own);
       if (answer.outcome !== 'ok') return this.fail(recovery, answer.outcome as NotRecovered, answer);
+      const isFirstPage = after.offset === since.offset && after.offset >= 0;
+      if (!isPresence && isFirstPage && exceedsSize(answer, this.roles.sizeOf(name)))
+        return this.fail(recovery, 'too_old', answer);
       for (const message of this.roles.messages(name, answer)) {
         recovery.replay.push(message);
         recovery.bytes += bytesOf(message);
       }
-      if (recovery.replay.length > this.limits.historyHeld || recovery.bytes > this.limits.historyHeldBytes)
-        return this.fail(recovery, 'held_too_much', answer);
       const reached = answer.first - 1 + answer.entries.length;
+      const isTooLarge =
+        recovery.replay.length > this.limits.historyHeld || recovery.bytes > this.limits.historyHeldBytes;
+      if (!isPresence && recovery.replay.length > 0 && (reached < answer.top || isTooLarge)) {
+        this.roles.follower(name)?.begin(answer.lineage, answer.top);
+        if (subscriber.catchUp !== undefined) return this.streamPage(recovery);
+        // A caller that asked for the newest messages may select among them, so it needs them in one piece.
+        if (subscriber.acceptsPartialReplay && since.offset >= 0) return this.endPartial(recovery);
+      }
+      if (isTooLarge) return this.fail(recovery, 'held_too_much', answer);
       // The newest messages are told to anybody; whether more than those can be promised, a read from where they end says.
       if (reached < answer.top || after.offset < 0) return this.readMore(recovery, positionAt(answer.lineage, reached));
       recovery.top = answer.top;
@@ -193,6 +224,35 @@ export class Recoveries {
       this.roles.follower(name)?.begin(answer.lineage, answer.top);
       this.join(recovery);
     });
+  }
+
+  /** Gives the buffered messages to the subscriber, and reads the next page when its send buffer has room. */
+  private streamPage(recovery: Recovery): void {
+    const { subscriber, replay } = recovery;
+    const { clock } = this.roles;
+    const position = replay.at(-1)!.position!;
+    recovery.replay = [];
+    recovery.bytes = 0;
+    recovery.streamed += replay.length;
+    recovery.streamedTo = position;
+    subscriber.catchUp!(replay);
+    const deadline = clock.now() + STALL_TIMEOUT_MS;
+    const resume = (): void => {
+      if (recovery.over) return;
+      if (subscriber.hasRoom?.() !== false) {
+        this.startTimeout(recovery);
+        this.readMore(recovery, position);
+      } else if (clock.now() < deadline) this.setTimer(recovery, ROOM_MS, resume);
+      else this.fail(recovery, 'held_too_much');
+    };
+    resume();
+  }
+
+  /** Answers with the first page and does not subscribe. The caller subscribes again from the end of that page. */
+  private endPartial(recovery: Recovery): void {
+    const { replay, degraded } = recovery;
+    const history = { position: replay.at(-1)!.position!, recovered: true, reason: null, replay, partial: true };
+    this.end(recovery, { ok: true, degraded, history });
   }
 
   /** The channel has moved here: whoever waited for that joins. */
@@ -210,17 +270,21 @@ export class Recoveries {
     const next = kept[0]?.position?.offset;
     const isSame = follower.goesOnFrom(positionAt(recovery.lineage, top));
     const isWhole = isSame && (follower.position.offset === top || next === top + 1);
-    if (!isWhole && this.without === undefined) {
+    if (!isWhole) {
       // The channel began anew, here or where it was read: one of the two has yet to hear of that.
       if (!isSame) follower.fill();
       recovery.top = null;
-      return this.readMore(recovery, replay.at(-1)?.position ?? recovery.since);
+      return this.readMore(recovery, replay.at(-1)?.position ?? recovery.streamedTo ?? recovery.since);
     }
     const { position } = follower;
     const all = this.without === 'hold-while-reading' ? replay : [...replay, ...kept];
     this.seat(recovery, subscriber, name);
     this.roles.count('recovered');
-    done({ ok: true, degraded, history: { position, recovered: true, reason: null, replay: all } });
+    done({
+      ok: true,
+      degraded,
+      history: { position, recovered: true, reason: null, replay: all, ...streamedOf(recovery) },
+    });
   }
 
   /** It is subscribed all the same, from where the channel is. */
@@ -231,11 +295,12 @@ export class Recoveries {
     const position = follower?.position ?? null;
     // Nobody knows where the channel stands: nothing can be promised from here on either. Nor where this node is behind the
     // subscriber, which would get again what it has.
-    if (position === null || (reason === 'unavailable' && isBefore(position, recovery.since)))
+    const received = recovery.streamedTo ?? (reason === 'unavailable' ? recovery.since : null);
+    if (position === null || (received !== null && isBefore(position, received)))
       return this.end(recovery, { ok: false, reason: 'timeout' });
     this.seat(recovery, subscriber, name);
     this.roles.count(reason);
-    done({ ok: true, degraded, history: { position, recovered: false, reason, replay: [] } });
+    done({ ok: true, degraded, history: { position, recovered: false, reason, replay: [], ...streamedOf(recovery) } });
   }
 
   /** From here on it gets live messages. Its place is free for that, and the interest goes on. */
@@ -254,6 +319,7 @@ export class Recoveries {
   private strike(recovery: Recovery): void {
     const { subscriber, name } = recovery;
     recovery.over = true;
+    recovery.cancelTimer();
     this.forget(subscriber, name);
     const others = this.open.get(name)!;
     others.delete(recovery);
@@ -292,5 +358,7 @@ export class Recoveries {
 }
 
 const NO_NAMES: ReadonlySet<string> = new Set();
+
+const streamedOf = ({ streamed }: Recovery): { streamed?: number } => (streamed > 0 ? { streamed } : {});
 
 const isBefore = (one: Position, other: Position): boolean => one.epoch === other.epoch && one.offset < other.offset;

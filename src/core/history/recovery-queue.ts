@@ -8,7 +8,7 @@ import type { Clock, Subscriber } from '../ports.js';
 /** Recoveries of one subscriber at the same time. */
 const AT_ONCE = 8;
 /** Whether it has room is asked again after so long. */
-const ROOM_MS = 20;
+export const ROOM_MS = 20;
 
 interface Entry {
   readonly name: string;

@@ -149,8 +149,8 @@ export class Streams {
 
   /** When the oldest entry is too old, or else the stream. What is compressed goes all at once, with the newest. */
   private nextAt({ log, ttlMs, touchedAt }: Stream): number {
-    const end = touchedAt + this.limits.historyMetaTtlMs;
-    return log.length === 0 ? end : Math.min(end, (log.isCompressed ? touchedAt : log.firstAt) + ttlMs);
+    if (log.length === 0) return touchedAt + this.limits.historyMetaTtlMs;
+    return (log.isCompressed ? touchedAt : log.firstAt) + ttlMs;
   }
 
   rule(stream: Stream, { size, ttlMs }: StreamRule): void {
@@ -200,6 +200,17 @@ export class Streams {
     stream.touchedAt = this.clock.now();
     // Positions before the oldest epoch cannot be told any more.
     while (log.length > 0 && log.first! < lineage[0].from) this.shift(stream);
+  }
+
+  /**
+   * Replaces the lineage with a root epoch and appends the entries after offset `removed` to it again. The entries keep their order,
+   * age and idempotency keys, but get new positions.
+   */
+  rebase(stream: Stream, root: Epoch, removed: number): void {
+    const entries = stream.log.from(removed + 1);
+    this.become(stream, [root], 0, root.from);
+    for (const entry of entries) stream.log.push(++stream.top, entry, entry.at);
+    this.entries += entries.length;
   }
 
   /**
@@ -314,7 +325,9 @@ export class Streams {
       if (slept && this.sleepers.look(held).wakeAt > now) continue;
       const stream = this.find(name)!;
       this.trim(stream, now);
-      const isOld = stream.touchedAt <= now - historyMetaTtlMs && !stream.lead?.open.length && stream.ttlMs !== FOREVER;
+      // The metadata TTL applies only to an empty stream, so it never shortens the TTL of the messages.
+      const isEmpty = stream.log.length === 0 && !stream.lead?.open.length;
+      const isOld = isEmpty && stream.touchedAt <= now - historyMetaTtlMs && stream.ttlMs !== FOREVER;
       if (isOld && !this.roles.isHeard(name)) this.drop(stream);
       // With the next message it would begin anew, and subscribers who have missed nothing would be told of a gap.
       else if (isOld) stream.touchedAt = now;

@@ -49,6 +49,8 @@ interface Coming {
   readonly session: Session;
   /** Last offset of it that was delivered. */
   readonly delivered: number;
+  /** The highest offset of all copies if they have diverged, otherwise null. */
+  readonly divergedTop: number | null;
   /** Offset of the first of `entries`, once there is one. */
   first: number;
   readonly entries: StoredEntry[];
@@ -147,15 +149,15 @@ export class Succession {
       from = peer;
     }
     const all = [stream, ...(stream.haves?.values() ?? [])];
-    if (!all.every((one) => isPrefix(one, best))) {
-      const top = Math.max(...all.map((one) => one.top));
-      return this.begin(stream, { root: 'diverged', top });
-    }
+    const divergedTop = all.every((one) => isPrefix(one, best)) ? null : Math.max(...all.map((one) => one.top));
+    // If the copies have diverged, `best` is the longest one on this node's branch, and its entries are retained.
+    if (divergedTop !== null && (from === null || stream.hidden))
+      return this.begin(stream, { root: 'diverged', top: divergedTop });
     const delivered = this.deliveredOf(stream, best);
     if (from === null) return this.begin(stream, { delivered });
     if (!from.session || this.pulls.size >= MAX_PULLS) return;
     this.waiting.delete(stream);
-    this.pulls.set(stream, { peer: from, session: from.session, delivered, first: 0, entries: [] });
+    this.pulls.set(stream, { peer: from, session: from.session, delivered, divergedTop, first: 0, entries: [] });
     from.outbox.sendLoose({ kind: 'pull', channel: stream.name });
   }
 
@@ -200,19 +202,20 @@ export class Succession {
     this.streams.remove(stream, gone);
     // This node may have told more, of its own shorter copy.
     stream.due = laterDue(due, stream.due);
-    this.begin(stream, { delivered: pull.delivered });
+    if (pull.divergedTop === null) this.begin(stream, { delivered: pull.delivered });
+    else this.begin(stream, { root: 'diverged', top: Math.max(pull.divergedTop, stream.top) });
     this.check();
   }
 
   /** Goes on under an epoch of its own; with `root`, after that offset, under one whose past cannot be proved. */
-  private begin(stream: Stream, { root, top = stream.top, before, delivered = top }: Beginning): void {
+  private begin(stream: Stream, { root, top = stream.top, before, delivered }: Beginning): void {
     this.openEpoch(stream, root, top);
     for (const { due, removed } of stream.haves?.values() ?? []) {
       stream.due = laterDue(stream.due, due);
       this.streams.remove(stream, removed);
     }
-    const lead = new Lead(stream.lineage.at(-1)!.epoch, top);
-    if (delivered < top) this.desk.resume(stream, lead, delivered);
+    const lead = new Lead(stream.lineage.at(-1)!.epoch, stream.top);
+    if (delivered !== undefined && delivered < top) this.desk.resume(stream, lead, delivered);
     if (stream.lead === null) this.leading++;
     stream.lead = lead;
     this.waiting.delete(stream);
@@ -234,7 +237,12 @@ export class Succession {
       from: top + 1,
       loose: differ,
     };
-    if (isNew || reason !== null) this.streams.become(stream, [own], 0, top + 1);
+    // After a partition, the entries of one branch stay readable. They move to the root epoch because every older position, even one
+    // in the common prefix, is followed by messages of the discarded branch and must not be reported as recovered.
+    if (root === 'diverged' && !stream.hidden) {
+      const removed = Math.max(0, ...[...(stream.haves?.values() ?? [])].map((have) => have.removed));
+      this.streams.rebase(stream, own, removed);
+    } else if (isNew || reason !== null) this.streams.become(stream, [own], 0, top + 1);
     else if (this.without !== 'history-own-epoch') stream.lineage = continued(stream.lineage, top, own);
     if (reason !== null) {
       meter.count('history_roots_total', 1, reason);

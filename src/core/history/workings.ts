@@ -202,7 +202,12 @@ export class Workings extends HistoryBase {
     {
       clock: this.clock,
       follower: (name) => this.followers.find(name),
-      read: (name, after, done) => this.reader.read(this.after(name, after), done),
+      read: (name, after, done) => {
+        const request = this.after(name, after);
+        const limit = request.what === 'after' ? this.tuning.historyHeld : request.limit;
+        this.reader.read({ ...request, limit }, done);
+      },
+      sizeOf: (name) => this.rules.of(name)?.size ?? 0,
       messages: (name, answer) => messagesOf(name, answer),
       count: (outcome) => this.meter.count('history_recoveries_total', 1, outcome),
     },

@@ -153,7 +153,11 @@ export class Writer {
       this.stuck.add(line);
       return;
     }
-    const position = epoch === '' ? undefined : { epoch, offset };
+    if (epoch === '') {
+      const problem = `the position of a message on ${line.channel} is unknown: it was retried after newer messages had replaced it in the history; it may have been delivered`;
+      return this.end(item, { success, fail: 1, unconfirmed: [line.to?.nodeId ?? this.roles.selfId], problem });
+    }
+    const position = { epoch, offset };
     if (outcome === 'accepted') return this.end(item, { success, fail, unconfirmed, position });
     if (tries === 1) return this.end(item, { success, fail, unconfirmed, position, known: true });
     // It came through at an earlier try, and was counted for that one. Who hears two numbers only must see that, too (rule 13).

@@ -16,6 +16,7 @@ const NONE: readonly Message[] = [];
 export class StandIn implements Subscriber {
   /** Nobody's: the client itself is listed, and present, once it is there. */
   readonly id = '';
+  readonly acceptsPartialReplay = true;
   /** By channel; null while nothing is kept, which is nearly always. */
   private early: Map<string, Message[]> | null = null;
   private bytes = 0;

@@ -3,7 +3,7 @@
  * the API, which subscribe any connection, come through here as well.
  */
 import { channelProblem } from '../../core/channel.js';
-import type { Since, SubscribeOutcome } from '../../core/message.js';
+import type { Position, Since, SubscribeOutcome } from '../../core/message.js';
 import { presenceName } from '../../core/presence-name.js';
 import { type ChannelOptions, readChannelOptions } from './channel-options.js';
 import type { Client } from './client.js';
@@ -83,9 +83,23 @@ export class Subscriptions {
     if (client.subscriptions.get(channel) !== subscription) return LEFT;
     const { info } = grant;
     client.socket.setView(channel, delivery.view);
+    const showInfo = (): void => {
+      if (info !== null && mesh.hasPresence(channel))
+        mesh.setPresence(client.socket, { user: client.user, info: infoText(client.info, info) }, channel);
+    };
+    if (known.ok && known.history?.partial) {
+      const since = known.history.position!;
+      const after = (): void => {
+        if (subscription.expireAt > 0) this.parts.plan(client);
+        this.replayRest(client, subscription, since, () => {
+          showInfo();
+          hear();
+        });
+      };
+      return { joined: this.joined(client, subscription, grant, delivery, known), after };
+    }
     const [outcome, early] = known.ok && client.standIn ? client.standIn.handOver(channel, known) : [known, []];
-    if (outcome.ok && info !== null && mesh.hasPresence(channel))
-      mesh.setPresence(client.socket, { user: client.user, info: infoText(client.info, info) }, channel);
+    if (outcome.ok) showInfo();
     const after = (): void => {
       if (early.length > 0) client.socket.catchUp(early);
       if (!outcome.ok) return;
@@ -93,6 +107,24 @@ export class Subscriptions {
       if (subscription.expireAt > 0) this.parts.plan(client);
     };
     return { joined: this.joined(client, subscription, grant, delivery, outcome), after };
+  }
+
+  /**
+   * The subscribe reply carries only the first page of a large replay. This sends the rest as publication pushes, as fast as the client
+   * reads them. If the rest is no longer available, the client is told to subscribe or connect again.
+   */
+  private replayRest(client: Client, subscription: Subscription, since: Position, done: () => void): void {
+    const { channel } = subscription;
+    const isCurrent = (): boolean => client.socket.isOpen && client.subscriptions.get(channel) === subscription;
+    const finished = (outcome: SubscribeOutcome): void => {
+      if (!isCurrent()) return;
+      if (outcome.ok && outcome.history?.recovered) {
+        client.socket.catchUp(outcome.history.replay);
+        done();
+      } else if (subscription.isAsked) this.take(client, channel, UNSUBSCRIBES.insufficientState);
+      else client.end(ENDS.insufficientState);
+    };
+    if (isCurrent()) this.parts.mesh.subscribe(client.socket, channel, finished, { since });
   }
 
   private joined(

@@ -17,6 +17,7 @@ import { COMMENT, eventText, formatPlaces, type MessageEvents, OVERSIZED_ID } fr
 export class EventStream extends StreamConnection {
   protected readonly filler = COMMENT;
   private readonly places: (Position | null)[];
+  private head: readonly (readonly [string, string])[] = [];
 
   constructor(
     id: string,
@@ -37,7 +38,8 @@ export class EventStream extends StreamConnection {
   // ── its way in ──
 
   /** The script lets it in. */
-  accepted(): void {
+  accepted(head: readonly (readonly [string, string])[]): void {
+    this.head = head;
     this.phase = 'joining';
   }
 
@@ -47,11 +49,22 @@ export class EventStream extends StreamConnection {
   }
 
   /** The mesh knows of all its channels. `retryMs`: when a client that lost its connection comes back. */
-  begin(head: readonly (readonly [string, string])[], retryMs: number): void {
-    this.phase = 'open';
+  begin(retryMs: number): void {
     // This event follows the replay. It gives the client a position to resume from if the connection breaks before the first message.
     this.response.add(eventText({ event: 'ready', id: this.lastId, retry: retryMs, data: '{}' }));
-    this.response.begin(head);
+    this.startResponse();
+  }
+
+  private startResponse(): void {
+    if (this.phase !== 'joining') return;
+    this.phase = 'open';
+    this.response.begin(this.head);
+  }
+
+  /** A replay that fills the send buffer starts the response early, because the subscribe cannot finish until the client reads. */
+  override catchUp(messages: readonly Message[]): void {
+    super.catchUp(messages);
+    if (!this.hasRoom()) this.startResponse();
   }
 
   private get lastId(): string | undefined {

@@ -68,9 +68,9 @@ export class EventStreams {
       this.shared.refused(stream.remoteAddress, verdict);
       return refuseStream(res, verdict.status, verdict.body, cors);
     }
-    stream.accepted();
-    const { channels, positions, places } = stream.request;
     const head = [...EVENTS_HEAD, ...cors];
+    stream.accepted(head);
+    const { channels, positions, places } = stream.request;
     let waiting = channels.length;
     for (const [i, channel] of channels.entries()) {
       const since = Array.isArray(places) ? (places[i] ?? undefined) : undefined;
@@ -78,7 +78,7 @@ export class EventStreams {
         if (!stream.isOpen) return;
         if (!outcome.ok) return stream.cut();
         this.joined(stream, channel, outcome);
-        if (--waiting === 0) stream.begin(head, RETRY_MS + Math.floor(this.options.random.fraction() * RETRY_MS));
+        if (--waiting === 0) stream.begin(RETRY_MS + Math.floor(this.options.random.fraction() * RETRY_MS));
       };
       this.options.subscribe(stream, channel, ended, { since, positions });
     }

@@ -112,13 +112,13 @@ export function subscriptionMethods(
 function pushBeginning(
   stack: Stack,
   L: number,
-  { position, recovered, reason, replay }: SubscribedAt,
+  { position, recovered, reason, replay, streamed = 0 }: SubscribedAt,
   now: Position | null,
 ): 2 {
   const at = now ?? position;
   const state = new Map<string, string | boolean | bigint>();
   if (at !== null) state.set('position', formatPosition(at));
-  if (recovered !== null) state.set('recovered', recovered).set('replayed', BigInt(replay.length));
+  if (recovered !== null) state.set('recovered', recovered).set('replayed', BigInt(streamed + replay.length));
   if (reason !== null) state.set('reason', reason);
   pushTable(stack, L, state);
   return 2;

@@ -17,6 +17,32 @@ import { Removals } from './removals.js';
 const ID_BYTES = 4;
 const MAX_RETRIES = 4;
 
+/** The time that a client needs to read one page of a streamed replay. */
+const PAGE_READ_MS = 10;
+
+/** A client that receives its replay in pages and reports backpressure after each page. */
+class RoamingSubscriber extends SimSubscriber {
+  private busyUntil = 0;
+
+  constructor(
+    id: string,
+    node: SimNode,
+    private readonly time: VirtualTime,
+    private readonly onPage: (messages: readonly Message[]) => void,
+  ) {
+    super(id, node, false);
+  }
+
+  hasRoom(): boolean {
+    return this.time.now >= this.busyUntil;
+  }
+
+  catchUp(messages: readonly Message[]): void {
+    this.busyUntil = this.time.now + PAGE_READ_MS;
+    this.onPage(messages);
+  }
+}
+
 export class HistoryLoad {
   readonly channels: readonly string[];
   readonly book: HistoryLedger;
@@ -26,7 +52,7 @@ export class HistoryLoad {
   private keys = 0;
 
   constructor(
-    private readonly shape: HistoryShape,
+    readonly shape: HistoryShape,
     windows: Windows,
     private readonly time: VirtualTime,
     private readonly ledger: Ledger,
@@ -74,8 +100,9 @@ export class HistoryLoad {
 
   // ── publish ──
 
+  /** A node that is shutting down still accepts publishes, so it gets the load when no node is ready. */
   private publishSome(): void {
-    const node = this.readyNode();
+    const node = this.readyNode() ?? this.nodes().find(({ mesh }) => mesh.phase === 'leaving') ?? null;
     if (node === null) return;
     const channel = this.random.pick(this.channels);
     this.time.at(this.time.now, node, () => {
@@ -138,9 +165,12 @@ export class HistoryLoad {
 
   private connect(roamer: Roamer, node: SimNode): void {
     if (roamer.subscriber !== null) return;
-    const subscriber = new SimSubscriber(`${roamer.name}.${++this.connections}`, node, false);
-    roamer.subscriber = subscriber;
     const { channel } = roamer;
+    const subscriber = new RoamingSubscriber(`${roamer.name}.${++this.connections}`, node, this.time, (messages) => {
+      this.book.replayed(roamer, node, messages);
+      this.removals.got(`${roamer.name} recovers`, channel, messages, subscription.askedAt);
+    });
+    roamer.subscriber = subscriber;
     const asked = roamer.position;
     const subscription = this.ledger.subscribing(subscriber, channel);
     const done = (outcome: SubscribeOutcome): void => {

@@ -120,7 +120,8 @@ export class HistoryLedger {
       this.failed++;
       return;
     }
-    if (result.position === undefined) return;
+    if (result.position === undefined)
+      return this.ledger.breach('a position or an error', `h#${id} was acknowledged without a position`, channel);
     this.place(id, channel, result.position);
     if (result.known) return;
     const { position, success, unconfirmed } = result;
@@ -154,15 +155,14 @@ export class HistoryLedger {
     if (!recovered) {
       if (recovered === false) {
         this.notRecovered++;
+        if (reason === 'held_too_much')
+          this.ledger.breach('a replay has no size limit', `${roamer.name} was told held_too_much`, roamer.channel);
         if (reason === 'unknown_epoch') this.deny(roamer, asked!);
       }
       return this.forget(roamer, position);
     }
     this.recovered++;
-    for (const message of replay) {
-      this.handedTo(message, 1);
-      this.got(roamer, node, message);
-    }
+    this.replayed(roamer, node, replay);
     if (roamer.position!.offset !== position.offset)
       this.ledger.breach(
         'replay up to the position',
@@ -170,6 +170,14 @@ export class HistoryLedger {
         roamer.channel,
       );
     roamer.position = position;
+  }
+
+  /** Records missed messages that a client received, either as a streamed page or with the subscribe result. */
+  replayed(roamer: Roamer, node: SimNode, messages: readonly Message[]): void {
+    for (const message of messages) {
+      this.handedTo(message, 1);
+      this.got(roamer, node, message);
+    }
   }
 
   private deny({ name, channel, since }: Roamer, position: Position): void {
@@ -204,7 +212,8 @@ export class HistoryLedger {
     this.trace.mix(position.offset);
     this.note(node, () => `${name} gets h#${id} at ${position.epoch}:${position.offset}`, channel);
     this.place(id, channel, position);
-    if (roamer.subscription!.ackedAt < this.publishedAt[id]) addTo(this.awaited, nameOf(channel, position), 1);
+    if ((roamer.subscription?.ackedAt ?? NEVER) < this.publishedAt[id])
+      addTo(this.awaited, nameOf(channel, position), 1);
     const before = roamer.position;
     if (before !== null && position.offset !== before.offset + 1)
       this.ledger.breach(

@@ -12,6 +12,10 @@ import type { ViewWatch } from './view-watch.js';
 export class HistoryWatch {
   private readonly tuning: Tuning;
   private readonly mayForget: boolean;
+  /** No message of this run can expire, be removed or be evicted. */
+  private readonly retainsAll: boolean;
+  /** The sequencers of each channel that held committed messages at the last check. */
+  private readonly holders = new Map<string, readonly SimNode[]>();
   /** Processes ended then, and none that is left has a copy of the channel. */
   private readonly lost: { readonly channel: string; readonly at: Moment }[] = [];
 
@@ -23,6 +27,7 @@ export class HistoryWatch {
     private readonly slackBytes: number,
   ) {
     this.tuning = { ...DEFAULTS, ...tuning };
+    this.retainsAll = tuning.historyBytes === undefined && load.shape.ttlMs >= 300_000 && load.shape.removeMs === 0;
     this.mayForget = tuning.historyBytes !== undefined || tuning.historyMetaTtlMs !== undefined;
   }
 
@@ -30,6 +35,7 @@ export class HistoryWatch {
     const { nodes } = this.cluster;
     for (const channel of this.load.channels) {
       const leads = nodes.filter(({ mesh }) => mesh.explainHistory(channel)?.leads);
+      this.checkRetention(channel, leads);
       for (const [i, a] of leads.entries()) {
         for (const b of leads.slice(i + 1)) {
           if (synced(a, b) && synced(b, a))
@@ -43,6 +49,27 @@ export class HistoryWatch {
       const { historyBytes, historyQueueBytes } = this.tuning;
       this.atMost(node, 'bytes of history', counts.bytes, historyBytes + historyQueueBytes + this.slackBytes);
       this.atMost(node, 'publishes waiting for sequencers', counts.publishesWaiting, this.tuning.historyQueue);
+    }
+  }
+
+  /**
+   * A sequencer that had messages at the last check must still have some, unless they may have expired, been removed or been evicted.
+   * Neither the metadata TTL nor the end of a partition may empty a history.
+   */
+  private checkRetention(channel: string, leads: readonly SimNode[]): void {
+    const before = this.holders.get(channel) ?? [];
+    const holds = ({ mesh }: SimNode): boolean => (mesh.explainHistory(channel)?.entries ?? 0) > 0;
+    // Entries that are not yet replicated may be discarded, so only committed ones count.
+    const holdsCommitted = ({ mesh }: SimNode): boolean => {
+      const { copy, position } = mesh.explainHistory(channel)!;
+      return position!.offset >= copy!.first;
+    };
+    this.holders.set(channel, leads.filter(holdsCommitted));
+    if (!this.retainsAll) return;
+    for (const node of before) {
+      const isKeeper = node.alive && node.mesh.explainHistory(channel)?.keepers[0] === node.nodeId;
+      if (isKeeper && (leads.includes(node) || leads.length === 0) && !holds(node))
+        this.ledger.breach('history is retained', `${node.name} lost all messages of ${channel}`, channel);
     }
   }
 
@@ -106,6 +133,11 @@ export class HistoryWatch {
         if (!outcome.ok) return this.ledger.breach('history can be read', `${channel}: ${outcome.reason}`, channel);
         for (const { data, position } of outcome.messages)
           this.load.book.place(new DataView(data.buffer, data.byteOffset).getUint32(0), channel, position!);
+      });
+      const { size } = this.load.shape;
+      lead.mesh.history(channel, { since: { epoch: '', offset: 0 }, limit: 10_000 }, (outcome) => {
+        if (outcome.ok && outcome.messages.length > size)
+          this.ledger.breach('readers see at most size', `${outcome.messages.length} messages, size ${size}`, channel);
       });
     }
   }

@@ -35,7 +35,7 @@ function extract(question: HistoryQuestion, maxBytes = 1e6) {
   const told: HistoryOutcome[] = [];
   new Extract(
     { read, messages: (answer) => answer.entries as unknown as Message[] },
-    { channel: 'c', what, epoch, offset, limit: offset < 0 ? -offset : 1000, size: 0, ttlMs: 0 },
+    { channel: 'c', what, epoch, offset, limit: offset < 0 ? -offset : 1000, size: 100_000, ttlMs: 0 },
     question,
     maxBytes,
     (outcome) => told.push(outcome),

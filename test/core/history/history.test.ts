@@ -180,7 +180,7 @@ t.test('a node alone keeps the history of its channels, until it leaves', async 
       () => seen.push('gone'),
     ),
   );
-  t.same(seen, [false, 'gone'], 'nobody could keep it, and nothing is to be waited for');
+  t.same(seen, [true, 'gone'], 'nobody could keep it, and nothing is to be waited for');
 });
 
 t.test(

@@ -58,6 +58,7 @@ function returning(limits = { historyHeld: 5, historyHeldBytes: 1000 }) {
       clock,
       follower: () => follower,
       read: (_name, after, done) => void questions.push({ after, done }),
+      sizeOf: () => 100,
       messages: (_name, { first, entries }) => entries.map((_, i) => message(first + i)),
       count: (what) => void counted.push(what),
     },

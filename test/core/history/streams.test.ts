@@ -87,9 +87,9 @@ t.test('where too much is kept, the channels that were longest without a message
 
 t.test('a channel that nobody wrote or asked for is forgotten after a time of its own', async (t) => {
   const { streams, add, run, kept } = keeping({ historyMetaTtlMs: 5000 });
-  add('c', 3);
+  add('c', 3, 1, RULE.ttlMs - 1000);
   run(4000);
-  add('d', 1);
+  add('d', 1, 1, RULE.ttlMs - 4000);
   t.equal(streams.size, 2);
   run(2100);
   t.same(['c', 'd'].map(kept), ['nothing', '1 to 1']);
@@ -103,7 +103,7 @@ t.test('a channel that nobody wrote or asked for is forgotten after a time of it
 
 t.test('a channel is forgotten, too, where more others are written all the time than one look takes in', async (t) => {
   const { streams, add, run, kept } = keeping({ historyMetaTtlMs: 3000 });
-  add('silent', 3);
+  add('silent', 3, 1, RULE.ttlMs - 1000);
   const busy = Array.from({ length: 12_000 }, (_, i) => `c${i}`);
   for (let seconds = 0; seconds < 7; seconds++) {
     for (const name of busy) add(name, 1);

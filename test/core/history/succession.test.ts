@@ -183,14 +183,15 @@ t.test('of two copies of one length that which reaches back further is taken', a
   t.same(pulls, ['b c']);
 });
 
-t.test('copies that both sides of a partition wrote are no past: the channel begins anew behind them', async (t) => {
-  const { view, succession, counted, a, b, have, is } = taking();
+t.test('Succession: pulls one of two diverged copies and moves its entries to a root epoch after both', async (t) => {
+  const { view, succession, counted, a, b, have, pulled, is } = taking();
   view.whole = false;
   have(a, 6, [epoch('e-1'), epoch('f-1', 4)]);
   have(b, 9, [epoch('e-1'), epoch('g-1', 4)]);
   view.whole = true;
   succession.check();
-  t.equal(is(), 'leads 10 to 9: z-1@10');
+  pulled(a, 6, 1, 6, [epoch('e-1'), epoch('f-1', 4)]);
+  t.equal(is(), 'leads 10 to 15: z-1@10');
   t.same(counted, ['diverged']);
 });
 
@@ -219,7 +220,7 @@ t.test('a copy that turns up later is a part, goes on from this one, or makes it
     return [all.is(), ...all.pulls, ...all.refused];
   };
   t.same(begun(4), ['leads 1 to 5: e-1@1 z-1@6']);
-  t.same(begun(7, [epoch('e-1'), epoch('x-1', 4)]), ['leads 8 to 7: z-2@8', 'refused']);
+  t.same(begun(7, [epoch('e-1'), epoch('x-1', 4)]), ['leads 8 to 12: z-2@8', 'refused']);
   t.same(begun(9, [epoch('e-1'), epoch('z-1', 6), epoch('x-1', 8)]), ['waits 1 to 5: e-1@1 z-1@6', 'a c', 'refused']);
 });
 
