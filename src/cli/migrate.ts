@@ -1,6 +1,7 @@
 /**
  * `lumesh migrate connmix.yaml > lumesh.yaml`: CONNMIX' configuration as ours, with a comment at each key that is not as it was, and on
  * standard error what every script that it names would not find. Nothing is written before all of it has been read and checked.
+ * A Centrifugo 6 configuration is recognized by its sections and converted by centrifugo-config.ts.
  */
 import { randomBytes } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
@@ -9,6 +10,7 @@ import { Document, isAlias, isMap, isNode, isScalar, LineCounter, parseDocument 
 import { loadConfig } from '../config/load.js';
 import { ConfigError } from '../config/problems.js';
 import type { Config } from '../config/schema.js';
+import { convertCentrifugoConfig, isCentrifugoConfig, isOldCentrifugoConfig } from './centrifugo-config.js';
 import { comment } from './comments.js';
 import { type Around, isSingle, KEYS, today } from './connmix-keys.js';
 import { CommandError, EXIT } from './exit.js';
@@ -39,7 +41,13 @@ interface Leaf {
 
 /** `print` gets the file, `tell` what is to be said of it. `folder`: where the new file will be, for the paths in it. */
 export async function migrate(file: string, print: Print, tell: Print, folder = process.cwd()): Promise<void> {
-  const { kept, dropped } = translate(read(file), dirname(file), folder);
+  if (file.endsWith('.toml')) throw unreadable(file, 'TOML is not supported; convert the file to JSON or YAML');
+  const leaves = read(file);
+  const paths = leaves.map(({ path }) => path);
+  if (isCentrifugoConfig(paths)) return migrateCentrifugo(file, leaves, print, tell);
+  if (isOldCentrifugoConfig(paths))
+    throw unreadable(file, 'this configuration is for Centrifugo 5 or earlier; upgrade it to version 6 first');
+  const { kept, dropped } = translate(leaves, dirname(file), folder);
   const config = check(kept, file);
   const { checkScript } = await import('../node/check-script.js');
   const said: string[] = [];
@@ -55,6 +63,33 @@ export async function migrate(file: string, print: Print, tell: Print, folder = 
   print(written(file, kept, dropped));
   for (const line of said) tell(line);
   if (failed > 0) throw new CommandError(EXIT.refused, `${failed} of ${servers.length} scripts do not load, see above`);
+}
+
+function migrateCentrifugo(file: string, leaves: readonly Leaf[], print: Print, tell: Print): void {
+  const { settings, dropped, warnings } = convertCentrifugoConfig(
+    new Map(leaves.map(({ path, value }) => [path, value])),
+  );
+  const sections = Object.entries(settings).map(([path, value]) => ({
+    path,
+    value,
+    from: '',
+    line: 0,
+    why: undefined,
+  }));
+  check(sections, file);
+  const report = [
+    ...(dropped.size > 0 ? ['Not converted:'] : []),
+    ...[...dropped].map(([path, why]) => `  ${path}: ${why}`),
+    'Review before you start lumesh:',
+    ...warnings.map((warning) => `  ${warning}`),
+    '  Settings from CENTRIFUGO_* environment variables and command-line flags are not converted.',
+  ];
+  const document = new Document(settings);
+  document.commentBefore = [`Converted from ${file} by \`lumesh migrate\`.`, '', ...report]
+    .join('\n')
+    .replace(/^(?=.)/gm, ' ');
+  print(document.toString({ lineWidth: 0 }).trimEnd());
+  for (const line of report) tell(line);
 }
 
 /** Every value of the file with its path and line. */

@@ -1,0 +1,286 @@
+/**
+ * Converts a Centrifugo 6 configuration for `lumesh migrate`. A permission that cannot be expressed exactly is not granted, and every
+ * setting that is not converted is reported.
+ */
+
+export interface Conversion {
+  readonly settings: Record<string, unknown>;
+  /** Settings that were not converted, by path, with the reason. Values are left out because they may be secrets. */
+  readonly dropped: ReadonlyMap<string, string>;
+  /** Differences in behavior that the operator must review. */
+  readonly warnings: readonly string[];
+}
+
+type Values = ReadonlyMap<string, unknown>;
+
+export function isCentrifugoConfig(paths: readonly string[]): boolean {
+  return paths.some((path) => /^(client|channel|rpc|http_api|grpc_api|http_server|websocket|admin|log)\./.test(path));
+}
+
+/** Centrifugo 5 and earlier kept these settings at the top level. */
+export function isOldCentrifugoConfig(paths: readonly string[]): boolean {
+  return paths.some((path) => /^(token_hmac_secret_key|api_key|allowed_origins|namespaces)\b/.test(path));
+}
+
+/** `values` holds every scalar and list of scalars by its dotted path. */
+export function convertCentrifugoConfig(values: Values): Conversion {
+  return new Converter(values).convert();
+}
+
+const TOKEN_SETTINGS = {
+  hmacSecret: 'hmac_secret_key',
+  previousHmacSecret: 'hmac_previous_secret_key',
+  rsaPublicKey: 'rsa_public_key',
+  ecdsaPublicKey: 'ecdsa_public_key',
+  jwksUrl: 'jwks_public_endpoint',
+  issuer: 'issuer',
+  audience: 'audience',
+  userClaim: 'user_id_claim',
+};
+
+const LIMITS = {
+  maxSubscriptions: 'client.channel_limit',
+  maxConnections: 'client.connection_limit',
+  maxBackpressureBytes: 'client.queue_max_size',
+  maxPayloadBytes: 'websocket.message_size_limit',
+};
+
+/** Features that need no setting, because they are available wherever the channel's history rule allows them. */
+const ALWAYS_ON =
+  /^(sse|http_stream|uni_sse|uni_http_stream|uni_websocket|prometheus|health)\.enabled$|\.(allow_tags_filter|delta_publish|(force|allow)_(recovery|positioning)|allow_(history|presence)_for_subscriber)$/;
+
+const REASONS: readonly (readonly [RegExp, string])[] = [
+  [/^(engine|broker|presence_manager)\./, 'lumesh nodes connect to each other; set cluster.seeds and cluster.secret'],
+  [/^admin\./, 'the console is on the API port and uses access.users'],
+  [/^consumers\./, 'there are no asynchronous consumers; publish through the API'],
+  [/tls/, 'set servers.0.tls and api.tls'],
+  [/^proxies\.|_proxy_name$/, 'named proxies are not supported'],
+  [/_regex$|allow_publish_for_subscriber$/, 'check this in a Lua callback'],
+  [/allow_(history|presence)_for_/, 'only subscribers can read history and presence'],
+];
+
+interface Namespace {
+  /** The path of its options, with a trailing dot. */
+  readonly path: string;
+  /** Null for channels without a namespace. */
+  readonly name: string | null;
+}
+
+class Converter {
+  private readonly used = new Set<string>();
+  private readonly reasons = new Map<string, string>();
+  private readonly warnings: string[] = [];
+  private readonly options = new Map<string, unknown>();
+  private readonly namespaces: Namespace[] = [];
+
+  constructor(private readonly values: Values) {
+    for (let i = 0; values.has(`channel.namespaces.${i}.name`); i++) {
+      const path = `channel.namespaces.${i}.`;
+      this.namespaces.push({
+        path,
+        name: `${this.take(`${path}name`)}${this.take('channel.namespace_boundary') ?? ':'}`,
+      });
+    }
+    this.namespaces.push({ path: 'channel.without_namespace.', name: null });
+  }
+
+  convert(): Conversion {
+    const token = this.mapped(TOKEN_SETTINGS, 'client.token.');
+    if (this.take('client.subscription_token.enabled'))
+      this.option('subscription_token_hmac_secret', this.take('client.subscription_token.hmac_secret_key'));
+    this.option('concurrency', this.take('client.concurrency'));
+    this.convertProxies();
+    const clients = { token, ...this.permissions() };
+    const history = this.history();
+    const hasKey = ['hmacSecret', 'rsaPublicKey', 'ecdsaPublicKey', 'jwksUrl'].some((name) => name in token);
+    const settings = { ...this.api(), clients, servers: [this.listener(hasKey)], history };
+    const dropped = new Map<string, string>();
+    for (const path of this.values.keys()) {
+      const known = this.reasons.get(path);
+      if (known === undefined && (this.used.has(path) || !this.peek(path) || ALWAYS_ON.test(path))) continue;
+      dropped.set(path, known ?? REASONS.find(([paths]) => paths.test(path))?.[1] ?? 'no equivalent in lumesh');
+    }
+    return { settings, dropped, warnings: this.warnings };
+  }
+
+  private listener(hasKey: boolean): Record<string, unknown> {
+    const insecure = this.take('client.insecure');
+    const anonymous = this.take('client.allow_anonymous_connect_without_token') ?? insecure;
+    const hasProxy = this.options.has('connect_proxy');
+    if (hasKey && (anonymous || hasProxy)) this.option('allow_anonymous_connect_without_token', true);
+    let bind = this.take('http_server.address') ?? '0.0.0.0';
+    if (!hasKey && !hasProxy && !anonymous) {
+      bind = '127.0.0.1';
+      this.warnings.push(
+        'The file has no token key or HTTP connect proxy, so the listener is bound to 127.0.0.1. Set clients.token, then servers.0.bind.',
+      );
+    }
+    const options = [...this.options].map(([name, value]) => ({ name, value }));
+    const port = Number(this.take('http_server.port') ?? 8000);
+    return { protocol: 'centrifuge', port, bind, origins: this.origins(), ...this.mapped(LIMITS), options };
+  }
+
+  private origins(): string[] {
+    const given = this.list('client.allowed_origins');
+    if (given.includes('*')) return [];
+    const exact = given.filter((origin) => /^https?:\/\/[^\s/*?[{]+$/.test(origin));
+    if (exact.length < given.length)
+      this.reasons.set('client.allowed_origins', 'entries with wildcards are left out; list each origin');
+    if (exact.length === 0)
+      this.warnings.push('Pages of any origin can connect until you list the allowed ones in servers.0.origins.');
+    return exact;
+  }
+
+  private api(): Record<string, unknown> {
+    const keys = new Set([this.take('http_api.key'), this.take('grpc_api.key')].filter((key) => key !== undefined));
+    const users = [...keys].map((key, i) => ({ username: `backend${i + 1}`, password: String(key) }));
+    const grpcPort = this.take('grpc_api.enabled') && (this.take('grpc_api.port') ?? 10000);
+    this.warnings.push(
+      'The server API moves to http://127.0.0.1:6789/api. Set api.bind if backends run on other hosts.',
+    );
+    return { access: { users }, ...(grpcPort ? { api: { grpcPort } } : {}) };
+  }
+
+  private convertProxies(): void {
+    const inUse = (flag: string): boolean => this.namespaces.some(({ path }) => this.usesDefaultProxy(path, flag));
+    const proxies: readonly (readonly [string, string, unknown])[] = [
+      ['connect', 'client.proxy.connect', this.take('client.proxy.connect.enabled')],
+      ['refresh', 'client.proxy.refresh', this.take('client.proxy.refresh.enabled')],
+      ['subscribe', 'channel.proxy.subscribe', inUse('subscribe_')],
+      ['publish', 'channel.proxy.publish', inUse('publish_')],
+      ['sub_refresh', 'channel.proxy.sub_refresh', inUse('sub_refresh_')],
+      ['rpc', 'rpc.proxy', this.usesDefaultProxy('rpc.without_namespace.', '')],
+    ];
+    const paths: string[] = [];
+    for (const [name, path, enabled] of proxies) {
+      const endpoint = this.take(`${path}.endpoint`);
+      if (endpoint === undefined) continue;
+      if (!enabled) this.reasons.set(`${path}.endpoint`, 'the proxy is not enabled');
+      else if (!/^https?:/.test(String(endpoint)))
+        this.reasons.set(`${path}.endpoint`, 'only HTTP proxies are supported');
+      else {
+        this.option(`${name}_proxy`, endpoint);
+        paths.push(path);
+      }
+    }
+    if (paths.length === 0) return;
+    for (const name of ['http_headers', 'emulated_headers'])
+      this.option(`proxy_${name}`, [...new Set(paths.flatMap((path) => this.list(`${path}.${name}`)))].join(' '));
+    this.option('proxy_timeout', Math.max(...paths.map((path) => this.seconds(`${path}.timeout`) ?? 1)));
+    this.option(
+      'proxy_include_connection_meta',
+      paths.filter((path) => this.take(`${path}.include_connection_meta`)).length > 0,
+    );
+    this.warnings.push(
+      'Proxies apply to all namespaces, except that the subscribe proxy is not called for user-limited (#) channels. They share one timeout and one list of headers.',
+    );
+  }
+
+  private usesDefaultProxy(path: string, kind: string): boolean {
+    if (!this.peek(`${path}${kind}proxy_enabled`) || (this.peek(`${path}${kind}proxy_name`) ?? 'default') !== 'default')
+      return false;
+    this.used.add(`${path}${kind}proxy_name`).add(`${path}${kind}proxy_enabled`);
+    return true;
+  }
+
+  private permissions(): { subscribe: string[]; publish: string[] } {
+    const admitsAnonymous = this.peek('client.allow_anonymous_connect_without_token');
+    const allowed = (action: string): string[] => {
+      if (this.peek('client.insecure')) return ['*'];
+      return this.patterns(`allow_${action}_for_client`, (path) => {
+        const forClient = this.take(`${path}allow_${action}_for_client`);
+        const forAnonymous = this.take(`${path}allow_${action}_for_anonymous`);
+        if (this.peek(`${path}${action}_proxy_enabled`))
+          return this.usesDefaultProxy(path, `${action}_`) && this.options.has(`${action}_proxy`);
+        if (!forClient || forAnonymous || !admitsAnonymous) return forClient;
+        this.reasons.set(`${path}allow_${action}_for_client`, 'the rule would also apply to anonymous clients');
+        return false;
+      });
+    };
+    const subscribe = allowed('subscribe');
+    const publish = allowed('publish');
+    const limited = this.flagPatterns('allow_user_limited_channels').filter((pattern) => !subscribe.includes(pattern));
+    if (limited.length > 0)
+      this.warnings.push('User-limited channels that list several users need a subscription token.');
+    if (subscribe.length + publish.length > 0)
+      this.warnings.push(
+        'clients.subscribe and clients.publish also apply to authenticated clients with an empty user ID.',
+      );
+    this.option('client_publish', publish.length > 0);
+    return { subscribe: [...subscribe, ...limited.map((pattern) => `${pattern}#{user}`)], publish };
+  }
+
+  private history(): Record<string, unknown>[] {
+    const isCache = (path: string): boolean => this.take(`${path}force_recovery_mode`) === 'cache';
+    const hasDelta = (path: string): boolean => this.list(`${path}allowed_delta_types`).includes('fossil');
+    const isAutomatic = (path: string): unknown => this.take(`${path}auto_cache_recover`) && isCache(path);
+    this.option('delta', this.patterns('allowed_delta_types', hasDelta).join(' '));
+    this.option('cache_recovery', this.patterns('force_recovery_mode', isCache).join(' '));
+    this.option('auto_cache_recover', this.patterns('auto_cache_recover', isAutomatic).join(' '));
+    this.option('force_push_join_leave', this.flagPatterns('force_push_join_leave').join(' '));
+    const rules = this.namespaces.flatMap(({ path, name }) => {
+      const size = this.take(`${path}history_size`) ?? 0;
+      const ttlSeconds = this.seconds(`${path}history_ttl`);
+      const presence = [this.take(`${path}presence`), this.take(`${path}join_leave`)].includes(true);
+      const channels = name === null ? ['*'] : [`${name}*`, `$${name}*`];
+      return size || presence ? [{ channels, size, ...(ttlSeconds ? { ttlSeconds } : {}), presence }] : [];
+    });
+    if (rules.at(-1)?.channels[0] === '*' && rules.length < this.namespaces.length)
+      this.warnings.push('The history rule for "*" also applies to namespaces that had neither history nor presence.');
+    if (rules.length > 0) this.warnings.push('Every subscriber of a channel can read its history and presence.');
+    return rules;
+  }
+
+  private flagPatterns(setting: string): string[] {
+    return this.patterns(setting, (path) => this.take(path + setting));
+  }
+
+  /** Returns patterns for the namespaces that pass `test`. No pattern matches only the channels without a namespace. */
+  private patterns(setting: string, test: (path: string) => unknown): string[] {
+    const matching = this.namespaces.filter(({ path }) => test(path));
+    if (matching.length === this.namespaces.length) return ['*'];
+    if (matching.at(-1)?.name === null) {
+      this.warnings.push(
+        `${setting} (or its proxy) is not converted for channels without a namespace, because "*" would also match the namespaces. Add patterns for those channels.`,
+      );
+    }
+    return matching.flatMap(({ name }) => (name === null ? [] : [`${name}*`]));
+  }
+
+  private option(name: string, value: unknown): void {
+    if (value) this.options.set(name, value);
+  }
+
+  private mapped(names: Readonly<Record<string, string>>, prefix = ''): Record<string, unknown> {
+    const entries = Object.entries(names).map(([to, from]) => [to, this.take(prefix + from)] as const);
+    return Object.fromEntries(entries.filter(([, value]) => value !== undefined));
+  }
+
+  /** Parses a Go duration such as "1h30m". */
+  private seconds(path: string): number | undefined {
+    const text = this.take(path);
+    if (text === undefined) return undefined;
+    const parts = [...String(text).matchAll(/(\d+(?:\.\d+)?)(ms|s|m|h)/g)];
+    if (parts.map(([part]) => part).join('') === text)
+      return parts.reduce((sum, [, number, unit]) => sum + Number(number) * UNIT_MS[unit], 0) / 1000;
+    this.reasons.set(path, 'expected a duration such as "300s"');
+    return undefined;
+  }
+
+  private list(path: string): string[] {
+    return [this.take(path) ?? []].flat().map(String);
+  }
+
+  private take(path: string): unknown {
+    this.used.add(path);
+    return this.peek(path);
+  }
+
+  /** Returns undefined for zero values, which Centrifugo treats as unset. */
+  private peek(path: string): unknown {
+    const value = this.values.get(path);
+    return (Array.isArray(value) && value.length === 0) || value === '0s' ? undefined : value || undefined;
+  }
+}
+
+const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000 };

@@ -1,0 +1,108 @@
+/** `lumesh migrate` with a Centrifugo 6 configuration. */
+import { join } from 'node:path';
+import t, { type Test } from 'tap';
+import { parse } from 'yaml';
+import { migrate } from '../../src/cli/migrate.js';
+
+async function convert(t: Test, config: object) {
+  const file = join(t.testdir({ 'config.json': JSON.stringify(config, null, '\t') }), 'config.json');
+  let yaml = '';
+  const report: string[] = [];
+  await migrate(
+    file,
+    (text) => (yaml += text),
+    (line) => report.push(line),
+  );
+  const settings = parse(yaml);
+  const options = settings.servers[0].options.map(({ name, value }: Record<string, unknown>) => [name, value]);
+  return { settings, options: Object.fromEntries(options), report: report.join('\n'), yaml };
+}
+
+const token = { hmac_secret_key: 'a secret for tests, long enough for all' };
+
+t.test('Migrate: converts Centrifugo tokens, namespaces and proxies, and lists the rest', async (t) => {
+  const { settings, options, report, yaml } = await convert(t, {
+    http_server: { port: 9000 },
+    http_api: { key: 'the key of the backend' },
+    admin: { enabled: true, password: 'ADMIN-SECRET' },
+    engine: { type: 'redis' },
+    client: {
+      token,
+      allowed_origins: ['https://app.example.com', 'https://*.example.com'],
+      proxy: {
+        connect: { enabled: true, endpoint: 'http://backend/connect', timeout: '1500ms', http_headers: ['Cookie'] },
+      },
+    },
+    channel: {
+      namespaces: [
+        { name: 'chat', allow_subscribe_for_client: true, allow_publish_for_client: true, presence: true },
+        { name: 'me', allow_user_limited_channels: true },
+        {
+          name: 'doc',
+          history_size: 1,
+          history_ttl: '1h30m',
+          force_recovery_mode: 'cache',
+          allowed_delta_types: ['fossil'],
+        },
+      ],
+    },
+  });
+  t.strictSame(settings.clients, {
+    token: { hmacSecret: token.hmac_secret_key },
+    subscribe: ['chat:*', 'me:*#{user}'],
+    publish: ['chat:*'],
+  });
+  t.strictSame(settings.history, [
+    { channels: ['chat:*', '$chat:*'], size: 0, presence: true },
+    { channels: ['doc:*', '$doc:*'], size: 1, ttlSeconds: 5400, presence: false },
+  ]);
+  t.strictSame(options, {
+    connect_proxy: 'http://backend/connect',
+    proxy_http_headers: 'Cookie',
+    proxy_timeout: 1.5,
+    client_publish: true,
+    delta: 'doc:*',
+    cache_recovery: 'doc:*',
+    allow_anonymous_connect_without_token: true,
+  });
+  t.match(settings.servers, [{ port: 9000, bind: '0.0.0.0', origins: ['https://app.example.com'] }]);
+  t.strictSame(settings.access.users, [{ username: 'backend1', password: 'the key of the backend' }]);
+  t.strictSame(report.match(/(?<=^ {2})[\w.]+(?=: )/gm), [
+    'admin.enabled',
+    'admin.password',
+    'engine.type',
+    'client.allowed_origins',
+  ]);
+  t.notMatch(yaml + report, 'ADMIN-SECRET');
+});
+
+t.test('Migrate: does not grant a permission that it cannot express', async (t) => {
+  const open = { allow_subscribe_for_client: true };
+  const cases = {
+    'no permission': { client: { token } },
+    'a closed namespace': { client: { token }, channel: { without_namespace: open, namespaces: [{ name: 'closed' }] } },
+    'anonymous clients': {
+      client: { token, allow_anonymous_connect_without_token: true },
+      channel: { without_namespace: open },
+    },
+    'a gRPC proxy': {
+      client: { token },
+      channel: {
+        proxy: { subscribe: { endpoint: 'grpc://backend:1' } },
+        without_namespace: { ...open, subscribe_proxy_enabled: true },
+      },
+    },
+  };
+  for (const [name, config] of Object.entries(cases))
+    await t.test(name, async (t) => t.strictSame((await convert(t, config)).settings.clients.subscribe, []));
+});
+
+t.test('Migrate: binds to loopback if the file has no authentication', async (t) => {
+  const { settings, report } = await convert(t, { http_server: { port: 8000 } });
+  t.equal(settings.servers[0].bind, '127.0.0.1');
+  t.match(report, 'no token key');
+});
+
+t.test('Migrate: refuses a Centrifugo 5 configuration', (t) =>
+  t.rejects(convert(t, { api_key: 'key' }), /Centrifugo 5/),
+);
