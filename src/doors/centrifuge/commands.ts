@@ -48,7 +48,7 @@ export class Commands {
     const subscription = new Subscription(channel, true);
     subscription.refreshes = token !== '' && !this.parts.tokens.none && !this.parts.hasSubRefreshProxy();
     const since = recover ? sinceOf(request) : undefined;
-    this.subscriptions.join(client, subscription, { grant, since, presence }, (enter) => {
+    this.subscriptions.join(client, subscription, { grant, since, presence, request }, (enter) => {
       const { joined, after } = enter();
       if ('error' in joined) return client.fail(id, joined.error);
       if (joined.result.recovered === false && request.flag & REJECT_UNRECOVERED) {

@@ -117,7 +117,12 @@ export class Connecting {
     for (const [channel, grant] of channels) {
       const before = request.subs[channel];
       const since = before?.recover ? sinceOf(before) : undefined;
-      this.subscriptions.add(client, channel, subscribed, { grant, since });
+      this.subscriptions.add(client, channel, subscribed, {
+        grant,
+        since,
+        presence: before?.join_leave,
+        request: before,
+      });
     }
   }
 

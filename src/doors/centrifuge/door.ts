@@ -6,6 +6,7 @@ import type { ServerConfig } from '../../config/schema.js';
 import type { Message } from '../../core/message.js';
 import { MeshError } from '../../errors.js';
 import { Agenda } from './agenda.js';
+import { readChannelOptions } from './channel-options.js';
 import { Client, type Surroundings } from './client.js';
 import { ENDS, ERRORS, UNSUBSCRIBES } from './codes.js';
 import { Commands } from './commands.js';
@@ -63,7 +64,7 @@ export class CentrifugeDoor {
       plan: (client) => expiry.plan(client),
     };
     this.eventClients = new EventClients(this.parts);
-    const subscriptions = new Subscriptions(this.parts);
+    const subscriptions = new Subscriptions(this.parts, readChannelOptions(options));
     const expiry = new Expiry(this.parts, subscriptions);
     const commands = commandsOf(this.parts, subscriptions);
     this.surroundings = {

@@ -5,7 +5,7 @@
 import { channelProblem } from '../../core/channel.js';
 import type { Position, Since, SubscribeOutcome } from '../../core/message.js';
 import { presenceName } from '../../core/presence-name.js';
-import { type ChannelOptions, readChannelOptions } from './channel-options.js';
+import type { ChannelOptions } from './channel-options.js';
 import type { Client } from './client.js';
 import { ENDS, type EndCode, ERRORS, type ErrorCode, UNSUBSCRIBES } from './codes.js';
 import { type Delivery, planDelivery } from './delivery.js';
@@ -30,7 +30,7 @@ const PROBLEMS: Readonly<Record<Refused, ErrorCode>> = {
 export class Subscriptions {
   constructor(
     private readonly parts: Parts,
-    private readonly options: ChannelOptions = readChannelOptions([]),
+    private readonly options: ChannelOptions,
   ) {}
 
   /** Asks the mesh. `known` is called once, perhaps at once, also where the client has left the channel meanwhile. */

@@ -1,6 +1,6 @@
 /** Tags filters, deltas, cache recovery, `override` and request validation, with centrifuge-js. Expectations follow Centrifugo 6.9.1. */
 import type { Centrifuge, JoinContext, PublicationContext, SubscribedContext, SubscriptionOptions } from 'centrifuge';
-import t from 'tap';
+import t, { type Test } from 'tap';
 import { WebSocket } from 'ws';
 import { MAX_JSON_DEPTH } from '../../../src/core/exact-json.js';
 import { startMesh } from '../../node/cluster.js';
@@ -62,7 +62,7 @@ async function command(text: string): Promise<unknown> {
 
 const red = { key: 'color', cmp: 'eq', val: 'red' } as const;
 const streamUrl = `http://${node.addresses.clients[0]}`;
-const clients: Record<string, (test: typeof t) => Centrifuge> = {
+const clients: Record<string, (test: Test) => Centrifuge> = {
   json: (t) => connect(t, url),
   protobuf: (t) => connectBinary(t, url),
   stream: (t) =>
