@@ -3,15 +3,13 @@
 --   with token_hmac_secret or so     a token is needed
 --   news#42,43                       only users 42 and 43 may subscribe
 --   $secrets                         only with a subscription token
---   publishing                       refused, unless the option client_publish is true
---   publishes_per_second  10         of one user, or of one connection without a user, on this node
+--   publishing                       refused, unless a publish rule is set or the option client_publish is true
+--   the `clients` section            the listener applies its channel rules and rate limit before it calls this script
 --   connect_proxy  http://…          asks your back end, as Centrifugo does; see proxies.lua for the others
 -- Each function may wait (mix.http, mix.redis …). `return false, 103, "why"` says no; codes from 3000 on disconnect.
 -- Edit this file while the node runs: it is taken over within two seconds, and nobody is disconnected.
 
 local client_publish = mix.server.option("client_publish") == true
-local most = mix.server.option("publishes_per_second")
-local is_too_fast = most and require "rate"(most)
 local proxies = require "proxies"
 
 -- Whether the user is in the list behind the last "#" of a channel; nil when there is none.
@@ -47,8 +45,6 @@ end
 function on_publish(request)
   local has_proxy = proxies.has("publish")
   if not client_publish and not has_proxy then return false, 103, "permission denied" end
-  local who = request.user ~= "" and request.user or mix.connection():client_id()
-  if most and is_too_fast(who) then return false, 111, "too many requests" end
   if has_proxy then
     return proxies.decide("publish", { user = request.user, channel = request.channel }, request.data)
   end

@@ -9,10 +9,11 @@ api:
 access:
   users:
     - { username: back-end, passwordFile: /run/secrets/lumesh/api, roles: [read, write] }
+# These rules apply to every listener below. Clients need a token, and may subscribe to news and to their own channel.
+clients:
+  token: { hmacSecretFile: /run/secrets/lumesh/tokens }
+  subscribe: ["news.*", "user:{user}"]
 servers:
   - port: 6790
     entry: /app/lua/entry.websocket.lua
     tls: { cert: /run/secrets/lumesh/cert.pem, key: /run/secrets/lumesh/key.pem }
-    # Everybody may read news. A channel of a user is for who has a token that says so: docs/security.md.
-    options:
-      - { name: subscribe, value: "news.* user:{user}" }

@@ -1,6 +1,7 @@
 # One node a machine, with TLS, users and secrets: for servers that others reach. In this folder, once for the whole mesh:
 #
 #   mkdir -pm 700 secrets && openssl rand -hex 32 > secrets/cluster && openssl rand -hex 32 > secrets/api && touch secrets/previous
+#   openssl rand -hex 32 > secrets/tokens   # your backend signs client tokens with this secret
 #   openssl req -x509 -newkey rsa:2048 -nodes -days 365 -subj /CN=localhost -addext subjectAltName=DNS:localhost \
 #     -keyout secrets/key.pem -out secrets/cert.pem   # or your own
 #   chown -R 1000 secrets

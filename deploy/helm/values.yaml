@@ -1,5 +1,6 @@
 # helm install lumesh deploy/helm --set image.repository=registry.example/lumesh \
-#   --set secrets.cluster=$(openssl rand -hex 32) --set secrets.api=$(openssl rand -hex 32)
+#   --set secrets.cluster=$(openssl rand -hex 32) --set secrets.api=$(openssl rand -hex 32) \
+#   --set secrets.clientToken=$(openssl rand -hex 32)
 
 # How many nodes. Each uses one core.
 replicas: 3
@@ -16,19 +17,28 @@ secrets:
   cluster: ""
   previousCluster: ""
   api: ""
+  # The HMAC secret of client tokens, for every listener. To use another kind of key, or a key in an existing Secret, set
+  # `config.clients.token` instead, for example { hmacSecretFile: /etc/lumesh-secret/client-token-secret }.
+  clientToken: ""
   # A Secret of yours instead, with the keys cluster-secret, previous-cluster-secret and api-password. What else it has are files, too:
   # /etc/lumesh-secret/NAME for `valueFile` of a server's options, or for `tls`.
   existing: ""
+
+# The chart refuses to install a listener that has no token key, no connect proxy and no custom script. Set this to true to accept
+# such a listener. Anyone who reaches it can subscribe to every channel that `config.clients.subscribe` allows, by default all.
+allowAnonymousClients: false
 
 # Settings of the nodes, as in docs/configuration.md. Where peers meet, the secrets and the user `back-end` are there already; ports but
 # those of servers stay as they are, and so does `access.metrics`, since probes have no login.
 # A change restarts one node after the other, and their clients connect again.
 config:
+  # Rules for every listener, for example { subscribe: ["news.*", "user:{user}"], publish: ["room.*"] }.
+  # clients: {}
   servers:
     - port: 6790
       protocol: websocket
       entry: /app/lua/entry.websocket.lua
-    # For clients of Centrifugo. Set token_hmac_secret (with `valueFile`) or so in `options`, or whoever reaches it may listen (docs/centrifugo.md).
+    # For Centrifugo clients (docs/centrifugo.md).
     - port: 6791
       protocol: centrifuge
       entry: /app/lua/entry.centrifuge.lua

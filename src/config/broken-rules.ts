@@ -86,7 +86,7 @@ function backEnds({ api, access }: Config, say: Say): void {
 }
 
 /** Options of a server that name the key of its clients' tokens. */
-export const TOKEN_KEYS = ['token_hmac_secret', 'token_rsa_public_key', 'token_ecdsa_public_key'] as const;
+const TOKEN_KEYS = ['token_hmac_secret', 'token_rsa_public_key', 'token_ecdsa_public_key'] as const;
 
 /** Other names are the scripts' own; but one that is nearly a key's leaves the server without that key, open to everybody. */
 function tokenKeys(options: Config['servers'][number]['options'], at: string, say: Say): void {
@@ -101,6 +101,11 @@ function tokenKeys(options: Config['servers'][number]['options'], at: string, sa
 function clients({ servers, lua }: Config, say: Say): void {
   servers.forEach((server, i) => {
     tlsPair(`servers.${i}.tls`, server.tls, say);
+    if (server.protocol === 'socket' && server.origins.length > 0)
+      say(
+        `servers.${i}.origins`,
+        'is not enforced with protocol socket; remove it and check the Origin header in the script',
+      );
     tokenKeys(server.options, `servers.${i}`, say);
     if (server.maxBackpressureBytes < server.maxPayloadBytes) {
       say(

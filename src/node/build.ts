@@ -27,6 +27,7 @@ import { advertised, hasMoved, isHidden, lacksIPv6, reachable } from './advertis
 import { createBackplane } from './backplane.js';
 import { createApiDoors, createHttpDoors } from './doors/doors.js';
 import { keepFigures, type OwnFigures, tellStalled } from './figures.js';
+import { guardImplicitListener } from './implicit-listener.js';
 import { createLocalConnections } from './local-connections.js';
 import { ofMachine } from './machine.js';
 import { type MemoryBounds, memoryBounds, memoryFor } from './memory.js';
@@ -62,6 +63,8 @@ export interface NodeParts extends MeshParts {
   readonly reach: Reach;
   /** In the order of `servers` in the configuration. */
   readonly scripts: readonly Script[];
+  /** Why the implicit Centrifugo listener must stay closed, or null. The answer changes when a script is reloaded. */
+  readonly implicitBypass: (index: number) => string | null;
   readonly figures: OwnFigures;
   readonly certificates: Certificates;
   readonly api: Api;
@@ -106,7 +109,16 @@ export async function build(loaded: Loaded, options: NodeOptions, takedown: Take
   metrics.gauge('certificate_ends_seconds', () => certificates.ends());
   certificates.tellEnds(log);
   takedown.add(regularly(A_DAY_MS, () => certificates.tellEnds(log)));
-  const parts = { ...meshParts, certificates, reach, scripts, figures, state: { open: false, leaving: false } };
+  const implicitBypass = guardImplicitListener(loaded, scripts);
+  const parts = {
+    ...meshParts,
+    certificates,
+    reach,
+    scripts,
+    implicitBypass,
+    figures,
+    state: { open: false, leaving: false },
+  };
   const api = await buildApi(parts, subscribing, queue, options);
   takedown.add(() => tellLeft(queue, log));
   takedown.add(() => api.close());

@@ -1,5 +1,6 @@
 /** Looks at a script before there is a node: whether it loads, and which names of the function library it uses that are not there. */
 import { dirname } from 'node:path';
+import type { ClientsConfig } from '../config/clients-schema.js';
 import type { Loaded } from '../config/load.js';
 import type { Problem } from '../config/problems.js';
 import type { LuaConfig, ServerConfig } from '../config/schema.js';
@@ -38,19 +39,29 @@ export async function checkScripts({ config, folder, file, sources }: Loaded): P
     const path = `servers.${i}.entry`;
     const entry = entryFile(server, folder);
     const warn = (message: string) => void warnings.push(`${entry}: ${message}`);
-    const text = await problemOf(config.lua, server, entry, { ...NOWHERE, log: { ...NOWHERE.log, warn } });
+    const text = await problemOf(config.lua, { ...server, clients: config.clients }, entry, {
+      ...NOWHERE,
+      log: { ...NOWHERE.log, warn },
+    });
     if (text !== null) problems.push({ path, source: sources.get(path) ?? file ?? 'default', text });
   }
   return { problems, warnings };
 }
 
-async function problemOf(lua: LuaConfig, server: ServerConfig, entry: string, host = NOWHERE): Promise<string | null> {
+async function problemOf(
+  lua: LuaConfig,
+  server: ServerConfig & { readonly clients?: ClientsConfig },
+  entry: string,
+  host = NOWHERE,
+): Promise<string | null> {
   try {
     const script = await createScript({ ...lua, ...server, reloadSeconds: 0, entry }, host);
     const callbacks = callbacksOf(server.protocol);
     if (!callbacks.some((name) => script.defines(name)))
       host.log.warn(`the script defines no callback; expected a global function named one of ${callbacks.join(', ')}`);
     script.close();
+    // A Centrifugo listener validates its keys and rules when it opens. The other listeners do so in access.lua.
+    if (server.protocol === 'centrifuge') void script.access.listener.policy;
     return null;
   } catch (error) {
     if (error instanceof MeshError) return error.message;
@@ -61,7 +72,7 @@ async function problemOf(lua: LuaConfig, server: ServerConfig, entry: string, ho
 async function missingIn(lua: LuaConfig, server: ServerConfig, entry: string): Promise<string[]> {
   // Any script finds the same names: one that is known to load tells which.
   const known = shipped(`lua/entry.${server.protocol}.lua`);
-  const script = await createScript({ ...lua, ...server, reloadSeconds: 0, entry: known }, NOWHERE);
+  const script = await createScript({ ...lua, ...server, options: [], reloadSeconds: 0, entry: known }, NOWHERE);
   try {
     const used = textsOf(entry).map(({ name, text }) => ({ name, ...usedNames(text) }));
     const made = new Set(used.flatMap((file) => file.made));

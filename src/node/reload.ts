@@ -1,14 +1,17 @@
 /** What a running node does when its configuration has changed. */
 import { differences, restartNeeds, takeLive } from '../config/live.js';
 import type { Config } from '../config/schema.js';
+import { reloadAccess } from './access-reload.js';
 import type { NodeParts } from './build.js';
 
 /**
  * Takes over what the schema calls live; the log names what needs a restart. Some parts are told here. The others read the running
  * configuration when it matters: how long to drain, the passwords of Redis servers.
  */
-export function takeOver({ config, log, api, gateway, links, certificates }: NodeParts, after: Config): void {
+export function takeOver(parts: NodeParts, requested: Config): void {
+  const { config, log, api, gateway, links, certificates } = parts;
   const before = structuredClone(config);
+  const after = reloadAccess(parts, requested) ? requested : { ...requested, clients: config.clients };
   for (const { path, text } of takeLive(config, after))
     log.error('a changed setting is not taken over', { event: 'settings_refused', setting: path, reason: text });
   log.change(config.logging);

@@ -11,6 +11,7 @@ import type { ClientDoorParts } from './doors/door-parts.js';
 import { listenForClients } from './doors/doors.js';
 import { showGauges } from './gauges.js';
 import { leave } from './leaving.js';
+import { logListeners, type OpenListener } from './listener-log.js';
 import { tellPresence } from './presence-hooks.js';
 import { takeOver } from './reload.js';
 import { type Addresses, type RunningNode, StartError } from './running-node.js';
@@ -84,21 +85,33 @@ function addressesOf({ config, mesh, api }: NodeParts, clients: readonly string[
 /** Opens the clients' ports, now that the mesh takes their publishes. */
 async function openClients(parts: NodeParts & ClientDoorParts, clients: string[]) {
   const { config, scripts, log, mesh, api, state } = parts;
+  const listeners: OpenListener[] = [];
   for (const [i, server] of config.servers.entries()) {
+    const bypass = parts.implicitBypass(i);
+    if (bypass !== null) {
+      log.warn(
+        `the default Centrifugo listener on port ${server.port} stays closed because it would bypass ${bypass}; to enable it, add { port: ${server.port}, protocol: centrifuge } to an explicit servers list`,
+      );
+      continue;
+    }
     try {
       await parts.openPort(`servers.${i}.port`, async () => {
         const { port } = await listenForClients(parts, server, scripts[i]);
         clients.push(`${reachable(server.bind)}:${port}`);
+        listeners.push({ server, port, script: scripts[i] });
       });
     } catch (error) {
       throw new StartError(`servers.${i}: ${(error as Error).message}`);
     }
   }
   state.open = true;
+  const addresses = logListeners(listeners, log);
+  const scheme = config.api.tls.cert === '' ? 'http' : 'https';
   log.info('ready', {
     event: 'ready',
-    clients,
+    clients: addresses,
     api: api.httpPort,
+    ...(api.httpPort === 0 ? {} : { console: `${scheme}://${reachable(config.api.bind)}:${api.httpPort}/` }),
     peers: mesh.self().address,
     members: mesh.members().length + 1,
   });

@@ -9,14 +9,14 @@ import type { Takedown } from './takedown.js';
 
 /** In the order of `servers`. A script that is missing or does not parse ends the start with a MeshError. */
 export async function loadScripts(
-  { lua, servers }: Config,
+  { lua, servers, clients }: Config,
   folder: string,
   host: ScriptHost,
   takedown: Takedown,
 ): Promise<Script[]> {
   const scripts: Script[] = [];
   for (const server of servers) {
-    const script = await createScript({ ...lua, ...server, entry: entryFile(server, folder) }, host);
+    const script = await createScript({ ...lua, ...server, clients, entry: entryFile(server, folder) }, host);
     takedown.add(() => script.close());
     scripts.push(script);
   }

@@ -7,6 +7,7 @@ import { FileChanges, type Stamps } from '../config/file-changes.js';
 import type { Log } from '../core/ports.js';
 import { neverCalled } from './callback-names.js';
 import type { Timers } from './mix/timer.js';
+import type { ScriptAccess } from './script-access.js';
 import { ScriptFiles } from './script-files.js';
 import type { ScriptAbout, ScriptOptions } from './script-options.js';
 import { loadVersion, type ScriptVersion, type VersionParts } from './script-version.js';
@@ -35,6 +36,7 @@ export class Reloader {
     private readonly log: Log,
     private readonly parts: VersionParts,
     private readonly timers: Timers,
+    private readonly access: ScriptAccess,
   ) {
     this.files = new ScriptFiles(options.entry);
     this.runningFiles = this.files;
@@ -65,8 +67,12 @@ export class Reloader {
   private look(): void {
     if (this.parts.scheduler.running !== null) return;
     const now = this.changes.since(this.files.seen);
-    if (now === null) return;
-    const problem = this.load(now);
+    if (now !== null) this.reload(now);
+  }
+
+  /** Loads a new version. The running version stays if the new one fails. */
+  reload(known: Stamps = this.files.seen): void {
+    const problem = this.load(known);
     this.refused = problem;
     const { entry } = this.options;
     if (problem !== null) {
@@ -120,7 +126,8 @@ export class Reloader {
   private attempt(generation: number, files: ScriptFiles): ScriptVersion | string {
     const emptied = this.runningFiles.emptied();
     if (emptied !== undefined) return `${emptied}: empty now, and it was not before`;
-    let loaded: ScriptVersion | string = 'not enough memory';
+    let loaded = 'not enough memory' as ScriptVersion | string;
+    this.access.beginLoad();
     try {
       this.parts.vm.attempt(() => {
         loaded = loadVersion(this.parts, generation, files);
@@ -128,6 +135,8 @@ export class Reloader {
     } catch (error) {
       loaded = (error as Error).message;
     }
-    return loaded;
+    const unenforced = this.access.endLoad(typeof loaded === 'string' ? null : files.sources);
+    if (unenforced !== null && typeof loaded !== 'string') loaded.release();
+    return unenforced ?? loaded;
   }
 }

@@ -27,6 +27,8 @@ export class ScriptFiles {
   readonly folder: string;
   /** Path → stamp of what was read, or asked for and not there: what a reload watches. */
   readonly seen = new Map<string, string>();
+  /** Source text by file name, in the order in which the files were read. */
+  readonly sources = new Map<string, string>();
   /** Paths of the files that had a text. */
   private readonly filled = new Set<string>();
   /** Name → hash of the text that was read. */
@@ -73,6 +75,7 @@ export class ScriptFiles {
       if (text.length > MAX_SCRIPT_BYTES) return `${path}: larger than ${MAX_SCRIPT_BYTES} bytes`;
       if (text.length > 0) this.filled.add(path);
       this.texts.set(name, createHash('sha256').update(text).digest('hex'));
+      this.sources.set(name, text.toString());
       return { name, text: withoutOpening(text) };
     } catch (error) {
       return `${path}: ${(error as NodeJS.ErrnoException).code === 'ENOENT' ? 'no such file' : (error as Error).message}`;

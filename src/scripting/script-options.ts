@@ -1,4 +1,5 @@
 /** What one configured server tells its script: a server's and the `lua` settings together (config/schema.ts has types, defaults and docs). */
+import type { ClientsConfig } from '../config/clients-schema.js';
 import type { LuaConfig, ServerConfig } from '../config/schema.js';
 import type { PaceLimits } from './pace.js';
 import type { RecentError } from './script-errors.js';
@@ -16,6 +17,8 @@ export type ScriptOptions = Pick<ServerConfig, 'protocol' | 'bind' | 'entry' | '
     | 'redis'
     | 'http'
   > & {
+    /** The listener inherits these settings unless its `options` override them. */
+    readonly clients?: ClientsConfig;
     /** Where somebody calls whole floods within one event-loop turn and wants them handled in it (tests, benchmarks). */
     readonly pace?: PaceLimits;
   };

@@ -3,6 +3,8 @@
  * life of the VM behind it. The parts: vm (Lua), scheduler (callbacks as coroutines), callback-order (one after the other for each
  * connection), reloader (versions), mix/ (what scripts may call).
  */
+import { ClientAccess } from '../access/client-access.js';
+import { mergeOptions } from '../access/listener-options.js';
 import { MeshError } from '../errors.js';
 import { regularly } from '../regularly.js';
 import { type CallbackParts, Callbacks, type ContextDone } from './callbacks.js';
@@ -16,6 +18,7 @@ import { Timers } from './mix/timer.js';
 import { Reloader } from './reloader.js';
 import type { ScriptConnection, ScriptHost } from './roles.js';
 import { Scheduler } from './scheduler.js';
+import { ScriptAccess } from './script-access.js';
 import { ScriptErrors } from './script-errors.js';
 import type { ScriptAbout, ScriptOptions, ScriptStats } from './script-options.js';
 import { requireFunctions, type VersionParts } from './script-version.js';
@@ -29,6 +32,8 @@ const COUNT_MS = 1000;
 
 /** Loads the entry file. Throws MeshError naming file and line when it is missing, does not parse or fails at its top level. */
 export async function createScript(options: ScriptOptions, host: ScriptHost): Promise<Script> {
+  const listener = new ClientAccess(mergeOptions(options, options.clients), host.log, host.meter);
+  const access = new ScriptAccess(listener, options.protocol, host.log);
   const vm = await Vm.create(options, host.log);
   const scheduler = new Scheduler<ConnectionState>(vm, options.waitingCallbacks, (ms) =>
     host.meter.observe('lua_callback_seconds', ms / 1000),
@@ -53,7 +58,7 @@ export async function createScript(options: ScriptOptions, host: ScriptHost): Pr
     () => scheduler.generation,
   );
   const modules: MixModule[] = [
-    ...library(options, host),
+    ...library(options, host, access),
     connectionLookups(options.protocol === 'socket' ? 'socket' : 'websocket', current, connections, host),
     timers.module,
   ].map((make) => make(moduleHost));
@@ -64,11 +69,11 @@ export async function createScript(options: ScriptOptions, host: ScriptHost): Pr
     dispatching: dispatchFunctions(stack, connections, host, ({ connection }) => script.mayGoOn(connection)),
     requiring: requireFunctions(vm, () => reloader.files),
   };
-  const reloader: Reloader = new Reloader(options, host.log, versionParts, timers);
+  const reloader: Reloader = new Reloader(options, host.log, versionParts, timers, access);
   const errors = new ScriptErrors(host);
   const script = new Script(
     { vm, scheduler, connections, host, options, reloader, errors },
-    { timers, modules, methods },
+    { timers, modules, methods, access },
   );
   const problem = reloader.start();
   if (problem !== null) throw new MeshError('invalid_argument', `script ${options.entry} does not load: ${problem}`);
@@ -76,6 +81,7 @@ export async function createScript(options: ScriptOptions, host: ScriptHost): Pr
 }
 
 interface OwnParts {
+  readonly access: ScriptAccess;
   readonly timers: Timers;
   readonly modules: readonly MixModule[];
   readonly methods: Methods;
@@ -93,6 +99,15 @@ export class Script extends Callbacks {
   ) {
     super(parts);
     this.rest = countRegularly(parts.scheduler, parts.host);
+  }
+
+  get access(): ScriptAccess {
+    return this.own.access;
+  }
+
+  /** Loads the script again, so that its top level reads changed options. */
+  reload(): void {
+    this.parts.reloader.reload();
   }
 
   /** Sets one value (as JSON.parse gives it) and wakes `conn:wait_context_value`. `done` is told why it could not, else null. */

@@ -20,13 +20,15 @@ export interface FoundKeys {
 
 /** Why a key or a token is not taken. */
 export class Rejected {
+  static readonly MISSING = new Rejected('a token is needed: ?token=… or Authorization: Bearer …', 'missing');
+
   constructor(
     readonly error: string,
     /**
-     * `expired`: nothing else is wrong with the token; `foreign`: nor with this one, but it is for somebody or something else;
-     * `unavailable`: the keys could not be had, so nothing is known of it.
+     * `expired`: the signature is valid, but the current time is outside `nbf` and `exp`. `foreign`: the token is valid, but for
+     * another user, client or channel. `unavailable`: the keys could not be fetched. `missing`: the client sent no token.
      */
-    readonly why: 'wrong' | 'expired' | 'foreign' | 'unavailable' = 'wrong',
+    readonly why: 'wrong' | 'expired' | 'foreign' | 'unavailable' | 'missing' = 'wrong',
   ) {}
 }
 

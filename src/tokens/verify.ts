@@ -1,5 +1,5 @@
 /** Checks of JSON Web Tokens (RFC 7519) through jose: signature, times, issuer and audience. For scripts and doors. */
-import { errors, jwtVerify } from 'jose';
+import { errors, type JWTClaimVerificationOptions, jwtVerify, UnsecuredJWT } from 'jose';
 import { KeysUnavailable } from './key-set.js';
 import { type FoundKeys, keyOf, Rejected, type UsableKey } from './usable-key.js';
 
@@ -35,19 +35,32 @@ export async function verifyWith(
     clockTolerance: options.clockTolerance ?? 0,
   };
   try {
-    if ('find' in key) await jwtVerify(token, key.find, checks);
-    else await jwtVerify(token, key.key, checks);
+    const verifying = 'find' in key ? jwtVerify(token, key.find, checks) : jwtVerify(token, key.key, checks);
+    await verifying.catch((error) => allowNullTimes(error, checks));
     return Buffer.from(token.split('.')[1] ?? '', 'base64url');
   } catch (error) {
     if (error instanceof KeysUnavailable) return new Rejected(error.message, 'unavailable');
-    return new Rejected(explain(error as Error), error instanceof errors.JWTExpired ? 'expired' : 'wrong');
+    const isEarly =
+      error instanceof errors.JWTClaimValidationFailed && error.claim === 'nbf' && error.reason !== 'invalid';
+    return new Rejected(explain(error as Error), isEarly || error instanceof errors.JWTExpired ? 'expired' : 'wrong');
   }
+}
+
+/**
+ * Many libraries write `exp: null` for a token without an expiry, which jose refuses. jose checks claims only after the signature, so
+ * the claims in its error are authentic. They are checked again without the null values. Any other error is rethrown.
+ */
+function allowNullTimes(error: unknown, checks: JWTClaimVerificationOptions): void {
+  if (!(error instanceof errors.JWTClaimValidationFailed) || error.payload[error.claim] !== null) throw error;
+  const { iss, aud, exp, nbf, iat } = error.payload;
+  const claims = { iss, aud, exp: exp ?? undefined, nbf: nbf ?? undefined, iat: iat ?? undefined };
+  UnsecuredJWT.decode(new UnsecuredJWT(claims).encode(), checks);
 }
 
 function explain(error: Error): string {
   if (error instanceof errors.JWTExpired) return 'the token has expired';
   if (error instanceof errors.JWTClaimValidationFailed) {
-    if (error.claim === 'nbf') return 'the token is not valid yet';
+    if (error.claim === 'nbf' && error.reason !== 'invalid') return 'the token is not valid yet';
     return error.reason === 'missing'
       ? `the token has no ${error.claim}`
       : `the token's ${error.claim} is not the right one`;

@@ -228,6 +228,13 @@ t.test('what Compose gives the nodes is a valid configuration', async (t) => {
 
 /** compose/lumesh.yaml with the secrets that its neighbour says how to make. */
 function secured(t: import('tap').Test): object {
-  const folder = t.testdir({ cluster: 'a'.repeat(32), previous: '', api: 'b', 'cert.pem': '', 'key.pem': '' });
+  const folder = t.testdir({
+    cluster: 'a'.repeat(32),
+    previous: '',
+    api: 'b',
+    tokens: 'c',
+    'cert.pem': '',
+    'key.pem': '',
+  });
   return parse(file('compose/lumesh.yaml').replaceAll('/run/secrets/lumesh', folder)) as object;
 }

@@ -13,7 +13,9 @@ import { manifest } from './kubelet.js';
 
 const chart = fileURLToPath(new URL('../../deploy/helm/', import.meta.url));
 const read = (path: string) => readFileSync(chart + path, 'utf8');
-const SECRETS = ['--set', 'secrets.cluster=change-me,secrets.api=change-me'];
+const REQUIRED = ['--set', 'secrets.cluster=change-me,secrets.api=change-me'];
+const SECRETS = [...REQUIRED, '--set', 'secrets.clientToken=change-me'];
+const ANONYMOUS = ['--set', 'allowAnonymousClients=true'];
 
 function helm(...args: string[]): { readonly ok: boolean; readonly out: string } {
   const { status, stdout, stderr } = spawnSync('helm', args, { encoding: 'utf8' });
@@ -42,8 +44,8 @@ if (missing('helm', 'version')) t.comment('helm is not here: the chart is not re
 else rendered();
 
 function rendered(): void {
-  t.test('with its defaults the chart is the plain manifest', async (t) => {
-    const { ok, out } = helm('template', 'lumesh', chart, ...SECRETS, '--set', 'image.tag=latest');
+  t.test('Helm chart: renders the plain manifest if anonymous clients are allowed', async (t) => {
+    const { ok, out } = helm('template', 'lumesh', chart, ...REQUIRED, ...ANONYMOUS, '--set', 'image.tag=latest');
     t.ok(ok, out);
     const made = parseAllDocuments(out, { version: '1.1' }).map((document) => plain(document.toJS()));
     const byName = (a: Tree, b: Tree) => nameOf(a).localeCompare(nameOf(b));
@@ -53,14 +55,28 @@ function rendered(): void {
 
   t.test('helm finds nothing wrong; a wrong value, or none where one is needed, is refused', async (t) => {
     t.match(helm('lint', '--strict', chart, ...SECRETS), { ok: true });
-    t.match(helm('template', 'x', chart), { ok: false, out: /set secrets\.cluster/ });
+    t.match(helm('template', 'x', chart, ...ANONYMOUS), { ok: false, out: /set secrets\.cluster/ });
     t.match(helm('template', 'x', chart, ...SECRETS, '--set', 'replica=5'), { ok: false, out: /replica/ });
     const own = ['--set', 'scripts.a\\.lua=x', '--set', 'pod.priorityClassName=high', '--set', 'secrets.existing=mine'];
-    const { ok, out } = helm('template', 'x', chart, ...own);
+    const { ok, out } = helm('template', 'x', chart, ...own, ...ANONYMOUS);
     t.ok(ok, out);
     t.match(out, /mountPath: \/scripts[\s\S]*secretName: mine/);
     const secure = helm('template', 'x', chart, ...SECRETS, '--set', 'config.api.tls.cert=/run/secrets/lumesh/tls.crt');
     t.equal(secure.out.match(/scheme: HTTPS/g)?.length, 3, 'probes speak TLS where the API does');
+  });
+
+  t.test('Helm chart: every listener requires a token unless anonymous clients are allowed', async (t) => {
+    const render = (...values: string[]) =>
+      helm('template', 'x', chart, ...REQUIRED, ...values.flatMap((value) => ['--set', value]));
+    t.match(render(), { ok: false, out: /port 6790 would accept any client/ });
+    const secured = 'config.servers[0].port=6791,config.servers[0].options[0].name=token_hmac_secret';
+    t.match(render(secured), { ok: true });
+    t.match(render(secured, 'config.servers[1].port=6790'), { ok: false, out: /port 6790 would accept any client/ });
+    t.match(render('config.clients.token.jwksUrl=https://id.example.com/keys'), { ok: true });
+    t.match(
+      render('secrets.clientToken=s').out,
+      /client-token-secret: "s"[\s\S]*hmacSecretFile: \S+\/client-token-secret/,
+    );
   });
 
   t.test('what somebody sets beside what the chart says is added to it, or refused', async (t) => {

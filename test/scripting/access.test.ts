@@ -50,7 +50,7 @@ t.test('without rules everybody may subscribe, and publish where only this machi
   t.equal(await ask(world, subscribe('a')), 'ok');
   t.match(await ask(world, publish('a')), /clients may not publish to a/);
   t.match(world.host.lines, [
-    { level: 'info', message: /access.lua lets no client publish: this server has no option `publish`/ },
+    { level: 'info', message: /clients cannot publish on this listener; set clients.publish/ },
   ]);
   t.same(local.host.lines, []);
 });
@@ -168,10 +168,10 @@ t.test('a token is of the issuer and for the audience that the options name', as
 
 t.test('an option that cannot be what it says keeps the server from starting, and never leaves it open', async (t) => {
   const wrong: Readonly<Record<string, RegExp>> = {
-    token_hmac_secret: /access.lua:\d+: the key for tokens is empty/,
+    token_hmac_secret: /option token_hmac_secret: the key is empty/,
     token_hmac_secret_file: /option token_hmac_secret_file: write \{ name: token_hmac_secret, valueFile: … \}/,
-    token_jwks_url: /token_jwks_url is for servers of protocol centrifuge: here the key itself is needed/,
-    publishes_per_second: /access.lua:\d+: expected a number for each second, got ten/,
+    token_jwks_url: /option token_jwks_url: expected an http/,
+    publishes_per_second: /option publishes_per_second: expected a number that is not negative, got "ten"/,
   };
   for (const [name, problem] of Object.entries(wrong)) {
     const value = name === 'token_hmac_secret' ? '' : 'ten';

@@ -8,7 +8,29 @@
 {{- $backEnd := dict "username" "back-end" "passwordFile" "/etc/lumesh-secret/api-password" "roles" (list "read" "write") }}
 {{- $users := concat (list $backEnd) (dig "access" "users" list .Values.config) }}
 {{- $ours := dict "cluster" $cluster "api" (dict "bind" "0.0.0.0") }}
-{{- mustMergeOverwrite $ours (deepCopy .Values.config) (dict "access" (dict "users" $users)) | toYaml }}
+{{- if .Values.secrets.clientToken }}
+{{- if .Values.secrets.existing }}
+{{- fail "secrets.clientToken cannot be combined with secrets.existing: put the key into that Secret and set config.clients.token.hmacSecretFile" }}
+{{- end }}
+{{- $_ := set $ours "clients" (dict "token" (dict "hmacSecretFile" "/etc/lumesh-secret/client-token-secret")) }}
+{{- end }}
+{{- $settings := mustMergeOverwrite $ours (deepCopy .Values.config) (dict "access" (dict "users" $users)) }}
+{{- if not .Values.allowAnonymousClients }}{{ include "lumesh.requireAuthentication" $settings }}{{ end }}
+{{- toYaml $settings }}
+{{- end }}
+
+{{/* Fails if a listener runs a bundled script without a token key or a connect proxy. */}}
+{{- define "lumesh.requireAuthentication" -}}
+{{- $shared := regexMatch "\"(hmacSecret|rsaPublicKey|ecdsaPublicKey|jwksUrl)(File)?\":\"[^\"]" (dig "clients" "token" dict . | toJson) }}
+{{- range .servers }}
+{{- $options := toJson .options }}
+{{- $inherits := and $shared (not (regexMatch "\"inherit_clients\"(,\"value\")?:\"?false" $options)) }}
+{{- $own := regexMatch "\"(token_(hmac_secret|rsa_public_key|ecdsa_public_key|jwks_url)|connect_proxy)\"" $options }}
+{{- $bundled := regexMatch "^((/app/)?lua/entry\\..*)?$" (.entry | default "") }}
+{{- if and $bundled (not $inherits) (not $own) }}
+{{- fail (printf "the listener on port %v would accept any client: set secrets.clientToken (openssl rand -hex 32) or config.clients.token, or set allowAnonymousClients=true" .port) }}
+{{- end }}
+{{- end }}
 {{- end }}
 
 {{/* The Secret that holds them, of this chart or of somebody else. */}}

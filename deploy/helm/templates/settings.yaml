@@ -7,6 +7,9 @@ stringData:
   cluster-secret: {{ required "set secrets.cluster: openssl rand -hex 32" .Values.secrets.cluster | quote }}
   previous-cluster-secret: {{ .Values.secrets.previousCluster | quote }}
   api-password: {{ required "set secrets.api: openssl rand -hex 32" .Values.secrets.api | quote }}
+  {{- with .Values.secrets.clientToken }}
+  client-token-secret: {{ . | quote }}
+  {{- end }}
 ---
 {{- end }}
 apiVersion: v1

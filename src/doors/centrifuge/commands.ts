@@ -6,7 +6,7 @@ import { badRequest, ENDS, ERRORS, type ErrorCode } from './codes.js';
 import { type Grant, hasExpired } from './grant.js';
 import { readHistory } from './history.js';
 import type { Parts } from './parts.js';
-import { maySubscribe } from './permission.js';
+import { maySubscribe, publishError } from './permission.js';
 import { readPresence, readPresenceStats } from './presence.js';
 import type { Mesh } from './roles.js';
 import type { Yes } from './ruling.js';
@@ -46,7 +46,8 @@ export class Commands {
   private join(client: Client, id: number, request: SubscribeRequest, grant: Grant): void {
     const { channel, token, recover, join_leave: presence } = request;
     const subscription = new Subscription(channel, true);
-    subscription.refreshes = token !== '' && !this.parts.tokens.none && !this.parts.hasSubRefreshProxy();
+    subscription.refreshes =
+      token !== '' && this.parts.tokens.verifiesSubscriptions && !this.parts.hasSubRefreshProxy();
     const since = recover ? sinceOf(request) : undefined;
     this.subscriptions.join(client, subscription, { grant, since, presence, request }, (enter) => {
       const { joined, after } = enter();
@@ -72,6 +73,8 @@ export class Commands {
     if (channel === '') return client.refuse('publish without a channel');
     const problem = type !== 0 ? ERRORS.notAvailable : data === null ? badRequest('no data') : channelError(channel);
     if (problem !== null || data === null) return client.fail(id, problem ?? ERRORS.badRequest);
+    const denied = publishError(this.parts, client, channel);
+    if (denied !== null) return client.fail(id, denied);
     const go = client.occupy(channel);
     const asked = { ...client.identity, channel, data: data.data, subscribed: client.subscriptions.has(channel) };
     client.ask('on_publish', { args: [asked] }, (ruling) => {

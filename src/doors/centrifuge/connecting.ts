@@ -38,8 +38,11 @@ export class Connecting {
     const applicant = { client, id, request, claims: null, go: client.hold() };
     const { tokens } = this.parts;
     if (tokens.none || (request.token === '' && tokens.optional)) return this.ask(applicant);
-    if (request.token === '') return client.refuse('a token is needed');
-    tokens.connect(request.token).then((claims) => {
+    if (request.token === '') {
+      tokens.reportMissing(client.socket);
+      return client.end({ ...ENDS.badRequest, reason: `${ENDS.badRequest.reason}: a token is needed` });
+    }
+    tokens.connect(request.token, client.socket).then((claims) => {
       if (client.phase === 'gone') return;
       if (claims instanceof Rejected) this.refuse(applicant, rejection(claims));
       else this.ask({ ...applicant, claims });

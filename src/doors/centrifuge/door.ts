@@ -2,6 +2,7 @@
  * A server of protocol `centrifuge`: Centrifugo's clients talk to the mesh. The gateway owns the sockets and hands over what came; the
  * script of the server decides (docs/centrifugo.md).
  */
+import type { ClientAccess } from '../../access/client-access.js';
 import type { ServerConfig } from '../../config/schema.js';
 import type { Message } from '../../core/message.js';
 import { MeshError } from '../../errors.js';
@@ -34,6 +35,7 @@ type Verdict = {
 };
 
 export interface DoorSettings extends Pick<ServerConfig, 'options' | 'idleTimeoutSeconds'> {
+  readonly access: ClientAccess;
   readonly version: string;
   /** Only this machine can connect: who may subscribe need not be said. */
   readonly isLoopback: boolean;
@@ -45,7 +47,7 @@ export class CentrifugeDoor {
   private readonly eventClients: EventClients;
 
   /** Throws a MeshError when a key of the options cannot be used. */
-  constructor({ options, idleTimeoutSeconds, version, isLoopback }: DoorSettings, roles: DoorRoles) {
+  constructor({ options, access, idleTimeoutSeconds, version, isLoopback }: DoorSettings, roles: DoorRoles) {
     // Twice within the idle timeout: who answers is heard of in time.
     const pingSeconds =
       idleTimeoutSeconds > 0 ? Math.min(PING_SECONDS, Math.max(1, Math.floor(idleTimeoutSeconds / 2.2))) : PING_SECONDS;
@@ -54,7 +56,7 @@ export class CentrifugeDoor {
       option(`${kind}_proxy`) === '' ? () => false : () => roles.script.defines(`on_${kind}`);
     this.parts = {
       ...roles,
-      tokens: new Tokens(options),
+      tokens: new Tokens(access),
       agenda: new Agenda(roles.clock),
       pingSeconds,
       hasRefreshProxy: hasProxy('refresh'),

@@ -77,8 +77,8 @@ export class EventClients {
     script.begin(socket);
     const token = tokenOf(request);
     if (tokens.none || (token === '' && tokens.optional)) return this.ask(client, request, null, channels, decide);
-    if (token === '') return decide(no(ERRORS.unauthorized, 'a token is needed: ?token=… or Authorization: Bearer …'));
-    tokens.connect(token).then((claims) => {
+    if (token === '') return decide(no(ERRORS.unauthorized, tokens.reportMissing(socket).error));
+    tokens.connect(token, socket).then((claims) => {
       if (claims instanceof Rejected) decide(rejection(claims));
       else this.ask(client, request, claims, channels, decide);
     });

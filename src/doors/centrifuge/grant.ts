@@ -35,7 +35,7 @@ export function grantOf(claims: Claims): Grant {
   return {
     info: payloadOf(textOf(claims.info), claims.b64info),
     data: payloadOf(textOf(claims.data), claims.b64data),
-    expireAt: typeof until === 'number' ? until : 0,
+    expireAt: typeof until === 'number' ? Math.max(0, until) : 0,
     override: readOverride(claims.override),
   };
 }

@@ -1,16 +1,17 @@
 /** Whether a client may subscribe to a channel: its token for that, then the word of `on_subscribe`. */
 import { Rejected } from '../../tokens/usable-key.js';
 import type { Client } from './client.js';
-import { ERRORS } from './codes.js';
+import { ERRORS, type ErrorCode } from './codes.js';
 import { type Grant, PLAIN } from './grant.js';
 import { readOverride } from './override.js';
 import type { Parts } from './parts.js';
 import { rejection } from './renewal.js';
+import type { Socket } from './roles.js';
 import { type No, no } from './ruling.js';
 import type { SubscribeRequest } from './wire/frames.js';
 
 /** Whoever is asked about. */
-export type Asker = Pick<Client, 'holder' | 'isOver' | 'identity' | 'ask'>;
+export type Asker = Pick<Client, 'holder' | 'isOver' | 'identity' | 'ask'> & { readonly socket: Socket };
 type Wanted = Pick<SubscribeRequest, 'channel' | 'token' | 'data'>;
 type Done = (grant: Grant | No) => void;
 
@@ -45,11 +46,17 @@ export function maySubscribeTo(
   askOn();
 }
 
+/** Returns the error for a publish that the listener's rules deny, or null if the script may decide. */
+export function publishError({ tokens }: Parts, { user, socket }: Client, channel: string): ErrorCode | null {
+  if (tokens.allows('publish', channel, user) === false) return ERRORS.permissionDenied;
+  return tokens.access.exceedsRate(user, socket.id) ? ERRORS.tooManyRequests : null;
+}
+
 /** `done` is called once, perhaps at once. */
 export function maySubscribe(parts: Parts, client: Asker, request: Wanted, done: Done): void {
   const { channel, token } = request;
-  if (token === '' || parts.tokens.none) return ask(parts, client, request, null, done);
-  parts.tokens.subscribe(token, channel, client.holder).then((granted) => {
+  if (token === '' || !parts.tokens.verifiesSubscriptions) return ask(parts, client, request, null, done);
+  parts.tokens.subscribe(token, channel, client.holder, client.socket).then((granted) => {
     if (client.isOver) return done(no(ERRORS.internal));
     if (!(granted instanceof Rejected)) ask(parts, client, request, granted, done);
     else if (granted.why !== 'wrong') done(rejection(granted));
@@ -58,15 +65,19 @@ export function maySubscribe(parts: Parts, client: Asker, request: Wanted, done:
 }
 
 function ask(
-  { open }: Parts,
+  { open, tokens }: Parts,
   client: Asker,
   { channel, token, data }: Wanted,
   granted: Grant | null,
   done: Done,
 ): void {
+  // A subscription token is an explicit grant from the backend, so the channel rules do not apply to it.
+  const allowed =
+    granted === null ? tokens.allows('subscribe', channel, client.identity.user) : !tokens.access.isSuspended();
+  if (allowed === false) return done(no(ERRORS.permissionDenied));
   const asked = { ...client.identity, channel, token, data: data?.data, granted: granted !== null };
   client.ask('on_subscribe', { args: [asked] }, (ruling) => {
-    if (ruling === null) return done(granted ?? (open ? PLAIN : no(ERRORS.permissionDenied)));
+    if (ruling === null) return done(granted ?? (open || allowed ? PLAIN : no(ERRORS.permissionDenied)));
     if (!ruling.yes) return done(ruling);
     const { info, data, expireAt } = granted ?? PLAIN;
     done({

@@ -23,16 +23,18 @@ export class Renewal {
     if (token === '') return client.refuse('refresh without a token');
     if (this.parts.tokens.none) return client.fail(id, ERRORS.notAvailable);
     if (this.parts.hasRefreshProxy()) return client.refuse('the server refreshes this connection');
-    this.renew(client, id, 'refresh', client, this.parts.tokens.connect(token, client.holder), { token });
+    this.renew(client, id, 'refresh', client, this.parts.tokens.connect(token, client.socket, client.holder), {
+      token,
+    });
   }
 
   subscription(client: Client, id: number, { channel, token }: Requests['sub_refresh']): void {
     if (channel === '' || token === '') return client.refuse('sub_refresh without a channel or token');
-    if (this.parts.tokens.none) return client.fail(id, ERRORS.notAvailable);
+    if (!this.parts.tokens.verifiesSubscriptions) return client.fail(id, ERRORS.notAvailable);
     const subscription = client.subscriptions.get(channel);
     if (subscription === undefined) return client.fail(id, ERRORS.permissionDenied);
     if (this.parts.hasSubRefreshProxy()) return client.refuse('the server refreshes this subscription');
-    const granted = this.parts.tokens.subscribe(token, channel, client.holder);
+    const granted = this.parts.tokens.subscribe(token, channel, client.holder, client.socket);
     this.renew(client, id, 'sub_refresh', subscription, granted, { channel, token });
   }
 

@@ -15,7 +15,7 @@ import type { ClientDoorParts } from './door-parts.js';
 export function listenCentrifuge(parts: ClientDoorParts, server: ServerConfig, script: Script): Promise<Listening> {
   const { gateway, mesh, clock, log, metrics: meter, takedown } = parts;
   const door = new CentrifugeDoor(
-    { ...server, version: `lumesh ${version}`, isLoopback: isLoopback(server.bind) },
+    { ...server, access: script.access.listener, version: `lumesh ${version}`, isLoopback: isLoopback(server.bind) },
     {
       mesh,
       clock,

@@ -1,4 +1,5 @@
 /** mix.jwt_verify: options from the script, claims back to it. */
+import { RejectionLog } from '../../tokens/rejection-log.js';
 import { Rejected } from '../../tokens/usable-key.js';
 import { verifyToken } from '../../tokens/verify.js';
 import { ScriptError } from '../vm/stack.js';
@@ -8,7 +9,8 @@ import { Options } from './tables.js';
 
 const OPTIONS = ['issuer', 'audience', 'algorithms', 'clock_tolerance'];
 
-export const jwt: MakeModule = ({ stack, wait }) => {
+export const jwt: MakeModule = ({ stack, wait, log, meter, connection }) => {
+  const rejections = new RejectionLog(log, meter);
   const decoder = new JsonDecoder(stack);
 
   /** The claims' text stays on the stack below its value, so that the decoder may read it there. */
@@ -32,13 +34,17 @@ export const jwt: MakeModule = ({ stack, wait }) => {
         if (clockTolerance !== undefined && !(clockTolerance >= 0)) {
           throw new ScriptError('mix.jwt_verify: clock_tolerance must not be negative');
         }
+        const remoteAddress = connection()?.remoteAddress;
         return wait(L, (resume) => {
           verifyToken(token, key, {
             ...(issuer ? { issuer } : {}),
             ...(audience ? { audience } : {}),
             ...(algorithms ? { algorithms } : {}),
             ...(clockTolerance !== undefined ? { clockTolerance } : {}),
-          }).then((claims) => resume((L) => pushClaims(L, claims)));
+          }).then((claims) => {
+            if (claims instanceof Rejected) rejections.record(claims, remoteAddress);
+            resume((L) => pushClaims(L, claims));
+          });
         });
       },
     },

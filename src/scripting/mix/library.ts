@@ -1,7 +1,9 @@
 /** Everything that scripts may call beside connections and timers, in the order in which the Lua parts run. */
 
 import type { ScriptHost } from '../roles.js';
+import type { ScriptAccess } from '../script-access.js';
 import type { ScriptOptions } from '../script-options.js';
+import { access } from './access.js';
 import { connmix } from './connmix.js';
 import { http } from './http.js';
 import { json } from './json.js';
@@ -22,7 +24,7 @@ export const inLua =
   (lua: string): MakeModule =>
   () => ({ lua });
 
-export function library(options: ScriptOptions, host: ScriptHost): MakeModule[] {
+export function library(options: ScriptOptions, host: ScriptHost, scriptAccess: ScriptAccess): MakeModule[] {
   return [
     inLua('lua51'),
     ...(options.dialect === 'connmix' ? [connmix] : []),
@@ -35,7 +37,8 @@ export function library(options: ScriptOptions, host: ScriptHost): MakeModule[] 
     jwt,
     http(options.http),
     redis(options.redis),
-    server(options),
+    server(options, scriptAccess),
+    access(scriptAccess),
     mesh(host),
     presence(host),
     queue(host),

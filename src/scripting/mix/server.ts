@@ -3,17 +3,21 @@ import { isLoopback } from '../../config/broken-rules.js';
 import { nearest } from '../../config/problems.js';
 import type { ServerConfig } from '../../config/schema.js';
 import type { Log } from '../../core/ports.js';
+import type { ScriptAccess } from '../script-access.js';
 import type { MakeModule } from './module.js';
 
-export function server({ options, bind }: Pick<ServerConfig, 'options' | 'bind'>): MakeModule {
-  const values = new Map(options.map(({ name, value }) => [name, value]));
+export function server({ options, bind }: Pick<ServerConfig, 'options' | 'bind'>, access: ScriptAccess): MakeModule {
   return ({ stack, log }) => {
-    const asked = watchNames([...values.keys()], log);
+    const asked = watchNames(
+      options.map(({ name }) => name),
+      log,
+    );
     return {
       functions: {
         'mix.server.option'(L) {
           const name = stack.checkText(L, 1);
-          const value = values.get(name);
+          const value = access.listener.options.get(name)?.value;
+          access.loading?.optionsRead.add(name);
           asked(name);
           if (value === undefined) stack.pushNil(L);
           else if (typeof value === 'string') stack.pushText(L, value);

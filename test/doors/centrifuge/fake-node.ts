@@ -1,4 +1,6 @@
 /** Everything around a door, so that it can be tested with bytes in and bytes out: sockets, a mesh of one, and callbacks in JavaScript. */
+import { ClientAccess } from '../../../src/access/client-access.js';
+import { mergeOptions } from '../../../src/access/listener-options.js';
 import type { Message, Position, SubscribeOutcome } from '../../../src/core/message.js';
 import type { Subscriber } from '../../../src/core/ports.js';
 import { CentrifugeDoor, type DoorSettings } from '../../../src/doors/centrifuge/door.js';
@@ -85,8 +87,10 @@ export class FakeNode {
     options: Readonly<Record<string, string>> = {},
     more: Partial<DoorSettings> = {},
   ) {
+    const listed = Object.entries(options).map(([name, value]) => ({ name, value }));
     const settings: DoorSettings = {
-      options: Object.entries(options).map(([name, value]) => ({ name, value })),
+      options: listed,
+      access: new ClientAccess(mergeOptions({ protocol: 'centrifuge', options: listed }), new Lines(), this.counts),
       idleTimeoutSeconds: 60,
       version: 'test',
       isLoopback: true,

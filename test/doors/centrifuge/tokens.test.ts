@@ -88,7 +88,7 @@ t.test('published keys change while clients come', async (t) => {
   published = null;
   t.match(await connect(node, await tokenOf('old')), { error: { code: 100, temporary: true } }, 'comes back');
   published = 'old';
-  t.match(await connect(node, await tokenOf('old')), { connect: {} });
+  await until(async () => 'connect' in ((await connect(node, await tokenOf('old'))) as object));
   const renewed = await tokenOf('new');
   published = 'new';
   await until(async () => {
@@ -121,4 +121,43 @@ t.test('a bad token costs what it was for, and what comes next may be good', asy
   t.match(await asked({ sub_refresh: { channel: 'a', token: expired } }), { error: { code: 109, temporary: true } });
   t.match(await asked({ sub_refresh: { channel: 'a', token } }), { sub_refresh: { expires: true } });
   t.equal(socket.end, null);
+});
+
+t.test('Centrifugo tokens: time claims give the same results as in Centrifugo', async (t) => {
+  const node = new FakeNode({}, { token_hmac_secret: SECRET });
+  const result = async (claims: object) => connect(node, await sign({ sub: 'ann', ...claims }));
+  t.match(await result({ nbf: node.now + 3600 }), { error: { code: 109 } });
+  t.match(await result({ expire_at: 1000 }), { error: { code: 110 } });
+  t.match(await result({ exp: 'soon' }), { code: 3500 });
+  for (const claims of [{ expire_at: -1, exp: node.now + 60 }, { exp: null }]) {
+    const reply = (await result(claims)) as { connect: { expires?: boolean } };
+    t.equal(reply.connect.expires, undefined, JSON.stringify(claims));
+  }
+});
+
+async function subscribeWith(options: Record<string, string>, user: string, claims?: (id: string) => object) {
+  const node = new FakeNode({}, { token_hmac_secret: SECRET, ...options });
+  const socket = node.open();
+  await heard(node, socket, { id: 1, connect: { token: await sign({ sub: user }) } });
+  const token = claims && (await sign({ sub: user, channel: 'a', ...claims(socket.id) }));
+  return heard(node, socket, { id: 2, subscribe: { channel: 'a', token } });
+}
+
+t.test('Centrifugo tokens: a subscription token is bound to its connection, expiry and key', async (t) => {
+  t.match(await subscribeWith({}, 'ann', (client) => ({ client })), { subscribe: {} });
+  t.match(await subscribeWith({}, 'ann', () => ({ client: 'other' })), { code: 3500 });
+  t.match(await subscribeWith({}, 'ann', () => ({ expire_at: 1000 })), { error: { code: 110 } });
+  t.match(await subscribeWith({ subscribe: 'b' }, 'ann', () => ({})), { subscribe: {} }, 'it overrides the rules');
+  const separate = { subscription_token_hmac_secret: 'another secret' };
+  t.match(await subscribeWith(separate, 'ann', () => ({})), { error: { code: 103 } }, 'the connection key is refused');
+  const node = new FakeNode({}, { subscription_token_hmac_secret: SECRET, subscribe: '' });
+  const subscribe = { channel: 'a', token: await sign({ channel: 'a' }) };
+  t.match(await heard(node, node.connected(), { id: 2, subscribe }), { subscribe: {} });
+});
+
+t.test('Centrifugo tokens: an anonymous user subscribes only if an option or a token allows it', async (t) => {
+  t.match(await subscribeWith({}, ''), { error: { code: 103 } });
+  t.match(await subscribeWith({}, '', () => ({})), { subscribe: {} });
+  t.match(await subscribeWith({ allow_subscribe_for_anonymous: 'true' }, ''), { subscribe: {} });
+  t.match(await subscribeWith({ allow_anonymous_connect_without_token: 'true' }, ''), { subscribe: {} });
 });

@@ -1,0 +1,106 @@
+/**
+ * The access policy of one client listener: token keys, channel rules and the publish rate limit. The Centrifugo listener calls it
+ * directly, and the other listeners call it through lua/access.lua.
+ */
+import { nearest } from '../config/problems.js';
+import type { Log, Meter } from '../core/ports.js';
+import { MeshError } from '../errors.js';
+import { RemoteKeySet } from '../tokens/key-set.js';
+import { RejectionLog } from '../tokens/rejection-log.js';
+import { ChannelRules } from './channel-rules.js';
+import { invalidOption, KEY_OPTIONS, type ListenerOptions, RULE_OPTIONS } from './listener-options.js';
+import { TokenVerifier } from './token-verifier.js';
+
+export type ChannelAction = 'subscribe' | 'publish';
+
+interface Policy {
+  readonly tokens: TokenVerifier;
+  readonly subscribe: ChannelRules | null;
+  readonly publish: ChannelRules | null;
+  readonly publishesPerSecond: number | null;
+}
+
+export class ClientAccess {
+  readonly rejections: RejectionLog;
+  /** While this returns true, every subscribe and publish is denied. */
+  isSuspended: () => boolean = () => false;
+  /** Built on first use, because a script that does its own checks may give these options another meaning. */
+  private compiled: Policy | null = null;
+  /** Survives a reload, so that a reload during a JWKS outage keeps the cached keys. */
+  private keySet: { readonly href: string; readonly keys: RemoteKeySet } | null = null;
+  private second = 0;
+  private readonly publishCounts = new Map<string, number>();
+
+  constructor(
+    public options: ListenerOptions,
+    private readonly log: Log,
+    private readonly meter: Meter,
+  ) {
+    this.rejections = new RejectionLog(log, meter);
+  }
+
+  /** Throws a MeshError if an option is invalid. */
+  get policy(): Policy {
+    this.compiled ??= this.compile(this.options);
+    return this.compiled;
+  }
+
+  /** Validates new options and returns a function that applies them. Throws a MeshError if they cannot be applied. */
+  prepareUpdate(options: ListenerOptions): () => void {
+    const next = this.compiled === null ? null : this.compile(options);
+    // Existing connections were admitted under the old mode, and a truncated file must not open the listener.
+    const hasKey = (given: ListenerOptions): boolean => KEY_OPTIONS.some((name) => given.get(name)?.value);
+    if (hasKey(options) !== hasKey(this.options))
+      throw new MeshError('invalid_argument', 'turning token authentication on or off requires a restart');
+    return () => {
+      this.options = options;
+      this.compiled = next;
+    };
+  }
+
+  /** Returns null if no rule is configured for the action, in which case the listener's default applies. */
+  allows(action: ChannelAction, channel: string, user: string): boolean | null {
+    if (this.isSuspended()) return false;
+    return this.policy[action]?.allows(channel, user) ?? null;
+  }
+
+  /** Counts one publish and returns whether it exceeds the limit for the current second. */
+  exceedsRate(user: string, clientId: string): boolean {
+    const limit = this.policy.publishesPerSecond;
+    if (limit === null) return false;
+    const second = Math.floor(Date.now() / 1000);
+    if (second !== this.second) this.publishCounts.clear();
+    this.second = second;
+    const key = user === '' ? `c${clientId}` : `u${user}`;
+    const count = (this.publishCounts.get(key) ?? 0) + 1;
+    this.publishCounts.set(key, count);
+    return count > limit;
+  }
+
+  private compile(options: ListenerOptions): Policy {
+    for (const name of options.keys()) {
+      const meant = RULE_OPTIONS.includes(name) ? null : nearest(name, RULE_OPTIONS);
+      if (meant !== null && !options.has(meant) && Math.abs(name.length - meant.length) <= 2)
+        this.log.warn(`the listener option "${name}" is not an access rule; did you mean "${meant}"?`);
+    }
+    const rules = (action: ChannelAction): ChannelRules | null => {
+      const option = options.get(action);
+      return option === undefined ? null : new ChannelRules(String(option.value));
+    };
+    const rate = options.get('publishes_per_second');
+    if (rate !== undefined && !(Number.parseFloat(String(rate.value)) >= 0 && Number(rate.value) >= 0))
+      throw invalidOption(rate, `expected a number that is not negative, got "${rate.value}"`);
+    return {
+      tokens: new TokenVerifier(options, (url) => this.keySetAt(url)),
+      subscribe: rules('subscribe'),
+      publish: rules('publish'),
+      publishesPerSecond: rate === undefined ? null : Number(rate.value),
+    };
+  }
+
+  private keySetAt(url: URL): RemoteKeySet {
+    if (this.keySet?.href !== url.href)
+      this.keySet = { href: url.href, keys: new RemoteKeySet(url, this.log, this.meter) };
+    return this.keySet.keys;
+  }
+}

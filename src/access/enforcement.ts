@@ -1,0 +1,81 @@
+/**
+ * Finds security settings that neither a listener nor its script enforces. The check looks at the options that a script reads while it
+ * loads and at its source text. It catches a script that ignores a setting; it cannot prove that a script applies one correctly.
+ */
+import type { ServerConfig } from '../config/schema.js';
+import {
+  ACCESS_OPTIONS,
+  CLAIM_OPTIONS,
+  KEY_OPTIONS,
+  type ListenerOption,
+  type ListenerOptions,
+  RULE_OPTIONS,
+} from './listener-options.js';
+
+/** What one version of a script did while it loaded. */
+export interface ScriptUsage {
+  /** Source text by file name. The entry file is first. */
+  readonly sources: ReadonlyMap<string, string>;
+  readonly optionsRead: ReadonlySet<string>;
+  /** Whether it loaded the current lua/access.lua. */
+  readonly usesAccessModule: boolean;
+}
+
+const SHARED_OPTIONS = [...KEY_OPTIONS, ...CLAIM_OPTIONS, ...RULE_OPTIONS];
+const PROXY_OPTIONS = ['connect', 'refresh', 'subscribe', 'sub_refresh', 'publish'].map((name) => `${name}_proxy`);
+const ANONYMOUS_OPTIONS = [
+  'allow_anonymous_connect_without_token',
+  'allow_subscribe_for_anonymous',
+  'allow_publish_for_anonymous',
+];
+const SECURITY_OPTIONS = [...ACCESS_OPTIONS, ...PROXY_OPTIONS, ...ANONYMOUS_OPTIONS, 'client_publish'];
+
+export function withoutComments(lua: string): string {
+  const stringOrComment = /("(?:[^"\\\n]|\\.)*"|'(?:[^'\\\n]|\\.)*')|--\[(=*)\[[\s\S]*?\]\2\]|--.*/g;
+  return lua.replace(stringOrComment, '$1');
+}
+
+export function checkEnforcement(
+  protocol: ServerConfig['protocol'],
+  options: ListenerOptions,
+  usage: ScriptUsage,
+): { readonly errors: string[]; readonly warnings: string[] } {
+  const errors: string[] = [];
+  const warnings: string[] = [];
+  const code = [...usage.sources]
+    .filter(([name], index) => index === 0 || name !== 'access.lua')
+    .map(([, text]) => withoutComments(text))
+    .join('\n');
+  const moduleCode = withoutComments(usage.sources.get('access.lua') ?? '');
+  const hasComputedNames = /\boption\s*\(\s*[^\s"']/.test(code);
+  for (const name of SECURITY_OPTIONS) {
+    const option = options.get(name);
+    if (option === undefined || (option.value === '' && !RULE_OPTIONS.includes(name))) continue;
+    if (protocol === 'centrifuge' && [...ACCESS_OPTIONS, ...ANONYMOUS_OPTIONS].includes(name)) continue;
+    if (name === 'client_publish' && option.label === options.get('publish')?.label) continue;
+    const lookup = new RegExp(`\\boption\\s*\\(?\\s*["']${name}["']`);
+    if (lookup.test(code)) continue;
+    const isShared = SHARED_OPTIONS.includes(name);
+    const isLoaded = usage.optionsRead.has(name) || lookup.test(moduleCode) || (isShared && usage.usesAccessModule);
+    // Loading access.lua, or a copy of it, reads the options but enforces nothing until the script calls it.
+    if (isLoaded && (!isShared || moduleCode === '' || accessCall(name).test(code))) continue;
+    if (hasComputedNames && protocol === 'centrifuge') continue;
+    const onlyPermits = ANONYMOUS_OPTIONS.includes(name) || (name === 'client_publish' && option.value === true);
+    const isUncertain = hasComputedNames && !option.inherited;
+    (onlyPermits || isUncertain ? warnings : errors).push(describe(name, option));
+  }
+  return { errors, warnings };
+}
+
+function accessCall(name: string): RegExp {
+  if (name === 'subscribe') return /\.\s*(refusal|sse)\b/;
+  return RULE_OPTIONS.includes(name) ? /\.\s*refusal\b/ : /\.\s*(handshake|login|sse|refusal)\b/;
+}
+
+function describe(name: string, { label, inherited }: ListenerOption): string {
+  const enforce = SHARED_OPTIONS.includes(name)
+    ? 'Call the bundled access.lua as entry.websocket.lua does (delete an outdated copy of it)'
+    : 'Use protocol centrifuge with the bundled script';
+  const remove = inherited ? 'set the listener option inherit_clients to false' : 'remove the option';
+  return `${label} is not enforced on this listener. ${enforce}, check mix.server.option("${name}") in the script, or ${remove}`;
+}

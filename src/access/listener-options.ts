@@ -1,0 +1,73 @@
+/** Merges the `clients` section into a listener's `options`. Scripts and listeners read only the merged result. */
+import type { ClientsConfig } from '../config/clients-schema.js';
+import type { ServerConfig } from '../config/schema.js';
+import { MeshError } from '../errors.js';
+
+export interface ListenerOption {
+  readonly value: string | number | boolean;
+  /** How error messages refer to it: `option subscribe` or `clients.subscribe`. */
+  readonly label: string;
+  readonly inherited: boolean;
+}
+export type ListenerOptions = ReadonlyMap<string, ListenerOption>;
+
+type TokenSetting = keyof ClientsConfig['token'];
+
+const KEY_SETTINGS: Readonly<Record<string, TokenSetting>> = {
+  token_hmac_secret: 'hmacSecret',
+  token_hmac_previous_secret: 'previousHmacSecret',
+  token_rsa_public_key: 'rsaPublicKey',
+  token_ecdsa_public_key: 'ecdsaPublicKey',
+  token_jwks_url: 'jwksUrl',
+};
+const CLAIM_SETTINGS: Readonly<Record<string, TokenSetting>> = {
+  token_issuer: 'issuer',
+  token_audience: 'audience',
+  token_user_id_claim: 'userClaim',
+};
+
+export const KEY_OPTIONS = Object.keys(KEY_SETTINGS);
+export const CLAIM_OPTIONS = Object.keys(CLAIM_SETTINGS);
+export const RULE_OPTIONS = ['subscribe', 'publish', 'publishes_per_second'];
+export const SUBSCRIPTION_SECRET = 'subscription_token_hmac_secret';
+/** The options that ClientAccess implements. They can change without a restart. */
+export const ACCESS_OPTIONS = [...KEY_OPTIONS, ...CLAIM_OPTIONS, ...RULE_OPTIONS, SUBSCRIPTION_SECRET];
+
+export function mergeOptions(
+  { options, protocol }: Pick<ServerConfig, 'options' | 'protocol'>,
+  clients?: ClientsConfig,
+): ListenerOptions {
+  const merged = new Map<string, ListenerOption>(
+    options.map(({ name, value }) => [name, { value, label: `option ${name}`, inherited: false }]),
+  );
+  const inherit = (name: string, path: string, value: ListenerOption['value'] | undefined): void => {
+    if (value !== undefined && !merged.has(name))
+      merged.set(name, { value, label: `clients.${path}`, inherited: true });
+  };
+  if (clients !== undefined && booleanOption(merged, 'inherit_clients') !== false) {
+    // A listener with a key of its own must not also accept tokens that are signed with the shared keys.
+    const hasOwnKey = KEY_OPTIONS.some((name) => merged.has(name));
+    for (const [name, setting] of Object.entries({ ...(hasOwnKey ? {} : KEY_SETTINGS), ...CLAIM_SETTINGS }))
+      inherit(name, `token.${setting}`, clients.token[setting] || undefined);
+    inherit('subscribe', 'subscribe', clients.subscribe?.join(' '));
+    inherit('publish', 'publish', clients.publish?.join(' '));
+    inherit('publishes_per_second', 'publishesPerSecond', clients.publishesPerSecond);
+  }
+  // A publish rule enables publishing on every listener. The Centrifugo script checks `client_publish` for that.
+  const publish = merged.get('publish');
+  if (protocol === 'centrifuge' && publish !== undefined && !merged.has('client_publish'))
+    merged.set('client_publish', { ...publish, value: true });
+  return merged;
+}
+
+export function booleanOption(options: ListenerOptions, name: string): boolean | undefined {
+  const option = options.get(name);
+  if (option === undefined) return undefined;
+  if (/^(true|yes|on|1)$/i.test(String(option.value))) return true;
+  if (/^(false|no|off|0)$/i.test(String(option.value))) return false;
+  throw invalidOption(option, 'expected true or false');
+}
+
+export function invalidOption({ label }: ListenerOption, problem: string): MeshError {
+  return new MeshError('invalid_argument', `${label}: ${problem}`);
+}

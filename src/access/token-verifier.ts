@@ -1,0 +1,153 @@
+/** Verifies client tokens with the keys, issuer and audience that a listener's options specify. */
+import { decodeProtectedHeader } from 'jose';
+import { nearest } from '../config/problems.js';
+import { parseExact, writeExact } from '../core/exact-json.js';
+import type { RemoteKeySet } from '../tokens/key-set.js';
+import { type FoundKeys, keyOf, Rejected, type UsableKey } from '../tokens/usable-key.js';
+import { type TokenOptions, verifyWith } from '../tokens/verify.js';
+import {
+  CLAIM_OPTIONS,
+  invalidOption,
+  KEY_OPTIONS,
+  type ListenerOption,
+  type ListenerOptions,
+  SUBSCRIPTION_SECRET,
+} from './listener-options.js';
+
+export interface VerifiedToken {
+  /** Empty for an anonymous client. */
+  readonly user: string;
+  readonly claims: Readonly<Record<string, unknown>>;
+}
+
+type Key = UsableKey | FoundKeys;
+
+const TOKEN_OPTIONS = [...KEY_OPTIONS, ...CLAIM_OPTIONS, SUBSCRIPTION_SECRET];
+
+/** Centrifugo's names for the keys, with or without the `token_` prefix. */
+const CENTRIFUGO_NAMES: ReadonlyMap<string, string> = new Map([
+  ['hmac_secret_key', 'token_hmac_secret'],
+  ['hmac_previous_secret_key', 'token_hmac_previous_secret'],
+  ['rsa_public_key', 'token_rsa_public_key'],
+  ['ecdsa_public_key', 'token_ecdsa_public_key'],
+  ['jwks_public_endpoint', 'token_jwks_url'],
+  ['subscription_token_hmac_secret_key', SUBSCRIPTION_SECRET],
+]);
+
+export class TokenVerifier {
+  private readonly connectionKeys: Key[] = [];
+  private readonly subscriptionKeys: readonly Key[];
+  private readonly checks: TokenOptions;
+  readonly userClaim: string;
+
+  /** Throws a MeshError that names the first unusable option. */
+  constructor(options: ListenerOptions, keySetAt: (url: URL) => RemoteKeySet) {
+    for (const [name, option] of options) checkName(name, option);
+    const text = (name: string): string => String(options.get(name)?.value ?? '');
+    const previous = options.get('token_hmac_previous_secret');
+    if (previous !== undefined && previous.value !== '' && !options.has('token_hmac_secret'))
+      throw invalidOption(previous, 'set the current HMAC secret as well');
+    for (const name of KEY_OPTIONS) {
+      const option = options.get(name);
+      if (option === undefined) continue;
+      const isOptional = option === previous || (name === 'token_jwks_url' && this.enabled);
+      if (option.value === '' && isOptional) continue;
+      this.connectionKeys.push(name === 'token_jwks_url' ? keySetAt(parseUrl(option)) : parseKey(name, option));
+    }
+    for (const name of CLAIM_OPTIONS) {
+      const option = options.get(name);
+      const hasKey = this.enabled || options.has(SUBSCRIPTION_SECRET);
+      if (option !== undefined && option.value !== '' && !hasKey)
+        throw invalidOption(option, 'has no effect without a token key; set clients.token.hmacSecret or another key');
+    }
+    const separate = options.get(SUBSCRIPTION_SECRET);
+    this.subscriptionKeys = separate === undefined ? this.connectionKeys : [parseKey(SUBSCRIPTION_SECRET, separate)];
+    const list = (name: string): string[] | undefined => (text(name) === '' ? undefined : [text(name)]);
+    this.checks = { issuer: list('token_issuer'), audience: list('token_audience') };
+    this.userClaim = text('token_user_id_claim') || 'sub';
+  }
+
+  /** Whether clients need a token to connect. */
+  get enabled(): boolean {
+    return this.connectionKeys.length > 0;
+  }
+
+  get verifiesSubscriptions(): boolean {
+    return this.subscriptionKeys.length > 0;
+  }
+
+  async verifyConnection(token: string): Promise<VerifiedToken | Rejected> {
+    const verified = await this.verify(token, this.connectionKeys);
+    if (verified instanceof Rejected || (verified.claims.channel ?? '') === '') return verified;
+    return new Rejected('the token is for a subscription');
+  }
+
+  verifySubscription(token: string): Promise<VerifiedToken | Rejected> {
+    return this.verify(token, this.subscriptionKeys);
+  }
+
+  private async verify(token: string, keys: readonly Key[]): Promise<VerifiedToken | Rejected> {
+    const payload = await this.verifySignature(token, keys);
+    if (payload instanceof Rejected) return payload;
+    try {
+      const claims = parseExact(payload.toString()) as VerifiedToken['claims'];
+      const user = userId(Object.hasOwn(claims, this.userClaim) ? claims[this.userClaim] : null);
+      return user === null ? new Rejected(`the token's ${this.userClaim} is not a valid user ID`) : { user, claims };
+    } catch (error) {
+      return new Rejected(`its claims cannot be read: ${(error as Error).message}`);
+    }
+  }
+
+  /** Tries each key that fits the token's algorithm. A token with a key ID is checked against the JWKS only. */
+  private async verifySignature(token: string, keys: readonly Key[]): Promise<Buffer | Rejected> {
+    let header: { alg?: unknown; kid?: unknown };
+    try {
+      header = decodeProtectedHeader(token);
+    } catch {
+      return new Rejected('not a token');
+    }
+    const algorithm = typeof header.alg === 'string' ? header.alg : 'none';
+    const fitting = keys.filter(({ algorithms }) => algorithms.includes(algorithm));
+    const published = header.kid === undefined ? undefined : fitting.find((key) => 'find' in key);
+    let rejected: Rejected | undefined;
+    for (const key of published === undefined ? fitting : [published]) {
+      const result = await verifyWith(token, key, this.checks);
+      if (!(result instanceof Rejected) || result.why !== 'wrong') return result;
+      rejected ??= result;
+    }
+    return rejected ?? new Rejected(`no key is configured for ${algorithm.slice(0, 20)}`);
+  }
+}
+
+/** A number keeps all its digits. Returns null if the claim is neither a well-formed string nor a number. */
+function userId(claim: unknown): string | null {
+  if (claim === null) return '';
+  if (typeof claim === 'string') return claim.isWellFormed() ? claim : null;
+  const json = writeExact(claim);
+  return /^-?\d/.test(json) ? json : null;
+}
+
+function parseKey(name: string, option: ListenerOption): UsableKey {
+  const key = keyOf(Buffer.from(String(option.value)));
+  if (key instanceof Rejected) throw invalidOption(option, key.error);
+  // A damaged public key must not become an HMAC secret, because its text is not confidential.
+  if (name.endsWith('_public_key') && key.key.type === 'secret')
+    throw invalidOption(option, 'expected a public key in PEM or JWK format');
+  return key;
+}
+
+function parseUrl(option: ListenerOption): URL {
+  const text = String(option.value);
+  if (/^https?:/i.test(text) && URL.canParse(text)) return new URL(text);
+  throw invalidOption(option, 'expected an http:// or https:// URL');
+}
+
+/** Scripts may define any option, but a misspelled key would leave the listener open. */
+function checkName(name: string, option: ListenerOption): void {
+  const alias = CENTRIFUGO_NAMES.get(name.replace(/^token_/, ''));
+  if (TOKEN_OPTIONS.includes(name) || (alias === undefined && !/^(subscription_)?token_/.test(name))) return;
+  const plain = name.replace(/_file$/, '');
+  if (TOKEN_OPTIONS.includes(plain)) throw invalidOption(option, `write { name: ${plain}, valueFile: … }`);
+  const meant = alias ?? nearest(name, TOKEN_OPTIONS);
+  if (meant !== null) throw invalidOption(option, `unknown; did you mean "${meant}"?`);
+}

@@ -1,0 +1,63 @@
+/**
+ * Without a `servers` list, a node opens a WebSocket listener and a Centrifugo listener. The Centrifugo listener must not bypass checks
+ * that the user has added to the WebSocket listener.
+ */
+import { createHash } from 'node:crypto';
+import { readFileSync } from 'node:fs';
+import { type ScriptUsage, withoutComments } from '../access/enforcement.js';
+import { KEY_OPTIONS } from '../access/listener-options.js';
+import type { Loaded } from '../config/load.js';
+import type { Script } from '../scripting/script.js';
+import { shipped } from '../shipped.js';
+
+/**
+ * Fingerprints of the scripts as they are released. Comparing with the installed files would not work, because users edit those in
+ * place or mount their own over them. A test fails and prints the new value when the code of one of these scripts changes.
+ */
+export const RELEASED_SCRIPTS: ReadonlySet<string> = new Set([
+  '9266f78a6341ca90', // entry.websocket.lua, since 0.1.0
+  '4b6c0337ee7e9933', // entry.centrifuge.lua, 0.1.0
+  '045267d75a0b1d70', // access.lua, 0.1.0
+  'cb3c0ea25bfb3dfb', // rate.lua, since 0.1.0
+  '478f9d2b4ceac82a', // access.lua
+]);
+
+/** Ignores comments and whitespace. */
+export function fingerprint(lua: string): string {
+  return createHash('sha256').update(withoutComments(lua).replace(/\s+/g, '')).digest('hex').slice(0, 16);
+}
+
+const IMPLICIT_INDEX = 1;
+const RESTRICTING_OPTIONS = [...KEY_OPTIONS, 'subscribe'];
+
+/**
+ * Returns a function that names what the listener at an index would bypass, or returns null if it may be open. If the WebSocket script
+ * is edited after the implicit listener has opened, that listener denies all subscribes and publishes.
+ */
+export function guardImplicitListener(
+  { config, sources }: Loaded,
+  scripts: readonly Script[],
+): (index: number) => string | null {
+  const isConfigured = [...sources.keys()].some((path) => /^servers($|\.1($|\.))/.test(path));
+  if (isConfigured || scripts.length <= IMPLICIT_INDEX) return () => null;
+  const [main, implicit] = scripts;
+  const [entry] = implicit.access.usage.sources.values();
+  const bundled = fingerprint(readFileSync(shipped('lua/entry.centrifuge.lua'), 'utf8'));
+  // A user who wrote a script for this listener has decided who may use it.
+  if (fingerprint(entry) !== bundled && !RELEASED_SCRIPTS.has(fingerprint(entry))) return () => null;
+
+  let checked: ScriptUsage | null = null;
+  let isCustom = false;
+  const bypassed = (): string | null => {
+    const { usage } = main.access;
+    if (usage !== checked)
+      isCustom = [...usage.sources.values()].some((text) => !RELEASED_SCRIPTS.has(fingerprint(text)));
+    checked = usage;
+    if (isCustom) return `your script ${main.about().entry}`;
+    const { options, origins } = config.servers[0];
+    const isRestricted = origins.length > 0 || options.some(({ name }) => RESTRICTING_OPTIONS.includes(name));
+    return isRestricted ? 'the access settings of servers.0' : null;
+  };
+  implicit.access.listener.isSuspended = () => bypassed() !== null;
+  return (index) => (index === IMPLICIT_INDEX ? bypassed() : null);
+}

@@ -1,0 +1,41 @@
+/** Connects a script to its listener's access policy, and records which security settings each version of the script uses. */
+import type { ClientAccess } from '../access/client-access.js';
+import { checkEnforcement, type ScriptUsage } from '../access/enforcement.js';
+import type { ListenerOptions } from '../access/listener-options.js';
+import type { ServerConfig } from '../config/schema.js';
+import type { Log } from '../core/ports.js';
+
+export class ScriptAccess {
+  /** The usage of the running version. */
+  usage: ScriptUsage = { sources: new Map(), optionsRead: new Set(), usesAccessModule: false };
+  /** Collects the usage of the version that is loading. It is null while callbacks run. */
+  loading: { readonly optionsRead: Set<string>; usesAccessModule: boolean } | null = null;
+
+  constructor(
+    readonly listener: ClientAccess,
+    private readonly protocol: ServerConfig['protocol'],
+    private readonly log: Log,
+  ) {}
+
+  beginLoad(): void {
+    this.loading = { optionsRead: new Set(), usesAccessModule: false };
+  }
+
+  /** `sources` is null if the version failed to load. Returns why the version must be refused, or null. */
+  endLoad(sources: ReadonlyMap<string, string> | null): string | null {
+    const { loading } = this;
+    this.loading = null;
+    if (loading === null || sources === null) return null;
+    const usage = { ...loading, sources: new Map(sources) };
+    const { errors, warnings } = checkEnforcement(this.protocol, this.listener.options, usage);
+    if (errors.length > 0) return errors[0];
+    for (const warning of warnings) this.log.warn(warning);
+    this.usage = usage;
+    return null;
+  }
+
+  /** Returns why the running version cannot enforce `options`, or null. */
+  problemWith(options: ListenerOptions): string | null {
+    return checkEnforcement(this.protocol, options, this.usage).errors[0] ?? null;
+  }
+}
