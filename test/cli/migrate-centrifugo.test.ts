@@ -3,6 +3,8 @@ import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { parse } from 'yaml';
 import { migrate } from '../../src/cli/migrate.js';
+import { connect, next, sign, urlOf } from '../doors/centrifuge/servers.js';
+import { startMesh } from '../node/cluster.js';
 
 async function convert(t: Test, config: object) {
   const file = join(t.testdir({ 'config.json': JSON.stringify(config, null, '\t') }), 'config.json');
@@ -106,3 +108,28 @@ t.test('Migrate: binds to loopback if the file has no authentication', async (t)
 t.test('Migrate: refuses a Centrifugo 5 configuration', (t) =>
   t.rejects(convert(t, { api_key: 'key' }), /Centrifugo 5/),
 );
+
+t.test('Migrate: a node with the converted settings enforces the original permissions', async (t) => {
+  const namespaces = [
+    { name: 'chat', allow_subscribe_for_client: true },
+    { name: 'me', allow_user_limited_channels: true },
+  ];
+  const { settings } = await convert(t, { client: { token }, channel: { namespaces } });
+  const [node] = await startMesh(1, { ...settings, servers: [{ ...settings.servers[0], port: 0, bind: '127.0.0.1' }] });
+  t.teardown(() => node.close());
+  const client = connect(t, urlOf(node), { token: await sign({ sub: 'ann' }) });
+  for (const [channel, allowed] of Object.entries({
+    'chat:a': true,
+    'me:a#ann': true,
+    'me:a#bob': false,
+    'me:a': false,
+    a: false,
+  })) {
+    const subscription = client.newSubscription(channel);
+    const outcome = Promise.race([next(subscription, 'subscribed'), next(subscription, 'unsubscribed')]);
+    subscription.subscribe();
+    await outcome;
+    t.equal(subscription.state === 'subscribed', allowed, channel);
+  }
+  await t.rejects(client.publish('chat:a', 1), { code: 103 });
+});

@@ -3,7 +3,7 @@ import type { ServerConfig } from '../../config/schema.js';
 import { Pattern, patternProblem } from '../../core/pattern.js';
 import { MeshError } from '../../errors.js';
 
-export const CHANNEL_OPTIONS = ['delta', 'cache_recovery', 'auto_cache_recover', 'force_push_join_leave'] as const;
+const CHANNEL_OPTIONS = ['delta', 'cache_recovery', 'auto_cache_recover', 'force_push_join_leave'] as const;
 
 export type ChannelOptions = Readonly<Record<(typeof CHANNEL_OPTIONS)[number], (channel: string) => boolean>>;
 
