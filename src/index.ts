@@ -8,8 +8,8 @@
  */
 
 import { largestPayload } from './config/broken-rules.js';
-import { type DeepPartial, loadConfig } from './config/load.js';
-import type { Config } from './config/schema.js';
+import { loadConfig } from './config/load.js';
+import type { Settings } from './config/renamed.js';
 import { followConfig } from './config/watch.js';
 import { channelProblem } from './core/channel.js';
 import { formatPosition, parsePosition, positionProblem } from './core/history/position.js';
@@ -31,6 +31,7 @@ import {
 import { createNodeFrom } from './node.js';
 
 export { ConfigError, type Problem } from './config/problems.js';
+export type { Settings } from './config/renamed.js';
 export type { Config } from './config/schema.js';
 export { MeshError } from './errors.js';
 export { type Addresses, type NodeEvent, StartError } from './node/running-node.js';
@@ -47,9 +48,6 @@ export interface Received {
   /** The bytes as UTF-8 text. */
   text(): string;
 }
-
-/** Everything of docs/configuration.md, each part optional. */
-export type Settings = DeepPartial<Config>;
 
 export interface PublishResult {
   /** Subscribers that got it; exact when `unconfirmed` is empty, else a lower bound. */

@@ -1,9 +1,10 @@
 /** `lumesh config`: shows every setting, checks a file, hashes a password. */
 import { randomBytes, scryptSync } from 'node:crypto';
-import { Document } from 'yaml';
+import { Document, isMap, isScalar } from 'yaml';
 import { type Loaded, loadConfig, type Origins } from '../config/load.js';
 import { ConfigError } from '../config/problems.js';
 import { isSecretName, redactUrls } from '../config/redact.js';
+import { documentedPath } from '../config/renamed.js';
 import type { Config } from '../config/schema.js';
 import { settings } from '../config/settings.js';
 import { memoryBounds, memoryFor } from '../node/memory.js';
@@ -18,14 +19,26 @@ const SECRET = '(secret)';
 export function printConfig(origins: Origins, json: boolean, print: Print): void {
   const loaded = loadConfig(origins);
   const rows = [...shown(loaded)];
-  if (json) return print(JSON.stringify(rows));
+  const documented = rows.map((row) => ({ ...row, path: documentedPath(row.path) }));
+  if (json) return print(JSON.stringify(documented));
   const document = new Document(loaded.config, { aliasDuplicateObjects: false });
-  const secrets = rows.filter(({ value }) => value === SECRET).map(({ path }) => path);
-  // Who takes the rest for a file is asked for them, and does not get others.
-  for (const path of secrets) document.deleteIn(path.split('.'));
-  comment(document.contents, '', new Map(rows.map((row) => [row.path, notesOf(row)])));
+  for (const { path, value } of rows) {
+    const parts = path.split('.');
+    // Secrets are left out rather than masked, so that a copy of this output never uses the mask as a secret.
+    if (value === SECRET) document.deleteIn(parts);
+    else if (typeof value === 'string') document.setIn(parts, value);
+    if (documentedPath(path) !== path) renameKey(document, parts, documentedPath(path).replace(/^.*\./, ''));
+  }
+  const secrets = documented.filter(({ value }) => value === SECRET).map(({ path }) => path);
+  comment(document.contents, '', new Map(documented.map((row) => [row.path, notesOf(row)])));
   print(document.toString({ lineWidth: 0 }).trimEnd());
   if (secrets.length > 0) print(`\n# Set as well, and not shown: ${secrets.join(', ')}`);
+}
+
+function renameKey(document: Document, path: readonly string[], name: string): void {
+  const group = document.getIn(path.slice(0, -1));
+  for (const { key } of isMap(group) ? group.items : [])
+    if (isScalar(key) && key.value === path.at(-1)) key.value = name;
 }
 
 function notesOf({ doc, expected, unit, live, source, here }: Shown): string {
@@ -49,7 +62,7 @@ interface Shown {
 /** Each setting once; those of list items once per item. */
 function* shown({ config, sources, secretPaths }: Loaded): Generator<Shown> {
   const bounds: Readonly<Record<string, number>> = { ...memoryBounds(config, memoryFor(1)) };
-  for (const { path, expected, unit, doc, live, secret } of settings()) {
+  for (const { path, expected, unit, doc, live, secret, shownAs } of settings()) {
     for (const full of expand(path.split('.'), config, [])) {
       const value = valueAt(full, config);
       const dotted = full.join('.');
@@ -58,7 +71,7 @@ function* shown({ config, sources, secretPaths }: Loaded): Generator<Shown> {
       yield {
         path: dotted,
         here: value === 0 ? bounds[dotted] : undefined,
-        value: value && isSecret ? SECRET : value,
+        value: value && isSecret ? SECRET : (shownAs?.[String(value)] ?? value),
         source: sources.get(dotted) ?? 'default',
         expected,
         unit,

@@ -32,7 +32,7 @@ export interface ConnectionOptions extends ListOptions {
   readonly id?: string;
   readonly node?: string;
   /** A user, as the node knows clients; `user` is the login of this command. */
-  readonly of?: string;
+  readonly userId?: string;
   readonly channel?: string;
   readonly address?: string;
   /** Closes them instead of listing them. */
@@ -42,15 +42,15 @@ export interface ConnectionOptions extends ListOptions {
 
 export async function connections(options: ConnectionOptions, print: Print): Promise<void> {
   const { id, node, channel, address, close, reason } = options;
-  const wanted = { c: id, node, user: options.of, channel, address };
+  const wanted = { c: id, node, user: options.userId, channel, address };
   if (close) {
-    if ((id ?? options.of ?? channel ?? address) === undefined)
-      throw new CommandError(EXIT.usage, 'say whom to close: --id, --of, --channel or --address');
+    if ((id ?? options.userId ?? channel ?? address) === undefined)
+      throw new CommandError(EXIT.usage, 'say whom to close: --id, --user-id, --channel or --address');
     // Rather a variable of a shell that is not set than the wish to close more.
     if (Object.values(wanted).includes(''))
       throw new CommandError(
         EXIT.usage,
-        'one of --id, --of, --node, --channel and --address is empty: nobody was closed',
+        'one of --id, --user-id, --node, --channel and --address is empty: nobody was closed',
       );
     const answer = await call<ConnectionsClosed>(options, '/v1/connections/close', {
       ...wanted,

@@ -70,6 +70,7 @@ function program(): Command {
     .showHelpAfterError('(lumesh --help lists the commands)');
   nodes(root);
   clients(root);
+  monitoring(root);
   configuration(root);
   root
     .command('sim')
@@ -131,14 +132,19 @@ function withConfigFile(command: Command): Command {
     .option('--config <file>', 'the same as the file argument');
 }
 
-function clients(root: Command): void {
+/** Returns a function that adds a command which calls a node's API. */
+function apiCommands(root: Command): (name: string, does: string) => Command {
   const api = readVariable(process.env, 'LUMESH_API') || 'http://127.0.0.1:6789';
-  const client = (name: string, does: string) =>
+  return (name, does) =>
     trust(root.command(name).description(does))
       .addOption(new Option('--api <url>', 'the node to ask').default(api, redactUrls(api)))
       .option('--user <name:password>', 'login (or LUMESH_USER)')
       .option('--timeout <seconds>', 'how long the node may take to answer', seconds, 10)
       .option('--json', 'for machines');
+}
+
+function clients(root: Command): void {
+  const client = apiCommands(root);
   client('publish', 'publish to everybody on a channel')
     .argument('<channel>')
     .argument('<data>', 'the message; - reads it from standard input')
@@ -174,6 +180,10 @@ function clients(root: Command): void {
     .argument('<name>')
     .option('--limit <n>', 'how many at most', atLeastOne, 1000)
     .action(async (name, options) => (await ask()).presence(options, name, print));
+}
+
+function monitoring(root: Command): void {
+  const client = apiCommands(root);
   const list = (name: string, does: string) =>
     client(name, does)
       .option('--limit <n>', 'how many at once', atLeastOne, 100)
@@ -185,16 +195,24 @@ function clients(root: Command): void {
   list('connections', 'list the clients that are connected anywhere in the mesh, or close them')
     .option('--id <client-id>', 'only the one with that id')
     .option('--node <name>', 'only on that node')
-    .option('--of <user>', 'only those of that user')
+    .option('--user-id <id>', 'only the connections of that user')
+    .addOption(new Option('--of <id>', 'former name of --user-id').hideHelp().conflicts('userId'))
     .option('--channel <name>', 'only those that get what is published there')
     .option('--address <pattern>', 'only from there, such as "10.0.*"')
     .addOption(new Option('--close', 'close them').conflicts(['limit', 'after']))
     .option('--reason <text>', 'what they are told when they are closed')
-    .action(async (options) => (await lists()).connections(options, print));
+    .action(async (options) =>
+      (await lists()).connections({ ...options, userId: options.userId ?? options.of }, print),
+    );
   client('top', 'watch the mesh: rates of each node, the busiest channels, the slowest links')
-    .option('--every <seconds>', 'how often to look', seconds, 2)
+    .option('--interval <seconds>', 'time between updates', seconds, 2)
+    .addOption(
+      new Option('--every <seconds>', 'former name of --interval').argParser(seconds).hideHelp().conflicts('interval'),
+    )
     .option('--once', 'one look, as text')
-    .action(async (options) => (await import('./top.js')).top(options, print));
+    .action(async (options) =>
+      (await import('./top.js')).top({ ...options, interval: options.every ?? options.interval }, print),
+    );
   trust(root.command('connect').description('be a WebSocket client: send what is typed, print what arrives'))
     .argument('<url>', 'such as ws://127.0.0.1:6790')
     .option('--raw', 'print messages as they are, control characters included')

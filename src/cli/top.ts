@@ -8,7 +8,7 @@ import { table } from './table.js';
 
 export interface TopOptions extends AskOptions {
   /** Seconds between two looks. */
-  readonly every: number;
+  readonly interval: number;
   /** One look, as text. */
   readonly once?: boolean;
 }
@@ -34,11 +34,11 @@ export async function top(options: TopOptions, print: (text: string) => void): P
   // Rates need two readings, and channels are counted only from the first one on.
   if (options.once || options.json || !process.stdout.isTTY) {
     before = await read(options);
-    await new Promise((resolve) => setTimeout(resolve, options.every * 1000));
+    await new Promise((resolve) => setTimeout(resolve, options.interval * 1000));
     const text = await look(ROWS_AT_ONCE);
     return print(options.json ? JSON.stringify(before) : text);
   }
-  await watchOnScreen(options.every * 1000, look);
+  await watchOnScreen(options.interval * 1000, look);
 }
 
 async function read(options: TopOptions): Promise<Reading> {

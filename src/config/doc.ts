@@ -1,4 +1,5 @@
 /** Writes docs/configuration.md from the schema, so that the two cannot differ (test/config/doc.test.ts compares them). */
+import { documentedPath } from './renamed.js';
 import { type Setting, settings } from './settings.js';
 
 const HEAD = `# Configuration
@@ -34,7 +35,7 @@ The table is written by \`npm run docs\` from \`src/config/schema.ts\`. \`0\` in
 export function configurationDoc(): string {
   const groups = new Map<string, Setting[]>();
   for (const setting of settings()) {
-    const group = setting.path.split('.')[0];
+    const group = documentedPath(setting.path).split('.')[0];
     groups.set(group, [...(groups.get(group) ?? []), setting]);
   }
   const parts = [...groups].map(
@@ -47,8 +48,10 @@ export function configurationDoc(): string {
 function row(setting: Setting): string {
   const fallback = setting.fallback === undefined ? '' : `\`${JSON.stringify(setting.fallback)}\``;
   const expected = [setting.expected, setting.unit].filter(Boolean).join(', ');
+  const isRenamed = documentedPath(setting.path) !== setting.path;
+  const former = isRenamed ? ` The former name \`${setting.path.split('.').at(-1)}\` is also accepted.` : '';
   const live = setting.live ? ' *live*' : '';
-  return `| \`${setting.path}\` | ${cell(fallback)} | ${cell(expected)} | ${cell(setting.doc)}${live} |`;
+  return `| \`${documentedPath(setting.path)}\` | ${cell(fallback)} | ${cell(expected)} | ${cell(setting.doc)}${former}${live} |`;
 }
 
 function cell(text: string): string {

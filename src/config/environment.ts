@@ -2,7 +2,7 @@
 import type { z } from 'zod';
 import { nearest } from './problems.js';
 import { schema } from './schema.js';
-import { currentName, isArray, isObject, namesOf, schemaAt, unwrap } from './settings.js';
+import { documentedNames, isArray, isObject, schemaAt, schemaKey, unwrap } from './settings.js';
 
 export const PREFIX = 'LUMESH_';
 
@@ -31,8 +31,8 @@ function match(type: z.ZodType, words: readonly string[]): string[] | null {
 function* keysAtStart(node: z.ZodObject, words: readonly string[]): Generator<[string, number]> {
   for (let count = 1; count <= words.length; count++) {
     const joined = words.slice(0, count).join('');
-    const name = namesOf(node).find((key) => key.toUpperCase() === joined);
-    if (name !== undefined) yield [currentName(node, name) ?? name, count];
+    const name = [...Object.keys(node.shape), ...documentedNames(node)].find((key) => key.toUpperCase() === joined);
+    if (name !== undefined) yield [schemaKey(node, name) ?? name, count];
   }
 }
 
@@ -46,7 +46,7 @@ export function unknownVariable(name: string): string {
     const path = match(schema, words.slice(0, start));
     const group = path === null ? null : schemaAt(path).node;
     if (path === null || group === null || !isObject(group)) continue;
-    const keys = Object.keys(group.shape);
+    const keys = documentedNames(group);
     if (known.length === 0) known = keys.map((key) => variable([...path, key]));
     for (let end = words.length; end > start; end--) {
       const near = nearest(words.slice(start, end).join(''), keys);

@@ -10,8 +10,6 @@ export interface SettingDoc {
   readonly live?: boolean;
   /** Never printed or logged. */
   readonly secret?: boolean;
-  /** The name that the setting had in an earlier release, which is still accepted. */
-  readonly formerly?: string;
   /** The documented spelling of enum values that are stored under another one. Both spellings are accepted. */
   readonly shownAs?: Readonly<Record<string, string>>;
 }

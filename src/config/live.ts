@@ -5,6 +5,7 @@
 import type { z } from 'zod';
 import { type BrokenRule, brokenRules } from './broken-rules.js';
 import type { SettingDoc } from './fields.js';
+import { documentedPath } from './renamed.js';
 import { type Config, schema } from './schema.js';
 import { isArray, isObject, unwrap } from './settings.js';
 
@@ -78,7 +79,7 @@ function compare(type: z.ZodType, path: string, before: unknown, after: unknown,
     for (const [i, item] of (before as unknown[]).entries()) {
       compare(node.element as z.ZodType, `${path}.${i}`, item, (after as unknown[])[i], into, which);
     }
-  } else if (JSON.stringify(before) !== JSON.stringify(after)) into.push(path);
+  } else if (JSON.stringify(before) !== JSON.stringify(after)) into.push(documentedPath(path));
 }
 
 type Tree = Record<string, unknown>;

@@ -12,13 +12,16 @@ import { isLinkVariable } from './link-variables.js';
 import { fromText, isTree, type NormalizeContext, normalize, type Tree } from './normalize.js';
 import { ConfigError, fromZod, type Problem, safeKey, unknownKey } from './problems.js';
 import { isSecretName } from './redact.js';
+import type { Settings } from './renamed.js';
 import { parseBoolean } from './scalars.js';
 import { type Config, schema } from './schema.js';
 import { readSecretFiles } from './secret-files.js';
-import { currentPath, defaultItems, isArray, isRequiredSecret, schemaAt } from './settings.js';
+import { defaultItems, isArray, isRequiredSecret, schemaAt, schemaPath } from './settings.js';
 import { decodeText } from './text-file.js';
 import { type Environment, expandVariables, readVariable, WHOLE_REFERENCE } from './variables.js';
 import { parseYaml } from './yaml.js';
+
+export type { DeepPartial } from './renamed.js';
 
 export interface Loaded {
   readonly config: Config;
@@ -41,15 +44,8 @@ export interface Origins {
   /** `path=value` of each --set. */
   readonly flags?: readonly string[];
   /** Settings given by a program instead of a file. */
-  readonly settings?: DeepPartial<Config>;
+  readonly settings?: Settings;
 }
-
-/** The same shape with every part optional, down to list items; undefined is as good as left out. */
-export type DeepPartial<T> = T extends readonly (infer Item)[]
-  ? DeepPartial<Item>[]
-  : T extends object
-    ? { [K in keyof T]?: DeepPartial<T[K]> | undefined }
-    : T;
 
 /** Variables that start with LUMESH_ and are no settings. */
 const OTHER_VARIABLES = new Set(['LUMESH_USER', 'LUMESH_API', 'LUMESH_CONFIG']);
@@ -157,15 +153,14 @@ class Layers {
       this.problems.push({ path: safeKey(flag), source, text: 'expected path=value, such as cluster.port=6788' });
       return;
     }
-    const path = currentPath(spelling.split('.'));
+    const path = schemaPath(spelling.split('.'));
     const dotted = path.join('.');
     const { unknown, known } = schemaAt(path);
     const other = this.flagSpellings.get(dotted) ?? spelling;
     this.flagSpellings.set(dotted, spelling);
     if (unknown !== null) this.problems.push({ path: dotted, source, text: unknownKey(unknown, known) });
     else if (other === spelling) this.set(path, flag.slice(cut + 1), source);
-    else
-      this.problems.push({ path: dotted, source, text: `both ${other} and ${spelling} are set; set only ${dotted}` });
+    else this.problems.push({ path: dotted, source, text: `both ${other} and ${spelling} are set; set only one` });
   }
 
   /**

@@ -4,7 +4,7 @@
  */
 import type { z } from 'zod';
 import { parseBoolean, parseNumber } from './scalars.js';
-import { currentName, isArray, isEnum, isObject, isRequiredSecret, metaOf, unwrap } from './settings.js';
+import { isArray, isEnum, isObject, isRequiredSecret, metaOf, schemaKey, unwrap } from './settings.js';
 import { NumberLiteral, parseYaml } from './yaml.js';
 
 export type Tree = Record<string, unknown>;
@@ -84,10 +84,10 @@ function convert(type: z.ZodType, value: unknown, path: readonly string[], conte
 function convertGroup(node: z.ZodObject, given: Tree, path: readonly string[], context: NormalizeContext): Tree {
   const entries: [string, unknown][] = [];
   for (const [key, child] of Object.entries(given)) {
-    const name = currentName(node, key);
+    const name = schemaKey(node, key);
     if (name === undefined) entries.push([key, child]);
     else if (name !== key && child !== undefined && given[name] !== undefined)
-      context.report([...path, name], `${key} is the former name of ${name}; set only ${name}`);
+      context.report([...path, name], `${name} is the former name of ${key}; set only ${key}`);
     else {
       const value = normalize(node.shape[name], child, [...path, name], context);
       if (value !== undefined) entries.push([name, value]);

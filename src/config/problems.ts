@@ -2,6 +2,7 @@
 import type { z } from 'zod';
 import type { Stamps } from './file-changes.js';
 import { redactUrls } from './redact.js';
+import { documentedPath } from './renamed.js';
 import { unitHint } from './scalars.js';
 import { expectedOf, mayHoldSecret, metaOf, schemaAt } from './settings.js';
 
@@ -22,7 +23,11 @@ export class ConfigError extends Error {
     /** The files that were read for the configuration. */
     readonly files: Stamps,
   ) {
-    const redacted = problems.map((problem) => ({ ...problem, text: redactUrls(problem.text) }));
+    const redacted = problems.map(({ path, source, text }) => ({
+      path: documentedPath(path),
+      source,
+      text: redactUrls(text),
+    }));
     super(redacted.map((p) => `  ${p.path || '(configuration)'}: ${p.text} [${p.source}]`).join('\n'));
     this.name = 'ConfigError';
     this.problems = redacted;
@@ -71,8 +76,10 @@ export function fromZod(
     const dotted = path.join('.');
     const { type, unknown } = schemaAt(path);
     const isSecret = mayHoldSecret(type) || [...secretPaths].some((one) => `${dotted}.`.startsWith(`${one}.`));
-    const value = show(at(input, path), isSecret, path.at(-1));
-    const isText = typeof at(input, path) === 'string';
+    const given = at(input, path);
+    const isText = typeof given === 'string';
+    const space = isText && given.includes('\u00a0') ? '; it contains a no-break space (U+00A0)' : '';
+    const value = show(given, isSecret, path.at(-1));
     const isEmpty = issue.code === 'too_small' && isText;
     const isFraction = issue.code === 'invalid_type' && issue.expected === 'int';
     const hint = isText || isFraction ? unitHint(metaOf(type).unit) : '';
@@ -82,7 +89,7 @@ export function fromZod(
     problems.push({
       path: dotted,
       source: sourceOf(dotted),
-      text: `${value} is not allowed, expected ${wanted ?? (unknown ? issue.message : expected)}`,
+      text: `${value} is not allowed, expected ${wanted ?? (unknown ? issue.message : expected)}${space}`,
     });
   }
   return problems;

@@ -109,9 +109,13 @@ const option = z.strictObject({
 const server = z.strictObject({
   port: port('Port of the clients.', 6790),
   bind: text('Address of the clients’ port.', '0.0.0.0'),
-  protocol: z.enum(['websocket', 'socket', 'centrifuge']).default('websocket').meta({
-    doc: 'websocket; socket: raw TCP with a protocol written in Lua; centrifuge: for clients of Centrifugo (docs/centrifugo.md).',
-  }),
+  protocol: z
+    .enum(['websocket', 'socket', 'centrifuge'])
+    .default('websocket')
+    .meta({
+      doc: 'websocket; tcp (formerly socket, which is also accepted): raw TCP with a protocol written in Lua; centrifuge: for clients of Centrifugo (docs/centrifugo.md).',
+      shownAs: { socket: 'tcp' },
+    }),
   entry: text(
     'Lua file with the callbacks, relative to the configuration file’s folder. Empty: the one that ships for the protocol, lua/entry.websocket.lua and so on.',
     '',
@@ -299,7 +303,7 @@ export const schema = z.strictObject({
   historyMetaTtlSeconds,
   presence: presence.prefault({}),
   waitingBytes: integer(
-    'Memory for what waits for all clients of a node together; beyond it those for whom most waits are cut off, whatever onSlow says. And as much again for what clients and back ends have sent of requests and messages that are not whole, or that scripts do not take; beyond it those that began first are refused. 0: a quarter of the memory that the process may use.',
+    'Memory for what waits for all clients of a node together; beyond it those for whom most waits are cut off, regardless of slowConsumerPolicy. And as much again for what clients and back ends have sent of requests and messages that are not whole, or that scripts do not take; beyond it those that began first are refused. 0: a quarter of the memory that the process may use.',
     0,
     0,
     1_099_511_627_776,

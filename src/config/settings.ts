@@ -1,6 +1,7 @@
 /** Reads the schema itself: which settings there are, of what type, with which bounds. For printing, docs and error texts. */
 import type { z } from 'zod';
 import type { SettingDoc } from './fields.js';
+import { DOCUMENTED_NAMES } from './renamed.js';
 import { schema } from './schema.js';
 
 /** One leaf of the configuration; `path` has `0` in the place of list items: `servers.0.port`. */
@@ -31,7 +32,7 @@ export function schemaAt(path: readonly (string | number)[]): {
     const inner = unwrap(node);
     if (isObject(inner)) {
       const next = Object.hasOwn(inner.shape, part) ? inner.shape[part] : undefined;
-      if (!next) return { type: node, node: inner, unknown: String(part), known: Object.keys(inner.shape) };
+      if (!next) return { type: node, node: inner, unknown: String(part), known: documentedNames(inner) };
       node = next;
     } else if (isArray(inner)) {
       if (!/^[0-9]{1,4}$/.test(String(part)))
@@ -48,23 +49,23 @@ export function metaOf(type: z.ZodType): Partial<SettingDoc> {
   return { ...(inner && metaOf(inner)), ...type.meta() };
 }
 
-/** Returns the current and former names of a group's settings. */
-export function namesOf(group: z.ZodObject): string[] {
-  return Object.entries(group.shape).flatMap(([name, type]) => [name, metaOf(type).formerly ?? []].flat());
+/** Returns the names of a group's settings as the reference lists them. */
+export function documentedNames(group: z.ZodObject): string[] {
+  return Object.entries(group.shape).map(([key, type]) => DOCUMENTED.get(type) ?? key);
 }
 
-/** Returns the current name for a current or former one, or undefined if the group has no such setting. */
-export function currentName(group: z.ZodObject, name: string): string | undefined {
+/** Returns the schema's key for either name of a setting, or undefined if the group has no such setting. */
+export function schemaKey(group: z.ZodObject, name: string): string | undefined {
   if (Object.hasOwn(group.shape, name)) return name;
-  return Object.keys(group.shape).find((key) => metaOf(group.shape[key]).formerly === name);
+  return Object.keys(group.shape).find((key) => DOCUMENTED.get(group.shape[key]) === name);
 }
 
-/** Replaces the former names in a path with the current ones. */
-export function currentPath(given: readonly string[]): string[] {
+/** Replaces the documented names in a path with the schema's keys. */
+export function schemaPath(given: readonly string[]): string[] {
   const path: string[] = [];
   for (const part of given) {
     const { node } = schemaAt(path);
-    path.push((isObject(node) && currentName(node, part)) || part);
+    path.push((isObject(node) && schemaKey(node, part)) || part);
   }
   return path;
 }
@@ -95,7 +96,7 @@ export function expectedOf(type: z.ZodType): string {
   if (isNumber(node)) return `${node.format === 'safeint' ? 'integer' : 'number'} ${node.minValue} to ${node.maxValue}`;
   if (isEnum(node)) return `one of ${node.options.map((value) => metaOf(type).shownAs?.[value] ?? value).join(', ')}`;
   if (isArray(node)) return `list of ${expectedOf(node.element as z.ZodType)}`;
-  if (isObject(node)) return `settings ${Object.keys(node.shape).join(', ')}`;
+  if (isObject(node)) return `settings ${documentedNames(node).join(', ')}`;
   if (node.def.type === 'boolean') return 'true or false';
   if (node.def.type === 'union') return 'text, number or true/false';
   return 'text';
@@ -115,6 +116,9 @@ export function isEnum(node: z.ZodType): node is z.ZodEnum {
 }
 
 const AROUND_A_TYPE: readonly string[] = ['default', 'prefault', 'optional'];
+
+/** The documented name of each renamed setting, by its schema node. */
+const DOCUMENTED = new Map([...DOCUMENTED_NAMES].map(([path, name]) => [schemaAt(path.split('.')).type, name]));
 
 /** Takes defaults off: what is left says the type. */
 export function unwrap(type: z.ZodType): z.ZodType {

@@ -15,12 +15,12 @@ export function decodeText(bytes: Buffer): string {
   return text.replace(/^\ufeff+/, '');
 }
 
-/** Returns the content of a secret file without the blank lines around it. Spaces on the secret's own lines are kept. */
+/** Returns the content of a secret file without leading blank lines and trailing white space. */
 export function decodeSecret(bytes: Buffer): string {
   const lines = decodeText(bytes).split(/(?<=\n|\r(?!\n))/);
   const hasText = (line: string) => line.trim() !== '';
   const content = lines.slice(lines.findIndex(hasText), lines.findLastIndex(hasText) + 1);
-  return content.join('').replace(/[\r\n]+$/, '');
+  return content.join('').replace(/[ \t\r\n]+$/, '');
 }
 
 /** Without a byte order mark, the zero byte of the first ASCII character gives the byte order (YAML 1.2, section 5.2). */

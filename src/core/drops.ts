@@ -38,7 +38,7 @@ export const DROPS: Readonly<Record<string, Drop>> = {
     cure: 'Look at that client; raise the bound if bursts are large.',
   },
   slow_consumer_skipped: {
-    what: 'More than `maxBackpressureBytes` would have waited for a client, and a message to it was left out (`onSlow: drop`).',
+    what: 'More than `maxBackpressureBytes` would have waited for a client, and a message to it was left out (`slowConsumerPolicy: drop`).',
     cure: 'Look at that client; raise the bound if bursts are large.',
   },
   subscribe_backlog: {
@@ -50,11 +50,11 @@ export const DROPS: Readonly<Record<string, Drop>> = {
     cure: 'Raise it, or keep fewer messages of each channel (`history.0.size`).',
   },
   waiting_bytes: {
-    what: 'More than `waitingBytes` waited for all clients together; those for whom most waited were cut off.',
+    what: 'More than `maxBufferedBytes` waited for all clients together; those for whom most waited were cut off.',
     cure: 'Look at who does not read, or give the node more memory.',
   },
   unfinished: {
-    what: 'More than `waitingBytes` had come of requests and messages that were not whole, or that scripts did not take; those that had begun first were refused.',
+    what: 'More than `maxBufferedBytes` had come of requests and messages that were not whole, or that scripts did not take; those that had begun first were refused.',
     cure: 'Look at who stops half way, and at what scripts wait for, or give the node more memory.',
   },
   too_many_calls: {

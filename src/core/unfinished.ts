@@ -53,7 +53,7 @@ export class Unfinished {
       this.sum -= bytes;
       if (this.tell) giveUp(this.tell, 'unfinished', { address: sender.remoteAddress, bytes });
       sender.refuseUnfinished(
-        `more than ${this.bound} bytes of unfinished requests came to this node (waitingBytes), and this one had begun first`,
+        `more than ${this.bound} bytes of unfinished requests came to this node (maxBufferedBytes), and this one had begun first`,
       );
     }
   }

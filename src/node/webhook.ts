@@ -104,7 +104,7 @@ export class Webhook {
     const outcome = this.disabled
       ? 'the endpoint is gone and receives no more events until this node restarts'
       : isOver
-        ? 'dropping its events (giveUpSeconds)'
+        ? 'dropping its events (maxRetrySeconds)'
         : 'retrying';
     // Only the origin is logged, because the credentials, path and query may be secret.
     const url = new URL(this.config.url).origin;

@@ -2,6 +2,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import t from 'tap';
 import { CALLS } from '../../src/api/calls.js';
 import { METHODS } from '../../src/api/websocket/api-connection.js';
+import { documentedPath } from '../../src/config/renamed.js';
 import { settings } from '../../src/config/settings.js';
 import { DROPS } from '../../src/core/drops.js';
 import { EVENTS } from '../../src/core/events.js';
@@ -54,7 +55,7 @@ const OTHERS = /^(presence\.(un)?follow|history\.\w+|node\.\w+|logging\.filename
 const METRIC = /\blumesh_(?!version)(\w+)/g;
 
 t.test('settings, metrics, commands and their options are there as the documents name them', async (t) => {
-  const paths = settings().map(({ path }) => path.split('.'));
+  const paths = settings().flatMap(({ path }) => [path, documentedPath(path)].map((name) => name.split('.')));
   const known = new Set(paths.flatMap((parts) => parts.map((_, i) => parts.slice(0, i + 1).join('.'))));
   const sections = new Set(paths.map(([section]) => section));
   const program = readFileSync(new URL('../../src/cli/program.ts', import.meta.url), 'utf8');

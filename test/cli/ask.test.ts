@@ -158,7 +158,8 @@ t.test('top shows the rates of nodes and channels, and the links', async (t) => 
   const load = (async () => {
     while (going) await published('busy', 'x');
   })();
-  const channelsOf = async () => (await printed((print) => top({ ...second, every: 1, once: true }, print))).join('\n');
+  const channelsOf = async () =>
+    (await printed((print) => top({ ...second, interval: 1, once: true }, print))).join('\n');
   let text = '';
   // Channels are counted from the first look on, and told when a window of two seconds is over.
   while (!text.includes('busy')) text = await channelsOf();
@@ -166,7 +167,7 @@ t.test('top shows the rates of nodes and channels, and the links', async (t) => 
   await load;
   t.match(text, /^NODE +STATE .*\nnode-1 +alive +1 +0 +[1-9].*\nnode-2 +alive +0 +[1-9]/);
   t.match(text, /\nBUSIEST CHANNELS +PUBLISHES\/S +DELIVERIES\/S\nbusy +[1-9]/);
-  const [json] = await printed((print) => top({ ...second, every: 1, json: true }, print));
+  const [json] = await printed((print) => top({ ...second, interval: 1, json: true }, print));
   t.match(JSON.parse(json), { nodes: [{ nodeId: 'node-1' }, { nodeId: 'node-2' }], channels: [], links: [{}, {}] });
   t.match(text, /\nSLOWEST LINKS .*\n(node-1 → node-2|node-2 → node-1) +\d+\.\d ms/);
   client.close();
@@ -188,11 +189,11 @@ t.test('channels and connections are listed, page by page or all, and can be clo
   t.same(await printed((print) => channels(page, 'list:', print)), ['No channels.']);
   await t.rejects(
     connections({ ...page, close: true }, () => {}),
-    { code: 2, message: /--id, --of/ },
+    { code: 2, message: /--id, --user-id/ },
   );
-  // As --of ann --channel "$CHANNEL" has it where that variable is not set.
+  // As --user-id ann --channel "$CHANNEL" has it where that variable is not set.
   await t.rejects(
-    connections({ ...page, close: true, of: 'ann', channel: '' }, () => {}),
+    connections({ ...page, close: true, userId: 'ann', channel: '' }, () => {}),
     { code: 2, message: /is empty/ },
   );
 });

@@ -53,7 +53,9 @@ t.test('wrong usage ends with 2 and says what is known', async (t) => {
 t.test('of two wishes that contradict each other none is passed over in silence', async (t) => {
   t.match(await runHere(t, 'start', 'a.yaml', '--config', 'b.yaml'), { code: 2, err: /a\.yaml, or --config b\.yaml/ });
   for (const [command, ...options] of [
-    ['connections', '--of', 'ann', '--close', '--limit', '5'],
+    ['connections', '--of', 'ann', '--user-id', 'ann'],
+    ['top', '--every', '1', '--interval', '1'],
+    ['connections', '--user-id', 'ann', '--close', '--limit', '5'],
     ['connections', '--of', 'ann', '--close', '--after', '7'],
     ['members', '--cacert', 'ca.pem', '--insecure'],
     ['sim', '--seed', '5', '--seeds', '10'],
@@ -68,7 +70,7 @@ t.test('a broken configuration ends with 2, every problem named, and nothing sta
   for (const { code, err } of [await runHere(t, 'config', 'check', file), lumesh('start', file)]) {
     t.equal(code, 2);
     t.match(err, /cluster\.port: 70000 is not allowed, expected integer 0 to 65535/);
-    t.match(err, /servers\.0\.onSlow: "wait" is not allowed, expected one of close, drop/);
+    t.match(err, /servers\.0\.slowConsumerPolicy: "wait" is not allowed, expected one of close, drop/);
   }
 });
 
@@ -96,7 +98,7 @@ t.test('config print shows value and source of every setting, and no secret', as
     rows.find((row) => row.path === 'cluster.port'),
     { value: 6788, source: 'default' },
   );
-  t.ok(rows.find((row) => row.path === 'waitingBytes')?.here, 'also what follows from the memory there is');
+  t.ok(rows.find((row) => row.path === 'maxBufferedBytes')?.here, 'also what follows from the memory there is');
   t.notMatch(out, /hunter2/);
 });
 

@@ -35,7 +35,7 @@ t.test('a restart is needed for what the schema does not call live, and each set
       config.lua.redis = [];
       config.cluster.seeds = ['a:1'];
     }),
-    ['cluster.seeds', 'cluster.ring.replicas', 'servers.0.options', 'servers.0.onSlow', 'lua.redis'],
+    ['cluster.seeds', 'cluster.ring.replicas', 'servers.0.options', 'servers.0.slowConsumerPolicy', 'lua.redis'],
   );
 });
 

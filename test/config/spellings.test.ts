@@ -84,6 +84,7 @@ t.test('loadConfig: an ambiguous or invalid value is refused with its cause', as
     [option('token_hmac_secret', ref('JWT_SECRET')), /^[^\n]*variable JWT_SECRET is not set[^\n]*$/],
     [{ yaml: option('token_hmac_secret', ref('JWT_SECRET')), env: { JWT_SECRET: '' } }, /JWT_SECRET is not set/],
     [`node: { id: "${ref('NAME:?required')}" }`, /unsupported variable reference/],
+    ['node:\n  id:\u00a0a', /contains a no-break space/],
     ['cluster:\n  secret: !abc\n', /at line 2, .*quotes/],
     ['cluster:\n  secret: &abc\n', /at line 2, .*quotes/],
     ['cluster: &a { ring: *a }', /at line 1, .*alias/],
@@ -126,7 +127,7 @@ t.test('secret files: the encoding and surrounding blank lines are not part of t
   };
   for (const content of ['a é\n\n', '\na é\r\n \r\n', 'a é\r', utf16('\ufeffa é\r\n'), utf16('a é').swap16()])
     t.equal(read(content), 'a é');
-  t.equal(read('one\n\ntwo \n'), 'one\n\ntwo ');
+  t.equal(read('one\n\ntwo \n'), 'one\n\ntwo');
   t.throws(() => read('\n\n'), { message: /it is empty/ });
   t.throws(() => read(Buffer.from('caf\xe9', 'latin1')), {
     message: /secret cannot be read: line 1 is not valid UTF-8/,

@@ -102,7 +102,7 @@ t.test('the first node of a cold start may be told that it is, and no other may 
   const never = await joiningNode('never', { cluster: { beginAlone: 'never' } }, quietLog(), names);
   t.teardown(() => never.close());
   await until(() => never.mesh.notReadyReasons().length > 0);
-  t.match((await readiness(never)).reasons, /no other node was met yet \(cluster\.beginAlone is never\)/);
+  t.match((await readiness(never)).reasons, /no other node was met yet \(cluster\.bootstrap is never\)/);
   const seeds = [never.addresses.peers];
   const second = await startNode('second', { cluster: { beginAlone: 'never', seeds } });
   t.teardown(() => second.close());

@@ -1,7 +1,7 @@
 {{/* The pod of a node. ../../kubernetes/lumesh.yaml is the same without Helm, and says why each line is there. */}}
 {{- define "lumesh.pod" -}}
 {{- $secure := dig "api" "tls" "cert" "" .Values.config }}
-terminationGracePeriodSeconds: {{ add .Values.config.acceptWhileDrainingSeconds .Values.config.drainSeconds (dig "lua" "farewellSeconds" 5 .Values.config) 30 }}
+terminationGracePeriodSeconds: {{ add .Values.config.acceptWhileDrainingSeconds .Values.config.drainSeconds (dig "lua" "shutdownGraceSeconds" (dig "lua" "farewellSeconds" 5 .Values.config) .Values.config) 30 }}
 enableServiceLinks: false
 automountServiceAccountToken: false
 securityContext:

@@ -179,7 +179,7 @@ export class RequestParser {
     if (this.headBytes <= this.maxHeadBytes) return false;
     this.fault = {
       kind: 'limit',
-      text: `the head of a request may have at most ${this.maxHeadBytes} bytes (api.http.maxHeadBytes)`,
+      text: `the head of a request may have at most ${this.maxHeadBytes} bytes (api.http.maxHeaderBytes)`,
     };
     return true;
   }

@@ -182,7 +182,7 @@ export class JoinGate {
   /** A node begins alone without seeds, or when every one of them was asked for a while and nobody was there. */
   private *aloneReasons(): Generator<string, void> {
     const { seeds } = this.roles;
-    if (this.limits.beginAlone === 'never') yield 'no other node was met yet (cluster.beginAlone is never)';
+    if (this.limits.beginAlone === 'never') yield 'no other node was met yet (cluster.bootstrap is never)';
     yield* this.doubts();
     for (const address of seeds.addresses()) {
       const answer = this.answers.get(address) ?? UNASKED;

@@ -1,0 +1,50 @@
+/**
+ * Settings that are documented under a new name. The schema and the `Config` type keep the name of release 0.1.0, and every source
+ * accepts either name. Whatever shows a setting to the user calls `documentedPath`.
+ */
+import type { Config } from './schema.js';
+
+/** The documented name of each setting, by its path in the schema. `0` stands for any list item. */
+export const DOCUMENTED_NAMES: ReadonlyMap<string, string> = new Map([
+  ['waitingBytes', 'maxBufferedBytes'],
+  ['cluster.beginAlone', 'bootstrap'],
+  ['lua.farewellSeconds', 'shutdownGraceSeconds'],
+  ['presence.listed', 'maxListSize'],
+  ['presence.changesUpTo', 'maxMembersForEvents'],
+  ['presence.webhooks.0.giveUpSeconds', 'maxRetrySeconds'],
+  ['api.http.maxHeadBytes', 'maxHeaderBytes'],
+  ['api.http.requestSeconds', 'requestTimeoutSeconds'],
+  ['servers.0.onSlow', 'slowConsumerPolicy'],
+]);
+
+/** Returns `servers.2.slowConsumerPolicy` for `servers.2.onSlow`, and other paths unchanged. */
+export function documentedPath(path: string): string {
+  const name = DOCUMENTED_NAMES.get(path.replace(/\.\d+\./g, '.0.'));
+  return name === undefined ? path : path.replace(/[^.]+$/, name);
+}
+
+/** The same shape with every part optional, down to list items; undefined is as good as left out. */
+export type DeepPartial<T> = T extends readonly (infer Item)[]
+  ? DeepPartial<Item>[]
+  : T extends object
+    ? { [K in keyof T]?: DeepPartial<T[K]> | undefined }
+    : T;
+
+/** The settings of `createNode`. Every part is optional, and a renamed setting may be given under either name, but not both. */
+export type Settings = DeepPartial<
+  Omit<Config, 'servers' | 'presence'> & {
+    maxBufferedBytes: number;
+    cluster: { bootstrap: Config['cluster']['beginAlone'] };
+    lua: { shutdownGraceSeconds: number };
+    api: { http: { maxHeaderBytes: number; requestTimeoutSeconds: number } };
+    servers: (Omit<Config['servers'][number], 'protocol'> & {
+      protocol: Config['servers'][number]['protocol'] | 'tcp';
+      slowConsumerPolicy: Config['servers'][number]['onSlow'];
+    })[];
+    presence: Omit<Config['presence'], 'webhooks'> & {
+      maxListSize: number;
+      maxMembersForEvents: number;
+      webhooks: (Config['presence']['webhooks'][number] & { maxRetrySeconds: number })[];
+    };
+  }
+>;
