@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { createServer, get, type ServerResponse } from 'node:http';
 import { createRequire } from 'node:module';
-import type { AddressInfo } from 'node:net';
+import { type AddressInfo, connect } from 'node:net';
 import { createInterface } from 'node:readline';
 import { buildSync } from 'esbuild';
 import { EventSource } from 'eventsource';
@@ -14,6 +14,7 @@ import { Arrivals } from '../../arrivals.js';
 import { browserPath, startBrowser } from '../../console/browser.js';
 import { embeddedNode } from '../../library/embedded.js';
 import { missing } from '../../missing.js';
+import { turn } from '../harness.js';
 
 const node = await embeddedNode(t, {
   history: [{ channels: ['room.*'], size: 10 }],
@@ -61,6 +62,21 @@ t.test('SSE: eventsource resumes before its first message', (t) =>
     source.onmessage = ({ data }) => report(data);
   }),
 );
+
+t.test('SSE: a long URL with a long Last-Event-ID is accepted when it arrives in pieces', async (t) => {
+  const [host, port] = node.addresses.clients[0].split(':');
+  const socket = connect({ host, port: Number(port), noDelay: true });
+  t.teardown(() => socket.destroy());
+  const answered = once(socket, 'data');
+  await once(socket, 'connect');
+  const filler = 'x'.repeat(16_000);
+  const head = `GET /sse?channel=a&padding=${filler} HTTP/1.1\r\nHost: ${host}\r\nLast-Event-ID: ${filler}\r\n\r\n`;
+  for (let at = 0; at < head.length; at += 4000) {
+    socket.write(head.slice(at, at + 4000));
+    await turn();
+  }
+  t.match(String((await answered)[0]), /^HTTP\/1.1 200/);
+});
 
 const HTTPX_READER = `
 import sys, httpx, httpx_sse
