@@ -2,6 +2,7 @@
  * Histories seen from outside: at every moment one sequencer at work among nodes that exchanged SYNC, and bounds; at rest, equal
  * copies at the keepers and nowhere else, every client at the top, and what was accepted where it was said to be.
  */
+import { positionAt } from '../../core/history/position.js';
 import { DEFAULTS, type Tuning } from '../../core/mesh-options.js';
 import type { HistoryLoad } from '../clients/history-load.js';
 import type { Cluster } from '../world/cluster.js';
@@ -135,7 +136,8 @@ export class HistoryWatch {
           this.load.book.place(new DataView(data.buffer, data.byteOffset).getUint32(0), channel, position!);
       });
       const { size } = this.load.shape;
-      lead.mesh.history(channel, { since: { epoch: '', offset: 0 }, limit: 10_000 }, (outcome) => {
+      const { lineage, first } = lead.mesh.explainHistory(channel)!.copy!;
+      lead.mesh.history(channel, { since: positionAt(lineage, first - 1), limit: 10_000 }, (outcome) => {
         if (outcome.ok && outcome.messages.length > size)
           this.ledger.breach('readers see at most size', `${outcome.messages.length} messages, size ${size}`, channel);
       });
