@@ -11,6 +11,7 @@ import { invalid, type Operations } from '../operations.js';
 import type { Request as HttpRequest, Reply } from '../server/request.js';
 import type { Fault } from '../server/request-parser.js';
 import { Exchange, errorReply } from './exchange.js';
+import { PUBLISH_PATH, publishBody } from './publish-route.js';
 import type { Routes, Serve } from './routes.js';
 
 export interface HttpShell {
@@ -20,6 +21,7 @@ export interface HttpShell {
 }
 
 export function routeCalls(routes: Routes, shell: HttpShell): void {
+  routes.add(PUBLISH_PATH, 'POST', (exchange) => publish(shell, exchange));
   for (const call of CALLS) {
     if (call.http === null) continue;
     const { verb, path } = call.http;
@@ -62,6 +64,18 @@ export function faulty(gate: AccessGate, fault: Fault | null): Reply {
 function post(shell: HttpShell, call: Call, exchange: Exchange): void {
   const identify = (known: (caller: Caller) => void): void => exchange.admit(call.role, known);
   exchange.receive(shell.maxBodyBytes, identify, (_, text) => runText(shell, call, exchange, text));
+}
+
+function publish(shell: HttpShell, exchange: Exchange): void {
+  const identify = (known: (caller: Caller) => void): void => exchange.admit('write', known);
+  exchange.receive(shell.maxBodyBytes, identify, (_, body) => {
+    try {
+      const operations = shell.operations.of(() => exchange.request.header('traceparent'));
+      publishBody(operations, body, (error, json) => (error === null ? exchange.json(json) : exchange.refuse(error)));
+    } catch (error) {
+      exchange.refuse(shell.gate.bug(error));
+    }
+  });
 }
 
 function runText(shell: HttpShell, call: Call, exchange: Exchange, text: string): void {

@@ -29,8 +29,7 @@ const wait: Schema = {
 
 const key: Schema = {
   type: ['string', 'null'],
-  description:
-    'Idempotency key, 1 to 255 bytes: on a channel with history a second publish with it is not delivered again.',
+  description: 'Idempotency key of 1 to 255 bytes. A repeated publish with the same key is not delivered again.',
 };
 
 const closeCode: Schema = {
@@ -74,6 +73,30 @@ export const QUERIES: Readonly<Record<string, Readonly<Record<string, Schema>>>>
   events: { limit: page.limit },
 };
 
+export const PUBLISH_REQUEST: Schema = {
+  ...object(
+    {
+      channel: CHANNEL,
+      data: { description: 'A string is delivered as its text. Any other JSON value is delivered exactly as written.' },
+      idempotencyKey: key,
+    },
+    ['channel', 'data'],
+  ),
+  additionalProperties: false,
+};
+
+export const PUBLISH_RESPONSE: Schema = object({
+  delivered: count(
+    'Number of subscribers that the message was sent to. It is a lower bound if `unconfirmed` is not empty.',
+  ),
+  failed: count('Number of subscribers that the message could not be sent to.'),
+  unconfirmed: { type: 'array', items: { type: 'string' }, description: 'Nodes that did not confirm in time.' },
+  position: {
+    type: ['string', 'null'],
+    description: 'Position of the message, or null if the channel has no history.',
+  },
+});
+
 export const REQUESTS: Readonly<Record<string, Schema>> = {
   'mesh.publish': object({ c: CHANNEL, ...payload, a: wait, k: key }, ['c', 'd']),
   'mesh.broadcast': object(
@@ -87,6 +110,7 @@ export const REQUESTS: Readonly<Record<string, Schema>> = {
       f: { enum: [...CONNECTION_CALLS], description: 'The function of the connection.' },
       a: {
         type: 'array',
+        items: {},
         description: 'Its arguments: [key, value], [object], [channel, …], [channel, …], [code, reason].',
       },
     },
@@ -115,11 +139,15 @@ const counts = object(
     u: { type: 'array', items: { type: 'string' }, description: 'Nodes that did not confirm in time.' },
     o: count('On a channel with history: the offset of the message.'),
     ep: text('On a channel with history: the epoch of its position.'),
-    a: { const: false, description: 'There when the request said "a":false: the counts were not awaited.' },
+    a: {
+      type: 'boolean',
+      enum: [false],
+      description: 'There when the request said "a":false: the counts were not awaited.',
+    },
   },
   ['s', 'f'],
 );
-const success = object({ s: { const: true } });
+const success = object({ s: { type: 'boolean', enum: [true] } });
 
 const position = text('A position, for `since`. Hand it back as it is.');
 const kept = object(

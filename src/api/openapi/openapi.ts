@@ -1,11 +1,22 @@
 /** The OpenAPI 3.1 description of the HTTP API, made from the list of calls, their schemas and the error table. */
 import { ERRORS } from '../../errors.js';
 import { CALLS, type Call } from '../calls.js';
+import { PUBLISH_PATH } from '../http/publish-route.js';
 import { CHANNEL } from './json-schema.js';
-import { ERROR_ENVELOPE, EXAMPLES, QUERIES, READINESS, REQUESTS, RESULTS, resultEnvelope } from './openapi-schemas.js';
+import {
+  ERROR_ENVELOPE,
+  EXAMPLES,
+  PUBLISH_REQUEST,
+  PUBLISH_RESPONSE,
+  QUERIES,
+  READINESS,
+  REQUESTS,
+  RESULTS,
+  resultEnvelope,
+} from './openapi-schemas.js';
 
 const SUMMARIES: Readonly<Record<string, string>> = {
-  'mesh.publish': 'Publish to a channel, on all nodes.',
+  'mesh.publish': 'Publish to a channel, in the CONNMIX request format.',
   'mesh.broadcast': 'Publish the same data to several channels.',
   'mesh.send': 'Send to one client, on whichever node it is.',
   'conn.call': 'Call a function of one connection, on whichever node it is.',
@@ -26,7 +37,7 @@ const SUMMARIES: Readonly<Record<string, string>> = {
 };
 
 export function openApi(version: string): object {
-  const paths: Record<string, object> = {};
+  const paths: Record<string, object> = { [PUBLISH_PATH]: { post: publishOperation() } };
   for (const call of CALLS) {
     if (call.http === null) continue;
     paths[call.http.path.replace('*', '{channel}')] = { [call.http.verb.toLowerCase()]: operation(call) };
@@ -48,7 +59,21 @@ export function openApi(version: string): object {
         basic: { type: 'http', scheme: 'basic' },
         bearer: { type: 'http', scheme: 'bearer', description: 'The token is name:password.' },
       },
-      schemas: { Error: ERROR_ENVELOPE },
+      schemas: { Error: ERROR_ENVELOPE, PublishRequest: PUBLISH_REQUEST, PublishResponse: PUBLISH_RESPONSE },
+    },
+  };
+}
+
+function publishOperation(): object {
+  const example = { channel: 'user:1001', data: { text: 'Hello' } };
+  return {
+    operationId: 'publish',
+    summary: 'Publish a message to a channel.',
+    description: 'Needs the role "write".',
+    requestBody: body({ $ref: '#/components/schemas/PublishRequest' }, example),
+    responses: {
+      200: { description: 'The message was published.', ...content({ $ref: '#/components/schemas/PublishResponse' }) },
+      ...errorResponses(),
     },
   };
 }
@@ -89,7 +114,7 @@ function operatorPaths(): Record<string, object> {
   const metrics = { description: 'Prometheus text format.', content: { 'text/plain': { schema: { type: 'string' } } } };
   const alive = {
     description: 'It lives.',
-    ...content({ type: 'object', properties: { alive: { const: true } }, required: ['alive'] }),
+    ...content({ type: 'object', properties: { alive: { type: 'boolean', enum: [true] } }, required: ['alive'] }),
   };
   return {
     '/healthz': page('healthz', 'Whether the process lives.', { 200: alive }),

@@ -68,6 +68,7 @@ t.test('the document is OpenAPI 3.1 and describes every path once, with a summar
   t.same(
     operations.map(({ verb, path }) => `${verb} ${path}`),
     [
+      'POST /v1/publish',
       'POST /v1/mesh/publish',
       'POST /v1/mesh/send',
       'POST /v1/conn/call',
@@ -135,4 +136,18 @@ t.test('a node that is not ready answers as documented', async (t) => {
   for (const entry of operations.filter(({ path }) => path === '/readyz' || path === '/v1/mesh/publish')) {
     t.equal(await ask(entry, entry.operation.requestBody?.content?.['application/json'].example, entry.path), 503);
   }
+});
+
+t.test('OpenAPI: every array schema has items', async (t) => {
+  const { document } = await documented(t);
+  const arrays: object[] = [];
+  JSON.stringify(document, (_, value) => {
+    if ([value?.type].flat().includes('array')) arrays.push(value);
+    return value;
+  });
+  t.ok(arrays.length > 10);
+  t.strictSame(
+    arrays.filter((schema) => !('items' in schema)),
+    [],
+  );
 });

@@ -1,0 +1,69 @@
+/** `POST /v1/publish`: publishes one text or JSON message, with full field names in the request and the response. */
+import { channelProblem } from '../../core/channel.js';
+import { formatPosition } from '../../core/history/position.js';
+import { keyProblem } from '../../core/history/question.js';
+import type { PublishResult } from '../../core/message.js';
+import { type Answer, requestOfText } from '../calls.js';
+import { excerpt, type Params } from '../json.js';
+import { invalid, type Operations } from '../operations.js';
+
+export const PUBLISH_PATH = '/v1/publish';
+const FIELDS: readonly string[] = ['channel', 'data', 'idempotencyKey'];
+
+/** Validates the request body and publishes it. `answer` receives the complete response body. */
+export function publishBody(operations: Operations, body: string, answer: Answer): void {
+  const params = requestOfText(body)?.params;
+  if (params === undefined) return answer(invalid('the body must be a JSON object'), '');
+  const problem = requestProblem(params);
+  if (problem !== null) return answer(invalid(problem), '');
+  const { channel, data, idempotencyKey } = params;
+  // Serializing the parsed value again would round large integers, so the source text is published instead.
+  const payload = Buffer.from(typeof data === 'string' ? data : memberSource(body, 'data'));
+  operations.publish(
+    channel,
+    payload,
+    false,
+    true,
+    (error, result) => answer(error, resultJson(result)),
+    idempotencyKey,
+  );
+}
+
+function requestProblem(params: Params): string | null {
+  const unknown = Object.keys(params).find((name) => !FIELDS.includes(name));
+  if (unknown !== undefined) return `unknown field ${excerpt(unknown)}; the fields are ${FIELDS.join(', ')}`;
+  const { channel, data, idempotencyKey } = params;
+  if (channel === undefined) return 'channel is missing; expected a string';
+  if (data === undefined) return 'data is missing; expected a string or any other JSON value';
+  if (typeof data === 'string' && !data.isWellFormed()) return 'data must not contain an unpaired surrogate';
+  return channelProblem(channel) ?? keyProblem(idempotencyKey, 'idempotencyKey');
+}
+
+function resultJson({ success, fail, unconfirmed, position }: PublishResult): string {
+  const at = position === undefined ? null : formatPosition(position);
+  return JSON.stringify({ delivered: success, failed: fail, unconfirmed, position: at });
+}
+
+/** Returns the source text of a top-level member of a valid JSON object. As in `JSON.parse`, the last duplicate wins. */
+function memberSource(json: string, name: string): string {
+  let source = '';
+  let depth = 0;
+  let keyStart = 0;
+  let valueStart = 0;
+  for (let at = 0; at < json.length; at++) {
+    const char = json[at];
+    if (char === '"') {
+      for (at++; json[at] !== '"'; at++) if (json[at] === '\\') at++;
+    } else if (char === '{' || char === '[') {
+      if (++depth === 1) keyStart = at + 1;
+    } else if (depth > 1) {
+      if (char === '}' || char === ']') depth--;
+    } else if (char === ':') {
+      valueStart = at + 1;
+    } else if (char === ',' || char === '}') {
+      if (JSON.parse(json.slice(keyStart, valueStart - 1)) === name) source = json.slice(valueStart, at).trim();
+      keyStart = at + 1;
+    }
+  }
+  return source;
+}
