@@ -8,6 +8,7 @@ import {
   type Context,
   isSpanContextValid,
   ROOT_CONTEXT,
+  type Span,
   SpanKind,
   SpanStatusCode,
   TraceFlags,
@@ -36,6 +37,17 @@ export interface Published {
   readonly bytes: number;
 }
 
+interface SpanFailure {
+  /** The value of `error.type`, which the OpenTelemetry conventions require to have low cardinality. */
+  readonly type: 'refused' | 'not_stored' | 'unconfirmed';
+  readonly message: string;
+}
+
+function markFailed(span: Span, { type, message }: SpanFailure): void {
+  span.setAttribute('error.type', type);
+  span.setStatus({ code: SpanStatusCode.ERROR, message });
+}
+
 /** One publish, from now until its counts are there. */
 export class PublishSpan {
   private readonly tracer: Tracer = trace.getTracer('lumesh', version);
@@ -50,8 +62,11 @@ export class PublishSpan {
 
   /** `steps`: the way that it took. */
   counted(steps: readonly Step[], { success, fail, unconfirmed, problem }: PublishResult): void {
-    const silent = unconfirmed.length > 0 ? `no answer from ${unconfirmed.join(', ')}` : undefined;
-    const own = this.tell({ 'lumesh.success': success, 'lumesh.fail': fail }, problem ?? silent);
+    let failure: SpanFailure | undefined;
+    if (problem !== undefined) failure = { type: 'not_stored', message: problem };
+    else if (unconfirmed.length > 0)
+      failure = { type: 'unconfirmed', message: `no answer from ${unconfirmed.join(', ')}` };
+    const own = this.tell({ 'lumesh.success': success, 'lumesh.fail': fail }, failure);
     const sent = new Map<string | null, number>();
     for (const { ms, what, node, success, fail } of steps) {
       if (what === 'asked' || what === 'sent') sent.set(node, ms);
@@ -61,18 +76,18 @@ export class PublishSpan {
         const start = { startTime: this.began + (sent.get(node) ?? 0), attributes };
         const span = this.tracer.startSpan(name, start, own);
         if (node !== null) span.setAttribute('lumesh.node', node);
-        if (what === 'silent') span.setStatus({ code: SpanStatusCode.ERROR, message: 'no answer' });
+        if (what === 'silent') markFailed(span, { type: 'unconfirmed', message: 'no answer' });
         span.end(this.began + ms);
       }
     }
   }
 
   refused(why: string): void {
-    this.tell({}, why);
+    this.tell({}, { type: 'refused', message: why });
   }
 
   /** The whole of it; returns what its parts belong to. */
-  private tell(counts: Attributes, problem: string | undefined): Context {
+  private tell(counts: Attributes, failure: SpanFailure | undefined): Context {
     const attributes = {
       'messaging.system': 'lumesh',
       'messaging.operation.name': 'publish',
@@ -83,7 +98,7 @@ export class PublishSpan {
     };
     const options = { kind: SpanKind.PRODUCER, startTime: this.began, attributes };
     const span = this.tracer.startSpan('publish', options, this.caller);
-    if (problem !== undefined) span.setStatus({ code: SpanStatusCode.ERROR, message: problem });
+    if (failure !== undefined) markFailed(span, failure);
     span.end(this.began + performance.now() - this.since);
     return trace.setSpan(this.caller, span);
   }

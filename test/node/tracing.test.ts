@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 import grpc from '@grpc/grpc-js';
-import { trace } from '@opentelemetry/api';
+import { SpanStatusCode, trace } from '@opentelemetry/api';
 import {
   BasicTracerProvider,
   InMemorySpanExporter,
@@ -11,6 +11,7 @@ import {
   SimpleSpanProcessor,
 } from '@opentelemetry/sdk-trace-base';
 import t from 'tap';
+import { callerOf, PublishSpan } from '../../src/ops/spans.js';
 import { lumeshClient, publishStream } from '../api/grpc/lumesh-client.js';
 import { Client, luaFolder, startMesh, startNode } from './cluster.js';
 
@@ -151,3 +152,30 @@ t.test(
     t.same(seen(), []);
   },
 );
+
+t.test('PublishSpan: every failed span has error.type', async (t) => {
+  const span = () => new PublishSpan(callerOf(parent('01'))!, { channel: 'news', bytes: 1 });
+  const counts = { success: 0, fail: 0, unconfirmed: [] };
+  seen();
+  span().counted([], counts);
+  span().refused('not ready');
+  span().counted([], { ...counts, problem: 'no leader' });
+  span().counted([{ ms: 1, what: 'silent', node: 'node-2', success: 0, fail: 0 }], {
+    ...counts,
+    unconfirmed: ['node-2'],
+  });
+  t.strictSame(
+    seen().map(({ name, status, attributes }) => [
+      name,
+      status.code === SpanStatusCode.ERROR,
+      attributes['error.type'],
+    ]),
+    [
+      ['publish', false, undefined],
+      ['publish', true, 'refused'],
+      ['publish', true, 'not_stored'],
+      ['publish', true, 'unconfirmed'],
+      ['deliver', true, 'unconfirmed'],
+    ],
+  );
+});
