@@ -7,6 +7,7 @@
  */
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 import type { AccessConfig } from '../../config/schema.js';
+import { remember } from '../../core/remember.js';
 import { MeshError } from '../../errors.js';
 import { textOfHead } from '../../wire/texts.js';
 import { Brake } from './brake.js';
@@ -58,6 +59,11 @@ export class Access {
   private metricsNeedLogin = false;
   /** Logins that were right: address, name and keyed hash. */
   private readonly remembered = new Map<string, User>();
+  /**
+   * Keyed hashes of logins that failed. Repeating one is not a new guess, so it is refused without a delay. Otherwise a client
+   * that retries a wrong password would time out instead of seeing the error.
+   */
+  private rejected = new Map<string, true>();
   private readonly key = randomBytes(32);
   private readonly brake: Brake;
   /** Who waits for a check that is under way: many connections of one back end often come at once. */
@@ -78,6 +84,7 @@ export class Access {
   reload(config: AccessConfig): void {
     this.metricsNeedLogin = config.metrics === 'users';
     this.remembered.clear();
+    this.rejected = new Map();
     this.users = new Map();
     for (const { username: name, roles, host, password, passwordHash } of config.users) {
       const digest = passwordHash === '' ? this.digest(password) : null;
@@ -150,6 +157,9 @@ export class Access {
     const place = `${countedAs(address)} ${counted.slice(0, MAX_NAME)}`;
     const login = `${place} ${digest.toString('base64')}`;
     if (user !== undefined && this.remembered.get(login) === user) return done(null, user);
+    // A reload replaces the map, so a check that is still running cannot record an outdated result.
+    const rejected = this.rejected;
+    const attempt = this.digest(JSON.stringify([address, name, password])).toString('base64');
     const told = (outcome: Outcome): void => {
       if (outcome === 'busy') return done(new MeshError('overloaded', 'too many logins are being checked', 1), ANYBODY);
       if (outcome === 'right' && user !== undefined && this.users.get(name) === user) {
@@ -157,9 +167,11 @@ export class Access {
         this.remember(login, user);
         return done(null, user);
       }
+      remember(rejected, attempt, true, MAX_REMEMBERED);
       this.wrong(name.slice(0, MAX_NAME), address);
       done(new MeshError('not_authorised', `wrong name or password, or not allowed from ${address}`), ANYBODY);
     };
+    if (rejected.has(attempt)) return told('wrong');
     const delay = this.brake.delayMs(place);
     if (delay === null) {
       const text = `too many wrong logins of ${name.slice(0, MAX_NAME)} from this address`;

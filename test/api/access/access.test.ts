@@ -282,3 +282,19 @@ t.test(
     t.same(outcomes, ['in']);
   },
 );
+
+t.test('Access: a repeated wrong password is refused at once and does not delay the right one', async (t) => {
+  for (const secret of [{ password: 'b' }, { passwordHash: hashOf('b') }]) {
+    const address = logins({ username: 'a', ...secret });
+    for (let retry = 0; retry < 20; retry++) t.equal(await address.try('a:typo'), 'not_authorised');
+    t.equal(await address.try('a:b'), 'in');
+    t.equal(address.waiting(), 0);
+  }
+});
+
+t.test('Access: a refused password is accepted once a reload makes it valid', async (t) => {
+  const { api, post } = await live(t, { users: [{ username: 'a', password: 'old' }] });
+  t.equal((await post('/v1/mesh/publish', MESSAGE, basic('a:new'))).status, 401);
+  api.reloadAccess(accessOf({ users: [{ username: 'a', password: 'new' }] }));
+  t.equal((await post('/v1/mesh/publish', MESSAGE, basic('a:new'))).status, 200);
+});
