@@ -39,7 +39,19 @@ function parse(folder: string, extension: string): Source[] {
 const src = sources('src');
 
 /** What each part of src/ may import of the others; a part may always import itself. */
-const SHELL = ['core', 'wire', 'errors', 'config', 'net', 'tokens', 'access', 'regularly', 'in-steps', 'shipped'];
+const SHELL = [
+  'core',
+  'flow-control',
+  'wire',
+  'errors',
+  'config',
+  'net',
+  'tokens',
+  'access',
+  'regularly',
+  'in-steps',
+  'shipped',
+];
 const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   main: ['cli'],
   index: ['node', 'core', 'config', 'errors', 'api'],
@@ -66,6 +78,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   wire: ['core', 'errors', 'shipped'],
   config: ['errors', 'net', 'regularly'],
   errors: [],
+  'flow-control': ['core'],
   net: ['errors'],
   tokens: ['core'],
   access: ['core', 'config', 'errors', 'tokens'],

@@ -6,6 +6,7 @@ import type { AccessConfig, ApiConfig } from '../config/schema.js';
 import { giveUp } from '../core/drops.js';
 import type { Outflow } from '../core/ports.js';
 import type { Unfinished } from '../core/unfinished.js';
+import type { SharedBudget } from '../flow-control/outbound-budget.js';
 import { AccessGate, type Transport } from './access/access-gate.js';
 import { Clients } from './access/clients.js';
 import { type ApiDoor, type Entrance, entranceOf } from './entrance.js';
@@ -32,6 +33,8 @@ export interface ApiOptions {
   readonly queue: Queue;
   /** Back ends that publish wait for it; without one they never do. */
   readonly outflow?: Outflow;
+  /** The node-wide limit of send buffers (`waitingBytes`). Without it, only the per-connection limit applies. */
+  readonly outbound?: SharedBudget;
   /** Bounds requests that have not come whole; nothing does when left out. */
   readonly unfinished?: Unfinished;
   /** The console's files; none when left out. */
@@ -73,6 +76,8 @@ export interface Api {
   close(): Promise<void>;
 }
 
+const UNLIMITED: SharedBudget = { track: () => {}, gave: () => {} };
+
 /** A publish waits two seconds for its counts. */
 const CLOSE_MS = 2500;
 
@@ -85,7 +90,8 @@ export async function createApi(options: ApiOptions): Promise<Api> {
   const gate = new AccessGate(api, access, backplane, now, clients);
   const operations = new Operations(backplane);
   const shares = new FairShares(now, options.outflow, options.unfinished);
-  const parts = { gate, operations, backplane, limits: api, shares, now };
+  const outbound = options.outbound ?? UNLIMITED;
+  const parts = { outbound, gate, operations, backplane, limits: api, shares, now };
   const sockets = new WebSocketApi({ ...parts, queue });
   const certificate = new Certificate(api.tls);
   const listener = createListener(options, { gate, certificate, operations, sockets, shares, now });
@@ -94,7 +100,7 @@ export async function createApi(options: ApiOptions): Promise<Api> {
   const doorsOfGrpc = (options.httpDoors ?? []).flatMap((door) => door.grpc ?? []);
   const rpc = new GrpcApi({ ...parts, certificate, http1, doors: doorsOfGrpc });
   listener.ticking.add(sockets);
-  const doors = options.doors?.((transport) => entranceOf(gate, certificate, shares, transport)) ?? [];
+  const doors = options.doors?.((transport) => entranceOf(gate, certificate, shares, outbound, transport)) ?? [];
   return {
     queue,
     async listen(open = (_setting, listen) => listen()) {

@@ -1,6 +1,7 @@
 /** How doors of other protocols let back ends in: by the API's logins, roles and limits; and what the API asks of such a door. */
 import type { Socket } from 'node:net';
 import type { MeshError } from '../errors.js';
+import type { SharedBudget } from '../flow-control/outbound-budget.js';
 import type { Endpoint } from '../net/address.js';
 import type { Caller, LoginDone, Role } from './access/access.js';
 import type { AccessGate, Transport } from './access/access-gate.js';
@@ -10,6 +11,8 @@ import type { Certificate } from './server/server-certificate.js';
 export interface Entrance {
   /** Connections work by turns with all others of the API. */
   readonly shares: Pick<FairShares, 'wake' | 'forget' | 'keeps'>;
+  /** The node-wide limit of send buffers. */
+  readonly outbound: SharedBudget;
   /**
    * Calls `taken` when a connection that was accepted is a client's: a trusted proxy has said whom it speaks for (PROXY protocol),
    * and what is read and written is what TLS leaves of it. The socket may be paused then.
@@ -48,10 +51,12 @@ export function entranceOf(
   gate: AccessGate,
   certificate: Certificate,
   shares: FairShares,
+  outbound: SharedBudget,
   transport: Transport,
 ): Entrance {
   return {
     shares,
+    outbound,
     accept: (raw, taken) => gate.clients.accept(raw, (client) => taken(certificate.secured(raw), client)),
     get open() {
       return gate.access.open;

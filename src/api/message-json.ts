@@ -14,10 +14,16 @@ function bodyJson({ data, binary, position }: Message): string {
     : `"t":"text","d":${JSON.stringify(bytes.toString())}${at}`;
 }
 
+/** The most recent event, which all subscribers of one message share instead of holding a copy each. */
+let lastEvent: { readonly message: Message; readonly pattern: string | null; readonly json: string } | null = null;
+
 /** The event of a subscribed back end; `pattern`: by which the message came, null when by its channel. */
 export function eventJson(message: Message, pattern: string | null): string {
+  if (lastEvent?.message === message && lastEvent.pattern === pattern) return lastEvent.json;
   const by = pattern === null ? '"mesh.subscribe","p":{' : `"mesh.psubscribe","p":{"p":${JSON.stringify(pattern)},`;
-  return `{"e":${by}"c":${JSON.stringify(message.channel)},${bodyJson(message)}}}`;
+  const json = `{"e":${by}"c":${JSON.stringify(message.channel)},${bodyJson(message)}}}`;
+  lastEvent = { message, pattern, json };
+  return json;
 }
 
 /** The event of a back end for whom messages of a channel are lost; null: perhaps, of any. */

@@ -4,8 +4,8 @@ import type { ServerConfig } from '../config/schema.js';
 import type { Connection } from '../core/connection.js';
 import type { Clock, Log, Meter, Outflow, Random, Sockets, Subscriber } from '../core/ports.js';
 import { Unfinished } from '../core/unfinished.js';
+import { type BufferedConnection, OutboundBudget } from '../flow-control/outbound-budget.js';
 import { TrustedProxies } from '../net/trusted-proxies.js';
-import { Backlog, type Behind } from './backlog.js';
 import { Deferred } from './deferred.js';
 import { Delivery } from './delivery.js';
 import { type Closing, closeSpread } from './drain.js';
@@ -45,7 +45,7 @@ export interface GatewayOptions {
 /** Clients of one kind. */
 interface Kind {
   readonly protocol: string;
-  readonly connections: ReadonlyMap<string, Connection & Closing & Behind>;
+  readonly connections: ReadonlyMap<string, Connection & Closing & BufferedConnection>;
 }
 
 /** What the gateway knows of a server, whatever its protocol. */
@@ -78,6 +78,8 @@ export interface Gateway {
   listenSocket(config: ServerConfig, script: SocketScript): Promise<Listening>;
   readonly sockets: Sockets;
   readonly outflow: Outflow;
+  /** The node-wide limit of send buffers, which the API listeners share. */
+  readonly outbound: OutboundBudget;
   /** A connection of this node. */
   connection(id: string): Connection | undefined;
   /** All of them, server by server. */
@@ -114,7 +116,8 @@ export function createGateway(options: GatewayOptions): Gateway {
     log.warn('heads of requests are bounded lower: an earlier node of this process said so', { maxHeaderBytes });
   const servers: Server[] = [];
   const intake = new Intake(clock, turn, () => sources(servers));
-  const backlog = new Backlog(waitingBytes, clock, () => connectionsOf(servers));
+  const backlog = new OutboundBudget(waitingBytes, clock);
+  backlog.track(() => connectionsOf(servers));
   const proxies = new TrustedProxies(options.trustedProxies ?? []);
   const common = { unfinished: new Unfinished(), ...options, share, turn, intake, backlog, waitingBytes, proxies };
   const open = async (server: Server): Promise<Listening> => {
@@ -133,6 +136,7 @@ export function createGateway(options: GatewayOptions): Gateway {
     listenSocket: async (config, script) => open(new SocketServer({ ...common, config, script })),
     sockets: new Delivery(turn, options.meter, () => idsOf(servers)),
     outflow: turn,
+    outbound: backlog,
     connection(id) {
       for (const { connections } of kindsOf(servers)) if (connections.has(id)) return connections.get(id);
       return undefined;
@@ -186,7 +190,7 @@ function* kindsOf(servers: readonly Server[]): Iterable<Kind> {
   }
 }
 
-function* connectionsOf(servers: readonly Server[]): Iterable<Connection & Closing & Behind> {
+function* connectionsOf(servers: readonly Server[]): Iterable<Connection & Closing & BufferedConnection> {
   for (const { connections } of kindsOf(servers)) yield* connections.values();
 }
 

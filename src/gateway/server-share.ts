@@ -5,8 +5,8 @@ import type { Message } from '../core/message.js';
 import type { Clock, Log, Meter, Random, Subscriber } from '../core/ports.js';
 import { TokenBucket } from '../core/token-bucket.js';
 import type { Unfinished } from '../core/unfinished.js';
+import type { OutboundBudget } from '../flow-control/outbound-budget.js';
 import type { TrustedProxies } from '../net/trusted-proxies.js';
-import type { Backlog } from './backlog.js';
 import type { Deferred } from './deferred.js';
 import type { Intake } from './intake.js';
 import type { ServerScript, Subscribe, Wording } from './roles.js';
@@ -30,7 +30,7 @@ export interface ServerOptions<Script> {
   readonly meter: Meter;
   readonly turn: Deferred;
   readonly intake: Intake;
-  readonly backlog: Backlog;
+  readonly backlog: OutboundBudget;
   readonly unfinished: Unfinished;
   /** What the node may keep for its clients; it bounds what uWebSockets.js gathers for each. */
   readonly waitingBytes: number;
@@ -66,7 +66,7 @@ export class ServerShare<Script extends ServerScript> {
   readonly script: Script;
   readonly turn: Deferred;
   readonly intake: Intake;
-  readonly backlog: Backlog;
+  readonly backlog: OutboundBudget;
   readonly unfinished: Unfinished;
   /** Takes a connection off all its channels: it is about to be closed, or gone. Safe to call twice. */
   readonly unsubscribe: (subscriber: Subscriber) => void;

@@ -241,6 +241,7 @@ function buildApi(
     backplane: config.api.tracing ? traced(shared) : shared,
     queue,
     outflow: gateway.outflow,
+    outbound: gateway.outbound,
     unfinished: parts.unfinished,
     asset: consoleAsset,
     httpDoors: createHttpDoors({ mesh, backplane, gateway, subscribing }),

@@ -40,14 +40,14 @@ function watch(stream: ServerHttp2Stream, shares: FairShares): void {
 }
 
 /**
- * `own`: what is served without the library, by path; `before` hears the path of any other call. To be called when the server
+ * `own`: what is served without the library, by path; `before` sees any other call first. To be called when the server
  * has its connection injector, and no connection yet. Returns those that there will be, as they come and go.
  */
 export function takeCalls(
   server: Server,
   shares: FairShares,
   own: ReadonlyMap<string, BeginCall>,
-  before: (path: string) => void,
+  before: BeginCall,
 ): ReadonlySet<Http2Session> {
   const sessions = new Set<Http2Session>();
   const connections = new WeakMap<object, Calls>();
@@ -78,7 +78,7 @@ export function takeCalls(
         if (stream.closed) stream.destroy();
         else if (begin !== undefined) begin(stream, headers);
         else {
-          before(headers[':path'] ?? '');
+          before(stream, headers);
           library(stream, headers);
           watch(stream, shares);
         }

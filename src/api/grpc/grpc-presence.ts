@@ -8,6 +8,7 @@ import type { PresenceOutcome } from '../../core/message.js';
 import type { Cancel, LogFields } from '../../core/ports.js';
 import type { Change } from '../../core/presence/entry.js';
 import { MeshError } from '../../errors.js';
+import type { SharedBudget } from '../../flow-control/outbound-budget.js';
 import { invalid, notThere } from '../operations.js';
 import type { Backplane } from '../roles.js';
 import { FramedWriter } from './framed-writer.js';
@@ -19,6 +20,7 @@ export interface FollowPresenceRequest {
 export interface GrpcPresenceShell {
   readonly backplane: Backplane;
   readonly limits: ApiConfig;
+  readonly outbound: SharedBudget;
   /** A PresenceEvent as bytes. */
   encode(event: object): Buffer;
 }
@@ -63,9 +65,23 @@ export class GrpcPresence {
 
   private write(event: object): void {
     if (this.over) return;
-    if (this.writer.waiting <= this.shell.limits.maxBackpressureBytes) return this.writer.add(this.shell.encode(event));
+    if (this.writer.waiting <= this.shell.limits.maxBackpressureBytes) {
+      const encoded = this.shell.encode(event);
+      this.writer.add(encoded);
+      return this.shell.outbound.gave(encoded.length);
+    }
     giveUp(this.shell.backplane, 'slow_back_end', this.whose);
     this.close(new MeshError('overloaded', 'this stream was not read fast enough (api.maxBackpressureBytes)'));
+  }
+
+  get queuedBytes(): number {
+    return this.writer.waiting;
+  }
+
+  abort(): void {
+    if (!this.over) giveUp(this.shell.backplane, 'waiting_bytes', this.whose);
+    this.writer.discard();
+    this.end(null);
   }
 
   close(error: MeshError): void {

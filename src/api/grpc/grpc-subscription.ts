@@ -7,6 +7,7 @@ import type { Message } from '../../core/message.js';
 import type { LogFields } from '../../core/ports.js';
 import { CHANNELS, PATTERNS, type Subscribable } from '../../core/subscribable.js';
 import { MeshError } from '../../errors.js';
+import type { SharedBudget } from '../../flow-control/outbound-budget.js';
 import { BackEnd, type Beginnings, type Outlet } from '../back-end.js';
 import type { Backplane } from '../roles.js';
 import { FramedWriter } from './framed-writer.js';
@@ -31,7 +32,11 @@ export class GrpcSubscription implements Outlet {
 
   constructor(
     private readonly call: ServerWritableStream<unknown, unknown>,
-    private readonly shell: { readonly backplane: Backplane; readonly limits: ApiConfig },
+    private readonly shell: {
+      readonly backplane: Backplane;
+      readonly limits: ApiConfig;
+      readonly outbound: SharedBudget;
+    },
     /** Called once; with an error where it is this side that ends it. */
     private readonly ended: (error: MeshError | null) => void,
     private readonly whose: LogFields,
@@ -91,7 +96,8 @@ export class GrpcSubscription implements Outlet {
     const encoded = encodeMessage(message, pattern);
     if (missed) this.missed.gave(encoded.length);
     this.writer.add(encoded);
-    return true;
+    this.shell.outbound.gave(encoded.length);
+    return !this.over;
   }
 
   gap(channel: string | null, pattern: string | null): void {
@@ -100,8 +106,18 @@ export class GrpcSubscription implements Outlet {
     else this.tooSlow();
   }
 
-  private foundSlow(): void {
-    if (!this.slow) giveUp(this.shell.backplane, 'slow_back_end', this.whose);
+  get queuedBytes(): number {
+    return this.writer.waiting;
+  }
+
+  abort(): void {
+    this.foundSlow('waiting_bytes');
+    this.over = true;
+    this.writer.discard();
+  }
+
+  private foundSlow(reason = 'slow_back_end'): void {
+    if (!this.slow) giveUp(this.shell.backplane, reason, this.whose);
     this.slow = true;
   }
 

@@ -17,6 +17,7 @@ import { formatPosition } from '../../core/history/position.js';
 import type { Position, PublishResult } from '../../core/message.js';
 import type { LogFields } from '../../core/ports.js';
 import { MeshError } from '../../errors.js';
+import type { SharedBudget } from '../../flow-control/outbound-budget.js';
 import { otherSide } from '../../net/address.js';
 import { regularly } from '../../regularly.js';
 import { shipped } from '../../shipped.js';
@@ -40,6 +41,7 @@ import { type FollowPresenceRequest, GrpcPresence } from './grpc-presence.js';
 import { GrpcSubscription, type SubscribeRequest } from './grpc-subscription.js';
 import { PublishStream } from './publish-stream.js';
 import { reflectionOf } from './reflection.js';
+import { type QueueingCall, StreamBuffers } from './stream-buffers.js';
 
 export interface GrpcShell {
   readonly gate: AccessGate;
@@ -47,6 +49,7 @@ export interface GrpcShell {
   readonly backplane: Backplane;
   readonly limits: ApiConfig;
   readonly shares: FairShares;
+  readonly outbound: SharedBudget;
   readonly certificate: Certificate;
   /** Takes who speaks HTTP/1.1 to the port. */
   readonly http1: TakeConnection;
@@ -61,7 +64,7 @@ type Unary = (call: ServerUnaryCall<Read<unknown>, unknown>, answer: sendUnaryDa
 type Done = (error: MeshError | null, response: object | null) => void;
 
 /** The server side of a stream that follows something. */
-interface Follower<Q> {
+interface Follower<Q> extends QueueingCall {
   begin(request: Q): void;
   close(error: MeshError): void;
 }
@@ -91,6 +94,7 @@ const DEFINITION = loadSync([shipped('proto/lumesh.proto'), healthProto], {
   keepCase: true,
 });
 const SERVICE = 'lumesh.v1.Lumesh';
+const FOLLOWING_PATHS: readonly string[] = [`/${SERVICE}/Subscribe`, `/${SERVICE}/FollowPresence`];
 const HEALTH_LOOK_MS = 500;
 const MAX_STREAMS_PER_CONNECTION = 1000;
 
@@ -108,6 +112,7 @@ export class GrpcApi {
   /** Open streams that only this side writes to, and how to end each. */
   private readonly subscribed = new Map<ServerWritableStream<unknown, unknown>, (error: MeshError) => void>();
   private readonly publishing = new Set<PublishStream>();
+  private readonly buffers: StreamBuffers;
 
   constructor(private readonly shell: GrpcShell) {
     const { limits, gate } = shell;
@@ -118,7 +123,13 @@ export class GrpcApi {
       'grpc.keepalive_timeout_ms': limits.grpcKeepAliveTimeoutSeconds * 1000,
       interceptors: [loginInterceptor(gate, this.callers, () => this.showHealth())],
     });
-    const beforeCall = this.addServices();
+    this.buffers = new StreamBuffers(shell.outbound);
+    const notePath = this.addServices();
+    const beforeCall: BeginCall = (stream, headers) => {
+      const path = headers[':path'] ?? '';
+      notePath(path);
+      if (FOLLOWING_PATHS.includes(path)) this.buffers.opened(stream, headers);
+    };
     // TLS, where there is any, ends at the port.
     const connections = this.server.createConnectionInjector(grpc.ServerCredentials.createInsecure());
     const publishStream: BeginCall = (stream, headers) => this.publishStream(stream, headers);
@@ -325,6 +336,7 @@ export class GrpcApi {
     };
     const follower = open(ended, { client: address, user: caller.name, transport: 'grpc' });
     this.subscribed.set(call, (error) => follower.close(error));
+    this.buffers.attach(call.metadata, follower);
     follower.begin(request);
   }
 
@@ -333,8 +345,8 @@ export class GrpcApi {
   }
 
   private followPresence(call: ServerWritableStream<Read<FollowPresenceRequest>, unknown>): void {
-    const { backplane, limits } = this.shell;
-    const shell = { backplane, limits, encode: this.encodePresence };
+    const { backplane, limits, outbound } = this.shell;
+    const shell = { backplane, limits, outbound, encode: this.encodePresence };
     this.follow(call, 'FollowPresenceRequest', (ended, whose) => new GrpcPresence(call, shell, ended, whose));
   }
 

@@ -25,6 +25,8 @@ export interface WebSocketEvents {
   message(bytes: Buffer, isBinary: boolean): void;
   /** The operating system has taken all that was written. */
   drained(): void;
+  /** The operating system did not take a write of this size at once. */
+  buffered(bytes: number): void;
   /** It did not read what was written to it, and is cut off. */
   tooSlow(): void;
   /** It did not answer a ping, and is closed. */
@@ -342,5 +344,6 @@ export class ServerWebSocket implements Busy, Sender {
     if (this.over) return;
     this.socket.write(bytes, this.written);
     if (this.socket.writableLength > this.limits.maxBackpressureBytes) this.cut();
+    else if (this.socket.writableLength > 0) this.events.buffered(bytes.length);
   }
 }

@@ -9,6 +9,7 @@ import type { Message, PublishResult } from '../../core/message.js';
 import { CHANNELS, PATTERNS, type Subscribable } from '../../core/subscribable.js';
 import type { TokenBucket } from '../../core/token-bucket.js';
 import { MeshError } from '../../errors.js';
+import type { BufferedConnection, SharedBudget } from '../../flow-control/outbound-budget.js';
 import type { Caller, Role } from '../access/access.js';
 import { type AccessGate, leaving } from '../access/access-gate.js';
 import { BackEnd, type Outlet } from '../back-end.js';
@@ -36,6 +37,7 @@ export interface WebSocketShell {
   readonly queue: Queue;
   readonly limits: ApiConfig;
   readonly shares: FairShares;
+  readonly outbound: SharedBudget;
   now(): number;
 }
 
@@ -78,12 +80,13 @@ changes('presence.unfollow', (connection, { params }, answer) => connection.pres
 changes('mesh.unsubscribe', (connection, { params }, answer) => connection.unsubscribe(CHANNELS, params.c, answer));
 changes('mesh.punsubscribe', (connection, { params }, answer) => connection.unsubscribe(PATTERNS, params.p, answer));
 
-export class ApiConnection implements Consumer, Outlet {
+export class ApiConnection implements BufferedConnection, Consumer, Outlet {
   private socket: ServerWebSocket | null = null;
   private readonly bucket: TokenBucket | null;
   private readonly late: string[] = [];
   private lateBytes = 0;
   private slow = false;
+  private isCutOff = false;
   private readonly missed = new Allowance();
   private readonly writeLate = (): void => {
     for (const text of this.late) this.socket?.send(text, false);
@@ -336,6 +339,20 @@ export class ApiConnection implements Consumer, Outlet {
   foundSlow(): void {
     if (!this.slow) this.gaveUp('slow_back_end');
     this.slow = true;
+  }
+
+  /** BufferedConnection. Events of the current tick are not counted, because subscribers share them until they are written. */
+  get kept(): number {
+    return this.isCutOff ? 0 : this.buffered();
+  }
+
+  /** BufferedConnection */
+  cutOff(): void {
+    if (!this.slow) this.gaveUp('waiting_bytes');
+    this.slow = true;
+    this.isCutOff = true;
+    this.late.length = 0;
+    this.socket?.cut();
   }
 
   /** Closes the connection, but not within the delivery that found it slow. */

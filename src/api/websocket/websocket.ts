@@ -27,7 +27,9 @@ export class WebSocketApi {
   /** Called when the last connection is gone. */
   private emptied = (): void => {};
 
-  constructor(private readonly shell: WebSocketShell) {}
+  constructor(private readonly shell: WebSocketShell) {
+    shell.outbound.track(() => this.open.keys());
+  }
 
   get connections(): number {
     return this.open.size;
@@ -107,6 +109,7 @@ export class WebSocketApi {
     const webSocket = new ServerWebSocket(socket, bounds, shares, now, {
       message: (bytes, isBinary) => connection.received(bytes, isBinary),
       drained: () => connection.drained(),
+      buffered: (bytes) => this.shell.outbound.gave(bytes),
       tooSlow: () => connection.foundSlow(),
       silent: () => connection.gaveUp('silent_back_end'),
       closing: () => connection.closing(),

@@ -5,13 +5,14 @@
 import { giveUp } from '../../core/drops.js';
 import type { Sender } from '../../core/unfinished.js';
 import { MeshError } from '../../errors.js';
+import type { BufferedConnection } from '../../flow-control/outbound-budget.js';
 import { type Endpoint, plainIp } from '../../net/address.js';
 import { type Answer, type Command, type CommandClient, type CommandShell, SAID, type Transaction } from './command.js';
 import { Output, type Outputs } from './output.js';
 import type { Pushes } from './pushes.js';
 import { Replies } from './replies.js';
 import { encodeReply, failure, type Line, type Protocol, Push, type Reply } from './reply.js';
-import { ProtocolError, type RequestBounds, RequestReader } from './request-reader.js';
+import { OVERSIZED, ProtocolError, type RequestBounds, RequestReader } from './request-reader.js';
 import type { Busy, Caller, Role } from './roles.js';
 import type { Sink } from './socket-writer.js';
 import { Subscriptions } from './subscriptions.js';
@@ -38,6 +39,12 @@ export interface ClientSocket extends Sink {
 const MAX_UNDER_WAY = 4096;
 /** Requests of one piece of work. */
 const AT_ONCE = 16;
+/** Limits on the requests that are read ahead of the running command. Each word may become a subscription. */
+const READ_AHEAD_WORDS = 512;
+const READ_AHEAD_BYTES = 64 * 1024;
+/** Matches the start of a read that begins with PUBLISH or SPUBLISH. */
+const PUBLISH_NAME = /publish/i;
+const PEEKED_BYTES = 16;
 const LONGEST_NAME = 16;
 /** How long a client that was ended may take to go, and how fast it must take its last answers. */
 const LINGER_MS = 5000;
@@ -45,7 +52,7 @@ const MIN_BYTES_PER_MS = 16;
 /** What somebody may send who has not logged in: as in Redis. */
 const STRANGERS: RequestBounds = { maxArguments: 10, maxBulk: 16 * 1024, maxRequest: 64 * 1024 };
 
-export class Client implements CommandClient, Busy, Sender {
+export class Client implements BufferedConnection, CommandClient, Busy, Sender {
   name = '';
   caller: Caller | null;
   replies: 'on' | 'off' | 'skip' = 'on';
@@ -61,14 +68,18 @@ export class Client implements CommandClient, Busy, Sender {
   private underWay = 0;
   /** A command that lets no other run beside it is under way. */
   private isBusy = false;
-  /** Was read, and waits until nothing is under way. */
-  private waiting: Buffer[] | null = null;
+  /** Requests that were read but have not run yet, oldest first. A protocol error is reported when its turn comes. */
+  private readonly queued: (Buffer[] | ProtocolError)[] = [];
+  private queuedWords = 0;
+  private queuedBytes = 0;
   /** The last request's first word, and what it means. */
   private word: Buffer | null = null;
   private command: Command | undefined;
   /** All that came is handled, but for a part of a request: what is lacking is further bytes. */
   private isHungry = true;
   private isClosed = false;
+  private isCutOff = false;
+  private isDeferred = false;
   /** Takes no more requests; `isInputOver`: none will come, but those that came are still handled. */
   private ends = false;
   private isInputOver = false;
@@ -118,9 +129,24 @@ export class Client implements CommandClient, Busy, Sender {
     this.heardAt = now;
     this.reader.push(bytes);
     this.isHungry = false;
+    if (this.isDeferred) return this.rest();
+    if (PUBLISH_NAME.test(bytes.toString('latin1', 0, PEEKED_BYTES))) return this.defer();
     this.goOn();
     // While it waits for its turn nothing more is read.
     this.rest();
+  }
+
+  /**
+   * The operating system reports readable sockets in no particular order. A PUBLISH therefore waits until all of them have been
+   * read, so that it cannot overtake a SUBSCRIBE that arrived earlier on another connection.
+   */
+  private defer(): void {
+    this.isDeferred = true;
+    setImmediate(() => {
+      this.isDeferred = false;
+      this.goOn();
+      this.rest();
+    });
   }
 
   /** Writes without being asked, or a further reply of the command that runs. What is pushed comes whatever CLIENT REPLY said. */
@@ -137,6 +163,19 @@ export class Client implements CommandClient, Busy, Sender {
   /** Bytes for it that its socket has not taken. */
   get unread(): number {
     return this.output.waiting;
+  }
+
+  /** BufferedConnection */
+  get kept(): number {
+    return this.isCutOff ? 0 : this.output.waiting;
+  }
+
+  /** BufferedConnection. This may run within a delivery, so the subscriptions end later, when the socket reports its close. */
+  cutOff(): void {
+    this.gaveUp('waiting_bytes');
+    this.isCutOff = true;
+    this.output.close();
+    this.socket.destroy();
   }
 
   endsAfterAnswer(): void {
@@ -190,9 +229,56 @@ export class Client implements CommandClient, Busy, Sender {
 
   rest(): void {
     if (this.isClosed || this.ends) return;
+    if (!this.isHungry) this.readAhead();
     if (this.isHungry) this.socket.resume();
     else this.socket.pause();
     this.shell.entrance.shares.keeps(this, this.isHungry ? this.reader.keptBytes : 0);
+  }
+
+  /**
+   * Prepares the subscriptions of SUBSCRIBE commands that cannot run yet, because an earlier one awaits its confirmation or the
+   * client awaits its turn. Some clients do not wait for the reply and expect a later PUBLISH on another connection to reach them.
+   * Reading stops at any command that is not allowed in subscribed mode, or that changes the login.
+   */
+  private readAhead(): void {
+    const { caller, queued } = this;
+    if (caller === null || this.transaction !== null || !this.shell.entrance.isValid(caller, 'read')) return;
+    if (this.isBusy && !this.shell.commands.get(this.lastCommand)?.isForSubscribed) return;
+    if (this.underWay > 0 && queued.length > 0) this.prepare(queued[0]);
+    while (this.queuedWords < READ_AHEAD_WORDS && this.queuedBytes < READ_AHEAD_BYTES) {
+      const last = queued.at(-1);
+      if (last !== undefined && !this.allowsReadAhead(last)) return;
+      const request = this.read();
+      if (request === null) {
+        this.isHungry = true;
+        return;
+      }
+      this.enqueue(request, 'push');
+      this.prepare(request);
+    }
+  }
+
+  private prepare(request: Buffer[] | ProtocolError): void {
+    if (request instanceof ProtocolError) return;
+    const kind = this.commandOf(request[0])?.subscribes;
+    if (kind === undefined) return;
+    for (const name of request.slice(1, READ_AHEAD_WORDS)) this.subscriptions.prepare(kind, name);
+  }
+
+  private allowsReadAhead(request: Buffer[] | ProtocolError): boolean {
+    const command = request instanceof ProtocolError ? undefined : this.commandOf(request[0]);
+    return command?.isForSubscribed === true && !command.isForStrangers;
+  }
+
+  private enqueue(request: Buffer[] | ProtocolError, end: 'push' | 'unshift'): void {
+    this.queued[end](request);
+    this.countQueued(request, 1);
+  }
+
+  private countQueued(request: Buffer[] | ProtocolError, sign: 1 | -1): void {
+    if (request instanceof ProtocolError) return;
+    this.queuedWords += sign * request.length;
+    for (const word of request) this.queuedBytes += sign * word.length;
   }
 
   private takeNext(): boolean {
@@ -205,7 +291,7 @@ export class Client implements CommandClient, Busy, Sender {
     }
     const command = this.commandOf(request[0]);
     if (this.underWay >= MAX_UNDER_WAY || (this.underWay > 0 && !command?.isSideBySide)) {
-      this.waiting = request;
+      this.enqueue(request, 'unshift');
       return false;
     }
     this.run(command, request);
@@ -213,15 +299,23 @@ export class Client implements CommandClient, Busy, Sender {
   }
 
   private nextRequest(): Buffer[] | null {
-    const request = this.waiting;
-    this.waiting = null;
-    if (request !== null) return request;
+    let request = this.queued.shift() ?? null;
+    if (request !== null) this.countQueued(request, -1);
+    else {
+      this.subscriptions.dropPrepared();
+      request = this.read();
+    }
+    if (!(request instanceof ProtocolError)) return request;
+    this.brokeProtocol(request.message);
+    return null;
+  }
+
+  private read(): Buffer[] | ProtocolError | null {
     try {
       return this.reader.next(this.caller === null ? STRANGERS : this.shell.bounds);
     } catch (error) {
       if (!(error instanceof ProtocolError)) throw error;
-      this.brokeProtocol(error.message);
-      return null;
+      return error;
     }
   }
 
@@ -264,7 +358,7 @@ export class Client implements CommandClient, Busy, Sender {
       else this.isBusy = false;
       this.answers.fill(place, isSkipped ? NOTHING : this.encoded(reply));
       if (this.ends) this.end();
-      else if (!this.isHungry || this.isInputOver) this.goOn();
+      else if (!this.isHungry || this.isInputOver || this.queued.length > 0) this.goOn();
     };
     if (instead === null && command !== undefined) {
       this.lastCommand = command.name;
@@ -288,6 +382,11 @@ export class Client implements CommandClient, Busy, Sender {
 
   /** Why it may not run; `stray` for who speaks HTTP, which Redis closes without a word. */
   private refusal(command: Command | undefined, request: readonly Buffer[]): Line | 'stray' | null {
+    if (request === OVERSIZED) {
+      const text = `request too large: the limit is ${this.shell.bounds.maxRequest} bytes (api.maxBodyBytes)`;
+      this.shell.entrance.failed(new MeshError('too_large', text));
+      return failure(`ERR ${text}`);
+    }
     if (command === undefined)
       return /^(post|host:)$/i.test(request[0].toString('latin1', 0, 32)) ? 'stray' : unknownCommand(request);
     if (command.arity > 0 ? request.length !== command.arity : request.length < -command.arity)

@@ -1,5 +1,6 @@
 /** What a command is, and what it sees of the client that sent it. The commands themselves are listed in commands.ts. */
 import type { Endpoint } from '../../net/address.js';
+import type { Kind } from './pushes.js';
 import type { Questions } from './questions.js';
 import type { Registry } from './registry.js';
 import type { Line, Protocol, Reply } from './reply.js';
@@ -26,6 +27,8 @@ export interface Command {
   readonly isForSubscribed?: boolean;
   /** Is carried out at once between MULTI and EXEC, too. */
   readonly isForTransactions?: boolean;
+  /** The kind of subscription that the command creates. */
+  readonly subscribes?: Kind;
   /** Words that a client of a Redis Cluster chooses a node by: the one behind the name, or all behind it. */
   readonly keys?: 'first' | 'all';
   /** `answer` is called once, perhaps at once. `request[0]` is the name. */

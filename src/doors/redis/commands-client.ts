@@ -1,7 +1,7 @@
 /** CLIENT: what a client says of itself and asks of its connection. */
 import { endpointText } from '../../net/address.js';
 import { type Answer, type Command, type CommandClient, SAID } from './command.js';
-import { failure, type Line, OK, type Reply } from './reply.js';
+import { failure, type Line, OK, type Reply, Verbatim } from './reply.js';
 import type { Role } from './roles.js';
 
 type Run = (client: CommandClient, args: readonly string[], answer: Answer) => void;
@@ -29,7 +29,7 @@ const SUBCOMMANDS: Readonly<Record<string, readonly [Run, number, number]>> = {
     2,
     2,
   ],
-  info: [(client, _, answer) => answer(`${described(client)}\n`), 0, 0],
+  info: [(client, _, answer) => answer(new Verbatim(`${described(client)}\n`)), 0, 0],
   list: [(client, args, answer) => answer(list(client, args)), 0, ANY],
   kill: [(client, args, answer) => answer(kill(client, args)), 1, ANY],
   reply: [(client, [mode], answer) => reply(client, mode.toLowerCase(), answer), 1, 1],
@@ -105,7 +105,9 @@ function list(client: CommandClient, args: readonly string[]): Reply {
   const refused = refusal(client, 'read');
   if (refused !== null) return refused;
   const chosen = filtered(client, args);
-  return typeof chosen === 'string' ? failure(chosen) : chosen.map((one) => `${described(one)}\n`).join('');
+  return typeof chosen === 'string'
+    ? failure(chosen)
+    : new Verbatim(chosen.map((one) => `${described(one)}\n`).join(''));
 }
 
 /** `CLIENT KILL ip:port`, or with filters; those it answers by how many were closed. */

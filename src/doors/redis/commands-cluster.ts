@@ -6,7 +6,7 @@
 import { createHash } from 'node:crypto';
 import { endpointText } from '../../net/address.js';
 import type { Answer, Command, CommandClient } from './command.js';
-import { failure, OK, type Reply } from './reply.js';
+import { failure, OK, type Reply, Verbatim } from './reply.js';
 
 const LAST_SLOT = 16383;
 
@@ -38,19 +38,21 @@ const SUBCOMMANDS: Readonly<Record<string, (client: CommandClient) => Reply>> = 
     ];
   },
   nodes: (client) =>
-    `${idOf(client)} ${endpointText(client.reached)}@0 myself,master - 0 0 0 connected 0-${LAST_SLOT}\n`,
+    new Verbatim(`${idOf(client)} ${endpointText(client.reached)}@0 myself,master - 0 0 0 connected 0-${LAST_SLOT}\n`),
   info: () =>
-    Object.entries({
-      cluster_state: 'ok',
-      cluster_slots_assigned: LAST_SLOT + 1,
-      cluster_slots_ok: LAST_SLOT + 1,
-      cluster_slots_pfail: 0,
-      cluster_slots_fail: 0,
-      cluster_known_nodes: 1,
-      cluster_size: 1,
-    })
-      .map(([key, value]) => `${key}:${value}\r\n`)
-      .join(''),
+    new Verbatim(
+      Object.entries({
+        cluster_state: 'ok',
+        cluster_slots_assigned: LAST_SLOT + 1,
+        cluster_slots_ok: LAST_SLOT + 1,
+        cluster_slots_pfail: 0,
+        cluster_slots_fail: 0,
+        cluster_known_nodes: 1,
+        cluster_size: 1,
+      })
+        .map(([key, value]) => `${key}:${value}\r\n`)
+        .join(''),
+    ),
   myid: idOf,
 };
 

@@ -2,7 +2,7 @@
 import type { Answer, Command, CommandClient } from './command.js';
 import { modeOf, REDIS_VERSION } from './commands-login.js';
 import { Glob } from './glob.js';
-import { failure, Line, OK, type Reply } from './reply.js';
+import { failure, Line, OK, type Reply, Verbatim } from './reply.js';
 
 const PONG = new Line('+', 'PONG');
 
@@ -13,9 +13,14 @@ function ping(client: CommandClient, [, text, ...more]: Buffer[], answer: Answer
   answer(text ?? PONG);
 }
 
-/** Databases mean nothing to channels, in Redis too: any number will do. */
+const DATABASES = 16;
+
+/** Channels are shared by all databases, as in Redis, so SELECT only validates its argument. */
 function select(_: CommandClient, [, database]: Buffer[], answer: Answer): void {
-  answer(/^[0-9]{1,9}$/.test(database.toString()) ? OK : failure('ERR invalid DB index'));
+  const text = database.toString();
+  if (!/^(0|-?[1-9][0-9]{0,18})$/.test(text)) return answer(failure('ERR value is not an integer or out of range'));
+  const index = Number(text);
+  answer(index >= 0 && index < DATABASES ? OK : failure('ERR DB index is out of range'));
 }
 
 function time(_client: CommandClient, _request: Buffer[], answer: Answer): void {
@@ -58,7 +63,7 @@ function information(client: CommandClient, [, ...wanted]: Buffer[], answer: Ans
           .map(([key, value]) => `${key}:${value}\r\n`)
           .join('')}`,
     );
-  answer(text.join('\r\n'));
+  answer(new Verbatim(text.join('\r\n')));
 }
 
 function subscribed(clients: ReadonlyMap<number, CommandClient>): number {
@@ -74,7 +79,7 @@ function settings(client: CommandClient): Readonly<Record<string, string>> {
     appendonly: 'no',
     'client-output-buffer-limit': `normal ${maxBackpressureBytes} 0 0 slave 0 0 0 pubsub ${maxBackpressureBytes} 0 0`,
     // As many as Redis has: StackExchange.Redis lets nobody select one beyond.
-    databases: '16',
+    databases: String(DATABASES),
     maxmemory: '0',
     'notify-keyspace-events': '',
     'proto-max-bulk-len': String(bounds.maxBulk),

@@ -32,6 +32,8 @@ export interface DoorSettings {
 
 /** Arguments that any request may have; more only where a client may subscribe to so many channels at once. Each takes some hundred bytes, also an empty one. */
 const ARGUMENTS = 1024;
+/** The default `proto-max-bulk-len` of Redis, which treats a longer argument as a protocol error. */
+const REDIS_MAX_BULK = 512 * 1024 * 1024;
 const SWEEP_MS = 1000;
 const LOOK_MS = 20;
 /** How long a client that was refused may take to go. */
@@ -61,13 +63,14 @@ export class RedisDoor {
       registry,
       questions: new Questions(roles.mesh, registry),
       pushes: new Pushes(),
-      outputs: new Outputs(),
+      outputs: new Outputs(roles.entrance.outbound),
       clients: this.clients,
       totals: { connections: 0, commands: 0 },
       bounds: {
         maxArguments: Math.max(ARGUMENTS, maxSubscriptions + 1),
         maxBulk: maxBodyBytes,
         maxRequest: maxBodyBytes,
+        maxDiscardedBulk: REDIS_MAX_BULK,
       },
       maxBackpressureBytes,
       maxSubscriptions,
@@ -78,6 +81,7 @@ export class RedisDoor {
       raw.setKeepAlive(true, KEEP_ALIVE_MS);
       roles.entrance.accept(raw, (socket, client) => this.accept(socket, client));
     });
+    roles.entrance.outbound.track(() => this.clients.values());
     this.restSweep = regularly(SWEEP_MS, () => this.sweep());
   }
 

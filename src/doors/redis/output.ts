@@ -2,6 +2,7 @@
  * What is written to clients: collected within an event-loop turn, written at its end in one piece for each, and bounded. Clients of
  * one channel mostly get the same, so that is joined once for all of them.
  */
+import type { SharedBudget } from '../../flow-control/outbound-budget.js';
 import type { Protocol } from './reply.js';
 import { type Sink, SocketWriter } from './socket-writer.js';
 
@@ -27,6 +28,8 @@ const EMPTY: Row = { before: 0, piece: NOTHING, bytes: 0, longer: 0, joined: nul
 export class Outputs {
   private rows: Row[] = [{ ...EMPTY }];
   private written: Output[] = [];
+
+  constructor(readonly budget: Pick<SharedBudget, 'gave'>) {}
 
   /** Writes to it at the end of this turn. */
   add(output: Output): void {
@@ -114,7 +117,9 @@ export class Output extends SocketWriter {
     const { row } = this;
     if (row === 0) return;
     this.row = 0;
-    this.writeNow(this.outputs.all(row));
+    const bytes = this.outputs.all(row);
+    this.writeNow(bytes);
+    if (this.waiting > 0) this.outputs.budget.gave(bytes.length);
   }
 
   /** Nothing more is taken; what waits is forgotten. */

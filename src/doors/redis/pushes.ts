@@ -14,11 +14,12 @@ export class Pushes {
   /** Of `last`: to channels in RESP2 and RESP3, to shard channels in RESP2 and RESP3. */
   private readonly forms: (Buffer | null)[] = [null, null, null, null];
 
+  /** The most recent `pmessage`, which subscribers of the same pattern share instead of holding a copy each. */
+  private matched: { message: Message; pattern: Buffer; protocol: Protocol; bytes: Buffer } | null = null;
+
   /** `pattern`: of that kind, as its client wrote it. */
   encode(kind: Kind, pattern: Buffer, message: Message, protocol: Protocol): Buffer {
-    // Clients of one pattern are few, and each pattern's form is its own.
-    if (kind === 'pattern')
-      return encodeMessage(NAMES[kind], pattern.toString('latin1'), latin1Of(message.channel), message.data, protocol);
+    if (kind === 'pattern') return this.encodeMatched(pattern, message, protocol);
     if (this.last !== message) {
       this.last = message;
       for (let form = 0; form < this.forms.length; form++) this.forms[form] = null;
@@ -26,5 +27,20 @@ export class Pushes {
     const form = (kind === 'shard' ? 2 : 0) + protocol - 2;
     this.forms[form] ??= encodeMessage(NAMES[kind], null, latin1Of(message.channel), message.data, protocol);
     return this.forms[form];
+  }
+
+  private encodeMatched(pattern: Buffer, message: Message, protocol: Protocol): Buffer {
+    const matched = this.matched;
+    if (matched?.message === message && matched.protocol === protocol && matched.pattern.equals(pattern))
+      return matched.bytes;
+    const bytes = encodeMessage(
+      NAMES.pattern,
+      pattern.toString('latin1'),
+      latin1Of(message.channel),
+      message.data,
+      protocol,
+    );
+    this.matched = { message, pattern, protocol, bytes };
+    return bytes;
   }
 }

@@ -10,7 +10,16 @@ const LF = 10;
 /** Answers to PUBLISH are mostly among these. */
 const SMALL_NUMBERS = Array.from({ length: 1024 }, (_, number) => Buffer.from(`:${number}\r\n`));
 
-export type Reply = Line | Push | number | string | Uint8Array | null | readonly Reply[] | ReadonlyMap<string, Reply>;
+export type Reply =
+  | Line
+  | Push
+  | Verbatim
+  | number
+  | string
+  | Uint8Array
+  | null
+  | readonly Reply[]
+  | ReadonlyMap<string, Reply>;
 
 /** A line of text: a status such as `+OK`, or an error such as `-ERR no such thing`. Line breaks in it become blanks. */
 export class Line {
@@ -23,6 +32,11 @@ export class Line {
 /** What comes without being asked for: messages, and the answers to SUBSCRIBE and its kin. In RESP2 a plain array. */
 export class Push {
   constructor(readonly items: readonly Reply[]) {}
+}
+
+/** A text report such as INFO: a verbatim string in RESP3 and a bulk string in RESP2. */
+export class Verbatim {
+  constructor(readonly text: string) {}
 }
 
 export const OK = new Line('+', 'OK');
@@ -45,12 +59,19 @@ function write(reply: Reply, protocol: Protocol, into: (string | Uint8Array)[]):
   else if (typeof reply === 'string') into.push(`$${Buffer.byteLength(reply)}\r\n`, reply, '\r\n');
   else if (reply instanceof Uint8Array) into.push(`$${reply.length}\r\n`, reply, '\r\n');
   else if (reply instanceof Line) into.push(`${reply.sign}${reply.text.replace(/[\r\n]+/g, ' ')}\r\n`);
+  else if (reply instanceof Verbatim) writeVerbatim(reply, protocol, into);
   else if (reply instanceof Map) writeMap(reply, protocol, into);
   else {
     const [sign, items] = reply instanceof Push ? [protocol === 3 ? '>' : '*', reply.items] : ['*', reply as Reply[]];
     into.push(`${sign}${items.length}\r\n`);
     for (const item of items) write(item, protocol, into);
   }
+}
+
+function writeVerbatim({ text }: Verbatim, protocol: Protocol, into: (string | Uint8Array)[]): void {
+  if (protocol === 2) return write(text, protocol, into);
+  const body = `txt:${text}`;
+  into.push(`=${Buffer.byteLength(body)}\r\n`, body, '\r\n');
 }
 
 function writeMap(map: ReadonlyMap<string, Reply>, protocol: Protocol, into: (string | Uint8Array)[]): void {

@@ -16,7 +16,12 @@ export interface RequestBounds {
   readonly maxRequest: number;
   /** Arguments of one request. */
   readonly maxArguments: number;
+  /** If set, a request over the byte limits is discarded and reported as `OVERSIZED`, unless an argument exceeds this size too. */
+  readonly maxDiscardedBulk?: number;
 }
+
+/** Stands for a request that exceeded the byte limits and was discarded. Compare by identity. */
+export const OVERSIZED: Buffer[] = [Buffer.alloc(0)];
 
 /** The longest inline command, and the longest line with a length: as in Redis. */
 const MAX_LINE = 64 * 1024;
@@ -44,6 +49,10 @@ export class RequestReader {
   private left = 0;
   private args: Buffer[] = [];
   private argBytes = 0;
+  /** The current request is too large, so its remaining arguments are dropped as they arrive. */
+  private isOversized = false;
+  /** Bytes of the current argument that are still to be dropped, or -1 between arguments. */
+  private toDiscard = -1;
   /** The first word of the request before: most clients say the same again, and get the same Buffer then. */
   private name: Buffer = NOTHING;
 
@@ -108,11 +117,16 @@ export class RequestReader {
     this.left = count;
     this.args = [];
     this.argBytes = 0;
+    this.isOversized = false;
     return this.readArguments(bounds);
   }
 
   private readArguments(bounds: RequestBounds): Buffer[] | null {
     while (this.left > 0) {
+      if (this.toDiscard >= 0) {
+        if (!this.discardArgument()) return this.lacks(1);
+        continue;
+      }
       const start = this.at;
       if (start >= this.bytes.length) return this.lacks(1);
       const type = this.bytes[start];
@@ -120,8 +134,10 @@ export class RequestReader {
       const length = this.readLength('too big bulk count string', 'invalid bulk length');
       if (length === null) return null;
       if (length < 0) throw new ProtocolError('invalid bulk length');
-      if (length > bounds.maxBulk || this.argBytes + length > bounds.maxRequest)
-        throw new ProtocolError(`invalid bulk length: a request may have ${bounds.maxRequest} bytes`);
+      if (this.isOversized || length > bounds.maxBulk || this.argBytes + length > bounds.maxRequest) {
+        this.beginDiscarding(length, bounds);
+        continue;
+      }
       const end = this.at + length;
       const missing = end + 2 - this.bytes.length;
       if (missing > 0) {
@@ -134,7 +150,30 @@ export class RequestReader {
       this.at = end + 2;
       this.left--;
     }
-    return this.args;
+    return this.isOversized ? OVERSIZED : this.args;
+  }
+
+  private beginDiscarding(length: number, { maxDiscardedBulk = -1, maxRequest }: RequestBounds): void {
+    if (length > maxDiscardedBulk)
+      throw new ProtocolError(`invalid bulk length: a request may have ${maxRequest} bytes`);
+    this.isOversized = true;
+    this.toDiscard = length;
+    this.args = [];
+    this.argBytes = 0;
+  }
+
+  /** Drops the received part of the current argument. Returns true once its terminator has been read. */
+  private discardArgument(): boolean {
+    const dropped = Math.min(this.toDiscard, this.bytes.length - this.at);
+    this.at += dropped;
+    this.toDiscard -= dropped;
+    if (this.bytes.length - this.at < 2) return false;
+    if (this.bytes[this.at] !== CR || this.bytes[this.at + 1] !== LF)
+      throw new ProtocolError('bulk string without its end');
+    this.at += 2;
+    this.toDiscard = -1;
+    this.left--;
+    return true;
   }
 
   private readName(end: number): Buffer {

@@ -4,6 +4,7 @@ import type { Mesh as WholeMesh } from '../../core/mesh/mesh.js';
 import type { Log, Meter } from '../../core/ports.js';
 import type { Sender } from '../../core/unfinished.js';
 import type { MeshError } from '../../errors.js';
+import type { SharedBudget } from '../../flow-control/outbound-budget.js';
 import type { Endpoint } from '../../net/address.js';
 
 /** Who is logged in: `name` is empty where no users are configured. What else it holds belongs to whoever gave it. */
@@ -47,6 +48,8 @@ export interface Shares {
 
 export interface Entrance {
   readonly shares: Shares;
+  /** The node-wide limit of send buffers. */
+  readonly outbound: SharedBudget;
   /** Calls `taken` when an accepted connection is a client's: behind a trusted proxy's word, and TLS. It may be paused then. */
   accept(raw: Socket, taken: (socket: Socket, client: Endpoint) => void): void;
   /** Nobody has to log in: there are no users. */

@@ -4,6 +4,7 @@
  * mesh knows of it; a message that comes before that waits, so that the client hears the confirmation first.
  */
 import { channelProblem } from '../../core/channel.js';
+import type { SubscribeOutcome } from '../../core/message.js';
 import { patternName } from '../../core/pattern.js';
 import { WHY_NOT_SUBSCRIBED } from '../../core/subscribable.js';
 import { inSteps } from '../../in-steps.js';
@@ -20,6 +21,13 @@ export const AT_ONCE = 100;
 /** Bytes, as many as a channel's name may have. */
 const LONGEST_PATTERN = 1024;
 
+/** A subscription that the mesh has been asked for. */
+interface Registration {
+  readonly subscription: Subscription;
+  outcome: SubscribeOutcome | null;
+  onOutcome: ((outcome: SubscribeOutcome) => void) | null;
+}
+
 export class Subscriptions {
   /** By the mesh's names; patterns, of which several may have one name there, by what their client wrote. */
   private readonly all: Readonly<Record<Kind, Map<string, Subscription>>> = {
@@ -28,6 +36,8 @@ export class Subscriptions {
     shard: new Map(),
   };
   private readonly confirmed: Record<Kind, number> = { channel: 0, pattern: 0, shard: 0 };
+  /** Subscriptions whose command has been received but has not run yet, by kind and key. */
+  private readonly prepared = new Map<string, Registration>();
   private isClosed = false;
 
   constructor(
@@ -64,29 +74,64 @@ export class Subscriptions {
       this.listener.gaveUp(full.reason);
       return done(full.text);
     }
-    if (kind === 'pattern' && bytes.length > LONGEST_PATTERN)
-      return done(`a pattern may have at most ${LONGEST_PATTERN} bytes`);
-    const glob = kind === 'pattern' ? new Glob(bytes) : null;
-    const name = glob === null ? nameOf(bytes) : patternName(glob.coarse);
-    const problem = glob === null ? channelProblem(name) : null;
-    if (problem !== null) return done(problem);
-    const subscription = new Subscription(this.mesh.newClientId(), kind, Buffer.from(bytes), name, glob, this.listener);
-    this.all[kind].set(keyOf(kind, bytes), subscription);
-    this.mesh.subscribe(subscription, name, (outcome) => {
-      if (this.all[kind].get(keyOf(kind, bytes)) !== subscription) return done('closed');
+    const key = keyOf(kind, bytes);
+    const registration = this.prepared.get(`${kind} ${key}`) ?? this.register(kind, bytes);
+    if (typeof registration === 'string') return done(registration);
+    const { subscription } = registration;
+    this.prepared.delete(`${kind} ${key}`);
+    this.all[kind].set(key, subscription);
+    registration.onOutcome = (outcome) => {
+      if (this.all[kind].get(key) !== subscription) return done('closed');
       if (outcome.ok) return done(null);
       this.forget(subscription);
       done(WHY_NOT_SUBSCRIBED[outcome.reason]);
-    });
+    };
+    if (registration.outcome !== null) registration.onOutcome(registration.outcome);
   }
 
-  private whyFull(kind: Kind): { readonly reason: string; readonly text: string } | null {
+  /**
+   * Starts collecting messages for a subscribe command that is queued behind other commands. The client receives nothing until
+   * `subscribe` takes the subscription over and it is confirmed. Errors are left for `subscribe` to report.
+   */
+  prepare(kind: Kind, bytes: Buffer): void {
+    const key = `${kind} ${keyOf(kind, bytes)}`;
+    if (this.isClosed || this.has(kind, bytes) || this.prepared.has(key)) return;
+    if (this.whyFull(kind, this.prepared.size) !== null) return;
+    const registration = this.register(kind, bytes);
+    if (typeof registration !== 'string') this.prepared.set(key, registration);
+  }
+
+  /** Ends the prepared subscriptions that no command took over. */
+  dropPrepared(): void {
+    if (this.prepared.size === 0) return;
+    for (const { subscription } of this.prepared.values()) this.mesh.unsubscribe(subscription, subscription.name);
+    this.prepared.clear();
+  }
+
+  /** Subscribes in the mesh, or returns why the name is invalid. */
+  private register(kind: Kind, bytes: Buffer): Registration | string {
+    if (kind === 'pattern' && bytes.length > LONGEST_PATTERN)
+      return `a pattern may have at most ${LONGEST_PATTERN} bytes`;
+    const glob = kind === 'pattern' ? new Glob(bytes) : null;
+    const name = glob === null ? nameOf(bytes) : patternName(glob.coarse);
+    const problem = glob === null ? channelProblem(name) : null;
+    if (problem !== null) return problem;
+    const subscription = new Subscription(this.mesh.newClientId(), kind, Buffer.from(bytes), name, glob, this.listener);
+    const registration: Registration = { subscription, outcome: null, onOutcome: null };
+    this.mesh.subscribe(subscription, name, (outcome) => {
+      registration.outcome = outcome;
+      registration.onOutcome?.(outcome);
+    });
+    return registration;
+  }
+
+  private whyFull(kind: Kind, reserved = 0): { readonly reason: string; readonly text: string } | null {
     const { maxSubscriptions, maxPatterns } = this.bounds;
-    if (this.size >= maxSubscriptions) {
+    if (this.size + reserved >= maxSubscriptions) {
       const text = `more than ${maxSubscriptions} subscriptions (api.maxSubscriptions)`;
       return { reason: 'too_many_subscriptions', text };
     }
-    if (kind !== 'pattern' || this.all.pattern.size < maxPatterns) return null;
+    if (kind !== 'pattern' || this.all.pattern.size + reserved < maxPatterns) return null;
     return { reason: 'too_many_patterns', text: `more than ${maxPatterns} patterns (api.maxPatterns)` };
   }
 
@@ -120,6 +165,7 @@ export class Subscriptions {
   close(): void {
     if (this.isClosed) return;
     this.isClosed = true;
+    this.dropPrepared();
     for (const subscription of this.every()) subscription.end();
     this.unsubscribeAll();
   }

@@ -12,7 +12,7 @@ function webSocketOn(stream: Duplex, events: Partial<WebSocketEvents> = {}, idle
   const clock = { now: 0 };
   const shares = new FairShares(() => clock.now);
   const limits = { maxPayloadBytes: 1000, maxBackpressureBytes: 1000, idleMs };
-  const ignored = { message() {}, drained() {}, tooSlow() {}, silent() {}, closing() {}, closed() {} };
+  const ignored = { message() {}, drained() {}, buffered() {}, tooSlow() {}, silent() {}, closing() {}, closed() {} };
   const webSocket = new ServerWebSocket(stream as Socket, limits, shares, () => clock.now, { ...ignored, ...events });
   return { webSocket, clock, shares };
 }

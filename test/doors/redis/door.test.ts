@@ -531,3 +531,15 @@ t.test('a client that does not read is closed, and its messages count as failed'
     /lumesh_drops_total\{reason="slow_back_end"\} 1/,
   );
 });
+
+t.test('Redis listener: an oversized PUBLISH fails alone and aborts a transaction', async (t) => {
+  const [client, subscriber] = [await open(t), await open(t, two)];
+  await subscriber.subscribe('big');
+  const large = words('PUBLISH', 'big', 'x'.repeat(2_000_000));
+  const refused = '-ERR request too large: the limit is 1048576 bytes (api.maxBodyBytes)\r\n';
+  await client.ask(`PUBLISH big a\r\n${large}PUBLISH big b\r\n`, `:1\r\n${refused}:1\r\n`);
+  await subscriber.expect(words('message', 'big', 'a') + words('message', 'big', 'b'));
+  const aborted = '-EXECABORT Transaction discarded because of previous errors.\r\n';
+  await client.ask(`MULTI\r\n${large}EXEC\r\n`, `+OK\r\n${refused}${aborted}`);
+  t.end();
+});

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { ProtocolError, RequestReader, splitInline } from '../../../src/doors/redis/request-reader.js';
+import { OVERSIZED, ProtocolError, RequestReader, splitInline } from '../../../src/doors/redis/request-reader.js';
 import fc from '../../property.js';
 import { parsed } from './parsed.js';
 
@@ -139,4 +139,27 @@ t.test('a first word that begins or ends as the one before it is another word', 
     readAll([Buffer.concat(names.map((name) => request(name, 'c')))]),
     names.map((name) => [name, 'c']),
   );
+});
+
+t.test('RequestReader: discards an oversized request without buffering it, however the bytes are split', async (t) => {
+  const bounds = { maxArguments: 10, maxBulk: 20, maxRequest: 30, maxDiscardedBulk: 1000 };
+  const bytes = Buffer.concat([
+    request('PUBLISH', 'a', '\r\n'.repeat(400)),
+    request('PUBLISH', 'x'.repeat(21), ''),
+    request('PUBLISH', 'x'.repeat(20), 'y'.repeat(20)),
+    request('PING'),
+  ]);
+  for (const size of [1, 2, 3, 7, 100, bytes.length]) {
+    const reader = new RequestReader();
+    const found: string[] = [];
+    let mostKept = 0;
+    for (let at = 0; at < bytes.length; at += size) {
+      reader.push(bytes.subarray(at, at + size));
+      for (let next = reader.next(bounds); next !== null; next = reader.next(bounds))
+        found.push(next === OVERSIZED ? 'oversized' : next.join(' '));
+      if (at > 100 && at < 700) mostKept = Math.max(mostKept, reader.keptBytes);
+    }
+    t.strictSame(found, ['oversized', 'oversized', 'oversized', 'PING']);
+    t.equal(mostKept, 0);
+  }
 });

@@ -81,3 +81,28 @@ t.test('what Redis answers, the door answers', { skip: missing('redis-server', '
     { numRuns: 30 },
   );
 });
+
+t.test(
+  'Redis listener: SELECT and report types match redis-server',
+  { skip: missing('redis-server', '--version') },
+  async (t) => {
+    const port = await claimPort();
+    const server = await startRedis(port);
+    t.teardown(() => server.kill());
+    const [node] = await startMesh(1);
+    t.teardown(() => node.close());
+    const answers = async (address: string): Promise<string[]> => {
+      const client = await Raw.open(t, address);
+      const ask = (request: string) => client.tell(`${request}\r\nECHO end\r\n`, '$3\r\nend\r\n');
+      const found: string[] = [];
+      for (const index of ['0', '15', '16', '-1', '01', '+1', 'x']) found.push(await ask(`SELECT ${index}`));
+      for (const protocol of [2, 3]) {
+        await ask(`HELLO ${protocol}`);
+        found.push(await ask('INFO cluster'), await ask('INFO unknown'));
+        found.push((await ask('CLIENT INFO'))[0], (await ask('CLIENT LIST'))[0]);
+      }
+      return found;
+    };
+    t.strictSame(await answers(node.addresses.redis), await answers(`127.0.0.1:${port}`));
+  },
+);

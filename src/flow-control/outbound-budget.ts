@@ -7,7 +7,7 @@
  */
 import type { Clock } from '../core/ports.js';
 
-export interface Behind {
+export interface BufferedConnection {
   /** Bytes that its socket keeps for it. */
   readonly kept: number;
   /** Ends it without a farewell, and frees what waits for it. */
@@ -21,18 +21,26 @@ const FAREWELL = 0.25;
 /** A socket that was closed and does not take its last bytes keeps them for so long: uWebSockets.js gives up between 16 and 20 s. */
 const FAREWELL_MS = 20_000;
 
-export class Backlog {
+/** The part of the budget that listeners outside the gateway use. */
+export type SharedBudget = Pick<OutboundBudget, 'track' | 'gave'>;
+
+export class OutboundBudget {
   /** Bytes that may still be given before it could be too much. */
   private room: number;
   /** Bytes for clients that are closed and have not read them yet. */
   private farewells = 0;
+  private readonly sources: (() => Iterable<BufferedConnection>)[] = [];
 
   constructor(
     private readonly bound: number,
     private readonly clock: Clock,
-    private readonly clients: () => Iterable<Behind>,
   ) {
     this.room = bound;
+  }
+
+  /** Adds the connections of one listener to the budget. `connections` is called whenever the total is recomputed. */
+  track(connections: () => Iterable<BufferedConnection>): void {
+    this.sources.push(connections);
   }
 
   /** So much was given to sockets, some of which may not have taken it. */
@@ -52,7 +60,7 @@ export class Backlog {
   }
 
   private look(): void {
-    const behind = [...this.clients()].map((client) => ({ client, kept: client.kept }));
+    const behind = this.sources.flatMap((source) => [...source()]).map((client) => ({ client, kept: client.kept }));
     let sum = behind.reduce((bytes, { kept }) => bytes + kept, this.farewells);
     if (sum > this.bound) {
       behind.sort((a, b) => b.kept - a.kept);
