@@ -2,6 +2,7 @@
  * The HTTP side of the API port: the calls of calls.ts under their paths, every answer an envelope. Pages that are no calls
  * (metrics, health, OpenAPI, console) are in pages.ts; how requests come and go on a connection is in server/.
  */
+import { depthProblem } from '../../core/exact-json.js';
 import { MeshError } from '../../errors.js';
 import type { Caller } from '../access/access.js';
 import type { AccessGate } from '../access/access-gate.js';
@@ -80,7 +81,7 @@ function publish(shell: HttpShell, exchange: Exchange): void {
 
 function runText(shell: HttpShell, call: Call, exchange: Exchange, text: string): void {
   const request = requestOfText(text);
-  if (request === null) exchange.refuse(invalid('the body must be a JSON object'));
+  if (request === null) exchange.refuse(invalid(depthProblem(text) ?? 'the body must be a JSON object'));
   else run(shell, call, exchange, request);
 }
 
