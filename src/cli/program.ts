@@ -97,8 +97,8 @@ function program(): Command {
     .action(async (options) => (await import('./simulate.js')).simulate(options, print));
   root
     .command('migrate')
-    .description("write CONNMIX' configuration as one of lumesh, and say what its scripts would not find")
-    .argument('[file]', 'connmix.yaml')
+    .description('convert a CONNMIX or Centrifugo 6 configuration and list what cannot be converted')
+    .argument('[file]', "connmix.yaml, or Centrifugo's config.json or config.yaml")
     .option('--config <file>', 'the same as the file argument')
     .action(async (given, options) => {
       const file = fileArgument(given, options.config);
