@@ -54,7 +54,7 @@ export function tellMethods(exchange: Exchange, methods: readonly string[]): voi
 
 /** The answer to what is no request, or did not come in time. */
 export function faulty(gate: AccessGate, fault: Fault | null): Reply {
-  const text = fault?.text ?? 'the request did not arrive in time (api.http.requestSeconds)';
+  const text = fault?.text ?? 'the request did not arrive in time (api.http.requestTimeoutSeconds)';
   const status = fault === null ? 408 : { syntax: 400, limit: 431, version: 505, memory: 429 }[fault.kind];
   const kind = status === 429 ? 'overloaded' : status === 431 ? 'too_large' : 'invalid_argument';
   const error = new MeshError(kind, text, status === 429 ? 1 : undefined);
