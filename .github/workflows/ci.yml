@@ -57,6 +57,8 @@ jobs:
     timeout-minutes: 40
     steps:
       - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # test/upgrade builds release 0.1.0 from the history.
       - uses: actions/setup-node@v4
         with:
           node-version-file: .nvmrc

@@ -1,5 +1,6 @@
 /** A mesh of real processes on one machine, and the network between them, which a test breaks for all, for one or for a pair. */
 import { claimPorts } from '../ports.js';
+import { MAIN } from '../program.js';
 import { until } from '../until.js';
 import { Breaker } from './breaker.js';
 import { processOf } from './connections.js';
@@ -21,10 +22,15 @@ export class Cluster {
    * once in any profile; a test that waits until others are, who stand still or are cut off, sets the impatient one, `IMPATIENT`. With `direct`
    * nodes dial each other past the breakers: what they say does not wait for a test that has much to do itself.
    */
-  static async start(count: number, settings: readonly string[] = [], { direct = false } = {}): Promise<Cluster> {
+  static async start(
+    count: number,
+    settings: readonly string[] = [],
+    { direct = false, program = MAIN } = {},
+  ): Promise<Cluster> {
     const cluster = new Cluster(settings, direct);
     try {
       for (let i = 1; i <= count; i++) await cluster.add(`node-${i}`);
+      for (const node of cluster.nodes) node.program = program;
       const [first, ...rest] = cluster.nodes;
       await first.start([]);
       await Promise.all(rest.map((node) => node.start([first.breaker.address])));

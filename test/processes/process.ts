@@ -23,6 +23,8 @@ export interface MemberState {
 
 /** One node; it can be started, killed and started again under the same name and ports. */
 export class NodeProcess {
+  /** The entry point that the next `start` runs. Upgrade tests set it to another build. */
+  program = MAIN;
   private child: ChildProcess | null = null;
   /** How its last life ended: fulfilled when all that it said is here. */
   private over: Promise<number | string> = Promise.resolve('not running');
@@ -67,7 +69,7 @@ export class NodeProcess {
     const flags = [...this.flags, `cluster.seeds=${seeds.join(',')}`];
     // As an operator's shell would: without the loaders and variables of the test runner.
     const options = { silent: true, execArgv: [], env: { PATH: process.env.PATH } };
-    const child = fork(MAIN, ['start', ...flags.flatMap((flag) => ['--set', flag])], options);
+    const child = fork(this.program, ['start', ...flags.flatMap((flag) => ['--set', flag])], options);
     this.child = child;
     this.over = new Promise((resolve) => child.once('close', (code, signal) => resolve(code ?? signal ?? 'unknown')));
     this.lives.push({ from: Date.now(), to: Number.POSITIVE_INFINITY });
