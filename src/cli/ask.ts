@@ -102,7 +102,8 @@ export async function history(options: HistoryOptions, name: string, print: Prin
 export async function members(options: AskOptions, print: Print): Promise<void> {
   const all = await call<readonly NodeReport[]>(options, '/v1/nodes?gone=true');
   if (options.json) return print(JSON.stringify(all));
-  const nodes = all.filter(({ gone }) => gone === null);
+  // Older nodes omit fields that were added later, such as `gone`.
+  const nodes = all.filter(({ gone }) => !gone);
   const head = [
     'NODE',
     'STATE',
@@ -118,21 +119,21 @@ export async function members(options: AskOptions, print: Print): Promise<void> 
   ];
   const rows = nodes.map((node) => [
     node.self ? `${node.nodeId} (asked)` : node.nodeId,
-    node.role === 'full' || node.role === node.state ? node.state : `${node.state}, ${node.role}`,
+    !node.role || node.role === 'full' || node.role === node.state ? node.state : `${node.state}, ${node.role}`,
     node.address,
-    node.api,
+    node.api ?? '-',
     String(node.connections ?? '?'),
     String(node.channels ?? '?'),
     milliseconds(node.link?.roundTripMs),
     node.link?.lastCanaryMs == null ? '-' : `${spell(Math.round(node.link.lastCanaryMs / 1000))} ago`,
-    node.link ? `${node.link.queueBytes} B` : '-',
-    node.link ? String(node.link.dropped) : '-',
-    node.link?.digest.slice(0, 8) ?? '-',
+    node.link?.queueBytes === undefined ? '-' : `${node.link.queueBytes} B`,
+    String(node.link?.dropped ?? '-'),
+    node.link?.digest?.slice(0, 8) ?? '-',
   ]);
   print(table(head, rows));
   for (const { nodeId, reasons } of nodes) for (const why of reasons ?? []) print(`${nodeId} is not ready: ${why}`);
   for (const { nodeId, state, gone } of all)
-    if (gone !== null) print(`${nodeId} is gone (${state}, ${spell(gone.seconds)} ago): ${visible(gone.why)}`);
+    if (gone) print(`${nodeId} is gone (${state}, ${spell(gone.seconds)} ago): ${visible(gone.why)}`);
 }
 
 export async function channel(options: AskOptions, name: string, print: Print): Promise<void> {
@@ -148,13 +149,13 @@ export async function channel(options: AskOptions, name: string, print: Print): 
       report.route.find((to) => to.nodeId === node)?.why ?? 'not sent to',
     ]);
   print(table(['NODE', 'SUBSCRIBERS', 'OWNER', 'A PUBLISH NOW'], rows));
-  if (report.patterns.length > 0)
+  if (report.patterns?.length)
     print(`Subscribers of these patterns get it as well: ${visible(report.patterns.join(' '))}`);
   if (report.history) {
     const keepers = report.history.keepers.map(({ nodeId, messages }) => `${nodeId} (${messages ?? '?'} messages)`);
     print(`Its history stands at ${report.history.position ?? 'the beginning'}, kept by ${keepers.join(', ')}`);
   }
-  if (report.lookup === null) return;
+  if (!report.lookup) return;
   const { answeredBy } = report.lookup;
   print(
     `A publish at the asked node first asks ${report.owners.join(', then ')}; ${answeredBy ?? 'none'} answered now.`,

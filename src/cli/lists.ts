@@ -23,7 +23,7 @@ export async function channels(options: ListOptions, pattern: string | undefined
     listOf(
       'channels',
       ['CHANNEL', 'SUBSCRIBERS', 'NODES'],
-      channels.map(({ channel, subscribers, nodes }) => [channel, `${subscribers}`, `${nodes}`]),
+      channels.map(({ channel, subscribers, nodes }) => [channel, `${subscribers ?? '?'}`, `${nodes ?? '?'}`]),
     ),
   );
 }
@@ -57,22 +57,22 @@ export async function connections(options: ConnectionOptions, print: Print): Pro
       reason,
     });
     if (options.json) return print(JSON.stringify(answer));
-    const silent = answer.unconfirmed.length > 0 ? `; no answer from ${answer.unconfirmed.join(', ')}` : '';
+    const silent = answer.unconfirmed?.length ? `; no answer from ${answer.unconfirmed.join(', ')}` : '';
     return print(`closed ${answer.closed}${silent}`);
   }
   await pages<ConnectionList>(options, '/v1/connections', wanted, print, ({ connections }) =>
     listOf(
       'connections',
       ['ID', 'NODE', 'USER', 'ADDRESS', 'PROTOCOL', 'SINCE', 'WAITING', 'CHANNELS'],
-      connections.map((one) => [
+      connections.map(({ channels = [], ...one }) => [
         one.id,
         one.node,
         one.user || '-',
-        one.address,
-        one.protocol,
-        spell(one.seconds),
-        `${one.waitingBytes} B`,
-        `${one.channels.join(' ')}${one.subscriptions > one.channels.length ? ` … ${one.subscriptions} in all` : ''}`,
+        one.address ?? '?',
+        one.protocol ?? '?',
+        one.seconds === undefined ? '?' : spell(one.seconds),
+        one.waitingBytes === undefined ? '?' : `${one.waitingBytes} B`,
+        `${channels.join(' ')}${one.subscriptions > channels.length ? ` … ${one.subscriptions} in all` : ''}`,
       ]),
     ),
   );
@@ -100,9 +100,9 @@ async function pages<Page extends { next: string | null; matching: Readonly<Reco
     const text = options.json ? JSON.stringify(page) : show(page);
     if (first || options.json) print(text);
     else if (text.includes('\n')) print(text.slice(text.indexOf('\n') + 1));
-    const silent = Object.keys(page.matching).filter((node) => page.matching[node] === null);
+    const silent = Object.keys(page.matching ?? {}).filter((node) => page.matching[node] === null);
     if (silent.length > 0 && !options.json) print(`Not all is here: no answer from ${silent.join(', ')}.`);
-    if (page.next === null) return;
+    if (typeof page.next !== 'string') return;
     if (!options.all) {
       if (!options.json) print(`There is more: --all, or --after ${quoted(page.next)}`);
       return;
@@ -115,7 +115,7 @@ async function pages<Page extends { next: string | null; matching: Readonly<Reco
 export async function events(options: AskOptions & { readonly limit: number }, print: Print): Promise<void> {
   const found = await call<readonly EventReport[]>(options, `/v1/events?limit=${options.limit}`);
   if (options.json) return print(JSON.stringify(found));
-  const rows = [...found].reverse().map(({ at, event, text, times, nodes, fields }) => {
+  const rows = [...found].reverse().map(({ at, event, text, times, nodes = [], fields = {} }) => {
     const { member, cure, ...others } = fields;
     const said = Object.entries(others)
       .filter(([, value]) => value !== null && value !== '')
@@ -123,7 +123,7 @@ export async function events(options: AskOptions & { readonly limit: number }, p
     const first = text.replace(/\.$/, '');
     const happened = [times > 1 ? `${first} (${times} times)` : first, ...said].join(', ');
     const what = cure === undefined ? happened : `${happened}. ${textOf(cure)}`;
-    return [at.replace('T', ' ').slice(0, -1), event, String(member ?? nodes[0]), what];
+    return [at.replace('T', ' ').slice(0, -1), event, String(member ?? nodes[0] ?? '?'), what];
   });
   print(rows.length === 0 ? 'Nothing happened yet.' : table(['TIME (UTC)', 'EVENT', 'NODE', 'WHAT'], rows));
 }

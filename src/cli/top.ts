@@ -73,7 +73,7 @@ function nodesTable(before: readonly NodeReport[], nodes: readonly NodeReport[])
   const head = ['NODE', 'STATE', 'CLIENTS', 'PUBLISHES/S', 'DELIVERIES/S', 'DROPS/S', 'CPU', 'MEMORY', 'LOOP'];
   const rows = nodes.map((node) => {
     const { nodeId, state, role, connections, figures } = node;
-    const known = [nodeId, role === 'full' ? state : role, `${connections ?? '?'}`];
+    const known = [nodeId, !role || role === 'full' ? state : role, `${connections ?? '?'}`];
     const earlier = before.find((one) => one.nodeId === nodeId)?.figures;
     // A process that was replaced in between began anew.
     if (!figures || !earlier || figures.seconds <= earlier.seconds) return [...known, '', '', '', '', '', ''];
@@ -84,9 +84,9 @@ function nodesTable(before: readonly NodeReport[], nodes: readonly NodeReport[])
       rate(figures.publishes, earlier.publishes),
       rate(figures.deliveries, earlier.deliveries),
       rate(sum(figures.drops), sum(earlier.drops)),
-      `${Math.round(((figures.cpuSeconds - earlier.cpuSeconds) / seconds) * 100)} %`,
-      `${Math.round(figures.memoryBytes / 1e6)} MB`,
-      `${figures.loopDelayMs.toFixed(0)} ms`,
+      measurement(((figures.cpuSeconds - earlier.cpuSeconds) / seconds) * 100, '%'),
+      measurement(figures.memoryBytes / 1e6, 'MB'),
+      measurement(figures.loopDelayMs, 'ms'),
     ];
   });
   return table(head, rows);
@@ -96,10 +96,10 @@ function linksTable(links: readonly LinkReport[]): string {
   return table(
     ['SLOWEST LINKS', 'ROUND TRIP', 'QUEUE', 'DROPPED'],
     links.map(({ from, to, state, through, roundTripMs, queueBytes, dropped }) => [
-      `${from} → ${to}${through === null ? '' : ` through ${through}`}`,
+      `${from} → ${to}${through ? ` through ${through}` : ''}`,
       state === 'open' ? `${roundTripMs?.toFixed(1) ?? '?'} ms` : state,
-      `${queueBytes} B`,
-      `${dropped}`,
+      measurement(queueBytes, 'B'),
+      `${dropped ?? '?'}`,
     ]),
   );
 }
@@ -109,10 +109,15 @@ const slower = (a: LinkReport, b: LinkReport): number => weight(b) - weight(a);
 const weight = ({ state, roundTripMs }: LinkReport): number =>
   state === 'open' ? (roundTripMs ?? 0) : Number.MAX_VALUE;
 
-const sum = (drops: Readonly<Record<string, number>>): number =>
-  Object.values(drops).reduce((all, one) => all + one, 0);
+const sum = (drops: Readonly<Record<string, number>> | undefined): number =>
+  drops ? Object.values(drops).reduce((all, one) => all + one, 0) : Number.NaN;
+
+/** Formats a rounded value, or `?` if an older node did not report it. */
+const measurement = (value: number, unit: string): string =>
+  Number.isFinite(value) ? `${Math.round(value)} ${unit}` : '?';
 
 function short(value: number): string {
+  if (!Number.isFinite(value)) return '?';
   if (value >= 1e6) return `${(value / 1e6).toFixed(1)} M`;
   if (value >= 10_000) return `${(value / 1000).toFixed(0)} k`;
   return value >= 100 || Number.isInteger(value) ? value.toFixed(0) : value.toFixed(1);
