@@ -4,7 +4,7 @@
  */
 
 import { BUSY, busySize, isBusy, readBusy, writeBusy } from './busy.js';
-import { ByteReader, MalformedBatch, varintLength, writeVarint } from './bytes.js';
+import { ByteReader, MalformedBatch, UnknownEnumValue, varintLength, writeVarint } from './bytes.js';
 import { KIND_OF, KINDS, laneOfNumber, type WireFrame, type WireLane } from './kinds.js';
 import type { NameTable } from './name-table.js';
 
@@ -102,7 +102,10 @@ export class BatchWriter {
   }
 }
 
-/** Takes a batch apart, in order. Throws MalformedBatch for anything that a node of this version would not send on that lane. */
+/**
+ * Decodes the frames of a batch in order. A frame of an unknown kind or with an unknown enum value is skipped, so the request that it
+ * belongs to times out and the link stays up. Throws MalformedBatch for a corrupt frame or a frame on the wrong lane.
+ */
 export function readBatch(bytes: Buffer, lane: WireLane, names: NameTable, maxFrameBytes: number): WireFrame[] {
   const frames: WireFrame[] = [];
   const reader = new ByteReader(bytes);
@@ -135,6 +138,11 @@ function readFrame(reader: ByteReader, lane: WireLane, names: NameTable, into: W
   // The links' word that a lane ends comes last on that lane; a relay travels on the lane of the frames in it.
   const onEither = kind.name === 'closing' || (kind.name === 'relay' && lane !== 'link');
   if (laneOfNumber(number) !== lane && !onEither) throw new MalformedBatch(`a ${kind.name} frame on the ${lane} lane`);
-  if (isBusy(number)) into.push(readBusy(number, reader, names));
-  else into.push(kind.decode(reader.bytes.subarray(reader.at, reader.end)));
+  try {
+    if (isBusy(number)) into.push(readBusy(number, reader, names));
+    else into.push(kind.decode(reader.bytes.subarray(reader.at, reader.end)));
+  } catch (error) {
+    // A session cannot begin without its handshake, so there is no link to preserve in that case.
+    if (!(error instanceof UnknownEnumValue) || kind.name === 'hello' || kind.name === 'accept') throw error;
+  }
 }

@@ -1,7 +1,7 @@
 /** The busy frames of channels with history ↔ bytes, by hand, as busy.ts does it for all others: a publish there is six of them. */
 import { utf8Length } from '../core/channel.js';
 import type { Append, Appended, Epoch, Store, Stored, StoredEntry } from '../core/history-frames.js';
-import { type ByteReader, MalformedBatch, writeVarint } from './bytes.js';
+import { type ByteReader, MalformedBatch, UnknownEnumValue, writeVarint } from './bytes.js';
 import * as to from './message-fields.js';
 import type { NameTable } from './name-table.js';
 
@@ -213,7 +213,7 @@ function readAppended(from: ByteReader, names: NameTable): Appended {
     else if (tag === to.BYTES_7) unconfirmed.push(from.text());
     else from.skip(tag);
   }
-  if (outcome >= OUTCOMES.length) throw new MalformedBatch(`appended.outcome has the unknown value ${outcome}`);
+  if (outcome >= OUTCOMES.length) throw new UnknownEnumValue('appended.outcome', outcome);
   return { kind: 'appended', id, outcome: OUTCOMES[outcome], epoch, offset, success, fail, unconfirmed };
 }
 

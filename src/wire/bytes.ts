@@ -121,3 +121,10 @@ export class ByteReader {
     if (this.at > this.end) throw new MalformedBatch('a field is cut off');
   }
 }
+
+/** A well-formed frame has an enum value that this version does not define, so it probably comes from a newer node. */
+export class UnknownEnumValue extends MalformedBatch {
+  constructor(field: string, value: unknown) {
+    super(`${field} has the unknown value ${value}`);
+  }
+}

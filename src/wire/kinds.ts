@@ -6,7 +6,7 @@
 import { loadSync, type MessageTypeDefinition } from '@grpc/proto-loader';
 import type { Frame, Relay } from '../core/frames.js';
 import { shipped } from '../shipped.js';
-import { MalformedBatch } from './bytes.js';
+import { MalformedBatch, UnknownEnumValue } from './bytes.js';
 
 /** What the links say to each other before a link is open, and last. The core never sees these. */
 export type LinkFrame =
@@ -116,17 +116,29 @@ function wrapRelay(relay: Relay): object {
   return { ...relay, frames: relay.frames.map((frame) => ({ [frame.kind]: frame })) };
 }
 
+/** Frames that this version cannot interpret are skipped, as they are on a direct link. */
 function unwrapRelay(relay: Value): void {
-  relay.frames = (relay.frames as Value[]).map((wrapped) => {
+  relay.frames = (relay.frames as Value[]).flatMap((wrapped) => {
     const name = Object.keys(wrapped)[0];
     const kind = KIND_OF.get(name);
-    if (kind === undefined) throw new MalformedBatch('relay: a frame of an unknown kind');
+    if (kind === undefined) return [];
     if (kind.lane !== relay.lane || name === 'relay') throw new MalformedBatch(`relay: a ${name} frame in it`);
     const frame = wrapped[name] as Value;
-    CHECKS.get(name)?.(frame);
+    if (!isUnderstood(CHECKS.get(name)!, frame)) return [];
     frame.kind = name;
-    return frame;
+    return [frame];
   });
+}
+
+/** Runs `check` and returns false if it finds an unknown enum value. Other faults are thrown. */
+function isUnderstood<T>(check: (value: T) => void, value: T): boolean {
+  try {
+    check(value);
+    return true;
+  } catch (error) {
+    if (error instanceof UnknownEnumValue) return false;
+    throw error;
+  }
 }
 
 function messageType(name: string): Message {
@@ -140,7 +152,13 @@ function checkOf(message: Message, path: string): (value: Value) => void {
     const check = checkOfField(field, message, where);
     if (check === null) return [];
     if (field.label !== 'LABEL_REPEATED') return [(value: Value) => check(value[field.name])];
-    return [(value: Value) => (value[field.name] as unknown[]).forEach(check)];
+    if (field.typeName !== 'MemberRecord') return [(value: Value) => (value[field.name] as unknown[]).forEach(check)];
+    // Member records are piggybacked on probes and announcements, which must still be answered if one record is unusable.
+    return [
+      (value: Value) => {
+        value[field.name] = (value[field.name] as unknown[]).filter((record) => isUnderstood(check, record));
+      },
+    ];
   });
   return (value) => {
     for (const check of checks) check(value);
@@ -150,7 +168,7 @@ function checkOf(message: Message, path: string): (value: Value) => void {
 function checkOfField(field: Field, within: Message, where: string): ((value: unknown) => void) | null {
   if (field.type === 'TYPE_ENUM') {
     return (value) => {
-      if (typeof value !== 'string') throw new MalformedBatch(`${where} has the unknown value ${value}`);
+      if (typeof value !== 'string') throw new UnknownEnumValue(where, value);
     };
   }
   // A relayed Frame is checked by its own kind, when its kind is known.

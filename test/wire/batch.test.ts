@@ -247,3 +247,29 @@ t.test('publishes on the hidden channel of a presence pass', async (t) => {
   ]);
   t.match(read(batch, 'data'), [{ channel: name }]);
 });
+
+t.test('readBatch: a frame with an unknown enum value is skipped and the following frames are read', async (t) => {
+  const canary = { kind: 'canary', id: 7 };
+  for (const newer of [{ read: { what: 77 } }, { readAnswer: { outcome: 77 } }, { appended: { outcome: 77 } }]) {
+    const frames = [newer, { canary }];
+    t.strictSame(read(library.serialize({ frames }), 'data'), [canary], Object.keys(newer)[0]);
+    const relay = { from: 'a', to: 'b', lane: 'data', frames };
+    t.strictSame(read(library.serialize({ frames: [{ relay }] }), 'data'), [
+      { ...relay, kind: 'relay', frames: [canary] },
+    ]);
+  }
+});
+
+t.test('readBatch: a relayed frame of an unknown kind is skipped', async (t) => {
+  // A Relay (field 37) on the data lane that contains an empty frame with number 200 and a canary with id 7.
+  const bytes = Buffer.from('0a10aa020d18012203c20c0022043a020807', 'hex');
+  t.strictSame(read(bytes, 'data'), [
+    { kind: 'relay', from: '', to: '', lane: 'data', frames: [{ kind: 'canary', id: 7 }] },
+  ]);
+});
+
+t.test('readBatch: a member record with an unknown state is removed from the frame that carries it', async (t) => {
+  const ping = { seq: 3, updates: [{ nodeId: 'newer', state: 77 }, { nodeId: 'known' }] };
+  const [frame] = read(library.serialize({ frames: [{ ping }] }), 'control');
+  t.strictSame(frame.kind === 'ping' && frame.updates.map(({ nodeId }) => nodeId), ['known']);
+});

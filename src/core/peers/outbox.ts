@@ -256,10 +256,15 @@ export class Outbox {
     pending?.unconfirm(this.nodeId, entry.row?.lastCount ?? 1);
   }
 
-  /** The session is lost: nobody waits for counts of what it carried, small frames are gone, numbered ones stay for its return. */
-  sessionLost(): void {
+  /** Discards the queued control and small data frames. Numbered frames stay, because every version understands them. */
+  discardUnnumbered(): void {
     this.control = [];
     this.loose = [];
+  }
+
+  /** The session is lost: nobody waits for counts of what it carried, small frames are gone, numbered ones stay for its return. */
+  sessionLost(): void {
+    this.discardUnnumbered();
     this.controlFull = null;
     this.dataFull = null;
     this.nextToSend = this.firstSeq;

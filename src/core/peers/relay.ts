@@ -84,6 +84,8 @@ export class RelayedLinks implements Links {
   // ── frames of others' sessions ──
 
   onRelay(peer: Peer, frame: Relay): void {
+    // The decoder skips frames of newer versions, which can leave none.
+    if (frame.frames.length === 0) return;
     if (frame.to !== this.peers.selfId) return this.passOn(peer, frame);
     let detour = this.find(peer, frame.from);
     if (frame.frames[0]?.kind === 'hello') {
@@ -129,7 +131,7 @@ export class RelayedLinks implements Links {
     }
     this.pairs.set(`${frame.from}>${frame.to}`, { from: peer, to });
     this.pairs.set(`${frame.to}>${frame.from}`, { from: to, to: peer });
-    this.pass(to, frame);
+    this.pass(to, frame.lane === 'control' ? limitFeatures(frame, peer, to) : frame);
   }
 
   private pass(to: Peer, frame: Relay): void {
@@ -149,6 +151,18 @@ export class RelayedLinks implements Links {
     this.detours.delete(detour.link);
     this.events.closed(detour.link, 'reset', why);
   }
+}
+
+/**
+ * A relay decodes and re-encodes every frame, so it can only carry features that it supports itself. This function reduces the
+ * features in a relayed handshake to those that the relay has negotiated with both ends.
+ */
+function limitFeatures(relay: Relay, from: Peer, to: Peer): Relay {
+  const frames = relay.frames.map((frame) => {
+    if (frame.kind !== 'hello' && frame.kind !== 'accept') return frame;
+    return { ...frame, features: frame.features.filter((feature) => from.supports(feature) && to.supports(feature)) };
+  });
+  return { ...relay, frames };
 }
 
 /** As many frames together as are small, in order. */

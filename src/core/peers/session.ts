@@ -325,6 +325,9 @@ export class Sessions {
       bothReady: speech.ready && this.events.isReady(),
     };
     const features = this.settings.features.filter((feature) => speech.features.includes(feature));
+    // Frames queued between two sessions were built for the features of the previous one. A session through an older relay has
+    // fewer features, and that relay would close its link on a frame that it does not know.
+    if ([...(peer.features ?? [])].some((feature) => !features.includes(feature))) peer.outbox.discardUnnumbered();
     this.peers.sessionBegins(peer, session, speech.session, features);
     peer.outbox.sessionBegins(speech.lastEpoch, speech.lastReceived);
     this.ports.log.info('opened a session with a peer', {

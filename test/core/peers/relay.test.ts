@@ -160,3 +160,22 @@ t.test('a node relays for 512 pairs, and for another one when one of them has en
   relay('a', 'a', 'c');
   t.same(sent, ['a: x0>a ends', 'c: a>c data']);
 });
+
+t.test('RelayedLinks: a relayed handshake keeps only the features that the relay shares with both ends', async (t) => {
+  const { links, peer, relayed } = relaying();
+  peer('a').supports = (feature) => ['shared', 'only-a'].includes(feature);
+  peer('b').supports = (feature) => ['shared', 'only-b'].includes(feature);
+  for (const kind of ['hello', 'accept']) {
+    const frames = [{ kind, features: ['shared', 'only-a', 'only-b', 'newer'] } as unknown as Frame];
+    links.onRelay(peer('a'), { kind: 'relay', from: 'a', to: 'b', lane: 'control', frames });
+    t.strictSame(relayed.pop()?.frames, [{ kind, features: ['shared'] }]);
+  }
+});
+
+t.test('RelayedLinks: a relay frame whose contents were all skipped is ignored', async (t) => {
+  const { links, peer, turn, sent } = relaying();
+  links.dial(viaAddress('a', 'far'));
+  turn();
+  links.onRelay(peer('a'), { kind: 'relay', from: 'far', to: 'me', lane: 'control', frames: [] });
+  t.strictSame([...turn(), ...sent], []);
+});

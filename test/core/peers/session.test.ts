@@ -309,3 +309,23 @@ t.test('Sessions: a peer supports only the features that both sides listed', asy
     ['released'],
   );
 });
+
+t.test('Sessions: frames queued between sessions are discarded if the new session has fewer features', async (t) => {
+  for (const [features, expected] of [
+    [['shared'], ['numbering', 'canary']],
+    [[], ['numbering']],
+  ]) {
+    const other = record('other', 2);
+    const { sessions, peers, sent, hears } = among(other);
+    hears(1, other, { features: ['shared'] });
+    sessions.closed(1, 'reset', 'connection reset');
+    const { outbox } = peers.find('other')!;
+    outbox.sendLoose({ kind: 'canary', id: 1 });
+    hears(-1, other, { features, session: 100 });
+    outbox.flush(-1, 0);
+    t.strictSame(
+      sent.map(({ kind }) => kind),
+      expected,
+    );
+  }
+});
