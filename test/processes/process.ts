@@ -1,5 +1,6 @@
 /** Real nodes as processes of their own: `lumesh start`, as an operator runs it. */
 import { type ChildProcess, fork } from 'node:child_process';
+import { resolve as resolvePath } from 'node:path';
 import { MAIN } from '../program.js';
 import type { Breaker } from './breaker.js';
 import type { Gap } from './findings.js';
@@ -69,7 +70,9 @@ export class NodeProcess {
     const flags = [...this.flags, `cluster.seeds=${seeds.join(',')}`];
     // As an operator's shell would: without the loaders and variables of the test runner.
     const options = { silent: true, execArgv: [], env: { PATH: process.env.PATH } };
-    const child = fork(this.program, ['start', ...flags.flatMap((flag) => ['--set', flag])], options);
+    // A node prefers the scripts in its working directory, so each build runs in its own root.
+    const cwd = resolvePath(this.program, '../..');
+    const child = fork(this.program, ['start', ...flags.flatMap((flag) => ['--set', flag])], { ...options, cwd });
     this.child = child;
     this.over = new Promise((resolve) => child.once('close', (code, signal) => resolve(code ?? signal ?? 'unknown')));
     this.lives.push({ from: Date.now(), to: Number.POSITIVE_INFINITY });
