@@ -147,22 +147,7 @@ export function createGateway(options: GatewayOptions): Gateway {
     missed(channel) {
       for (const server of servers) server.missed?.(channel);
     },
-    reloadTls() {
-      let good = true;
-      for (const server of servers) {
-        try {
-          server.reloadTls();
-        } catch (error) {
-          good = false;
-          log.error('certificate not replaced', {
-            event: 'certificate_refused',
-            port: server.port,
-            reason: (error as Error).message,
-          });
-        }
-      }
-      return good;
-    },
+    reloadTls: () => reloadCertificates(servers, log),
     pause() {
       for (const server of servers) server.pause();
     },
@@ -223,4 +208,22 @@ function gone(count: () => number, clock: Clock, cut: () => void): Promise<void>
     };
     look();
   });
+}
+
+/** Returns false if a server kept its old certificate. */
+function reloadCertificates(servers: readonly Server[], log: Log): boolean {
+  let good = true;
+  for (const server of servers) {
+    try {
+      server.reloadTls();
+    } catch (error) {
+      good = false;
+      log.error('certificate not replaced', {
+        event: 'certificate_refused',
+        port: server.port,
+        reason: (error as Error).message,
+      });
+    }
+  }
+  return good;
 }
