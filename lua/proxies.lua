@@ -4,6 +4,8 @@
 --   proxy_emulated_headers         headers from the client's connect command to forward
 --   proxy_include_connection_meta  true sends the connection's `meta` with every request after connect
 --   proxy_timeout                  request timeout in seconds (default 1)
+--   proxy_allow_empty_response     true lets the response `{}` allow a subscribe, publish or RPC, as Centrifugo does
+--   proxy_refresh_grace            seconds to extend an expiry while a refresh proxy is unavailable (default 0; Centrifugo uses 60)
 -- A failed request or a malformed response refuses the client's command. Payloads are passed on as JSON text and never re-encoded.
 
 local option = mix.server.option
@@ -11,15 +13,20 @@ local KINDS = { "connect", "refresh", "subscribe", "sub_refresh", "publish", "rp
 local INTERNAL, NOT_AVAILABLE, EXPIRED, BAD_REQUEST = 100, 108, 110, 3501
 -- Keys in the connection's context.
 local HEADERS, TRANSPORT, META = "proxy_http_headers", "proxy_transport", "proxy_meta"
--- A connection or subscription is extended by this long while its refresh proxy is unavailable.
-local RETRY_SECONDS = 60
 
 local timeout = tonumber(option("proxy_timeout") or 1)
 if not timeout or timeout <= 0 then error("option proxy_timeout: expected a positive number of seconds") end
 
 local BOOLEANS = { ["true"] = true, ["1"] = true, yes = true, ["false"] = false, ["0"] = false, no = false }
-local include_meta = BOOLEANS[tostring(option("proxy_include_connection_meta") or false):lower()]
-if include_meta == nil then error("option proxy_include_connection_meta: expected true or false") end
+local function flag(name)
+  local value = BOOLEANS[tostring(option(name) or false):lower()]
+  if value == nil then error("option " .. name .. ": expected true or false") end
+  return value
+end
+local include_meta, allow_empty = flag("proxy_include_connection_meta"), flag("proxy_allow_empty_response")
+
+local refresh_grace = math.tointeger(tonumber(option("proxy_refresh_grace") or 0) or -1)
+if not refresh_grace or refresh_grace < 0 then error("option proxy_refresh_grace: expected a whole number of seconds") end
 
 local function header_names(name)
   local names = {}
@@ -215,8 +222,7 @@ local function request_result(what, request, data)
   if not response then return nil, INTERNAL end
   if response.refusal then return nil, response.refusal[1], response.refusal[2], response.refusal[3] end
   if response.result then return response end
-  -- In Centrifugo's protocol, `{}` allows a subscribe, publish or RPC, but not a connection.
-  if response.is_empty and what ~= "connect" then return { result = {}, text = "{}" } end
+  if allow_empty and response.is_empty and what ~= "connect" then return { result = {}, text = "{}" } end
   warn(what, "the response has no result, error or disconnect field")
   return nil, what == "connect" and BAD_REQUEST or INTERNAL
 end
@@ -265,7 +271,7 @@ end
 -- Returns the return values for on_refresh or on_sub_refresh.
 local function renew(what, request)
   local response, is_unavailable = call(what, request)
-  if is_unavailable then return { expire_at = os.time() + RETRY_SECONDS } end
+  if is_unavailable and refresh_grace > 0 then return { expire_at = os.time() + refresh_grace } end
   local result = response and response.result
   if not result or result.expired then return false end
   local expire_at = result.expire_at or 0

@@ -67,7 +67,7 @@ t.test('Closing: a WebSocket that closes at any suspension point leaves no subsc
     backend.respond = () => {
       step();
       setImmediate(step);
-      return '{}';
+      return '{"result":{}}';
     };
     const all = [{ connect: { subs: { 'kept.wanted': { recover: true } } } }, ...commands];
     const lines = all.map((one, i) => JSON.stringify({ id: i + 1, ...one }));
@@ -89,7 +89,7 @@ t.test('Closing: an event stream that closes during any callback leaves no subsc
     const controller = new AbortController();
     backend.respond = () => {
       if (backend.requests.length === closeAtRequest) controller.abort();
-      return '{}';
+      return '{"result":{}}';
     };
     await t.rejects(fetch(`http://${node.addresses.clients[0]}/sse?channel=a&channel=kept.a`, controller));
     t.strictSame(await leftBehind(), []);

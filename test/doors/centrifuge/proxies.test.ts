@@ -12,7 +12,7 @@ const forwarding = {
   proxy_emulated_headers: 'X-Emulated, X-Both',
   proxy_include_connection_meta: true,
 };
-const [PROXIES, TOKENS, TOKENS_AND_REFRESH, CONCURRENT, SCRIPT] = [0, 1, 2, 3, 4];
+const [PROXIES, TOKENS, TOKENS_AND_REFRESH, CONCURRENT, SCRIPT, LENIENT] = [0, 1, 2, 3, 4, 5];
 const servers = [
   shipped({ ...all, ...forwarding }),
   shipped({ ...backend.options('rpc'), ...forwarding, token_hmac_secret: SECRET }),
@@ -25,6 +25,7 @@ const servers = [
      function on_publish() return { tags = { 1 } } end
      function on_rpc() return nil, nil, "failed" end`,
   ),
+  shipped({ ...all, proxy_allow_empty_response: true, proxy_refresh_grace: '60' }),
 ];
 const logged: { level: string; message: string; fields?: unknown }[] = [];
 const history = [{ channels: ['kept.*'], size: 10, presence: true }];
@@ -80,9 +81,9 @@ for (const [kind, request] of Object.entries(REQUESTS)) {
     const isConnect = kind === 'connect';
     const cases = [
       ...REFUSALS,
-      ['{}', isConnect ? 'close 3501' : 'ok'],
       ['{"result":{},"error":null}', 'ok'],
-      // Centrifugo allows a subscribe, publish or RPC on this response.
+      // Centrifugo allows a subscribe, publish or RPC on these two responses.
+      ['{}', isConnect ? 'close 3501' : FAILED],
       ['{"detail":"no"}', isConnect ? 'close 3501' : FAILED],
       ...(isConnect || kind === 'subscribe' ? [['{"result":{"expire_at":1}}', 'error 110']] : []),
       ...(isConnect || kind === 'subscribe' ? [['{"result":{"expire_at":"1"}}', FAILED]] : []),
@@ -101,6 +102,16 @@ t.test('Proxies: a token that the listener cannot verify does not skip the conne
   respond({});
   t.equal(await (await open(PROXIES)).outcome('connect', { token: 'x' }), 'close 3500');
   t.strictSame(backend.requests, []);
+});
+
+t.test('Proxies: proxy_allow_empty_response allows commands on {}, but not a connection', async (t) => {
+  respond({ subscribe: '{}', publish: '{}', rpc: '{}' });
+  const client = await connected(LENIENT);
+  for (const kind of ['subscribe', 'publish', 'rpc'] as const)
+    t.equal(await client.outcome(kind, REQUESTS[kind]), 'ok', kind);
+  client.socket.close();
+  respond({ connect: '{}' });
+  t.equal(await (await open(LENIENT)).outcome('connect'), 'close 3501');
 });
 
 t.test('Proxies: every HTTP transport refuses a client without a connect decision', async (t) => {
@@ -192,16 +203,16 @@ t.test('Proxies: a token client forwards its headers and the meta of its latest 
   t.strictSame(last().body.meta, { role: 'guest' });
 });
 
-t.test('Proxies: a connection expires unless the refresh proxy extends it or is unavailable', async (t) => {
-  // Centrifugo treats the last two as an outage and extends the connection.
-  const refusals = ['{}', '{"result":{}}', '{"result":{"expire_at":1}}', '{"error":{"code":100}}', '<html>', 403];
+t.test('Proxies: a connection expires unless the refresh proxy extends it or a grace period is set', async (t) => {
+  // Centrifugo treats the last three as an outage and extends the connection.
+  const refusals = ['{}', '{"result":{}}', '{"result":{"expire_at":1}}', '{"error":{"code":100}}', '<html>', 403, 503];
   const responses = [...refusals, 503, `{"result":{"expire_at":${inSeconds(600)},"info":"new"}}`];
   backend.respond = ({ kind, body }) => {
     if (kind === 'connect') return `{"result":{"user":"${body.name}","expire_at":${inSeconds(2)}}}`;
-    return kind === 'refresh' ? responses[Number(body.user)] : '{}';
+    return kind === 'refresh' ? responses[Number(body.user)] : '{"result":{}}';
   };
   const extended = await connected(PROXIES, { name: String(refusals.length + 1) });
-  const duringOutage = await connected(PROXIES, { name: String(refusals.length) });
+  const duringOutage = await connected(LENIENT, { name: String(refusals.length) });
   const refused = await Promise.all(refusals.map((_, i) => connected(PROXIES, { name: String(i) })));
   for (const [i, client] of refused.entries()) t.equal(await client.closed(), 'close 3005', `${refusals[i]}`);
   t.equal(await duringOutage.outcome('rpc'), 'ok');
@@ -277,7 +288,7 @@ t.test('Concurrency: commands overlap up to the limit, but not on the same chann
   const client = await connected(CONCURRENT);
   const waiting = new Map<unknown, (response: string) => void>();
   backend.respond = ({ body }) => new Promise((resolve) => waiting.set(body.method ?? body.channel, resolve));
-  const finish = (name: string): void => waiting.get(name)?.('{}');
+  const finish = (name: string): void => waiting.get(name)?.('{"result":{}}');
   const calls = ['a', 'b', 'c', 'd'].map((method) => client.outcome('rpc', { method }));
   await until(() => waiting.size >= 3);
   t.strictSame([...waiting.keys()].sort(), ['a', 'b', 'c']);
@@ -294,6 +305,12 @@ t.test('Concurrency: commands overlap up to the limit, but not on the same chann
 });
 
 t.test('Options: an invalid concurrency or proxy option stops the start', async (t) => {
-  for (const name of ['concurrency', 'proxy_timeout', 'proxy_include_connection_meta'])
+  for (const name of [
+    'concurrency',
+    'proxy_timeout',
+    'proxy_include_connection_meta',
+    'proxy_allow_empty_response',
+    'proxy_refresh_grace',
+  ])
     await t.rejects(startNode('node-2', { servers: [shipped({ [name]: 'many' })] }), new RegExp(`option ${name}`));
 });
