@@ -20,6 +20,7 @@ import {
   text,
 } from './fields.js';
 import { history, historyBytes, historyMetaTtlSeconds } from './history-schema.js';
+import { idempotency } from './idempotency-schema.js';
 import { presence } from './presence-schema.js';
 
 const cluster = z.strictObject({
@@ -302,6 +303,7 @@ export const schema = z.strictObject({
   historyBytes,
   historyMetaTtlSeconds,
   presence: presence.prefault({}),
+  idempotency: idempotency.prefault({}),
   waitingBytes: integer(
     'Memory for what waits for all clients of a node together; beyond it those for whom most waits are cut off, regardless of slowConsumerPolicy. And as much again for what clients and back ends have sent of requests and messages that are not whole, or that scripts do not take; beyond it those that began first are refused. 0: a quarter of the memory that the process may use.',
     0,

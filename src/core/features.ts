@@ -1,3 +1,6 @@
+export const IDEMPOTENCY = 'idempotency';
+export const PRESENCE_SYNC = 'presence-sync';
+
 /**
  * Optional extensions of the peer protocol. Each node lists the features that it supports in HELLO and ACCEPT, and a node sends a
  * frame, field, enum value or request that belongs to a feature only to peers that listed it. Nodes of release 0.1.0 list none.
@@ -8,4 +11,6 @@
 export const FEATURES: readonly string[] = [
   // One line per feature, with a comment that states what the feature adds.
   'centrifuge-override', // A subscribe order of Centrifugo's server API can carry `override`.
+  IDEMPOTENCY, // The requests that reserve, release and commit idempotency keys.
+  PRESENCE_SYNC, // The requests that confirm members and correct reported events, and correction entries in presence streams.
 ];

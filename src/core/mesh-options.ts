@@ -2,6 +2,7 @@
  * Everything about a Mesh that can be chosen: who the node is, and its numbers. Each number has its unit in its name and
  * says what raising and lowering it costs; DEFAULTS are the values a node runs with unless told otherwise.
  */
+import { PROFILES, type ProfileName } from './membership/profiles.js';
 import type { RuleName } from './rules.js';
 
 /** Who the node is. */
@@ -52,7 +53,7 @@ export interface Tuning {
   readonly registerBatchMs: number;
   /** Interest outlives its last subscriber by so long, so that churn costs nothing (rule 4); of the last 100,000 channels. Higher: more stray messages. */
   readonly lingerMs: number;
-  /** A subscribe that the mesh has not acknowledged by then fails (rule 5). */
+  /** A subscribe (rule 5) or a history read fails after this time. The default outlasts the profile's failure detection. */
   readonly subscribeTimeoutMs: number;
   /** Memory for the channels that have a local subscriber, and for its subscriptions, about; one more is refused with `node_limit`. */
   readonly subscriptionBytes: number;
@@ -132,6 +133,22 @@ export interface Tuning {
   readonly presenceChangesUpTo: number;
   /** Members in one answer to who is there. */
   readonly presenceListed: number;
+
+  /** How long an idempotency key suppresses further publishes with that key. */
+  readonly idempotencyWindowMs: number;
+  /** The memory for idempotency keys on one node. Above it, the oldest keys are evicted. */
+  readonly idempotencyBytes: number;
+}
+
+/** The probe intervals that can pass between the last sign of life from a member and the first suspicion of it. */
+const UNSUSPECTED_INTERVALS = 12;
+/** The time for the remaining members to agree on a view and take over the channels of a dead member. */
+const TAKEOVER_MS = 2000;
+
+/** Returns how long a subscribe waits. A paused member acknowledges nothing, so the wait must last until that member is declared dead. */
+export function subscribeTimeoutOf(profile: ProfileName): number {
+  const { probeIntervalMs, suspicionMultiplier, suspicionMaxFactor } = PROFILES[profile];
+  return (UNSUSPECTED_INTERVALS + suspicionMultiplier * suspicionMaxFactor) * probeIntervalMs + TAKEOVER_MS;
 }
 
 export const DEFAULTS: Tuning = {
@@ -150,7 +167,7 @@ export const DEFAULTS: Tuning = {
   announcementsPerSecond: 2000,
   registerBatchMs: 2,
   lingerMs: 30_000,
-  subscribeTimeoutMs: 5000,
+  subscribeTimeoutMs: subscribeTimeoutOf('lan'),
   subscriptionBytes: 1_073_741_824,
   maxPatterns: 10_000,
   walkChannels: 2000,
@@ -187,6 +204,8 @@ export const DEFAULTS: Tuning = {
   presenceGraceMs: 0,
   presenceChangesUpTo: 1000,
   presenceListed: 10_000,
+  idempotencyWindowMs: 300_000,
+  idempotencyBytes: 67_108_864,
 };
 
 /** One entry of the configuration's `history`. */

@@ -94,6 +94,11 @@ export const METRICS = {
     help: 'Messages of channels with history that were read to fill a hole (healed), dropped as doubles, or channels that began anew (reset).',
     label: 'what',
   },
+  idempotency_keys_total: {
+    type: 'counter',
+    help: 'Idempotency keys, by outcome: new, duplicate, failed (not published) or evicted (forgotten before the window ended).',
+    label: 'outcome',
+  },
   presence_clients: {
     type: 'gauge',
     help: 'Clients of this node on channels with presence, each counted on each of them.',

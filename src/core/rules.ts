@@ -38,6 +38,18 @@ export const RULES = {
   'presence-of-the-dead': { rule: 'presence 2', without: 'the clients of a dead node stay' },
   'list-after-keepers': { rule: 'presence 3', without: 'a list is answered before all keepers have what it tells' },
   'told-to-keepers': { rule: 'presence 4', without: 'the keepers do not know how far the world outside was told' },
+  'presence-before-confirmation': {
+    rule: 'presence 5',
+    without: 'a subscribe is confirmed before the sequencer has recorded the member',
+  },
+  'presence-corrections': {
+    rule: 'presence 6',
+    without: 'events that hooks received during a partition are not corrected',
+  },
+  'presence-view-repair': {
+    rule: 'presence 7',
+    without: 'subscribers to join and leave events are not sent what a gap hid',
+  },
   'hold-while-reading': { rule: 'recover 3', without: 'live messages are not held back while what was missed is read' },
 } as const;
 

@@ -23,6 +23,8 @@ export function meshSettings(
       presenceGraceMs: config.presence.graceSeconds * 1000,
       presenceChangesUpTo: config.presence.changesUpTo,
       presenceListed: config.presence.listed,
+      idempotencyWindowMs: config.idempotency.windowSeconds * 1000,
+      idempotencyBytes: config.idempotency.maxBytes,
     },
   };
 }

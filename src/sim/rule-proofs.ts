@@ -25,6 +25,9 @@ const PROFILE_OF: Partial<Readonly<Record<RuleName, Profile>>> = {
   'presence-of-the-dead': 'presence',
   'list-after-keepers': 'presence',
   'told-to-keepers': 'presence',
+  'presence-before-confirmation': 'presence',
+  'presence-corrections': 'presence-split',
+  'presence-view-repair': 'presence-split',
 };
 
 /** A seed that failed without the rule when it was last looked for, and soon: where a search begins. */
@@ -40,6 +43,9 @@ const LIKELY: Readonly<Record<RuleName, number>> = {
   'presence-of-the-dead': 1,
   'list-after-keepers': 4,
   'told-to-keepers': 10,
+  'presence-before-confirmation': 1,
+  'presence-corrections': 1,
+  'presence-view-repair': 1,
   'sync-after-registers': 6,
   settled: 37,
   'versioned-register-ack': 2,

@@ -130,7 +130,7 @@ export class Simulation {
   }
 
   private world(without: RuleName | undefined): World {
-    const { seed, tuning, turns, history, presence, uptimeMs, aliases } = this.swarm;
+    const { seed, tuning, turns, history, presence, uptimeMs, aliases, olderNodes } = this.swarm;
     const rules: HistoryRule[] = [];
     if (history !== null) rules.push({ channels: ['h*'], size: history.size, ttlMs: history.ttlMs });
     if (presence !== null) rules.push({ channels: ['p*'], size: 0, ttlMs: 0, presence: true });
@@ -142,6 +142,7 @@ export class Simulation {
       network: this.network,
       names: this.names,
       aliases,
+      olderNodes,
       trace: this.trace,
       tuning,
       turns,

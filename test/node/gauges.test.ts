@@ -27,6 +27,7 @@ const OF_TROUBLE = [
   'history_roots_total',
   'history_evictions_total',
   'history_received_total',
+  'idempotency_keys_total',
   'presence_withheld_total',
   'presence_recalls_total',
   'presence_untold_total',

@@ -6,10 +6,13 @@
 
 import type { GoodbyeAck } from '../frames.js';
 import type { History } from '../history/history.js';
+import type { Deduplicator } from '../idempotency/deduplicator.js';
+import type { KeyReplicas } from '../idempotency/key-replicas.js';
 import type { Membership } from '../membership/membership.js';
 import type { Peer } from '../peers/peer.js';
 import type { Peers } from '../peers/peers.js';
 import type { Ports } from '../ports.js';
+import type { Presence } from '../presence/presence.js';
 import type { Interests } from '../routing/interest.js';
 import type { Leases } from '../routing/leases.js';
 import type { Lookups } from '../routing/lookup.js';
@@ -28,6 +31,9 @@ export interface LeaveParts {
   readonly leases: Leases;
   readonly lookups: Lookups;
   readonly history: History | null;
+  readonly presence: Pick<Presence, 'corrections'> | null;
+  readonly deduplicator: Pick<Deduplicator, 'queued'>;
+  readonly keyReplicas: Pick<KeyReplicas, 'idle'>;
 }
 
 export class Leave {
@@ -85,12 +91,17 @@ export class Leave {
   }
 
   private withdraw(): void {
-    const { interests, lookups, history } = this.parts;
+    const { interests, lookups, history, presence, deduplicator, keyReplicas } = this.parts;
     this.drained = true;
     interests.withdrawAll();
     this.wait(
       'owners to forget this node’s interest, and its own publishes to leave',
-      () => interests.quiet() && lookups.queued === 0 && (history?.handedOver() ?? true),
+      () =>
+        interests.quiet() &&
+        lookups.queued + deduplicator.queued === 0 &&
+        keyReplicas.idle &&
+        !presence?.corrections.outstanding &&
+        (history?.handedOver() ?? true),
       () => this.sayGoodbye(),
     );
   }

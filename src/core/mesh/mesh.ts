@@ -4,11 +4,13 @@
  */
 
 import { ClientIds } from '../client-id.js';
+import { IDEMPOTENCY } from '../features.js';
 import type { Frame, MemberRecord } from '../frames.js';
 import type { MeshOptions } from '../mesh-options.js';
 import type { ChannelExplanation, EndReport, MeshCounts, PeerReport, Phase } from '../mesh-report.js';
 import type {
   AskOutcome,
+  Message,
   PublishOptions,
   PublishResult,
   SubscribedAt,
@@ -122,6 +124,8 @@ export class Mesh extends KeptChannels implements LinkEvents {
     this.phase = 'left';
     const { seeds, dialer, membership, router, canaries, lookups, subscribers, traffic, turn, sessions, history } =
       this.parts;
+    this.parts.deduplicator.stop();
+    this.parts.keyReplicas.stop();
     history?.stop();
     for (const part of [seeds, dialer, membership, router, canaries, lookups, subscribers, traffic]) part.stop();
     turn.last();
@@ -235,15 +239,40 @@ export class Mesh extends KeptChannels implements LinkEvents {
     data: Uint8Array,
     binary: boolean,
     done: ((result: PublishResult) => void) | null,
-    { key, headers, skipHistory, steps }: PublishOptions = {},
+    options: PublishOptions = {},
   ): string | null {
     if (!this.takesPart()) return `not ready: ${this.notReadyReasons().join('; ')}`;
-    const { history, router, traffic } = this.parts;
-    traffic.published(channel);
-    const rule = skipHistory ? null : history?.ruleFor(channel);
-    if (!rule) return router.publish({ channel, data, binary, headers }, done, steps);
+    this.parts.traffic.published(channel);
+    const message = { channel, data, binary, headers: options.headers };
+    if (options.key === undefined && !this.parts.deduplicator.isBlocked(channel))
+      return this.send(message, options, done);
+    return this.deduplicate(message, options, done);
+  }
+
+  private deduplicate(
+    message: Message,
+    options: PublishOptions,
+    done: ((result: PublishResult) => void) | null,
+  ): string | null {
+    if (!this.parts.supports(IDEMPOTENCY)) return this.send(message, options, done);
+    return this.parts.deduplicator.publish(message, {
+      key: options.key,
+      stored: !options.skipHistory && this.hasHistory(message.channel),
+      send: (finished) => this.send(message, options, finished),
+      done,
+    });
+  }
+
+  private send(
+    message: Message,
+    { key, skipHistory, steps }: PublishOptions,
+    done: ((result: PublishResult) => void) | null,
+  ): string | null {
+    const { history, router } = this.parts;
+    const rule = skipHistory ? null : history?.ruleFor(message.channel);
+    if (!rule) return router.publish(message, done, steps);
     router.entered();
-    return history!.publish({ channel, data, binary, headers }, rule, key, done);
+    return history!.publish(message, rule, key, done);
   }
 
   protected takesPart(): boolean {
@@ -286,7 +315,7 @@ export class Mesh extends KeptChannels implements LinkEvents {
     this.ports.meter.count('gaps_total');
     this.reportGap(channel, nodeId, why);
     this.tellGap(channel, channel !== null && peer !== null && this.hasHistory(channel));
-    if (channel !== null) this.parts.presence?.missed(channel);
+    if (channel !== null) this.parts.presence?.missed(channel, peer === null);
   }
 
   /** Returns the IDs of the members that are known not to support a protocol feature (features.ts). */

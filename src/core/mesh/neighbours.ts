@@ -2,6 +2,7 @@
 
 import type { MemberRecord } from '../frames.js';
 import type { History } from '../history/history.js';
+import type { KeyReplicas } from '../idempotency/key-replicas.js';
 import type { JoinGate } from '../membership/join-gate.js';
 import type { Membership } from '../membership/membership.js';
 import type { Tuning } from '../mesh-options.js';
@@ -36,6 +37,7 @@ export interface NeighbourParts {
   readonly directory: Directory;
   readonly leases: Leases;
   readonly lookups: Lookups;
+  readonly keyReplicas: Pick<KeyReplicas, 'rebalance'>;
   readonly asks: Asks;
   readonly canaries: Canaries;
   readonly relays: RelayedLinks;
@@ -97,6 +99,7 @@ export class Neighbours {
     lookups.viewChanged();
     this.parts.history?.viewChanged();
     this.parts.presence?.viewChanged();
+    this.parts.keyReplicas.rebalance();
     turn.checkSoon();
     this.announceSoon();
   }
@@ -128,6 +131,7 @@ export class Neighbours {
     const { membership, announcer, interests, canaries, turn } = this.parts;
     interests.tellPatterns(peer);
     this.parts.history?.sessionBegan(peer);
+    this.parts.keyReplicas.rebalance();
     membership.linkRestored(peer.nodeId);
     announcer.sessionBegan(peer);
     if (peer.inView) interests.sessionBegan(peer);

@@ -6,11 +6,13 @@
 import { FEATURES } from '../features.js';
 import type { MemberRecord, MembershipFrame } from '../frames.js';
 import { History } from '../history/history.js';
+import { Deduplicator } from '../idempotency/deduplicator.js';
+import { KeyReplicas } from '../idempotency/key-replicas.js';
 import { JoinGate } from '../membership/join-gate.js';
 import { Membership } from '../membership/membership.js';
 import { PROFILES } from '../membership/profiles.js';
 import { Seeds } from '../membership/seeds.js';
-import { DEFAULTS, type MeshOptions, type Tuning } from '../mesh-options.js';
+import { DEFAULTS, type MeshOptions, subscribeTimeoutOf, type Tuning } from '../mesh-options.js';
 import type { Message } from '../message.js';
 import { Absences } from '../peers/absences.js';
 import { Announcer } from '../peers/announce.js';
@@ -65,7 +67,12 @@ class PartsBase {
   ) {
     const profile = options.tuning?.profile ?? DEFAULTS.profile;
     const { healMs, lookUpMs } = PROFILES[profile];
-    this.tuning = { ...DEFAULTS, healMs, lookUpMs, ...options.tuning };
+    this.tuning = { ...DEFAULTS, healMs, lookUpMs, subscribeTimeoutMs: subscribeTimeoutOf(profile), ...options.tuning };
+  }
+
+  /** Returns false only for a simulated node that behaves like an older release. */
+  supports(feature: string): boolean {
+    return (this.options.node.features ?? FEATURES).includes(feature);
   }
 
   get without() {
@@ -194,11 +201,12 @@ export class Parts extends PartsBase {
       acknowledged: (channel) => this.isAcknowledged(channel),
       recovering: (subscriber) => this.history?.recovering(subscriber).size ?? 0,
       joined: ({ name }, subscriber) => {
-        if (this.hasPresence(name)) this.presence!.attendance.joined(name, subscriber);
+        if (this.tellsPresence) this.presence!.joined(name, subscriber);
       },
       left: ({ name }, subscriber) => {
-        if (this.hasPresence(name)) this.presence!.attendance.left(name, subscriber);
+        if (this.tellsPresence) this.presence!.left(name, subscriber);
       },
+      isListed: ({ name }, subscriber) => !this.tellsPresence || this.presence!.isListed(name, subscriber),
     },
     this.ports.sockets,
     this.ports.clock,
@@ -241,6 +249,10 @@ export class Parts extends PartsBase {
   readonly traffic = new Traffic(this.ports.clock);
 
   readonly asks = new Asks(this.ports.clock, this.tuning);
+
+  readonly keyReplicas = new KeyReplicas(this.mesh.boot, this.peers, this.asks, this.ports, this.tuning);
+
+  readonly deduplicator = new Deduplicator(this.mesh.boot, this.keyReplicas, this.ports, this.tuning);
 
   readonly canaries = new Canaries(this.peers, this.ports.clock, this.tuning.canaryEveryMs);
 
@@ -285,7 +297,10 @@ export class Parts extends PartsBase {
         peers,
         seats: subscribers,
         route: (message, done) => router.publish(message, done),
-        deliver: (message) => subscribers.deliverToChannel(channels.find(message.channel), message),
+        deliver: (message) => {
+          presence.views.observe(message);
+          return subscribers.deliverToChannel(channels.find(message.channel), message);
+        },
         audience: (channel) => channels.find(channel)?.audience?.subscribers.size ?? 0,
         interested: (channel) => (channels.find(channel)?.rows ?? []).map(({ peer }) => peer),
         gap: (channel, why) => this.mesh.gap(channel, null, why),
@@ -301,7 +316,7 @@ export class Parts extends PartsBase {
       tuning,
       without,
     );
-    const presence = new Presence(
+    const presence: Presence = new Presence(
       {
         boot,
         peers,
@@ -314,7 +329,12 @@ export class Parts extends PartsBase {
           },
         },
         newClientId: () => this.mesh.newClientId(),
+        asks: this.asks,
         streams: history.hidden,
+        confirmed: (name) => {
+          const channel = channels.find(name);
+          if (channel !== undefined) subscribers.reevaluate(channel);
+        },
         has: (channel) => this.hasPresence(channel),
         members: (...question) => history.members(...question),
       },

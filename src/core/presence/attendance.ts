@@ -6,6 +6,7 @@ import { utf8Length } from '../channel.js';
 import { giveUp } from '../drops.js';
 import type { Clock, Log, Meter, Subscriber, Who } from '../ports.js';
 import type { Attend, PresenceFrame, Roll, RollEntry } from '../presence-frames.js';
+import type { Confirmations } from './confirmations.js';
 import type { Member } from './entry.js';
 import { addTo, NO_SUM, takeFrom } from './roster.js';
 
@@ -18,6 +19,15 @@ export interface AttendanceRoles {
   send(nodeId: string, frame: PresenceFrame): void;
   digest(): string;
   readonly clock: Clock;
+  readonly confirmations: Pick<Confirmations, 'added' | 'removed' | 'sent'>;
+}
+
+/** A subscriber that holds a client's place on a channel until its subscribe is confirmed. */
+export interface Placeholder extends Subscriber {
+  /** The client, which becomes a member as soon as the placeholder joins. */
+  readonly principal?: Subscriber;
+  /** Returns how the client is shown on this channel, if that differs from its other channels. */
+  presenceOn?(channel: string): Who | undefined;
 }
 
 /** The clients of one channel. */
@@ -67,16 +77,29 @@ export class Attendance {
   /** As whom subscribers are, where that was said since they came. */
   private readonly said = new WeakMap<Subscriber, Who | null>();
 
+  /** By channel and client ID, the number of subscriptions. A stand-in or a recovery briefly overlaps with the client's own. */
+  private readonly holders = new Map<string, Map<string, number>>();
+
   constructor(private readonly roles: AttendanceRoles) {}
 
   /** The subscriber is on the channel now. */
-  joined(channel: string, subscriber: Subscriber): void {
-    const said = this.said.get(subscriber);
-    const who = said === undefined ? (subscriber.presence ?? null) : said;
-    if (who !== null) this.put(channel, subscriber.id, who);
+  joined(channel: string, subscriber: Placeholder): void {
+    const client = subscriber.principal ?? subscriber;
+    const holders = this.holders.get(channel) ?? new Map<string, number>();
+    this.holders.set(channel, holders.set(client.id, (holders.get(client.id) ?? 0) + 1));
+    const said = this.said.get(client);
+    const who = said === undefined ? (client.presence ?? null) : said;
+    this.sayOn(client, subscriber.presenceOn?.(channel) ?? who, [channel]);
   }
-  left(channel: string, subscriber: Subscriber): void {
-    this.take(channel, subscriber.id);
+  left(channel: string, subscriber: Placeholder): void {
+    const { id } = subscriber.principal ?? subscriber;
+    const holders = this.holders.get(channel);
+    const count = holders?.get(id);
+    if (holders === undefined || count === undefined) return;
+    if (count > 1) return void holders.set(id, count - 1);
+    holders.delete(id);
+    if (holders.size === 0) this.holders.delete(channel);
+    this.take(channel, id);
   }
 
   /** From now on it is shown as that, on these channels and those that it comes to later; null: not at all. */
@@ -107,7 +130,7 @@ export class Attendance {
       if (before.user === user && before.info === info) return;
       here.sum = takeFrom(here.sum, before);
       this.size--;
-    }
+    } else this.roles.confirmations.added(channel, client);
     const member = { client, user, info };
     here.members.set(client, member);
     here.sum = addTo(here.sum, member);
@@ -120,6 +143,7 @@ export class Attendance {
     const member = here?.members.get(client);
     if (here === undefined || member === undefined) return;
     here.members.delete(client);
+    this.roles.confirmations.removed(channel, client);
     here.sum = takeFrom(here.sum, member);
     this.size--;
     this.changes(channel, here, client, null);
@@ -156,6 +180,7 @@ export class Attendance {
     if (here.members.size === 0) this.here.delete(channel);
     const sequencer = this.roles.sequencer(channel);
     if (sequencer !== undefined) this.tell(sequencer, channel, here, rows, gone, false);
+    this.roles.confirmations.sent(channel);
   }
 
   private tell(

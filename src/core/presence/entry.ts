@@ -47,6 +47,20 @@ export function writeChange({ event, client, user, info, clients, users }: Chang
   return encoder.encode(`{"event":"${event}","client":"${client}",${who},"clients":${clients},"users":${users}}`);
 }
 
+/** Encodes a change that only hooks receive (corrections.ts). `readEntry` skips it, so it changes no list and reaches no subscriber. */
+export function writeCorrection(change: Change): Uint8Array {
+  return encoder.encode(JSON.stringify({ correction: change }));
+}
+
+export function readCorrection(data: Uint8Array): Change | null {
+  try {
+    const { correction } = JSON.parse(decoder.decode(data));
+    return isMember(correction) ? correction : null;
+  } catch {
+    return null;
+  }
+}
+
 export function writeListing({ members, more, clients, users }: Listing): Uint8Array {
   const rows = members.map(({ client, user, info }) => [client, user, info]);
   return encoder.encode(JSON.stringify({ members: rows, more, clients, users }));

@@ -4,11 +4,12 @@
  * So only what was being told when a sequencer ended is told again, under the same id.
  */
 import type { HiddenStreams, Led } from '../history/hidden.js';
-import { positionAt } from '../history/position.js';
+import { formatPosition, positionAt } from '../history/position.js';
 import type { Position } from '../message.js';
 import type { Meter } from '../ports.js';
 import { presenceName } from '../presence-name.js';
-import { type PresenceEvent, presenceEvent } from './entry.js';
+import type { Corrections } from './corrections.js';
+import { type PresenceEvent, presenceEvent, readCorrection } from './entry.js';
 import type { Sheet } from './sheet.js';
 
 export interface Outside {
@@ -21,6 +22,7 @@ export interface Outside {
 export interface HeraldRoles {
   readonly meter: Pick<Meter, 'count'>;
   readonly streams: Pick<HiddenStreams, 'led' | 'tellFrom' | 'told'>;
+  readonly corrections: Pick<Corrections, 'opened' | 'delivering'>;
   endOfTurn(fn: () => void): void;
 }
 
@@ -43,11 +45,14 @@ export class Herald {
   }
 
   /** Before anything is written: its keepers are to know that what follows has to be told. */
-  opened({ led, channel }: Sheet): void {
+  opened(sheet: Sheet): void {
+    const { led, channel } = sheet;
     const { stream } = led;
     const isThere = this.outside.isThere();
     this.roles.streams.tellFrom(led, isThere ? stream.due || stream.top + 1 : 0);
-    if (isThere) this.committed(channel, stream.due);
+    if (!isThere) return;
+    this.roles.corrections.opened(sheet);
+    this.committed(channel, stream.due);
   }
 
   /** All keepers have another entry. */
@@ -77,12 +82,19 @@ export class Herald {
     if (entries.length === 0) return;
     const events = entries.flatMap(({ offset, data }) => {
       const position = positionAt(stream.lineage, offset);
-      return presenceEvent({ channel: stream.name, data, binary: false, position }) ?? [];
+      const event = presenceEvent({ channel: stream.name, data, binary: false, position });
+      if (event !== null) return event;
+      const correction = readCorrection(data);
+      return correction === null ? [] : { ...correction, channel, id: formatPosition(position) };
     });
     const last = positionAt(stream.lineage, from + entries.length - 1);
     this.telling.add(channel);
-    if (events.length === 0) this.told(channel, last);
-    else this.outside.tell(events, () => this.told(channel, last));
+    if (events.length === 0) return this.told(channel, last);
+    const delivered = this.roles.corrections.delivering(channel, events, last);
+    this.outside.tell(events, () => {
+      delivered();
+      this.told(channel, last);
+    });
   }
 
   private told(channel: string, last: Position): void {

@@ -3,20 +3,26 @@
  *
  *   attendance → (to the channel's sequencer) → recorder → sheet → (all keepers have it) → herald, and who follows the hidden stream
  */
+import { PRESENCE_SYNC } from '../features.js';
 import type { DataFrame } from '../frames.js';
 import type { Author, HiddenStreams } from '../history/hidden.js';
 import type { Tuning } from '../mesh-options.js';
 import type { Message, Position, PresenceOutcome, SubscribeOutcome } from '../message.js';
+import type { Asks } from '../peers/asks.js';
+import { JsonRequest } from '../peers/json-requests.js';
 import type { Peer } from '../peers/peer.js';
 import type { Peers } from '../peers/peers.js';
 import type { Cancel, Ports, Subscriber, Who } from '../ports.js';
 import type { PresenceFrame } from '../presence-frames.js';
 import { presenceName, presentOn } from '../presence-name.js';
 import type { RuleName } from '../rules.js';
-import { Attendance } from './attendance.js';
+import { Attendance, type Placeholder } from './attendance.js';
+import { Confirmations } from './confirmations.js';
+import { type CorrectionRequest, type CorrectionResponse, Corrections } from './corrections.js';
 import { type Change, readEntry } from './entry.js';
 import { Following } from './following.js';
 import { Herald } from './herald.js';
+import { LocalViews } from './local-views.js';
 import { Recorder } from './recorder.js';
 
 export interface PresenceCounts {
@@ -32,7 +38,10 @@ export interface PresenceCounts {
 export interface PresenceParts {
   readonly boot: number;
   readonly peers: Peers;
+  readonly asks: Asks;
   readonly streams: HiddenStreams;
+  /** Members of the channel were recorded, so subscribes that waited for them can be confirmed. */
+  confirmed(channel: string): void;
   readonly seats: Seats;
   newClientId(): string;
   /** Whether the mesh knows who is on that channel. */
@@ -52,7 +61,12 @@ export interface Seats {
 export class Presence implements Author {
   readonly attendance: Attendance;
   readonly herald: Herald;
+  readonly views: LocalViews;
+  readonly corrections: Corrections;
   private readonly recorder: Recorder;
+  private readonly confirmations: Confirmations;
+  private readonly recordedRequest: JsonRequest<{ channel: string; clients: string[] }, readonly string[]>;
+  private readonly correctRequest: JsonRequest<CorrectionRequest, CorrectionResponse>;
   /** Processes of the view `digest`. */
   private living = new Set<number>();
   private digest = '';
@@ -63,17 +77,33 @@ export class Presence implements Author {
     private readonly parts: PresenceParts,
     { clock, log, meter }: Pick<Ports, 'clock' | 'log' | 'meter'>,
     private readonly tuning: Tuning,
-    without: RuleName | undefined,
+    private readonly without: RuleName | undefined,
   ) {
-    const { peers, streams } = parts;
+    const { peers, streams, asks, seats } = parts;
     this.clock = clock;
     const endOfTurn = (fn: () => void): void => clock.endOfTurn(fn);
+    this.confirmations = new Confirmations(clock, (...check) => this.checkRecorded(...check), parts.confirmed);
+    this.corrections = new Corrections(clock, {
+      isSequencer: (channel) => this.sequencerOf(channel) === peers.selfId,
+      send: (request, done) => this.requestCorrection(request, done),
+    });
+    this.views = new LocalViews(clock, {
+      list: (channel, done) => this.list(channel, tuning.presenceChangesUpTo, done),
+      isSubscribed: seats.isSubscribed,
+    });
+    this.recordedRequest = new JsonRequest(asks, peers, PRESENCE_SYNC, 'recorded', ({ channel, clients }, respond) =>
+      this.whenLeading(channel, () => this.recorder.recorded(channel, clients, respond)),
+    );
+    this.correctRequest = new JsonRequest(asks, peers, PRESENCE_SYNC, 'correct', (request, respond) =>
+      this.whenLeading(request.channel, () => this.recorder.correct(request, respond)),
+    );
     this.attendance = new Attendance({
+      confirmations: this.confirmations,
       log,
       meter,
       clock,
       digest: () => peers.digest,
-      sequencer: (channel) => peers.view.ring.keepers(presenceName(channel))[0],
+      sequencer: (channel) => this.sequencerOf(channel),
       send: (nodeId, frame) => this.send(nodeId, frame),
     });
     this.recorder = new Recorder(
@@ -89,7 +119,40 @@ export class Presence implements Author {
       tuning,
       without,
     );
-    this.herald = new Herald({ meter, streams, endOfTurn });
+    this.herald = new Herald({ meter, streams, endOfTurn, corrections: this.corrections });
+  }
+
+  private sequencerOf(channel: string): string | undefined {
+    return this.parts.peers.view.ring.keepers(presenceName(channel))[0];
+  }
+
+  /** If this node is about to lead the channel's stream, a read waits for that. `then` is called in every case. */
+  private whenLeading(channel: string, then: () => void): void {
+    if (this.recorder.leads(channel) || this.sequencerOf(channel) !== this.parts.peers.selfId) then();
+    else this.parts.members(presenceName(channel), 0, then, then);
+  }
+
+  private checkRecorded(channel: string, clients: string[], done: (recorded: readonly string[]) => void): void {
+    const sequencer = this.sequencerOf(channel);
+    if (sequencer === undefined) return done(clients);
+    if (this.parts.peers.find(sequencer)?.features?.has(PRESENCE_SYNC) !== false)
+      return this.recordedRequest.send(sequencer, { channel, clients }, (recorded) => done(recorded ?? []));
+    // An older sequencer responds to a read after it has replicated the changes that were sent before it on the same connection.
+    this.parts.members(
+      presenceName(channel),
+      0,
+      () => done(clients),
+      () => done([]),
+    );
+  }
+
+  private requestCorrection(request: CorrectionRequest, done: (response: CorrectionResponse | null) => void): void {
+    // Corrections are stored in the stream, which any member may come to lead.
+    if (this.parts.peers.lacking(PRESENCE_SYNC).length > 0 || this.without === 'presence-corrections')
+      return done('intact');
+    const sequencer = this.sequencerOf(request.channel);
+    if (sequencer === undefined) done(null);
+    else this.correctRequest.send(sequencer, request, done);
   }
 
   private lives(boot: number): boolean {
@@ -119,6 +182,23 @@ export class Presence implements Author {
   }
 
   // ── what the node does ──
+
+  /** A subscriber joined a channel or a presence stream, or began to recover on it. */
+  joined(name: string, subscriber: Subscriber): void {
+    if (this.parts.has(name)) this.attendance.joined(name, subscriber);
+    else if (presentOn(name) !== null && !(subscriber instanceof Following)) this.views.joined(name, subscriber);
+  }
+  left(name: string, subscriber: Subscriber): void {
+    this.attendance.left(name, subscriber);
+    this.views.left(name, subscriber);
+  }
+
+  /** Returns false while the subscriber is a member that a presence query could miss. */
+  isListed(channel: string, { id, principal }: Placeholder): boolean {
+    return (
+      this.without === 'presence-before-confirmation' || !this.confirmations.isPending(channel, principal?.id ?? id)
+    );
+  }
 
   /** What is over the bounds (attendance.ts `whoProblem`) is refused and counted. */
   set(subscriber: Subscriber, who: Who | null, channel?: string): void {
@@ -164,7 +244,8 @@ export class Presence implements Author {
   // ── what the node is told ──
 
   /** Changes of that hidden stream were missed here. */
-  missed(name: string): void {
+  missed(name: string, isPermanent: boolean): void {
+    if (isPermanent && this.without !== 'presence-view-repair') this.views.gap(name);
     for (const following of this.followings) if (presenceName(following.channel) === name) following.anew();
   }
 
@@ -183,6 +264,7 @@ export class Presence implements Author {
   }
   viewChanged(): void {
     this.recorder.viewChanged();
+    this.corrections.viewChanged();
   }
   /** To one peer in its new session, or to all for a new view. */
   roll(only: Peer | null): Iterator<null> {
@@ -204,6 +286,10 @@ export class Presence implements Author {
   readonly members = (name: string, limit: number): Uint8Array | null => this.recorder.members(presentOn(name)!, limit);
 
   counts(): PresenceCounts {
-    return { clients: this.attendance.size, ...this.recorder.counts(), telling: this.herald.busy };
+    return {
+      clients: this.attendance.size,
+      ...this.recorder.counts(),
+      telling: this.herald.busy + this.corrections.outstanding,
+    };
   }
 }

@@ -3,12 +3,14 @@
  * came and who went. Every comparison can be broken off or done again: what counts is how things are, not what was heard.
  */
 import type { HiddenStreams } from '../history/hidden.js';
+import { holds } from '../history/position.js';
 import type { Tuning } from '../mesh-options.js';
 import type { Message } from '../message.js';
 import type { Clock, Meter } from '../ports.js';
 import type { Attend, Roll } from '../presence-frames.js';
 import { presenceName } from '../presence-name.js';
 import type { RuleName } from '../rules.js';
+import type { CorrectionRequest, CorrectionResponse } from './corrections.js';
 import { type Change, type Member, readEntry, writeListing } from './entry.js';
 import { type Report, Reports, type Said } from './node-sums.js';
 import { NO_SUM } from './roster.js';
@@ -236,10 +238,44 @@ export class Recorder {
       this.keep(sheet);
       return true;
     }
-    this.sheets.delete(sheet.channel);
-    this.pending.add(sheet.channel);
-    this.stepSoon(AGAIN_MS);
+    this.discard(sheet);
     return false;
+  }
+
+  private discard({ channel }: Sheet): void {
+    this.sheets.delete(channel);
+    this.pending.add(channel);
+    this.stepSoon(AGAIN_MS);
+  }
+
+  // ── requests ──
+
+  leads(channel: string): boolean {
+    return this.roles.streams.led(presenceName(channel)) !== null;
+  }
+
+  /** Responds with those clients that are members, once all replicas have their joins. */
+  recorded(channel: string, clients: readonly string[], respond: (recorded: readonly string[]) => void): void {
+    const sheet = this.sheet(channel);
+    if (sheet === null) return respond([]);
+    const found = clients.filter((client) => sheet.roster.find(client) !== undefined);
+    sheet.whenReplicated((replicated) => respond(replicated ? found : []));
+  }
+
+  correct(
+    { channel, position, members, last }: CorrectionRequest,
+    respond: (response: CorrectionResponse) => void,
+  ): void {
+    const sheet = this.sheet(channel);
+    if (sheet === null) return respond('retry');
+    if (members === null) return respond(holds(sheet.led.stream, position) ? 'intact' : 'proceed');
+    const { roster } = sheet;
+    const written =
+      members.every((member) => roster.find(member.client) !== undefined || sheet.correct('leave', member)) &&
+      (!last || [...roster.all()].every((member) => sheet.correct('join', member)));
+    if (written) return sheet.whenReplicated((replicated) => respond(replicated ? 'proceed' : 'retry'));
+    this.discard(sheet);
+    respond('retry');
   }
 
   // ── telling ──
@@ -250,7 +286,12 @@ export class Recorder {
     sheet?.committed(position!.offset);
     const most = this.limits.presenceChangesUpTo;
     // The entry that takes it over the bound is sent, so that its counts say why no more come.
-    if (sheet === undefined || sheet.roster.clients <= most || (readEntry(data)?.clients ?? 0) <= most + 1) return true;
+    if (
+      sheet === undefined ||
+      sheet.roster.clients <= most ||
+      (readEntry(data)?.clients ?? Number.POSITIVE_INFINITY) <= most + 1
+    )
+      return true;
     this.roles.meter.count('presence_withheld_total');
     return false;
   }

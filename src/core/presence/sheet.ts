@@ -5,7 +5,7 @@
 import type { HiddenStreams, Led } from '../history/hidden.js';
 import { MAX_EPOCHS, placeAt } from '../history/position.js';
 import { FOREVER } from '../history/streams.js';
-import { type Change, type Member, readEntry, writeChange, writeListing } from './entry.js';
+import { type Change, type Member, readEntry, writeChange, writeCorrection, writeListing } from './entry.js';
 import { Roster } from './roster.js';
 
 /** A whole list is written when so many entries came since the last one, and two for each member. */
@@ -74,8 +74,24 @@ export class Sheet {
     if (event === 'leave') roster.remove(member.client);
     else roster.put(member);
     const { clients, users } = roster;
-    if (!this.append(writeChange({ event, ...member, clients, users }))) return false;
-    return this.led.stream.top - this.listedAt < LIST_AFTER + 2 * clients || this.list();
+    return this.append(writeChange({ event, ...member, clients, users })) && this.listIfDue();
+  }
+
+  /** Writes an event for hooks without changing the roster. Returns false as `write` does. */
+  correct(event: Change['event'], { client, user, info }: Member): boolean {
+    const { clients, users } = this.roster;
+    return this.append(writeCorrection({ event, client, user, info, clients, users })) && this.listIfDue();
+  }
+
+  /** Calls `done` when all replicas have what was written so far, or with false if this node stops leading first. */
+  whenReplicated(done: (replicated: boolean) => void): void {
+    const last = this.led.lead.open.last();
+    if (last === undefined) done(true);
+    else last.join(({ outcome }) => done(outcome !== 'refused'), false);
+  }
+
+  private listIfDue(): boolean {
+    return this.led.stream.top - this.listedAt < LIST_AFTER + 2 * this.roster.clients || this.list();
   }
 
   private append(data: Uint8Array): boolean {

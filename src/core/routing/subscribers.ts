@@ -9,6 +9,7 @@ import type { Message, SubscribeOutcome } from '../message.js';
 import { afterReading } from '../patience.js';
 import { isPatternName } from '../pattern.js';
 import type { Cancel, Clock, Delivered, Log, Meter, Sockets, Subscriber } from '../ports.js';
+import type { Placeholder } from '../presence/attendance.js';
 import { type Channel, LocalAudience, type Wait } from './channel-record.js';
 import type { Channels } from './channels.js';
 
@@ -23,6 +24,8 @@ export interface Registrar {
   /** The subscriber is on the channel now, or no more. */
   joined(channel: Channel, subscriber: Subscriber): void;
   left(channel: Channel, subscriber: Subscriber): void;
+  /** Returns false while a presence query could miss the subscriber. `reevaluate` is called when that changes. */
+  isListed(channel: Channel, subscriber: Subscriber): boolean;
 }
 
 /** What a channel and a subscription take, about: measured with names of 20 bytes and of 1,000. */
@@ -93,7 +96,7 @@ export class Subscribers {
     allowDegraded: boolean,
     done: (outcome: SubscribeOutcome) => void,
   ): void {
-    if (this.registrar.acknowledged(channel)) return done(KNOWN);
+    if (this.registrar.acknowledged(channel) && this.registrar.isListed(channel, subscriber)) return done(KNOWN);
     const deadline = this.clock.now() + this.limits.subscribeTimeoutMs;
     const wait = { subscriber, channel, audience, deadline, fresh, allowDegraded, done, over: false };
     audience.waits ??= new Map();
@@ -132,7 +135,7 @@ export class Subscribers {
 
   /** Interest in the channel for a subscriber that gets nothing yet, until the returned function is called; `done` as of a subscribe. */
   attend(
-    subscriber: Subscriber,
+    subscriber: Placeholder,
     name: string,
     allowDegraded: boolean,
     done: (outcome: SubscribeOutcome) => void,
@@ -141,15 +144,18 @@ export class Subscribers {
       this.refuse(subscriber, 'too_many_channels', 'node_limit', done);
       return () => {};
     }
-    const guest: Subscriber = { id: '', take: () => false };
+    const guest: Placeholder = { id: '', principal: subscriber.principal ?? subscriber, take: () => false };
     const channel = this.channels.get(name);
     const audience = this.audienceOf(channel);
     audience.guests++;
+    this.registrar.joined(channel, subscriber);
     this.wait(guest, channel, audience, false, allowDegraded, done);
     let here = true;
     return () => {
-      if (here) this.leave(guest, channel, audience);
+      if (!here) return;
       here = false;
+      this.registrar.left(channel, subscriber);
+      this.leave(guest, channel, audience);
     };
   }
 
@@ -291,7 +297,8 @@ export class Subscribers {
   reevaluate(channel: Channel): void {
     const audience = channel.audience;
     if (!audience?.waits || !this.registrar.acknowledged(channel)) return;
-    for (const subscriber of audience.waits.keys()) this.endWaitsOf(subscriber, audience, KNOWN);
+    for (const subscriber of audience.waits.keys())
+      if (this.registrar.isListed(channel, subscriber)) this.endWaitsOf(subscriber, audience, KNOWN);
   }
 
   /** This node is settled again, or the owners have changed. */

@@ -4,7 +4,8 @@
  */
 import { clientFields, giveUp } from '../../core/drops.js';
 import { bytesOf, type Message, type Since, type SubscribeOutcome } from '../../core/message.js';
-import type { Log, Meter, Subscriber } from '../../core/ports.js';
+import type { Log, Meter, Subscriber, Who } from '../../core/ports.js';
+import type { Placeholder } from '../../core/presence/attendance.js';
 import type { Mesh, Socket } from './roles.js';
 
 /** So much may be kept for one client. */
@@ -13,8 +14,8 @@ const MOST_BYTES = 1_048_576;
 const MESSAGE_BYTES = 200;
 const NONE: readonly Message[] = [];
 
-export class StandIn implements Subscriber {
-  /** Nobody's: the client itself is listed, and present, once it is there. */
+export class StandIn implements Placeholder {
+  /** Empty, because connection lists show only the client itself. Presence shows it through `principal`. */
   readonly id = '';
   readonly acceptsPartialReplay = true;
   /** By channel; null while nothing is kept, which is nearly always. */
@@ -25,7 +26,12 @@ export class StandIn implements Subscriber {
     private readonly socket: Socket,
     private readonly mesh: Mesh,
     private readonly tell: { readonly log: Log; readonly meter: Meter },
+    readonly presenceOn?: (channel: string) => Who | undefined,
   ) {}
+
+  get principal(): Subscriber {
+    return this.socket;
+  }
 
   /** What is missed here its client has missed. */
   get door(): unknown {

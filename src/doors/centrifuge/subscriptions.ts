@@ -4,6 +4,7 @@
  */
 import { channelProblem } from '../../core/channel.js';
 import type { Position, Since, SubscribeOutcome } from '../../core/message.js';
+import type { Who } from '../../core/ports.js';
 import { presenceName } from '../../core/presence-name.js';
 import type { ChannelOptions } from './channel-options.js';
 import type { Client } from './client.js';
@@ -56,7 +57,7 @@ export class Subscriptions {
     if (grant.expireAt > 0) client.hasExpiring = true;
     const { mesh } = this.parts;
     const begin = (hear: () => void): void => {
-      client.standIn ??= new StandIn(client.socket, mesh, this.parts);
+      client.standIn ??= new StandIn(client.socket, mesh, this.parts, channelPresenceOf(client));
       client.standIn.subscribe(channel, delivery.since, (outcome) =>
         known(() => this.enter(client, subscription, grant, delivery, outcome, hear), outcome),
       );
@@ -209,6 +210,14 @@ export class Subscriptions {
   takeAll(client: Client): void {
     for (const channel of [...client.subscriptions.keys()]) this.take(client, channel);
   }
+}
+
+/** Returns how the client is shown on channels whose subscription has its own info. */
+function channelPresenceOf(client: Client): (channel: string) => Who | undefined {
+  return (channel) => {
+    const info = client.subscriptions.get(channel)?.info;
+    return info ? { user: client.user, info: infoText(client.info, info) } : undefined;
+  };
 }
 
 const JOINED: SubscribeOutcome = { ok: true, degraded: false };

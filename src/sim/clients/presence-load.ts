@@ -7,7 +7,7 @@ import type { Audience, Delivered, Who } from '../../core/ports.js';
 import { type PresenceEvent, presenceEvent } from '../../core/presence/entry.js';
 import { presenceName, presentOn } from '../../core/presence-name.js';
 import { type Ledger, SimSubscriber } from '../oracle/ledger.js';
-import { type Member, PresenceLedger } from '../oracle/presence-ledger.js';
+import { apply, type Member, PresenceLedger } from '../oracle/presence-ledger.js';
 import type { PresenceShape } from '../plan/shapes.js';
 import type { SeededRandom } from '../world/random.js';
 import type { SimNode } from '../world/sim-node.js';
@@ -23,6 +23,16 @@ class Visitor extends SimSubscriber {
   }
 }
 
+/** Keeps its subscription through gaps and only applies events, as a Centrifugo client does. */
+class PassiveSubscriber extends SimSubscriber {
+  onMessage: (message: Message) => void = () => {};
+
+  override take(message?: Message): boolean {
+    if (message !== undefined) this.onMessage(message);
+    return true;
+  }
+}
+
 interface Person {
   readonly name: string;
   readonly channel: string;
@@ -33,6 +43,8 @@ interface Person {
 interface Watcher {
   readonly name: string;
   readonly channel: string;
+  /** It is never told of a gap, so the node must repair its view. */
+  readonly passive: boolean;
   subscriber: SimSubscriber | null;
   /** As it has heard; null while it has no list. */
   members: Map<string, Member> | null;
@@ -61,7 +73,13 @@ export class PresenceLoad {
       return { name: random.chance(0.2) ? '' : `person${i >> 1}`, channel, visitor: null, said: 0 };
     });
     this.watchers = some(shape.watchers, (i, channel) => {
-      return { name: `watcher${i}`, channel, subscriber: null, members: null };
+      return {
+        name: `watcher${i}`,
+        channel,
+        passive: i % 2 === 1 && shape.passiveWatchers === true,
+        subscriber: null,
+        members: null,
+      };
     });
   }
 
@@ -107,9 +125,24 @@ export class PresenceLoad {
     const subscription = this.ledger.subscribing(visitor, channel);
     visitor.node.mesh.subscribe(visitor, channel, (outcome) => {
       this.ledger.answered(subscription, outcome);
+      if (outcome.ok) this.checkListed(visitor, channel);
       if (!outcome.ok && outcome.reason !== 'closed' && person.visitor === visitor) this.gone(person);
     });
     this.stay(person, visitor);
+  }
+
+  /** Queries another node as soon as a subscribe is confirmed. The visitor must be listed unless it leaves meanwhile. */
+  private checkListed(visitor: Visitor, channel: string): void {
+    const subscription = visitor.subscriptions.get(channel);
+    const node = this.nodes().findLast((one) => one !== visitor.node && one.mesh.phase === 'ready');
+    if (node === undefined) return;
+    this.time.at(this.time.now, node, () =>
+      node.mesh.presence(channel, {}, (outcome) => {
+        if (!outcome.ok || !outcome.complete || visitor.subscriptions.get(channel) !== subscription) return;
+        if (outcome.members.some(({ client }) => client === visitor.id)) return;
+        this.book.unlisted.push({ text: `${node.name} does not list ${visitor.id} of ${visitor.node.name}`, channel });
+      }),
+    );
   }
 
   private stay(person: Person, visitor: Visitor): void {
@@ -162,7 +195,9 @@ export class PresenceLoad {
 
   private watch(watcher: Watcher, node: SimNode): void {
     if (watcher.subscriber !== null) return;
-    const subscriber = new SimSubscriber(`${watcher.name}.${++this.connections}`, node, false);
+    const id = `${watcher.name}.${++this.connections}`;
+    const subscriber = watcher.passive ? new PassiveSubscriber(id, node, false) : new SimSubscriber(id, node, false);
+    if (subscriber instanceof PassiveSubscriber) subscriber.onMessage = (message) => this.hear(watcher, message);
     watcher.subscriber = subscriber;
     node.mesh.presence(watcher.channel, {}, (outcome) => {
       if (watcher.subscriber !== subscriber) return;
@@ -196,13 +231,15 @@ export class PresenceLoad {
 
   private hear(watcher: Watcher, message: Message): void {
     const event = presenceEvent(message);
-    if (event !== null && watcher.members !== null) this.book.heard(watcher.name, watcher.members, event);
+    if (event === null || watcher.members === null) return;
+    if (watcher.passive) apply(watcher.members, event);
+    else this.book.heard(watcher.name, watcher.members, event);
   }
 
   /** Watchers there may have missed something. */
   gap(node: SimNode, name: string): void {
     for (const watcher of this.watchers) {
-      if (watcher.subscriber?.node !== node || presenceName(watcher.channel) !== name) continue;
+      if (watcher.passive || watcher.subscriber?.node !== node || presenceName(watcher.channel) !== name) continue;
       // Not within the call that says so.
       watcher.members = null;
       this.time.at(this.time.now, node, () => {
@@ -247,7 +284,7 @@ export class PresenceLoad {
   /** Hooks on that node are told; they take their time. */
   outside(node: SimNode, events: readonly PresenceEvent[], done: () => void): void {
     const finished = this.book.told(node, events);
-    this.time.at(this.time.now + this.random.scaled(0.1, 50), node, () => {
+    this.time.at(this.time.now + this.random.between(0.1, this.shape.hookMs ?? 50), node, () => {
       finished();
       done();
     });

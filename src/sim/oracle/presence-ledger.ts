@@ -31,6 +31,12 @@ export class PresenceLedger {
   readonly outside = new Map<string, Map<string, Member>>();
   /** Who could not go on from a list, because the stream had not come to where that was. */
   readonly unreached: string[] = [];
+  /** Confirmed subscribers that a query omitted. */
+  readonly unlisted: { readonly text: string; readonly channel: string }[] = [];
+  /** The number of processes that crashed or were stopped. */
+  get endedCount(): number {
+    return this.heardUntil.size;
+  }
   /** What was told again though another node had told it long ago. */
   readonly again: string[] = [];
 
@@ -88,7 +94,7 @@ export class PresenceLedger {
   }
 }
 
-function apply(members: Map<string, Member>, { event, client, user, info }: PresenceEvent): void {
+export function apply(members: Map<string, Member>, { event, client, user, info }: PresenceEvent): void {
   if (event === 'leave') members.delete(client);
   else members.set(client, { client, user, info });
 }

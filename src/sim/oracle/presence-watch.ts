@@ -9,6 +9,7 @@ import { difference, type Member } from './presence-ledger.js';
 
 export class PresenceWatch {
   private readonly changesUpTo: number;
+  private readonly replicas: number;
   /** When all was at rest last, and which answers were wrong after that. */
   private restAt: Moment = 0;
   private readonly wrong: { readonly text: string; readonly channel: string }[] = [];
@@ -21,6 +22,7 @@ export class PresenceWatch {
     tuning: Partial<Tuning>,
   ) {
     this.changesUpTo = { ...DEFAULTS, ...tuning }.presenceChangesUpTo;
+    this.replicas = { ...DEFAULTS, ...tuning }.replicas;
   }
 
   /** Why it is not at rest; null when it is. */
@@ -67,15 +69,26 @@ export class PresenceWatch {
   judge(excused: (from: Moment) => boolean): void {
     if (!excused(this.restAt))
       for (const { text, channel } of this.wrong) this.ledger.breach('a list tells who is there', text, channel);
-    if (excused(0)) return;
+    const wasSplit = excused(0);
+    if (!wasSplit) this.judgeUnsplit();
+    // A node that ends during a partition takes along the only record of what it reported.
+    if (this.hooks && (!wasSplit || this.load.book.endedCount === 0)) this.judgeOutside(wasSplit);
+  }
+
+  private judgeUnsplit(): void {
+    // The loss of all replicas of a stream also loses its members until their nodes report them again.
+    for (const { text, channel } of this.load.book.endedCount < this.replicas ? this.load.book.unlisted : [])
+      this.ledger.breach('a confirmed subscriber is listed', text, channel);
     for (const who of this.load.book.unreached)
       this.ledger.breach('a list can be followed', `${who} has a list that the sequencer does not know`);
     for (const text of this.load.book.again) this.ledger.breach('told once', text);
-    if (!this.hooks) return;
+  }
+
+  private judgeOutside(wasSplit: boolean): void {
     for (const channel of this.load.channels) {
       const reports = this.cluster.nodes.map(({ mesh }) => mesh.explainHistory(presenceName(channel)));
       // All keepers were lost at once, and nobody has come since: the mesh does not know that there was a channel.
-      if (!reports.some((report) => report?.position?.offset)) continue;
+      if (!wasSplit && !reports.some((report) => report?.position?.offset)) continue;
       const why = difference(this.load.book.outside.get(channel) ?? new Map(), this.load.truth(channel));
       if (why !== null) this.ledger.breach('the world outside knows', why, channel);
     }

@@ -179,7 +179,9 @@ export function isKept(profile: Profile): boolean {
 function historyFaults(profile: Profile, drawn: Faults, often: number): Faults {
   const { crash, reset, oneWay, clog, join, roll, vanish, stall } = drawn;
   const split = { ...NO_FAULTS, partition: 2 * often, accuse: often, oneWay, clog, crash: crash || 2 * often, reset };
-  if (profile === 'history-split' || profile === 'presence-split') return split;
+  if (profile === 'history-split') return split;
+  // Only a run without crashes shows whether hooks converge after a partition.
+  if (profile === 'presence-split') return { ...split, crash };
   if (profile === 'history-removed') return { ...split, join };
   return { ...NO_FAULTS, crash: 1.5 * often, join, reset, roll, vanish, stall };
 }

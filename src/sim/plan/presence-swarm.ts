@@ -13,6 +13,8 @@ export function drawPresence(seed: number): PresenceShape {
     stayMs: random.scaled(50, 4000),
     awayMs: random.scaled(20, 3000),
     hooks: random.chance(0.7),
+    passiveWatchers: random.chance(0.7),
+    hookMs: random.chance(0.5) ? 2000 : 50,
   };
 }
 

@@ -32,6 +32,10 @@ export interface PresenceShape {
   readonly awayMs: number;
   /** The world outside is told. */
   readonly hooks: boolean;
+  /** Every second watcher only applies events and never fetches the list again. */
+  readonly passiveWatchers?: boolean;
+  /** The longest time that hooks take for a batch. Slow hooks still have a backlog when a partition heals. */
+  readonly hookMs?: number;
 }
 
 /** Channels with history and their clients (history-load.ts). */

@@ -44,6 +44,8 @@ export interface Swarm {
   readonly turns: TurnShape;
   /** Seeds are other addresses of the nodes than those that they tell each other: names there and numbers here, or two networks. */
   readonly aliases?: boolean;
+  /** The IDs of the nodes that announce no protocol features, like release 0.1.0. */
+  readonly olderNodes?: readonly string[];
   readonly slowestClock: number;
   readonly fastestClock: number;
   /** What all clocks are ahead, as where processes have run for a year: few fractions of a millisecond are left then. */

@@ -46,6 +46,8 @@ export interface World {
   readonly names: NameService;
   /** Seeds are other addresses of the nodes than those that they tell each other. */
   readonly aliases?: boolean;
+  /** The IDs of the nodes that announce no protocol features, like release 0.1.0. */
+  readonly olderNodes?: readonly string[];
   readonly trace: Trace;
   readonly tuning: Partial<Tuning>;
   readonly history?: readonly HistoryRule[];
@@ -123,8 +125,9 @@ export class SimNode implements Host {
 
   private options(): MeshOptions {
     const { nodeId, address } = this.site;
-    const { tuning, without, history } = this.world;
-    return { node: { nodeId, address, api: '', version: 'simulated' }, tuning, without, history };
+    const { tuning, without, history, olderNodes } = this.world;
+    const features = olderNodes?.includes(nodeId) ? [] : undefined;
+    return { node: { nodeId, address, api: '', version: 'simulated', features }, tuning, without, history };
   }
 
   private ports(random: SeededRandom): Ports {

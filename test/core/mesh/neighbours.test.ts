@@ -38,6 +38,7 @@ function among(...names: string[]) {
   /** The parts that are only told of it. */
   const told = new Proxy({}, { get: () => () => {} });
   const parts = {
+    keyReplicas: { rebalance: () => {} },
     ...Object.fromEntries(
       ['interests', 'directory', 'leases', 'lookups', 'asks', 'relays', 'turn'].map((one) => [one, told]),
     ),

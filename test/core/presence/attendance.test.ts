@@ -3,6 +3,8 @@ import type { Subscriber } from '../../../src/core/ports.js';
 import { Attendance } from '../../../src/core/presence/attendance.js';
 import type { PresenceFrame } from '../../../src/core/presence-frames.js';
 
+const confirmations = { added: () => {}, removed: () => {}, sent: () => {} };
+
 const quiet = { debug() {}, info() {}, warn() {}, error() {} };
 
 t.test('one who comes is told of at once, a storm in frames for many', async (t) => {
@@ -22,6 +24,7 @@ t.test('one who comes is told of at once, a storm in frames for many', async (t)
     if (frame.kind === 'attend') told.push({ channel: frame.channel, rows: frame.rows.length });
   };
   const attendance = new Attendance({
+    confirmations,
     log: quiet,
     meter: { count: () => {} },
     sequencer: () => 'n1',
@@ -63,6 +66,7 @@ t.test(
   async (t) => {
     const frames: PresenceFrame[] = [];
     const attendance = new Attendance({
+      confirmations,
       log: quiet,
       meter: { count: () => {} },
       sequencer: (channel) => (channel === 'elsewhere' ? 'n2' : 'n1'),
@@ -107,6 +111,7 @@ t.test(
     const told: string[] = [];
     const counted: string[] = [];
     const attendance = new Attendance({
+      confirmations,
       log: quiet,
       meter: { count: (name, _by, label) => void counted.push(`${name}/${label}`) },
       sequencer: () => 'n1',

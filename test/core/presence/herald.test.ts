@@ -30,6 +30,7 @@ function telling() {
         stream.due = offset + 1;
       },
     },
+    corrections: { opened: () => {}, delivering: () => () => {} },
     endOfTurn: (fn) => void ends.push(fn),
   });
   const write = (client: string): void => {

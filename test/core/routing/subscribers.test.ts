@@ -26,6 +26,7 @@ function subscribers() {
     want: ({ name }: Channel) => void events.push(`${name} wanted`),
     unwant: ({ name }: Channel) => void events.push(`${name} unwanted`),
     acknowledged: () => known.is,
+    isListed: () => true,
     recovering: () => known.recovering,
     joined: ({ name }: Channel, { id }: Subscriber) => void events.push(`${name} has ${id}`),
     left: ({ name }: Channel, { id }: Subscriber) => void events.push(`${name} lost ${id}`),
@@ -239,10 +240,10 @@ t.test(
     const leave = all.attend(one(), 'c', false, () => {});
     all.unsubscribe(a, 'c');
     all.unsubscribe(b, 'c');
-    t.same(heard(), ['socket a off c', 'c lost a', 'socket b off c', 'c lost b']);
+    t.same(heard(), ['c has 1', 'c lost 1', 'c has 1', 'socket a off c', 'c lost a', 'socket b off c', 'c lost b']);
     leave();
     leave();
-    t.same([heard(), all.channelCount, all.subscriptionCount], [['c unwanted'], 0, 0]);
+    t.same([heard(), all.channelCount, all.subscriptionCount], [['c lost 1', 'c unwanted'], 0, 0]);
     t.end();
   },
 );

@@ -1,0 +1,20 @@
+/** The settings for deduplicating publishes by idempotency key. */
+import * as z from 'zod';
+import { integer } from './fields.js';
+
+export const idempotency = z.strictObject({
+  windowSeconds: integer(
+    'For this long after a publish with an idempotency key, another publish to the channel with the same key is not delivered.',
+    300,
+    1,
+    86_400,
+    's',
+  ),
+  maxBytes: integer(
+    'Memory that a node may use for idempotency keys, about 350 bytes each. Above the limit, the oldest keys are evicted early and a warning is logged.',
+    67_108_864,
+    65_536,
+    4_294_967_296,
+    'bytes',
+  ),
+});

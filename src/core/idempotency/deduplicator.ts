@@ -1,0 +1,197 @@
+/**
+ * Holds a publish with an idempotency key until the key is reserved (key-replicas.ts), and drops it if the key was already used. Later
+ * publishes of this node to the same channel wait behind it, which preserves their order.
+ */
+import type { Tuning } from '../mesh-options.js';
+import { bytesOf, type Message, type PublishResult } from '../message.js';
+import type { Ports } from '../ports.js';
+import type { Claim, KeyReplicas } from './key-replicas.js';
+import { RESERVATION_MS, type Verdict } from './key-store.js';
+
+type Done = ((result: PublishResult) => void) | null;
+
+export interface PublishRequest {
+  readonly key: string | undefined;
+  /** True if the message is stored in a history, so that its result has a position. */
+  readonly stored: boolean;
+  /** Publishes the message without deduplication. Returns the reason for a refusal, or null. */
+  readonly send: (done: Done) => string | null;
+  readonly done: Done;
+}
+
+interface QueuedPublish extends PublishRequest {
+  readonly bytes: number;
+  readonly deadline: number;
+}
+
+/** The maximum number of queued publishes covered by one reservation. */
+const MAX_BATCH = 500;
+/** A failed reservation is retried after a random delay of up to this time, so that competing nodes do not collide again. */
+const RETRY_MS = 40;
+
+export class Deduplicator {
+  /** The number of publishes that are waiting. */
+  queued = 0;
+  private bytes = 0;
+  private readonly queues = new Map<string, QueuedPublish[]>();
+  private attempts = 0;
+
+  constructor(
+    private readonly boot: number,
+    private readonly replicas: KeyReplicas,
+    private readonly ports: Pick<Ports, 'clock' | 'meter' | 'random'>,
+    private readonly limits: Pick<Tuning, 'publishTimeoutMs' | 'lookupQueueTotal' | 'queueBytes'>,
+  ) {}
+
+  /** Returns true if a publish without a key must wait behind one with a key. */
+  isBlocked(channel: string): boolean {
+    return this.queued > 0 && this.queues.has(channel);
+  }
+
+  /** Returns the reason for a refusal, or null. After null, `done` is called once. */
+  publish(message: Message, request: PublishRequest): string | null {
+    const bytes = bytesOf(message);
+    if (this.queued >= this.limits.lookupQueueTotal || this.bytes >= this.limits.queueBytes)
+      return `overloaded: ${this.queued} publishes are waiting for idempotency keys to be checked`;
+    this.queued++;
+    this.bytes += bytes;
+    const item = { ...request, bytes, deadline: this.ports.clock.now() + this.limits.publishTimeoutMs };
+    const waiting = this.queues.get(message.channel);
+    if (waiting !== undefined) waiting.push(item);
+    else {
+      const queue = [item];
+      this.queues.set(message.channel, queue);
+      this.advance(message.channel, queue);
+    }
+    return null;
+  }
+
+  stop(): void {
+    const items = [...this.queues.values()].flatMap((queue) => this.take(queue, queue.length));
+    this.queues.clear();
+    for (const item of items) this.fail(item, 'the message was not published because the node stopped');
+  }
+
+  private take(queue: QueuedPublish[], count: number): QueuedPublish[] {
+    const items = queue.splice(0, count);
+    this.queued -= items.length;
+    for (const { bytes } of items) this.bytes -= bytes;
+    return items;
+  }
+
+  /** Processes the queue until it is empty or has to wait. A loop, because a single node grants reservations synchronously. */
+  private advance(channel: string, queue: QueuedPublish[]): void {
+    while (queue.length > 0) {
+      let returned = false;
+      let completed = false;
+      this.attempt(channel, queue, () => {
+        completed = true;
+        if (returned) this.advance(channel, queue);
+      });
+      returned = true;
+      if (!completed) return;
+    }
+    if (this.queues.get(channel) === queue) this.queues.delete(channel);
+  }
+
+  /** Reserves the keys at the head of the queue, all or none, so that two nodes never wait for each other's reservations. */
+  private attempt(channel: string, queue: QueuedPublish[], next: () => void): void {
+    const { clock, random } = this.ports;
+    const { count, keys } = batchOf(queue);
+    const replicas = keys.length === 0 ? [] : this.replicas.of(channel);
+    const claim: Claim = { boot: this.boot, attempt: ++this.attempts, channel, keys };
+    const startedAt = clock.now();
+    const decided = (verdicts: Verdict[] | null): void => {
+      // If this process was paused, its reservations may have expired.
+      if (verdicts === null || verdicts.includes('busy') || clock.now() - startedAt > RESERVATION_MS / 2) {
+        this.replicas.release(replicas, claim);
+        this.expire(channel, queue);
+        clock.after(RETRY_MS * random.fraction(), next);
+        return;
+      }
+      const duplicates = keys.filter((_, i) => verdicts[i] !== 'granted');
+      this.replicas.release(replicas, { ...claim, keys: duplicates });
+      let at = 0;
+      // The batch stays in the queue meanwhile, so a publish made by a callback is ordered behind it.
+      for (const item of queue.slice(0, count)) {
+        if (item.key === undefined) this.send(item);
+        else this.resolve(item, item.key, verdicts[at++], replicas, claim);
+      }
+      this.take(queue, count);
+      next();
+    };
+    if (keys.length === 0) decided([]);
+    else {
+      this.replicas.flush();
+      this.replicas.reserve(replicas, claim, decided);
+    }
+  }
+
+  private resolve(item: QueuedPublish, key: string, verdict: Verdict, replicas: readonly string[], claim: Claim): void {
+    const { meter } = this.ports;
+    if (typeof verdict === 'object') {
+      meter.count('idempotency_keys_total', 1, 'duplicate');
+      meter.count('publishes_total');
+      const { position } = verdict;
+      item.done?.({ success: 0, fail: 0, unconfirmed: [], known: true, ...(position === null ? {} : { position }) });
+      return;
+    }
+    const settle = ({ problem, position }: Pick<PublishResult, 'problem' | 'position'>): void => {
+      if (problem !== undefined) return this.replicas.release(replicas, { ...claim, keys: [key] });
+      meter.count('idempotency_keys_total', 1, 'new');
+      this.replicas.commit(replicas, { channel: claim.channel, key, position: position ?? null });
+    };
+    // Without a history the key is used as soon as the message is sent. Its delivery counts may take much longer.
+    if (!item.stored) {
+      const refusal = item.send(item.done);
+      settle({ problem: refusal ?? undefined });
+      if (refusal !== null) this.fail(item, refusal);
+      return;
+    }
+    const finished = (result: PublishResult): void => {
+      settle(result);
+      item.done?.(result);
+    };
+    this.send({ ...item, done: finished });
+  }
+
+  private send(item: QueuedPublish): void {
+    const refusal = item.send(item.done);
+    if (refusal !== null) this.fail(item, refusal);
+  }
+
+  /** Fails the publishes with a key whose time is over. Those without a key are sent when they reach the head of the queue. */
+  private expire(channel: string, queue: QueuedPublish[]): void {
+    const now = this.ports.clock.now();
+    const firstInTime = queue.findIndex(({ key, deadline }) => key !== undefined && deadline > now);
+    const count = firstInTime < 0 ? queue.length : firstInTime;
+    for (const item of queue.slice(0, count)) {
+      if (item.key === undefined) this.send(item);
+      else {
+        const nodes = this.replicas.of(channel).join(', ');
+        this.fail(
+          item,
+          `the message was not published because its idempotency key could not be reserved on ${nodes} in time; retry with the same key`,
+        );
+      }
+    }
+    this.take(queue, count);
+  }
+
+  private fail({ done }: QueuedPublish, problem: string): void {
+    this.ports.meter.count('idempotency_keys_total', 1, 'failed');
+    done?.({ success: 0, fail: 1, unconfirmed: [], problem });
+  }
+}
+
+/** Returns the longest prefix of the queue in which no key occurs twice. */
+function batchOf(queue: readonly QueuedPublish[]): { count: number; keys: string[] } {
+  const keys = new Set<string>();
+  let count = 0;
+  for (const { key } of queue) {
+    if (count === MAX_BATCH || (key !== undefined && keys.has(key))) break;
+    if (key !== undefined) keys.add(key);
+    count++;
+  }
+  return { count, keys: [...keys] };
+}

@@ -1,0 +1,238 @@
+/**
+ * Replicates idempotency keys. The keys of a channel are held by the nodes that would hold its history. A publisher reserves a key on a
+ * majority of them, publishes, and then commits the key to all of them. When the replica set changes, the keys are copied to its new members.
+ */
+import { IDEMPOTENCY } from '../features.js';
+import type { Tuning } from '../mesh-options.js';
+import { afterReading } from '../patience.js';
+import type { Asks } from '../peers/asks.js';
+import { JsonRequest } from '../peers/json-requests.js';
+import type { Peers } from '../peers/peers.js';
+import type { Cancel, Ports } from '../ports.js';
+import { type Claimant, KeyStore, type StoredKey, type UsedKey, type Verdict } from './key-store.js';
+
+/** One attempt to reserve keys of one channel. */
+export interface Claim extends Claimant {
+  readonly channel: string;
+  readonly keys: readonly string[];
+}
+
+type Commit = readonly (UsedKey & { readonly ttlMs: number })[];
+
+/** After this time a majority of the replicas is enough, so a paused replica delays a publish but does not fail it. */
+const STRAGGLER_MS = 250;
+/** The number of keys examined in one step of a transfer. */
+const TRANSFER_KEYS = 1000;
+const TRANSFER_RETRY_MS = 250;
+const WARN_EVERY_MS = 60_000;
+
+const ignore = (): void => {};
+
+export class KeyReplicas {
+  readonly store: KeyStore;
+  private readonly reserveRequest: JsonRequest<Claim, Verdict[]>;
+  private readonly releaseRequest: JsonRequest<Claim, true>;
+  private readonly commitRequest: JsonRequest<Commit, true>;
+  /** The commits of this turn, by node ID. */
+  private readonly commits = new Map<string, Commit[number][]>();
+  private readonly bootLists = new WeakMap<readonly string[], { digest: string; boots: readonly number[] }>();
+  private transferring = false;
+  /** The stored keys must be compared with the replica sets again. */
+  private stale = false;
+  private stopped = false;
+  private warnedAt = Number.NEGATIVE_INFINITY;
+
+  constructor(
+    private readonly boot: number,
+    private readonly peers: Peers,
+    asks: Asks,
+    private readonly ports: Pick<Ports, 'clock' | 'log' | 'meter'>,
+    private readonly tuning: Tuning,
+  ) {
+    const isAlive = (process: number): boolean => peers.view.members.some((member) => member.boot === process);
+    const store = new KeyStore(ports.clock, tuning, isAlive, (count) => this.evicted(count));
+    this.store = store;
+    this.reserveRequest = new JsonRequest(asks, peers, IDEMPOTENCY, 'reserve', (claim, respond) => {
+      const { channel, keys, ...claimant } = claim;
+      respond(keys.map((key) => store.reserve(channel, key, claimant)));
+    });
+    this.releaseRequest = new JsonRequest(asks, peers, IDEMPOTENCY, 'release', (claim, respond) => {
+      for (const key of claim.keys) store.release(claim.channel, key, claim);
+      respond(true);
+    });
+    this.commitRequest = new JsonRequest(asks, peers, IDEMPOTENCY, 'commit', (keys, respond) => {
+      for (const used of keys) store.commit(used, used.ttlMs, this.bootsOf(this.of(used.channel)));
+      respond(true);
+    });
+  }
+
+  /** True if no key is waiting to be sent to a replica. */
+  get idle(): boolean {
+    return !this.transferring && this.commits.size === 0;
+  }
+
+  /** Returns the node IDs of a channel's replicas. Members without the feature are skipped. */
+  of(channel: string): readonly string[] {
+    const { view } = this.peers;
+    const keepers = view.ring.keepers(channel);
+    if (keepers.length > 0 && keepers.every(this.canHold)) return keepers;
+    const capable = keepers.filter(this.canHold);
+    if (capable.length > 0) return capable;
+    const others = view.members.filter(({ nodeId }) => this.canHold(nodeId));
+    const staying = others.filter(({ role }) => role === 'full');
+    return (staying.length > 0 ? staying : others)
+      .map(({ nodeId }) => nodeId)
+      .sort()
+      .slice(0, this.tuning.replicas);
+  }
+
+  private readonly canHold = (nodeId: string): boolean => this.peers.find(nodeId)?.features?.has(IDEMPOTENCY) ?? true;
+
+  /** Calls `done` once, possibly at once, with one verdict for each key, or with null if no majority responded. */
+  reserve(replicas: readonly string[], claim: Claim, done: (verdicts: Verdict[] | null) => void): void {
+    const responses: Verdict[][] = [];
+    let open = replicas.length;
+    let patient = true;
+    let finished = false;
+    let cancel: Cancel = ignore;
+    const decide = (): void => {
+      const hasMajority = 2 * responses.length > replicas.length;
+      if (finished || (open > 0 && (patient || !hasMajority))) return;
+      finished = true;
+      cancel();
+      done(hasMajority ? claim.keys.map((_, i) => combine(responses.map((verdicts) => verdicts[i]))) : null);
+    };
+    for (const nodeId of replicas) {
+      this.reserveRequest.send(nodeId, claim, (verdicts) => {
+        open--;
+        if (verdicts !== null) responses.push(verdicts);
+        decide();
+      });
+    }
+    decide();
+    if (finished) return;
+    cancel = afterReading(this.ports.clock, STRAGGLER_MS, () => {
+      patient = false;
+      decide();
+    });
+  }
+
+  release(replicas: readonly string[], claim: Claim): void {
+    if (claim.keys.length > 0) for (const nodeId of replicas) this.releaseRequest.send(nodeId, claim, ignore);
+  }
+
+  /** Records a key on the replicas that reserved it and on the current ones. Remote commits are batched until `flush`. */
+  commit(reservedOn: readonly string[], used: UsedKey): void {
+    const entry = { ...used, ttlMs: this.tuning.idempotencyWindowMs };
+    for (const nodeId of new Set([...reservedOn, ...this.of(used.channel)])) {
+      if (nodeId === this.peers.selfId) {
+        this.commitRequest.send(nodeId, [entry], ignore);
+        continue;
+      }
+      if (this.commits.size === 0) this.ports.clock.endOfTurn(() => this.flush());
+      const batch = this.commits.get(nodeId) ?? [];
+      this.commits.set(nodeId, batch);
+      if (batch.push(entry) >= TRANSFER_KEYS) this.flush();
+    }
+  }
+
+  flush(): void {
+    for (const [nodeId, batch] of this.commits) this.commitRequest.send(nodeId, batch, ignore);
+    this.commits.clear();
+  }
+
+  /** Copies the stored keys to replicas that may lack them. Called when the view or the features of a member change. */
+  rebalance(): void {
+    if (this.store.size === 0) return;
+    this.stale = true;
+    if (this.transferring) return;
+    this.transferring = true;
+    this.ports.clock.after(0, () => this.startTransfer());
+  }
+
+  stop(): void {
+    this.flush();
+    this.stopped = true;
+  }
+
+  private startTransfer(): void {
+    this.stale = false;
+    this.transfer(this.store.keys());
+  }
+
+  /** Sends one step of keys and continues when all recipients have responded, so a transfer cannot overflow a peer's queue. */
+  private transfer(keys: Iterator<StoredKey>): void {
+    if (this.stopped) return;
+    const { clock } = this.ports;
+    const { batches, finished } = this.nextBatches(keys);
+    let open = batches.size + 1;
+    const proceed = (): void => {
+      if (--open > 0) return;
+      if (!finished) clock.after(0, () => this.transfer(keys));
+      else if (this.stale) clock.after(TRANSFER_RETRY_MS, () => this.startTransfer());
+      else this.transferring = false;
+    };
+    for (const [nodeId, batch] of batches) {
+      const boot = this.bootOf(nodeId);
+      const now = clock.now();
+      const commit = batch.map(({ channel, key, position, expiresAt }) => {
+        return { channel, key, position, ttlMs: expiresAt - now };
+      });
+      this.commitRequest.send(nodeId, commit, (response) => {
+        if (response === null) this.stale = true;
+        else for (const stored of batch) stored.replicas = [...stored.replicas, boot];
+        proceed();
+      });
+    }
+    proceed();
+  }
+
+  private nextBatches(keys: Iterator<StoredKey>): { batches: Map<string, StoredKey[]>; finished: boolean } {
+    const batches = new Map<string, StoredKey[]>();
+    for (let i = 0; i < TRANSFER_KEYS; i++) {
+      const next = keys.next();
+      if (next.done) return { batches, finished: true };
+      const stored = next.value;
+      const replicas = this.of(stored.channel);
+      const boots = this.bootsOf(replicas);
+      if (stored.replicas.some((boot) => !boots.includes(boot)))
+        stored.replicas = stored.replicas.filter((boot) => boots.includes(boot));
+      replicas.forEach((nodeId, at) => {
+        if (nodeId === this.peers.selfId || stored.replicas.includes(boots[at])) return;
+        const batch = batches.get(nodeId) ?? [];
+        batches.set(nodeId, batch);
+        batch.push(stored);
+      });
+    }
+    return { batches, finished: false };
+  }
+
+  private bootOf(nodeId: string): number {
+    return nodeId === this.peers.selfId ? this.boot : (this.peers.find(nodeId)?.record.boot ?? 0);
+  }
+
+  /** The ring shares one list among all channels with the same replicas, so their keys share one list of boot IDs. */
+  private bootsOf(replicas: readonly string[]): readonly number[] {
+    const { digest } = this.peers;
+    const cached = this.bootLists.get(replicas);
+    if (cached?.digest === digest) return cached.boots;
+    const boots = replicas.map((nodeId) => this.bootOf(nodeId));
+    this.bootLists.set(replicas, { digest, boots });
+    return boots;
+  }
+
+  private evicted(count: number): void {
+    const { clock, log, meter } = this.ports;
+    meter.count('idempotency_keys_total', count, 'evicted');
+    if (clock.now() - this.warnedAt < WARN_EVERY_MS) return;
+    this.warnedAt = clock.now();
+    log.warn(
+      'idempotency keys were evicted before their window ended; raise idempotency.maxBytes or lower idempotency.windowSeconds',
+    );
+  }
+}
+
+/** One replica that knows the key proves a duplicate. Otherwise every replica that responded must have granted it. */
+function combine(verdicts: readonly Verdict[]): Verdict {
+  return verdicts.find((verdict) => typeof verdict === 'object') ?? (verdicts.includes('busy') ? 'busy' : 'granted');
+}

@@ -1,0 +1,136 @@
+/** The idempotency keys that this node holds as a replica, bounded by age and by memory. */
+import type { Tuning } from '../mesh-options.js';
+import type { Position } from '../message.js';
+import type { Clock } from '../ports.js';
+
+/** The key of an accepted publish. `position` is null if the message was not stored in a history. */
+export interface UsedKey {
+  readonly channel: string;
+  readonly key: string;
+  readonly position: Position | null;
+}
+
+export interface StoredKey extends UsedKey {
+  readonly expiresAt: number;
+  /** The boot IDs of the replicas that are known to have been sent this key. */
+  replicas: readonly number[];
+}
+
+/** Identifies one attempt of one process to reserve keys. */
+export interface Claimant {
+  readonly boot: number;
+  readonly attempt: number;
+}
+
+/** The key is now reserved for the claimant, is reserved for another one, or was used by an earlier publish. */
+export type Verdict = 'granted' | 'busy' | { readonly position: Position | null };
+
+interface Reservation extends Claimant {
+  readonly expiresAt: number;
+}
+
+/** A reservation that is neither committed nor released expires after this time. */
+export const RESERVATION_MS = 10_000;
+const MAX_RESERVATIONS = 262_144;
+/** The approximate memory of a stored key, excluding its strings. */
+const ENTRY_BYTES = 250;
+const SWEEP_MS = 1000;
+
+/** A channel name cannot contain a space, so the result is unambiguous. */
+const idOf = (channel: string, key: string): string => `${channel} ${key}`;
+const sizeOf = ({ channel, key }: UsedKey): number => ENTRY_BYTES + 2 * (channel.length + key.length);
+
+export class KeyStore {
+  bytes = 0;
+  /** Both maps are in insertion order, which is close to the order of expiry. */
+  private readonly used = new Map<string, StoredKey>();
+  private readonly reserved = new Map<string, Reservation>();
+  private sweeping = false;
+
+  constructor(
+    private readonly clock: Pick<Clock, 'now' | 'after'>,
+    private readonly limits: Pick<Tuning, 'idempotencyBytes'>,
+    private readonly isAlive: (boot: number) => boolean,
+    /** Called with the number of keys that were removed before their window ended. */
+    private readonly evicted: (count: number) => void,
+  ) {}
+
+  get size(): number {
+    return this.used.size;
+  }
+
+  keys(): IterableIterator<StoredKey> {
+    return this.used.values();
+  }
+
+  reserve(channel: string, key: string, claimant: Claimant): Verdict {
+    const id = idOf(channel, key);
+    const now = this.clock.now();
+    const used = this.used.get(id);
+    if (used !== undefined && used.expiresAt > now) return { position: used.position };
+    const held = this.reserved.get(id);
+    if (held !== undefined && held.expiresAt > now && this.isAlive(held.boot)) return 'busy';
+    this.reserved.delete(id);
+    if (this.reserved.size >= MAX_RESERVATIONS) return 'busy';
+    this.reserved.set(id, { ...claimant, expiresAt: now + RESERVATION_MS });
+    this.sweepLater();
+    return 'granted';
+  }
+
+  release(channel: string, key: string, { boot, attempt }: Claimant): void {
+    const id = idOf(channel, key);
+    const held = this.reserved.get(id);
+    if (held?.boot === boot && held.attempt === attempt) this.reserved.delete(id);
+  }
+
+  /** Stores a key for `ttlMs`. A key that is already stored keeps its position and expiry. */
+  commit({ channel, key, position }: UsedKey, ttlMs: number, replicas: readonly number[]): void {
+    const id = idOf(channel, key);
+    const now = this.clock.now();
+    this.reserved.delete(id);
+    const before = this.used.get(id);
+    if (before !== undefined && before.expiresAt > now) return;
+    if (before !== undefined) this.remove(id, before);
+    const stored = { channel, key, position, expiresAt: now + ttlMs, replicas };
+    this.used.set(id, stored);
+    this.bytes += sizeOf(stored);
+    if (this.bytes > this.limits.idempotencyBytes) this.evict(now);
+    this.sweepLater();
+  }
+
+  /** Frees 1% more than necessary, because restarting the iteration of a Map for every key would take quadratic time. */
+  private evict(now: number): void {
+    let early = 0;
+    for (const [id, stored] of this.used) {
+      if (this.bytes <= 0.99 * this.limits.idempotencyBytes) break;
+      if (stored.expiresAt > now) early++;
+      this.remove(id, stored);
+    }
+    if (early > 0) this.evicted(early);
+  }
+
+  private remove(id: string, stored: StoredKey): void {
+    this.used.delete(id);
+    this.bytes -= sizeOf(stored);
+  }
+
+  private sweepLater(): void {
+    if (this.sweeping) return;
+    this.sweeping = true;
+    this.clock.after(SWEEP_MS, () => this.sweep());
+  }
+
+  private sweep(): void {
+    const now = this.clock.now();
+    for (const [id, stored] of this.used) {
+      if (stored.expiresAt > now) break;
+      this.remove(id, stored);
+    }
+    for (const [id, { expiresAt }] of this.reserved) {
+      if (expiresAt > now) break;
+      this.reserved.delete(id);
+    }
+    this.sweeping = false;
+    if (this.used.size + this.reserved.size > 0) this.sweepLater();
+  }
+}

@@ -1,0 +1,36 @@
+/** Requests between nodes whose bodies are JSON and that belong to one protocol feature (features.ts). */
+import type { Asks } from './asks.js';
+import type { Peers } from './peers.js';
+
+const encoder = new TextEncoder();
+const decoder = new TextDecoder();
+
+export class JsonRequest<Request, Response> {
+  private readonly op: string;
+
+  constructor(
+    private readonly asks: Asks,
+    private readonly peers: Peers,
+    private readonly feature: string,
+    name: string,
+    private readonly handler: (request: Request, respond: (response: Response) => void) => void,
+  ) {
+    this.op = `${feature}.${name}`;
+    asks.answer(this.op, (body, reply) =>
+      handler(JSON.parse(decoder.decode(body)), (response) => reply(true, encoder.encode(JSON.stringify(response)))),
+    );
+  }
+
+  /**
+   * Sends the request to a node, which may be this one. `done` is called once, possibly before this method returns. It receives null if
+   * the node lacks the feature, is unreachable or does not respond in time.
+   */
+  send(nodeId: string, request: Request, done: (response: Response | null) => void): void {
+    if (nodeId === this.peers.selfId) return this.handler(request, done);
+    const peer = this.peers.find(nodeId);
+    if (!peer?.supports(this.feature)) return done(null);
+    this.asks.ask(peer, this.op, encoder.encode(JSON.stringify(request)), (outcome) =>
+      done(outcome.ok ? JSON.parse(decoder.decode(outcome.body)) : null),
+    );
+  }
+}

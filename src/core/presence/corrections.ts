@@ -1,0 +1,117 @@
+/**
+ * Makes hooks and webhooks converge after a partition. Both sides report events, and when they merge their presence streams are discarded,
+ * so the new sequencer cannot know what was reported. Each node therefore remembers the members that it reported. When it stops leading a
+ * stream, it asks the sequencer whether the reported events are still part of the stream. If not, the sequencer writes corrections: a leave
+ * for each reported member that is gone, and a join for each current member.
+ */
+import { holds, positionAt } from '../history/position.js';
+import type { Position } from '../message.js';
+import type { Clock } from '../ports.js';
+import { type Member, type PresenceEvent, readCorrection, readEntry } from './entry.js';
+import type { Sheet } from './sheet.js';
+
+export interface CorrectionRequest {
+  readonly channel: string;
+  /** The position of the last event that the sender reported. */
+  readonly position: Position;
+  /** Some of the members that it reported, or null to ask only whether the position is part of the stream. */
+  readonly members: readonly Member[] | null;
+  /** True in the last request, which makes the sequencer repeat the current members. */
+  readonly last: boolean;
+}
+
+/** `intact`: nothing needs correcting. `proceed`: send the next members. `retry`: the sequencer cannot respond yet. */
+export type CorrectionResponse = 'intact' | 'proceed' | 'retry';
+
+export interface CorrectionTransport {
+  isSequencer(channel: string): boolean;
+  send(request: CorrectionRequest, done: (response: CorrectionResponse | null) => void): void;
+}
+
+/** What consumers may believe about one channel because of this node. */
+interface Reported {
+  readonly members: Map<string, Member>;
+  position: Position;
+  /** True while a batch is being delivered. It can arrive after the new sequencer's events, so the correction waits for it. */
+  delivering: boolean;
+}
+
+/** The delay lets the members of a merged channel join again first, so that none of them is reported as having left. */
+const DELAY_MS = 1000;
+const MAX_ATTEMPTS = 600;
+const MEMBERS_PER_REQUEST = 300;
+
+export class Corrections {
+  /** The number of channels for which the sequencer's response is outstanding. */
+  outstanding = 0;
+  private readonly reported = new Map<string, Reported>();
+
+  constructor(
+    private readonly clock: Pick<Clock, 'after'>,
+    private readonly transport: CorrectionTransport,
+  ) {}
+
+  /** This node leads the stream and takes over the responsibility for what earlier sequencers reported from it. */
+  opened({ channel, roster, led: { stream, lead } }: Sheet): void {
+    const before = this.reported.get(channel);
+    if (before !== undefined && !holds(stream, before.position)) this.handOver(channel, before);
+    const members = [...roster.all()];
+    for (const { data } of stream.log.from(Math.max(stream.due, stream.first))) {
+      const entry = readEntry(data) ?? readCorrection(data);
+      if (entry !== null && 'event' in entry)
+        members.push({ client: entry.client, user: entry.user, info: entry.info });
+    }
+    if (members.length === 0) return;
+    const reported = this.advance(channel, positionAt(stream.lineage, lead.committed));
+    for (const member of members) reported.members.set(member.client, member);
+  }
+
+  /** Records a batch that ends at `position`. The returned function must be called when it has been delivered. */
+  delivering(channel: string, events: readonly PresenceEvent[], position: Position): () => void {
+    const reported = this.advance(channel, position);
+    reported.delivering = true;
+    return () => {
+      reported.delivering = false;
+      for (const { event, client, user, info } of events) {
+        if (event === 'leave') reported.members.delete(client);
+        else reported.members.set(client, { client, user, info });
+      }
+      if (this.reported.get(channel) !== reported) this.correct(channel, reported);
+      else if (reported.members.size === 0) this.reported.delete(channel);
+    };
+  }
+
+  viewChanged(): void {
+    for (const [channel, reported] of this.reported)
+      if (!this.transport.isSequencer(channel)) this.handOver(channel, reported);
+  }
+
+  private advance(channel: string, position: Position): Reported {
+    const reported = this.reported.get(channel) ?? { members: new Map(), position, delivering: false };
+    if (position.offset > reported.position.offset) reported.position = position;
+    this.reported.set(channel, reported);
+    return reported;
+  }
+
+  private handOver(channel: string, reported: Reported): void {
+    this.reported.delete(channel);
+    if (!reported.delivering) this.correct(channel, reported);
+  }
+
+  private correct(channel: string, { members, position }: Reported): void {
+    const all = [...members.values()];
+    let attempts = 0;
+    const send = (from: number | null): void => {
+      const to = from === null ? 0 : from + MEMBERS_PER_REQUEST;
+      const last = from !== null && to >= all.length;
+      const request = { channel, position, members: from === null ? null : all.slice(from, to), last };
+      this.transport.send(request, (response) => {
+        if (response === 'proceed' && !last) send(to);
+        else if (response === 'proceed' || response === 'intact' || ++attempts === MAX_ATTEMPTS) this.outstanding--;
+        else this.clock.after(DELAY_MS, () => send(from));
+      });
+    };
+    this.outstanding++;
+    this.clock.after(DELAY_MS, () => send(null));
+  }
+}

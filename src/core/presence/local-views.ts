@@ -1,0 +1,118 @@
+/**
+ * Repairs the view of subscribers that only apply join and leave events, such as Centrifugo clients. After a gap in a presence stream, the
+ * node compares the members that it has seen with a new list and sends the difference to the subscribers that were affected.
+ */
+import type { Message, PresenceOutcome } from '../message.js';
+import type { Clock, Subscriber } from '../ports.js';
+import { presentOn } from '../presence-name.js';
+import { type Change, type Member, presenceEvent, writeChange } from './entry.js';
+
+export interface ViewSource {
+  list(channel: string, done: (outcome: PresenceOutcome) => void): void;
+  isSubscribed(subscriber: Subscriber, name: string): boolean;
+}
+
+interface View {
+  /** A subscriber is counted twice at the moment its recovery ends. */
+  readonly subscribers: Map<Subscriber, number>;
+  readonly members: Map<string, Member>;
+  /** The subscribers that experienced a gap and have not been sent the difference. */
+  readonly stale: Set<Subscriber>;
+  /** The clients that had an event since the list was requested, or null if no request is pending. The stream is right about them. */
+  changed: Set<string> | null;
+}
+
+const RETRY_MS = 1000;
+
+/** All methods take the name of the presence stream (presence-name.ts). */
+export class LocalViews {
+  private readonly views = new Map<string, View>();
+
+  constructor(
+    private readonly clock: Pick<Clock, 'after'>,
+    private readonly source: ViewSource,
+  ) {}
+
+  joined(name: string, subscriber: Subscriber): void {
+    const known = this.views.get(name);
+    const view: View = known ?? { subscribers: new Map(), members: new Map(), stale: new Set(), changed: null };
+    view.subscribers.set(subscriber, (view.subscribers.get(subscriber) ?? 0) + 1);
+    if (known !== undefined) return;
+    this.views.set(name, view);
+    this.refresh(name, view);
+  }
+
+  left(name: string, subscriber: Subscriber): void {
+    const view = this.views.get(name);
+    const count = view?.subscribers.get(subscriber);
+    if (view === undefined || count === undefined) return;
+    if (count > 1) return void view.subscribers.set(subscriber, count - 1);
+    view.subscribers.delete(subscriber);
+    view.stale.delete(subscriber);
+    if (view.subscribers.size === 0) this.views.delete(name);
+  }
+
+  /** Called for each message of a history before it is delivered to the local subscribers. */
+  observe(message: Message): void {
+    const view = this.views.size === 0 ? undefined : this.views.get(message.channel);
+    const event = view === undefined ? null : presenceEvent(message);
+    if (view === undefined || event === null) return;
+    const { client, user, info } = event;
+    view.changed?.add(client);
+    if (event.event === 'leave') view.members.delete(client);
+    else view.members.set(client, { client, user, info });
+  }
+
+  gap(name: string): void {
+    const view = this.views.get(name);
+    if (view === undefined) return;
+    for (const subscriber of view.subscribers.keys())
+      if (this.source.isSubscribed(subscriber, name)) view.stale.add(subscriber);
+    this.refresh(name, view);
+  }
+
+  private refresh(name: string, view: View): void {
+    const changed = new Set<string>();
+    view.changed = changed;
+    const isCurrent = (): boolean => this.views.get(name) === view && view.changed === changed;
+    const request = (): void => {
+      if (!isCurrent()) return;
+      this.source.list(presentOn(name)!, (outcome) => {
+        if (!isCurrent()) return;
+        if (outcome.ok) this.apply(name, view, outcome, changed);
+        else this.clock.after(RETRY_MS, request);
+      });
+    };
+    request();
+  }
+
+  private apply(name: string, view: View, list: PresenceOutcome & { ok: true }, changed: ReadonlySet<string>): void {
+    const { members, stale } = view;
+    const recipients = [...stale];
+    stale.clear();
+    view.changed = null;
+    // Events are withheld on a channel that is too large to list, so there is no view to repair.
+    if (!list.complete) return;
+    const { clients, users, position } = list;
+    const emit = (event: Change['event'], member: Member): void => {
+      if (event === 'leave') members.delete(member.client);
+      else members.set(member.client, member);
+      if (recipients.length === 0) return;
+      const message = {
+        channel: name,
+        data: writeChange({ event, ...member, clients, users }),
+        binary: false,
+        position,
+      };
+      for (const subscriber of recipients) if (view.subscribers.has(subscriber)) subscriber.take(message);
+    };
+    const listed = new Set(list.members.map(({ client }) => client));
+    for (const member of [...members.values()])
+      if (!listed.has(member.client) && !changed.has(member.client)) emit('leave', member);
+    for (const member of list.members) {
+      const known = members.get(member.client);
+      if (changed.has(member.client) || (known?.user === member.user && known.info === member.info)) continue;
+      emit(known?.user === member.user ? 'update' : 'join', member);
+    }
+  }
+}

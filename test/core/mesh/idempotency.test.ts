@@ -1,0 +1,138 @@
+import t from 'tap';
+import type { PublishOptions, PublishResult } from '../../../src/core/message.js';
+import type { Swarm } from '../../../src/sim/plan/swarm.js';
+import { SeededRandom } from '../../../src/sim/world/random.js';
+import { bytes, KeptStage } from '../../sim/kept-stage.js';
+
+/** Starts a mesh with one subscriber of `channel` on its first node. */
+function setUp(channel: string, overrides: Partial<Swarm> = {}) {
+  const stage = new KeptStage({ nodes: 4, ...overrides }).ready();
+  const client = stage.client(0);
+  stage.join(0, client, channel);
+  const start = (index: number, text: string, options: PublishOptions, done: (result: PublishResult) => void): void =>
+    stage.sim.time.turn(stage.node(index), () => {
+      const refusal = stage.node(index).mesh.publish(channel, bytes(text), false, done, options);
+      if (refusal !== null) throw new Error(refusal);
+    });
+  const publish = (index: number, text: string, options: PublishOptions = {}): PublishResult => {
+    const results: PublishResult[] = [];
+    start(index, text, options, (result) => results.push(result));
+    stage.until('the publish has a result', () => results.length > 0).run(20);
+    return results[0];
+  };
+  return { stage, got: client.got, start, publish };
+}
+
+for (const [title, channel, options] of [
+  ['a channel without history', 'plain', {}],
+  ['skipHistory', 'h1', { skipHistory: true }],
+] as const) {
+  t.test(`Idempotency: a key is deduplicated on every node with ${title}`, async (t) => {
+    const { got, publish } = setUp(channel, { nodes: 5 });
+    t.strictSame(publish(1, 'first', { ...options, key: 'k' }), { success: 1, fail: 0, unconfirmed: [] });
+    for (let node = 0; node < 5; node++)
+      t.strictSame(publish(node, 'again', { ...options, key: 'k' }), {
+        success: 0,
+        fail: 0,
+        unconfirmed: [],
+        known: true,
+      });
+    publish(2, 'other', { ...options, key: 'other' });
+    t.strictSame(got, ['first', 'other']);
+  });
+}
+
+t.test('Idempotency: a duplicate gets the original position after the history has moved on', async (t) => {
+  const { stage, got, publish } = setUp('h1');
+  const { position } = publish(1, 'first', { key: 'k' });
+  stage.say(2, 'h1', ...Array.from({ length: 250 }, () => 'filler')).run(10_000);
+  t.strictSame(publish(3, 'again', { key: 'k' }), { success: 0, fail: 0, unconfirmed: [], known: true, position });
+  t.notOk(got.includes('again'));
+});
+
+t.test('Idempotency: a key can be used again after its window', async (t) => {
+  const { stage, got, publish } = setUp('plain', { tuning: { idempotencyWindowMs: 3000 } });
+  publish(1, 'first', { key: 'k' });
+  stage.run(2500);
+  publish(2, 'early', { key: 'k' });
+  stage.run(700);
+  publish(2, 'late', { key: 'k' });
+  t.strictSame(got, ['first', 'late']);
+});
+
+t.test('Idempotency: the oldest keys are evicted and counted at the memory limit', async (t) => {
+  const { stage, publish } = setUp('plain', { nodes: 1, tuning: { idempotencyBytes: 3000 } });
+  for (let i = 10; i < 40; i++) publish(0, 'text', { key: `k${i}` });
+  t.equal(stage.node(0).counters.get('idempotency_keys_total evicted'), 19);
+  t.equal(publish(0, 'text', { key: 'k39' }).known, true);
+  t.equal(publish(0, 'text', { key: 'k10' }).known, undefined);
+});
+
+t.test('Idempotency: a publish without a key sends no request', async (t) => {
+  const { stage, publish } = setUp('plain');
+  const requests = stage.frames('ask');
+  publish(1, 'text');
+  t.strictSame(requests, []);
+});
+
+t.test('Idempotency: concurrent publishers deliver each key once and keep their order', async (t) => {
+  for (let seed = 1; seed <= 10; seed++) {
+    const random = new SeededRandom(seed, 'keys');
+    const { stage, got, start } = setUp(seed % 2 === 0 ? 'plain' : 'h1', { seed });
+    const keys = Array.from({ length: 10 }, (_, i) => `k${i}`);
+    const results: PublishResult[] = [];
+    for (let node = 0; node < 4; node++) {
+      random.shuffle([...keys]).forEach((key, i) => {
+        start(node, `${node} ${2 * i} ${key}`, { key }, (result) => results.push(result));
+        start(node, `${node} ${2 * i + 1} none`, {}, (result) => results.push(result));
+      });
+    }
+    stage.until('all publishes have a result', () => results.length === 80).run(100);
+    const rows = got.map((text) => text.split(' '));
+    t.strictSame(
+      results.filter(({ problem }) => problem !== undefined),
+      [],
+    );
+    t.strictSame(rows.map(([, , key]) => key).sort(), [...keys, ...Array(40).fill('none')]);
+    for (let node = 0; node < 4; node++) {
+      const order = rows.filter(([from]) => from === `${node}`).map(([, index]) => Number(index));
+      t.strictSame(
+        order,
+        order.toSorted((a, b) => a - b),
+      );
+    }
+  }
+});
+
+t.test('Idempotency: keys survive the replacement of every node', async (t) => {
+  for (const nodes of [1, 4]) {
+    const { stage, publish } = setUp('plain', { nodes });
+    const { cluster } = stage.sim;
+    publish(0, 'first', { key: 'k' });
+    for (let i = 0; i < nodes; i++) {
+      cluster.start(cluster.addSite(), [stage.site(nodes + i - 1)]);
+      stage.until('the new node is ready', () => stage.node(nodes + i).mesh.phase === 'ready').left(i);
+    }
+    t.equal(publish(nodes, 'again', { key: 'k' }).known, true, `${nodes} nodes`);
+  }
+});
+
+t.test('Idempotency: an unreachable replica does not fail a publish, and no majority is an error', async (t) => {
+  const { stage, got, publish } = setUp('plain', { nodes: 3, tuning: { profile: 'wan' } });
+  stage.part([2], [0, 1]);
+  t.equal(publish(1, 'first', { key: 'k' }).success, 1);
+  t.equal(publish(0, 'again', { key: 'k' }).known, true);
+  t.match(publish(2, 'isolated', { key: 'other' }).problem, /could not be reserved on .* retry with the same key/);
+  stage.heal().run(1000);
+  t.equal(publish(2, 'again', { key: 'k' }).known, true);
+  t.equal(publish(2, 'retried', { key: 'other' }).success, 1);
+  t.strictSame(got, ['first', 'retried']);
+});
+
+t.test('Idempotency: upgraded nodes deduplicate without sending requests to older members', async (t) => {
+  const { stage, got, publish } = setUp('plain', { nodes: 6, olderNodes: ['n3', 'n4', 'n5', 'n6'] });
+  t.strictSame(stage.node(0).mesh.membersLacking('idempotency').sort(), ['n3', 'n4', 'n5', 'n6']);
+  publish(0, 'first', { key: 'k' });
+  t.equal(publish(1, 'again', { key: 'k' }).known, true);
+  t.strictSame(got, ['first']);
+});
