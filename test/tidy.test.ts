@@ -226,7 +226,8 @@ const CORE_FOLDERS: Readonly<Record<string, readonly string[]>> = {
   routing: ['membership', 'peers'],
   history: ['membership', 'peers', 'routing'],
   presence: ['membership', 'peers', 'routing', 'history'],
-  mesh: ['membership', 'peers', 'routing', 'history', 'presence'],
+  idempotency: ['membership', 'peers'],
+  mesh: ['membership', 'peers', 'routing', 'history', 'presence', 'idempotency'],
 };
 
 t.test('in the core, imports run one way: mesh, routing, peers, membership, words', async (t) => {

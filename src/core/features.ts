@@ -1,6 +1,3 @@
-export const IDEMPOTENCY = 'idempotency';
-export const PRESENCE_SYNC = 'presence-sync';
-
 /**
  * Optional extensions of the peer protocol. Each node lists the features that it supports in HELLO and ACCEPT, and a node sends a
  * frame, field, enum value or request that belongs to a feature only to peers that listed it. Nodes of release 0.1.0 list none.
@@ -8,6 +5,9 @@ export const PRESENCE_SYNC = 'presence-sync';
  *
  * The names travel between nodes and must never change.
  */
+export const IDEMPOTENCY = 'idempotency';
+export const PRESENCE_SYNC = 'presence-sync';
+
 export const FEATURES: readonly string[] = [
   // One line per feature, with a comment that states what the feature adds.
   'centrifuge-override', // A subscribe order of Centrifugo's server API can carry `override`.

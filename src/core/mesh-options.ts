@@ -2,7 +2,6 @@
  * Everything about a Mesh that can be chosen: who the node is, and its numbers. Each number has its unit in its name and
  * says what raising and lowering it costs; DEFAULTS are the values a node runs with unless told otherwise.
  */
-import { PROFILES, type ProfileName } from './membership/profiles.js';
 import type { RuleName } from './rules.js';
 
 /** Who the node is. */
@@ -140,17 +139,6 @@ export interface Tuning {
   readonly idempotencyBytes: number;
 }
 
-/** The probe intervals that can pass between the last sign of life from a member and the first suspicion of it. */
-const UNSUSPECTED_INTERVALS = 12;
-/** The time for the remaining members to agree on a view and take over the channels of a dead member. */
-const TAKEOVER_MS = 2000;
-
-/** Returns how long a subscribe waits. A paused member acknowledges nothing, so the wait must last until that member is declared dead. */
-export function subscribeTimeoutOf(profile: ProfileName): number {
-  const { probeIntervalMs, suspicionMultiplier, suspicionMaxFactor } = PROFILES[profile];
-  return (UNSUSPECTED_INTERVALS + suspicionMultiplier * suspicionMaxFactor) * probeIntervalMs + TAKEOVER_MS;
-}
-
 export const DEFAULTS: Tuning = {
   profile: 'lan',
   replicateAllUpTo: 8,
@@ -167,7 +155,7 @@ export const DEFAULTS: Tuning = {
   announcementsPerSecond: 2000,
   registerBatchMs: 2,
   lingerMs: 30_000,
-  subscribeTimeoutMs: subscribeTimeoutOf('lan'),
+  subscribeTimeoutMs: 22_000,
   subscriptionBytes: 1_073_741_824,
   maxPatterns: 10_000,
   walkChannels: 2000,

@@ -44,7 +44,7 @@ const LIKELY: Readonly<Record<RuleName, number>> = {
   'list-after-keepers': 4,
   'told-to-keepers': 10,
   'presence-before-confirmation': 1,
-  'presence-corrections': 1,
+  'presence-corrections': 80,
   'presence-view-repair': 1,
   'sync-after-registers': 6,
   settled: 37,

@@ -12,7 +12,7 @@ import { JoinGate } from '../membership/join-gate.js';
 import { Membership } from '../membership/membership.js';
 import { PROFILES } from '../membership/profiles.js';
 import { Seeds } from '../membership/seeds.js';
-import { DEFAULTS, type MeshOptions, subscribeTimeoutOf, type Tuning } from '../mesh-options.js';
+import { DEFAULTS, type MeshOptions, type Tuning } from '../mesh-options.js';
 import type { Message } from '../message.js';
 import { Absences } from '../peers/absences.js';
 import { Announcer } from '../peers/announce.js';
@@ -40,6 +40,7 @@ import { Traffic } from '../routing/traffic.js';
 import { Incoming } from './incoming.js';
 import type { Leave } from './leave.js';
 import { Neighbours } from './neighbours.js';
+import { subscribeTimeoutOf } from './subscribe-timeout.js';
 import { Turn } from './turn.js';
 
 /** What the parts ask of the Mesh that holds them. */

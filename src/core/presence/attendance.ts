@@ -6,6 +6,7 @@ import { utf8Length } from '../channel.js';
 import { giveUp } from '../drops.js';
 import type { Clock, Log, Meter, Subscriber, Who } from '../ports.js';
 import type { Attend, PresenceFrame, Roll, RollEntry } from '../presence-frames.js';
+import type { Placeholder } from '../routing/subscribers.js';
 import type { Confirmations } from './confirmations.js';
 import type { Member } from './entry.js';
 import { addTo, NO_SUM, takeFrom } from './roster.js';
@@ -20,14 +21,6 @@ export interface AttendanceRoles {
   digest(): string;
   readonly clock: Clock;
   readonly confirmations: Pick<Confirmations, 'added' | 'removed' | 'sent'>;
-}
-
-/** A subscriber that holds a client's place on a channel until its subscribe is confirmed. */
-export interface Placeholder extends Subscriber {
-  /** The client, which becomes a member as soon as the placeholder joins. */
-  readonly principal?: Subscriber;
-  /** Returns how the client is shown on this channel, if that differs from its other channels. */
-  presenceOn?(channel: string): Who | undefined;
 }
 
 /** The clients of one channel. */

@@ -8,10 +8,17 @@ import type { Tuning } from '../mesh-options.js';
 import type { Message, SubscribeOutcome } from '../message.js';
 import { afterReading } from '../patience.js';
 import { isPatternName } from '../pattern.js';
-import type { Cancel, Clock, Delivered, Log, Meter, Sockets, Subscriber } from '../ports.js';
-import type { Placeholder } from '../presence/attendance.js';
+import type { Cancel, Clock, Delivered, Log, Meter, Sockets, Subscriber, Who } from '../ports.js';
 import { type Channel, LocalAudience, type Wait } from './channel-record.js';
 import type { Channels } from './channels.js';
+
+/** A subscriber that holds a client's place on a channel until its subscribe is confirmed. */
+export interface Placeholder extends Subscriber {
+  /** The client, which becomes a member as soon as the placeholder joins. */
+  readonly principal?: Subscriber;
+  /** Returns how the client is shown on this channel, if that differs from its other channels. */
+  presenceOn?(channel: string): Who | undefined;
+}
 
 /** What the owners know of this node's interest (interest.ts), and whether this node is settled (rule 3). */
 export interface Registrar {

@@ -5,7 +5,7 @@
 import { clientFields, giveUp } from '../../core/drops.js';
 import { bytesOf, type Message, type Since, type SubscribeOutcome } from '../../core/message.js';
 import type { Log, Meter, Subscriber, Who } from '../../core/ports.js';
-import type { Placeholder } from '../../core/presence/attendance.js';
+import type { Placeholder } from '../../core/routing/subscribers.js';
 import type { Mesh, Socket } from './roles.js';
 
 /** So much may be kept for one client. */
