@@ -96,6 +96,9 @@ t.test('nodes, clients, channels and questions that come and go leave nothing be
     const known = before[node].sizes;
     // A probe, by its number, is under way or not.
     known.set('.membership.prober.probes', 2);
+    // The current view caches one crew for each list of keepers, and a node of four leads at most six. No other crew may remain.
+    known.set('.history.streams.sleepers.present', 6);
+    known.set('.history.streams.sleepers.crews', sizes.get('.history.streams.sleepers.present') ?? 0);
     const grown = [...sizes].filter(([path, size]) => size > (known.get(path) ?? 0));
     t.same(
       grown.filter(([path]) => !USED_UP.test(path) && !ENDED.test(path)),
