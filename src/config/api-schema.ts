@@ -52,6 +52,10 @@ export const api = z.strictObject({
     'The Redis door says that it is a Redis Cluster whose slots are all on this node, at the address by which its client reached it: for clients that are set up for one. Others may ask as well (StackExchange.Redis, rueidis), and then go by that address.',
     false,
   ),
+  redisPublishToAllNodes: flag(
+    'Send every Redis PUBLISH to all nodes, as Redis Cluster does, instead of only to nodes with a confirmed subscriber. Enable it for clients that do not wait for the reply to SUBSCRIBE, such as Django Channels. Traffic between nodes then grows with the number of nodes.',
+    false,
+  ),
   insecure: flag('Allow a non-loopback bind without users. Whoever reaches the port may then publish.', false),
   maxBodyBytes: integer('Largest request body or WebSocket API message.', 1048576, 1024, 134217728, 'bytes'),
   maxConnections: integer(

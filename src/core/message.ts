@@ -87,6 +87,11 @@ export interface PublishOptions {
   readonly headers?: string;
   /** On a channel with history: whoever is there gets it, and it is not kept. */
   readonly skipHistory?: boolean;
+  /**
+   * Also sends the message to nodes with no known subscriber, so that it reaches subscriptions that are not confirmed yet. Deliveries
+   * on those nodes are neither awaited nor counted. Channels with history are not affected.
+   */
+  readonly allNodes?: boolean;
   /** Its way is written down here; not on a channel with history, where it is the sequencer's. */
   readonly steps?: Step[];
 }

@@ -265,12 +265,12 @@ export class Mesh extends KeptChannels implements LinkEvents {
 
   private send(
     message: Message,
-    { key, skipHistory, steps }: PublishOptions,
+    { key, skipHistory, steps, allNodes }: PublishOptions,
     done: ((result: PublishResult) => void) | null,
   ): string | null {
     const { history, router } = this.parts;
     const rule = skipHistory ? null : history?.ruleFor(message.channel);
-    if (!rule) return router.publish(message, done, steps);
+    if (!rule) return router.publish(message, done, steps, allNodes);
     router.entered();
     return history!.publish(message, rule, key, done);
   }

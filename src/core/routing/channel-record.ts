@@ -129,6 +129,8 @@ export interface PublisherSide {
 export interface Queued {
   readonly message: Message;
   readonly pending: PublishCounts | null;
+  /** See `PublishOptions.allNodes`. */
+  readonly allNodes?: boolean;
 }
 
 /** One that waits for the channel's look-up, since `at`. */

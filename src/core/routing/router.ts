@@ -55,10 +55,15 @@ export class Router implements Forwarding {
    * `done` gets the counts, once, perhaps before this returns; null when nobody wants them. `steps`: where the message's way is written
    * down. Returns why it is not accepted, or null.
    */
-  publish(message: Message, done: ((result: PublishResult) => void) | null, steps?: Step[]): string | null {
+  publish(
+    message: Message,
+    done: ((result: PublishResult) => void) | null,
+    steps?: Step[],
+    allNodes = false,
+  ): string | null {
     const pending = done === null ? null : this.countsFor(done, steps);
     const channel = this.channels.find(message.channel);
-    const problem = this.route(channel, { message, pending });
+    const problem = this.route(channel, { message, pending, allNodes });
     if (problem !== null) return problem;
     if (message.position === undefined) this.entered();
     const { success, fail } = this.subscribers.deliver(channel, message);
@@ -130,11 +135,20 @@ export class Router implements Forwarding {
 
   // ── forward: one frame per node, sent at the end of the turn ──
 
-  private forwardBy(grounds: Grounds, { message, pending }: Queued): void {
+  private forwardBy(grounds: Grounds, { message, pending, allNodes }: Queued): void {
     const patterns = this.channels.matching(message.channel);
+    if (allNodes) this.forwardToOthers(grounds, patterns, message);
     if (grounds.rows.length === 0 && grounds.doubtful.length === 0 && patterns.length === 0) return;
     this.watch();
     recipients(grounds, patterns, (peer, row) => this.forward(peer, row, message, pending));
+  }
+
+  /** Sends an uncounted copy to each connected peer that is not a recipient, so an unresponsive one cannot delay the publisher. */
+  private forwardToOthers(grounds: Grounds, patterns: readonly Channel[], message: Message): void {
+    const others = new Set(this.peers.inView);
+    recipients(grounds, patterns, (peer) => others.delete(peer));
+    this.watch();
+    for (const peer of others) if (peer.mayBeOwed && peer.session !== null) this.forward(peer, null, message, null);
   }
 
   private forward(peer: Peer, row: Counted | null, message: Message, pending: PublishCounts | null): void {

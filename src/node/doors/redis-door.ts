@@ -9,6 +9,7 @@ import type { DoorParts } from './door-parts.js';
 const QUESTION = 'redis';
 
 export function createRedisDoor({ config: { api }, mesh, entrance, log, meter }: DoorParts): RedisDoor {
+  const publishOptions = { allNodes: api.redisPublishToAllNodes };
   return new RedisDoor(
     { ...api, port: api.redisPort, isCluster: api.redisCluster, patienceMs: api.http.requestSeconds * 1000 },
     {
@@ -19,7 +20,7 @@ export function createRedisDoor({ config: { api }, mesh, entrance, log, meter }:
         nodeId: mesh.nodeId,
         version,
         isJoining: () => mesh.phase === 'joining',
-        publish: (channel, payload, binary, done) => mesh.publish(channel, payload, binary, done),
+        publish: (channel, payload, binary, done) => mesh.publish(channel, payload, binary, done, publishOptions),
         subscribe: mesh.subscribe.bind(mesh),
         unsubscribe: mesh.unsubscribe.bind(mesh),
         newClientId: mesh.newClientId.bind(mesh),
