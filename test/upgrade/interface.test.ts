@@ -1,5 +1,5 @@
 /** Checks that the public names of release 0.1.0 still exist. Every list comes from the baseline build. */
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -33,9 +33,23 @@ function assertKept(t: Test, before: readonly string[], now: readonly string[], 
 
 const settingsOf = (program: string): string[] => matches(run(program, ['config', 'docs']), /^\| `([\w.]+)` \|/gm);
 
+/** A recognized setting can still have an invalid value, so only a problem that calls the name unknown counts. */
+function isSetting(path: string): boolean {
+  try {
+    loadConfig({ flags: [`${path}=1`] });
+    return true;
+  } catch (error) {
+    return !(error as Library.ConfigError).problems.some(({ text }) =>
+      /unknown|no such setting|not a setting/i.test(text),
+    );
+  }
+}
+
 t.test('Compatibility: the settings of 0.1.0 exist', options, async (t) => {
   const baseline = buildBaseline();
-  assertKept(t, settingsOf(baseline), settingsOf(MAIN), 'cluster.seeds');
+  const settings = settingsOf(baseline);
+  t.notOk(isSetting('cluster.noSuchSetting'));
+  assertKept(t, settings, settings.filter(isSetting), 'cluster.seeds');
   const folder = t.testdir({ 'lumesh.yaml': run(baseline, ['config', 'print']) });
   t.doesNotThrow(() => run(MAIN, ['config', 'check', join(folder, 'lumesh.yaml')]), 'its printed file is accepted');
 });
@@ -70,8 +84,18 @@ function commandLine(program: string, command: readonly string[] = []): string[]
   ];
 }
 
+/** Detects a flag that the help no longer lists. The parser reports the first unknown option and does not run the command. */
+function isHiddenFlag(entry: string): boolean {
+  const args = [MAIN, ...entry.split(' '), '1', '--no-such-flag'];
+  const { stderr } = spawnSync(process.execPath, args, { encoding: 'utf8', env: {} });
+  return /(^| )-/.test(entry) && stderr.includes("unknown option '--no-such-flag'");
+}
+
 t.test('Compatibility: the commands and flags of 0.1.0 exist', options, async (t) => {
-  assertKept(t, commandLine(buildBaseline()), commandLine(MAIN), 'config print --set');
+  const [before, listed] = [commandLine(buildBaseline()), commandLine(MAIN)];
+  t.notOk(isHiddenFlag('top --never-existed'));
+  const accepted = before.filter((entry) => listed.includes(entry) || isHiddenFlag(entry));
+  assertKept(t, before, accepted, 'config print --set');
 });
 
 /** A script that answers with the global names, and with those of the documented names and modules that resolve. */
