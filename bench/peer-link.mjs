@@ -78,7 +78,7 @@ async function mesh(dialTo, hear) {
   const { createLinks } = await import('../dist/src/links/links.js');
   const { Mesh } = await import('../dist/src/core/mesh/mesh.js');
   const { createClock, createRandom } = await import('../dist/src/ops/clock.js');
-  const { createNames } = await import('../dist/src/links/name-lookup.js');
+  const { createResolver: createNames } = await import('../dist/src/links/name-lookup.js');
   const nodeId = `node-${process.pid}`;
   const links = await createLinks({ ...LINKS, nodeId }, silent, unmeasured);
   const sockets = { deliver: (audience) => ({ success: audience.subscribers.size, fail: 0 }), joined() {}, left() {} };

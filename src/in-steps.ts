@@ -7,7 +7,7 @@
 const LOOKED_AT = 10_000;
 
 /** Calls `each` for every item, the first ones at once; then `done`. What comes or goes meanwhile may be seen or not. */
-export function inSteps<Item>(
+export function forEachBatched<Item>(
   items: Iterable<Item>,
   each: (item: Item) => void,
   done: () => void = () => {},

@@ -10,20 +10,20 @@
 import { largestPayload } from './config/broken-rules.js';
 import { loadConfig } from './config/load.js';
 import type { Settings } from './config/renamed.js';
-import { followConfig } from './config/watch.js';
-import { channelProblem } from './core/channel.js';
+import { watchConfig } from './config/watch.js';
+import { validateChannelName } from './core/channel.js';
 import { formatPosition, parsePosition, positionProblem } from './core/history/position.js';
-import { keyProblem, readQuestion } from './core/history/question.js';
-import type { Message, PublishResult as Outcome, SubscribedAt, SubscribeOutcome } from './core/message.js';
-import { whoProblem } from './core/presence/attendance.js';
-import { CHANNELS, PATTERNS, type Subscribable } from './core/subscribable.js';
+import { keyProblem, parseHistoryQuery } from './core/history/question.js';
+import type { Message, PublishResult as Outcome, RecoveryResult, SubscribeOutcome } from './core/message.js';
+import { validateIdentity } from './core/presence/attendance.js';
+import { CHANNELS, PATTERNS, type SubscriptionKind } from './core/subscribable.js';
 import { MeshError } from './errors.js';
 import type { Addresses, NodeEvent, NodeOptions, RunningNode } from './node/running-node.js';
 import {
   type FollowedPresence,
   followPresence,
   functionProblem,
-  guarded,
+  invokeUserCallback,
   type PresenceAnswer,
   type PresenceChange,
   presence,
@@ -188,7 +188,7 @@ export async function createNode(
   signal?.throwIfAborted();
   const origins = { settings };
   const loaded = loadConfig(origins);
-  const told = onEvent && ((event: NodeEvent) => guarded(() => onEvent(event)));
+  const told = onEvent && ((event: NodeEvent) => invokeUserCallback(() => onEvent(event)));
   const running = await createNodeFrom(loaded, { onEvent: told, api, log: nodeLog(log) });
   try {
     await readyWithin(running, readyWithinMs, signal);
@@ -196,7 +196,7 @@ export async function createNode(
     await running.close();
     throw error;
   }
-  const followed = followConfig(
+  const followed = watchConfig(
     origins,
     loaded,
     (changed) => running.reload(changed),
@@ -217,10 +217,10 @@ function nodeLog(log: Logger | false | undefined): NodeOptions['log'] {
   if (log === undefined) return undefined;
   const lines = log === false ? SILENT : log;
   return {
-    debug: (...line) => guarded(() => lines.debug(...line)),
-    info: (...line) => guarded(() => lines.info(...line)),
-    warn: (...line) => guarded(() => lines.warn(...line)),
-    error: (...line) => guarded(() => lines.error(...line)),
+    debug: (...line) => invokeUserCallback(() => lines.debug(...line)),
+    info: (...line) => invokeUserCallback(() => lines.info(...line)),
+    warn: (...line) => invokeUserCallback(() => lines.warn(...line)),
+    error: (...line) => invokeUserCallback(() => lines.error(...line)),
     // The logger's owner says what it writes.
     change: nothing,
   };
@@ -257,7 +257,7 @@ function wrap(running: RunningNode, maxBytes: number): LumeshNode {
     publish: (channel, payload, options) =>
       new Promise((resolve, reject) => {
         const { bytes, binary } = bytesOf(payload, maxBytes);
-        const refused = channelProblem(channel) ?? keyProblem(options?.key);
+        const refused = validateChannelName(channel) ?? keyProblem(options?.key);
         if (refused) return reject(new MeshError('invalid_argument', refused));
         const done = ({ problem, position, ...counts }: Outcome): void => {
           if (problem !== undefined) reject(new MeshError('overloaded', problem, 1));
@@ -292,7 +292,7 @@ function wrap(running: RunningNode, maxBytes: number): LumeshNode {
 
 function subscribe(
   { mesh }: RunningNode,
-  what: Subscribable,
+  what: SubscriptionKind,
   text: string,
   received: (message: Received) => void,
   { since, as, onGap }: SubscribeOptions = {},
@@ -305,20 +305,20 @@ function subscribe(
       (onGap === undefined ? null : functionProblem('onGap', onGap)) ??
       what.problem(text) ??
       (since === undefined ? null : positionProblem(since)) ??
-      (who ? whoProblem(who) : null);
+      (who ? validateIdentity(who) : null);
     if (problem !== null) return reject(new MeshError('invalid_argument', problem));
     const name = what.name(text);
     const subscriber = {
       id: mesh.newClientId(),
       presence: who,
       take(message: Message): boolean {
-        guarded(() => received(receivedOf(message)));
+        invokeUserCallback(() => received(receivedOf(message)));
         return true;
       },
       catchUp(messages: readonly Message[]): void {
         for (const message of messages) subscriber.take(message);
       },
-      gap: (channel: string | null) => guarded(() => onGap?.(channel)),
+      gap: (channel: string | null) => invokeUserCallback(() => onGap?.(channel)),
     };
     const done = (outcome: SubscribeOutcome): void => {
       if (outcome.ok) {
@@ -338,7 +338,7 @@ function receivedOf({ channel, data, binary, position }: Message): Received {
   return position === undefined ? message : { ...message, position: formatPosition(position) };
 }
 
-function beginningOf(history: SubscribedAt | undefined): Pick<Subscription, 'position' | 'recovered' | 'reason'> {
+function beginningOf(history: RecoveryResult | undefined): Pick<Subscription, 'position' | 'recovered' | 'reason'> {
   if (history === undefined) return {};
   const { position, recovered, reason } = history;
   return {
@@ -350,8 +350,8 @@ function beginningOf(history: SubscribedAt | undefined): Pick<Subscription, 'pos
 
 function history({ mesh }: RunningNode, channel: string, options: HistoryQuestion = {}): Promise<HistoryAnswer> {
   return new Promise((resolve, reject) => {
-    const question = readQuestion(options);
-    const problem = channelProblem(channel);
+    const question = parseHistoryQuery(options);
+    const problem = validateChannelName(channel);
     if (problem !== null) return reject(new MeshError('invalid_argument', problem));
     if (typeof question === 'string') return reject(new MeshError('invalid_argument', question));
     mesh.history(channel, question, (outcome) => {

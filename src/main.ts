@@ -1,6 +1,6 @@
 /** The command line's entry: listens for signals before anything else is loaded, runs the command, and turns its end into an exit code. */
 import { constants } from 'node:os';
-import { collectOnceWhenCalm } from './cli/collector.js';
+import { limitIdleGc } from './cli/collector.js';
 import { listenForSignals } from './cli/signals.js';
 
 // Debian 12 has 18, whose first words would be about a function that it lacks.
@@ -18,7 +18,7 @@ if (runsUntilAsked || process.pid === 1) {
 if (process.argv[2] === 'start') process.on('SIGHUP', () => undefined);
 
 // Now, because V8 11 (Node.js 20) crashes when this changes between two of the collections that it is about.
-if (runsUntilAsked) collectOnceWhenCalm();
+if (runsUntilAsked) limitIdleGc();
 
 const { run } = await import('./cli/program.js');
 process.exitCode = await run(process.argv.slice(2));

@@ -8,14 +8,14 @@ import { MeshError } from './errors.js';
 import { build } from './node/build.js';
 import { run } from './node/run.js';
 import { type NodeOptions, type RunningNode, StartError } from './node/running-node.js';
-import { Takedown } from './node/takedown.js';
+import { CleanupStack } from './node/takedown.js';
 
 // grpc-js writes lines of its own to standard error; what they tell is in our log, with names.
 setLogVerbosity(logVerbosity.NONE);
 
 /** Builds a node and begins to join. Throws StartError, with everything taken down again, when a part cannot start. */
 export async function createNodeFrom(loaded: Loaded, options: NodeOptions = {}): Promise<RunningNode> {
-  const takedown = new Takedown();
+  const takedown = new CleanupStack();
   try {
     return run(await build(loaded, options, takedown), takedown);
   } catch (error) {

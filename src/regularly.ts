@@ -15,7 +15,7 @@ let timer: NodeJS.Timeout | undefined;
 let step = 0;
 
 /** Calls `run` every `ms`, rounded to quarters of a second, until the returned function is called. It keeps no process alive. */
-export function regularly(ms: number, run: () => void): () => void {
+export function setSharedInterval(ms: number, run: () => void): () => void {
   const task = { every: Math.max(1, Math.round(ms / STEP_MS)), run };
   tasks.add(task);
   timer ??= setInterval(runDue, STEP_MS).unref();
@@ -36,7 +36,7 @@ function runDue(): void {
 const LONGEST_MS = 2 ** 31 - 1;
 
 /** Calls `run` after so long, however long that is, unless the returned function is called before. It keeps no process alive. */
-export function later(ms: number, run: () => void): () => void {
+export function setLongTimeout(ms: number, run: () => void): () => void {
   let left = ms;
   let timer: NodeJS.Timeout;
   const wait = (): void => {

@@ -6,4 +6,4 @@ import { dirname, join } from 'node:path';
 const ROOT = dirname(createRequire(import.meta.url).resolve('lumesh/package.json'));
 
 /** `path`: from the top of the repository, or of the installed package. */
-export const shipped = (path: string): string => join(ROOT, path);
+export const packagePath = (path: string): string => join(ROOT, path);

@@ -1,9 +1,9 @@
 /** Verifies client tokens with the keys, issuer and audience that a listener's options specify. */
 import { decodeProtectedHeader } from 'jose';
 import { nearest } from '../config/problems.js';
-import { parseExact, writeExact } from '../core/exact-json.js';
+import { parseBigIntJson, stringifyBigIntJson } from '../core/exact-json.js';
 import type { RemoteKeySet } from '../tokens/key-set.js';
-import { type FoundKeys, keyOf, Rejected, type UsableKey } from '../tokens/usable-key.js';
+import { type FoundKeys, importKey, Rejected, type VerificationKey } from '../tokens/usable-key.js';
 import { type TokenOptions, verifyWith } from '../tokens/verify.js';
 import {
   CLAIM_OPTIONS,
@@ -20,7 +20,7 @@ export interface VerifiedToken {
   readonly claims: Readonly<Record<string, unknown>>;
 }
 
-type Key = UsableKey | FoundKeys;
+type Key = VerificationKey | FoundKeys;
 
 const TOKEN_OPTIONS = [...KEY_OPTIONS, ...CLAIM_OPTIONS, SUBSCRIPTION_SECRET];
 
@@ -90,7 +90,7 @@ export class TokenVerifier {
     const payload = await this.verifySignature(token, keys);
     if (payload instanceof Rejected) return payload;
     try {
-      const claims = parseExact(payload.toString()) as VerifiedToken['claims'];
+      const claims = parseBigIntJson(payload.toString()) as VerifiedToken['claims'];
       const user = userId(Object.hasOwn(claims, this.userClaim) ? claims[this.userClaim] : null);
       return user === null ? new Rejected(`the token's ${this.userClaim} is not a valid user ID`) : { user, claims };
     } catch (error) {
@@ -123,12 +123,12 @@ export class TokenVerifier {
 function userId(claim: unknown): string | null {
   if (claim === null) return '';
   if (typeof claim === 'string') return claim.isWellFormed() ? claim : null;
-  const json = writeExact(claim);
+  const json = stringifyBigIntJson(claim);
   return /^-?\d/.test(json) ? json : null;
 }
 
-function parseKey(name: string, option: ListenerOption): UsableKey {
-  const key = keyOf(Buffer.from(String(option.value)));
+function parseKey(name: string, option: ListenerOption): VerificationKey {
+  const key = importKey(Buffer.from(String(option.value)));
   if (key instanceof Rejected) throw invalidOption(option, key.error);
   // A damaged public key must not become an HMAC secret, because its text is not confidential.
   if (name.endsWith('_public_key') && key.key.type === 'secret')

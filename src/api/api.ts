@@ -3,27 +3,27 @@
  * roles and limits. node/build.ts creates it, hands it the mesh as a Backplane, and the scripts its Queue.
  */
 import type { AccessConfig, ApiConfig } from '../config/schema.js';
-import { giveUp } from '../core/drops.js';
-import type { Outflow } from '../core/ports.js';
-import type { Unfinished } from '../core/unfinished.js';
+import { recordDrop } from '../core/drops.js';
+import type { OutputThrottle } from '../core/ports.js';
+import type { InboundBudget } from '../core/unfinished.js';
 import type { SharedBudget } from '../flow-control/outbound-budget.js';
-import { AccessGate, type Transport } from './access/access-gate.js';
-import { Clients } from './access/clients.js';
-import { type ApiDoor, type Entrance, entranceOf } from './entrance.js';
+import { RequestGuard, type Transport } from './access/access-gate.js';
+import { ClientAddressResolver } from './access/clients.js';
+import { type AdapterHost, type AdapterListener, entranceOf } from './entrance.js';
 import { GrpcApi } from './grpc/grpc.js';
 import type { TakeConnection } from './grpc/grpc-port.js';
 import { type Discovery, serveDiscovery } from './http/discovery.js';
-import { faulty, routeCalls, serveBy } from './http/http-calls.js';
-import { type HttpDoor, routeDoor } from './http/http-door.js';
+import { parseErrorResponse, routeCalls, serveBy } from './http/http-calls.js';
+import { type HttpAdapter, routeDoor } from './http/http-door.js';
 import { type Asset, routePages, serveOther } from './http/pages.js';
 import { createRoutes } from './http/routes.js';
 import { Operations } from './operations.js';
 import type { Queue } from './queue/queue.js';
 import type { Backplane } from './roles.js';
-import { FairShares } from './server/fair-shares.js';
+import { FairScheduler } from './server/fair-shares.js';
 import type { ConnectionLimits } from './server/http-connection.js';
 import { HttpListener } from './server/http-listener.js';
-import { Certificate } from './server/server-certificate.js';
+import { TlsContext } from './server/server-certificate.js';
 import { WebSocketApi } from './websocket/websocket.js';
 
 export interface ApiOptions {
@@ -32,11 +32,11 @@ export interface ApiOptions {
   readonly backplane: Backplane;
   readonly queue: Queue;
   /** Back ends that publish wait for it; without one they never do. */
-  readonly outflow?: Outflow;
+  readonly outflow?: OutputThrottle;
   /** The node-wide limit of send buffers (`waitingBytes`). Without it, only the per-connection limit applies. */
   readonly outbound?: SharedBudget;
   /** Bounds requests that have not come whole; nothing does when left out. */
-  readonly unfinished?: Unfinished;
+  readonly unfinished?: InboundBudget;
   /** The console's files; none when left out. */
   readonly asset?: Asset;
   /** What HTTP/1.1 clients may read on the gRPC port, by path; nothing when left out. */
@@ -44,9 +44,9 @@ export interface ApiOptions {
   /** Proxies whose word on a client's address is believed; nobody when left out. */
   readonly trustedProxies?: readonly string[];
   /** Ports of other protocols, let in by the API's logins; none when left out. */
-  doors?(entrance: (transport: Transport) => Entrance): readonly ApiDoor[];
+  doors?(entrance: (transport: Transport) => AdapterHost): readonly AdapterListener[];
   /** HTTP APIs of other systems on the API port; none when left out. */
-  readonly httpDoors?: readonly HttpDoor[];
+  readonly httpDoors?: readonly HttpAdapter[];
   /** Milliseconds on a monotonic clock. */
   readonly now?: () => number;
   /** Several processes share the ports (`--workers`). */
@@ -84,16 +84,16 @@ const CLOSE_MS = 2500;
 export async function createApi(options: ApiOptions): Promise<Api> {
   const { api, access, backplane, queue } = options;
   const now = options.now ?? (() => performance.now());
-  const clients = new Clients(options.trustedProxies ?? [], ({ ip }, header) =>
-    giveUp(backplane, 'proxy_header', { address: ip, header }),
+  const clients = new ClientAddressResolver(options.trustedProxies ?? [], ({ ip }, header) =>
+    recordDrop(backplane, 'proxy_header', { address: ip, header }),
   );
-  const gate = new AccessGate(api, access, backplane, now, clients);
+  const gate = new RequestGuard(api, access, backplane, now, clients);
   const operations = new Operations(backplane);
-  const shares = new FairShares(now, options.outflow, options.unfinished);
+  const shares = new FairScheduler(now, options.outflow, options.unfinished);
   const outbound = options.outbound ?? UNLIMITED;
   const parts = { outbound, gate, operations, backplane, limits: api, shares, now };
   const sockets = new WebSocketApi({ ...parts, queue });
-  const certificate = new Certificate(api.tls);
+  const certificate = new TlsContext(api.tls);
   const listener = createListener(options, { gate, certificate, operations, sockets, shares, now });
   const discover = serveDiscovery(gate, options.discovery ?? new Map());
   const http1: TakeConnection = (socket, client) => listener.adopt(socket, client, discover);
@@ -151,11 +151,11 @@ export async function createApi(options: ApiOptions): Promise<Api> {
 }
 
 interface ListenerParts {
-  readonly gate: AccessGate;
-  readonly certificate: Certificate;
+  readonly gate: RequestGuard;
+  readonly certificate: TlsContext;
   readonly operations: Operations;
   readonly sockets: WebSocketApi;
-  readonly shares: FairShares;
+  readonly shares: FairScheduler;
   readonly now: () => number;
 }
 
@@ -181,9 +181,9 @@ function createListener(
     shares,
     now,
     serve: serveBy(routes, gate, serveOther(asset ?? (() => null))),
-    faulty: (fault) => faulty(gate, fault),
+    faulty: (fault) => parseErrorResponse(gate, fault),
     draining: () => gate.draining,
-    refused: (address) => giveUp(backplane, 'connection_limit', { address, limit: 'api.http.maxConnections' }),
+    refused: (address) => recordDrop(backplane, 'connection_limit', { address, limit: 'api.http.maxConnections' }),
   });
 }
 

@@ -1,8 +1,8 @@
 /** A back end as a subscriber, whatever transport it came by: what it has subscribed to, all or nothing of a call, and the bound. */
 import { parsePosition, positionProblem } from '../core/history/position.js';
-import type { Message, SubscribedAt, SubscribeOutcome } from '../core/message.js';
+import type { Message, RecoveryResult, SubscribeOutcome } from '../core/message.js';
 import type { ReplaySubscriber, Subscriber } from '../core/ports.js';
-import { type Subscribable, WHY_NOT_SUBSCRIBED } from '../core/subscribable.js';
+import { SUBSCRIBE_ERRORS, type SubscriptionKind } from '../core/subscribable.js';
 import { MeshError } from '../errors.js';
 import { excerpt } from './json.js';
 import { invalid, listProblem } from './operations.js';
@@ -12,7 +12,7 @@ import type { Backplane } from './roles.js';
 const MAX_SUBSCRIPTIONS = 10_000;
 
 /** The transport of a back end. */
-export interface Outlet {
+export interface MessageSink {
   /**
    * Writes a message; false when it could not. `pattern`: by which it came, null when by its channel. `missed`: it was published
    * before the back end came, and may wait beyond the bound.
@@ -25,13 +25,13 @@ export interface Outlet {
 }
 
 /** How a subscription to a channel with history began, by channel: its position, and what became of the one asked for. */
-export type Beginning = Pick<SubscribedAt, 'position' | 'recovered' | 'reason'>;
-export type Beginnings = ReadonlyMap<string, Beginning>;
+export type SubscribeResult = Pick<RecoveryResult, 'position' | 'recovered' | 'reason'>;
+export type Beginnings = ReadonlyMap<string, SubscribeResult>;
 const NONE: Beginnings = new Map();
 
 /** A subscription, and how many calls want it: those that succeeded and those that wait. */
 interface SharedSubscription {
-  readonly what: Subscribable;
+  readonly what: SubscriptionKind;
   readonly text: string;
   /** What the mesh calls it. */
   readonly name: string;
@@ -39,7 +39,7 @@ interface SharedSubscription {
   calls: number;
 }
 
-export class BackEnd {
+export class SubscriberSession {
   private readonly subscriptions = new Map<string, SharedSubscription>();
   /** How many of them are patterns. */
   private patterns = 0;
@@ -48,7 +48,7 @@ export class BackEnd {
 
   constructor(
     private readonly backplane: Backplane,
-    private readonly outlet: Outlet,
+    private readonly outlet: MessageSink,
     private readonly maxPatterns: number,
   ) {
     this.ofChannels = this.subscriber(null);
@@ -72,7 +72,7 @@ export class BackEnd {
    * came after the positions of `since` (by channel) was written.
    */
   subscribe(
-    what: Subscribable,
+    what: SubscriptionKind,
     texts: unknown,
     done: (error: MeshError | null, began: Beginnings) => void,
     since?: unknown,
@@ -92,14 +92,14 @@ export class BackEnd {
   }
 
   /** Why so many more would be too many; null when they are not. */
-  private whyFull({ kind }: Subscribable, more: number): string | null {
+  private whyFull({ kind }: SubscriptionKind, more: number): string | null {
     if (this.subscriptions.size + more > MAX_SUBSCRIPTIONS)
       return `at most ${MAX_SUBSCRIPTIONS} channels and patterns on one connection`;
     if (kind === 'channel' || this.patterns + more <= this.maxPatterns) return null;
     return `at most ${this.maxPatterns} patterns on one connection (api.maxPatterns)`;
   }
 
-  private want(what: Subscribable, text: string): SharedSubscription {
+  private want(what: SubscriptionKind, text: string): SharedSubscription {
     const name = what.name(text);
     let subscription = this.subscriptions.get(name);
     if (subscription === undefined) {
@@ -120,7 +120,7 @@ export class BackEnd {
   ): void {
     let waiting = wanted.length;
     let failed = false;
-    const began = new Map<string, SubscribedAt>();
+    const began = new Map<string, RecoveryResult>();
     for (const { text, name, subscriber } of wanted) {
       if (failed) return;
       const ended = (outcome: SubscribeOutcome): void => {
@@ -138,7 +138,7 @@ export class BackEnd {
   }
 
   /** Live messages may have come while other channels of the call were waited for. */
-  private upToNow(began: ReadonlyMap<string, SubscribedAt>): Beginnings {
+  private upToNow(began: ReadonlyMap<string, RecoveryResult>): Beginnings {
     return new Map(
       [...began].map(([channel, { position, recovered, reason }]) => [
         channel,
@@ -154,7 +154,7 @@ export class BackEnd {
   }
 
   /** Ends subscriptions to these channels or patterns, or to all of that kind where `texts` is left out. Returns what is wrong with `texts`. */
-  unsubscribe(what: Subscribable, texts: unknown): MeshError | null {
+  unsubscribe(what: SubscriptionKind, texts: unknown): MeshError | null {
     if (texts === undefined || texts === null) {
       for (const subscription of this.subscriptions.values())
         if (subscription.what.kind === what.kind) this.end(subscription);
@@ -197,5 +197,5 @@ function sinceProblem(since: unknown, channels: readonly string[]): string | nul
 
 function notSubscribed(text: string, reason: Extract<SubscribeOutcome, { ok: false }>['reason']): MeshError {
   const kind = reason === 'limit' || reason === 'node_limit' ? 'overloaded' : 'not_ready';
-  return new MeshError(kind, `cannot subscribe to ${JSON.stringify(text)}: ${WHY_NOT_SUBSCRIBED[reason]}`, 1);
+  return new MeshError(kind, `cannot subscribe to ${JSON.stringify(text)}: ${SUBSCRIBE_ERRORS[reason]}`, 1);
 }

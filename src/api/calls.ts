@@ -78,7 +78,7 @@ function report(
   };
 }
 
-export const CALLS: readonly Call[] = [
+export const API_METHODS: readonly Call[] = [
   {
     method: 'mesh.publish',
     role: 'write',

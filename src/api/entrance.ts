@@ -3,14 +3,14 @@ import type { Socket } from 'node:net';
 import type { MeshError } from '../errors.js';
 import type { SharedBudget } from '../flow-control/outbound-budget.js';
 import type { Endpoint } from '../net/address.js';
-import type { Caller, LoginDone, Role } from './access/access.js';
-import type { AccessGate, Transport } from './access/access-gate.js';
-import type { FairShares } from './server/fair-shares.js';
-import type { Certificate } from './server/server-certificate.js';
+import type { LoginDone, Principal, Role } from './access/access.js';
+import type { RequestGuard, Transport } from './access/access-gate.js';
+import type { FairScheduler } from './server/fair-shares.js';
+import type { TlsContext } from './server/server-certificate.js';
 
-export interface Entrance {
+export interface AdapterHost {
   /** Connections work by turns with all others of the API. */
-  readonly shares: Pick<FairShares, 'wake' | 'forget' | 'keeps'>;
+  readonly shares: Pick<FairScheduler, 'wake' | 'forget' | 'keeps'>;
   /** The node-wide limit of send buffers. */
   readonly outbound: SharedBudget;
   /**
@@ -23,15 +23,15 @@ export interface Entrance {
   /** `done` is called once, perhaps at once. */
   login(name: string, password: string, address: string, done: LoginDone): void;
   /** Counts a call, and says why it may not run; null when it may. */
-  refusal(caller: Caller, address: string, role: Role): MeshError | null;
+  refusal(caller: Principal, address: string, role: Role): MeshError | null;
   /** Whether a login still counts, and has that role where one is named: users may have changed. */
-  isValid(caller: Caller, role?: Role): boolean;
+  isValid(caller: Principal, role?: Role): boolean;
   /** Counts an error that a back end was answered with. */
   failed(error: MeshError): void;
 }
 
 /** A port of another protocol. It opens, drains and closes with the API's own. */
-export interface ApiDoor {
+export interface AdapterListener {
   readonly transport: Transport;
   readonly port: number;
   /** Open connections. */
@@ -48,12 +48,12 @@ export interface ApiDoor {
 
 /** The entrance of one transport; calls are counted under its name. */
 export function entranceOf(
-  gate: AccessGate,
-  certificate: Certificate,
-  shares: FairShares,
+  gate: RequestGuard,
+  certificate: TlsContext,
+  shares: FairScheduler,
   outbound: SharedBudget,
   transport: Transport,
-): Entrance {
+): AdapterHost {
   return {
     shares,
     outbound,

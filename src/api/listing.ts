@@ -1,7 +1,7 @@
 /**
  * Reads what lists are asked for: which page, and of what. What is left out or empty asks for everything.
  */
-import { channelProblem } from '../core/channel.js';
+import { validateChannelName } from '../core/channel.js';
 import { patternProblem } from '../core/pattern.js';
 import { excerpt, type Params } from './json.js';
 import type { ChannelQuery, ConnectionFilter, ConnectionQuery } from './roles.js';
@@ -78,7 +78,7 @@ class Reader {
 
   channel(name: string): string {
     const value = this.text(name);
-    return this.checked(name, value, channelProblem);
+    return this.checked(name, value, validateChannelName);
   }
 
   pattern(name: string): string {

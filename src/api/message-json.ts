@@ -1,7 +1,7 @@
 /** Messages, positions and histories as the API writes them in JSON. */
 import { formatPosition } from '../core/history/position.js';
 import type { HistoryOutcome, Message, PresenceOutcome } from '../core/message.js';
-import { type Change, infoOf, type Member } from '../core/presence/entry.js';
+import { infoOf, type PresenceChangeEntry, type PresenceMember } from '../core/presence/entry.js';
 import type { Beginnings } from './back-end.js';
 import { SUCCESS } from './json.js';
 
@@ -60,13 +60,13 @@ export function presenceJson(outcome: Extract<PresenceOutcome, { ok: true }>): s
 }
 
 /** The event of a connection that follows the presence of a channel. */
-export function changeJson(channel: string, change: Change): string {
+export function changeJson(channel: string, change: PresenceChangeEntry): string {
   const { event, clients, users } = change;
   const said = `"event":"${event}",${memberJson(change)},"clients":${clients},"users":${users}`;
   return `{"e":"presence.follow","p":{"c":${JSON.stringify(channel)},${said}}}`;
 }
 
-function memberJson({ client, user, info }: Member): string {
+function memberJson({ client, user, info }: PresenceMember): string {
   return `"client":"${client}","user":${JSON.stringify(user)},"info":${infoJson(info)}`;
 }
 

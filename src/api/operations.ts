@@ -3,12 +3,12 @@
  * calls and the outcomes into their envelopes, so limits and errors are the same over all of them. Queue consumption lives in
  * queue.ts and subscribing in back-end.ts, because they belong to one connection.
  */
-import { channelProblem } from '../core/channel.js';
+import { validateChannelName } from '../core/channel.js';
 import { bootOfClientId } from '../core/client-id.js';
-import { keyProblem, readQuestion } from '../core/history/question.js';
-import type { CallOutcome, HistoryOutcome, PresenceOutcome, PublishResult, Step } from '../core/message.js';
-import { namedProblem } from '../core/presence/attendance.js';
-import { CHANNELS, PATTERNS, type Subscribable } from '../core/subscribable.js';
+import { keyProblem, parseHistoryQuery } from '../core/history/question.js';
+import type { CallOutcome, HistoryOutcome, PresenceOutcome, PublishResult, TraceStep } from '../core/message.js';
+import { validateLimit } from '../core/presence/attendance.js';
+import { CHANNELS, PATTERNS, type SubscriptionKind } from '../core/subscribable.js';
 import { MeshError } from '../errors.js';
 import { excerpt, type Params } from './json.js';
 import { channelQuery, connectionFilter, connectionQuery, limitOf } from './listing.js';
@@ -86,9 +86,9 @@ export class Operations {
   trace(
     channel: unknown,
     data: Uint8Array,
-    done: Done<{ readonly result: PublishResult; readonly steps: Step[] }>,
+    done: Done<{ readonly result: PublishResult; readonly steps: TraceStep[] }>,
   ): void {
-    const steps: Step[] = [];
+    const steps: TraceStep[] = [];
     const problem = problemOf(channel);
     if (problem !== null) return done(invalid(problem), { result: EMPTY, steps });
     const traced = (result: PublishResult): void => done(notKept(result), { result, steps });
@@ -172,9 +172,9 @@ export class Operations {
   }
 
   /** What is kept of a channel with history: the newest messages, or what came after a position. */
-  history(channel: unknown, asked: Parameters<typeof readQuestion>[0], done: Done<Kept | null>): void {
+  history(channel: unknown, asked: Parameters<typeof parseHistoryQuery>[0], done: Done<Kept | null>): void {
     const problem = problemOf(channel);
-    const question = readQuestion(asked);
+    const question = parseHistoryQuery(asked);
     if (problem !== null || typeof question === 'string') return done(invalid(problem ?? (question as string)), null);
     this.backplane.history(channel as string, question, (outcome) => {
       if (outcome.ok) return done(null, outcome);
@@ -187,7 +187,7 @@ export class Operations {
 
   /** Who is on a channel with presence: at most `limit` of them, none but the counts with 0. */
   presence(channel: unknown, { limit }: Params, done: Done<There | null>): void {
-    const problem = problemOf(channel) ?? namedProblem(limit);
+    const problem = problemOf(channel) ?? validateLimit(limit);
     if (problem !== null) return done(invalid(problem), null);
     const most = (limit as number | null) ?? undefined;
     this.backplane.presence(channel as string, { limit: most }, (outcome) => {
@@ -257,7 +257,7 @@ export function invalid(text: string): MeshError {
 }
 
 /** What is wrong with a list of channels, or of patterns. */
-export function listProblem({ kind, problem }: Subscribable, list: unknown): string | null {
+export function listProblem({ kind, problem }: SubscriptionKind, list: unknown): string | null {
   if (!Array.isArray(list)) return `${kind}s must be a list of strings`;
   if (list.length === 0) return `the list of ${kind}s must not be empty`;
   if (list.length > MAX_AT_ONCE) return `at most ${MAX_AT_ONCE} ${kind}s at once, not ${list.length}`;
@@ -323,7 +323,7 @@ function closeProblem(list: readonly unknown[]): string | null {
 
 /** What is wrong with `c`, the name of a channel; null when it is fine. */
 const problemOf = (c: unknown): string | null =>
-  c === undefined ? 'c is missing: the channel, a string' : channelProblem(c);
+  c === undefined ? 'c is missing: the channel, a string' : validateChannelName(c);
 
 const isServerCloseCode = (code: unknown): boolean =>
   code === 1001 || code === 1003 || (Number.isInteger(code) && (code as number) >= 1008 && (code as number) <= 1013);

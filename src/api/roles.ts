@@ -4,7 +4,7 @@ import type { CallOutcome } from '../core/message.js';
 import type { Log, Meter } from '../core/ports.js';
 
 /** Sums since the node started, and what it takes now. */
-export interface Figures {
+export interface NodeStats {
   readonly seconds: number;
   readonly publishes: number;
   readonly deliveries: number;
@@ -34,7 +34,7 @@ export interface NodeReport {
   readonly subscriptions: number | null;
   /** Why it is not ready, as its /readyz says; empty when it is. */
   readonly reasons: readonly string[] | null;
-  readonly figures: Figures | null;
+  readonly figures: NodeStats | null;
   /** When and why it went, for a node that is dead or has left; null while it lives. */
   readonly gone: { readonly seconds: number; readonly why: string } | null;
   /** Seen from this node; null for itself. Milliseconds, bytes, counts. */

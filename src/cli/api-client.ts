@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs';
 import { Agent, type Dispatcher, fetch } from 'undici';
 import { readVariable } from '../config/variables.js';
-import { visible } from '../ops/visible.js';
+import { escapeControlChars } from '../ops/visible.js';
 import { CommandError, EXIT } from './exit.js';
 
 /** How the other side of TLS is looked at. */
@@ -57,7 +57,7 @@ export async function call<Result>(options: ClientOptions, path: string, body?: 
 /** Throws a node's no as CommandError, and another error where something else than a node speaks. */
 export function readSaid(text: string): Said {
   const said = text.startsWith('{') ? (JSON.parse(text) as Said) : null;
-  if (said?.E) throw new CommandError(EXIT.refused, `error ${said.E.c}: ${visible(said.E.m)}`);
+  if (said?.E) throw new CommandError(EXIT.refused, `error ${said.E.c}: ${escapeControlChars(said.E.m)}`);
   if (said !== null && (said.E === null || said.e !== undefined)) return said;
   throw new Error(`its answer is ${said === null ? 'no JSON' : 'none of a node'}: ${firstLine(text)}`);
 }
@@ -117,7 +117,7 @@ export function hintOf(url: string, cause: string): string | undefined {
 
 /** Enough of a server's answer to tell what it is. */
 export function firstLine(text: string): string {
-  return visible(text.trim().split('\n')[0].slice(0, 200));
+  return escapeControlChars(text.trim().split('\n')[0].slice(0, 200));
 }
 
 /** What is behind fetch's "fetch failed": ECONNREFUSED, ENOTFOUND, or a text. */

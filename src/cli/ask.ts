@@ -5,7 +5,7 @@ import type { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import type { ChannelReport, NodeReport } from '../node/reports/reports.js';
 import type { PresenceAnswer } from '../node/who-is-there.js';
-import { visible } from '../ops/visible.js';
+import { escapeControlChars } from '../ops/visible.js';
 import { type ClientOptions, call } from './api-client.js';
 import { CommandError, EXIT } from './exit.js';
 import { spell, table } from './table.js';
@@ -65,7 +65,7 @@ export async function payloadOf(text: string, input: Readable = process.stdin): 
 /** Binary data as base64; text so that it does nothing to a terminal, unless it is wanted `raw`. */
 export function textOf({ t, d }: Record<string, unknown>, { raw }: { readonly raw?: boolean }): string {
   const text = t === 'binary' ? `base64:${d}` : String(d);
-  return raw ? text : visible(text);
+  return raw ? text : escapeControlChars(text);
 }
 
 export interface HistoryOptions extends AskOptions {
@@ -133,7 +133,7 @@ export async function members(options: AskOptions, print: Print): Promise<void> 
   print(table(head, rows));
   for (const { nodeId, reasons } of nodes) for (const why of reasons ?? []) print(`${nodeId} is not ready: ${why}`);
   for (const { nodeId, state, gone } of all)
-    if (gone) print(`${nodeId} is gone (${state}, ${spell(gone.seconds)} ago): ${visible(gone.why)}`);
+    if (gone) print(`${nodeId} is gone (${state}, ${spell(gone.seconds)} ago): ${escapeControlChars(gone.why)}`);
 }
 
 export async function channel(options: AskOptions, name: string, print: Print): Promise<void> {
@@ -150,7 +150,7 @@ export async function channel(options: AskOptions, name: string, print: Print): 
     ]);
   print(table(['NODE', 'SUBSCRIBERS', 'OWNER', 'A PUBLISH NOW'], rows));
   if (report.patterns?.length)
-    print(`Subscribers of these patterns get it as well: ${visible(report.patterns.join(' '))}`);
+    print(`Subscribers of these patterns get it as well: ${escapeControlChars(report.patterns.join(' '))}`);
   if (report.history) {
     const keepers = report.history.keepers.map(({ nodeId, messages }) => `${nodeId} (${messages ?? '?'} messages)`);
     print(`Its history stands at ${report.history.position ?? 'the beginning'}, kept by ${keepers.join(', ')}`);
@@ -172,8 +172,8 @@ export async function presence(
   if (options.json) return print(JSON.stringify(there));
   const rows = there.members.map(({ client, user, info }) => [
     client,
-    visible(user || '-'),
-    info === null ? '' : visible(JSON.stringify(info)),
+    escapeControlChars(user || '-'),
+    info === null ? '' : escapeControlChars(JSON.stringify(info)),
   ]);
   if (rows.length > 0) print(table(['CLIENT', 'USER', 'INFO'], rows));
   const shown = there.complete ? '' : `, of which ${rows.length} are shown`;

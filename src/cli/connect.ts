@@ -3,9 +3,9 @@
 import { createInterface } from 'node:readline';
 import type { WebSocket } from 'ws';
 import { redactUrls } from '../config/redact.js';
-import { visible } from '../ops/visible.js';
+import { escapeControlChars } from '../ops/visible.js';
 import { causeOf, hintOf, type TrustOptions } from './api-client.js';
-import { converse } from './conversation.js';
+import { runWebSocketSession } from './conversation.js';
 import { CommandError, EXIT } from './exit.js';
 
 export interface ConnectOptions extends TrustOptions {
@@ -42,12 +42,12 @@ export async function connect(url: string, options: ConnectOptions, print: Print
   };
   const heard = (data: Buffer, isBinary: boolean): void => {
     const text = isBinary ? `base64:${data.toString('base64')}` : data.toString();
-    print(options.raw ? text : visible(text));
+    print(options.raw ? text : escapeControlChars(text));
     answers?.came();
   };
   let closed: readonly [code: number, words: string];
   try {
-    closed = await converse(url, { ...options, patience: options.wait }, { begun, heard });
+    closed = await runWebSocketSession(url, { ...options, patience: options.wait }, { begun, heard });
   } catch (error) {
     if (error instanceof CommandError) throw error;
     const cause = causeOf(error);

@@ -4,7 +4,7 @@
  */
 import { text } from 'node:stream/consumers';
 import { WebSocket } from 'ws';
-import { visible } from '../ops/visible.js';
+import { escapeControlChars } from '../ops/visible.js';
 import { firstLine, readSaid, type TrustOptions, trust } from './api-client.js';
 import { CommandError } from './exit.js';
 
@@ -12,13 +12,13 @@ import { CommandError } from './exit.js';
 const BROKEN = 1006;
 const MAX_UNREAD_BYTES = 64 * 1024 * 1024;
 
-export interface Partner extends TrustOptions {
+export interface WebSocketTarget extends TrustOptions {
   readonly headers?: Readonly<Record<string, string>>;
   /** Seconds that it may take to take the connection, and to answer later. */
   readonly patience: number;
 }
 
-export interface Talk {
+export interface SessionHandlers {
   /** It is open. What is returned is sent, and something must come in time. */
   begun(socket: WebSocket): string | undefined;
   /** What this throws ends the conversation and is thrown on. */
@@ -29,10 +29,10 @@ export interface Talk {
  * Fulfilled with a close code and its words when it has been closed, by whichever side. Rejected when it did not come about or was not
  * answered: with a node's no, or what else is in the way.
  */
-export function converse(
+export function runWebSocketSession(
   url: string | URL,
-  { patience, headers, ...trusted }: Partner,
-  { begun, heard }: Talk,
+  { patience, headers, ...trusted }: WebSocketTarget,
+  { begun, heard }: SessionHandlers,
 ): Promise<readonly [code: number, words: string]> {
   const patienceMs = patience * 1000;
   const socket = new WebSocket(url, { ...trust(trusted), headers });
@@ -68,7 +68,7 @@ export function converse(
     });
     socket.on('close', (code, reason) => {
       clearTimeout(late);
-      resolve([code, code === BROKEN ? 'broken off' : `${code} ${visible(reason.toString())}`.trim()]);
+      resolve([code, code === BROKEN ? 'broken off' : `${code} ${escapeControlChars(reason.toString())}`.trim()]);
     });
   });
 }

@@ -3,7 +3,7 @@ import { type ChildProcess, fork } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { loadConfig } from '../config/load.js';
 import type { Config } from '../config/schema.js';
-import { shipped } from '../shipped.js';
+import { packagePath } from '../shipped.js';
 import { CommandError, EXIT } from './exit.js';
 import type { Report } from './process-words.js';
 import { onSignals } from './signals.js';
@@ -128,7 +128,7 @@ class Family {
   }
 }
 
-const MAIN = shipped('dist/main.js');
+const MAIN = packagePath('dist/main.js');
 
 function flagsOf(index: number, seeds: readonly number[], config: Config): string[] {
   const { cluster, api, servers } = config;

@@ -1,7 +1,7 @@
 /** `lumesh channels` and `lumesh connections`: what there is in the whole mesh, a page or all of it. */
 
 import type { ChannelList, ConnectionList, ConnectionsClosed, EventReport } from '../node/reports/reports.js';
-import { visible } from '../ops/visible.js';
+import { escapeControlChars } from '../ops/visible.js';
 import { call } from './api-client.js';
 import type { AskOptions } from './ask.js';
 import { CommandError, EXIT } from './exit.js';
@@ -82,7 +82,7 @@ const listOf = (what: string, head: readonly string[], rows: readonly (readonly 
   rows.length === 0 ? `No ${what}.` : table(head, rows);
 
 /** For a shell: people copy it, and it is a name that anybody may have chosen. */
-const quoted = (text: string): string => `'${visible(text).replaceAll("'", "'\\''")}'`;
+const quoted = (text: string): string => `'${escapeControlChars(text).replaceAll("'", "'\\''")}'`;
 
 /** Asks for one page, or for all, and says what is missing. */
 async function pages<Page extends { next: string | null; matching: Readonly<Record<string, number | null>> }>(

@@ -12,7 +12,7 @@ export interface Report {
 }
 
 /** What a node says to the supervisor of its machine. */
-export type Said =
+export type WorkerMessage =
   | Report
   /** How the node is: said from when it takes connections, at each change, and now and then as a sign of life. */
   | ({ readonly kind: 'state' } & SiblingState)
@@ -20,7 +20,7 @@ export type Said =
   | { readonly kind: 'to'; readonly to: string; readonly op: string; readonly body: unknown };
 
 /** What the supervisor says to a node. */
-export type Told =
+export type SupervisorMessage =
   | {
       readonly kind: 'siblings';
       /** The machine's name: that of its first node. */

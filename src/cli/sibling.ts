@@ -1,6 +1,6 @@
 /** A node's end of the channel to the supervisor of its machine: whom it shares its ports with, and words from and to those. */
-import type { Sibling, SiblingState, Siblings } from '../node/siblings.js';
-import type { Said, Told } from './process-words.js';
+import type { Sibling, SiblingState, WorkerGroup } from '../node/siblings.js';
+import type { SupervisorMessage, WorkerMessage } from './process-words.js';
 
 /** How often it is looked whether this node is ready. */
 const LOOK_MS = 100;
@@ -21,7 +21,7 @@ interface Answer {
   readonly body: unknown;
 }
 
-export class SupervisedNode implements Siblings {
+export class SupervisedNode implements WorkerGroup {
   machine = '';
   private you = '';
   private siblings: readonly Sibling[] = [];
@@ -35,7 +35,7 @@ export class SupervisedNode implements Siblings {
   constructor() {
     process.on('message', (message) => {
       // Connections of the API port are announced by a text.
-      if (typeof message === 'object') this.heard(message as Told);
+      if (typeof message === 'object') this.heard(message as SupervisorMessage);
     });
     this.onTold(ASK, (from, body) => void this.answer(from, body as Question));
     this.onTold(ANSWER, (_from, body) => this.open.get((body as Answer).id)?.((body as Answer).body));
@@ -96,7 +96,7 @@ export class SupervisedNode implements Siblings {
     look();
   }
 
-  private heard(told: Told): void {
+  private heard(told: SupervisorMessage): void {
     if (told.kind === 'from') return this.told.get(told.op)?.(told.from, told.body);
     this.machine = told.machine;
     this.you = told.you;
@@ -110,7 +110,7 @@ export class SupervisedNode implements Siblings {
     this.tell(from, ANSWER, { id, body: answer ?? null } satisfies Answer);
   }
 
-  private say(said: Said): void {
+  private say(said: WorkerMessage): void {
     // The supervisor may be gone: then this node is about to leave.
     if (process.connected) process.send?.(said, undefined, undefined, () => undefined);
   }

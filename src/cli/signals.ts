@@ -5,7 +5,7 @@
  */
 import { isatty } from 'node:tty';
 
-export interface Wishes {
+export interface ShutdownHandlers {
   /** Asked to leave, politely. Called once. */
   leave(): void;
   /** Asked again, by somebody who has waited. */
@@ -15,7 +15,7 @@ export interface Wishes {
 /** Two signals within this are one wish. */
 const AGAIN_MS = 1000;
 
-let wishes: Wishes | null = null;
+let wishes: ShutdownHandlers | null = null;
 let askedAt: number | null = null;
 
 /** Listens from now on. Until somebody says otherwise the process just ends, with the code that `codeOf` names for the signal. */
@@ -29,7 +29,7 @@ export function listenForSignals(codeOf: (signal: 'SIGINT' | 'SIGTERM') => numbe
 }
 
 /** Who fulfils the wishes from now on. */
-export function onSignals(by: Wishes): void {
+export function onSignals(by: ShutdownHandlers): void {
   wishes = by;
 }
 
@@ -37,17 +37,17 @@ export function onSignals(by: Wishes): void {
 export function onHangup(reload: () => void): void {
   const atTerminal = isatty(0);
   process.on('SIGHUP', () => {
-    if (atTerminal && !isatty(0)) askToLeave();
+    if (atTerminal && !isatty(0)) requestShutdown();
     else reload();
   });
 }
 
 /** The same wish by another way than a signal: whoever forked this process is gone. */
-export function askToLeave(): void {
+export function requestShutdown(): void {
   if (wishes !== null) ask(wishes);
 }
 
-function ask(by: Wishes): void {
+function ask(by: ShutdownHandlers): void {
   const now = performance.now();
   if (askedAt === null) {
     askedAt = now;

@@ -1,11 +1,11 @@
 /** `lumesh start`: one node in this process, or a supervisor of several. */
 import { type Loaded, loadConfig, type Origins } from '../config/load.js';
-import { followConfig } from '../config/watch.js';
+import { watchConfig } from '../config/watch.js';
 import { type RunningNode, StartError } from '../node/running-node.js';
 import { CommandError, EXIT } from './exit.js';
 import { type Report, SHARING } from './process-words.js';
 import { SupervisedNode } from './sibling.js';
-import { askToLeave, onHangup, onSignals } from './signals.js';
+import { onHangup, onSignals, requestShutdown } from './signals.js';
 
 export interface StartOptions {
   readonly config?: string;
@@ -27,7 +27,7 @@ export async function start(options: StartOptions): Promise<void> {
     // Of a supervised node the supervisor decides it: a signal to the whole group is one wish, and comes to each twice.
     endNow: () => sharing === undefined && process.exit(EXIT.refused),
   });
-  process.on('disconnect', askToLeave);
+  process.on('disconnect', requestShutdown);
   const { createNodeFrom } = await import('../node.js');
   try {
     const siblings = sharing === undefined ? undefined : new SupervisedNode();
@@ -49,7 +49,7 @@ export async function start(options: StartOptions): Promise<void> {
     throw error;
   } finally {
     // Whoever forked us hears the rest from our exit code; an open IPC channel would keep us alive. Our own disconnect is no wish to end.
-    process.off('disconnect', askToLeave);
+    process.off('disconnect', requestShutdown);
     if (process.connected) process.disconnect();
   }
 }
@@ -102,7 +102,7 @@ function endOnBugs(node: RunningNode): void {
 
 /** Live settings are taken over on SIGHUP and when a file changes; a broken one changes nothing, and the log says why. */
 function takeOverChanges(origins: Origins, loaded: Loaded, node: RunningNode): void {
-  const { reload } = followConfig(
+  const { reload } = watchConfig(
     origins,
     loaded,
     (changed) => node.reload(changed),

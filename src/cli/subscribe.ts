@@ -1,8 +1,8 @@
 /** `lumesh subscribe`: prints what is published on channels, as it comes. */
-import { visible } from '../ops/visible.js';
+import { escapeControlChars } from '../ops/visible.js';
 import { address, login, patience, readSaid, unreachable } from './api-client.js';
 import { type AskOptions, textOf } from './ask.js';
-import { converse } from './conversation.js';
+import { runWebSocketSession } from './conversation.js';
 import { CommandError, EXIT } from './exit.js';
 
 type Print = (text: string) => void;
@@ -38,10 +38,16 @@ export async function subscribe(
   };
   const arrived = (p: Readonly<Record<string, unknown>>): void => {
     if (options.json) return print(JSON.stringify(p));
-    print(`${since === undefined ? '' : `${p.position ?? '-'}\t`}${visible(`${p.c}`)}\t${textOf(p, options)}`);
+    print(
+      `${since === undefined ? '' : `${p.position ?? '-'}\t`}${escapeControlChars(`${p.c}`)}\t${textOf(p, options)}`,
+    );
   };
   const missed = (channel: unknown): void =>
-    tell(channel === undefined ? 'messages may have been missed' : `messages of ${visible(`${channel}`)} were missed`);
+    tell(
+      channel === undefined
+        ? 'messages may have been missed'
+        : `messages of ${escapeControlChars(`${channel}`)} were missed`,
+    );
   const heard = (data: Buffer): void => {
     const { e, p, r } = readSaid(data.toString());
     if (p === undefined) began(r);
@@ -53,7 +59,10 @@ export async function subscribe(
   url.protocol = url.protocol.replace('http', 'ws');
   const partner = { ...options, headers: login(options), patience: patience(options) };
   try {
-    const [, words] = await converse(url, partner, { begun: () => JSON.stringify({ i: 1, ...request }), heard });
+    const [, words] = await runWebSocketSession(url, partner, {
+      begun: () => JSON.stringify({ i: 1, ...request }),
+      heard,
+    });
     throw new CommandError(EXIT.unreachable, `the node closed the connection (${words})`);
   } catch (error) {
     throw unreachable(options, error);

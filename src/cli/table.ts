@@ -1,12 +1,12 @@
 /** Tables for people: columns as wide as they need to be, numbers under each other. */
-import { visible } from '../ops/visible.js';
+import { escapeControlChars } from '../ops/visible.js';
 
 /** A number with its unit, or that there is none. */
 const NUMBER = /^(\d[\d.]*( [A-Za-z%]+)?|[?-]|)$/;
 
 /** Lines of a table; every row has as many cells as `head`. */
 export function table(head: readonly string[], rows: readonly (readonly string[])[]): string {
-  const cells = rows.map((row) => row.map(visible));
+  const cells = rows.map((row) => row.map(escapeControlChars));
   const columns = head.map((title, i) => ({
     width: cells.reduce((most, row) => Math.max(most, row[i].length), title.length),
     right: cells.length > 0 && cells.every((row) => NUMBER.test(row[i])),

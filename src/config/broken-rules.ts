@@ -4,14 +4,14 @@ import { HOST_PORT } from './fields.js';
 import { nearest } from './problems.js';
 import type { Config } from './schema.js';
 
-export interface BrokenRule {
+export interface ConfigViolation {
   readonly path: string;
   readonly text: string;
 }
 
 /** Every broken rule of a configuration that fits the schema. */
-export function brokenRules(config: Config): BrokenRule[] {
-  const broken: BrokenRule[] = [];
+export function crossValidate(config: Config): ConfigViolation[] {
+  const broken: ConfigViolation[] = [];
   const say = (path: string, text: string) => broken.push({ path, text });
   peers(config, say);
   backEnds(config, say);

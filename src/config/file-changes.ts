@@ -22,7 +22,7 @@ export function isEmpty(path: string): boolean {
   return stampOf(path).startsWith('0:');
 }
 
-export class FileChanges {
+export class FilePoller {
   /** What the files were at the last look. */
   private lately = '';
 

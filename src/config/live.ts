@@ -3,7 +3,7 @@
  * setting (`live`).
  */
 import type { z } from 'zod';
-import { type BrokenRule, brokenRules } from './broken-rules.js';
+import { type ConfigViolation, crossValidate } from './broken-rules.js';
 import type { SettingDoc } from './fields.js';
 import { documentedPath } from './renamed.js';
 import { type Config, schema } from './schema.js';
@@ -13,12 +13,12 @@ import { isArray, isObject, unwrap } from './settings.js';
  * Writes the live settings of `after` into `running`, where the parts of a node read them. A group (`access`, `cluster` …) that
  * would break a rule together with what waits for a restart stays as it was; the broken rules are returned.
  */
-export function takeLive(running: Config, after: Config): BrokenRule[] {
-  const refused: BrokenRule[] = [];
+export function applyReloadable(running: Config, after: Config): ConfigViolation[] {
+  const refused: ConfigViolation[] = [];
   for (const [group, type] of Object.entries(schema.shape)) {
     const tried = structuredClone(running);
     take(type, group, tried, after);
-    const broken = brokenRules(tried);
+    const broken = crossValidate(tried);
     if (broken.length === 0) take(type, group, running, after);
     refused.push(...broken);
   }
@@ -52,7 +52,7 @@ function takeAll(group: z.ZodObject, into: Tree, from: Tree): void {
 }
 
 /** Paths of the settings that differ and are not taken over while running, such as `lua.cpuLimitMs`; of a longer or shorter list, the list's. */
-export function restartNeeds(before: Config, after: Config): string[] {
+export function settingsNeedingRestart(before: Config, after: Config): string[] {
   const found: string[] = [];
   compare(schema, '', before, after, found, (type) => !isLive(type));
   return found;

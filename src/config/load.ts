@@ -5,7 +5,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { isIPv6 } from 'node:net';
 import { dirname, resolve } from 'node:path';
-import { brokenRules } from './broken-rules.js';
+import { crossValidate } from './broken-rules.js';
 import { PREFIX, pathOfVariable, unknownVariable } from './environment.js';
 import { type Stamps, stampOf } from './file-changes.js';
 import { isLinkVariable } from './link-variables.js';
@@ -78,7 +78,7 @@ export function loadConfig(origins: Origins): Loaded {
   // A value that could not be expanded is missing from the tree, which must not be reported as a second problem.
   const reported = new Set(problems.map(({ path }) => path));
   const found = parsed.success
-    ? brokenRules(parsed.data).map((rule) => ({ ...rule, source: sourceOf(rule.path) }))
+    ? crossValidate(parsed.data).map((rule) => ({ ...rule, source: sourceOf(rule.path) }))
     : fromZod(parsed.error.issues, tree, sourceOf, secretPaths);
   problems.push(...found.filter(({ path }) => !reported.has(path)));
   if (!parsed.success || problems.length > 0) throw new ConfigError(problems, files);

@@ -1,6 +1,6 @@
 /** Loads a configuration again whenever a file changes that was read for it, secrets and certificates included. */
-import { regularly } from '../regularly.js';
-import { FileChanges } from './file-changes.js';
+import { setSharedInterval } from '../regularly.js';
+import { FilePoller } from './file-changes.js';
 import { type Loaded, loadConfig, type Origins } from './load.js';
 import { ConfigError } from './problems.js';
 
@@ -12,13 +12,13 @@ export interface Followed {
   stop(): void;
 }
 
-export function followConfig(
+export function watchConfig(
   origins: Origins,
   loaded: Loaded,
   take: (changed: Loaded) => void,
   refuse: (error: ConfigError) => void,
 ): Followed {
-  const changes = new FileChanges();
+  const changes = new FilePoller();
   let { files } = loaded;
   const reload = (): void => {
     try {
@@ -38,5 +38,5 @@ export function followConfig(
     files = now;
     reload();
   };
-  return { reload, stop: regularly(LOOK_MS, look) };
+  return { reload, stop: setSharedInterval(LOOK_MS, look) };
 }

@@ -7,14 +7,14 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { DROPS } from '../core/drops.js';
-import { shipped } from '../shipped.js';
+import { packagePath } from '../shipped.js';
 
 export interface ConsoleAsset {
   readonly type: string;
   readonly body: Uint8Array;
 }
 
-const FOLDER = shipped('src/console/assets');
+const FOLDER = packagePath('src/console/assets');
 const TYPES = { html: 'text/html', css: 'text/css', js: 'text/javascript', svg: 'image/svg+xml' } as const;
 const PARTS = readdirSync(FOLDER).filter((name) => name !== 'index.html');
 

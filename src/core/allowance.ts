@@ -2,7 +2,7 @@
  * How much more than its bound may wait for a client that catches up: what it still has to read of the messages that it had
  * missed. Without this a slow client would be closed for catching up, and again each time that it comes back.
  */
-export class Allowance {
+export class ReplayCredit {
   private missed = 0;
 
   /** It was given so many bytes that it had missed. */

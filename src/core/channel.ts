@@ -19,7 +19,7 @@ function isPlain(name: string): boolean {
 }
 
 /** Why `name` cannot be a channel, in words for the caller's error; null when it can. */
-export function channelProblem(name: unknown): string | null {
+export function validateChannelName(name: unknown): string | null {
   if (typeof name !== 'string') return `a channel must be a string, not ${name === null ? 'null' : typeof name}`;
   if (isPlain(name)) return null;
   if (name.length === 0) return 'a channel must not be empty';

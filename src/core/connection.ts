@@ -8,7 +8,7 @@ export type SendOutcome = 'sent' | 'dropped' | 'slow_consumer' | 'closed' | 'ref
 /** A client's connection on this node. */
 export interface Connection extends Subscriber {
   /** The script of the server that it came in by, which keeps its context. */
-  readonly contexts: Contexts;
+  readonly contexts: ContextStore;
   readonly maxSubscriptions: number;
   readonly maxPatterns: number;
   readonly protocol: 'websocket' | 'socket';
@@ -29,7 +29,7 @@ export interface Connection extends Subscriber {
   /** The script's own notes on this connection; the gateway never looks. */
   notes: unknown;
   /** Who has to know of its subscriptions; null where the mesh alone does. */
-  readonly door: DoorClient | null;
+  readonly door: AdapterSession | null;
   /**
    * Its messages of that channel are what the script makes of them (`publication`), or their bytes. To be set before it subscribes;
    * forgotten when it leaves the channel.
@@ -50,7 +50,7 @@ export interface Connection extends Subscriber {
 }
 
 /** What a door keeps for a connection. Subscribing goes through it, so that its client is told. */
-export interface DoorClient {
+export interface AdapterSession {
   /** `done` is called once, perhaps at once. */
   subscribe(channel: string, done: (outcome: SubscribeOutcome) => void): void;
   /** False when it was not on the channel. */
@@ -69,8 +69,8 @@ export interface ChannelView {
 }
 
 /** A connection of a websocket server, with what a door needs of it beside. */
-export interface WebSocketLine extends Connection {
-  door: DoorClient | null;
+export interface FramedConnection extends Connection {
+  door: AdapterSession | null;
   /** Sets the view of a channel before subscribing to it. Null removes the view after unsubscribing. */
   setView(channel: string, view: ChannelView | null): void;
   /** Writes a frame as it is, where `send` puts bytes into the door's idiom. `data` may be lent. */
@@ -94,7 +94,7 @@ export interface HandshakeRequest {
 }
 
 /** What scripts know of their connections, as the API reaches it. `done` is told why it could not be set, else null. */
-export interface Contexts {
+export interface ContextStore {
   setContextValue(connection: Connection, key: string, value: unknown, done: (problem: string | null) => void): void;
   setContext(
     connection: Connection,

@@ -15,7 +15,7 @@ export interface Drop {
  * Counts one, and says whose it was: who looks for the cause wants to know which. It may be said of thousands: the node writes the first
  * ones, and how many more there were (node/reports/drop-lines.ts).
  */
-export function giveUp(
+export function recordDrop(
   { log, meter }: { readonly log: Log; readonly meter: Pick<Meter, 'count'> },
   reason: string,
   whose: LogFields,

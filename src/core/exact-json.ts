@@ -46,7 +46,7 @@ function countUpToLimit(text: string, char: string): number {
 }
 
 /** What JSON.parse gives, but for integers that it would round. */
-export function parseExact(text: string): unknown {
+export function parseBigIntJson(text: string): unknown {
   const value: unknown = JSON.parse(text);
   return /\d{16}/.test(text) ? exact(value, JSON.parse(withLongIntegersAsText(text))) : value;
 }
@@ -65,10 +65,10 @@ function exact(value: unknown, digits: unknown): unknown {
 }
 
 /** As JSON.stringify, also for bigints. */
-export function writeExact(value: unknown): string {
+export function stringifyBigIntJson(value: unknown): string {
   if (typeof value === 'bigint') return String(value);
   if (typeof value !== 'object' || value === null) return JSON.stringify(value) ?? 'null';
-  if (Array.isArray(value)) return `[${value.map(writeExact).join(',')}]`;
+  if (Array.isArray(value)) return `[${value.map(stringifyBigIntJson).join(',')}]`;
   const members = Object.entries(value).filter(([, item]) => item !== undefined);
-  return `{${members.map(([name, item]) => `${JSON.stringify(name)}:${writeExact(item)}`).join(',')}}`;
+  return `{${members.map(([name, item]) => `${JSON.stringify(name)}:${stringifyBigIntJson(item)}`).join(',')}}`;
 }

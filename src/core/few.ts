@@ -1,5 +1,5 @@
 /** A set that takes no table of its own as long as one is in it, as in nearly all: a hundred thousand channels have one subscriber each. */
-export class Few<T extends object> implements Iterable<T> {
+export class SmallSet<T extends object> implements Iterable<T> {
   /** Null while there is none, and from the second on until all are gone. */
   private only: T | null = null;
   private more: Set<T> | null = null;

@@ -4,7 +4,7 @@
  * Fields are plain: strings, numbers (whole, not negative, below 2^53), booleans, bytes, and arrays of such records.
  */
 
-import type { Have, HistoryDataFrame, HistoryRulesFrame } from './history-frames.js';
+import type { HistoryDataFrame, HistoryRulesFrame, ReplicaState } from './history-frames.js';
 import type { PresenceFrame } from './presence-frames.js';
 
 /** A member as gossip tells of it. `incarnation` refutes suspicion (SWIM), `gen` refutes death (docs/routing.md "Identity and view"). */
@@ -207,7 +207,7 @@ export interface RelayEnd {
 
 // ── data lane ──
 /** First data frame of every session: my numbered frames are of `epoch`, the next one is `first` (rule 16). */
-export interface Numbering {
+export interface SequenceStart {
   readonly kind: 'numbering';
   readonly epoch: number;
   readonly first: number;
@@ -232,19 +232,19 @@ export interface Dropped {
   readonly channels: readonly string[];
 }
 /** Counts of the numbered frames from `seq` on, in order: triples of (how many frames, success of each, fail of each). */
-export interface DeliveredFrame {
+export interface PublishAck {
   readonly kind: 'delivered';
   readonly seq: number;
   readonly counts: readonly number[];
 }
 /** A request to the node itself: `op` names it (send, call, channel …), `body` is its own business. */
-export interface Ask {
+export interface RpcRequest {
   readonly kind: 'ask';
   readonly id: number;
   readonly op: string;
   readonly body: Uint8Array;
 }
-export interface Reply {
+export interface RpcResponse {
   readonly kind: 'reply';
   readonly id: number;
   readonly ok: boolean;
@@ -281,15 +281,15 @@ export type ControlFrame =
   | Relay
   | RelayEnd
   | HistoryRulesFrame
-  | Have;
+  | ReplicaState;
 export type NumberedFrame = Publish | Dropped;
 /** RELAY travels on the lane that its frames are for. */
 export type DataFrame =
-  | Numbering
+  | SequenceStart
   | NumberedFrame
-  | DeliveredFrame
-  | Ask
-  | Reply
+  | PublishAck
+  | RpcRequest
+  | RpcResponse
   | Canary
   | CanaryEcho
   | Relay

@@ -26,7 +26,7 @@ export interface HaveEntry {
   readonly removed: number;
 }
 /** To the sequencer in the sender's view, between ANN and SYNC: the copies that the sender holds. */
-export interface Have {
+export interface ReplicaState {
   readonly kind: 'have';
   readonly entries: readonly HaveEntry[];
 }
@@ -71,7 +71,7 @@ export interface StoredEntry {
   readonly headers: string;
 }
 /** From the sequencer to another keeper: keep these, behind what you have. */
-export interface Store {
+export interface Replicate {
   readonly kind: 'store';
   /** Number of this frame among those of the session. */
   readonly id: number;
@@ -92,14 +92,14 @@ export interface Store {
   readonly removed: number;
 }
 /** From the sequencer to another keeper: the world outside was told of all before that offset. */
-export interface Told {
+export interface NotifyOffset {
   readonly kind: 'told';
   readonly channel: string;
   readonly epoch: string;
   readonly due: number;
 }
 /** The answer to the Store frames with these numbers. */
-export interface Stored {
+export interface ReplicateAck {
   readonly kind: 'stored';
   readonly first: number;
   readonly last: number;
@@ -107,22 +107,22 @@ export interface Stored {
   readonly fits: boolean;
 }
 /** From the sequencer to a node that is no keeper: forget the copy. */
-export interface Forget {
+export interface DropReplica {
   readonly kind: 'forget';
   readonly channel: string;
   readonly epoch: string;
 }
-export interface Forgot {
+export interface DropReplicaAck {
   readonly kind: 'forgot';
   readonly channel: string;
   readonly epoch: string;
 }
 /** From a new sequencer to who holds the longest copy: send it. */
-export interface Pull {
+export interface FetchLog {
   readonly kind: 'pull';
   readonly channel: string;
 }
-export interface Pulled {
+export interface FetchLogResponse {
   readonly kind: 'pulled';
   readonly channel: string;
   readonly lineage: readonly Epoch[];
@@ -165,7 +165,7 @@ export interface ReadAnswer {
   readonly entries: readonly StoredEntry[];
 }
 /** From a new sequencer to interested nodes: where the channel stands. */
-export interface Head {
+export interface StreamPosition {
   readonly kind: 'head';
   readonly channel: string;
   readonly lineage: readonly Epoch[];
@@ -175,13 +175,13 @@ export interface Head {
 export type HistoryDataFrame =
   | Append
   | Appended
-  | Store
-  | Stored
-  | Told
-  | Forget
-  | Forgot
-  | Pull
-  | Pulled
+  | Replicate
+  | ReplicateAck
+  | NotifyOffset
+  | DropReplica
+  | DropReplicaAck
+  | FetchLog
+  | FetchLogResponse
   | Read
   | ReadAnswer
-  | Head;
+  | StreamPosition;

@@ -2,7 +2,7 @@
  * Everything about a Mesh that can be chosen: who the node is, and its numbers. Each number has its unit in its name and
  * says what raising and lowering it costs; DEFAULTS are the values a node runs with unless told otherwise.
  */
-import type { RuleName } from './rules.js';
+import type { SafetyRule } from './rules.js';
 
 /** Who the node is. */
 export interface NodeIdentity {
@@ -213,5 +213,5 @@ export interface MeshOptions {
   /** Channels with a history (docs/history.md); none without. */
   readonly history?: readonly HistoryRule[];
   /** Leaves one rule out; only the simulator does. */
-  readonly without?: RuleName;
+  readonly without?: SafetyRule;
 }

@@ -35,7 +35,7 @@ export interface PeerReport {
 }
 
 /** A member that is dead or has left. */
-export interface EndReport {
+export interface DepartedMember {
   readonly member: MemberRecord;
   /** Since this node learned of it. */
   readonly endedMs: number;

@@ -59,7 +59,7 @@ export interface SubscribeOptions {
 }
 
 /** How a client's connection subscribes. */
-export interface SubscribeWish {
+export interface ClientSubscribeOptions {
   /** On a channel with history: what came after it is given to the connection first, before `done` is called. */
   readonly since?: Position;
   /** It gets messages as the script's `on_publish` makes them, with their positions. */
@@ -67,7 +67,7 @@ export interface SubscribeWish {
 }
 
 /** One step of a publish whose way is written down. */
-export interface Step {
+export interface TraceStep {
   /** Since the publish began. */
   readonly ms: number;
   /** `asked` an owner who is interested, which `answered`; `sent` to a node, which has `delivered`, or was `silent`. */
@@ -93,25 +93,25 @@ export interface PublishOptions {
    */
   readonly allNodes?: boolean;
   /** Its way is written down here; not on a channel with history, where it is the sequencer's. */
-  readonly steps?: Step[];
+  readonly steps?: TraceStep[];
 }
 
 /** How a subscribe ended (docs/routing.md rule 5). `limit`: of the subscriber; `node_limit`: of the whole node. */
 export type SubscribeOutcome =
-  | { readonly ok: true; readonly degraded: boolean; readonly history?: SubscribedAt }
+  | { readonly ok: true; readonly degraded: boolean; readonly history?: RecoveryResult }
   | {
       readonly ok: false;
       readonly reason: 'timeout' | 'not_ready' | 'leaving' | 'limit' | 'pattern_limit' | 'node_limit' | 'closed';
     };
 
 /** How a subscription to a channel with history begins. */
-export interface SubscribedAt {
+export interface RecoveryResult {
   /** Live messages begin after it. Null: not known, because no sequencer answered in time. */
   readonly position: Position | null;
   /** Every message since the asked position is in `replay` or comes live, once, in order. Null: no position was asked for. */
   readonly recovered: boolean | null;
   /** Why it is not recovered. */
-  readonly reason: NotRecovered | null;
+  readonly reason: RecoveryFailure | null;
   /** To be handed to the subscriber before the call that brings this ends; live messages come after them. */
   readonly replay: readonly Message[];
   /** The number of missed messages that were passed to `ReplaySubscriber.catchUp` before `replay`. Absent if there were none. */
@@ -129,7 +129,7 @@ export interface SubscribedAt {
  * `rules_differ`: members have different rules of history; `held_too_much`: the subscriber stopped reading its replay; `unavailable`: no
  * sequencer answered in time; `subscribed`: the subscriber was on the channel already.
  */
-export type NotRecovered =
+export type RecoveryFailure =
   | 'no_history'
   | 'unknown_epoch'
   | 'future'
@@ -150,7 +150,7 @@ export type HistoryOutcome =
       readonly position: Position;
       /** False with a reason: what was asked for since a position is not all there, and `messages` is empty. */
       readonly recovered: boolean;
-      readonly reason: NotRecovered | null;
+      readonly reason: RecoveryFailure | null;
       /** Oldest first, or newest first where it was asked for. */
       readonly messages: readonly Message[];
     }

@@ -8,7 +8,7 @@ const LATE_MS = 5;
  * Calls `fn` in `ms`, or a moment after it where this process was held up: its late timers run first, and an answer that has arrived in time
  * lies unread behind them.
  */
-export function afterReading(clock: Pick<Clock, 'now' | 'after'>, ms: number, fn: () => void): Cancel {
+export function timeoutAfterIo(clock: Pick<Clock, 'now' | 'after'>, ms: number, fn: () => void): Cancel {
   const due = clock.now() + ms;
   let cancel = clock.after(ms, () => {
     if (clock.now() - due < LATE_MS) fn();

@@ -5,7 +5,7 @@
  * A pattern is kept, registered and subscribed to like a channel, under a name that no channel can have: a space and the
  * pattern. So a channel that is called `room.*` is something else.
  */
-import { channelProblem } from './channel.js';
+import { validateChannelName } from './channel.js';
 
 const MARK = ' ';
 
@@ -25,7 +25,7 @@ export function patternOf(name: string): Pattern | null {
 
 /** Why `pattern` cannot be one, in words for the caller's error; null when it can. It is made of what a channel is made of. */
 export function patternProblem(pattern: unknown): string | null {
-  return channelProblem(pattern)?.replace('a channel', 'a pattern') ?? null;
+  return validateChannelName(pattern)?.replace('a channel', 'a pattern') ?? null;
 }
 
 export class Pattern {

@@ -66,7 +66,7 @@ export interface LinkEvents {
 }
 
 /** As whom a client is shown on channels with presence. */
-export interface Who {
+export interface PresenceIdentity {
   /** Empty: nobody in particular. 255 bytes at most. */
   readonly user: string;
   /** Whatever it is to be shown with, 1 KB at most; JSON by custom. */
@@ -82,7 +82,7 @@ export interface Subscriber {
   /** False once the connection is closing or closed. The mesh refuses to subscribe it, because nothing would unsubscribe it again. */
   readonly isOpen?: boolean;
   /** As whom it is on channels with presence, unless `Mesh.setPresence` said otherwise; absent: it is not shown. */
-  readonly presence?: Who;
+  readonly presence?: PresenceIdentity;
   /** Channels and patterns that it may be subscribed to; absent: no bound. */
   readonly maxSubscriptions?: number;
   /** Most patterns among them. Without it there is no bound. */
@@ -115,7 +115,7 @@ export interface ReplaySubscriber extends Subscriber {
 }
 
 /** The local subscribers of one channel. Made and kept by core/routing/subscribers.ts. */
-export interface Audience {
+export interface ChannelSubscribers {
   readonly channel: string;
   readonly subscribers: Iterable<Subscriber> & { readonly size: number };
   /** The sockets' own notes on this channel (which of its subscribers are on a native topic …), null at first. The core never looks. */
@@ -129,13 +129,13 @@ export interface Delivered {
 }
 
 /** The connections of this node, as the core sees them. */
-export interface Sockets {
+export interface LocalDelivery {
   /** Hands the message to every subscriber of the audience, keeping the order of calls per subscriber and channel. */
-  deliver(audience: Audience, message: Message): Delivered;
+  deliver(audience: ChannelSubscribers, message: Message): Delivered;
   /** A subscriber was added to the audience (it is already in the set). */
-  joined(audience: Audience, subscriber: Subscriber): void;
+  joined(audience: ChannelSubscribers, subscriber: Subscriber): void;
   /** A subscriber was removed from the audience (it is no longer in the set). */
-  left(audience: Audience, subscriber: Subscriber): void;
+  left(audience: ChannelSubscribers, subscriber: Subscriber): void;
   /** Client ids of all connections, subscribed or not; absent: nobody is there but subscribers. */
   ids?(): Iterable<string>;
 }
@@ -144,17 +144,17 @@ export interface Sockets {
  * What the sockets have to send at the end of this event-loop turn. A turn must stay short, because others wait for it: the node that
  * probes this one first of all, which would think it dead.
  */
-export interface Outflow {
+export interface OutputThrottle {
   /** It is enough for one turn: who can wait with more messages waits. */
   readonly isFull: boolean;
   /** Calls `go` once there is room again, by turns with others who wait. */
   whenFree(go: () => void): void;
 }
 /** Nobody ever waits for it. */
-export const ENDLESS: Outflow = { isFull: false, whenFree: (go) => go() };
+export const ENDLESS: OutputThrottle = { isFull: false, whenFree: (go) => go() };
 
 /** What names stand for. */
-export interface Names {
+export interface Resolver {
   /** Finds all addresses (host:port) of a seed (host:port, its host a name or an address). `done` is called once, at once or much later. */
   resolve(seed: string, done: (resolution: Resolution) => void): void;
 }
@@ -187,8 +187,8 @@ export interface Ports {
   readonly clock: Clock;
   readonly random: Random;
   readonly links: Links;
-  readonly names: Names;
-  readonly sockets: Sockets;
+  readonly names: Resolver;
+  readonly sockets: LocalDelivery;
   readonly log: Log;
   readonly meter: Meter;
 }

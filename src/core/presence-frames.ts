@@ -3,7 +3,7 @@
  * stream. They are best effort, and a Roll tells whether they have all come: sums are compared, never counted on.
  */
 
-export interface Attendee {
+export interface PresenceUpdateMember {
   /** Client id. */
   readonly client: string;
   readonly user: string;
@@ -11,10 +11,10 @@ export interface Attendee {
 }
 
 /** "These clients of mine are on the channel now, those no more." */
-export interface Attend {
+export interface PresenceUpdate {
   readonly kind: 'attend';
   readonly channel: string;
-  readonly rows: readonly Attendee[];
+  readonly rows: readonly PresenceUpdateMember[];
   readonly gone: readonly string[];
   /** Of all that the sender has there now (presence/roster.ts). */
   readonly sum: number;
@@ -29,7 +29,7 @@ export interface RollEntry {
 }
 
 /** To each member, in a new session and once a view is announced: "of the channels that are yours in it, I have clients on these". */
-export interface Roll {
+export interface PresenceDigest {
   readonly kind: 'roll';
   readonly digest: string;
   readonly entries: readonly RollEntry[];
@@ -38,9 +38,9 @@ export interface Roll {
 }
 
 /** From the sequencer: "what you say of these differs from what I have; tell me all of it". */
-export interface Recall {
+export interface PresenceResync {
   readonly kind: 'recall';
   readonly channels: readonly string[];
 }
 
-export type PresenceFrame = Attend | Roll | Recall;
+export type PresenceFrame = PresenceUpdate | PresenceDigest | PresenceResync;

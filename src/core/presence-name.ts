@@ -6,11 +6,11 @@ import { isPatternName } from './pattern.js';
 
 const MARK = 'presence ';
 
-export function presenceName(channel: string): string {
+export function presenceStreamOf(channel: string): string {
   return MARK + channel;
 }
 
 /** The channel whose presence is told there; null for an ordinary channel, and for a pattern. */
-export function presentOn(name: string): string | null {
+export function channelOfPresenceStream(name: string): string | null {
   return name.startsWith(MARK) && !isPatternName(name) ? name.slice(MARK.length) : null;
 }

@@ -53,5 +53,5 @@ export const RULES = {
   'hold-while-reading': { rule: 'recover 3', without: 'live messages are not held back while what was missed is read' },
 } as const;
 
-export type RuleName = keyof typeof RULES;
-export const RULE_NAMES = Object.keys(RULES) as readonly RuleName[];
+export type SafetyRule = keyof typeof RULES;
+export const RULE_NAMES = Object.keys(RULES) as readonly SafetyRule[];

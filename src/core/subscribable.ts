@@ -1,9 +1,9 @@
 /** The two kinds of what one can subscribe to, for everything that takes both alike: channels, and patterns of them. */
-import { channelProblem } from './channel.js';
+import { validateChannelName } from './channel.js';
 import type { SubscribeOutcome } from './message.js';
 import { patternName, patternProblem } from './pattern.js';
 
-export interface Subscribable {
+export interface SubscriptionKind {
   readonly kind: 'channel' | 'pattern';
   /** Why `text` cannot be one, in words for the caller's error; null when it can. */
   problem(text: unknown): string | null;
@@ -11,11 +11,11 @@ export interface Subscribable {
   name(text: string): string;
 }
 
-export const CHANNELS: Subscribable = { kind: 'channel', problem: channelProblem, name: (channel) => channel };
-export const PATTERNS: Subscribable = { kind: 'pattern', problem: patternProblem, name: patternName };
+export const CHANNELS: SubscriptionKind = { kind: 'channel', problem: validateChannelName, name: (channel) => channel };
+export const PATTERNS: SubscriptionKind = { kind: 'pattern', problem: patternProblem, name: patternName };
 
 /** Why a subscribe failed, in words for whoever asked. */
-export const WHY_NOT_SUBSCRIBED: Readonly<Record<Extract<SubscribeOutcome, { ok: false }>['reason'], string>> = {
+export const SUBSCRIBE_ERRORS: Readonly<Record<Extract<SubscribeOutcome, { ok: false }>['reason'], string>> = {
   timeout: 'timeout: the mesh did not acknowledge the subscription in time',
   not_ready: 'this node has not joined the mesh yet',
   leaving: 'this node is leaving the mesh',

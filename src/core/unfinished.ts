@@ -3,10 +3,10 @@
  * stop half way can take more memory than there is, and then the kernel ends the node with everybody on it. So before that those are
  * refused that have taken longest: who sends and is done in moments is never among them.
  */
-import { giveUp } from './drops.js';
+import { recordDrop } from './drops.js';
 import type { Log, Meter } from './ports.js';
 
-export interface Sender {
+export interface InboundSource {
   /** Where its client is. */
   readonly remoteAddress?: string;
   /** Refuses what it has begun, and frees it. `why` is for its client. */
@@ -18,9 +18,9 @@ export const PIECE_BYTES = 128;
 /** A connection takes as much by itself. Most requests are smaller, and cost nothing here. */
 const COUNTED = 4096;
 
-export class Unfinished {
+export class InboundBudget {
   /** Bytes by sender, in the order in which they began. */
-  private readonly senders = new Map<Sender, number>();
+  private readonly senders = new Map<InboundSource, number>();
   private sum = 0;
 
   constructor(
@@ -29,7 +29,7 @@ export class Unfinished {
   ) {}
 
   /** So much is here of something that `sender` has not sent whole; 0 when it is whole, or the sender gone. */
-  keeps(sender: Sender, bytes: number): void {
+  keeps(sender: InboundSource, bytes: number): void {
     if (bytes < COUNTED && this.senders.size === 0) return;
     const before = this.senders.get(sender) ?? 0;
     const now = bytes < COUNTED ? 0 : bytes;
@@ -43,7 +43,7 @@ export class Unfinished {
 
   /** It is gone. */
   forget(sender: unknown): void {
-    this.keeps(sender as Sender, 0);
+    this.keeps(sender as InboundSource, 0);
   }
 
   private makeRoom(): void {
@@ -51,7 +51,7 @@ export class Unfinished {
       if (this.sum <= this.bound) return;
       this.senders.delete(sender);
       this.sum -= bytes;
-      if (this.tell) giveUp(this.tell, 'unfinished', { address: sender.remoteAddress, bytes });
+      if (this.tell) recordDrop(this.tell, 'unfinished', { address: sender.remoteAddress, bytes });
       sender.refuseUnfinished(
         `more than ${this.bound} bytes of unfinished requests came to this node (maxBufferedBytes), and this one had begun first`,
       );

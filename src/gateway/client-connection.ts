@@ -1,34 +1,34 @@
 /** What a client's connection is whatever its transport: whose it is, what its server allows, and whether this node ends it. */
-import type { Contexts, DoorClient, SendOutcome } from '../core/connection.js';
-import type { Who } from '../core/ports.js';
-import { asked, type Ending, SLOW_CONSUMER } from './close.js';
+import type { AdapterSession, ContextStore, SendOutcome } from '../core/connection.js';
+import type { PresenceIdentity } from '../core/ports.js';
+import { type CloseReason, requestedClose, SLOW_CONSUMER } from './close.js';
 import type { ServerScript } from './roles.js';
-import type { ServerShare } from './server-share.js';
+import type { ListenerContext } from './server-share.js';
 
 export abstract class ClientConnection<Script extends ServerScript> {
   notes: unknown = null;
-  door: DoorClient | null = null;
+  door: AdapterSession | null = null;
   user = '';
   info = '';
   /** Number of the idle sweep in which the connection was last known to live. */
   heard: number;
-  protected ending: Ending | null = null;
+  protected ending: CloseReason | null = null;
   private readonly since: number;
 
   constructor(
     readonly id: string,
     readonly remoteAddress: string,
-    readonly shared: ServerShare<Script>,
+    readonly shared: ListenerContext<Script>,
   ) {
     this.heard = shared.tick;
     this.since = shared.second;
   }
 
-  get contexts(): Contexts {
+  get contexts(): ContextStore {
     return this.shared.script;
   }
   /** As whom it is shown on channels with presence. */
-  get presence(): Who {
+  get presence(): PresenceIdentity {
     return { user: this.user, info: this.info };
   }
   get maxSubscriptions(): number {
@@ -45,11 +45,11 @@ export abstract class ClientConnection<Script extends ServerScript> {
   }
 
   /** Ends the connection when what was sent before is on its way. */
-  abstract end(ending: Ending): void;
+  abstract end(ending: CloseReason): void;
 
   /** TCP carries no code and no reason; they are for WebSocket. */
   close(code = 1000, reason = ''): void {
-    this.end(asked(code, reason));
+    this.end(requestedClose(code, reason));
   }
 
   /** More waits for the client than may: the message is not sent. */

@@ -2,30 +2,30 @@
 import { closeReason } from '../wire/texts.js';
 
 /** A close under way: what the client is told, and what the script is told (null: a clean close). */
-export interface Ending {
+export interface CloseReason {
   readonly code: number;
   readonly reason: string;
   readonly error: string | null;
 }
 
-export const SLOW_CONSUMER: Ending = { code: 1013, reason: 'slow consumer', error: 'slow consumer' };
+export const SLOW_CONSUMER: CloseReason = { code: 1013, reason: 'slow consumer', error: 'slow consumer' };
 /** For the node's sake: too much waited for all clients together. Not the object above: who is cut off leaves its channels when the turn ends. */
-export const CUT_OFF: Ending = { ...SLOW_CONSUMER };
-export const IDLE: Ending = { code: 1001, reason: 'idle timeout', error: 'idle timeout' };
-export const TOO_LARGE: Ending = { code: 1009, reason: 'message too large', error: '1009 message too large' };
-export const UNREAD: Ending = {
+export const CUT_OFF: CloseReason = { ...SLOW_CONSUMER };
+export const IDLE: CloseReason = { code: 1001, reason: 'idle timeout', error: 'idle timeout' };
+export const TOO_LARGE: CloseReason = { code: 1009, reason: 'message too large', error: '1009 message too large' };
+export const UNREAD: CloseReason = {
   code: 1008,
   reason: 'too many unanswered messages',
   error: 'too many unanswered messages',
 };
-export const TOO_MANY_PINGS: Ending = { code: 1008, reason: 'too many pings', error: 'too many pings' };
-export const RESTART: Ending = { code: 1012, reason: 'service restart', error: '1012 service restart' };
+export const TOO_MANY_PINGS: CloseReason = { code: 1008, reason: 'too many pings', error: 'too many pings' };
+export const RESTART: CloseReason = { code: 1012, reason: 'service restart', error: '1012 service restart' };
 
 /**
  * A close that the script or the API asked for. Codes that must not travel (RFC 6455, 7.4) become 1000. uWebSockets.js would
  * write half of a surrogate pair as it is, and clients take that frame for a broken one.
  */
-export function asked(code: number, reason: string): Ending {
+export function requestedClose(code: number, reason: string): CloseReason {
   return { code: mayTravel(code) ? code : 1000, reason: closeReason(reason).toString(), error: null };
 }
 

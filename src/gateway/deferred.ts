@@ -5,7 +5,7 @@
  * here, and a send without its neighbours five times as much (bench/PROFILE.md).
  */
 import type { Message } from '../core/message.js';
-import type { Clock, Outflow } from '../core/ports.js';
+import type { Clock, OutputThrottle } from '../core/ports.js';
 
 /** A native topic: wide.ts has the only one. */
 interface NativeTopic {
@@ -23,7 +23,7 @@ interface Sender {
 /** What sending may take in one turn, about, before others wait with more: a short time for a probe, and a long one for a write to each socket. */
 const ENOUGH_US = 50_000;
 
-export class Deferred implements Outflow {
+export class WriteBatcher implements OutputThrottle {
   /** Counts turns, so that others can remember what they looked at in this one. */
   number = 1;
   private scheduled = false;

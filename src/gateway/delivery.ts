@@ -3,12 +3,12 @@
  * it. A narrow channel (a user with three devices) is sent to one by one; a wide one goes through native topics (wide.ts).
  */
 import type { Message } from '../core/message.js';
-import type { Audience, Delivered, Meter, Sockets, Subscriber } from '../core/ports.js';
-import type { Deferred } from './deferred.js';
+import type { ChannelSubscribers, Delivered, LocalDelivery, Meter, Subscriber } from '../core/ports.js';
+import type { WriteBatcher } from './deferred.js';
 import { deliverEach } from './each.js';
-import { SocketConnection } from './socket-connection.js';
+import { TcpConnection } from './socket-connection.js';
 import { WebSocketConnection } from './websocket-connection.js';
-import { WideChannel } from './wide.js';
+import { TopicFanout } from './wide.js';
 
 /**
  * A channel becomes wide at this many subscribers, and narrow again below the other number, so that one client that comes
@@ -22,15 +22,15 @@ const ALONE_US = 5;
 const WIDE_US = 0.15;
 const BYTE_US = 0.001;
 
-export class Delivery implements Sockets {
+export class Fanout implements LocalDelivery {
   constructor(
-    private readonly turn: Deferred,
+    private readonly turn: WriteBatcher,
     private readonly meter: Meter,
     readonly ids: () => Iterable<string>,
   ) {}
 
-  deliver(audience: Audience, message: Message): Delivered {
-    const wide = audience.notes as WideChannel | null;
+  deliver(audience: ChannelSubscribers, message: Message): Delivered {
+    const wide = audience.notes as TopicFanout | null;
     const counts = wide === null ? deliverEach(audience.subscribers, message, audience.channel) : wide.deliver(message);
     if (counts.success > 0) {
       this.meter.count('deliveries_total', counts.success);
@@ -39,20 +39,20 @@ export class Delivery implements Sockets {
     return counts;
   }
 
-  joined(audience: Audience, subscriber: Subscriber): void {
-    const wide = audience.notes as WideChannel | null;
+  joined(audience: ChannelSubscribers, subscriber: Subscriber): void {
+    const wide = audience.notes as TopicFanout | null;
     if (wide !== null) wide.add(subscriber);
-    else if (audience.subscribers.size >= WIDE_FROM) audience.notes = new WideChannel(audience, this.turn);
+    else if (audience.subscribers.size >= WIDE_FROM) audience.notes = new TopicFanout(audience, this.turn);
   }
 
-  left(audience: Audience, subscriber: Subscriber): void {
+  left(audience: ChannelSubscribers, subscriber: Subscriber): void {
     this.remove(audience, subscriber);
-    if (subscriber instanceof WebSocketConnection || subscriber instanceof SocketConnection)
+    if (subscriber instanceof WebSocketConnection || subscriber instanceof TcpConnection)
       subscriber.present(audience.channel, false);
   }
 
-  private remove(audience: Audience, subscriber: Subscriber): void {
-    const wide = audience.notes as WideChannel | null;
+  private remove(audience: ChannelSubscribers, subscriber: Subscriber): void {
+    const wide = audience.notes as TopicFanout | null;
     if (wide === null) return;
     wide.remove(subscriber);
     if (audience.subscribers.size >= NARROW_BELOW) return;

@@ -1,17 +1,17 @@
 /** Closing many clients over some time, so that they don't come back to the other nodes all at once. */
 import type { Clock, Random } from '../core/ports.js';
-import { type Ending, RESTART } from './close.js';
+import { type CloseReason, RESTART } from './close.js';
 
-export interface Closing {
-  end(ending: Ending): void;
+export interface Closable {
+  end(ending: CloseReason): void;
 }
 
 /** Time between two steps, in milliseconds. */
 const STEP_MS = 20;
 
 /** Closes all with 1012, evenly over `seconds`, in random order: at which moment a client is closed is chance. */
-export function closeSpread(
-  connections: readonly Closing[],
+export function closeGradually(
+  connections: readonly Closable[],
   seconds: number,
   clock: Clock,
   random: Random,

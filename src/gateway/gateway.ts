@@ -2,19 +2,19 @@
 
 import type { ServerConfig } from '../config/schema.js';
 import type { Connection } from '../core/connection.js';
-import type { Clock, Log, Meter, Outflow, Random, Sockets, Subscriber } from '../core/ports.js';
-import { Unfinished } from '../core/unfinished.js';
+import type { Clock, LocalDelivery, Log, Meter, OutputThrottle, Random, Subscriber } from '../core/ports.js';
+import { InboundBudget } from '../core/unfinished.js';
 import { type BufferedConnection, OutboundBudget } from '../flow-control/outbound-budget.js';
 import { TrustedProxies } from '../net/trusted-proxies.js';
-import { Deferred } from './deferred.js';
-import { Delivery } from './delivery.js';
-import { type Closing, closeSpread } from './drain.js';
-import { Intake } from './intake.js';
-import type { SocketScript, Subscribe, WebSocketScript } from './roles.js';
-import { SocketServer } from './socket-server.js';
+import { WriteBatcher } from './deferred.js';
+import { Fanout } from './delivery.js';
+import { type Closable, closeGradually } from './drain.js';
+import { ReadThrottle } from './intake.js';
+import type { Subscribe, TcpHandler, WebSocketHandler } from './roles.js';
+import { TcpListener } from './socket-server.js';
 import { allowHeads } from './uws.js';
 import type { WebSocketConnection } from './websocket-connection.js';
-import { WebSocketServer } from './websocket-server.js';
+import { WebSocketListener } from './websocket-server.js';
 
 export interface GatewayOptions {
   readonly clock: Clock;
@@ -39,13 +39,13 @@ export interface GatewayOptions {
   /** Bound of what waits for all clients together, in bytes. */
   readonly waitingBytes?: number;
   /** Bounds what clients have sent and nobody has handled; nothing does when left out. */
-  readonly unfinished?: Unfinished;
+  readonly unfinished?: InboundBudget;
 }
 
 /** Clients of one kind. */
 interface Kind {
   readonly protocol: string;
-  readonly connections: ReadonlyMap<string, Connection & Closing & BufferedConnection>;
+  readonly connections: ReadonlyMap<string, Connection & Closable & BufferedConnection>;
 }
 
 /** What the gateway knows of a server, whatever its protocol. */
@@ -73,11 +73,11 @@ export interface Listening {
 
 export interface Gateway {
   /** Opens a server of protocol `websocket`. Fails with a MeshError that names port and reason. */
-  listenWebSocket(config: ServerConfig, script: WebSocketScript): Promise<Listening>;
+  listenWebSocket(config: ServerConfig, script: WebSocketHandler): Promise<Listening>;
   /** The same for protocol `socket`. */
-  listenSocket(config: ServerConfig, script: SocketScript): Promise<Listening>;
-  readonly sockets: Sockets;
-  readonly outflow: Outflow;
+  listenSocket(config: ServerConfig, script: TcpHandler): Promise<Listening>;
+  readonly sockets: LocalDelivery;
+  readonly outflow: OutputThrottle;
   /** The node-wide limit of send buffers, which the API listeners share. */
   readonly outbound: OutboundBudget;
   /** A connection of this node. */
@@ -99,7 +99,7 @@ export interface Gateway {
    * Takes no new clients, closes those there are with 1012 over so many seconds, in random order, and `others` among them. Done when
    * all clients of the gateway are gone.
    */
-  drain(seconds: number, others?: readonly Closing[]): Promise<void>;
+  drain(seconds: number, others?: readonly Closable[]): Promise<void>;
   /** Ends everything at once. */
   close(): void;
 }
@@ -111,15 +111,15 @@ const FAREWELL_MS = 3000;
 
 export function createGateway(options: GatewayOptions): Gateway {
   const { clock, random, log, share = false, maxHeaderBytes = 0, waitingBytes = Number.POSITIVE_INFINITY } = options;
-  const turn = new Deferred(clock);
+  const turn = new WriteBatcher(clock);
   if (!allowHeads(maxHeaderBytes + HEAD_ROOM))
     log.warn('heads of requests are bounded lower: an earlier node of this process said so', { maxHeaderBytes });
   const servers: Server[] = [];
-  const intake = new Intake(clock, turn, () => sources(servers));
+  const intake = new ReadThrottle(clock, turn, () => sources(servers));
   const backlog = new OutboundBudget(waitingBytes, clock);
   backlog.track(() => connectionsOf(servers));
   const proxies = new TrustedProxies(options.trustedProxies ?? []);
-  const common = { unfinished: new Unfinished(), ...options, share, turn, intake, backlog, waitingBytes, proxies };
+  const common = { unfinished: new InboundBudget(), ...options, share, turn, intake, backlog, waitingBytes, proxies };
   const open = async (server: Server): Promise<Listening> => {
     try {
       await server.open();
@@ -132,9 +132,9 @@ export function createGateway(options: GatewayOptions): Gateway {
   };
   const count = () => [...kindsOf(servers)].reduce((sum, { connections }) => sum + connections.size, 0);
   return {
-    listenWebSocket: async (config, script) => open(new WebSocketServer({ ...common, config, script })),
-    listenSocket: async (config, script) => open(new SocketServer({ ...common, config, script })),
-    sockets: new Delivery(turn, options.meter, () => idsOf(servers)),
+    listenWebSocket: async (config, script) => open(new WebSocketListener({ ...common, config, script })),
+    listenSocket: async (config, script) => open(new TcpListener({ ...common, config, script })),
+    sockets: new Fanout(turn, options.meter, () => idsOf(servers)),
     outflow: turn,
     outbound: backlog,
     connection(id) {
@@ -158,7 +158,7 @@ export function createGateway(options: GatewayOptions): Gateway {
     },
     async drain(seconds, others = []) {
       for (const server of servers) server.stopListening();
-      await closeSpread([...connectionsOf(servers), ...others], seconds, clock, random);
+      await closeGradually([...connectionsOf(servers), ...others], seconds, clock, random);
       await gone(count, clock, () => this.close());
     },
     close() {
@@ -175,7 +175,7 @@ function* kindsOf(servers: readonly Server[]): Iterable<Kind> {
   }
 }
 
-function* connectionsOf(servers: readonly Server[]): Iterable<Connection & Closing & BufferedConnection> {
+function* connectionsOf(servers: readonly Server[]): Iterable<Connection & Closable & BufferedConnection> {
   for (const { connections } of kindsOf(servers)) yield* connections.values();
 }
 

@@ -9,7 +9,7 @@ const FIRST_CAPACITY = 4096;
 /** Up to so many bytes a loop is faster than a copy. */
 const TINY = 24;
 
-export class Held {
+export class InboundBuffer {
   count = 0;
   /** Turn in which reading from the client was stopped for it; 0 when it was not. */
   stoppedIn = 0;

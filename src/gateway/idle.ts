@@ -19,7 +19,7 @@ const STEP_WITHOUT_TIMEOUT_MS = 6000;
 /** Shorter timeouts are for servers with small messages and fast clients: there the end of a message counts. */
 const BY_BYTE_FROM_SECONDS = 8;
 
-export interface Silent {
+export interface IdleTracked {
   heard: number;
   /** Bytes sent since the client was heard. */
   unheard: number;
@@ -46,7 +46,7 @@ export function sweepIdle(
   clock: Clock,
   config: ServerConfig,
   largestUnseen: number,
-  connections: () => Iterable<Silent>,
+  connections: () => Iterable<IdleTracked>,
   begin: (tick: number) => void,
 ): Cancel {
   const timeout = config.idleTimeoutSeconds;

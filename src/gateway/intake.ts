@@ -17,7 +17,7 @@
  */
 import type { HttpResponse, WebSocket } from 'uWebSockets.js';
 import type { Clock } from '../core/ports.js';
-import type { Deferred } from './deferred.js';
+import type { WriteBatcher } from './deferred.js';
 
 /** Messages held in one turn from which on no other client is read in it: some milliseconds' worth. */
 const ENOUGH_PER_TURN = 2000;
@@ -38,7 +38,7 @@ export interface Source {
   /** Null when it is gone. */
   readonly native: Native | null;
   /** What reads and stops its kind of socket. */
-  readonly valve: Valve;
+  readonly valve: SocketPauser;
   /** Reading is stopped. */
   stopped: boolean;
   /** Messages that came at once when it was read last. */
@@ -50,7 +50,7 @@ export interface Source {
 }
 
 /** The library's two functions for one kind of socket (with TLS or without). */
-export class Valve {
+export class SocketPauser {
   private readonly primed = [false, false];
   private readonly pause: (this: Native) => unknown;
   private readonly resume: (this: Native) => unknown;
@@ -83,7 +83,7 @@ export class Valve {
 /** Whether it has something to send. */
 const kindOf = (socket: Native): 0 | 1 => (socket.getBufferedAmount() > 0 ? 1 : 0);
 
-export class Intake {
+export class ReadThrottle {
   private heldInTurn = 0;
   /** Messages that were taken as they came since a stopped client was read again, and in this turn. */
   private taken = 0;
@@ -102,7 +102,7 @@ export class Intake {
 
   constructor(
     private readonly clock: Clock,
-    private readonly turn: Deferred,
+    private readonly turn: WriteBatcher,
     private readonly sources: () => Iterable<Source>,
   ) {}
 

@@ -1,15 +1,15 @@
 /** What all connections of one server share: its limits, the numbers it keeps, and the moment of the idle sweep. */
 import type { ServerConfig } from '../config/schema.js';
-import { clientFields, giveUp } from '../core/drops.js';
+import { clientFields, recordDrop } from '../core/drops.js';
 import type { Message } from '../core/message.js';
 import type { Clock, Log, Meter, Random, Subscriber } from '../core/ports.js';
 import { TokenBucket } from '../core/token-bucket.js';
-import type { Unfinished } from '../core/unfinished.js';
+import type { InboundBudget } from '../core/unfinished.js';
 import type { OutboundBudget } from '../flow-control/outbound-budget.js';
 import type { TrustedProxies } from '../net/trusted-proxies.js';
-import type { Deferred } from './deferred.js';
-import type { Intake } from './intake.js';
-import type { ServerScript, Subscribe, Wording } from './roles.js';
+import type { WriteBatcher } from './deferred.js';
+import type { ReadThrottle } from './intake.js';
+import type { MessageEncoder, ServerScript, Subscribe } from './roles.js';
 
 /** Refused clients that are logged at once, and then per second: strangers can cause thousands. */
 const REFUSALS_AT_ONCE = 10;
@@ -28,10 +28,10 @@ export interface ServerOptions<Script> {
   readonly clock: Clock;
   readonly log: Log;
   readonly meter: Meter;
-  readonly turn: Deferred;
-  readonly intake: Intake;
+  readonly turn: WriteBatcher;
+  readonly intake: ReadThrottle;
   readonly backlog: OutboundBudget;
-  readonly unfinished: Unfinished;
+  readonly unfinished: InboundBudget;
   /** What the node may keep for its clients; it bounds what uWebSockets.js gathers for each. */
   readonly waitingBytes: number;
   /** Whose word on a client's address is believed. */
@@ -56,7 +56,7 @@ interface Refused {
   readonly drop?: string | null;
 }
 
-export class ServerShare<Script extends ServerScript> {
+export class ListenerContext<Script extends ServerScript> {
   readonly config: ServerConfig;
   /** Bound of what may wait for one client, in bytes. */
   readonly bound: number;
@@ -64,10 +64,10 @@ export class ServerShare<Script extends ServerScript> {
   readonly closeSlow: boolean;
   readonly maxPayload: number;
   readonly script: Script;
-  readonly turn: Deferred;
-  readonly intake: Intake;
+  readonly turn: WriteBatcher;
+  readonly intake: ReadThrottle;
   readonly backlog: OutboundBudget;
-  readonly unfinished: Unfinished;
+  readonly unfinished: InboundBudget;
   /** Takes a connection off all its channels: it is about to be closed, or gone. Safe to call twice. */
   readonly unsubscribe: (subscriber: Subscriber) => void;
   /** Number of the present idle sweep: a connection notes it when it hears from its client. */
@@ -149,7 +149,7 @@ export class ServerShare<Script extends ServerScript> {
   };
 
   /** What those get who asked for the positions of messages: the script words them. */
-  readonly presentation: Wording = { name: 'presented', published: (message) => this.present(message) };
+  readonly presentation: MessageEncoder = { name: 'presented', published: (message) => this.present(message) };
 
   private present(message: Message): Message | null {
     if (message !== this.asked) {
@@ -177,14 +177,14 @@ export class ServerShare<Script extends ServerScript> {
   /** A browser does not tell its page why a WebSocket was refused, so the log has to. `drop`: counted as. */
   refused(address: string, { status, body, drop = null }: Refused): void {
     const why = body.trim().replace(/\.$/, '').slice(0, REASON_CHARACTERS);
-    if (drop !== null) giveUp(this, drop, { address, port: this.config.port, status, why });
+    if (drop !== null) recordDrop(this, drop, { address, port: this.config.port, status, why });
     else if (this.refusals.take(this.clock.now()) === 0)
       this.log.info('a client was refused', { address, status, why });
   }
 
   /** A client is closed for what it did or did not do, or a message to it left out: who looks for the cause wants to know which. */
   gaveUp(reason: string, client: GivenUp): void {
-    giveUp(this, reason, { ...clientFields(client), port: this.config.port, waiting: client.waiting });
+    recordDrop(this, reason, { ...clientFields(client), port: this.config.port, waiting: client.waiting });
   }
 
   drop(reason: string): void {

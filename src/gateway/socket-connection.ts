@@ -9,15 +9,15 @@ import type { Socket } from 'node:net';
 import type { Connection, SendOutcome } from '../core/connection.js';
 import type { Message } from '../core/message.js';
 import { ClientConnection } from './client-connection.js';
-import { type Ending, IDLE, SLOW_CONSUMER } from './close.js';
-import type { SocketScript } from './roles.js';
-import type { ServerShare } from './server-share.js';
-import { Terms } from './terms.js';
+import { type CloseReason, IDLE, SLOW_CONSUMER } from './close.js';
+import type { TcpHandler } from './roles.js';
+import type { ListenerContext } from './server-share.js';
+import { DeliveryOptions } from './terms.js';
 
-export class SocketConnection extends ClientConnection<SocketScript> implements Connection {
+export class TcpConnection extends ClientConnection<TcpHandler> implements Connection {
   /** Bytes sent since the client was heard of. */
   unheard = 0;
-  private readonly terms = new Terms();
+  private readonly terms = new DeliveryOptions();
   /** It is being given what it missed. */
   private catchesUp = false;
   private gone = false;
@@ -28,7 +28,7 @@ export class SocketConnection extends ClientConnection<SocketScript> implements 
     id: string,
     remoteAddress: string,
     private readonly socket: Socket,
-    shared: ServerShare<SocketScript>,
+    shared: ListenerContext<TcpHandler>,
   ) {
     super(id, remoteAddress, shared);
   }
@@ -132,7 +132,7 @@ export class SocketConnection extends ClientConnection<SocketScript> implements 
   }
 
   /** Ends after what is queued; a client that is given up (slow, silent) is cut off, because it would never take the queue. */
-  end(ending: Ending): void {
+  end(ending: CloseReason): void {
     if (!this.isOpen) return;
     this.ending = ending;
     this.heard = this.shared.tick;

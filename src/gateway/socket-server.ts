@@ -1,17 +1,17 @@
 /** One `socket` server of the configuration: raw TCP or TLS on node:net, with a protocol written in Lua. */
 import { createServer, type ListenOptions, type Server, type Socket } from 'node:net';
 import type { ServerConfig } from '../config/schema.js';
-import { giveUp } from '../core/drops.js';
+import { recordDrop } from '../core/drops.js';
 import type { Cancel } from '../core/ports.js';
 import { MeshError } from '../errors.js';
-import { type Endpoint, endpointText, otherSide } from '../net/address.js';
+import { type Endpoint, endpointText, remoteEndpoint } from '../net/address.js';
 import { KEEP_ALIVE_MS, openServer } from '../net/port.js';
-import { hearProxy } from '../net/proxy-protocol.js';
-import { type PortCertificate, readCertificate, secured } from '../net/tls.js';
+import { awaitProxyHeader } from '../net/proxy-protocol.js';
+import { type PortCertificate, readCertificate, wrapTls } from '../net/tls.js';
 import { sweepIdle } from './idle.js';
-import type { SocketScript } from './roles.js';
-import { type ServerOptions, ServerShare } from './server-share.js';
-import { SocketConnection } from './socket-connection.js';
+import type { TcpHandler } from './roles.js';
+import { ListenerContext, type ServerOptions } from './server-share.js';
+import { TcpConnection } from './socket-connection.js';
 
 /** The Node.js that can share a TCP port between processes (net's `reusePort`). */
 const SHARES_SINCE = [22, 12];
@@ -22,13 +22,13 @@ const SHARED: ListenOptions & { readonly reusePort: boolean } = { reusePort: tru
 /** A client may close its half and still be answered. */
 const SETTINGS = { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS };
 
-export class SocketServer {
+export class TcpListener {
   readonly protocol = 'socket';
-  readonly connections = new Map<string, SocketConnection>();
+  readonly connections = new Map<string, TcpConnection>();
   private readonly config: ServerConfig;
   /** The real port, once open. */
   port: number;
-  private readonly shared: ServerShare<SocketScript>;
+  private readonly shared: ListenerContext<TcpHandler>;
   private readonly server: Server;
   /** For new connections; null where the server has no TLS. */
   private certificate: PortCertificate | null;
@@ -37,17 +37,17 @@ export class SocketServer {
   private readonly stopSweep: Cancel;
   private paused = false;
 
-  constructor(private readonly options: ServerOptions<SocketScript>) {
+  constructor(private readonly options: ServerOptions<TcpHandler>) {
     const { config } = options;
     this.config = config;
     this.port = config.port;
-    this.shared = new ServerShare(options, 'socket');
+    this.shared = new ListenerContext(options, 'socket');
     const { proxies } = options;
     this.certificate = readCertificate(config.tls);
     this.server = createServer(SETTINGS, (socket) => {
       const full = this.connections.size + this.early.size >= config.maxConnections;
       if (this.paused || full) return this.refuse(socket);
-      const peer = otherSide(socket);
+      const peer = remoteEndpoint(socket);
       if (proxies.trusts(peer.ip)) this.askProxy(socket, peer);
       else this.begin(socket, peer);
     });
@@ -79,20 +79,20 @@ export class SocketServer {
   /** A trusted proxy says first whom it speaks for, if it does. */
   private askProxy(socket: Socket, proxy: Endpoint): void {
     const settle = this.isEarly(socket);
-    hearProxy(
+    awaitProxyHeader(
       socket,
       (client) => {
         settle();
         this.begin(socket, client ?? proxy);
       },
-      (header) => giveUp(this.options, 'proxy_header', { address: proxy.ip, port: this.port, header }),
+      (header) => recordDrop(this.options, 'proxy_header', { address: proxy.ip, port: this.port, header }),
     );
   }
 
   /** Before TLS, where the server has it. */
   private begin(socket: Socket, client: Endpoint): void {
     if (this.certificate === null) return this.accept(socket, client);
-    const secure = secured(socket, this.certificate.context);
+    const secure = wrapTls(socket, this.certificate.context);
     const settle = this.isEarly(secure);
     secure.once('secure', () => {
       settle();
@@ -114,12 +114,13 @@ export class SocketServer {
 
   private refuse(socket: Socket): void {
     if (this.paused) this.shared.drop('no_descriptors');
-    else giveUp(this.options, 'connection_limit', { address: endpointText(otherSide(socket)), port: this.port });
+    else
+      recordDrop(this.options, 'connection_limit', { address: endpointText(remoteEndpoint(socket)), port: this.port });
     socket.destroy();
   }
 
   private accept(socket: Socket, client: Endpoint): void {
-    const connection = new SocketConnection(this.options.newClientId(), endpointText(client), socket, this.shared);
+    const connection = new TcpConnection(this.options.newClientId(), endpointText(client), socket, this.shared);
     this.connections.set(connection.id, connection);
     let failure: string | null = null;
     // 'close' follows.

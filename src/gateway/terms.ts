@@ -1,8 +1,8 @@
 /** What few clients have: channels whose messages the script words for them, and room for what they missed. */
-import { Allowance } from '../core/allowance.js';
+import { ReplayCredit } from '../core/allowance.js';
 
-export class Terms {
-  readonly missed = new Allowance();
+export class DeliveryOptions {
+  readonly missed = new ReplayCredit();
   private readonly presented = new Set<string>();
 
   /** Whether its messages of that channel are what the script makes of them. */

@@ -5,17 +5,26 @@
  * and counted. Not read, it cannot be lost.
  */
 import type { TemplatedApp, WebSocket } from 'uWebSockets.js';
-import type { ChannelView, SendOutcome, WebSocketLine } from '../core/connection.js';
+import type { ChannelView, FramedConnection, SendOutcome } from '../core/connection.js';
 import type { Message } from '../core/message.js';
-import type { Sender } from '../core/unfinished.js';
+import type { InboundSource } from '../core/unfinished.js';
 import { ChannelViews } from './channel-views.js';
 import { ClientConnection } from './client-connection.js';
-import { CUT_OFF, type Ending, endOfClose, IDLE, SLOW_CONSUMER, TOO_LARGE, TOO_MANY_PINGS, UNREAD } from './close.js';
-import { Held } from './held.js';
-import type { Source, Valve } from './intake.js';
-import type { Idiom, WebSocketScript, Wording } from './roles.js';
-import type { ServerShare } from './server-share.js';
-import { Terms } from './terms.js';
+import {
+  type CloseReason,
+  CUT_OFF,
+  endOfClose,
+  IDLE,
+  SLOW_CONSUMER,
+  TOO_LARGE,
+  TOO_MANY_PINGS,
+  UNREAD,
+} from './close.js';
+import { InboundBuffer } from './held.js';
+import type { SocketPauser, Source } from './intake.js';
+import type { Codec, MessageEncoder, WebSocketHandler } from './roles.js';
+import type { ListenerContext } from './server-share.js';
+import { DeliveryOptions } from './terms.js';
 
 /** Reading from a client stops when so many of its messages are held here. */
 const HELD_MESSAGES = 64;
@@ -39,9 +48,12 @@ export interface Attached {
   readonly connection: WebSocketConnection;
 }
 
-export class WebSocketConnection extends ClientConnection<WebSocketScript> implements WebSocketLine, Source, Sender {
+export class WebSocketConnection
+  extends ClientConnection<WebSocketHandler>
+  implements FramedConnection, Source, InboundSource
+{
   /** Null where messages go to the client as they are. */
-  idiom: Idiom | null = null;
+  idiom: Codec | null = null;
   /** Bytes sent since the client was heard of, those of wide channels not counted. */
   unheard = 0;
   /** Pings and pongs since it was first heard of after the last sweep. */
@@ -57,8 +69,8 @@ export class WebSocketConnection extends ClientConnection<WebSocketScript> imple
   wants: ((message: Message) => boolean) | undefined;
   /** Null before the handshake's end and after the close. */
   private ws: WebSocket<Attached> | null = null;
-  private terms: Terms | null = null;
-  private held: Held | null = null;
+  private terms: DeliveryOptions | null = null;
+  private held: InboundBuffer | null = null;
   /** How often it was paused and not resumed: a door and its script both may. */
   private pauses = 0;
   /** The socket is gone, and messages that came before are still to be handled. */
@@ -73,8 +85,8 @@ export class WebSocketConnection extends ClientConnection<WebSocketScript> imple
     remoteAddress: string,
     /** Owner of this connection's native topics. */
     readonly app: TemplatedApp,
-    shared: ServerShare<WebSocketScript>,
-    readonly valve: Valve,
+    shared: ListenerContext<WebSocketHandler>,
+    readonly valve: SocketPauser,
   ) {
     super(id, remoteAddress, shared);
   }
@@ -159,12 +171,12 @@ export class WebSocketConnection extends ClientConnection<WebSocketScript> imple
     if (!this.isOpen) return;
     this.unheard += data.length;
     this.queue(data, binary);
-    this.terms ??= new Terms();
+    this.terms ??= new DeliveryOptions();
     this.terms.missed.gave(data.length);
   }
 
   /** What it gets in the place of a channel's messages, or a pattern's; null: themselves. */
-  wordingOf(channel: string): Wording | null {
+  wordingOf(channel: string): MessageEncoder | null {
     return this.idiom ?? (this.presents(channel) ? this.shared.presentation : null);
   }
 
@@ -179,7 +191,7 @@ export class WebSocketConnection extends ClientConnection<WebSocketScript> imple
   }
 
   present(channel: string, yes: boolean): void {
-    if (yes) this.terms ??= new Terms();
+    if (yes) this.terms ??= new DeliveryOptions();
     this.terms?.present(channel, yes);
   }
 
@@ -249,7 +261,7 @@ export class WebSocketConnection extends ClientConnection<WebSocketScript> imple
   }
 
   /** Closes at the end of the turn; what was sent before is sent first. */
-  end(ending: Ending): void {
+  end(ending: CloseReason): void {
     if (!this.isOpen) return;
     this.ending = ending;
     // A slow consumer is found in the middle of a delivery, whose subscribers stay as they are.
@@ -257,7 +269,7 @@ export class WebSocketConnection extends ClientConnection<WebSocketScript> imple
     this.shared.turn.atEnd(() => this.finish(ending));
   }
 
-  private finish(ending: Ending): void {
+  private finish(ending: CloseReason): void {
     const { code, reason } = this.idiom === null ? ending : this.idiom.ending(ending);
     this.flush();
     // What is not read cannot be answered either: the client's own close frame, and the end of the connection, must be seen.
@@ -295,7 +307,7 @@ export class WebSocketConnection extends ClientConnection<WebSocketScript> imple
 
   private hold(data: Uint8Array, binary: boolean): void {
     const { shared } = this;
-    this.held ??= new Held();
+    this.held ??= new InboundBuffer();
     const { held } = this;
     held.push(data, binary);
     this.burst++;

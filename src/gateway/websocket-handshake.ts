@@ -50,7 +50,7 @@ export function hasUnclearLength(req: HttpRequest): boolean {
   return joined(req, 'content-length').includes(',') || !/^(chunked)?$/i.test(joined(req, 'transfer-encoding'));
 }
 
-export interface Refusal {
+export interface HttpRejection {
   readonly status: number;
   readonly body: string;
   readonly header?: readonly [string, string];
@@ -59,7 +59,7 @@ export interface Refusal {
 }
 
 /** Why a request with a Sec-WebSocket-Key does not become a WebSocket (RFC 6455, 4.2.1); null when it may. */
-export function refusalOf(req: HttpRequest, config: ServerConfig): Refusal | null {
+export function refusalOf(req: HttpRequest, config: ServerConfig): HttpRejection | null {
   const tooLarge = headRefusal(req, config);
   if (tooLarge !== null) return tooLarge;
   if (!tokens(req.getHeader('upgrade')).includes('websocket')) {
@@ -81,12 +81,12 @@ export function refusalOf(req: HttpRequest, config: ServerConfig): Refusal | nul
   return originRefusal(req, config);
 }
 
-export function headRefusal(req: HttpRequest, { maxHeaderBytes }: ServerConfig): Refusal | null {
+export function headRefusal(req: HttpRequest, { maxHeaderBytes }: ServerConfig): HttpRejection | null {
   if (headBytes(req) <= maxHeaderBytes) return null;
   return { status: 431, body: `A request may have ${maxHeaderBytes} bytes of headers.\n`, drop: 'head_too_large' };
 }
 
-export function originRefusal(req: HttpRequest, { origins }: ServerConfig): Refusal | null {
+export function originRefusal(req: HttpRequest, { origins }: ServerConfig): HttpRejection | null {
   const origin = req.getHeader('origin');
   if (origin === '' || origins.length === 0 || matchesOrigin(origins, origin)) return null;
   return {

@@ -17,20 +17,20 @@ import type { Cancel } from '../core/ports.js';
 import { endpointText } from '../net/address.js';
 import { listenOn, openPort } from '../net/port.js';
 import { readCertificate } from '../net/tls.js';
-import { DoorStreams, type Serve } from './http/door-streams.js';
+import { HttpStreamHandler, type Serve } from './http/door-streams.js';
 import type { StreamConnection } from './http/stream-connection.js';
 import { longestSilence, SWEEPS, sweepIdle } from './idle.js';
-import { Valve } from './intake.js';
-import type { HandshakeVerdict, WebSocketScript } from './roles.js';
-import { type ServerOptions, ServerShare } from './server-share.js';
+import { SocketPauser } from './intake.js';
+import type { HandshakeVerdict, WebSocketHandler } from './roles.js';
+import { ListenerContext, type ServerOptions } from './server-share.js';
 import { EVENTS_PATH } from './sse/event-request.js';
-import { EventStreams } from './sse/event-streams.js';
+import { SseHandler } from './sse/event-streams.js';
 import { uws } from './uws.js';
 import { type Attached, WebSocketConnection } from './websocket-connection.js';
 import {
   Handshake,
+  type HttpRejection,
   hasUnclearLength,
-  type Refusal,
   refusalOf,
   refuse,
   refuseAny,
@@ -57,17 +57,17 @@ interface Listening {
   readonly socket: us_listen_socket;
 }
 
-export class WebSocketServer {
+export class WebSocketListener {
   readonly protocol = 'websocket';
   readonly connections = new Map<string, WebSocketConnection>();
   /** Its clients over plain HTTP. */
-  readonly others: readonly (EventStreams | DoorStreams)[];
-  private readonly streams: EventStreams;
-  private readonly doorStreams: DoorStreams | null;
+  readonly others: readonly (SseHandler | HttpStreamHandler)[];
+  private readonly streams: SseHandler;
+  private readonly doorStreams: HttpStreamHandler | null;
   private readonly config: ServerConfig;
   /** The real port, once open. */
   port: number;
-  private readonly shared: ServerShare<WebSocketScript>;
+  private readonly shared: ListenerContext<WebSocketHandler>;
   private readonly paths: readonly string[];
   private readonly handshakes = new Set<Handshake>();
   /** The socket that is being upgraded just now. */
@@ -82,20 +82,20 @@ export class WebSocketServer {
   /** Its handlers that the library has. */
   private readonly lent: { handle: unknown }[] = [];
   private draining = false;
-  private valve: Valve | null = null;
+  private valve: SocketPauser | null = null;
 
-  constructor(private readonly options: ServerOptions<WebSocketScript>) {
+  constructor(private readonly options: ServerOptions<WebSocketHandler>) {
     const { config } = options;
     this.config = config;
     this.port = config.port;
     const path = String(config.options.find(({ name }) => name === 'path')?.value ?? '/');
     this.paths = options.script.paths?.(path) ?? [path];
-    this.shared = new ServerShare(options, 'websocket');
+    this.shared = new ListenerContext(options, 'websocket');
     this.shared.undecided = this.handshakes;
     const isClosed = (address: string): boolean => this.draining || this.isFull(address);
-    this.streams = new EventStreams(options, this.shared, isClosed);
+    this.streams = new SseHandler(options, this.shared, isClosed);
     const http = options.script.http?.(path);
-    this.doorStreams = http ? new DoorStreams(http, options, this.shared, isClosed) : null;
+    this.doorStreams = http ? new HttpStreamHandler(http, options, this.shared, isClosed) : null;
     this.others = this.doorStreams === null ? [this.streams] : [this.streams, this.doorStreams];
     this.app = this.createApp();
     this.stopSweep = sweepIdle(
@@ -193,7 +193,7 @@ export class WebSocketServer {
     if (this.isFull(address)) return refuse(res, 503, this.full.body);
     const refusal = refusalOf(req, this.config);
     if (refusal !== null) return this.turnAway(res, address, refusal);
-    this.valve ??= new Valve(res);
+    this.valve ??= new SocketPauser(res);
     const id = this.options.newClientId();
     const connection = new WebSocketConnection(id, address, app, this.shared, this.valve);
     const request = requestOf(req, address);
@@ -206,12 +206,12 @@ export class WebSocketServer {
     this.shared.tell(() => handshake.isOver || this.shared.script.handshake(connection, request, decide), 1);
   }
 
-  private turnAway(res: HttpResponse, address: string, refusal: Refusal): void {
+  private turnAway(res: HttpResponse, address: string, refusal: HttpRejection): void {
     this.shared.refused(address, refusal);
     refuse(res, refusal.status, refusal.body, refusal.header);
   }
 
-  private get full(): Refusal {
+  private get full(): HttpRejection {
     const body = `This server is full: it takes ${this.config.maxConnections} connections (maxConnections).\n`;
     return { status: 503, body, drop: 'connection_limit' };
   }

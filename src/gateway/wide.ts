@@ -8,11 +8,11 @@
  */
 import type { TemplatedApp } from 'uWebSockets.js';
 import type { Message } from '../core/message.js';
-import type { Audience, Delivered, Subscriber } from '../core/ports.js';
-import type { Deferred } from './deferred.js';
+import type { ChannelSubscribers, Delivered, Subscriber } from '../core/ports.js';
+import type { WriteBatcher } from './deferred.js';
 import { deliverEach } from './each.js';
-import type { WebSocketScript, Wording } from './roles.js';
-import type { ServerShare } from './server-share.js';
+import type { MessageEncoder, WebSocketHandler } from './roles.js';
+import type { ListenerContext } from './server-share.js';
 import { WebSocketConnection } from './websocket-connection.js';
 
 /** A socket leaves its topics with more than this part of its bound waiting, and is back below the other. */
@@ -42,8 +42,8 @@ class NativeTopic {
   constructor(
     private readonly channel: string,
     readonly app: TemplatedApp,
-    readonly wording: Wording | null,
-    private readonly shared: ServerShare<WebSocketScript>,
+    readonly wording: MessageEncoder | null,
+    private readonly shared: ListenerContext<WebSocketHandler>,
   ) {
     this.name = wording === null ? channel : `${channel} ${wording.name}`;
   }
@@ -70,14 +70,14 @@ class NativeTopic {
   }
 
   /** Returns how many sockets get the message. */
-  deliver(message: Message, turn: Deferred): number {
+  deliver(message: Message, turn: WriteBatcher): number {
     if (this.seen !== turn.number) this.look(turn.number);
     let success = this.deliverWide(message, turn);
     for (const connection of this.slow) if (connection.take(message, this.channel)) success++;
     return success;
   }
 
-  private deliverWide(message: Message, turn: Deferred): number {
+  private deliverWide(message: Message, turn: WriteBatcher): number {
     if (this.members.size === 0) return 0;
     const { shared, wording } = this;
     const sent = wording === null ? message : wording.published(message);
@@ -124,15 +124,15 @@ class NativeTopic {
 }
 
 /** What the gateway notes on a wide channel's audience. */
-export class WideChannel {
+export class TopicFanout {
   /** One per app and wording: usually one. */
   private topics: NativeTopic[] = [];
   /** Subscribers that cannot share a topic: those without a WebSocket, and those with their own view of the channel. */
   private readonly others = new Set<Subscriber>();
 
   constructor(
-    private readonly audience: Audience,
-    private readonly turn: Deferred,
+    private readonly audience: ChannelSubscribers,
+    private readonly turn: WriteBatcher,
   ) {
     for (const subscriber of audience.subscribers) this.join(subscriber);
   }

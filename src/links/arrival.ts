@@ -7,7 +7,7 @@ import { status as Status } from '@grpc/grpc-js';
 import { readBatch } from '../wire/batch.js';
 import { MalformedBatch } from '../wire/bytes.js';
 import type { LinkFrame } from '../wire/kinds.js';
-import { NameTable } from '../wire/name-table.js';
+import { ChannelInterner } from '../wire/name-table.js';
 import type { Introduction } from './dial.js';
 import {
   greetingProblem,
@@ -44,10 +44,10 @@ interface Half {
 
 const NO_PEER = refusal('does not speak as a peer does');
 
-export class Arrivals {
+export class LinkAcceptor {
   /** Control streams that have greeted and are not open yet, by the link's number. */
   private readonly halves = new Map<number, Half>();
-  private readonly names = new NameTable();
+  private readonly names = new ChannelInterner();
 
   constructor(
     private readonly self: Introduction,

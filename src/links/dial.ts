@@ -7,7 +7,7 @@ import type { LinkEnd } from '../core/ports.js';
 import { readBatch } from '../wire/batch.js';
 import { MalformedBatch } from '../wire/bytes.js';
 import type { LinkFrame } from '../wire/kinds.js';
-import { NameTable } from '../wire/name-table.js';
+import { ChannelInterner } from '../wire/name-table.js';
 import type { Certificates } from './certificates.js';
 import { DialCredentials } from './credentials.js';
 import {
@@ -49,7 +49,7 @@ const same = (bytes: Buffer) => bytes;
 export class Dial {
   private readonly credentials: DialCredentials;
   private readonly clients: Client[] = [];
-  private readonly names = new NameTable();
+  private readonly names = new ChannelInterner();
   private readonly nonce = newNonce();
   private readonly keys: Keys;
   private readonly timer: NodeJS.Timeout;

@@ -4,11 +4,11 @@
  */
 import { status as Status } from '@grpc/grpc-js';
 import type { Frame } from '../core/frames.js';
-import type { Lane as LaneName, LinkEnd, LinkId, Meter, Outflow } from '../core/ports.js';
+import type { Lane as LaneName, LinkEnd, LinkId, Meter, OutputThrottle } from '../core/ports.js';
 import { readBatch } from '../wire/batch.js';
 import { MalformedBatch } from '../wire/bytes.js';
 import type { WireFrame } from '../wire/kinds.js';
-import { NameTable } from '../wire/name-table.js';
+import { ChannelInterner } from '../wire/name-table.js';
 import type { Lane, StreamEnd } from './lane.js';
 import type { LinkLimits } from './links-options.js';
 
@@ -45,7 +45,7 @@ const PORTION = 8;
 const NOTHING: readonly WireFrame[] = [];
 
 export class Link {
-  private readonly names = new NameTable();
+  private readonly names = new ChannelInterner();
   /** Lanes on which the other side said that it closes, or whose stream has ended. */
   private readonly over = { control: false, data: false };
   private readonly streamOver = { control: false, data: false };
@@ -67,7 +67,7 @@ export class Link {
     private readonly limits: LinkLimits,
     private readonly owner: LinkOwner,
     private readonly meter: Meter,
-    private readonly outflow: Outflow,
+    private readonly outflow: OutputThrottle,
   ) {
     for (const lane of LANES) {
       lanes[lane].events = {

@@ -1,6 +1,6 @@
 /** What the links are told when they are made, their limits, and how grpc-js is set up for them. */
 import type { ChannelOptions } from '@grpc/grpc-js';
-import type { Outflow } from '../core/ports.js';
+import type { OutputThrottle } from '../core/ports.js';
 
 /** PEM files of mutual TLS. All three, or all empty. */
 export interface TlsFiles {
@@ -52,7 +52,7 @@ export interface LinksOptions {
   readonly tls: TlsFiles;
   readonly limits?: Partial<LinkLimits>;
   /** Messages of peers wait for it; without one they never do. */
-  readonly outflow?: Outflow;
+  readonly outflow?: OutputThrottle;
 }
 
 /** What a batch's frames cost beside themselves, so that the largest frame still fits gRPC's bound. */

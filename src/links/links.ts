@@ -7,7 +7,7 @@ import type { Frame } from '../core/frames.js';
 import type { Lane as LaneName, LinkEvents, LinkId, Links, Log, Meter } from '../core/ports.js';
 import { ENDLESS } from '../core/ports.js';
 import { prepareCodecs } from '../wire/kinds.js';
-import { Arrivals } from './arrival.js';
+import { LinkAcceptor } from './arrival.js';
 import { type Certificates, loadCertificates } from './certificates.js';
 import { Dial, type Introduction } from './dial.js';
 import { deriveKeys, type Keys } from './keys.js';
@@ -15,7 +15,7 @@ import { type Carrier, type Lanes, Link, type LinkOwner } from './link.js';
 import { DEFAULT_LIMITS, type LinkLimits, type LinksOptions } from './links-options.js';
 import { PeerListener } from './peer-listener.js';
 
-export class GrpcLinks implements Links {
+export class GrpcTransport implements Links {
   private readonly links = new Map<LinkId, Link | Dial>();
   private readonly limits: LinkLimits;
   private readonly certificates: Certificates | null;
@@ -43,7 +43,7 @@ export class GrpcLinks implements Links {
     this.limits = { ...DEFAULT_LIMITS, ...options.limits };
     this.certificates = loadCertificates(options.tls, log);
     this.self = { clusterName: options.clusterName, nodeId: options.nodeId, keys };
-    const arrivals = new Arrivals(this.self, this.limits, {
+    const arrivals = new LinkAcceptor(this.self, this.limits, {
       opened: (peer, lanes, remotes) => this.arrived(peer, lanes, remotes),
       denied: (remote, peer, why) => this.denied({ remote, peer, why }),
     });
@@ -205,7 +205,7 @@ export class GrpcLinks implements Links {
 const SHORT_SECRET = 16;
 
 /** Awaits peers and is ready to dial. Give it the mesh with `attach`. */
-export async function createLinks(options: LinksOptions, log: Log, meter: Meter): Promise<GrpcLinks> {
+export async function createLinks(options: LinksOptions, log: Log, meter: Meter): Promise<GrpcTransport> {
   const { clusterName, secret, previousSecret } = options;
   if (secret !== '' && secret.length < SHORT_SECRET) {
     log.warn(
@@ -216,7 +216,7 @@ export async function createLinks(options: LinksOptions, log: Log, meter: Meter)
     );
   }
   prepareCodecs();
-  const links = new GrpcLinks(options, await deriveKeys(clusterName, secret, previousSecret), log, meter);
+  const links = new GrpcTransport(options, await deriveKeys(clusterName, secret, previousSecret), log, meter);
   await links.listen();
   return links;
 }

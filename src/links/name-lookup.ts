@@ -4,7 +4,7 @@
  */
 import { lookup } from 'node:dns/promises';
 import { isIP, isIPv6 } from 'node:net';
-import type { Names, Resolution } from '../core/ports.js';
+import type { Resolution, Resolver } from '../core/ports.js';
 import { ownAddresses } from '../net/port.js';
 
 /** All addresses of a name; rejects when it has none. */
@@ -16,7 +16,7 @@ const systemLookup: Lookup = async (name) => (await lookup(name, { all: true }))
 const AT_ONCE = 2;
 
 /** `canDial`: whether this host has a way to addresses of that family, or to itself. */
-export function createNames(find = systemLookup, canDial = (address: string) => hasFamilyOf(address)): Names {
+export function createResolver(find = systemLookup, canDial = (address: string) => hasFamilyOf(address)): Resolver {
   const waiting: (() => void)[] = [];
   let underWay = 0;
   const begin = (): void => {

@@ -4,7 +4,7 @@
  * peer of another one out, and in front of a peer at the same address stand only those that came within moments.
  */
 import { isIPv6, type Socket } from 'node:net';
-import { giveUp } from '../core/drops.js';
+import { recordDrop } from '../core/drops.js';
 import type { Log, Meter } from '../core/ports.js';
 import type { LinkLimits } from './links-options.js';
 
@@ -19,7 +19,7 @@ interface Opening {
   readonly watch: NodeJS.Timeout;
 }
 
-export class Openings {
+export class HandshakeLimiter {
   /** By remote address and port, oldest first. */
   private readonly openings = new Map<string, Opening>();
 
@@ -75,7 +75,7 @@ export class Openings {
       if (socket.bytesRead > OPENING_BYTES) why = `${socket.bytesRead} bytes without being authenticated`;
       else if (performance.now() >= until) why = `not authenticated within ${openMs} ms`;
       if (why === null) return;
-      giveUp(this, 'peer_silent', { address: remote, why });
+      recordDrop(this, 'peer_silent', { address: remote, why });
       socket.destroy();
     };
     return setInterval(look, Math.min(LOOK_MS, openMs));

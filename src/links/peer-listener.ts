@@ -13,7 +13,7 @@ import type { Certificates } from './certificates.js';
 import { PATHS } from './dial.js';
 import type { GrpcStream } from './lane.js';
 import { grpcOptions, type LinkLimits, type LinksOptions } from './links-options.js';
-import { Openings } from './openings.js';
+import { HandshakeLimiter } from './openings.js';
 
 type PeerCall = ServerDuplexStream<Buffer, Buffer>;
 
@@ -35,7 +35,7 @@ export class PeerListener {
   private readonly server: Server;
   private readonly injector: ConnectionInjector;
   private readonly sockets = new Map<string, Socket>();
-  private readonly openings: Openings;
+  private readonly openings: HandshakeLimiter;
   /** Connections whose certificate is not of our authority, and why not. They are told so, and nothing they say is read. */
   private readonly uncertified = new Map<string, string>();
   private readonly accept: NetServer | TlsServer;
@@ -52,7 +52,7 @@ export class PeerListener {
       const remote = call.getPeer();
       events.called(lane, call as unknown as GrpcStream, remote, this.uncertified.get(remote) ?? null);
     };
-    this.openings = new Openings(limits, log, meter);
+    this.openings = new HandshakeLimiter(limits, log, meter);
     this.server = new Server(grpcOptions(limits, limits.windowBytes));
     this.server.addService(
       {

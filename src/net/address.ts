@@ -10,7 +10,7 @@ export interface Endpoint {
 }
 
 /** The other side of a socket; "unknown" where it has gone. */
-export function otherSide({
+export function remoteEndpoint({
   remoteAddress,
   remotePort,
 }: Partial<Pick<Socket, 'remoteAddress' | 'remotePort'>>): Endpoint {

@@ -22,7 +22,7 @@ const WAIT_MS = 3000;
  * behind the header; `client` is null where the proxy speaks for itself, or says nothing. A connection that ends before is nobody's;
  * one with a broken header is cut, and `broken` told why.
  */
-export function hearProxy(
+export function awaitProxyHeader(
   socket: Socket,
   done: (client: Endpoint | null) => void,
   broken: (why: string) => void,

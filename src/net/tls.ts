@@ -15,7 +15,7 @@ const WHY = 'This port speaks TLS: ask it by https.\n';
 const NO_TLS = `HTTP/1.1 400 Bad Request\r\nconnection: close\r\ncontent-type: text/plain\r\ncontent-length: ${WHY.length}\r\n\r\n${WHY}`;
 
 /** It emits 'secure' when TLS is agreed. `protocols`: what may be agreed on (ALPN). */
-export function secured(raw: Socket, secureContext: SecureContext, protocols?: readonly string[]): TLSSocket {
+export function wrapTls(raw: Socket, secureContext: SecureContext, protocols?: readonly string[]): TLSSocket {
   // One that fails its handshake ends like any other that says nothing useful.
   raw.on('error', () => undefined);
   const options = { isServer: true, secureContext, ALPNProtocols: protocols, allowHalfOpen: true };

@@ -1,12 +1,12 @@
 /** What the API may do: the Backplane role, made of the mesh and of what is asked of all nodes (reports.ts). */
 import type { Backplane, Reports } from '../api/roles.js';
 import type { Mesh } from '../core/mesh/mesh.js';
-import type { Reach } from './reach.js';
+import type { ClientRouter } from './reach.js';
 
 /** What others offer as it is. */
 type Given = Reports & Pick<Backplane, 'log' | 'meter' | 'version' | 'notReadyReasons' | 'metrics'>;
 
-export function createBackplane(mesh: Mesh, reach: Reach, given: Given): Backplane {
+export function createBackplane(mesh: Mesh, reach: ClientRouter, given: Given): Backplane {
   return {
     ...given,
     nodeId: mesh.nodeId,

@@ -12,61 +12,61 @@ import type { Config } from '../config/schema.js';
 import { consoleAsset } from '../console/page.js';
 import { Mesh } from '../core/mesh/mesh.js';
 import type { Clock } from '../core/ports.js';
-import { Unfinished } from '../core/unfinished.js';
+import { InboundBudget } from '../core/unfinished.js';
 import { createDiscovery } from '../doors/connmix/discovery.js';
 import { createGateway, type Gateway } from '../gateway/gateway.js';
-import { createLinks, type GrpcLinks } from '../links/links.js';
-import { createNames } from '../links/name-lookup.js';
+import { createLinks, type GrpcTransport } from '../links/links.js';
+import { createResolver } from '../links/name-lookup.js';
 import { createClock, createRandom } from '../ops/clock.js';
 import { createLog, type NodeLog } from '../ops/log.js';
 import { createMetrics, type Metrics } from '../ops/prometheus.js';
 import { version } from '../ops/version.js';
-import { regularly } from '../regularly.js';
+import { setSharedInterval } from '../regularly.js';
 import type { Script } from '../scripting/script.js';
 import { advertised, hasMoved, isHidden, lacksIPv6, reachable } from './advertise.js';
 import { createBackplane } from './backplane.js';
 import { createApiDoors, createHttpDoors } from './doors/doors.js';
-import { keepFigures, type OwnFigures, tellStalled } from './figures.js';
+import { collectStats, logStall, type OwnFigures } from './figures.js';
 import { guardImplicitListener } from './implicit-listener.js';
 import { createLocalConnections } from './local-connections.js';
-import { ofMachine } from './machine.js';
-import { type MemoryBounds, memoryBounds, memoryFor } from './memory.js';
+import { aggregateWorkers } from './machine.js';
+import { type MemoryLimits, memoryBounds, memoryFor } from './memory.js';
 import { meshSettings } from './mesh-settings.js';
 import { createPortOpener, type PortOpener } from './optional-ports.js';
-import { Reach } from './reach.js';
+import { ClientRouter } from './reach.js';
 import type { SelfReport } from './reports/node-list.js';
-import { Events } from './reports/recent-events.js';
+import { EventLog } from './reports/recent-events.js';
 import { createReports } from './reports/reports.js';
 import type { NodeOptions } from './running-node.js';
 import { createScriptHost, subscribeClient } from './script-host.js';
 import { loadScripts } from './scripts.js';
-import { Certificates } from './shown-certificates.js';
-import { createSubscribing, type Subscribing } from './subscribing.js';
-import type { Takedown } from './takedown.js';
+import { CertificateMonitor } from './shown-certificates.js';
+import { createSubscribing, type SubscriptionDispatch } from './subscribing.js';
+import type { CleanupStack } from './takedown.js';
 import { traced, tracedScripts } from './traced.js';
 
 /** The mesh and what carries it. */
 interface MeshParts {
   readonly config: Config;
   readonly log: NodeLog;
-  readonly events: Events;
+  readonly events: EventLog;
   readonly metrics: Metrics;
   readonly clock: Clock;
-  readonly unfinished: Unfinished;
-  readonly bounds: MemoryBounds;
-  readonly links: GrpcLinks;
+  readonly unfinished: InboundBudget;
+  readonly bounds: MemoryLimits;
+  readonly links: GrpcTransport;
   readonly gateway: Gateway;
   readonly mesh: Mesh;
 }
 
 export interface NodeParts extends MeshParts {
-  readonly reach: Reach;
+  readonly reach: ClientRouter;
   /** In the order of `servers` in the configuration. */
   readonly scripts: readonly Script[];
   /** Why the implicit Centrifugo listener must stay closed, or null. The answer changes when a script is reloaded. */
   readonly implicitBypass: (index: number) => string | null;
   readonly figures: OwnFigures;
-  readonly certificates: Certificates;
+  readonly certificates: CertificateMonitor;
   readonly api: Api;
   readonly openPort: PortOpener;
   readonly state: NodeState;
@@ -82,12 +82,12 @@ export interface NodeState {
   leaving: boolean;
 }
 
-export async function build(loaded: Loaded, options: NodeOptions, takedown: Takedown): Promise<NodeParts> {
+export async function build(loaded: Loaded, options: NodeOptions, takedown: CleanupStack): Promise<NodeParts> {
   const meshParts = await buildMesh(loaded.config, options, takedown);
   const { config, mesh, gateway, clock, metrics, events, log, unfinished, bounds } = meshParts;
   const connection = gateway.connection.bind(gateway);
   const subscribing = createSubscribing(mesh);
-  const reach = new Reach(mesh, createLocalConnections({ mesh: subscribing, connection }));
+  const reach = new ClientRouter(mesh, createLocalConnections({ mesh: subscribing, connection }));
   const queue = new Queue(mesh.nodeId, config.lua.queue, clock, { log, meter: metrics });
   const toMesh = mesh.publish.bind(mesh);
   const host = createScriptHost(mesh, subscribing, reach, {
@@ -99,16 +99,16 @@ export async function build(loaded: Loaded, options: NodeOptions, takedown: Take
     queuePush: queue.push.bind(queue),
   });
   const scripts = await loadScripts(config, loaded.folder, host, takedown);
-  const figures = keepFigures(metrics, bounds, (worst) => {
+  const figures = collectStats(metrics, bounds, (worst) => {
     mesh.loopDelay(worst.lateMs);
-    tellStalled(worst, log);
+    logStall(worst, log);
     events.lookAtDrops(metrics.sums('drops_total'), log);
   });
   takedown.add(figures.stop);
-  const certificates = new Certificates(config);
+  const certificates = new CertificateMonitor(config);
   metrics.gauge('certificate_ends_seconds', () => certificates.ends());
   certificates.tellEnds(log);
-  takedown.add(regularly(A_DAY_MS, () => certificates.tellEnds(log)));
+  takedown.add(setSharedInterval(A_DAY_MS, () => certificates.tellEnds(log)));
   const implicitBypass = guardImplicitListener(loaded, scripts);
   const parts = {
     ...meshParts,
@@ -137,17 +137,17 @@ function tellLeft(queue: Queue, log: NodeLog): void {
     log.warn('values of the queue are lost with this node: nobody took them', { topics });
 }
 
-async function buildMesh(config: Config, options: NodeOptions, takedown: Takedown): Promise<MeshParts> {
+async function buildMesh(config: Config, options: NodeOptions, takedown: CleanupStack): Promise<MeshParts> {
   const { cluster } = config;
   const nodeId = config.node.id || defaultName(cluster.port);
   const metrics = createMetrics();
   takedown.add(metrics.loop.stop);
-  const events = new Events(config.logging.events, options.onEvent);
+  const events = new EventLog(config.logging.events, options.onEvent);
   const log = events.keepOf(options.log ?? createLog(config.logging, { node: nodeId }, metrics));
   const clock = createClock();
   const random = createRandom();
   const bounds = memoryBounds(config, memoryFor(options.processes ?? 1));
-  const unfinished = new Unfinished(bounds.waitingBytes, { log, meter: metrics });
+  const unfinished = new InboundBudget(bounds.waitingBytes, { log, meter: metrics });
   const gateway = createGateway({
     clock,
     random,
@@ -180,7 +180,7 @@ async function buildMesh(config: Config, options: NodeOptions, takedown: Takedow
   takedown.add(tellMove(cluster, address, log));
   if (lacksIPv6([config.api.bind, ...config.servers.map(({ bind }) => bind)]))
     log.warn('this host has IPv6 only, and nobody reaches ports that are bound to 0.0.0.0: set servers.0.bind to ::');
-  const names = options.names ?? createNames();
+  const names = options.names ?? createResolver();
   const mesh: Mesh = new Mesh(
     { node: { nodeId, address, api: '', version }, ...meshSettings(config, bounds) },
     { clock, random, links, names, sockets: gateway.sockets, log, meter: metrics },
@@ -193,7 +193,7 @@ async function buildMesh(config: Config, options: NodeOptions, takedown: Takedow
 /** Once, until the machine has that address again. Returns how to end it. */
 function tellMove(cluster: Config['cluster'], address: string, log: NodeLog): () => void {
   let isTold = false;
-  return regularly(ADDRESS_WATCH_MS, () => {
+  return setSharedInterval(ADDRESS_WATCH_MS, () => {
     const isMoved = hasMoved(cluster, address);
     if (isMoved && !isTold)
       log.warn('this machine has another address now, and others are told the one before: restart this node', {
@@ -211,7 +211,7 @@ function defaultName(port: number): string {
 
 function buildApi(
   parts: Omit<NodeParts, 'api' | 'openPort'>,
-  subscribing: Subscribing,
+  subscribing: SubscriptionDispatch,
   queue: Queue,
   { share, siblings }: NodeOptions,
 ): Promise<Api> {
@@ -234,7 +234,7 @@ function buildApi(
   }
   const given = { log, meter, version, notReadyReasons: reasons, metrics: () => meter.text() };
   const backplane = createBackplane(mesh, reach, { ...createReports(parts, queue, self), ...given });
-  const shared = siblings === undefined ? backplane : ofMachine(backplane, siblings);
+  const shared = siblings === undefined ? backplane : aggregateWorkers(backplane, siblings);
   return createApi({
     api: config.api,
     access: config.access,

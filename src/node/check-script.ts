@@ -10,7 +10,7 @@ import type { ScriptHost } from '../scripting/roles.js';
 import { createScript } from '../scripting/script.js';
 import { ScriptFiles } from '../scripting/script-files.js';
 import { usedNames } from '../scripting/used-names.js';
-import { shipped } from '../shipped.js';
+import { packagePath } from '../shipped.js';
 import { entryFile } from './scripts.js';
 
 export interface ScriptCheck {
@@ -71,7 +71,7 @@ async function problemOf(
 
 async function missingIn(lua: LuaConfig, server: ServerConfig, entry: string): Promise<string[]> {
   // Any script finds the same names: one that is known to load tells which.
-  const known = shipped(`lua/entry.${server.protocol}.lua`);
+  const known = packagePath(`lua/entry.${server.protocol}.lua`);
   const script = await createScript({ ...lua, ...server, options: [], reloadSeconds: 0, entry: known }, NOWHERE);
   try {
     const used = textsOf(entry).map(({ name, text }) => ({ name, ...usedNames(text) }));

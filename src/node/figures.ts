@@ -1,10 +1,10 @@
 /** A node's own numbers, as the others and people are told them: sums since it started, so that whoever reads twice has rates. */
-import type { Figures } from '../api/roles.js';
+import type { NodeStats } from '../api/roles.js';
 import type { CounterName } from '../core/metrics.js';
 import type { Log } from '../core/ports.js';
 import type { Delay } from '../ops/loop.js';
 import type { Metrics } from '../ops/prometheus.js';
-import { regularly } from '../regularly.js';
+import { setSharedInterval } from '../regularly.js';
 
 /** How often the event loop's worst delay is looked at. */
 const LOOP_WATCH_MS = 1000;
@@ -13,15 +13,15 @@ const LOOP_WATCH_MS = 1000;
 const STALLED_MS = 1000;
 
 export interface OwnFigures {
-  read(): Figures;
+  read(): NodeStats;
   stop(): void;
 }
 
 /** `late` is told how late the event loop was, every second. */
-export function keepFigures(metrics: Metrics, bounds: Figures['bounds'], late: (worst: Delay) => void): OwnFigures {
+export function collectStats(metrics: Metrics, bounds: NodeStats['bounds'], late: (worst: Delay) => void): OwnFigures {
   const began = performance.now();
   let loopDelayMs = 0;
-  const stop = regularly(LOOP_WATCH_MS, () => {
+  const stop = setSharedInterval(LOOP_WATCH_MS, () => {
     const worst = metrics.loop.takeWorst();
     loopDelayMs = worst.lateMs;
     late(worst);
@@ -47,7 +47,7 @@ export function keepFigures(metrics: Metrics, bounds: Figures['bounds'], late: (
 }
 
 /** The others can only say that this node did not answer. Why it did not, nobody else knows. */
-export function tellStalled({ lateMs, cpuMs }: Delay, log: Pick<Log, 'warn'>): void {
+export function logStall({ lateMs, cpuMs }: Delay, log: Pick<Log, 'warn'>): void {
   if (lateMs < STALLED_MS) return;
   const why =
     cpuMs > lateMs / 2

@@ -1,7 +1,7 @@
 /** Connects the gauges of /metrics to the parts that know their values. */
 import type { NodeParts } from './build.js';
 
-export function showGauges({ metrics, mesh, gateway, scripts, api }: NodeParts): void {
+export function registerGauges({ metrics, mesh, gateway, scripts, api }: NodeParts): void {
   metrics.gauge('connections', () => gateway.counts());
   metrics.gauge('subscriptions', () => mesh.counts().subscriptions);
   metrics.gauge('channels', () => mesh.counts().channels);

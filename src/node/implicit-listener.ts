@@ -8,7 +8,7 @@ import { type ScriptUsage, withoutComments } from '../access/enforcement.js';
 import { KEY_OPTIONS } from '../access/listener-options.js';
 import type { Loaded } from '../config/load.js';
 import type { Script } from '../scripting/script.js';
-import { shipped } from '../shipped.js';
+import { packagePath } from '../shipped.js';
 
 /**
  * Fingerprints of the scripts as they are released. Comparing with the installed files would not work, because users edit those in
@@ -42,7 +42,7 @@ export function guardImplicitListener(
   if (isConfigured || scripts.length <= IMPLICIT_INDEX) return () => null;
   const [main, implicit] = scripts;
   const [entry] = implicit.access.usage.sources.values();
-  const bundled = fingerprint(readFileSync(shipped('lua/entry.centrifuge.lua'), 'utf8'));
+  const bundled = fingerprint(readFileSync(packagePath('lua/entry.centrifuge.lua'), 'utf8'));
   // A user who wrote a script for this listener has decided who may use it.
   if (fingerprint(entry) !== bundled && !RELEASED_SCRIPTS.has(fingerprint(entry))) return () => null;
 

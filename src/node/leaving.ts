@@ -19,11 +19,11 @@ export async function leave(parts: NodeParts): Promise<void> {
   });
   // Its name was taken: its clients hear nothing any more, and the mesh needs no goodbye.
   const isOver = mesh.phase === 'left';
-  if (state.open && !isOver) await goOn(() => config.acceptWhileDrainingSeconds);
+  if (state.open && !isOver) await waitUntil(() => config.acceptWhileDrainingSeconds);
   api.drain();
   const closeClients = async (seconds: number): Promise<void> => {
     await gateway.drain(seconds, api.stopDoors());
-    await farewells(parts);
+    await waitForCloseCallbacks(parts);
   };
   if (isOver) await closeClients(0);
   else
@@ -33,9 +33,9 @@ export async function leave(parts: NodeParts): Promise<void> {
 }
 
 /** The clients are gone; what their scripts still have to say about it, to Redis, a back end or the mesh, takes its time. */
-async function farewells({ config, log, scripts }: NodeParts): Promise<void> {
+async function waitForCloseCallbacks({ config, log, scripts }: NodeParts): Promise<void> {
   const left = () => scripts.reduce((sum, script) => sum + script.stats().connections, 0);
-  await goOn(
+  await waitUntil(
     () => config.lua.farewellSeconds,
     () => left() === 0,
   );
@@ -44,7 +44,7 @@ async function farewells({ config, log, scripts }: NodeParts): Promise<void> {
 }
 
 /** Until so many seconds are over, as they are set meanwhile, or there is nothing more to wait for. */
-function goOn(seconds: () => number, isOver = () => false): Promise<void> {
+function waitUntil(seconds: () => number, isOver = () => false): Promise<void> {
   const begun = performance.now();
   return new Promise((resolve) => {
     const look = () => {

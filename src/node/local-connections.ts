@@ -2,9 +2,9 @@
 import type { ConnectionCall } from '../api/roles.js';
 import type { Connection, SendOutcome } from '../core/connection.js';
 import type { CallOutcome } from '../core/message.js';
-import { CHANNELS, PATTERNS, type Subscribable, WHY_NOT_SUBSCRIBED } from '../core/subscribable.js';
+import { CHANNELS, PATTERNS, SUBSCRIBE_ERRORS, type SubscriptionKind } from '../core/subscribable.js';
 import type { LocalConnections } from './reach.js';
-import type { Subscribing } from './subscribing.js';
+import type { SubscriptionDispatch } from './subscribing.js';
 
 const WHY_NOT: Readonly<Record<Exclude<SendOutcome, 'sent'>, string>> = {
   dropped: 'it is over its outbound bound and the message was dropped',
@@ -16,7 +16,7 @@ const WHY_NOT: Readonly<Record<Exclude<SendOutcome, 'sent'>, string>> = {
 const OK: CallOutcome = { ok: true };
 
 export interface LocalParts {
-  readonly mesh: Subscribing;
+  readonly mesh: SubscriptionDispatch;
   connection(clientId: string): Connection | undefined;
 }
 
@@ -46,7 +46,7 @@ type Call = (
   done: (outcome: CallOutcome) => void,
 ) => void;
 
-function subscribe(what: Subscribable): Call {
+function subscribe(what: SubscriptionKind): Call {
   return (connection, texts, { mesh }, done) => {
     const problem = texts.map(what.problem).find((text) => text !== null);
     if (problem) return done({ ok: false, reason: 'invalid', text: problem });
@@ -55,7 +55,7 @@ function subscribe(what: Subscribable): Call {
     if (open === 0) return done({ ok: false, reason: 'invalid', text: `no ${what.kind} was named` });
     for (const text of texts as readonly string[]) {
       mesh.subscribe(connection, what.name(text), (outcome) => {
-        if (!outcome.ok) failed ??= `${text}: ${WHY_NOT_SUBSCRIBED[outcome.reason]}`;
+        if (!outcome.ok) failed ??= `${text}: ${SUBSCRIBE_ERRORS[outcome.reason]}`;
         open -= 1;
         if (open === 0) done(failed === null ? OK : { ok: false, reason: 'refused', text: failed });
       });
@@ -63,7 +63,7 @@ function subscribe(what: Subscribable): Call {
   };
 }
 
-function unsubscribe({ kind, name }: Subscribable): Call {
+function unsubscribe({ kind, name }: SubscriptionKind): Call {
   return (connection, texts, { mesh }, done) => {
     if (texts.length === 0) mesh.unsubscribeAll(connection, kind);
     for (const text of texts) mesh.unsubscribe(connection, name(String(text)));

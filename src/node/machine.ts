@@ -4,10 +4,10 @@
  */
 import type { Backplane, ChannelReport, NodeReport } from '../api/roles.js';
 import { mergeMetrics } from '../ops/merge.js';
-import type { Sibling, Siblings } from './siblings.js';
+import type { Sibling, WorkerGroup } from './siblings.js';
 
 /** A backplane of the machine, made of this node's own. */
-export function ofMachine(own: Backplane, siblings: Siblings): Backplane {
+export function aggregateWorkers(own: Backplane, siblings: WorkerGroup): Backplane {
   const nodes = (gone: boolean) => new Promise<readonly NodeReport[]>((resolve) => own.nodes(gone, resolve));
   const channel = (name: string) => new Promise<ChannelReport>((resolve) => own.channel(name, resolve));
   siblings.onAsked('metrics', () => own.metrics());

@@ -5,13 +5,13 @@ import type { Config } from '../config/schema.js';
 
 const MOST_HISTORY_BYTES = 268_435_456;
 
-export interface MemoryBounds {
+export interface MemoryLimits {
   readonly historyBytes: number;
   readonly waitingBytes: number;
 }
 
 /** `memory`: what the process may use. A quarter each for what the mesh keeps and for what its clients do not take. */
-export function memoryBounds(config: Config, memory: number): MemoryBounds {
+export function memoryBounds(config: Config, memory: number): MemoryLimits {
   const quarter = Math.floor(memory / 4);
   return {
     historyBytes: config.historyBytes || Math.min(quarter, MOST_HISTORY_BYTES),

@@ -1,11 +1,11 @@
 /** The settings of the mesh, by the core's names. Both say their defaults, and test/config/live.test.ts compares them. */
 import type { Config } from '../config/schema.js';
 import type { MeshOptions } from '../core/mesh-options.js';
-import { type MemoryBounds, subscriptionBytes } from './memory.js';
+import { type MemoryLimits, subscriptionBytes } from './memory.js';
 
 export function meshSettings(
   config: Config,
-  { historyBytes }: Pick<MemoryBounds, 'historyBytes'>,
+  { historyBytes }: Pick<MemoryLimits, 'historyBytes'>,
 ): Omit<MeshOptions, 'node'> {
   const { profile, ring, queueBytes, queueFrames, maxPatterns, beginAlone } = config.cluster;
   return {

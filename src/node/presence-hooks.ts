@@ -1,12 +1,15 @@
 /** Who hears outside the mesh that somebody came to a channel or went: the first script that has `on_presence`, and all webhooks. */
-import { parseExact } from '../core/exact-json.js';
+import { parseBigIntJson } from '../core/exact-json.js';
 import { infoOf, type PresenceEvent } from '../core/presence/entry.js';
-import type { Outside } from '../core/presence/herald.js';
+import type { PresenceSink } from '../core/presence/herald.js';
 import type { NodeParts } from './build.js';
-import type { Takedown } from './takedown.js';
+import type { CleanupStack } from './takedown.js';
 import { Webhook } from './webhook.js';
 
-export function tellPresence({ config, scripts, log, metrics, mesh }: NodeParts, takedown: Takedown): Outside {
+export function createPresenceSink(
+  { config, scripts, log, metrics, mesh }: NodeParts,
+  takedown: CleanupStack,
+): PresenceSink {
   const webhooks = config.presence.webhooks.map((one) => new Webhook(one, mesh.nodeId, log, metrics));
   for (const webhook of webhooks) takedown.add(() => webhook.stop());
   const listening = () => scripts.find((one) => one.loaded && one.defines('on_presence'));
@@ -30,5 +33,5 @@ export function tellPresence({ config, scripts, log, metrics, mesh }: NodeParts,
 }
 
 function shownAs(event: PresenceEvent): Omit<PresenceEvent, 'info'> & { readonly info: unknown } {
-  return { ...event, info: infoOf(event.info, parseExact) };
+  return { ...event, info: infoOf(event.info, parseBigIntJson) };
 }

@@ -21,7 +21,7 @@ const decoder = new TextDecoder();
 /** Bytes before the payload of a `send` question: flags, length of the id. */
 const SEND_HEAD = 2;
 
-export class Reach {
+export class ClientRouter {
   constructor(
     private readonly mesh: Pick<Mesh, 'boot' | 'ask' | 'answer'>,
     private readonly local: LocalConnections,

@@ -1,5 +1,5 @@
 /** What a running node does when its configuration has changed. */
-import { differences, restartNeeds, takeLive } from '../config/live.js';
+import { applyReloadable, differences, settingsNeedingRestart } from '../config/live.js';
 import type { Config } from '../config/schema.js';
 import { reloadAccess } from './access-reload.js';
 import type { NodeParts } from './build.js';
@@ -8,11 +8,11 @@ import type { NodeParts } from './build.js';
  * Takes over what the schema calls live; the log names what needs a restart. Some parts are told here. The others read the running
  * configuration when it matters: how long to drain, the passwords of Redis servers.
  */
-export function takeOver(parts: NodeParts, requested: Config): void {
+export function applyConfig(parts: NodeParts, requested: Config): void {
   const { config, log, api, gateway, links, certificates } = parts;
   const before = structuredClone(config);
   const after = reloadAccess(parts, requested) ? requested : { ...requested, clients: config.clients };
-  for (const { path, text } of takeLive(config, after))
+  for (const { path, text } of applyReloadable(config, after))
     log.error('a changed setting is not taken over', { event: 'settings_refused', setting: path, reason: text });
   log.change(config.logging);
   api.reloadAccess(config.access);
@@ -24,7 +24,7 @@ export function takeOver(parts: NodeParts, requested: Config): void {
   links.reloadCertificates();
   void links.changeSecret(config.cluster.secret, config.cluster.previousSecret);
   const changed = differences(before, config);
-  const waits = restartNeeds(config, after);
+  const waits = settingsNeedingRestart(config, after);
   // Somebody has to restart the node for what waits, so it is a warning.
   log[waits.length > 0 ? 'warn' : 'info']('configuration taken over', {
     event: 'settings_changed',

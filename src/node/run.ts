@@ -2,31 +2,31 @@
  * A node's life after it was built: joins the mesh, opens the clients' ports once it is ready, and closes when it is told to or when
  * its name was taken.
  */
-import { presentOn } from '../core/presence-name.js';
+import { channelOfPresenceStream } from '../core/presence-name.js';
 import { MeshError } from '../errors.js';
 import { reachable } from './advertise.js';
 import type { NodeParts } from './build.js';
 import { guardDescriptors } from './descriptor-guard.js';
 import type { ClientDoorParts } from './doors/door-parts.js';
 import { listenForClients } from './doors/doors.js';
-import { showGauges } from './gauges.js';
+import { registerGauges } from './gauges.js';
 import { leave } from './leaving.js';
 import { logListeners, type OpenListener } from './listener-log.js';
-import { tellPresence } from './presence-hooks.js';
-import { takeOver } from './reload.js';
+import { createPresenceSink } from './presence-hooks.js';
+import { applyConfig } from './reload.js';
 import { type Addresses, type RunningNode, StartError } from './running-node.js';
-import type { Takedown } from './takedown.js';
+import type { CleanupStack } from './takedown.js';
 
 /** Begins to join, and gives the node's owner what to hold it by. */
-export function run(parts: NodeParts, takedown: Takedown): RunningNode {
+export function run(parts: NodeParts, takedown: CleanupStack): RunningNode {
   const { config, log, mesh, gateway, scripts, reach } = parts;
-  showGauges(parts);
+  registerGauges(parts);
   takedown.add(guardDescriptors(parts));
   takedown.add(() => gateway.close());
-  mesh.onPresence(tellPresence(parts, takedown));
+  mesh.onPresence(createPresenceSink(parts, takedown));
   mesh.onGap((channel, peer) => {
     // Who follows the presence of a channel sees to that itself.
-    if (channel !== null && presentOn(channel) !== null) return;
+    if (channel !== null && channelOfPresenceStream(channel) !== null) return;
     // Without a peer it is the history that does not reach back far enough; other gaps in a history are filled.
     const inHistory = channel !== null && peer === '';
     const isFinal = inHistory || (channel !== null && !mesh.hasHistory(channel));
@@ -66,7 +66,7 @@ export function run(parts: NodeParts, takedown: Takedown): RunningNode {
   // Whoever waits for `ready` sees its failure; nobody need wait.
   ready.catch(() => undefined);
 
-  const reload: RunningNode['reload'] = (changed) => takeOver(parts, changed.config);
+  const reload: RunningNode['reload'] = (changed) => applyConfig(parts, changed.config);
   return { log, mesh, reach, addresses: addressesOf(parts, clients), ready, closed, reload, close };
 }
 

@@ -2,10 +2,10 @@
 import type { Loaded } from '../config/load.js';
 import type { EventName } from '../core/events.js';
 import type { Mesh } from '../core/mesh/mesh.js';
-import type { Names } from '../core/ports.js';
+import type { Resolver } from '../core/ports.js';
 import type { NodeLog } from '../ops/log.js';
-import type { Reach } from './reach.js';
-import type { Siblings } from './siblings.js';
+import type { ClientRouter } from './reach.js';
+import type { WorkerGroup } from './siblings.js';
 
 /** Without an API, its addresses are empty. */
 export interface Addresses {
@@ -29,7 +29,7 @@ export interface NodeEvent {
 export interface RunningNode {
   readonly log: NodeLog;
   readonly mesh: Mesh;
-  readonly reach: Reach;
+  readonly reach: ClientRouter;
   readonly addresses: Addresses;
   /**
    * Fulfilled when the node is ready and its clients' ports are open. Rejected with StartError, and the node closed, when they cannot
@@ -55,7 +55,7 @@ export interface NodeOptions {
   /** How many processes share the memory of this machine or container. */
   readonly processes?: number;
   /** The other nodes that share the ports: an answer of the shared API port is for all of them. */
-  readonly siblings?: Siblings;
+  readonly siblings?: WorkerGroup;
   /** Where log lines go; the configuration's `logging` when left out. */
   readonly log?: NodeLog;
   /** Told of what happens to the node and its mesh, as `/v1/events` has it. */
@@ -63,5 +63,5 @@ export interface NodeOptions {
   /** False: no port for back ends is opened. */
   readonly api?: boolean;
   /** What seeds' names stand for; the operating system says when left out. */
-  readonly names?: Names;
+  readonly names?: Resolver;
 }

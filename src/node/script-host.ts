@@ -1,14 +1,19 @@
 /** What scripts may do to the world outside their VM: the ScriptHost role, made of the mesh, the gateway and the queue. */
 import type { Mesh } from '../core/mesh/mesh.js';
-import type { SubscribeOutcome, SubscribeWish } from '../core/message.js';
+import type { ClientSubscribeOptions, SubscribeOutcome } from '../core/message.js';
 import type { ScriptConnection, ScriptHost } from '../scripting/roles.js';
-import type { Reach } from './reach.js';
-import type { Subscribing } from './subscribing.js';
+import type { ClientRouter } from './reach.js';
+import type { SubscriptionDispatch } from './subscribing.js';
 
 /** What others offer as it is. */
 type Given = Pick<ScriptHost, 'log' | 'meter' | 'unfinished' | 'publish' | 'connection' | 'queuePush'>;
 
-export function createScriptHost(mesh: Mesh, subscribing: Subscribing, reach: Reach, given: Given): ScriptHost {
+export function createScriptHost(
+  mesh: Mesh,
+  subscribing: SubscriptionDispatch,
+  reach: ClientRouter,
+  given: Given,
+): ScriptHost {
   return {
     ...given,
     subscribe: (connection, channel, done, wish) => subscribeClient(subscribing, connection, channel, done, wish),
@@ -25,11 +30,11 @@ export function createScriptHost(mesh: Mesh, subscribing: Subscribing, reach: Re
 
 /** What it missed is given to it before `done` is called. */
 export function subscribeClient(
-  mesh: Subscribing,
+  mesh: SubscriptionDispatch,
   connection: ScriptConnection,
   channel: string,
   done: (outcome: SubscribeOutcome) => void,
-  { since, positions = false }: SubscribeWish = {},
+  { since, positions = false }: ClientSubscribeOptions = {},
 ): void {
   if (!connection.isOpen) return done({ ok: false, reason: 'closed' });
   // How it gets messages is settled when a subscription begins, so one of the other kind ends first: its sockets are found by that. The

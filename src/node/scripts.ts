@@ -4,15 +4,15 @@ import { isAbsolute, resolve } from 'node:path';
 import type { Config, ServerConfig } from '../config/schema.js';
 import type { ScriptHost } from '../scripting/roles.js';
 import { createScript, type Script } from '../scripting/script.js';
-import { shipped } from '../shipped.js';
-import type { Takedown } from './takedown.js';
+import { packagePath } from '../shipped.js';
+import type { CleanupStack } from './takedown.js';
 
 /** In the order of `servers`. A script that is missing or does not parse ends the start with a MeshError. */
 export async function loadScripts(
   { lua, servers, clients }: Config,
   folder: string,
   host: ScriptHost,
-  takedown: Takedown,
+  takedown: CleanupStack,
 ): Promise<Script[]> {
   const scripts: Script[] = [];
   for (const server of servers) {
@@ -28,6 +28,6 @@ export function entryFile(server: ServerConfig, folder: string): string {
   const entry = server.entry || `lua/entry.${server.protocol}.lua`;
   const own = isAbsolute(entry) ? entry : resolve(folder, entry);
   if (existsSync(own) || isAbsolute(entry)) return own;
-  const ours = shipped(entry);
+  const ours = packagePath(entry);
   return entry.startsWith('lua/') && existsSync(ours) ? ours : own;
 }

@@ -13,7 +13,7 @@ interface Seen {
 /** A warning comes so long before a certificate ends: enough to renew it by hand, and later than programs renew theirs. */
 const SOON_MS = 7 * 86_400_000;
 
-export class Certificates {
+export class CertificateMonitor {
   private seen: ReadonlyMap<string, Seen>;
 
   constructor(private readonly config: Config) {

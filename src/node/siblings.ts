@@ -18,7 +18,7 @@ export interface SiblingState {
   readonly leaving: boolean;
 }
 
-export interface Siblings {
+export interface WorkerGroup {
   /** The machine's name. */
   readonly machine: string;
   /** Ids of the machine's nodes that are up, this one included. */

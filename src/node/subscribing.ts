@@ -4,9 +4,9 @@ import type { Connection } from '../core/connection.js';
 import type { Mesh } from '../core/mesh/mesh.js';
 import type { Subscriber } from '../core/ports.js';
 
-export type Subscribing = Pick<Mesh, 'subscribe' | 'unsubscribe' | 'unsubscribeAll'>;
+export type SubscriptionDispatch = Pick<Mesh, 'subscribe' | 'unsubscribe' | 'unsubscribeAll'>;
 
-export function createSubscribing(mesh: Subscribing): Subscribing {
+export function createSubscribing(mesh: SubscriptionDispatch): SubscriptionDispatch {
   const doorOf = (subscriber: Subscriber) => (subscriber as Connection).door;
   return {
     subscribe(subscriber, channel, done, options) {

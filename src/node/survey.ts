@@ -17,7 +17,7 @@ export interface Surveyed {
 export type Answers<Answer> = ReadonlyMap<string, Answer | null>;
 
 /** Asks `nodes` (all, when left out); `done` is called once, later, when each has answered or cannot be expected to, in their order. */
-export function askAll(
+export function requestAll(
   mesh: Surveyed,
   op: string,
   question: Uint8Array,
@@ -39,7 +39,7 @@ export function gatherRows<Row>(
   op: string,
   own: () => readonly Row[],
 ): (done: (rows: Row[]) => void) => void {
-  const survey = new Survey<null, readonly Row[]>(mesh, op, (_, told) => told(own()));
+  const survey = new ScatterGather<null, readonly Row[]>(mesh, op, (_, told) => told(own()));
   return (done) => survey.ask(null, (answers) => done([...answers.values()].flatMap((rows) => rows ?? [])));
 }
 
@@ -57,7 +57,7 @@ export function readAnswer(outcome: AskOutcome): unknown {
 }
 
 /** A question in JSON that every node can answer about itself. */
-export class Survey<Question, Answer> {
+export class ScatterGather<Question, Answer> {
   /** `answer` says what this node has to say, through `told`, once, at once or later. */
   constructor(
     private readonly mesh: Surveyed,
@@ -74,6 +74,6 @@ export class Survey<Question, Answer> {
     const body = encoder.encode(JSON.stringify(question));
     const told = (outcomes: ReadonlyMap<string, AskOutcome>): void =>
       done(new Map([...outcomes].map(([nodeId, outcome]) => [nodeId, readAnswer(outcome) as Answer | null])));
-    askAll(this.mesh, this.op, body, told, node === undefined ? undefined : [node]);
+    requestAll(this.mesh, this.op, body, told, node === undefined ? undefined : [node]);
   }
 }

@@ -1,5 +1,5 @@
 /** What has to be taken down again, in the order in which it was made: after a start that failed, and at the end of a node's life. */
-export class Takedown {
+export class CleanupStack {
   private readonly steps: (() => unknown)[] = [];
 
   /** Whoever makes something that must be ended says here how, at once. */

@@ -5,7 +5,7 @@
  */
 import { createHmac, randomUUID } from 'node:crypto';
 import type { WebhookConfig } from '../config/presence-schema.js';
-import { writeExact } from '../core/exact-json.js';
+import { stringifyBigIntJson } from '../core/exact-json.js';
 import type { Log, Meter } from '../core/ports.js';
 import { connectionErrorText, HttpConnections, takeBasicCredentials } from '../net/http-connections.js';
 
@@ -67,7 +67,7 @@ export class Webhook {
         batch.push(next);
         count += next.events.length;
       }
-      const body = writeExact({ node: this.nodeId, events: batch.flatMap(({ events }) => events) });
+      const body = stringifyBigIntJson({ node: this.nodeId, events: batch.flatMap(({ events }) => events) });
       if (await this.deliver(body)) for (const { done } of batch) done();
     }
     this.posting = false;

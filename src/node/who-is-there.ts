@@ -1,8 +1,8 @@
 /** Who is on a channel, as programs have it that hold a node: promises, and `info` as a value. */
 import { notThere } from '../api/operations.js';
-import { channelProblem } from '../core/channel.js';
+import { validateChannelName } from '../core/channel.js';
 import type { PresenceOutcome } from '../core/message.js';
-import { namedProblem } from '../core/presence/attendance.js';
+import { validateLimit } from '../core/presence/attendance.js';
 import { infoOf } from '../core/presence/entry.js';
 import { MeshError } from '../errors.js';
 import type { RunningNode } from './running-node.js';
@@ -38,7 +38,7 @@ export function presence(
   options: { limit?: number } = {},
 ): Promise<PresenceAnswer> {
   return new Promise((resolve, reject) => {
-    const problem = channelProblem(channel) ?? namedProblem(options.limit);
+    const problem = validateChannelName(channel) ?? validateLimit(options.limit);
     if (problem !== null) return reject(new MeshError('invalid_argument', problem));
     mesh.presence(channel, options, (outcome) => {
       if (outcome.ok) resolve(thereOf(outcome));
@@ -53,11 +53,11 @@ export function followPresence(
   changed: (change: PresenceChange) => void,
 ): Promise<FollowedPresence> {
   return new Promise((resolve, reject) => {
-    const problem = channelProblem(channel) ?? functionProblem('changed', changed);
+    const problem = validateChannelName(channel) ?? functionProblem('changed', changed);
     if (problem !== null) return reject(new MeshError('invalid_argument', problem));
     const close = mesh.followPresence(
       channel,
-      (change) => guarded(() => changed({ ...change, info: infoOf(change.info) })),
+      (change) => invokeUserCallback(() => changed({ ...change, info: infoOf(change.info) })),
       (outcome) => {
         if (outcome.ok) resolve({ ...thereOf(outcome), close: () => close() });
         else reject(notThere(channel, outcome.reason));
@@ -67,7 +67,7 @@ export function followPresence(
 }
 
 /** Runs the program's own function. */
-export function guarded(own: () => void): void {
+export function invokeUserCallback(own: () => void): void {
   try {
     own();
   } catch (error) {

@@ -4,7 +4,7 @@
  * for health, if the clients' ports are closed meanwhile. Whether there are any left is found out by opening one, now and then.
  */
 import { closeSync, openSync, readFileSync } from 'node:fs';
-import { regularly } from '../regularly.js';
+import { setSharedInterval } from '../regularly.js';
 
 /** Enough for some probes and scrapes at once, and for what the node opens itself. */
 const RESERVE = 16;
@@ -44,7 +44,7 @@ export class DescriptorWatch {
     private readonly files: Files = NULL_DEVICE,
   ) {
     this.reserve = this.take(RESERVE);
-    this.rest = regularly(LOOK_MS, () => this.look());
+    this.rest = setSharedInterval(LOOK_MS, () => this.look());
   }
 
   look(): void {

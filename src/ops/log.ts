@@ -3,8 +3,8 @@ import { pino } from 'pino';
 import { prettyFactory } from 'pino-pretty';
 import type { Config } from '../config/schema.js';
 import type { Log, Meter } from '../core/ports.js';
-import { Output } from './output.js';
-import { visible } from './visible.js';
+import { LogDestination } from './output.js';
+import { escapeControlChars } from './visible.js';
 
 export interface NodeLog extends Log {
   /** Takes over level and format while running: the configuration's `logging` is live. */
@@ -29,13 +29,17 @@ function prettyFormatter(): (line: string) => string {
       const start = value.search(STACK_TRACE);
       if (start === -1) continue;
       record[key] = value.slice(0, start);
-      for (const frame of value.slice(start + 1).split('\n')) traces += `    ${visible(frame.replace(/^\s+/, '  '))}\n`;
+      for (const frame of value.slice(start + 1).split('\n'))
+        traces += `    ${escapeControlChars(frame.replace(/^\s+/, '  '))}\n`;
     }
     const { level, time, msg = '', ...fields } = record;
     const text = Object.keys(fields).length === 0 ? String(msg) : `${msg} ${JSON.stringify(fields)}`;
     return (
-      prettify({ level: typeof level === 'number' ? level : 0, time: visible(String(time)), msg: visible(text) }) +
-      traces
+      prettify({
+        level: typeof level === 'number' ? level : 0,
+        time: escapeControlChars(String(time)),
+        msg: escapeControlChars(text),
+      }) + traces
     );
   };
 }
@@ -49,7 +53,7 @@ export function createLog(
   fields: Readonly<Record<string, unknown>>,
   meter?: Pick<Meter, 'count'>,
 ): NodeLog {
-  const output = new Output({
+  const output = new LogDestination({
     dropped: (lines) => meter?.count('log_lines_dropped_total', lines),
     recovered: (lines, why) => logger.warn({ lines, why }, 'log lines could not be written'),
   });

@@ -4,7 +4,7 @@
  */
 import { createHistogram, type Histogram } from 'node:perf_hooks';
 import { Gauge, type Registry } from 'prom-client';
-import { regularly } from '../regularly.js';
+import { setSharedInterval } from '../regularly.js';
 
 /** A delay is measured too short by at most this, and counts from hundreds of milliseconds on. */
 const LOOK_MS = 250;
@@ -29,7 +29,7 @@ export interface Delay {
 
 const NONE: Delay = { lateMs: 0, cpuMs: 0 };
 
-export class LoopWatch {
+export class EventLoopMonitor {
   /** Nanoseconds, since Prometheus asked last. */
   private readonly delays = createHistogram();
   /** Since the last `takeWorst`. */
@@ -40,7 +40,7 @@ export class LoopWatch {
   constructor(registry: Registry) {
     let due = performance.now() + LOOK_MS;
     let cpu = process.cpuUsage();
-    this.stop = regularly(LOOK_MS, () => {
+    this.stop = setSharedInterval(LOOK_MS, () => {
       const now = performance.now();
       const late = Math.max(0, now - due);
       due = now + LOOK_MS;

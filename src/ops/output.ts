@@ -45,12 +45,12 @@ export interface OutputEvents {
 }
 
 /** Those that have something left for the end of the process. */
-const unfinished = new Set<Output>();
+const unfinished = new Set<LogDestination>();
 process.on('exit', () => {
   for (const output of unfinished) output.finish();
 });
 
-export class Output {
+export class LogDestination {
   private waiting: Uint8Array[] = [];
   private bytes = 0;
   /** The first that waits is the rest of a line. */

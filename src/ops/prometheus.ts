@@ -8,7 +8,7 @@ import { type CounterName, type GaugeName, type HistogramName, METRICS, type Met
 import type { Meter } from '../core/ports.js';
 import { ERRORS } from '../errors.js';
 import { FastHistogram } from './histogram.js';
-import { LoopWatch } from './loop.js';
+import { EventLoopMonitor } from './loop.js';
 
 /** Label values of one metric beyond this are counted under "other": a hostile name must not fill the memory. */
 const MAX_LABEL_VALUES = 1000;
@@ -37,7 +37,7 @@ export interface Metrics extends Meter {
   /** Everything in Prometheus' text format. */
   text(): Promise<string>;
   readonly contentType: string;
-  readonly loop: Pick<LoopWatch, 'takeWorst' | 'stop'>;
+  readonly loop: Pick<EventLoopMonitor, 'takeWorst' | 'stop'>;
 }
 
 /** prom-client's timer for the event loop's delay cannot be left out; loop.ts has another one. */
@@ -65,7 +65,7 @@ function registerProcess(registry: Registry): void {
 export function createMetrics(): Metrics {
   const registry = new Registry();
   registerProcess(registry);
-  const loop = new LoopWatch(registry);
+  const loop = new EventLoopMonitor(registry);
   const sums = new Map<string, Map<string, number>>();
   const histograms = new Map<string, FastHistogram>();
   for (const [name, row] of Object.entries(ROWS)) {

@@ -15,7 +15,7 @@ import {
   type Tracer,
   trace,
 } from '@opentelemetry/api';
-import type { PublishResult, Step } from '../core/message.js';
+import type { PublishResult, TraceStep } from '../core/message.js';
 import { version } from './version.js';
 
 /** Version 00, or a later one, which may have more behind it. */
@@ -61,7 +61,7 @@ export class PublishSpan {
   ) {}
 
   /** `steps`: the way that it took. */
-  counted(steps: readonly Step[], { success, fail, unconfirmed, problem }: PublishResult): void {
+  counted(steps: readonly TraceStep[], { success, fail, unconfirmed, problem }: PublishResult): void {
     let failure: SpanFailure | undefined;
     if (problem !== undefined) failure = { type: 'not_stored', message: problem };
     else if (unconfirmed.length > 0)

@@ -1,7 +1,7 @@
 /** The version of this package, read once from package.json. */
 import { readFileSync } from 'node:fs';
-import { shipped } from '../shipped.js';
+import { packagePath } from '../shipped.js';
 
-const text = readFileSync(shipped('package.json'), 'utf8');
+const text = readFileSync(packagePath('package.json'), 'utf8');
 
 export const version = (JSON.parse(text) as { version: string }).version;

@@ -8,7 +8,7 @@
 const ACTIVE = /[\u0000-\u0008\u000a-\u001f\u007f-\u009f\u2028-\u202e\u2066-\u2069\ufeff]/g;
 const NAMED: Readonly<Record<string, string>> = { '\n': '\\n', '\r': '\\r' };
 
-export function visible(text: string): string {
+export function escapeControlChars(text: string): string {
   return text.replace(ACTIVE, (one) => NAMED[one] ?? codeOf(one));
 }
 

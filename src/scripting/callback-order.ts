@@ -3,9 +3,9 @@
  * bound reading from that client pauses, and past twice the bound the client is closed. A connection that has had its part of
  * an event-loop turn (pace.ts) goes on in a later one, and is not read meanwhile.
  */
-import { clientFields, giveUp } from '../core/drops.js';
-import type { ConnectionState, Occurrence } from './connection-state.js';
-import { PACE, Pace } from './pace.js';
+import { clientFields, recordDrop } from '../core/drops.js';
+import type { ConnectionState, QueuedEvent } from './connection-state.js';
+import { CallbackThrottle, PACE } from './pace.js';
 import type { ScriptHost } from './roles.js';
 import type { Scheduler } from './scheduler.js';
 import type { ScriptOptions } from './script-options.js';
@@ -14,8 +14,8 @@ import type { ScriptOptions } from './script-options.js';
 const MIN_PENDING_BYTES = 1024 * 1024;
 const LARGEST_MESSAGES = 4;
 
-export class CallbackOrder {
-  private readonly pace: Pace;
+export class CallbackQueue {
+  private readonly pace: CallbackThrottle;
   private readonly pendingBytes: number;
 
   constructor(
@@ -23,9 +23,9 @@ export class CallbackOrder {
     private readonly options: Pick<ScriptOptions, 'pendingMessages' | 'maxPayloadBytes' | 'pace'>,
     private readonly host: ScriptHost,
     /** Starts the callback of one pending thing; it sets `busy` unless the callback has ended already. */
-    private readonly run: (state: ConnectionState, pending: Occurrence) => void,
+    private readonly run: (state: ConnectionState, pending: QueuedEvent) => void,
   ) {
-    this.pace = new Pace((state) => this.next(state), options.pace ?? PACE);
+    this.pace = new CallbackThrottle((state) => this.next(state), options.pace ?? PACE);
     this.pendingBytes = Math.max(MIN_PENDING_BYTES, LARGEST_MESSAGES * options.maxPayloadBytes);
   }
 
@@ -42,7 +42,7 @@ export class CallbackOrder {
   }
 
   /** Queues what may not start at once. */
-  add(state: ConnectionState, pending: Occurrence): void {
+  add(state: ConnectionState, pending: QueuedEvent): void {
     state.queue ??= [];
     state.queue.push(pending);
     if (pending.kind === 'message') state.queuedBytes += pending.payload.length;
@@ -116,7 +116,7 @@ export class CallbackOrder {
       this.pause(state);
     } else if (messages >= 2 * pendingMessages + 16 || bytes >= 2 * this.pendingBytes) {
       if (state.connection.isOpen) {
-        giveUp(this.host, 'pending_messages', clientFields(state.connection));
+        recordDrop(this.host, 'pending_messages', clientFields(state.connection));
         state.refuse(1013, 'too many messages while a callback waits');
       }
     }

@@ -4,11 +4,11 @@
  */
 import type { HandshakeRequest } from '../core/connection.js';
 import type { Message } from '../core/message.js';
-import { CallbackOrder } from './callback-order.js';
-import type { ConnectionState, Connections, Occurrence } from './connection-state.js';
-import { AnswerReader, pushQuestion, type Question } from './door-question.js';
+import { CallbackQueue } from './callback-order.js';
+import type { ConnectionState, Connections, QueuedEvent } from './connection-state.js';
+import { type HookCall, HookResultReader, pushQuestion } from './door-question.js';
 import { Framing } from './framing.js';
-import { Presentation } from './presentation.js';
+import { OutboundHooks } from './presentation.js';
 import type { Reloader } from './reloader.js';
 import type { ScriptConnection, ScriptHost } from './roles.js';
 import type { Outcome, Scheduler, Thread } from './scheduler.js';
@@ -16,7 +16,7 @@ import type { ScriptErrors } from './script-errors.js';
 import type { ScriptOptions } from './script-options.js';
 import { CALLBACK_NAMES, type EntryName } from './script-version.js';
 import { tookNothing } from './socket.js';
-import { pushUpgrade, REFUSED_BY_ERROR, readVerdict, type Verdict } from './upgrade.js';
+import { type HandshakeDecision, pushUpgrade, REFUSED_BY_ERROR, readVerdict } from './upgrade.js';
 import { REGISTRY } from './vm/stack.js';
 import { pushJson } from './vm/values.js';
 import type { Vm } from './vm/vm.js';
@@ -40,16 +40,16 @@ export type ContextDone = (problem: string | null) => void;
 
 /** Fits WebSocketScript and SocketScript of gateway/roles.ts. */
 export class Callbacks {
-  private readonly order: CallbackOrder;
-  private readonly presentation: Presentation;
-  private readonly answers: AnswerReader;
+  private readonly order: CallbackQueue;
+  private readonly presentation: OutboundHooks;
+  private readonly answers: HookResultReader;
 
   constructor(protected readonly parts: CallbackParts) {
-    this.answers = new AnswerReader(parts.vm.stack);
-    this.order = new CallbackOrder(parts.scheduler, parts.options, parts.host, (state, pending) =>
+    this.answers = new HookResultReader(parts.vm.stack);
+    this.order = new CallbackQueue(parts.scheduler, parts.options, parts.host, (state, pending) =>
       this.runPending(state, pending),
     );
-    this.presentation = new Presentation({
+    this.presentation = new OutboundHooks({
       vm: parts.vm,
       defines: (name) => this.defines(name),
       run: (state, entry, after, push) => this.start(state, entry, after, push, false),
@@ -64,7 +64,7 @@ export class Callbacks {
 
   // ── websocket servers ──
 
-  handshake(connection: ScriptConnection, request: HandshakeRequest, done: (verdict: Verdict) => void): void {
+  handshake(connection: ScriptConnection, request: HandshakeRequest, done: (verdict: HandshakeDecision) => void): void {
     const state = this.parts.connections.add(connection);
     if (!this.defines('on_handshake')) return done({ accept: true });
     /** Set when it is let in before on_handshake has ended; true where it had gone by then. */
@@ -88,7 +88,7 @@ export class Callbacks {
     connection: ScriptConnection,
     request: HandshakeRequest,
     channels: readonly string[],
-    done: (verdict: Verdict) => void,
+    done: (verdict: HandshakeDecision) => void,
   ): void {
     const state = this.parts.connections.add(connection);
     if (this.defines('on_sse'))
@@ -101,7 +101,7 @@ export class Callbacks {
     state: ConnectionState,
     request: HandshakeRequest,
     channels: readonly string[] | undefined,
-    decide: (verdict: Verdict) => void,
+    decide: (verdict: HandshakeDecision) => void,
   ): void {
     const { scheduler, vm } = this.parts;
     state.busy = true;
@@ -119,7 +119,7 @@ export class Callbacks {
     scheduler.later(() => this.start(state, channels === undefined ? 'handshake' : 'events', after, push));
   }
 
-  private decide(state: ConnectionState, verdict: Verdict, done: (verdict: Verdict) => void): void {
+  private decide(state: ConnectionState, verdict: HandshakeDecision, done: (verdict: HandshakeDecision) => void): void {
     done(verdict);
     this.order.ended(state);
     if (!verdict.accept) this.forgetUnopened(state);
@@ -180,14 +180,14 @@ export class Callbacks {
   }
 
   /** Calls a function of the script in the connection's turn. */
-  ask(connection: ScriptConnection, question: Question): void {
+  ask(connection: ScriptConnection, question: HookCall): void {
     const state = connection.notes as ConnectionState;
     if (question.concurrent) this.parts.scheduler.later(() => this.runQuestion(state, question));
     else if (this.order.free(state)) this.runQuestion(state, question);
     else this.order.add(state, { kind: 'question', question });
   }
 
-  private runQuestion(state: ConnectionState, question: Question): void {
+  private runQuestion(state: ConnectionState, question: HookCall): void {
     if (!question.concurrent) state.busy = true;
     const after: After = (rest, { results, error }) => {
       const answers = error === null ? this.answers.read(rest.L, results, question) : null;
@@ -271,7 +271,7 @@ export class Callbacks {
 
   // ── starting and ending ──
 
-  private runPending(state: ConnectionState, pending: Occurrence): void {
+  private runPending(state: ConnectionState, pending: QueuedEvent): void {
     if (pending.kind === 'message') this.runMessage(state, pending.payload, pending.binary);
     else if (pending.kind === 'bytes') this.runFrames(state);
     else if (pending.kind === 'ended') state.connection.close();

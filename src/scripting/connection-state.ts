@@ -1,22 +1,22 @@
 /** What scripting keeps for one connection: its Lua object, what waits for its turn, and who waits for its context. */
 
-import type { Sender } from '../core/unfinished.js';
-import type { Question } from './door-question.js';
+import type { InboundSource } from '../core/unfinished.js';
+import type { HookCall } from './door-question.js';
 import type { Framing } from './framing.js';
 import type { ScriptConnection } from './roles.js';
 import { REGISTRY, ScriptError, type Stack } from './vm/stack.js';
 
 /** Something that happened while a callback of the same connection was under way. */
-export type Occurrence =
+export type QueuedEvent =
   | { readonly kind: 'message'; readonly payload: Buffer; readonly binary: boolean }
   /** There is something in `framing`. */
   | { readonly kind: 'bytes' }
   /** The client has finished sending. */
   | { readonly kind: 'ended' }
-  | { readonly kind: 'question'; readonly question: Question }
+  | { readonly kind: 'question'; readonly question: HookCall }
   | { readonly kind: 'closed'; readonly error: string | null };
 
-export class ConnectionState implements Sender {
+export class ConnectionState implements InboundSource {
   /** A callback of this connection runs or waits. */
   busy = false;
   /** `next` of callback-order.ts is at work. */
@@ -27,7 +27,7 @@ export class ConnectionState implements Sender {
   farewell: 'on_close' | 'on_disconnect' | null = 'on_close';
   /** While on_handshake runs: accepts the client now, where the script wants something that only an open connection can do. */
   letIn: (() => void) | null = null;
-  queue: Occurrence[] | null = null;
+  queue: QueuedEvent[] | null = null;
   queuedBytes = 0;
   /** Context key → those that wait for it. Called with false when the connection closes. */
   waiters: Map<string, Set<(set: boolean) => void>> | null = null;

@@ -2,7 +2,7 @@
  * The host functions behind lua/context.lua: a callback waits for a key of its connection's context, and is woken when the key
  * is set.
  */
-import { later } from '../regularly.js';
+import { setLongTimeout } from '../regularly.js';
 import type { Connections } from './connection-state.js';
 import type { HostFunction, ModuleHost } from './mix/module.js';
 import type { Stack } from './vm/stack.js';
@@ -49,7 +49,7 @@ export function contextFunctions(
         };
         waiting.add(end);
         if (seconds !== undefined) {
-          stop = later(seconds * 1000, () => {
+          stop = setLongTimeout(seconds * 1000, () => {
             if (waiting.size === 1 && state.waiters?.get(key) === waiting) state.waiters.delete(key);
             end(false);
           });

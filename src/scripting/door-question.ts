@@ -9,7 +9,7 @@ import { pushHeaders } from './upgrade.js';
 import { LUA_TYPE, type Stack } from './vm/stack.js';
 import { pushJson } from './vm/values.js';
 
-export interface Question {
+export interface HookCall {
   /** Name of the function; ask for one that the script defines. */
   readonly name: string;
   /** What JSON.parse and parseExact give, and Uint8Array for strings of any bytes. */
@@ -28,7 +28,7 @@ export type PlainAnswer = null | boolean | number | Buffer;
 export type Answer = PlainAnswer | ReadonlyMap<string, PlainAnswer>;
 
 /** Pushes name and arguments; returns how many values that were. */
-export function pushQuestion(stack: Stack, L: number, { name, args, headers }: Question): number {
+export function pushQuestion(stack: Stack, L: number, { name, args, headers }: HookCall): number {
   stack.pushText(L, name);
   for (const arg of args) pushJson(stack, L, arg);
   if (headers !== undefined) {
@@ -38,7 +38,7 @@ export function pushQuestion(stack: Stack, L: number, { name, args, headers }: Q
   return args.length + 1;
 }
 
-export class AnswerReader {
+export class HookResultReader {
   private readonly encoder: JsonEncoder;
 
   constructor(private readonly stack: Stack) {
@@ -46,7 +46,7 @@ export class AnswerReader {
   }
 
   /** The topmost values; a text says what cannot be read. */
-  read(L: number, results: number, { name, whole = false }: Question): Answer[] | string {
+  read(L: number, results: number, { name, whole = false }: HookCall): Answer[] | string {
     const first = this.stack.getTop(L) - results + 1;
     const answers: Answer[] = [];
     try {

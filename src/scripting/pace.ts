@@ -29,7 +29,7 @@ const MOST_MS = 5;
 /** The clock is looked at once in so many callbacks: it costs a twentieth of a small one. */
 const LOOK_EVERY = 8;
 
-export class Pace {
+export class CallbackThrottle {
   private turn = 0;
   /** The line is being served. */
   private inLine = false;

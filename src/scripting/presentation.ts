@@ -26,7 +26,7 @@ export interface PresentationParts {
 /** An on_publish that publishes is called again within itself; so deep it goes. */
 const MAX_DEPTH = 16;
 
-export class Presentation {
+export class OutboundHooks {
   private depth = 0;
 
   constructor(private readonly parts: PresentationParts) {}

@@ -3,13 +3,13 @@
  * of its own beside the running one; only when that went well it takes over. Callbacks that wait finish in the old one.
  */
 import { sep } from 'node:path';
-import { FileChanges, type Stamps } from '../config/file-changes.js';
+import { FilePoller, type Stamps } from '../config/file-changes.js';
 import type { Log } from '../core/ports.js';
 import { neverCalled } from './callback-names.js';
 import type { Timers } from './mix/timer.js';
 import type { ScriptAccess } from './script-access.js';
 import { ScriptFiles } from './script-files.js';
-import type { ScriptAbout, ScriptOptions } from './script-options.js';
+import type { ScriptInfo, ScriptOptions } from './script-options.js';
 import { loadVersion, type ScriptVersion, type VersionParts } from './script-version.js';
 
 /** Looks at the files within reloadSeconds: one sees a change, the next one that it is complete. */
@@ -25,7 +25,7 @@ export class Reloader {
   private tried = 0;
   private watch: NodeJS.Timeout | undefined;
   private loadedAt = 0;
-  private readonly changes = new FileChanges();
+  private readonly changes = new FilePoller();
   /** Why the newest files do not load. */
   private refused: string | null = null;
   /** The files of the version that runs. */
@@ -48,7 +48,7 @@ export class Reloader {
     return this.version as ScriptVersion;
   }
 
-  about(): Omit<ScriptAbout, 'latest'> {
+  about(): Omit<ScriptInfo, 'latest'> {
     const seconds = Math.floor((performance.now() - this.loadedAt) / 1000);
     const entry = this.options.entry.split(sep).slice(-2).join('/');
     return { entry, version: this.runningFiles.digest(), seconds, refused: this.refused };

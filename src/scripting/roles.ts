@@ -1,9 +1,9 @@
 /** What a script may do to the world outside its VM. node/script-host.ts provides it; tests have a fake in test/scripting/fake-host.ts. */
 import type { Connection } from '../core/connection.js';
 import type { Mesh } from '../core/mesh/mesh.js';
-import type { PublishResult, SubscribeOutcome, SubscribeWish } from '../core/message.js';
+import type { ClientSubscribeOptions, PublishResult, SubscribeOutcome } from '../core/message.js';
 import type { Log, Meter } from '../core/ports.js';
-import type { Unfinished } from '../core/unfinished.js';
+import type { InboundBudget } from '../core/unfinished.js';
 
 /** What a script needs of a client's connection. */
 export type ScriptConnection = Omit<
@@ -20,7 +20,7 @@ export interface ScriptHost extends Pick<Mesh, 'positionOf' | 'history' | 'prese
   readonly log: Log;
   readonly meter: Meter;
   /** Bounds what clients have sent and nobody has handled; absent: only each by itself is bounded. */
-  readonly unfinished?: Unfinished;
+  readonly unfinished?: InboundBudget;
   /**
    * `done` is called once, later or at once. The channel was checked by the caller with core/channel.ts; a pattern goes by its
    * name (core/pattern.ts).
@@ -29,7 +29,7 @@ export interface ScriptHost extends Pick<Mesh, 'positionOf' | 'history' | 'prese
     connection: ScriptConnection,
     channel: string,
     done: (outcome: SubscribeOutcome) => void,
-    wish?: SubscribeWish,
+    wish?: ClientSubscribeOptions,
   ): void;
   /** Its `user` or `info` has changed: it is shown as that from now on, also where it is already. */
   shown(connection: ScriptConnection): void;

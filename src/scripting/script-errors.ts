@@ -1,6 +1,6 @@
 /** What went wrong in the scripts of one server: counted, logged, and the latest kept with their tracebacks for people. */
 import type { Log, Meter } from '../core/ports.js';
-import { remember } from '../core/remember.js';
+import { setBounded } from '../core/remember.js';
 import { TokenBucket } from '../core/token-bucket.js';
 
 /**
@@ -49,7 +49,7 @@ export class ScriptErrors {
   private keep(callback: string, error: string): void {
     const key = `${callback} ${error}`;
     const times = (this.kept.get(key)?.times ?? 0) + 1;
-    remember(this.kept, key, { at: Date.now(), callback, error, times }, KEPT);
+    setBounded(this.kept, key, { at: Date.now(), callback, error, times }, KEPT);
   }
 
   private mayLog(): boolean {

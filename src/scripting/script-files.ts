@@ -6,10 +6,10 @@ import { createHash } from 'node:crypto';
 import { readFileSync, realpathSync } from 'node:fs';
 import { basename, dirname, join, sep } from 'node:path';
 import { isEmpty, stampOf } from '../config/file-changes.js';
-import { shipped } from '../shipped.js';
+import { packagePath } from '../shipped.js';
 
 /** lua/ of the repository or package. */
-const SHIPPED = shipped('lua');
+const SHIPPED = packagePath('lua');
 const MAX_SCRIPT_BYTES = 4 * 1024 * 1024;
 const MAX_NAME_BYTES = 200;
 /** Files of one script, those included that were asked for and not there: each is looked at for changes. */

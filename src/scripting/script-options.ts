@@ -41,7 +41,7 @@ export interface ScriptStats {
   readonly reservedBytes: number;
 }
 
-export interface ScriptAbout {
+export interface ScriptInfo {
   /** The entry file with its folder. */
   readonly entry: string;
   /** The same on every node that runs the same files. */

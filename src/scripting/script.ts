@@ -6,7 +6,7 @@
 import { ClientAccess } from '../access/client-access.js';
 import { mergeOptions } from '../access/listener-options.js';
 import { MeshError } from '../errors.js';
-import { regularly } from '../regularly.js';
+import { setSharedInterval } from '../regularly.js';
 import { type CallbackParts, Callbacks, type ContextDone } from './callbacks.js';
 import { type ConnectionState, Connections } from './connection-state.js';
 import { contextFunctions } from './context.js';
@@ -20,7 +20,7 @@ import type { ScriptConnection, ScriptHost } from './roles.js';
 import { Scheduler } from './scheduler.js';
 import { ScriptAccess } from './script-access.js';
 import { ScriptErrors } from './script-errors.js';
-import type { ScriptAbout, ScriptOptions, ScriptStats } from './script-options.js';
+import type { ScriptInfo, ScriptOptions, ScriptStats } from './script-options.js';
 import { requireFunctions, type VersionParts } from './script-version.js';
 import { bufferMethods, dispatchFunctions } from './socket.js';
 import { luaFile } from './vm/files.js';
@@ -142,7 +142,7 @@ export class Script extends Callbacks {
   }
 
   /** For the console and the lists of the command line. */
-  about(): ScriptAbout {
+  about(): ScriptInfo {
     return { ...this.parts.reloader.about(), latest: this.parts.errors.latest() };
   }
 
@@ -194,7 +194,7 @@ function makeMethods(
 /** Counts of callbacks go to the meter in steps: one call for each message would cost more than the count. */
 function countRegularly(scheduler: Scheduler<ConnectionState>, host: ScriptHost): () => void {
   const told = new Map<string, number>();
-  return regularly(COUNT_MS, () => {
+  return setSharedInterval(COUNT_MS, () => {
     for (const [name, count] of Object.entries(scheduler.started)) {
       const more = count - (told.get(name) ?? 0);
       if (more > 0) host.meter.count('lua_callbacks_total', more, name);

@@ -1,5 +1,5 @@
 /** What `protocol_input` sees of a TCP client's bytes (`buf`), and how its answer takes a packet off them. */
-import { clientFields, giveUp } from '../core/drops.js';
+import { clientFields, recordDrop } from '../core/drops.js';
 import type { ConnectionState, Connections } from './connection-state.js';
 import { TOO_LARGE } from './framing.js';
 import type { HostFunction } from './mix/module.js';
@@ -75,7 +75,7 @@ function refuse(state: ConnectionState, host: ScriptHost, why: string): void {
   state.framing?.clear();
   if (!state.connection.isOpen) return;
   const reason = why === TOO_LARGE ? 'packet_too_large' : 'protocol_error';
-  giveUp(host, reason, { ...clientFields(state.connection), why });
+  recordDrop(host, reason, { ...clientFields(state.connection), why });
   state.refuse(why === TOO_LARGE ? 1009 : 1002, why);
 }
 

@@ -4,11 +4,11 @@ import { headerName } from './header-name.js';
 import type { HostFunction } from './mix/module.js';
 import { LUA_TYPE, type Stack } from './vm/stack.js';
 
-export type Verdict =
+export type HandshakeDecision =
   | { readonly accept: true; readonly protocol?: string }
   | { readonly accept: false; readonly status: number; readonly body: string };
 
-export const REFUSED_BY_ERROR: Verdict = { accept: false, status: 500, body: 'on_handshake failed' };
+export const REFUSED_BY_ERROR: HandshakeDecision = { accept: false, status: 500, body: 'on_handshake failed' };
 
 /** Pushes the tables `headers` and `server`. */
 export function pushUpgrade(stack: Stack, L: number, request: HandshakeRequest): void {
@@ -50,7 +50,12 @@ function pushRecord(stack: Stack, L: number, record: Readonly<Record<string, str
 }
 
 /** What on_handshake returned: false refuses, a table may choose the subprotocol, everything else accepts. A text: an error of the script. */
-export function readVerdict(stack: Stack, L: number, results: number, request: HandshakeRequest): Verdict | string {
+export function readVerdict(
+  stack: Stack,
+  L: number,
+  results: number,
+  request: HandshakeRequest,
+): HandshakeDecision | string {
   const first = stack.getTop(L) - results + 1;
   const type = results === 0 ? LUA_TYPE.nil : stack.type(L, first);
   if (type === LUA_TYPE.table) return chosen(stack, L, first, request);
@@ -64,7 +69,7 @@ export function readVerdict(stack: Stack, L: number, results: number, request: H
 }
 
 /** The `protocol` of a returned table. A client takes only one that it offered (RFC 6455, 4.1), so another is an error of the script. */
-function chosen(stack: Stack, L: number, at: number, { headers }: HandshakeRequest): Verdict | string {
+function chosen(stack: Stack, L: number, at: number, { headers }: HandshakeRequest): HandshakeDecision | string {
   stack.getField(L, at, 'protocol');
   const type = stack.type(L, -1);
   if (type === LUA_TYPE.nil) return { accept: true };

@@ -2,13 +2,13 @@
  * Shows that every rule is needed (`lumesh sim --rules`, `npm run sim:rules`): for each there is a seed that fails without it,
  * and the same seed passes with it. A rule that can be left out without a failing seed would be tested by nothing.
  */
-import { RULE_NAMES, RULES, type RuleName } from '../core/rules.js';
+import { RULE_NAMES, RULES, type SafetyRule } from '../core/rules.js';
 import type { Profile } from './plan/fault-plan.js';
 import type { SwarmChoice } from './plan/swarm.js';
 import { flagsOf, type Print, runSeed } from './run-seeds.js';
 
 /** The faults that most rules are there for come together most often in `races`. */
-const PROFILE_OF: Partial<Readonly<Record<RuleName, Profile>>> = {
+const PROFILE_OF: Partial<Readonly<Record<SafetyRule, Profile>>> = {
   // Nodes come while others publish.
   'join-gate': 'rolling',
   // News of a death amid a handshake: in `races` one seed in a thousand meets it.
@@ -31,7 +31,7 @@ const PROFILE_OF: Partial<Readonly<Record<RuleName, Profile>>> = {
 };
 
 /** A seed that failed without the rule when it was last looked for, and soon: where a search begins. */
-const LIKELY: Readonly<Record<RuleName, number>> = {
+const LIKELY: Readonly<Record<SafetyRule, number>> = {
   'history-barrier': 15,
   'history-replicate-first': 189,
   'history-fence': 36,
@@ -63,7 +63,7 @@ const LIKELY: Readonly<Record<RuleName, number>> = {
 };
 
 export interface RuleProof {
-  readonly rule: RuleName;
+  readonly rule: SafetyRule;
   readonly choice: SwarmChoice;
   /** Null: no seed of those tried failed without the rule. */
   readonly seed: number | null;
@@ -74,7 +74,7 @@ export interface RuleProof {
 }
 
 /** Tries `tries` seeds from a likely one on. */
-export function proveRule(rule: RuleName, tries: number): RuleProof {
+export function findCounterexample(rule: SafetyRule, tries: number): RuleProof {
   const first = LIKELY[rule];
   const profile = PROFILE_OF[rule] ?? 'races';
   // The likely seeds are older than patterns; test/sim/patterns.test.ts shows which rules those need.
@@ -91,7 +91,7 @@ export function proveRule(rule: RuleName, tries: number): RuleProof {
 export function runRules(tries: number, print: Print): 'passed' | 'failed' {
   let failed = false;
   for (const rule of RULE_NAMES) {
-    const { choice, seed, broken, passesWithAll } = proveRule(rule, tries);
+    const { choice, seed, broken, passesWithAll } = findCounterexample(rule, tries);
     failed ||= seed === null || !passesWithAll;
     print(`${rule} (rule ${RULES[rule].rule}): ${RULES[rule].without}`);
     if (seed === null) print(`  no seed of ${tries} failed without it`);

@@ -1,9 +1,9 @@
 /** `lumesh sim`: runs seeds, and tells the story of the first one that breaks a promise. */
-import { RULE_NAMES, RULES, type RuleName } from '../core/rules.js';
+import { RULE_NAMES, RULES, type SafetyRule } from '../core/rules.js';
 import { PROFILES, type Profile } from './plan/fault-plan.js';
 import { drawSwarm, type SwarmChoice } from './plan/swarm.js';
 import { type Outcome, Simulation } from './simulation.js';
-import { tell } from './transcript.js';
+import { formatFailure } from './transcript.js';
 
 export interface SimOptions {
   /** How many seeds, one after the other. */
@@ -56,20 +56,20 @@ export function runSim(options: SimOptions, print: Print): SimEnd {
   return 'passed';
 }
 
-function isRule(name: string): name is RuleName {
+function isRule(name: string): name is SafetyRule {
   return (RULE_NAMES as readonly string[]).includes(name);
 }
 
-export function runSeed(seed: number, choice: SwarmChoice = {}, without?: RuleName): Outcome {
+export function runSeed(seed: number, choice: SwarmChoice = {}, without?: SafetyRule): Outcome {
   return new Simulation(drawSwarm(seed, choice), without).run();
 }
 
 /** Runs the seed with every line kept, and tells its story. */
-function replay(seed: number, choice: SwarmChoice, without: RuleName | undefined, print: Print): 'passed' | 'failed' {
+function replay(seed: number, choice: SwarmChoice, without: SafetyRule | undefined, print: Print): 'passed' | 'failed' {
   const swarm = drawSwarm(seed, choice);
   const simulation = new Simulation(swarm, without, true);
   const { breaches, hash } = simulation.run();
-  tell(swarm, simulation.trace.lines, breaches, print);
+  formatFailure(swarm, simulation.trace.lines, breaches, print);
   print(`seed ${seed}, trace ${hash}`);
   if (breaches.length === 0) {
     print('every promise was kept');

@@ -5,7 +5,7 @@
 
 import { PROFILES } from '../core/membership/profiles.js';
 import { DEFAULTS, type HistoryRule } from '../core/mesh-options.js';
-import type { RuleName } from '../core/rules.js';
+import type { SafetyRule } from '../core/rules.js';
 import { InvariantError } from '../errors.js';
 import { HistoryLoad } from './clients/history-load.js';
 import { PresenceLoad } from './clients/presence-load.js';
@@ -13,9 +13,9 @@ import { Workload } from './clients/workload.js';
 import { Bounds } from './oracle/bounds.js';
 import { unsettled } from './oracle/convergence.js';
 import { HistoryWatch } from './oracle/history-watch.js';
-import { Judge } from './oracle/judge.js';
+import { DeliveryChecker } from './oracle/judge.js';
 import { LeaseWatch } from './oracle/lease-watch.js';
-import { type Breach, Ledger } from './oracle/ledger.js';
+import { DeliveryModel, type Violation } from './oracle/ledger.js';
 import { PresenceWatch } from './oracle/presence-watch.js';
 import { RowWatch } from './oracle/row-watch.js';
 import { ViewWatch } from './oracle/view-watch.js';
@@ -37,7 +37,7 @@ const WAN_PEACE_MS = 240_000;
 const LAST_MS = 2500;
 
 export interface Outcome {
-  readonly breaches: readonly Breach[];
+  readonly breaches: readonly Violation[];
   readonly hash: string;
   readonly steps: number;
   readonly publishes: number;
@@ -57,12 +57,12 @@ export class Simulation {
   readonly time: VirtualTime;
   readonly network: Network;
   readonly names: NameService;
-  readonly ledger: Ledger;
+  readonly ledger: DeliveryModel;
   readonly cluster: Cluster;
   readonly workload: Workload;
   readonly nemesis: Nemesis;
   readonly views: ViewWatch;
-  private readonly judge: Judge;
+  private readonly judge: DeliveryChecker;
   private readonly bounds: Bounds;
   private readonly leases: LeaseWatch;
   private readonly rows: RowWatch;
@@ -76,7 +76,7 @@ export class Simulation {
 
   constructor(
     readonly swarm: Swarm,
-    without?: RuleName,
+    without?: SafetyRule,
     recording = false,
   ) {
     const { seed, tuning, load, history, presence } = swarm;
@@ -85,7 +85,7 @@ export class Simulation {
     this.time = new VirtualTime(swarm.turns.timersFirst);
     this.network = new Network(this.time, stream('network'), swarm.latency, swarm.laneBatches);
     this.names = new NameService(this.time, stream('names'), swarm.faults.names > 0);
-    this.ledger = new Ledger(
+    this.ledger = new DeliveryModel(
       () => this.time.now,
       this.trace,
       (publication) => {
@@ -97,7 +97,7 @@ export class Simulation {
     );
     this.cluster = new Cluster(this.world(without), stream('cluster'), swarm.slowestClock, swarm.fastestClock);
     this.views = new ViewWatch(this.cluster, this.ledger);
-    this.judge = new Judge(this.ledger, this.views, swarm.lossless);
+    this.judge = new DeliveryChecker(this.ledger, this.views, swarm.lossless);
     this.workload = new Workload(load, this.time, this.ledger, stream, swarm.nodes);
     this.nemesis = new Nemesis(swarm, this.cluster, this.workload, this.time, stream('faults'));
     this.bounds = new Bounds(this.time, this.ledger, tuning, load.maxPayload + 200);
@@ -129,7 +129,7 @@ export class Simulation {
     this.connect();
   }
 
-  private world(without: RuleName | undefined): World {
+  private world(without: SafetyRule | undefined): World {
     const { seed, tuning, turns, history, presence, uptimeMs, aliases, olderNodes } = this.swarm;
     const rules: HistoryRule[] = [];
     if (history !== null) rules.push({ channels: ['h*'], size: history.size, ttlMs: history.ttlMs });

@@ -1,14 +1,14 @@
 /** The readable story of a failing seed: what was drawn, and the lines that have to do with the broken promise. */
-import type { Breach } from './oracle/ledger.js';
+import type { Violation } from './oracle/ledger.js';
 import type { Swarm } from './plan/swarm.js';
 import type { TraceLine } from './trace.js';
 
 const MAX_LINES = 300;
 
-export function tell(
+export function formatFailure(
   swarm: Swarm,
   lines: readonly TraceLine[],
-  breaches: readonly Breach[],
+  breaches: readonly Violation[],
   print: (text: string) => void,
 ): void {
   const channel = breaches[0]?.channel ?? null;

@@ -7,7 +7,7 @@ import { createPublicKey, createSecretKey, type JsonWebKey, type KeyObject } fro
 import type { JWTVerifyGetKey } from 'jose';
 
 /** A key with the algorithms that it allows. */
-export interface UsableKey {
+export interface VerificationKey {
   readonly key: KeyObject;
   readonly algorithms: readonly string[];
 }
@@ -37,10 +37,10 @@ const RSA = ['RS256', 'RS384', 'RS512', 'PS256', 'PS384', 'PS512'];
 const CURVES: Readonly<Record<string, string>> = { prime256v1: 'ES256', secp384r1: 'ES384', secp521r1: 'ES512' };
 
 /** Keys by their text, since parsing one costs more than a check. */
-const known = new Map<string, UsableKey | Rejected>();
+const known = new Map<string, VerificationKey | Rejected>();
 const MAX_KNOWN = 64;
 
-export function keyOf(text: Buffer): UsableKey | Rejected {
+export function importKey(text: Buffer): VerificationKey | Rejected {
   const name = text.toString('latin1');
   let key = known.get(name);
   if (key === undefined) {
@@ -52,7 +52,7 @@ export function keyOf(text: Buffer): UsableKey | Rejected {
 }
 
 /** What can be read as a public key is never taken for a secret: anybody could sign with it. */
-function parseKey(text: Buffer): UsableKey | Rejected {
+function parseKey(text: Buffer): VerificationKey | Rejected {
   const written = text.toString('latin1').trim();
   if (written === '') return new Rejected('the key is empty');
   if (written.includes('-----BEGIN')) {
@@ -72,7 +72,7 @@ function parseKey(text: Buffer): UsableKey | Rejected {
 }
 
 /** A JSON Web Key (RFC 7517): public, or a secret of kty "oct". JSON without a kty is a secret like any other text. */
-function parseJwk(written: string, text: Buffer): UsableKey | Rejected {
+function parseJwk(written: string, text: Buffer): VerificationKey | Rejected {
   let jwk: { kty?: unknown; k?: unknown; keys?: unknown };
   try {
     jwk = JSON.parse(written);
@@ -97,7 +97,7 @@ function publicKey(make: () => KeyObject): KeyObject | null {
   }
 }
 
-function allow(key: KeyObject): UsableKey | Rejected {
+function allow(key: KeyObject): VerificationKey | Rejected {
   const kind = key.asymmetricKeyType ?? '';
   if (kind === 'rsa') return { key, algorithms: RSA };
   if (kind === 'ed25519') return { key, algorithms: ['EdDSA', 'Ed25519'] };

@@ -1,7 +1,7 @@
 /** Checks of JSON Web Tokens (RFC 7519) through jose: signature, times, issuer and audience. For scripts and doors. */
 import { errors, type JWTClaimVerificationOptions, jwtVerify, UnsecuredJWT } from 'jose';
 import { KeysUnavailable } from './key-set.js';
-import { type FoundKeys, keyOf, Rejected, type UsableKey } from './usable-key.js';
+import { type FoundKeys, importKey, Rejected, type VerificationKey } from './usable-key.js';
 
 export interface TokenOptions {
   readonly issuer?: readonly string[];
@@ -13,13 +13,13 @@ export interface TokenOptions {
 
 /** The token's claims as JSON text, once all was found right. `key`: any text of one. */
 export async function verifyToken(token: string, key: Buffer, options: TokenOptions): Promise<Buffer | Rejected> {
-  const usable = keyOf(key);
+  const usable = importKey(key);
   return usable instanceof Rejected ? usable : verifyWith(token, usable, options);
 }
 
 export async function verifyWith(
   token: string,
-  key: UsableKey | FoundKeys,
+  key: VerificationKey | FoundKeys,
   options: TokenOptions,
 ): Promise<Buffer | Rejected> {
   const algorithms = options.algorithms ?? key.algorithms;

@@ -3,10 +3,10 @@
  * can take them; readBatch takes a peer's batch apart and refuses whatever is not of that lane.
  */
 
-import { BUSY, busySize, isBusy, readBusy, writeBusy } from './busy.js';
+import { BUSY, busySize, decodeFast, encodeFast, hasFastCodec } from './busy.js';
 import { ByteReader, MalformedBatch, UnknownEnumValue, varintLength, writeVarint } from './bytes.js';
 import { KIND_OF, KINDS, laneOfNumber, type WireFrame, type WireLane } from './kinds.js';
-import type { NameTable } from './name-table.js';
+import type { ChannelInterner } from './name-table.js';
 
 /** Tag of `Batch.frames`. */
 const FRAMES = 0x0a;
@@ -43,7 +43,7 @@ export class BatchWriter {
       case 'store':
       case 'stored': {
         if (!this.open(BUSY[frame.kind], busySize(frame))) return false;
-        this.at = writeBusy(this.slab, this.at, frame);
+        this.at = encodeFast(this.slab, this.at, frame);
         return true;
       }
       default: {
@@ -106,7 +106,7 @@ export class BatchWriter {
  * Decodes the frames of a batch in order. A frame of an unknown kind or with an unknown enum value is skipped, so the request that it
  * belongs to times out and the link stays up. Throws MalformedBatch for a corrupt frame or a frame on the wrong lane.
  */
-export function readBatch(bytes: Buffer, lane: WireLane, names: NameTable, maxFrameBytes: number): WireFrame[] {
+export function readBatch(bytes: Buffer, lane: WireLane, names: ChannelInterner, maxFrameBytes: number): WireFrame[] {
   const frames: WireFrame[] = [];
   const reader = new ByteReader(bytes);
   const whole = bytes.length;
@@ -127,7 +127,7 @@ export function readBatch(bytes: Buffer, lane: WireLane, names: NameTable, maxFr
 }
 
 /** Reads one frame, which is one field: its number names the kind. */
-function readFrame(reader: ByteReader, lane: WireLane, names: NameTable, into: WireFrame[]): void {
+function readFrame(reader: ByteReader, lane: WireLane, names: ChannelInterner, into: WireFrame[]): void {
   const tag = reader.varint();
   const number = tag >>> 3;
   if ((tag & 7) !== 2) throw new MalformedBatch(`frame ${number} is no message`);
@@ -139,7 +139,7 @@ function readFrame(reader: ByteReader, lane: WireLane, names: NameTable, into: W
   const onEither = kind.name === 'closing' || (kind.name === 'relay' && lane !== 'link');
   if (laneOfNumber(number) !== lane && !onEither) throw new MalformedBatch(`a ${kind.name} frame on the ${lane} lane`);
   try {
-    if (isBusy(number)) into.push(readBusy(number, reader, names));
+    if (hasFastCodec(number)) into.push(decodeFast(number, reader, names));
     else into.push(kind.decode(reader.bytes.subarray(reader.at, reader.end)));
   } catch (error) {
     // A session cannot begin without its handshake, so there is no link to preserve in that case.

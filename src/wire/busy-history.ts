@@ -1,13 +1,13 @@
 /** The busy frames of channels with history ↔ bytes, by hand, as busy.ts does it for all others: a publish there is six of them. */
 import { utf8Length } from '../core/channel.js';
-import type { Append, Appended, Epoch, Store, Stored, StoredEntry } from '../core/history-frames.js';
+import type { Append, Appended, Epoch, Replicate, ReplicateAck, StoredEntry } from '../core/history-frames.js';
 import { type ByteReader, MalformedBatch, UnknownEnumValue, writeVarint } from './bytes.js';
 import * as to from './message-fields.js';
-import type { NameTable } from './name-table.js';
+import type { ChannelInterner } from './name-table.js';
 
 /** Their numbers in `Frame`. */
 export const HISTORY = { append: 9, appended: 10, store: 11, stored: 12 } as const;
-export type HistoryFrame = Append | Appended | Store | Stored;
+export type HistoryFrame = Append | Appended | Replicate | ReplicateAck;
 
 const OUTCOMES = ['accepted', 'known', 'refused'] as const;
 const NOTHING: Uint8Array = new Uint8Array(0);
@@ -116,7 +116,7 @@ export function writeHistory(bytes: Buffer, start: number, frame: HistoryFrame):
   }
 }
 
-function writeStore(bytes: Buffer, start: number, frame: Store): number {
+function writeStore(bytes: Buffer, start: number, frame: Replicate): number {
   let at = to.putText(bytes, start, to.BYTES_1, frame.channel);
   at = to.putText(bytes, at, to.BYTES_2, frame.epoch);
   at = to.putNumber(bytes, at, to.VARINT_3, frame.from);
@@ -152,7 +152,7 @@ function writeEntry(bytes: Buffer, start: number, { key, binary, data, ageMs, by
 // ── reading ──
 
 /** Reads the message of a frame, which ends at `from.end`. */
-export function readHistory(number: number, from: ByteReader, names: NameTable): HistoryFrame {
+export function readHistory(number: number, from: ByteReader, names: ChannelInterner): HistoryFrame {
   switch (number) {
     case HISTORY.append:
       return readAppend(from, names);
@@ -165,7 +165,7 @@ export function readHistory(number: number, from: ByteReader, names: NameTable):
   }
 }
 
-function readAppend(from: ByteReader, names: NameTable): Append {
+function readAppend(from: ByteReader, names: ChannelInterner): Append {
   let id = 0;
   let seq = 0;
   let after = 0;
@@ -194,7 +194,7 @@ function readAppend(from: ByteReader, names: NameTable): Append {
   return { kind: 'append', id, channel, key, binary, data, seq, after, size, ttlMs, headers };
 }
 
-function readAppended(from: ByteReader, names: NameTable): Appended {
+function readAppended(from: ByteReader, names: ChannelInterner): Appended {
   let id = 0;
   let outcome = 0;
   let offset = 0;
@@ -217,7 +217,7 @@ function readAppended(from: ByteReader, names: NameTable): Appended {
   return { kind: 'appended', id, outcome: OUTCOMES[outcome], epoch, offset, success, fail, unconfirmed };
 }
 
-function readStore(from: ByteReader, names: NameTable): Store {
+function readStore(from: ByteReader, names: ChannelInterner): Replicate {
   let first = 0;
   let base = 0;
   let size = 0;
@@ -289,7 +289,7 @@ function readEpoch(from: ByteReader, stop: number): Epoch {
   return { epoch, from: start, loose };
 }
 
-function readStored(from: ByteReader): Stored {
+function readStored(from: ByteReader): ReplicateAck {
   let first = 0;
   let last = 0;
   let fits = false;

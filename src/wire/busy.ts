@@ -3,7 +3,7 @@
  * numbers are those of proto/peer.proto; test/wire compares each with the library's codec. A payload is copied once when it
  * is written and not at all when it is read (it is a view of the batch, which nobody else keeps).
  */
-import type { Ask, DeliveredFrame, Publish, Reply } from '../core/frames.js';
+import type { Publish, PublishAck, RpcRequest, RpcResponse } from '../core/frames.js';
 import { HISTORY, type HistoryFrame, historySize, readHistory, writeHistory } from './busy-history.js';
 import { type ByteReader, MalformedBatch } from './bytes.js';
 import {
@@ -27,15 +27,15 @@ import {
   VARINT_3,
   VARINT_6,
 } from './message-fields.js';
-import type { NameTable } from './name-table.js';
+import type { ChannelInterner } from './name-table.js';
 
 /** The frames that are written here, with their numbers in `Frame`; all other kinds go by reflection (kinds.ts). */
 export const BUSY = { publish: 1, delivered: 2, ask: 3, reply: 4, ...HISTORY } as const;
-export type BusyFrame = Publish | DeliveredFrame | Ask | Reply | HistoryFrame;
+export type BusyFrame = Publish | PublishAck | RpcRequest | RpcResponse | HistoryFrame;
 
 const BY_HAND: boolean[] = [];
 for (const number of Object.values(BUSY)) BY_HAND[number] = true;
-export const isBusy = (number: number): boolean => BY_HAND[number] === true;
+export const hasFastCodec = (number: number): boolean => BY_HAND[number] === true;
 
 /** Bytes of the frame's message. */
 export function busySize(frame: BusyFrame): number {
@@ -62,7 +62,7 @@ export function busySize(frame: BusyFrame): number {
 }
 
 /** Writes the frame's message at `at`, where busySize bytes are free, and returns the place after it. */
-export function writeBusy(bytes: Buffer, start: number, frame: BusyFrame): number {
+export function encodeFast(bytes: Buffer, start: number, frame: BusyFrame): number {
   let at = start;
   switch (frame.kind) {
     case 'publish':
@@ -92,7 +92,7 @@ export function writeBusy(bytes: Buffer, start: number, frame: BusyFrame): numbe
 const NOTHING: Uint8Array = new Uint8Array(0);
 
 /** Reads the message of a frame, which ends at `from.end`. */
-export function readBusy(number: number, from: ByteReader, names: NameTable): BusyFrame {
+export function decodeFast(number: number, from: ByteReader, names: ChannelInterner): BusyFrame {
   switch (number) {
     case BUSY.publish:
       return readPublish(from, names);
@@ -107,7 +107,7 @@ export function readBusy(number: number, from: ByteReader, names: NameTable): Bu
   }
 }
 
-function readPublish(from: ByteReader, names: NameTable): Publish {
+function readPublish(from: ByteReader, names: ChannelInterner): Publish {
   let seq = 0;
   let channel = '';
   let binary = false;
@@ -130,7 +130,7 @@ function readPublish(from: ByteReader, names: NameTable): Publish {
   return { kind: 'publish', seq, channel, binary, data, epoch, offset, headers };
 }
 
-function readDelivered(from: ByteReader): DeliveredFrame {
+function readDelivered(from: ByteReader): PublishAck {
   let seq = 0;
   const counts: number[] = [];
   while (from.at < from.end) {
@@ -147,7 +147,7 @@ function readDelivered(from: ByteReader): DeliveredFrame {
   return { kind: 'delivered', seq, counts };
 }
 
-function readAsk(from: ByteReader): Ask {
+function readAsk(from: ByteReader): RpcRequest {
   let id = 0;
   let op = '';
   let body = NOTHING;
@@ -161,7 +161,7 @@ function readAsk(from: ByteReader): Ask {
   return { kind: 'ask', id, op, body };
 }
 
-function readReply(from: ByteReader): Reply {
+function readReply(from: ByteReader): RpcResponse {
   let id = 0;
   let ok = false;
   let body = NOTHING;

@@ -5,7 +5,7 @@
  */
 import { loadSync, type MessageTypeDefinition } from '@grpc/proto-loader';
 import type { Frame, Relay } from '../core/frames.js';
-import { shipped } from '../shipped.js';
+import { packagePath } from '../shipped.js';
 import { MalformedBatch, UnknownEnumValue } from './bytes.js';
 
 /** What the links say to each other before a link is open, and last. The core never sees these. */
@@ -56,7 +56,7 @@ interface Message {
 type Value = Record<string, unknown>;
 
 const PACKAGE = 'lumesh.peer';
-export const PROTO_FILE = shipped('proto/peer.proto');
+export const PROTO_FILE = packagePath('proto/peer.proto');
 const definitions = loadSync(PROTO_FILE, { longs: Number, enums: String, defaults: true, arrays: true });
 
 const CHECKS = new Map<string, (value: Value) => void>();

@@ -3,8 +3,8 @@
  * found by its bytes: no text decoding per message, and the same string object each time, whose hash the engine has already computed
  * for the maps that it is looked up in.
  */
-import { channelProblem } from '../core/channel.js';
-import { presentOn } from '../core/presence-name.js';
+import { validateChannelName } from '../core/channel.js';
+import { channelOfPresenceStream } from '../core/presence-name.js';
 import { type ByteReader, MalformedBatch } from './bytes.js';
 
 /** Power of two. 4096 names of 1,024 bytes at most are 4 MB. */
@@ -12,7 +12,7 @@ const SLOTS = 4096;
 /** Longer texts are none that come again. */
 const LONGEST = 1024;
 
-export class TextTable {
+export class StringInterner {
   private readonly slots: (string | undefined)[] = new Array(SLOTS);
 
   /** `problemOf` says why a text cannot be one of these; null: it can. */
@@ -43,11 +43,11 @@ export class TextTable {
 }
 
 /** Channels, and the hidden ones of their presence. */
-export class NameTable extends TextTable {
-  readonly epochs = new TextTable(() => null);
+export class ChannelInterner extends StringInterner {
+  readonly epochs = new StringInterner(() => null);
 
   constructor() {
-    super((text) => channelProblem(presentOn(text) ?? text));
+    super((text) => validateChannelName(channelOfPresenceStream(text) ?? text));
   }
 }
 

@@ -1,8 +1,8 @@
 import t from 'tap';
-import { BackEnd } from '../../src/api/back-end.js';
+import { SubscriberSession } from '../../src/api/back-end.js';
 import type { SubscribeOutcome } from '../../src/core/message.js';
 import { patternName } from '../../src/core/pattern.js';
-import { CHANNELS, PATTERNS, type Subscribable } from '../../src/core/subscribable.js';
+import { CHANNELS, PATTERNS, type SubscriptionKind } from '../../src/core/subscribable.js';
 import type { MeshError } from '../../src/errors.js';
 import { FakeBackplane } from './fake-backplane.js';
 
@@ -17,8 +17,8 @@ function backEnd(maxPatterns = 5000) {
     mesh.subscribers.set(channel, new Set([subscriber]));
     waiting.set(channel, done);
   };
-  const one = new BackEnd(mesh, { take: () => true, gap: () => {}, hasRoom: () => true }, maxPatterns);
-  const callFor = (what: Subscribable, ...texts: string[]) => {
+  const one = new SubscriberSession(mesh, { take: () => true, gap: () => {}, hasRoom: () => true }, maxPatterns);
+  const callFor = (what: SubscriptionKind, ...texts: string[]) => {
     const state: { error: MeshError | null | undefined } = { error: undefined };
     one.subscribe(what, texts, (error) => {
       state.error = error;

@@ -1,6 +1,6 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import t from 'tap';
-import { CALLS } from '../../src/api/calls.js';
+import { API_METHODS } from '../../src/api/calls.js';
 import { METHODS } from '../../src/api/websocket/api-connection.js';
 import { documentedPath } from '../../src/config/renamed.js';
 import { settings } from '../../src/config/settings.js';
@@ -29,7 +29,7 @@ t.test('docs/api.md has a section for every method, and no other', async (t) => 
   const text = doc('api.md');
   const sections = [...text.matchAll(/^### (\S+)$/gm)].map((match) => match[1]);
   t.same(sections.sort(), [...METHODS.keys()].sort());
-  for (const { http } of CALLS) {
+  for (const { http } of API_METHODS) {
     if (http !== null) t.ok(text.includes(`\`${http.verb} ${http.path.replace('*', '{channel}')}\``), http.path);
   }
 });

@@ -11,15 +11,15 @@ import type {
   ConnectionQuery,
   ConnectionsClosed,
   EventReport,
-  Figures,
   LinkReport,
   NodeReport,
+  NodeStats,
   QueueReport,
   ScriptReport,
   TrafficReport,
 } from '../../src/api/roles.js';
 import { formatPosition } from '../../src/core/history/position.js';
-import type { HistoryQuestion } from '../../src/core/history/question.js';
+import type { HistoryQuery } from '../../src/core/history/question.js';
 import type {
   CallOutcome,
   HistoryOutcome,
@@ -32,7 +32,7 @@ import type {
 import { patternOf } from '../../src/core/pattern.js';
 import type { Log, Meter, Subscriber } from '../../src/core/ports.js';
 
-export const FIGURES: Figures = {
+export const FIGURES: NodeStats = {
   seconds: 60,
   publishes: 1000,
   deliveries: 3000,
@@ -83,7 +83,7 @@ export class FakeBackplane implements Backplane {
   readonly subscribers = new Map<string, Set<Subscriber>>();
   /** Positions that subscribes asked for, by channel. */
   readonly since = new Map<string, string>();
-  readonly questions: HistoryQuestion[] = [];
+  readonly questions: HistoryQuery[] = [];
   historyOutcome: HistoryOutcome = {
     ok: true,
     position: { epoch: 'a-1', offset: 2 },
@@ -163,7 +163,7 @@ export class FakeBackplane implements Backplane {
     return null;
   }
 
-  history(_channel: string, question: HistoryQuestion, done: (outcome: HistoryOutcome) => void): void {
+  history(_channel: string, question: HistoryQuery, done: (outcome: HistoryOutcome) => void): void {
     this.questions.push(question);
     done(this.historyOutcome);
   }

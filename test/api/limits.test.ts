@@ -1,7 +1,7 @@
 import t from 'tap';
-import { ANYBODY } from '../../src/api/access/access.js';
-import { AccessGate } from '../../src/api/access/access-gate.js';
-import { Clients } from '../../src/api/access/clients.js';
+import { ANONYMOUS } from '../../src/api/access/access.js';
+import { RequestGuard } from '../../src/api/access/access-gate.js';
+import { ClientAddressResolver } from '../../src/api/access/clients.js';
 import { oneSecond, RateLimit } from '../../src/api/access/rate-limit.js';
 import { schema } from '../../src/config/schema.js';
 import { FakeBackplane } from './fake-backplane.js';
@@ -49,8 +49,14 @@ t.test(
 
 t.test('without users, addresses have a rate each, and those of one IPv6 /64 one together', async (t) => {
   const api = schema.shape.api.parse({ requestsPerSecond: 1 });
-  const gate = new AccessGate(api, accessOf({}), new FakeBackplane(), () => 0, new Clients([], () => {}));
-  const refused = (address: string) => gate.refusal('http', ANYBODY, address, 'write')?.kind;
+  const gate = new RequestGuard(
+    api,
+    accessOf({}),
+    new FakeBackplane(),
+    () => 0,
+    new ClientAddressResolver([], () => {}),
+  );
+  const refused = (address: string) => gate.refusal('http', ANONYMOUS, address, 'write')?.kind;
   t.same(['10.0.0.1', '10.0.0.2', '10.0.0.1', '2001:db8::1', '2001:db8::2', '2001:db8:0:1::1'].map(refused), [
     undefined,
     undefined,

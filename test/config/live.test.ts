@@ -1,6 +1,6 @@
 /** What the schema says of itself: which settings are live, and which of its defaults the core says as well. */
 import t from 'tap';
-import { differences, restartNeeds, takeLive } from '../../src/config/live.js';
+import { applyReloadable, differences, settingsNeedingRestart } from '../../src/config/live.js';
 import { type Config, schema } from '../../src/config/schema.js';
 import { DEFAULTS } from '../../src/core/mesh-options.js';
 import { DEFAULT_LIMITS } from '../../src/links/links-options.js';
@@ -12,7 +12,7 @@ const BEFORE = schema.parse({ lua: { redis: [{ name: 'a', password: 'one' }] } }
 function changed(change: (config: Config) => void): string[] {
   const after = structuredClone(BEFORE);
   change(after);
-  return restartNeeds(BEFORE, after);
+  return settingsNeedingRestart(BEFORE, after);
 }
 
 t.test('a restart is needed for what the schema does not call live, and each setting is named', async (t) => {
@@ -55,7 +55,7 @@ t.test('a running node takes over exactly what needs no restart', async (t) => {
   const running = structuredClone(BEFORE);
   const [redis] = running.lua.redis;
   const after = schema.parse(settings);
-  t.same(takeLive(running, after), []);
+  t.same(applyReloadable(running, after), []);
   t.same(differences(BEFORE, running), ['cluster.secret', 'access.users', 'lua.redis.0.password', 'drainSeconds']);
   const expected = structuredClone(BEFORE);
   expected.drainSeconds = 1;
@@ -70,9 +70,9 @@ t.test('a webhook is signed with its new secret, wherever it stands in the list'
   const hooks = (...webhooks: object[]) => schema.parse({ presence: { webhooks } });
   const [one, two] = [{ url: 'http://one.example/' }, { url: 'http://two.example/', secret: 'old' }];
   const running = hooks(one, two);
-  takeLive(running, hooks({ ...two, secret: 'new' }, one));
+  applyReloadable(running, hooks({ ...two, secret: 'new' }, one));
   t.same(running, hooks(one, { ...two, secret: 'new' }));
-  t.same(restartNeeds(running, hooks(one, { ...two, secret: 'newer' })), []);
+  t.same(settingsNeedingRestart(running, hooks(one, { ...two, secret: 'newer' })), []);
 });
 
 t.test(
@@ -80,7 +80,7 @@ t.test(
   async (t) => {
     const running = schema.parse({ cluster: { bind: '0.0.0.0', secret: 'old' } });
     const after = schema.parse({ drainSeconds: 1 });
-    t.match(takeLive(running, after), [{ path: 'cluster.secret' }]);
+    t.match(applyReloadable(running, after), [{ path: 'cluster.secret' }]);
     t.equal(running.cluster.secret, 'old');
     t.equal(running.drainSeconds, 1);
   },

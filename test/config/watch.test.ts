@@ -3,7 +3,7 @@ import { renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { type Loaded, loadConfig } from '../../src/config/load.js';
-import { followConfig } from '../../src/config/watch.js';
+import { watchConfig } from '../../src/config/watch.js';
 
 const USERS = 'access: { users: [{ username: ann, passwordFile: password }] }\n';
 
@@ -19,7 +19,7 @@ function followed(t: Test) {
   const origins = { file: join(folder, 'lumesh.yaml') };
   const said: string[] = [];
   const passwords = ({ config }: Loaded) => config.access.users.map(({ password }) => password).join() || 'nobody';
-  const { stop } = followConfig(
+  const { stop } = watchConfig(
     origins,
     loadConfig(origins),
     (changed) => said.push(passwords(changed)),

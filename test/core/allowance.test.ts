@@ -1,10 +1,10 @@
 import t from 'tap';
-import { Allowance } from '../../src/core/allowance.js';
+import { ReplayCredit } from '../../src/core/allowance.js';
 
 t.test(
   'a client may have as much more waiting as it was given of what it had missed, until it has read that',
   async (t) => {
-    const allowance = new Allowance();
+    const allowance = new ReplayCredit();
     t.equal(allowance.of(500), 0);
     allowance.gave(100);
     allowance.gave(200);

@@ -1,6 +1,6 @@
 import t from 'tap';
 import { isPatternName, Pattern, patternName, patternProblem } from '../../src/core/pattern.js';
-import { Channels } from '../../src/core/routing/channels.js';
+import { ChannelTable } from '../../src/core/routing/channels.js';
 import fc from '../property.js';
 
 t.test('a star stands for any run of characters, also for none, and nothing else is special', async (t) => {
@@ -36,7 +36,7 @@ t.test('of many patterns, those are found that match, also while others come and
   const change = fc.record({ pattern: letters, on: fc.boolean() });
   fc.assert(
     fc.property(fc.array(change, { maxLength: 40 }), fc.array(letters, { minLength: 1 }), (changes, names) => {
-      const channels = new Channels();
+      const channels = new ChannelTable();
       const kept = new Set<string>();
       const right = (name: string): boolean => {
         const found = channels.matching(name).map(({ pattern }) => pattern!.text);

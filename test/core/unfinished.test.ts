@@ -1,11 +1,11 @@
 import t from 'tap';
-import { Unfinished } from '../../src/core/unfinished.js';
+import { InboundBudget } from '../../src/core/unfinished.js';
 
 t.test('of unfinished requests those are refused that began first, as many as it takes', (t) => {
   const refused: string[] = [];
   const senders = ['a', 'b', 'c', 'd'].map((name) => ({ refuseUnfinished: () => void refused.push(name) }));
   const [a, b, c, d] = senders;
-  const unfinished = new Unfinished(100_000);
+  const unfinished = new InboundBudget(100_000);
   unfinished.keeps(a, 4000);
   for (const sender of [b, c]) unfinished.keeps(sender, 40_000);
   unfinished.keeps(b, 0);

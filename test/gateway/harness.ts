@@ -4,11 +4,11 @@ import type { Test } from 'tap';
 import { WebSocket } from 'ws';
 import type { ServerConfig } from '../../src/config/schema.js';
 import { formatClientId } from '../../src/core/client-id.js';
-import type { Connection, Contexts, HandshakeRequest } from '../../src/core/connection.js';
+import type { Connection, ContextStore, HandshakeRequest } from '../../src/core/connection.js';
 import type { Message } from '../../src/core/message.js';
-import type { Audience, Clock, Log, LogFields, Meter, Subscriber } from '../../src/core/ports.js';
+import type { ChannelSubscribers, Clock, Log, LogFields, Meter, Subscriber } from '../../src/core/ports.js';
 import { createGateway, type Gateway } from '../../src/gateway/gateway.js';
-import type { HandshakeVerdict, Subscribe, WebSocketScript } from '../../src/gateway/roles.js';
+import type { HandshakeVerdict, Subscribe, WebSocketHandler } from '../../src/gateway/roles.js';
 import { Arrivals } from '../arrivals.js';
 
 /** Real turns, but timers run only when the test moves the time. */
@@ -79,10 +79,10 @@ export class Lines implements Log {
 }
 
 /** Contexts are the scripts' own: the gateway does not look into them. */
-export const NO_CONTEXTS: Contexts = { setContextValue() {}, setContext() {} };
+export const NO_CONTEXTS: ContextStore = { setContextValue() {}, setContext() {} };
 
 /** Accepts everybody and writes down what happens; tests override what they need. */
-export class RecordingScript implements WebSocketScript {
+export class RecordingScript implements WebSocketHandler {
   readonly handshakes = new Arrivals<{ connection: Connection; request: HandshakeRequest }>();
   readonly messages = new Arrivals<{ connection: Connection; text: string; binary: boolean }>();
   readonly closes = new Arrivals<{ connection: Connection; error: string | null }>();
@@ -210,7 +210,7 @@ export class Client {
   }
 }
 
-export class TestAudience implements Audience {
+export class TestAudience implements ChannelSubscribers {
   readonly subscribers = new Set<Subscriber>();
   notes: unknown = null;
   constructor(

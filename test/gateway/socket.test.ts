@@ -4,12 +4,12 @@ import t, { type Test } from 'tap';
 import type { ServerConfig } from '../../src/config/schema.js';
 import type { Connection } from '../../src/core/connection.js';
 import type { Message } from '../../src/core/message.js';
-import type { SocketScript } from '../../src/gateway/roles.js';
+import type { TcpHandler } from '../../src/gateway/roles.js';
 import { Arrivals } from '../arrivals.js';
 import { Client, CONFIG, dial, NO_CONTEXTS, setup, TestAudience, turn } from './harness.js';
 
 /** Answers each read with the same bytes; frames what is delivered in angle brackets; fails to frame "!". */
-class EchoScript implements SocketScript {
+class EchoScript implements TcpHandler {
   readonly connections = new Arrivals<Connection>();
   readonly chunks = new Arrivals<string>();
   readonly closes = new Arrivals<string | null>();

@@ -1,11 +1,11 @@
 /** Messages of peers wait for the clients' sockets: in order, all of them, and the control lane beside them does not. */
 import t from 'tap';
 import type { Frame } from '../../src/core/frames.js';
-import type { Lane, Outflow } from '../../src/core/ports.js';
+import type { Lane, OutputThrottle } from '../../src/core/ports.js';
 import { startLinks, until, wake, waking } from './world.js';
 
 /** Has room for `room` messages at a time. */
-class Sluice implements Outflow {
+class Sluice implements OutputThrottle {
   room = 0;
   readonly waiting: (() => void)[] = [];
   get isFull(): boolean {

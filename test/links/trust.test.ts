@@ -6,7 +6,7 @@ import { greetingProblem, newNonce, type ProofStep, prove, provenKey, proves } f
 import { deriveKeys } from '../../src/links/keys.js';
 import type { LinksOptions } from '../../src/links/links-options.js';
 import { readBatch } from '../../src/wire/batch.js';
-import { NameTable } from '../../src/wire/name-table.js';
+import { ChannelInterner } from '../../src/wire/name-table.js';
 import fc from '../property.js';
 import { batchOf, stranger } from './peer.js';
 import { hear, startLinks, type TestNode, until } from './world.js';
@@ -77,7 +77,7 @@ t.test('a listener that lets everybody in but does not know the secret is not be
   };
   const impostor = (call: ServerDuplexStream<Buffer, Buffer>) => {
     call.on('data', (bytes: Buffer) => {
-      const [frame] = readBatch(bytes, 'link', new NameTable(), 4096);
+      const [frame] = readBatch(bytes, 'link', new ChannelInterner(), 4096);
       if (frame.kind === 'greeting') {
         call.write(batchOf({ kind: 'challenge', nonce: newNonce(), link: 7 }));
       } else call.write(batchOf({ kind: 'welcome', nodeId: 'node-b', proof: Buffer.alloc(32) }));
@@ -260,7 +260,7 @@ t.test('a join that guesses a link that is being opened is refused', async (t) =
   const nonce = newNonce();
   control.say(batchOf({ kind: 'greeting', version: 2, cluster: 'test', nodeId: 'x', nonce }));
   await until('the challenge is there', () => control.heard.length === 1);
-  const [challenge] = readBatch(control.heard[0], 'link', new NameTable(), 4096);
+  const [challenge] = readBatch(control.heard[0], 'link', new ChannelInterner(), 4096);
   if (challenge.kind !== 'challenge') throw new Error('a challenge is due');
   const said = {
     cluster: 'test',

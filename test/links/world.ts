@@ -2,7 +2,7 @@
 import type { Test } from 'tap';
 import type { Frame } from '../../src/core/frames.js';
 import type { Lane, LinkEnd, LinkEvents, LinkId, Log, Meter } from '../../src/core/ports.js';
-import { createLinks, type GrpcLinks } from '../../src/links/links.js';
+import { createLinks, type GrpcTransport } from '../../src/links/links.js';
 import type { LinksOptions } from '../../src/links/links-options.js';
 import { claimPort } from '../ports.js';
 
@@ -77,7 +77,7 @@ export function waking(events: LinkEvents): LinkEvents {
 }
 
 export interface TestNode {
-  readonly links: GrpcLinks;
+  readonly links: GrpcTransport;
   readonly log: TestLog;
   readonly meter: TestMeter;
 }

@@ -3,7 +3,7 @@ import { fileURLToPath } from 'node:url';
 import { type ClientOptions, WebSocket } from 'ws';
 import { type DeepPartial, loadConfig } from '../../src/config/load.js';
 import type { Config } from '../../src/config/schema.js';
-import type { Names } from '../../src/core/ports.js';
+import type { Resolver } from '../../src/core/ports.js';
 import type { RunningNode } from '../../src/node/running-node.js';
 import { createNodeFrom } from '../../src/node.js';
 import type { NodeLog } from '../../src/ops/log.js';
@@ -39,7 +39,7 @@ export function joiningNode(
   id: string,
   settings: DeepPartial<Config> = {},
   log = quietLog(),
-  names?: Names,
+  names?: Resolver,
 ): Promise<RunningNode> {
   const loaded = loadConfig({
     settings: {

@@ -1,6 +1,6 @@
 /** What other nodes and back ends may do to a connection of this node. */
 import t from 'tap';
-import type { Connection, Contexts } from '../../src/core/connection.js';
+import type { Connection, ContextStore } from '../../src/core/connection.js';
 import type { CallOutcome } from '../../src/core/message.js';
 import { patternName } from '../../src/core/pattern.js';
 import { createLocalConnections, type LocalParts } from '../../src/node/local-connections.js';
@@ -41,7 +41,7 @@ t.test(
 );
 
 t.test('why a context cannot take a value is told', async (t) => {
-  const contexts: Contexts = {
+  const contexts: ContextStore = {
     setContextValue: (_, key, __, done) => done(key === 'full' ? 'no room' : null),
     setContext: (_, __, done) => done('no room for all'),
   };

@@ -2,14 +2,14 @@
 import { type AddressInfo, createServer } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import t from 'tap';
-import type { Names, Resolution } from '../../src/core/ports.js';
+import type { Resolution, Resolver } from '../../src/core/ports.js';
 import type { RunningNode } from '../../src/node/running-node.js';
 import { raw } from '../api/live.js';
 import { until } from '../until.js';
 import { Client, joiningNode, luaFolder, post, quietLog, startNode } from './cluster.js';
 
 /** A name service that answers when, and what, a test says. */
-class TestNames implements Names {
+class TestNames implements Resolver {
   readonly asked: { readonly seed: string; readonly answer: (resolution: Resolution) => void }[] = [];
   /** What every question is answered with at once; null: it waits. */
   always: Resolution | null = null;

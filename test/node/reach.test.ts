@@ -1,7 +1,7 @@
 import t from 'tap';
 import { formatClientId } from '../../src/core/client-id.js';
 import type { AskOutcome, CallOutcome } from '../../src/core/message.js';
-import { type LocalConnections, Reach } from '../../src/node/reach.js';
+import { ClientRouter, type LocalConnections } from '../../src/node/reach.js';
 
 type Answer = (body: Uint8Array, reply: (ok: boolean, body: Uint8Array) => void) => void;
 
@@ -29,7 +29,7 @@ function nodes(...boots: number[]) {
       if (answer === undefined) done({ ok: false, reason: 'no_such_node', text: '' });
       else answer(body, (ok, reply) => done({ ok, body: reply } as AskOutcome));
     };
-    return new Reach({ boot, ask, answer: (op, fn) => void answers.set(`${boot} ${op}`, fn) }, local);
+    return new ClientRouter({ boot, ask, answer: (op, fn) => void answers.set(`${boot} ${op}`, fn) }, local);
   });
   return { reaches, said };
 }
@@ -71,7 +71,7 @@ t.test('who is not there is named, with the reason', async (t) => {
 t.test('an answer that is no JSON is none', async (t) => {
   const ask = (_to: number, _op: string, _body: Uint8Array, done: (outcome: AskOutcome) => void): void =>
     done({ ok: true, body: Buffer.from('{') });
-  const reach = new Reach({ boot: 7, ask, answer() {} }, { send: () => null, call: () => false });
+  const reach = new ClientRouter({ boot: 7, ask, answer() {} }, { send: () => null, call: () => false });
   const outcomes: CallOutcome[] = [];
   reach.call(formatClientId(8, 1), 'close', [], (outcome) => void outcomes.push(outcome));
   t.match(outcomes, [{ ok: false, reason: 'unreachable', text: /did not answer: what it said is no JSON/ }]);

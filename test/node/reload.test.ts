@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url';
 import t from 'tap';
 import { type DeepPartial, loadConfig } from '../../src/config/load.js';
 import type { Config } from '../../src/config/schema.js';
-import { Certificates } from '../../src/node/shown-certificates.js';
+import { CertificateMonitor } from '../../src/node/shown-certificates.js';
 import { post, quietLog, startNode } from './cluster.js';
 
 const MESSAGE = { c: 'c', d: 'x' };
@@ -87,7 +87,7 @@ t.test('a new certificate of the API is told of once, and one that cannot be use
   };
   use('first');
   const { lines, reload } = await running(t, { api: { tls } });
-  const certificates = new Certificates({ api: { tls }, servers: [], cluster: { tls: { cert: '' } } } as never);
+  const certificates = new CertificateMonitor({ api: { tls }, servers: [], cluster: { tls: { cert: '' } } } as never);
   const endsAt = Date.parse(new X509Certificate(readFileSync(tls.cert)).validTo);
   const said = [8, 6, -1].map((days) => {
     const clock = t.intercept(Date, 'now', { value: () => endsAt - days * 86_400_000 });

@@ -1,6 +1,6 @@
 import t from 'tap';
 import type { AskOutcome } from '../../src/core/message.js';
-import { Survey } from '../../src/node/survey.js';
+import { ScatterGather } from '../../src/node/survey.js';
 
 type Answerer = (body: Uint8Array, reply: (ok: boolean, body: Uint8Array) => void) => void;
 
@@ -31,7 +31,7 @@ function mesh() {
 
 t.test('a survey asks every node, or the one that is named, and says who did not answer', async (t) => {
   const house = mesh();
-  const survey = new Survey<number, number>(house, 'double', (question, told) => told(question * 2));
+  const survey = new ScatterGather<number, number>(house, 'double', (question, told) => told(question * 2));
   const heard: unknown[] = [];
   survey.ask(4, (answers) => heard.push([...answers]));
   t.same(house.asked.splice(0), ['n1', 'n2', 'n3']);
@@ -52,7 +52,7 @@ t.test('a survey asks every node, or the one that is named, and says who did not
 
 t.test('who answers in no JSON has not answered', async (t) => {
   const house = mesh();
-  const survey = new Survey<number, number>(house, 'double', (question, told) => told(question * 2));
+  const survey = new ScatterGather<number, number>(house, 'double', (question, told) => told(question * 2));
   house.answer('double', (_body, reply) => reply(true, Buffer.from('{')));
   const heard: unknown[] = [];
   survey.ask(4, (answers) => heard.push([...answers.values()]));

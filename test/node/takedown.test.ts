@@ -1,8 +1,8 @@
 import t from 'tap';
-import { Takedown } from '../../src/node/takedown.js';
+import { CleanupStack } from '../../src/node/takedown.js';
 
 t.test('all steps are done, the last one first, also when some of them fail', async (t) => {
-  const takedown = new Takedown();
+  const takedown = new CleanupStack();
   const done: number[] = [];
   for (const step of [1, 2, 3, 4]) {
     takedown.add(async () => {

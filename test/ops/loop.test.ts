@@ -1,10 +1,10 @@
 import { Registry } from 'prom-client';
 import t from 'tap';
-import { LoopWatch } from '../../src/ops/loop.js';
+import { EventLoopMonitor } from '../../src/ops/loop.js';
 
 t.test('a blocked event loop is told to both who ask, each since its own last question', async (t) => {
   const registry = new Registry();
-  const watch = new LoopWatch(registry);
+  const watch = new EventLoopMonitor(registry);
   t.teardown(() => watch.stop());
   const block = async () => {
     const end = performance.now() + 400;

@@ -1,6 +1,6 @@
 /** Where log lines go when standard output does not take them. */
 import t from 'tap';
-import { Output } from '../../src/ops/output.js';
+import { LogDestination } from '../../src/ops/output.js';
 
 /** A descriptor that takes what it is told to; each answer is a number of bytes, or the code of an error. */
 function descriptor() {
@@ -21,7 +21,7 @@ function descriptor() {
 function setUp() {
   const fd = descriptor();
   const events: string[] = [];
-  const output = new Output(
+  const output = new LogDestination(
     {
       dropped: (lines, why) => void events.push(`dropped ${lines} ${why}`),
       recovered(lines, why) {
@@ -68,7 +68,7 @@ t.test('a reader that is slow gets every line, later; only what is over a megaby
 });
 
 t.test('a reader that never reads holds up the end of the process for a moment only', async (t) => {
-  const output = new Output({ dropped: () => undefined, recovered: () => undefined }, () => {
+  const output = new LogDestination({ dropped: () => undefined, recovered: () => undefined }, () => {
     throw Object.assign(new Error('EAGAIN'), { code: 'EAGAIN' });
   });
   output.write('nobody reads this\n');

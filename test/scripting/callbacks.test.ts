@@ -1,6 +1,6 @@
 /** Callbacks of a websocket server: what they get, what connections do, who waits for what. */
 import t from 'tap';
-import { Unfinished } from '../../src/core/unfinished.js';
+import { InboundBudget } from '../../src/core/unfinished.js';
 import { until } from '../until.js';
 import { FakeHost } from './fake-host.js';
 import { lab, REQUEST, RUN_ENTRY } from './lab.js';
@@ -419,7 +419,7 @@ t.test(
   'what waits for callbacks is bounded for all clients together: who began first is closed and freed',
   async (t) => {
     const host = new FakeHost();
-    host.unfinished = new Unfinished(20_000, host);
+    host.unfinished = new InboundBudget(20_000, host);
     const entry = 'function on_message(msg) mix.mesh.publish("c", msg.data) end';
     const { connect, say } = await lab(t, entry, {}, host);
     host.immediate = false;

@@ -1,15 +1,15 @@
 /** A ScriptHost that remembers what a script did, with connections that remember what they were sent. */
-import type { HistoryQuestion } from '../../src/core/history/question.js';
+import type { HistoryQuery } from '../../src/core/history/question.js';
 import type {
+  ClientSubscribeOptions,
   HistoryOutcome,
   Message,
   Position,
   PresenceOutcome,
   PublishResult,
   SubscribeOutcome,
-  SubscribeWish,
 } from '../../src/core/message.js';
-import type { Unfinished } from '../../src/core/unfinished.js';
+import type { InboundBudget } from '../../src/core/unfinished.js';
 import type { ScriptConnection, ScriptHost } from '../../src/scripting/roles.js';
 
 export class FakeConnection implements ScriptConnection {
@@ -80,15 +80,15 @@ export class FakeHost implements ScriptHost {
   readonly pushed: { topic: string; clientId: string; json: string }[] = [];
   readonly subscriptions: string[] = [];
   /** Options of subscribes and publishes, and questions about histories. */
-  readonly wishes: (SubscribeWish | undefined)[] = [];
+  readonly wishes: (ClientSubscribeOptions | undefined)[] = [];
   readonly keys: (string | undefined)[] = [];
-  readonly questions: HistoryQuestion[] = [];
+  readonly questions: HistoryQuery[] = [];
   historyOutcome: HistoryOutcome = { ok: false, reason: 'no_history' };
   position: Position | null = null;
   presenceOutcome: PresenceOutcome = { ok: false, reason: 'no_presence' };
   readonly shownAs: string[] = [];
   readonly connections = new Map<string, FakeConnection>();
-  unfinished?: Unfinished;
+  unfinished?: InboundBudget;
   /** Waits of subscribe and publish that a test lets go; at once while `immediate`. */
   immediate = true;
   readonly held: (() => void)[] = [];
@@ -128,7 +128,7 @@ export class FakeHost implements ScriptHost {
     connection: ScriptConnection,
     channel: string,
     done: (outcome: SubscribeOutcome) => void,
-    wish?: SubscribeWish,
+    wish?: ClientSubscribeOptions,
   ): void {
     this.subscriptions.push(`${connection.id} + ${channel}`);
     this.wishes.push(wish);
@@ -137,7 +137,7 @@ export class FakeHost implements ScriptHost {
   positionOf(): Position | null {
     return this.position;
   }
-  history(_channel: string, question: HistoryQuestion, done: (outcome: HistoryOutcome) => void): void {
+  history(_channel: string, question: HistoryQuery, done: (outcome: HistoryOutcome) => void): void {
     this.questions.push(question);
     this.answer(() => done(this.historyOutcome));
   }

@@ -1,6 +1,6 @@
 import t, { type Test } from 'tap';
 import { ConnectionState } from '../../src/scripting/connection-state.js';
-import { PACE, Pace } from '../../src/scripting/pace.js';
+import { CallbackThrottle, PACE } from '../../src/scripting/pace.js';
 import type { ScriptConnection } from '../../src/scripting/roles.js';
 
 /** What a callback takes, on the test's clock. */
@@ -23,7 +23,7 @@ function flooded(t: Test) {
   t.teardown(() => {
     over = true;
   });
-  const pace = new Pace(run, PACE, () => clock.now);
+  const pace = new CallbackThrottle(run, PACE, () => clock.now);
   const states = [1, 2, 3].map((handle) => new ConnectionState({} as ScriptConnection, handle));
   /** Callbacks in line during a turn in which others take so many milliseconds. */
   const turn = async (others: number): Promise<number> => {

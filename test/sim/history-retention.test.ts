@@ -1,6 +1,6 @@
 /** Scripted simulations of what a history retains and replays: shutdown, TTL, size, large replays and partitions. */
 import t from 'tap';
-import type { HistoryQuestion } from '../../src/core/history/question.js';
+import type { HistoryQuery } from '../../src/core/history/question.js';
 import type { HistoryOutcome, Message, Position, PublishResult, SubscribeOutcome } from '../../src/core/message.js';
 import { drawHistory } from '../../src/sim/plan/history-swarm.js';
 import type { Swarm } from '../../src/sim/plan/swarm.js';
@@ -19,7 +19,7 @@ function publish(stage: KeptStage, node: number, text: string): Position {
 }
 
 /** Returns the texts of the messages, or the reason why there are none. */
-function read(stage: KeptStage, node: number, question: HistoryQuestion = {}): string[] | string {
+function read(stage: KeptStage, node: number, question: HistoryQuery = {}): string[] | string {
   const outcome = stage.answer<HistoryOutcome>(node, (mesh, done) => mesh.history(CHANNEL, question, done));
   return outcome.ok ? (outcome.reason ?? outcome.messages.map(textOf)) : outcome.reason;
 }

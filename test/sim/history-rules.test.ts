@@ -1,11 +1,11 @@
 /** For each rule of docs/history.md a seed that fails without it. */
 import t from 'tap';
 import { RULE_NAMES, RULES } from '../../src/core/rules.js';
-import { proveRule } from '../../src/sim/rule-proofs.js';
+import { findCounterexample } from '../../src/sim/rule-proofs.js';
 
 for (const rule of RULE_NAMES.filter((name) => typeof RULES[name].rule === 'string')) {
   t.test(`the rule ${rule} is needed: without it ${RULES[rule].without}`, async (t) => {
-    const { seed, broken, passesWithAll } = proveRule(rule, 100);
+    const { seed, broken, passesWithAll } = findCounterexample(rule, 100);
     t.not(seed, null, 'some seed fails without it');
     t.comment(broken);
     t.ok(passesWithAll, 'and passes with it');

@@ -5,7 +5,7 @@
  */
 import t from 'tap';
 import { patternName } from '../../src/core/pattern.js';
-import type { RuleName } from '../../src/core/rules.js';
+import type { SafetyRule } from '../../src/core/rules.js';
 import type { Profile } from '../../src/sim/plan/fault-plan.js';
 import type { Swarm } from '../../src/sim/plan/swarm.js';
 import { flagsOf, runSeed } from '../../src/sim/run-seeds.js';
@@ -37,7 +37,7 @@ for (const [profile, count] of SEEDS) {
 const ROOMS = patternName('room.*');
 const TUNING: Swarm['tuning'] = { profile: 'local', replicateAllUpTo: 0, replicas: 1 };
 
-function mesh(nodes: number, without: RuleName | undefined): Stage {
+function mesh(nodes: number, without: SafetyRule | undefined): Stage {
   return new Stage({ nodes, tuning: TUNING }, without).ready().run(100);
 }
 
@@ -88,7 +88,7 @@ needed(
 );
 
 /** n2 has a pattern; later n3 begins, with n1 as its seed. Nothing excuses a miss here: only graceful things happen. */
-function third(without: RuleName | undefined): Stage {
+function third(without: SafetyRule | undefined): Stage {
   const stage = new Stage({ nodes: 2, tuning: { ...TUNING, replicateAllUpTo: 8 }, lossless: true }, without).ready();
   stage.subscribed(1, ROOMS);
   stage.run(5000);

@@ -1,7 +1,7 @@
 /** The rules that cannot be left out (docs/routing.md, last table): for each the shortest story in which its absence loses something. */
 import t from 'tap';
 import type { FrameKind } from '../../src/core/frames.js';
-import { RULE_NAMES, RULES, type RuleName } from '../../src/core/rules.js';
+import { RULE_NAMES, RULES, type SafetyRule } from '../../src/core/rules.js';
 import type { Swarm } from '../../src/sim/plan/swarm.js';
 import { needed } from './needed.js';
 import { Stage } from './stage.js';
@@ -17,13 +17,13 @@ const TUNING = {
   lookupGiveUpMs: 1900,
 } as const;
 
-const told = new Set<RuleName>();
+const told = new Set<SafetyRule>();
 
-function mesh(nodes: number, without: RuleName | undefined, tuning: Swarm['tuning'] = {}): Stage {
+function mesh(nodes: number, without: SafetyRule | undefined, tuning: Swarm['tuning'] = {}): Stage {
   return new Stage({ nodes, tuning: { ...TUNING, ...tuning } }, without).ready().run(100);
 }
 
-function tell(rule: RuleName, title: string, story: (without?: RuleName) => Stage): void {
+function tell(rule: SafetyRule, title: string, story: (without?: SafetyRule) => Stage): void {
   told.add(rule);
   needed(rule, title, story);
 }
@@ -256,7 +256,7 @@ tell(
 );
 
 /** n2 has a subscriber; later n3 begins, with n1 as its seed. Nothing excuses a miss here: only graceful things happen. */
-function third(without: RuleName | undefined): Stage {
+function third(without: SafetyRule | undefined): Stage {
   const stage = new Stage({ nodes: 2, tuning: { ...TUNING, replicateAllUpTo: 8 }, lossless: true }, without).ready();
   stage.subscribed(1, 'news');
   stage.run(5000);

@@ -1,7 +1,7 @@
 /** A simulated mesh in which nothing happens but what a test does to it; everything is judged as in a seeded run. */
 import type { Frame, FrameKind } from '../../src/core/frames.js';
 import type { PublishResult, SubscribeOutcome } from '../../src/core/message.js';
-import type { RuleName } from '../../src/core/rules.js';
+import type { SafetyRule } from '../../src/core/rules.js';
 import type { Publication, Subscription } from '../../src/sim/oracle/ledger.js';
 import { quietSwarm } from '../../src/sim/plan/quiet.js';
 import type { Swarm } from '../../src/sim/plan/swarm.js';
@@ -13,7 +13,7 @@ const CHANNELS = 10;
 export class Stage {
   readonly sim: Simulation;
 
-  constructor(overrides: Partial<Swarm> = {}, without?: RuleName) {
+  constructor(overrides: Partial<Swarm> = {}, without?: SafetyRule) {
     const quiet = quietSwarm(overrides);
     this.sim = new Simulation({ ...quiet, load: overrides.load ?? { ...quiet.load, channels: CHANNELS } }, without);
     this.sim.begin();

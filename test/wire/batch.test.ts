@@ -1,11 +1,11 @@
 import type { MessageTypeDefinition } from '@grpc/proto-loader';
 import t from 'tap';
 import type { Frame } from '../../src/core/frames.js';
-import { presenceName } from '../../src/core/presence-name.js';
+import { presenceStreamOf } from '../../src/core/presence-name.js';
 import { BatchWriter, readBatch } from '../../src/wire/batch.js';
 import { MalformedBatch } from '../../src/wire/bytes.js';
 import type { WireLane } from '../../src/wire/kinds.js';
-import { NameTable } from '../../src/wire/name-table.js';
+import { ChannelInterner } from '../../src/wire/name-table.js';
 import fc from '../property.js';
 import { definitions, ofLane } from './arbitrary.js';
 
@@ -20,7 +20,7 @@ function write(frames: readonly Frame[], maxBatchBytes = 65536, maxFrameBytes = 
   return batches;
 }
 
-const read = (bytes: Buffer, lane: WireLane) => readBatch(bytes, lane, new NameTable(), 1 << 20);
+const read = (bytes: Buffer, lane: WireLane) => readBatch(bytes, lane, new ChannelInterner(), 1 << 20);
 /** A frame as protobuf's library takes and gives it. */
 const wrapped = (frame: Frame): object => ({
   [frame.kind]: frame.kind === 'relay' ? { ...frame, frames: frame.frames.map(wrapped) } : frame,
@@ -35,7 +35,7 @@ const plain = (value: unknown): unknown => {
 
 t.test('frames of every kind come back as they were sent, in order', async (t) => {
   for (const lane of LANES) {
-    const names = new NameTable();
+    const names = new ChannelInterner();
     fc.assert(
       fc.property(fc.array(ofLane(lane), { maxLength: 30 }), (frames) => {
         const back = write(frames).flatMap((batch) => readBatch(batch, lane, names, 1 << 20));
@@ -194,7 +194,7 @@ t.test('a frame over the bound is not taken, and one that arrives is refused', a
   t.equal(writer.bytes, 0);
   t.equal(writer.take(), null);
   const [batch] = write([publish]);
-  t.throws(() => readBatch(batch, 'data', new NameTable(), 500), { message: /a frame of \d+ bytes/ });
+  t.throws(() => readBatch(batch, 'data', new ChannelInterner(), 500), { message: /a frame of \d+ bytes/ });
 });
 
 t.test('a frame as large as a payload may be travels alone in its batch', async (t) => {
@@ -230,7 +230,7 @@ t.test('a cut separates what was added before from what comes after', async (t) 
 });
 
 t.test('the same channel comes back as the same text, also when two share a slot', async (t) => {
-  const names = new NameTable();
+  const names = new ChannelInterner();
   for (let round = 0; round < 2; round++) {
     for (let i = 0; i < 10_000; i++) {
       const bytes = Buffer.from(`channel:${i}`);
@@ -240,7 +240,7 @@ t.test('the same channel comes back as the same text, also when two share a slot
 });
 
 t.test('publishes on the hidden channel of a presence pass', async (t) => {
-  const name = presenceName('here.a');
+  const name = presenceStreamOf('here.a');
   const data = Buffer.from('x');
   const [batch] = write([
     { kind: 'publish', seq: 1, channel: name, binary: false, data, epoch: '', offset: 0, headers: '' },

@@ -4,14 +4,14 @@
  */
 
 import type { AccessConfig, ApiConfig } from '../../config/schema.js';
-import { giveUp } from '../../core/drops.js';
+import { recordDrop } from '../../core/drops.js';
 import type { TokenBucket } from '../../core/token-bucket.js';
 import { MeshError } from '../../errors.js';
 import { matchesOrigin } from '../../net/origins.js';
 import type { Backplane } from '../roles.js';
-import { Access, type Caller, type Role } from './access.js';
-import type { Clients } from './clients.js';
-import { countedAs } from './counted-as.js';
+import { Authenticator, type Principal, type Role } from './access.js';
+import type { ClientAddressResolver } from './clients.js';
+import { rateLimitKey } from './counted-as.js';
 import { oneSecond, RateLimit } from './rate-limit.js';
 
 const TRANSPORTS = ['http', 'websocket', 'grpc', 'redis'] as const;
@@ -27,8 +27,8 @@ export type Transport = (typeof TRANSPORTS)[number];
 /** For who is connected to a node that drains, or wants to be. */
 export const leaving = (): MeshError => new MeshError('not_ready', 'this node is draining', 1);
 
-export class AccessGate {
-  readonly access: Access;
+export class RequestGuard {
+  readonly access: Authenticator;
   /** From drain() on: readiness is false and no new connection is taken. */
   draining = false;
   readonly allowedOrigins: readonly string[];
@@ -48,9 +48,9 @@ export class AccessGate {
     access: AccessConfig,
     private readonly backplane: Backplane,
     private readonly now: () => number,
-    readonly clients: Clients,
+    readonly clients: ClientAddressResolver,
   ) {
-    this.access = new Access(access, now, undefined, (user, address) => this.wrongLogin(user, address));
+    this.access = new Authenticator(access, now, undefined, (user, address) => this.wrongLogin(user, address));
     this.rate = new RateLimit(limits.requestsPerSecond, now);
     this.allowedOrigins = limits.origins;
     this.hosts = new Set(limits.hosts.map((name) => name.toLowerCase()));
@@ -93,7 +93,7 @@ export class AccessGate {
   /** Counts a call and says why it may not run; null when it may. `own`: its connection's rate. */
   refusal(
     transport: Transport,
-    caller: Caller,
+    caller: Principal,
     address: string,
     role: Role,
     own: TokenBucket | null = null,
@@ -103,19 +103,19 @@ export class AccessGate {
     const forbidden = this.access.refusal(caller, role);
     if (forbidden?.kind === 'forbidden') this.wrongLogin(caller.name, address, forbidden.message);
     if (forbidden !== null) return forbidden;
-    const seconds = this.rate.take(caller.name === '' ? countedAs(address) : caller.name);
+    const seconds = this.rate.take(caller.name === '' ? rateLimitKey(address) : caller.name);
     if (seconds > 0) return this.tooFast(caller, address, 'requestsPerSecond', seconds);
     const ownSeconds = own?.take(this.now()) ?? 0;
     return ownSeconds === 0 ? null : this.tooFast(caller, address, 'connectionRequestsPerSecond', ownSeconds);
   }
 
   private tooFast(
-    { name }: Caller,
+    { name }: Principal,
     address: string,
     setting: 'requestsPerSecond' | 'connectionRequestsPerSecond',
     waitSeconds: number,
   ): MeshError {
-    giveUp(this.backplane, 'too_many_calls', { user: name, address, limit: `api.${setting}` });
+    recordDrop(this.backplane, 'too_many_calls', { user: name, address, limit: `api.${setting}` });
     return new MeshError(
       'overloaded',
       `more than ${this.limits[setting]} calls per second (api.${setting})`,

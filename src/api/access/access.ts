@@ -7,23 +7,23 @@
  */
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 import type { AccessConfig } from '../../config/schema.js';
-import { remember } from '../../core/remember.js';
+import { setBounded } from '../../core/remember.js';
 import { MeshError } from '../../errors.js';
 import { textOfHead } from '../../wire/texts.js';
-import { Brake } from './brake.js';
-import { countedAs } from './counted-as.js';
+import { LoginThrottle } from './brake.js';
+import { rateLimitKey } from './counted-as.js';
 import { verifyScrypt } from './password.js';
 
 export type Role = 'read' | 'write';
 
 /** Who calls. `name` is empty where no users are configured; then everybody who reaches the port may do everything. */
-export interface Caller {
+export interface Principal {
   readonly name: string;
   /** Changes with the password and the host pattern: a login is worth nothing after that. */
   readonly credentials: string;
 }
 
-export type LoginDone = (error: MeshError | null, caller: Caller) => void;
+export type LoginDone = (error: MeshError | null, caller: Principal) => void;
 
 /** Runs `fn` after so many milliseconds. */
 export type Later = (ms: number, fn: () => void) => void;
@@ -36,7 +36,7 @@ interface Credentials {
 type Outcome = 'right' | 'wrong' | 'busy';
 type CheckDone = (outcome: Outcome) => void;
 
-interface User extends Caller {
+interface User extends Principal {
   readonly roles: readonly Role[];
   /** What an address must match; null for any. */
   readonly host: RegExp | null;
@@ -45,7 +45,7 @@ interface User extends Caller {
   readonly passwordHash: string;
 }
 
-export const ANYBODY: Caller = { name: '', credentials: '' };
+export const ANONYMOUS: Principal = { name: '', credentials: '' };
 const MAX_REMEMBERED = 10_000;
 /** Of a name that is counted or told; users' own are no longer. */
 const MAX_NAME = 128;
@@ -54,7 +54,7 @@ const MAX_CHECKS = 64;
 /** Of one address: each name is free to fail a few times, and who tries thousands of names must leave room for the others. */
 const MAX_CHECKS_OF_ADDRESS = 16;
 
-export class Access {
+export class Authenticator {
   private users = new Map<string, User>();
   private metricsNeedLogin = false;
   /** Logins that were right: address, name and keyed hash. */
@@ -65,7 +65,7 @@ export class Access {
    */
   private rejected = new Map<string, true>();
   private readonly key = randomBytes(32);
-  private readonly brake: Brake;
+  private readonly brake: LoginThrottle;
   /** Who waits for a check that is under way: many connections of one back end often come at once. */
   private readonly checks = new Map<string, CheckDone[]>();
 
@@ -76,7 +76,7 @@ export class Access {
     /** Told of each login with a wrong name or password. */
     private readonly wrong: (name: string, address: string) => void = () => undefined,
   ) {
-    this.brake = new Brake(now);
+    this.brake = new LoginThrottle(now);
     this.reload(config);
   }
 
@@ -104,7 +104,7 @@ export class Access {
   }
 
   /** Why `caller` may not do what needs `role`, null when it may. Asked on every call, so that a reload takes effect at once. */
-  refusal(caller: Caller, role: Role): MeshError | null {
+  refusal(caller: Principal, role: Role): MeshError | null {
     if (this.open) return null;
     const user = this.userOf(caller);
     if (user === undefined) return new MeshError('not_authorised', 'this login is no longer valid');
@@ -112,26 +112,26 @@ export class Access {
   }
 
   /** The login still counts, since its user has not changed; and has that role, where one is named. */
-  isValid(caller: Caller, role?: Role): boolean {
+  isValid(caller: Principal, role?: Role): boolean {
     if (this.open) return true;
     const user = this.userOf(caller);
     return user !== undefined && (role === undefined || user.roles.includes(role));
   }
 
-  private userOf({ name, credentials }: Caller): User | undefined {
+  private userOf({ name, credentials }: Principal): User | undefined {
     const user = this.users.get(name);
     return user?.credentials === credentials ? user : undefined;
   }
 
   /** Finds who an Authorization header ("" for none) is, coming from `address`. `done` is called once, perhaps at once. */
   login(header: string, address: string, done: LoginDone): void {
-    if (this.open) return done(null, ANYBODY);
+    if (this.open) return done(null, ANONYMOUS);
     const authorization = textOfHead(header);
     const key = /^apikey +(\S.*)$/i.exec(authorization);
     if (key !== null) return this.loginByKey(key[1], address, done);
     const credentials = parseAuthorization(authorization);
     if (credentials === null) {
-      return done(new MeshError('not_authorised', 'a login is needed: HTTP Basic, or Bearer name:password'), ANYBODY);
+      return done(new MeshError('not_authorised', 'a login is needed: HTTP Basic, or Bearer name:password'), ANONYMOUS);
     }
     this.loginAs(credentials, address, done);
   }
@@ -150,32 +150,33 @@ export class Access {
 
   /** The same for who says name and password by another protocol. `counted`: the name under which wrong ones are counted. */
   loginAs({ name, password }: Credentials, address: string, done: LoginDone, counted = name): void {
-    if (this.open) return done(null, ANYBODY);
+    if (this.open) return done(null, ANONYMOUS);
     const named = this.users.get(name);
     const user = named === undefined || named.host === null || named.host.test(address) ? named : undefined;
     const digest = this.digest(password);
-    const place = `${countedAs(address)} ${counted.slice(0, MAX_NAME)}`;
+    const place = `${rateLimitKey(address)} ${counted.slice(0, MAX_NAME)}`;
     const login = `${place} ${digest.toString('base64')}`;
     if (user !== undefined && this.remembered.get(login) === user) return done(null, user);
     // A reload replaces the map, so a check that is still running cannot record an outdated result.
     const rejected = this.rejected;
     const attempt = this.digest(JSON.stringify([address, name, password])).toString('base64');
     const told = (outcome: Outcome): void => {
-      if (outcome === 'busy') return done(new MeshError('overloaded', 'too many logins are being checked', 1), ANYBODY);
+      if (outcome === 'busy')
+        return done(new MeshError('overloaded', 'too many logins are being checked', 1), ANONYMOUS);
       if (outcome === 'right' && user !== undefined && this.users.get(name) === user) {
         this.brake.succeeded(place);
         this.remember(login, user);
         return done(null, user);
       }
-      remember(rejected, attempt, true, MAX_REMEMBERED);
+      setBounded(rejected, attempt, true, MAX_REMEMBERED);
       this.wrong(name.slice(0, MAX_NAME), address);
-      done(new MeshError('not_authorised', `wrong name or password, or not allowed from ${address}`), ANYBODY);
+      done(new MeshError('not_authorised', `wrong name or password, or not allowed from ${address}`), ANONYMOUS);
     };
     if (rejected.has(attempt)) return told('wrong');
     const delay = this.brake.delayMs(place);
     if (delay === null) {
       const text = `too many wrong logins of ${name.slice(0, MAX_NAME)} from this address`;
-      return done(new MeshError('overloaded', text, 10), ANYBODY);
+      return done(new MeshError('overloaded', text, 10), ANONYMOUS);
     }
     const look = (): void => this.check(user, { name, password }, digest, place, told);
     if (delay === 0) look();

@@ -3,7 +3,7 @@
  * it is looked at, and twice as long after each that was wrong, too. Logins wait instead of being refused, so that a right one
  * among them succeeds. Only when too many wait are more of them refused.
  */
-import { remember } from '../../core/remember.js';
+import { setBounded } from '../../core/remember.js';
 
 const FREE_FAILURES = 5;
 const FIRST_WAIT_MS = 1_000;
@@ -20,7 +20,7 @@ interface Record {
   last: number;
 }
 
-export class Brake {
+export class LoginThrottle {
   private readonly places = new Map<string, Record>();
 
   constructor(private readonly now: () => number) {}
@@ -44,7 +44,7 @@ export class Brake {
     record.failures++;
     record.last = now;
     record.next = Math.max(record.next, now + pauseMs(record.failures));
-    remember(this.places, place, record, MAX_PLACES);
+    setBounded(this.places, place, record, MAX_PLACES);
   }
 
   succeeded(place: string): void {

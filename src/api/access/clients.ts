@@ -3,11 +3,11 @@
  * connections says so with the PROXY protocol in front of everything else, one of requests in their headers.
  */
 import type { Socket } from 'node:net';
-import { type Endpoint, endpointText, otherSide } from '../../net/address.js';
-import { hearProxy } from '../../net/proxy-protocol.js';
+import { type Endpoint, endpointText, remoteEndpoint } from '../../net/address.js';
+import { awaitProxyHeader } from '../../net/proxy-protocol.js';
 import { type ForwardingHeaders, TrustedProxies } from '../../net/trusted-proxies.js';
 
-export class Clients {
+export class ClientAddressResolver {
   private readonly proxies: TrustedProxies;
   /** Whom open connections of proxies speak for, by the endpoint of the proxy. */
   private readonly announced = new Map<string, Endpoint>();
@@ -25,10 +25,10 @@ export class Clients {
    * paused then, with bytes that were read already.
    */
   accept(socket: Socket, taken: (client: Endpoint) => void): void {
-    const proxy = otherSide(socket);
+    const proxy = remoteEndpoint(socket);
     if (!this.proxies.trusts(proxy.ip)) return taken(proxy);
     socket.on('error', ignore);
-    hearProxy(
+    awaitProxyHeader(
       socket,
       (client) => {
         if (client !== null) this.announce(proxy, client, socket);

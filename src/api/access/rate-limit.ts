@@ -1,5 +1,5 @@
 /** Rate limits: token buckets that hold one second's worth, for one connection and for each user (or address, without users). */
-import { remember } from '../../core/remember.js';
+import { setBounded } from '../../core/remember.js';
 import { TokenBucket } from '../../core/token-bucket.js';
 
 const MAX_KEYS = 10_000;
@@ -33,7 +33,7 @@ export class RateLimit {
     if (bucket === undefined) {
       if (this.buckets.size >= MAX_KEYS) this.forget(now);
       bucket = oneSecond(this.perSecond, now);
-      remember(this.buckets, key, bucket, MAX_KEYS);
+      setBounded(this.buckets, key, bucket, MAX_KEYS);
     }
     return bucket.take(now);
   }

@@ -8,8 +8,8 @@ import type { Message, PublishResult } from '../../core/message.js';
 import type { MeshError } from '../../errors.js';
 import { ByteReader, MalformedBatch, varintLength, writeText, writeVarint } from '../../wire/bytes.js';
 import { bytesSize, numberSize, putNumber } from '../../wire/message-fields.js';
-import { TextTable } from '../../wire/name-table.js';
-import type { Beginning } from '../back-end.js';
+import { StringInterner } from '../../wire/name-table.js';
+import type { SubscribeResult } from '../back-end.js';
 import { invalid } from '../operations.js';
 import type { Framed } from './framed-writer.js';
 
@@ -31,7 +31,7 @@ const NO_BYTES = new Uint8Array(0);
 /** Bytes of a varint that fits a number: of seven bits each. */
 const NUMBER_BYTES = 7;
 /** Channels that were published to. */
-const channels = new TextTable(() => null);
+const channels = new StringInterner(() => null);
 /** Tags: field number * 8 + wire type (0 varint, 2 with a length). */
 const CHANNEL = 0x0a;
 const DATA = 0x12;
@@ -84,7 +84,7 @@ function idOf(reader: ByteReader): RequestId {
 }
 
 /** `known`: where it is one that comes again and again. */
-function textOf(reader: ByteReader, known?: TextTable): string {
+function textOf(reader: ByteReader, known?: StringInterner): string {
   const { at, bytes } = reader;
   const text = known === undefined ? reader.text() : known.next(reader);
   // Only what is no text, and U+FFFD itself, is read as that.
@@ -152,7 +152,7 @@ export function encodeMessage({ channel, data, binary, position }: Message, patt
 }
 
 /** A Message that says what became of a position that was asked for. */
-export function encodeBeginning(channel: string, { position, recovered, reason }: Beginning): Buffer {
+export function encodeBeginning(channel: string, { position, recovered, reason }: SubscribeResult): Buffer {
   const parts: Buffer[] = [];
   if (position !== null) parts.push(field(CHANNEL, Buffer.from(formatPosition(position))));
   if (recovered) parts.push(Buffer.from([RECOVERED, 1]));

@@ -3,7 +3,7 @@ import type { ServiceDefinition } from '@grpc/grpc-js';
 import type { MeshError } from '../../errors.js';
 import type { Role } from '../access/access.js';
 
-export interface GrpcDoor {
+export interface GrpcAdapter {
   /** Its methods by name; each has one request and one response. */
   readonly service: ServiceDefinition;
   /** `may` counts a call and says why it may not run, null when it may. `answer` is called once. */

@@ -6,14 +6,14 @@
 import { constants, type Http2Session, type IncomingHttpHeaders, type ServerHttp2Stream } from 'node:http2';
 import type { Server } from '@grpc/grpc-js';
 import { Fifo } from '../../core/fifo.js';
-import { PIECE_BYTES, type Sender } from '../../core/unfinished.js';
-import type { Busy, FairShares } from '../server/fair-shares.js';
+import { type InboundSource, PIECE_BYTES } from '../../core/unfinished.js';
+import type { FairScheduler, Schedulable } from '../server/fair-shares.js';
 import { forgetLongDeadline } from './grpc-call.js';
 
 export type BeginCall = (stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => void;
 
 /** The calls of one connection that have not begun. */
-class Calls implements Busy {
+class Calls implements Schedulable {
   readonly waiting = new Fifo<() => void>();
 
   work(): boolean {
@@ -25,9 +25,9 @@ class Calls implements Busy {
 }
 
 /** The library gathers a request, and says nothing before it is whole. Refused, a client is told RESOURCE_EXHAUSTED (grpc's PROTOCOL-HTTP2.md). */
-function watch(stream: ServerHttp2Stream, shares: FairShares): void {
+function watch(stream: ServerHttp2Stream, shares: FairScheduler): void {
   let bytes = 0;
-  const sender: Sender = {
+  const sender: InboundSource = {
     remoteAddress: stream.session?.socket.remoteAddress,
     refuseUnfinished: () => stream.close(constants.NGHTTP2_ENHANCE_YOUR_CALM),
   };
@@ -43,9 +43,9 @@ function watch(stream: ServerHttp2Stream, shares: FairShares): void {
  * `own`: what is served without the library, by path; `before` sees any other call first. To be called when the server
  * has its connection injector, and no connection yet. Returns those that there will be, as they come and go.
  */
-export function takeCalls(
+export function interceptStreams(
   server: Server,
-  shares: FairShares,
+  shares: FairScheduler,
   own: ReadonlyMap<string, BeginCall>,
   before: BeginCall,
 ): ReadonlySet<Http2Session> {

@@ -6,13 +6,13 @@ import grpc, {
   type StatusObject,
 } from '@grpc/grpc-js';
 import { ERRORS, type MeshError } from '../../errors.js';
-import { otherSide } from '../../net/address.js';
-import { ANYBODY, type Caller } from '../access/access.js';
-import type { AccessGate } from '../access/access-gate.js';
+import { remoteEndpoint } from '../../net/address.js';
+import { ANONYMOUS, type Principal } from '../access/access.js';
+import type { RequestGuard } from '../access/access-gate.js';
 import { tooLarge } from '../http/exchange.js';
 
 export interface Known {
-  readonly caller: Caller;
+  readonly caller: Principal;
   readonly address: string;
 }
 
@@ -21,14 +21,14 @@ export type Callers = WeakMap<Metadata, Known>;
 
 export const HEALTH_PATH = '/grpc.health.v1.Health/';
 const REFLECTION_PATH = '/grpc.reflection.';
-const NOBODY: Known = { caller: ANYBODY, address: '' };
+const NOBODY: Known = { caller: ANONYMOUS, address: '' };
 
 export function callerOf(callers: Callers, metadata: Metadata): Known {
   return callers.get(metadata) ?? NOBODY;
 }
 
 /** `beforeHealth` runs before a health request is answered, so that it tells of now. */
-export function loginInterceptor(gate: AccessGate, callers: Callers, beforeHealth: () => void): ServerInterceptor {
+export function loginInterceptor(gate: RequestGuard, callers: Callers, beforeHealth: () => void): ServerInterceptor {
   return (method, call) => {
     const isHealth = method.path.startsWith(HEALTH_PATH);
     if (isHealth) beforeHealth();
@@ -37,7 +37,7 @@ export function loginInterceptor(gate: AccessGate, callers: Callers, beforeHealt
       start(next) {
         next({
           onReceiveMetadata(metadata, go) {
-            const address = gate.clients.of(otherSide(call.getConnectionInfo()), () => ({
+            const address = gate.clients.of(remoteEndpoint(call.getConnectionInfo()), () => ({
               xForwardedFor: metadata.get('x-forwarded-for').join(', '),
               forwarded: metadata.get('forwarded').join(', '),
             }));
@@ -61,7 +61,7 @@ export function loginInterceptor(gate: AccessGate, callers: Callers, beforeHealt
 }
 
 /** The library refuses by itself what is larger than it may be, and in its own words: here it says what others are told. */
-function sayWhatIsTooLarge(call: ServerInterceptingCallInterface, gate: AccessGate): void {
+function sayWhatIsTooLarge(call: ServerInterceptingCallInterface, gate: RequestGuard): void {
   const send = call.sendStatus.bind(call);
   call.sendStatus = (status) => {
     if (status.code !== grpc.status.RESOURCE_EXHAUSTED || status.metadata) return send(status);

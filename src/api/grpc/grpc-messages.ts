@@ -15,7 +15,7 @@ const INFLATE: ReadonlyMap<string, typeof inflateSync> = new Map([
 /** Encodings of messages that are understood. */
 export const ENCODINGS = ['identity', ...INFLATE.keys()].join(',');
 
-export class GrpcMessages {
+export class GrpcFrameDecoder {
   private bytes: Buffer = NOTHING;
   private at = 0;
   private reader = new ByteReader(NOTHING);

@@ -7,8 +7,8 @@ import { createServer, type Server, type Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import type { Endpoint } from '../../net/address.js';
 import { openServer } from '../../net/port.js';
-import type { Clients } from '../access/clients.js';
-import type { Certificate } from '../server/server-certificate.js';
+import type { ClientAddressResolver } from '../access/clients.js';
+import type { TlsContext } from '../server/server-certificate.js';
 
 /** Takes a connection; the socket may be paused, with bytes that were read already. */
 export type TakeConnection = (socket: Socket, client: Endpoint) => void;
@@ -16,8 +16,8 @@ export type TakeConnection = (socket: Socket, client: Endpoint) => void;
 export interface GrpcPortOptions {
   readonly bind: string;
   readonly port: number;
-  readonly certificate: Certificate;
-  readonly clients: Clients;
+  readonly certificate: TlsContext;
+  readonly clients: ClientAddressResolver;
   /** At the same time; one more is closed, and `refused` tells of it. */
   readonly maxConnections: number;
   refused(address: string): void;

@@ -1,12 +1,12 @@
 /** One FollowPresence stream: who is on a channel, and every change after that. Ended when the client does not read. */
 import type { ServerWritableStream } from '@grpc/grpc-js';
 import type { ApiConfig } from '../../config/schema.js';
-import { channelProblem } from '../../core/channel.js';
-import { giveUp } from '../../core/drops.js';
+import { validateChannelName } from '../../core/channel.js';
+import { recordDrop } from '../../core/drops.js';
 import { formatPosition } from '../../core/history/position.js';
 import type { PresenceOutcome } from '../../core/message.js';
 import type { Cancel, LogFields } from '../../core/ports.js';
-import type { Change } from '../../core/presence/entry.js';
+import type { PresenceChangeEntry } from '../../core/presence/entry.js';
 import { MeshError } from '../../errors.js';
 import type { SharedBudget } from '../../flow-control/outbound-budget.js';
 import { invalid, notThere } from '../operations.js';
@@ -42,7 +42,7 @@ export class GrpcPresence {
   }
 
   begin({ channel }: FollowPresenceRequest): void {
-    const problem = channelProblem(channel);
+    const problem = validateChannelName(channel);
     if (problem !== null) return this.close(invalid(problem));
     const cancel = this.shell.backplane.followPresence(
       channel,
@@ -59,7 +59,7 @@ export class GrpcPresence {
     this.write({ list: { ...outcome, position: formatPosition(outcome.position) } });
   }
 
-  private changed({ event, client, user, info, clients, users }: Change): void {
+  private changed({ event, client, user, info, clients, users }: PresenceChangeEntry): void {
     this.write({ event, member: { client, user, info }, clients, users });
   }
 
@@ -70,7 +70,7 @@ export class GrpcPresence {
       this.writer.add(encoded);
       return this.shell.outbound.gave(encoded.length);
     }
-    giveUp(this.shell.backplane, 'slow_back_end', this.whose);
+    recordDrop(this.shell.backplane, 'slow_back_end', this.whose);
     this.close(new MeshError('overloaded', 'this stream was not read fast enough (api.maxBackpressureBytes)'));
   }
 
@@ -79,7 +79,7 @@ export class GrpcPresence {
   }
 
   abort(): void {
-    if (!this.over) giveUp(this.shell.backplane, 'waiting_bytes', this.whose);
+    if (!this.over) recordDrop(this.shell.backplane, 'waiting_bytes', this.whose);
     this.writer.discard();
     this.end(null);
   }

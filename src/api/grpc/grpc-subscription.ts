@@ -1,14 +1,14 @@
 /** One Subscribe stream: a back end as a subscriber of channels and patterns, ended when it does not read. */
 import grpc, { type ServerWritableStream } from '@grpc/grpc-js';
 import type { ApiConfig } from '../../config/schema.js';
-import { Allowance } from '../../core/allowance.js';
-import { giveUp } from '../../core/drops.js';
+import { ReplayCredit } from '../../core/allowance.js';
+import { recordDrop } from '../../core/drops.js';
 import type { Message } from '../../core/message.js';
 import type { LogFields } from '../../core/ports.js';
-import { CHANNELS, PATTERNS, type Subscribable } from '../../core/subscribable.js';
+import { CHANNELS, PATTERNS, type SubscriptionKind } from '../../core/subscribable.js';
 import { MeshError } from '../../errors.js';
 import type { SharedBudget } from '../../flow-control/outbound-budget.js';
-import { BackEnd, type Beginnings, type Outlet } from '../back-end.js';
+import { type Beginnings, type MessageSink, SubscriberSession } from '../back-end.js';
 import type { Backplane } from '../roles.js';
 import { FramedWriter } from './framed-writer.js';
 import { encodeBeginning, encodeGap, encodeMessage } from './grpc-codec.js';
@@ -20,10 +20,10 @@ export interface SubscribeRequest {
   readonly since: Readonly<Record<string, string>>;
 }
 
-export class GrpcSubscription implements Outlet {
-  private readonly backEnd: BackEnd;
+export class GrpcSubscription implements MessageSink {
+  private readonly backEnd: SubscriberSession;
   private readonly writer: FramedWriter;
-  private readonly missed = new Allowance();
+  private readonly missed = new ReplayCredit();
   private readonly bound: number;
   private over = false;
   /** Why this side ends it, until all that comes before that is written. */
@@ -43,7 +43,7 @@ export class GrpcSubscription implements Outlet {
   ) {
     this.bound = shell.limits.maxBackpressureBytes;
     this.writer = new FramedWriter(call, () => this.endWhenWritten());
-    this.backEnd = new BackEnd(shell.backplane, this, shell.limits.maxPatterns);
+    this.backEnd = new SubscriberSession(shell.backplane, this, shell.limits.maxPatterns);
     call.on('cancelled', () => {
       this.over = true;
       this.backEnd.unsubscribeAll();
@@ -54,7 +54,7 @@ export class GrpcSubscription implements Outlet {
   }
 
   begin({ channels, patterns, since }: SubscribeRequest): void {
-    const lists: [Subscribable, readonly string[], unknown][] =
+    const lists: [SubscriptionKind, readonly string[], unknown][] =
       patterns.length > 0 ? [[PATTERNS, patterns, undefined]] : [];
     // A request that names nothing is refused for its empty list of channels.
     if (channels.length > 0 || lists.length === 0) lists.push([CHANNELS, channels, since]);
@@ -117,7 +117,7 @@ export class GrpcSubscription implements Outlet {
   }
 
   private foundSlow(reason = 'slow_back_end'): void {
-    if (!this.slow) giveUp(this.shell.backplane, reason, this.whose);
+    if (!this.slow) recordDrop(this.shell.backplane, reason, this.whose);
     this.slow = true;
   }
 

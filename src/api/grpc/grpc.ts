@@ -12,30 +12,30 @@ import grpc, {
 import { loadSync } from '@grpc/proto-loader';
 import { HealthImplementation, protoPath as healthProto } from 'grpc-health-check';
 import type { ApiConfig } from '../../config/schema.js';
-import { giveUp } from '../../core/drops.js';
+import { recordDrop } from '../../core/drops.js';
 import { formatPosition } from '../../core/history/position.js';
 import type { Position, PublishResult } from '../../core/message.js';
 import type { LogFields } from '../../core/ports.js';
 import { MeshError } from '../../errors.js';
 import type { SharedBudget } from '../../flow-control/outbound-budget.js';
-import { otherSide } from '../../net/address.js';
-import { regularly } from '../../regularly.js';
-import { shipped } from '../../shipped.js';
+import { remoteEndpoint } from '../../net/address.js';
+import { setSharedInterval } from '../../regularly.js';
+import { packagePath } from '../../shipped.js';
 import { readStrictly } from '../../wire/texts.js';
-import type { Caller } from '../access/access.js';
-import { type AccessGate, leaving } from '../access/access-gate.js';
+import type { Principal } from '../access/access.js';
+import { leaving, type RequestGuard } from '../access/access-gate.js';
 import { invalid, type Operations } from '../operations.js';
 import type { Backplane } from '../roles.js';
-import type { FairShares } from '../server/fair-shares.js';
-import type { Certificate } from '../server/server-certificate.js';
-import { within } from '../server/within.js';
+import type { FairScheduler } from '../server/fair-shares.js';
+import type { TlsContext } from '../server/server-certificate.js';
+import { withTimeout } from '../server/within.js';
 import { serializeBatch } from './framed-writer.js';
 import { GrpcCall } from './grpc-call.js';
 import { type PublishRequest, payloadProblem } from './grpc-codec.js';
-import type { GrpcDoor } from './grpc-door.js';
-import { type BeginCall, takeCalls } from './grpc-intake.js';
+import type { GrpcAdapter } from './grpc-door.js';
+import { type BeginCall, interceptStreams } from './grpc-intake.js';
 import { type Callers, callerOf, HEALTH_PATH, loginInterceptor, statusOf } from './grpc-login.js';
-import { GrpcMessages } from './grpc-messages.js';
+import { GrpcFrameDecoder } from './grpc-messages.js';
 import { GrpcPort, type TakeConnection } from './grpc-port.js';
 import { type FollowPresenceRequest, GrpcPresence } from './grpc-presence.js';
 import { GrpcSubscription, type SubscribeRequest } from './grpc-subscription.js';
@@ -44,16 +44,16 @@ import { reflectionOf } from './reflection.js';
 import { type QueueingCall, StreamBuffers } from './stream-buffers.js';
 
 export interface GrpcShell {
-  readonly gate: AccessGate;
+  readonly gate: RequestGuard;
   readonly operations: Operations;
   readonly backplane: Backplane;
   readonly limits: ApiConfig;
-  readonly shares: FairShares;
+  readonly shares: FairScheduler;
   readonly outbound: SharedBudget;
-  readonly certificate: Certificate;
+  readonly certificate: TlsContext;
   /** Takes who speaks HTTP/1.1 to the port. */
   readonly http1: TakeConnection;
-  readonly doors: readonly GrpcDoor[];
+  readonly doors: readonly GrpcAdapter[];
 }
 
 /** Bytes that are no request. Not null: the library takes that for a client that sent nothing, and answers UNIMPLEMENTED itself. */
@@ -88,7 +88,7 @@ interface PresenceRequest {
 }
 
 /** keepCase: reflection shows the names as they are here. */
-const DEFINITION = loadSync([shipped('proto/lumesh.proto'), healthProto], {
+const DEFINITION = loadSync([packagePath('proto/lumesh.proto'), healthProto], {
   longs: Number,
   defaults: true,
   keepCase: true,
@@ -133,7 +133,7 @@ export class GrpcApi {
     // TLS, where there is any, ends at the port.
     const connections = this.server.createConnectionInjector(grpc.ServerCredentials.createInsecure());
     const publishStream: BeginCall = (stream, headers) => this.publishStream(stream, headers);
-    this.sessions = takeCalls(
+    this.sessions = interceptStreams(
       this.server,
       shell.shares,
       new Map([[`/${SERVICE}/PublishStream`, publishStream]]),
@@ -145,11 +145,11 @@ export class GrpcApi {
       certificate: shell.certificate,
       clients: gate.clients,
       maxConnections: limits.maxConnections,
-      refused: (address) => giveUp(shell.backplane, 'connection_limit', { address, limit: 'api.maxConnections' }),
+      refused: (address) => recordDrop(shell.backplane, 'connection_limit', { address, limit: 'api.maxConnections' }),
       http1: shell.http1,
       http2: (socket) => connections.injectConnection(socket),
     });
-    this.restHealth = regularly(HEALTH_LOOK_MS, () => this.showHealth());
+    this.restHealth = setSharedInterval(HEALTH_LOOK_MS, () => this.showHealth());
   }
 
   /** Streams that are open. */
@@ -196,7 +196,7 @@ export class GrpcApi {
     this.restHealth();
     this.entrance.close();
     const ends = [...this.sessions].map((session) => new Promise<void>((ended) => session.once('close', ended)));
-    await within(graceMs, (done) => void Promise.all(ends).then(done));
+    await withTimeout(graceMs, (done) => void Promise.all(ends).then(done));
     this.server.forceShutdown();
   }
 
@@ -230,7 +230,7 @@ export class GrpcApi {
     return reflectionOf(this.server, DEFINITION, [SERVICE, HEALTH_PATH.split('/')[1]]);
   }
 
-  private addDoor(door: GrpcDoor): void {
+  private addDoor(door: GrpcAdapter): void {
     const methods = Object.keys(door.service).map((name) => {
       const serve: Unary = (call, answer) => {
         if (call.request === NONE) return this.refuse(answer, invalid('the message is none of its type'));
@@ -287,7 +287,7 @@ export class GrpcApi {
     this.open++;
     stream.once('close', () => this.open--);
     const call = new GrpcCall(stream, headers);
-    const address = gate.clients.of(otherSide(stream.session?.socket ?? {}), () => ({
+    const address = gate.clients.of(remoteEndpoint(stream.session?.socket ?? {}), () => ({
       xForwardedFor: String(headers['x-forwarded-for'] ?? ''),
       forwarded: String(headers.forwarded ?? ''),
     }));
@@ -299,10 +299,10 @@ export class GrpcApi {
     });
   }
 
-  private readPublishes(call: GrpcCall, headers: IncomingHttpHeaders, caller: Caller, address: string): void {
+  private readPublishes(call: GrpcCall, headers: IncomingHttpHeaders, caller: Principal, address: string): void {
     const { limits, operations, gate, shares } = this.shell;
     const rate = gate.connectionRate();
-    const messages = new GrpcMessages(limits.maxBodyBytes, String(headers['grpc-encoding'] ?? 'identity'));
+    const messages = new GrpcFrameDecoder(limits.maxBodyBytes, String(headers['grpc-encoding'] ?? 'identity'));
     const publishes = new PublishStream(call, messages, {
       operations,
       shares,

@@ -4,16 +4,16 @@
  */
 import { Fifo } from '../../core/fifo.js';
 import type { PublishResult } from '../../core/message.js';
-import type { Sender } from '../../core/unfinished.js';
+import type { InboundSource } from '../../core/unfinished.js';
 import { MeshError } from '../../errors.js';
 import type { ByteReader } from '../../wire/bytes.js';
 import { type Done, invalid, type Operations } from '../operations.js';
-import type { Busy, FairShares } from '../server/fair-shares.js';
+import type { FairScheduler, Schedulable } from '../server/fair-shares.js';
 import { type Framed, FramedWriter } from './framed-writer.js';
 import type { GrpcCall } from './grpc-call.js';
 import { decodePublish, encodeReply, type PublishRequest, payloadProblem, type RequestId } from './grpc-codec.js';
 import { statusOf } from './grpc-login.js';
-import type { GrpcMessages } from './grpc-messages.js';
+import type { GrpcFrameDecoder } from './grpc-messages.js';
 
 /** Requests that may wait for their counts, and answers for the client to read them; beyond it reading stops. */
 const MAX_UNDER_WAY = 8192;
@@ -23,7 +23,7 @@ const AT_ONCE = 16;
 
 export interface PublishStreamShell {
   readonly operations: Operations;
-  readonly shares: FairShares;
+  readonly shares: FairScheduler;
   /** Why the next request may not run (role, rate limits); null when it may. */
   refusal(): MeshError | null;
   /** Counts an error. */
@@ -38,7 +38,7 @@ interface Slot {
 
 const NOTHING: PublishResult = { success: 0, fail: 0, unconfirmed: [] };
 
-export class PublishStream implements Busy, Sender {
+export class PublishStream implements Schedulable, InboundSource {
   private readonly slots = new Fifo<Slot>();
   private readonly writer: FramedWriter;
   private ended = false;
@@ -47,7 +47,7 @@ export class PublishStream implements Busy, Sender {
 
   constructor(
     private readonly call: GrpcCall,
-    private readonly messages: GrpcMessages,
+    private readonly messages: GrpcFrameDecoder,
     private readonly shell: PublishStreamShell,
   ) {
     this.writer = new FramedWriter(call, () => {

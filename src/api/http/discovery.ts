@@ -1,13 +1,13 @@
 /** What clients that speak HTTP/1.1 find on the port of gRPC: a few pages to read, and where everything else is. */
 import { MeshError } from '../../errors.js';
-import type { AccessGate } from '../access/access-gate.js';
+import type { RequestGuard } from '../access/access-gate.js';
 import { serveBy } from './http-calls.js';
 import { createRoutes, type Serve } from './routes.js';
 
 /** By path, what is answered as JSON. */
 export type Discovery = ReadonlyMap<string, () => object>;
 
-export function serveDiscovery(gate: AccessGate, pages: Discovery): ReturnType<typeof serveBy> {
+export function serveDiscovery(gate: RequestGuard, pages: Discovery): ReturnType<typeof serveBy> {
   const routes = createRoutes();
   for (const [path, page] of pages)
     routes.add(path, 'GET', (exchange) => exchange.admit('read', () => exchange.json(JSON.stringify(page()))));

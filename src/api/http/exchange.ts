@@ -6,8 +6,8 @@ import { isUtf8 } from 'node:buffer';
 import { MeshError } from '../../errors.js';
 import { matchesOrigin } from '../../net/origins.js';
 import { textOfHead } from '../../wire/texts.js';
-import type { Caller, LoginDone, Role } from '../access/access.js';
-import type { AccessGate } from '../access/access-gate.js';
+import type { LoginDone, Principal, Role } from '../access/access.js';
+import type { RequestGuard } from '../access/access-gate.js';
 import { errorEnvelope } from '../json.js';
 import type { Reply, Request } from '../server/request.js';
 
@@ -20,7 +20,7 @@ export class Exchange {
 
   /** Ends at once, with `isOver`, when another site's page asks. */
   constructor(
-    private readonly gate: AccessGate,
+    private readonly gate: RequestGuard,
     readonly request: Request,
   ) {
     this.address = gate.clients.of(request.peer, () => ({
@@ -60,7 +60,7 @@ export class Exchange {
   }
 
   /** Finds out who asks, by a key where there is one; answers itself when that cannot be said. */
-  login(known: (caller: Caller) => void, key = ''): void {
+  login(known: (caller: Principal) => void, key = ''): void {
     const told: LoginDone = (error, caller) => {
       if (error !== null) this.refuse(error);
       else if (!this.isOver) known(caller);
@@ -70,7 +70,7 @@ export class Exchange {
   }
 
   /** Finds out who asks and whether the call may run; answers itself when not. */
-  admit(role: Role, admitted: (caller: Caller) => void): void {
+  admit(role: Role, admitted: (caller: Principal) => void): void {
     this.login((caller) => {
       const refused = this.gate.refusal('http', caller, this.address, role);
       if (refused !== null) this.refuse(refused);
@@ -81,10 +81,10 @@ export class Exchange {
   /** Calls `done` when `identify` has said who asks and the whole body is there: that must be read at once, a login may take longer. */
   receive(
     max: number,
-    identify: (known: (caller: Caller) => void) => void,
-    done: (caller: Caller, body: string) => void,
+    identify: (known: (caller: Principal) => void) => void,
+    done: (caller: Principal, body: string) => void,
   ): void {
-    let caller: Caller | null = null;
+    let caller: Principal | null = null;
     let body: string | null = null;
     const look = (): void => {
       if (caller !== null && body !== null) done(caller, body);

@@ -4,26 +4,26 @@
  */
 import { depthProblem } from '../../core/exact-json.js';
 import { MeshError } from '../../errors.js';
-import type { Caller } from '../access/access.js';
-import type { AccessGate } from '../access/access-gate.js';
-import { CALLS, type Call, type Request, requestOfText } from '../calls.js';
+import type { Principal } from '../access/access.js';
+import type { RequestGuard } from '../access/access-gate.js';
+import { API_METHODS, type Call, type Request, requestOfText } from '../calls.js';
 import { resultEnvelope } from '../json.js';
 import { invalid, type Operations } from '../operations.js';
 import type { Request as HttpRequest, Reply } from '../server/request.js';
-import type { Fault } from '../server/request-parser.js';
+import type { ParseError } from '../server/request-parser.js';
 import { Exchange, errorReply } from './exchange.js';
 import { PUBLISH_PATH, publishBody } from './publish-route.js';
 import type { Routes, Serve } from './routes.js';
 
 export interface HttpShell {
-  readonly gate: AccessGate;
+  readonly gate: RequestGuard;
   readonly operations: Operations;
   readonly maxBodyBytes: number;
 }
 
 export function routeCalls(routes: Routes, shell: HttpShell): void {
   routes.add(PUBLISH_PATH, 'POST', (exchange) => publish(shell, exchange));
-  for (const call of CALLS) {
+  for (const call of API_METHODS) {
     if (call.http === null) continue;
     const { verb, path } = call.http;
     const serve: Serve = verb === 'POST' ? (exchange) => post(shell, call, exchange) : get(shell, call, path);
@@ -32,7 +32,7 @@ export function routeCalls(routes: Routes, shell: HttpShell): void {
 }
 
 /** Serves each request by its path, and says what is wrong with those that have none. */
-export function serveBy(routes: Routes, gate: AccessGate, other: Serve): (request: HttpRequest) => void {
+export function serveBy(routes: Routes, gate: RequestGuard, other: Serve): (request: HttpRequest) => void {
   return (request) => {
     const exchange = new Exchange(gate, request);
     if (exchange.isOver) return;
@@ -40,12 +40,12 @@ export function serveBy(routes: Routes, gate: AccessGate, other: Serve): (reques
     const found = path === '*' ? ['GET', 'POST'] : routes.find(path, method);
     if (typeof found === 'function') found(exchange);
     else if (found.length === 0) other(exchange);
-    else tellMethods(exchange, found);
+    else sendAllowedMethods(exchange, found);
   };
 }
 
 /** Answers a request with a method that its path has not: with those that it has. */
-export function tellMethods(exchange: Exchange, methods: readonly string[]): void {
+export function sendAllowedMethods(exchange: Exchange, methods: readonly string[]): void {
   const { method, path } = exchange.request;
   if (method === 'OPTIONS') return exchange.answer(options(methods));
   const text = `${method} is not a method of ${path.slice(0, 200)}; use ${methods.join(' or ')}`;
@@ -53,7 +53,7 @@ export function tellMethods(exchange: Exchange, methods: readonly string[]): voi
 }
 
 /** The answer to what is no request, or did not come in time. */
-export function faulty(gate: AccessGate, fault: Fault | null): Reply {
+export function parseErrorResponse(gate: RequestGuard, fault: ParseError | null): Reply {
   const text = fault?.text ?? 'the request did not arrive in time (api.http.requestTimeoutSeconds)';
   const status = fault === null ? 408 : { syntax: 400, limit: 431, version: 505, memory: 429 }[fault.kind];
   const kind = status === 429 ? 'overloaded' : status === 431 ? 'too_large' : 'invalid_argument';
@@ -63,12 +63,12 @@ export function faulty(gate: AccessGate, fault: Fault | null): Reply {
 }
 
 function post(shell: HttpShell, call: Call, exchange: Exchange): void {
-  const identify = (known: (caller: Caller) => void): void => exchange.admit(call.role, known);
+  const identify = (known: (caller: Principal) => void): void => exchange.admit(call.role, known);
   exchange.receive(shell.maxBodyBytes, identify, (_, text) => runText(shell, call, exchange, text));
 }
 
 function publish(shell: HttpShell, exchange: Exchange): void {
-  const identify = (known: (caller: Caller) => void): void => exchange.admit('write', known);
+  const identify = (known: (caller: Principal) => void): void => exchange.admit('write', known);
   exchange.receive(shell.maxBodyBytes, identify, (_, body) => {
     try {
       const operations = shell.operations.of(() => exchange.request.header('traceparent'));

@@ -1,12 +1,12 @@
 /** Another system's HTTP API on the API port: behind the same logins, roles and limits, in that system's own words. */
 import type { MeshError } from '../../errors.js';
-import type { Caller, Role } from '../access/access.js';
-import type { AccessGate } from '../access/access-gate.js';
-import type { GrpcDoor } from '../grpc/grpc-door.js';
+import type { Principal, Role } from '../access/access.js';
+import type { RequestGuard } from '../access/access-gate.js';
+import type { GrpcAdapter } from '../grpc/grpc-door.js';
 import type { Exchange } from './exchange.js';
 import type { Routes } from './routes.js';
 
-export interface HttpDoor {
+export interface HttpAdapter {
   /** What is POSTed to. */
   readonly paths: readonly string[];
   /** The key that a request brings in the place of a login; empty: none, and the API's own login counts. */
@@ -19,16 +19,16 @@ export interface HttpDoor {
     answer: (json: string, status?: number) => void,
   ): void;
   /** The same calls over gRPC. */
-  readonly grpc?: GrpcDoor;
+  readonly grpc?: GrpcAdapter;
 }
 
-export function routeDoor(routes: Routes, gate: AccessGate, maxBodyBytes: number, door: HttpDoor): void {
+export function routeDoor(routes: Routes, gate: RequestGuard, maxBodyBytes: number, door: HttpAdapter): void {
   for (const path of door.paths) routes.add(path, 'POST', (exchange) => post(gate, maxBodyBytes, door, exchange));
 }
 
-function post(gate: AccessGate, maxBodyBytes: number, door: HttpDoor, exchange: Exchange): void {
+function post(gate: RequestGuard, maxBodyBytes: number, door: HttpAdapter, exchange: Exchange): void {
   const key = door.keyOf((name) => exchange.request.header(name));
-  const identify = (known: (caller: Caller) => void): void => exchange.login(known, key);
+  const identify = (known: (caller: Principal) => void): void => exchange.login(known, key);
   exchange.receive(maxBodyBytes, identify, (caller, body) => {
     const may = (role: Role): MeshError | null => gate.refusal('http', caller, exchange.address, role);
     try {

@@ -1,11 +1,11 @@
 /** What the API port serves beside the calls: metrics, health, the OpenAPI document, the console, and "no such path". */
 import { MeshError } from '../../errors.js';
-import type { AccessGate } from '../access/access-gate.js';
+import type { RequestGuard } from '../access/access-gate.js';
 import { openApi } from '../openapi/openapi.js';
 import type { Backplane } from '../roles.js';
 import { WEBSOCKET_PATH } from '../websocket/websocket.js';
 import type { Exchange } from './exchange.js';
-import { tellMethods } from './http-calls.js';
+import { sendAllowedMethods } from './http-calls.js';
 import type { Routes, Serve } from './routes.js';
 
 /** A file of the console by its URL path ("/" is its page); null when there is none. */
@@ -13,7 +13,7 @@ export type Asset = (path: string) => { readonly type: string; readonly body: st
 
 const METRICS_TYPE = 'text/plain; version=0.0.4; charset=utf-8';
 
-export function routePages(routes: Routes, gate: AccessGate, backplane: Backplane): void {
+export function routePages(routes: Routes, gate: RequestGuard, backplane: Backplane): void {
   const document = JSON.stringify(openApi(backplane.version));
   const open = (path: string, serve: Serve): void =>
     routes.add(path, 'GET', (exchange) => {
@@ -50,7 +50,7 @@ export function serveOther(asset: Asset): Serve {
     const page = asset(path);
     if (page === null) return exchange.refuse(new MeshError('no_such_method', `no such path: ${name}`));
     if (method === 'GET' || method === 'HEAD') servePage(exchange, page);
-    else tellMethods(exchange, ['GET']);
+    else sendAllowedMethods(exchange, ['GET']);
   };
 }
 

@@ -1,6 +1,6 @@
 /** The OpenAPI 3.1 description of the HTTP API, made from the list of calls, their schemas and the error table. */
 import { ERRORS } from '../../errors.js';
-import { CALLS, type Call } from '../calls.js';
+import { API_METHODS, type Call } from '../calls.js';
 import { PUBLISH_PATH } from '../http/publish-route.js';
 import { CHANNEL } from './json-schema.js';
 import {
@@ -38,7 +38,7 @@ const SUMMARIES: Readonly<Record<string, string>> = {
 
 export function openApi(version: string): object {
   const paths: Record<string, object> = { [PUBLISH_PATH]: { post: publishOperation() } };
-  for (const call of CALLS) {
+  for (const call of API_METHODS) {
     if (call.http === null) continue;
     paths[call.http.path.replace('*', '{channel}')] = { [call.http.verb.toLowerCase()]: operation(call) };
   }

@@ -39,7 +39,7 @@ export interface Lender {
   back(again: boolean): void;
 }
 
-export interface State {
+export interface ConsumerState {
   readonly consumer: Consumer;
   /** None once it has stopped; it is remembered until it is done with what it has. */
   topics: readonly string[];
@@ -57,7 +57,7 @@ export interface NumberedItem {
   readonly number: number | null;
 }
 
-export function write({ consumer }: State, given: readonly NumberedItem[]): void {
+export function write({ consumer }: ConsumerState, given: readonly NumberedItem[]): void {
   if (consumer.borrow === undefined) consumer.writeEvents(given.map(eventOf));
   else
     consumer.borrow(given.map(({ item, number }) => ({ number: number ?? 0, event: item.event, again: item.again })));
@@ -69,22 +69,23 @@ function eventOf({ item, number }: NumberedItem): string {
 }
 
 /** True when the consumer had it. */
-export function acknowledged(state: State | undefined, number: number): boolean {
+export function acknowledged(state: ConsumerState | undefined, number: number): boolean {
   const item = state?.unacknowledged.get(number);
   if (item === undefined) return false;
   item.done();
   return state!.unacknowledged.delete(number);
 }
 
-export const isLocal = ({ consumer }: State): boolean => consumer.borrow === undefined;
+export const isLocal = ({ consumer }: ConsumerState): boolean => consumer.borrow === undefined;
 
-export const hasRoom = ({ window, unacknowledged }: State): boolean => window === 0 || unacknowledged.size < window;
+export const hasRoom = ({ window, unacknowledged }: ConsumerState): boolean =>
+  window === 0 || unacknowledged.size < window;
 
-export const isReady = (state: State): boolean =>
+export const isReady = (state: ConsumerState): boolean =>
   state.unsent.length === 0 && state.consumer.buffered() === 0 && hasRoom(state);
 
 /** Forgets the written values that the operating system has by now: all but the last `buffered` bytes. */
-export function trimUnsent(state: State): void {
+export function trimUnsent(state: ConsumerState): void {
   let left = state.consumer.buffered();
   let keep = state.unsent.length;
   while (keep > 0 && left > 0) left -= frameBytes(state.unsent[--keep].event);

@@ -6,7 +6,7 @@
  */
 
 import type { LuaConfig } from '../../config/schema.js';
-import { giveUp } from '../../core/drops.js';
+import { recordDrop } from '../../core/drops.js';
 import { Fifo } from '../../core/fifo.js';
 import type { Clock, Log, LogFields, Meter } from '../../core/ports.js';
 import { MeshError } from '../../errors.js';
@@ -14,6 +14,7 @@ import { excerpt } from '../json.js';
 import {
   acknowledged,
   type Consumer,
+  type ConsumerState,
   EVENT_END,
   hasRoom,
   type Item,
@@ -23,7 +24,6 @@ import {
   type Lender,
   MAX_WINDOW,
   type NumberedItem,
-  type State,
   trimUnsent,
   type Value,
   write,
@@ -41,7 +41,7 @@ interface Topic {
   /** Other nodes' values, for consumers of this one; they come first, as they are older. */
   readonly borrowed: Fifo<Item>;
   /** In turn: who got a value goes to the end. */
-  readonly consumers: State[];
+  readonly consumers: ConsumerState[];
 }
 
 /** So much is written to one consumer before looking whether its connection keeps up. */
@@ -50,7 +50,7 @@ const MAX_TOPIC_BYTES = 255;
 
 export class Queue {
   private readonly topics = new Map<string, Topic>();
-  private readonly states = new Map<Consumer, State>();
+  private readonly states = new Map<Consumer, ConsumerState>();
   private readonly awake = new Set<string>();
   private lastNumber = 0;
   private bytes = 0;
@@ -250,7 +250,7 @@ export class Queue {
   }
 
   /** It may take more, or there is nothing left to remember it for. */
-  private goOn(state: State): void {
+  private goOn(state: ConsumerState): void {
     const done = state.unacknowledged.size === 0 && state.unsent.length === 0;
     if (done && state.topics.length === 0) this.states.delete(state.consumer);
     if (isReady(state)) for (const name of state.topics) this.wake(name);
@@ -287,7 +287,7 @@ export class Queue {
   }
 
   private refused(reason: string, whose: LogFields, error: string): PushOutcome {
-    giveUp(this.tell, reason, whose);
+    recordDrop(this.tell, reason, whose);
     return { ok: false, error };
   }
 
@@ -300,7 +300,7 @@ export class Queue {
     return topic;
   }
 
-  private leave(state: State): void {
+  private leave(state: ConsumerState): void {
     const { topics } = state;
     state.topics = [];
     for (const name of topics) {
@@ -342,7 +342,7 @@ export class Queue {
   private handRound(topic: Topic): boolean {
     const ready = topic.consumers.filter(isReady);
     const takers = [...ready];
-    const batches = new Map<State, NumberedItem[]>(ready.map((state) => [state, []]));
+    const batches = new Map<ConsumerState, NumberedItem[]>(ready.map((state) => [state, []]));
     let bytes = 0;
     for (
       let state = takers.shift();
@@ -366,7 +366,7 @@ export class Queue {
   }
 
   /** From now on it is the consumer's, until that is done with it. */
-  private give(state: State, item: Item): NumberedItem {
+  private give(state: ConsumerState, item: Item): NumberedItem {
     if (state.window === 0) {
       state.unsent.push(item);
       return { item, number: null };

@@ -5,11 +5,11 @@
  * served and share what is left; and the node's membership and health go on in between.
  * What they publish is sent at the end of the turn; once that is enough for one, all of them wait.
  */
-import { ENDLESS, type Outflow } from '../../core/ports.js';
-import { type Sender, Unfinished } from '../../core/unfinished.js';
+import { ENDLESS, type OutputThrottle } from '../../core/ports.js';
+import { InboundBudget, type InboundSource } from '../../core/unfinished.js';
 
 /** A connection that has bytes to handle. */
-export interface Busy {
+export interface Schedulable {
   /** Handles a bounded piece of what has arrived, some microseconds of work; true when there is more. */
   work(): boolean;
   /** Its share of this turn is over: what it has to write is written now. */
@@ -24,11 +24,11 @@ const TURN_MS = 5;
 const LINE_PART = 1 / 4;
 const LINE_MS = 2;
 
-export class FairShares {
+export class FairScheduler {
   /** They have not had a share since their bytes came. */
-  private readonly fresh = new Set<Busy>();
+  private readonly fresh = new Set<Schedulable>();
   /** They had one, and want more; in the order in which they get it. */
-  private readonly line = new Set<Busy>();
+  private readonly line = new Set<Schedulable>();
   /** What was handled before the line has taken of this turn. */
   private spentMs = 0;
   /** The part of it that went to those that are not in line now. */
@@ -36,18 +36,18 @@ export class FairShares {
   /** What the line had in the last one. */
   private lineMs = LINE_MS;
   private turnComes = false;
-  private working: Busy | null = null;
+  private working: Schedulable | null = null;
   /** Who was handled at once last. */
-  private latest: Busy | null = null;
+  private latest: Schedulable | null = null;
 
   constructor(
     private readonly now: () => number,
-    private readonly outflow: Outflow = ENDLESS,
-    private readonly unfinished = new Unfinished(),
+    private readonly outflow: OutputThrottle = ENDLESS,
+    private readonly unfinished = new InboundBudget(),
   ) {}
 
   /** Lets `busy` work: at once while this turn has time, else first of all in the next one; who had a share waits for the others. */
-  wake(busy: Busy): void {
+  wake(busy: Schedulable): void {
     if (busy === this.working || this.fresh.has(busy) || this.line.has(busy)) return;
     if (this.spentMs >= TURN_MS || this.outflow.isFull || this.working !== null) this.fresh.add(busy);
     else this.serveAtOnce(busy);
@@ -55,17 +55,17 @@ export class FairShares {
   }
 
   /** What comes of it is being handled. */
-  isServing(busy: Busy): boolean {
+  isServing(busy: Schedulable): boolean {
     return busy === this.working;
   }
 
   /** It has so many bytes of a request that is not whole. */
-  keeps(sender: Sender, bytes: number): void {
+  keeps(sender: InboundSource, bytes: number): void {
     this.unfinished.keeps(sender, bytes);
   }
 
   /** It is gone. */
-  forget(busy: Busy): void {
+  forget(busy: Schedulable): void {
     this.unfinished.forget(busy);
     if (busy === this.latest) this.latest = null;
     this.fresh.delete(busy);
@@ -73,7 +73,7 @@ export class FairShares {
   }
 
   /** Who comes again before anybody else has as long as the line: what it publishes leaves in fewer writes then (bench/PROFILE.md "N"). */
-  private serveAtOnce(busy: Busy): void {
+  private serveAtOnce(busy: Schedulable): void {
     const ms = this.share(busy, busy === this.latest ? LINE_MS : SHARE_MS);
     this.latest = busy;
     this.spentMs += ms;
@@ -81,7 +81,7 @@ export class FairShares {
   }
 
   /** Returns how long it took. */
-  private share(busy: Busy, ms: number): number {
+  private share(busy: Schedulable, ms: number): number {
     const start = this.now();
     let more: boolean;
     this.working = busy;

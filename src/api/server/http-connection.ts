@@ -10,12 +10,12 @@
  * A client that closes first is done when all its requests that were read whole have been carried out.
  */
 import type { Socket } from 'node:net';
-import { PIECE_BYTES, type Sender } from '../../core/unfinished.js';
+import { type InboundSource, PIECE_BYTES } from '../../core/unfinished.js';
 import { type Endpoint, endpointText } from '../../net/address.js';
-import type { Busy, FairShares } from './fair-shares.js';
+import type { FairScheduler, Schedulable } from './fair-shares.js';
 import { type ConnectionLine, type Reply, Request, writeReply } from './request.js';
-import { type Fault, MAX_READ_BYTES, RequestParser } from './request-parser.js';
-import { writeAtEndOfTurn } from './turn-writes.js';
+import { MAX_READ_BYTES, type ParseError, RequestParser } from './request-parser.js';
+import { writeCorked } from './turn-writes.js';
 
 /** Times in milliseconds. */
 export interface ConnectionLimits {
@@ -31,14 +31,14 @@ export interface ConnectionLimits {
   readonly lingerBytes: number;
 }
 
-export interface ConnectionShell {
+export interface HttpConnectionDeps {
   readonly limits: ConnectionLimits;
-  readonly shares: FairShares;
+  readonly shares: FairScheduler;
   now(): number;
   /** Serves a request, of which the body may still come. */
   serve(request: Request): void;
   /** The answer to bytes that are no request, or come too slowly to be one. */
-  faulty(fault: Fault | null): Reply;
+  faulty(fault: ParseError | null): Reply;
   /** This node leaves: connections are closed after their next answer. */
   draining(): boolean;
   /** It has written all it has to say, and reads on for a while. */
@@ -53,7 +53,7 @@ const HEAD_READ_BYTES = 4096;
 const NOTHING = Buffer.alloc(0);
 const CONTINUE = 'HTTP/1.1 100 Continue\r\n\r\n';
 
-export class HttpConnection implements Busy, Sender {
+export class HttpConnection implements Schedulable, InboundSource {
   private readonly parser: RequestParser;
   private state: 'open' | 'finishing' | 'over' = 'open';
   private unread: Buffer = NOTHING;
@@ -75,7 +75,7 @@ export class HttpConnection implements Busy, Sender {
   constructor(
     private readonly socket: Socket,
     readonly peer: Endpoint,
-    private readonly shell: ConnectionShell,
+    private readonly shell: HttpConnectionDeps,
   ) {
     this.parser = new RequestParser(shell.limits.maxHeadBytes);
     this.deadline = shell.now() + shell.limits.keepAliveMs;
@@ -215,7 +215,7 @@ export class HttpConnection implements Busy, Sender {
   }
 
   /** Bytes that are no request, or (null) none in time. */
-  private fail(fault: Fault | null): void {
+  private fail(fault: ParseError | null): void {
     const reply = this.shell.faulty(fault);
     if (this.request !== null) this.answer(this.request, reply, true);
     else this.write('', reply, 'connection: close\r\n');
@@ -234,7 +234,7 @@ export class HttpConnection implements Busy, Sender {
     if (this.gone) return;
     const write = (): void => writeReply(this.socket, method, reply, line);
     // Answers that had to wait for something come together anyway.
-    if (this.shell.shares.isServing(this)) writeAtEndOfTurn(this.socket, write);
+    if (this.shell.shares.isServing(this)) writeCorked(this.socket, write);
     else write();
   }
 

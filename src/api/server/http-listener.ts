@@ -6,19 +6,19 @@ import { createServer, type Server, Socket } from 'node:net';
 import { MeshError } from '../../errors.js';
 import type { Endpoint } from '../../net/address.js';
 import { KEEP_ALIVE_MS, openServer } from '../../net/port.js';
-import { regularly } from '../../regularly.js';
-import type { Clients } from '../access/clients.js';
-import { type ConnectionShell, HttpConnection } from './http-connection.js';
-import type { Certificate } from './server-certificate.js';
-import { within } from './within.js';
+import { setSharedInterval } from '../../regularly.js';
+import type { ClientAddressResolver } from '../access/clients.js';
+import { HttpConnection, type HttpConnectionDeps } from './http-connection.js';
+import type { TlsContext } from './server-certificate.js';
+import { withTimeout } from './within.js';
 
-export interface ListenerOptions extends Omit<ConnectionShell, 'finished' | 'forget'> {
+export interface ListenerOptions extends Omit<HttpConnectionDeps, 'finished' | 'forget'> {
   readonly bind: string;
   readonly port: number;
-  readonly certificate: Certificate;
+  readonly certificate: TlsContext;
   /** The port is open in the process that forked this one, which hands over connections as messages. */
   readonly shared: boolean;
-  readonly clients: Clients;
+  readonly clients: ClientAddressResolver;
   /** HTTP connections at the same time. */
   readonly maxConnections: number;
   /** Tells of a connection that was closed because there are too many. */
@@ -46,7 +46,7 @@ export class HttpListener {
   private readonly connections = new Set<HttpConnection>();
   /** Those of them that still read requests or have an answer to come. */
   private readonly speaking = new Set<HttpConnection>();
-  private readonly shell: ConnectionShell;
+  private readonly shell: HttpConnectionDeps;
   private rest: () => void = () => {};
   /** Called when the last of `speaking` has finished. */
   private silent = (): void => {};
@@ -66,7 +66,7 @@ export class HttpListener {
   /** Opens the port; a MeshError says why it could not. */
   async listen(): Promise<void> {
     const { bind, port, shared } = this.options;
-    this.rest = regularly(TICK_MS, () => this.tick());
+    this.rest = setSharedInterval(TICK_MS, () => this.tick());
     this.port = port;
     if (shared) return void process.on('message', this.onHandedOver);
     try {
@@ -92,7 +92,7 @@ export class HttpListener {
   }
 
   /** Serves a connection that another port has accepted, by pages of its own. */
-  adopt(socket: Socket, peer: Endpoint, serve: ConnectionShell['serve']): void {
+  adopt(socket: Socket, peer: Endpoint, serve: HttpConnectionDeps['serve']): void {
     if (this.isFull(socket)) return;
     socket.allowHalfOpen = true;
     this.begin(socket.setNoDelay(true), peer, { ...this.shell, serve });
@@ -105,7 +105,7 @@ export class HttpListener {
     return true;
   }
 
-  private begin(socket: Socket, peer: Endpoint, shell: ConnectionShell): void {
+  private begin(socket: Socket, peer: Endpoint, shell: HttpConnectionDeps): void {
     const connection = new HttpConnection(socket, peer, shell);
     socket.resume();
     this.connections.add(connection);
@@ -138,7 +138,7 @@ export class HttpListener {
 
   private async allFinished(patienceMs: number): Promise<void> {
     if (this.speaking.size === 0) return;
-    await within(patienceMs, (done) => {
+    await withTimeout(patienceMs, (done) => {
       this.silent = done;
     });
   }

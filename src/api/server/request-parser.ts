@@ -6,7 +6,7 @@
 import { type Callback, startLlhttp } from './llhttp.js';
 
 /** What a request says before its body. */
-export interface Head {
+export interface RequestHead {
   readonly method: string;
   /** As it was sent: a path, a whole URL, or `*`. */
   readonly target: string;
@@ -19,23 +19,23 @@ export interface Head {
 }
 
 /** Why bytes are no request: `limit` where the head is over its bound, `version` where it is no HTTP/1, `memory` where the node has no room for it. */
-export interface Fault {
+export interface ParseError {
   readonly kind: 'syntax' | 'limit' | 'version' | 'memory';
   readonly text: string;
 }
 
 /** What one call of `read` found. */
-export interface Found {
+export interface ParseResult {
   /** Bytes that were used. */
   readonly used: number;
   /** The head, where it ended within these bytes. */
-  readonly head: Head | null;
+  readonly head: RequestHead | null;
   /** Parts of the body: views of the bytes that were read. */
   readonly body: readonly Buffer[];
   /** The request ended here; the bytes after it belong to the next one. */
   readonly complete: boolean;
   /** Nothing more can be read. */
-  readonly fault: Fault | null;
+  readonly fault: ParseError | null;
 }
 
 /** llhttp's numbers (llhttp.h). */
@@ -89,15 +89,15 @@ export class RequestParser {
   /** Bytes of the head and of trailers so far. */
   private headBytes = 0;
   private inBody = false;
-  private head: Head | null = null;
+  private head: RequestHead | null = null;
   private body: Buffer[] = [];
   private complete = false;
-  private fault: Fault | null = null;
+  private fault: ParseError | null = null;
 
   constructor(private readonly maxHeadBytes: number) {}
 
   /** Reads to the end of one request at most. Not to be called after a fault. */
-  read(bytes: Buffer): Found {
+  read(bytes: Buffer): ParseResult {
     const size = Math.min(bytes.length, MAX_READ_BYTES);
     this.bytes = bytes;
     this.head = null;
@@ -194,7 +194,7 @@ export class RequestParser {
     return name;
   }
 
-  private faultOf(code: number): Fault {
+  private faultOf(code: number): ParseError {
     if (code === PAUSED_H2_UPGRADE) return { kind: 'version', text: ONLY_HTTP_1 };
     const text = llhttp.text(llhttp.llhttp_get_error_reason(this.pointer)) || 'these bytes are no HTTP request';
     return { kind: text === 'Invalid HTTP version' ? 'version' : 'syntax', text };

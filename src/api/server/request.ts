@@ -2,7 +2,7 @@
 import { STATUS_CODES } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Endpoint } from '../../net/address.js';
-import type { Head } from './request-parser.js';
+import type { RequestHead } from './request-parser.js';
 
 export interface Reply {
   readonly status: number;
@@ -38,7 +38,7 @@ export class Request {
   private sink: BodySink | null = null;
 
   constructor(
-    readonly head: Head,
+    readonly head: RequestHead,
     private readonly connection: RequestConnection,
   ) {
     this.method = head.method;

@@ -1,10 +1,10 @@
 /** The API's certificate, and TLS on the connections that come in. */
 import type { Socket } from 'node:net';
 import { MeshError } from '../../errors.js';
-import { type PortCertificate, readCertificate, secured, type TlsFiles } from '../../net/tls.js';
+import { type PortCertificate, readCertificate, type TlsFiles, wrapTls } from '../../net/tls.js';
 
 /** What accepted connections are secured with; nothing happens to them without TLS. */
-export class Certificate {
+export class TlsContext {
   private present: PortCertificate | null = null;
 
   /** A MeshError names the setting and the file that cannot be used. */
@@ -23,6 +23,6 @@ export class Certificate {
 
   /** The connection as its client speaks. `protocols`: what may be agreed on (ALPN). */
   secured(raw: Socket, protocols?: readonly string[]): Socket {
-    return this.present === null ? raw : secured(raw, this.present.context, protocols);
+    return this.present === null ? raw : wrapTls(raw, this.present.context, protocols);
   }
 }

@@ -6,8 +6,8 @@
 import { createHash } from 'node:crypto';
 import type { Socket } from 'node:net';
 import type { Writable } from 'node:stream';
-import type { Sender } from '../../core/unfinished.js';
-import type { Busy, FairShares } from './fair-shares.js';
+import type { InboundSource } from '../../core/unfinished.js';
+import type { FairScheduler, Schedulable } from './fair-shares.js';
 import { FrameReader } from './frame-reader.js';
 import * as frames from './websocket-frames.js';
 
@@ -77,7 +77,7 @@ export function acceptOf(key: string): string {
 /** Whose frames are being put together. */
 let filling: ServerWebSocket | null = null;
 
-export class ServerWebSocket implements Busy, Sender {
+export class ServerWebSocket implements Schedulable, InboundSource {
   /** Null when nothing is read any more. */
   private receiver: Writable | null;
   private unread: Buffer = NOTHING;
@@ -101,7 +101,7 @@ export class ServerWebSocket implements Busy, Sender {
   constructor(
     private readonly socket: Socket,
     private readonly limits: WebSocketLimits,
-    private readonly shares: FairShares,
+    private readonly shares: FairScheduler,
     private readonly now: () => number,
     private readonly events: WebSocketEvents,
   ) {

@@ -10,7 +10,7 @@ const MOST_HELD_BYTES = 65_536;
 let held: Socket[] = [];
 
 /** `write` writes to that socket. */
-export function writeAtEndOfTurn(socket: Socket, write: () => void): void {
+export function writeCorked(socket: Socket, write: () => void): void {
   if (socket.writableCorked === 0) {
     socket.cork();
     if (held.push(socket) === 1) setImmediate(release);

@@ -1,5 +1,5 @@
 /** Waits until `begin`'s argument is called, but no longer than `ms`. */
-export function within(ms: number, begin: (done: () => void) => void): Promise<void> {
+export function withTimeout(ms: number, begin: (done: () => void) => void): Promise<void> {
   return new Promise((resolve) => {
     const late = setTimeout(resolve, ms);
     begin(() => {

@@ -2,18 +2,18 @@
 
 import { isUtf8 } from 'node:buffer';
 import type { ApiConfig } from '../../config/schema.js';
-import { Allowance } from '../../core/allowance.js';
-import { giveUp } from '../../core/drops.js';
+import { ReplayCredit } from '../../core/allowance.js';
+import { recordDrop } from '../../core/drops.js';
 import { depthProblem } from '../../core/exact-json.js';
 import type { Message, PublishResult } from '../../core/message.js';
-import { CHANNELS, PATTERNS, type Subscribable } from '../../core/subscribable.js';
+import { CHANNELS, PATTERNS, type SubscriptionKind } from '../../core/subscribable.js';
 import type { TokenBucket } from '../../core/token-bucket.js';
 import { MeshError } from '../../errors.js';
 import type { BufferedConnection, SharedBudget } from '../../flow-control/outbound-budget.js';
-import type { Caller, Role } from '../access/access.js';
-import { type AccessGate, leaving } from '../access/access-gate.js';
-import { BackEnd, type Outlet } from '../back-end.js';
-import { type Answer, CALLS, countsJson, type Request } from '../calls.js';
+import type { Principal, Role } from '../access/access.js';
+import { leaving, type RequestGuard } from '../access/access-gate.js';
+import { type MessageSink, SubscriberSession } from '../back-end.js';
+import { type Answer, API_METHODS, countsJson, type Request } from '../calls.js';
 import { tooLarge } from '../http/exchange.js';
 import { errorEnvelope, excerpt, type Params, parseObject, resultEnvelope, SUCCESS } from '../json.js';
 import { eventJson, gapJson, subscribedJson } from '../message-json.js';
@@ -21,22 +21,22 @@ import { invalid, type Operations } from '../operations.js';
 import type { Queue } from '../queue/queue.js';
 import type { Consumer } from '../queue/queue-consumer.js';
 import type { Backplane } from '../roles.js';
-import type { FairShares } from '../server/fair-shares.js';
+import type { FairScheduler } from '../server/fair-shares.js';
 import type { ServerWebSocket } from '../server/server-web-socket.js';
 import { CallOrder, type Effect } from './call-order.js';
-import { countsAnswer } from './counts-answer.js';
-import { PresenceFollows } from './presence-follows.js';
+import { encodePublishResponse } from './counts-answer.js';
+import { PresenceWatches } from './presence-follows.js';
 import { readQuickPublish } from './quick-publish.js';
 import { exactParams, idOfRefused, paramsOf, requestId } from './request-envelope.js';
 
 /** What all connections of the WebSocket API share. */
 export interface WebSocketShell {
-  readonly gate: AccessGate;
+  readonly gate: RequestGuard;
   readonly operations: Operations;
   readonly backplane: Backplane;
   readonly queue: Queue;
   readonly limits: ApiConfig;
-  readonly shares: FairShares;
+  readonly shares: FairScheduler;
   readonly outbound: SharedBudget;
   now(): number;
 }
@@ -59,7 +59,7 @@ interface Method {
 
 /** Every method of the WebSocket API: those of the list, and those that belong to one connection. */
 export const METHODS = new Map<string, Method>();
-for (const call of CALLS) {
+for (const call of API_METHODS) {
   METHODS.set(call.method, {
     role: call.role,
     effect: call.effect,
@@ -80,14 +80,14 @@ changes('presence.unfollow', (connection, { params }, answer) => connection.pres
 changes('mesh.unsubscribe', (connection, { params }, answer) => connection.unsubscribe(CHANNELS, params.c, answer));
 changes('mesh.punsubscribe', (connection, { params }, answer) => connection.unsubscribe(PATTERNS, params.p, answer));
 
-export class ApiConnection implements BufferedConnection, Consumer, Outlet {
+export class ApiConnection implements BufferedConnection, Consumer, MessageSink {
   private socket: ServerWebSocket | null = null;
   private readonly bucket: TokenBucket | null;
   private readonly late: string[] = [];
   private lateBytes = 0;
   private slow = false;
   private isCutOff = false;
-  private readonly missed = new Allowance();
+  private readonly missed = new ReplayCredit();
   private readonly writeLate = (): void => {
     for (const text of this.late) this.socket?.send(text, false);
     this.late.length = 0;
@@ -99,14 +99,14 @@ export class ApiConnection implements BufferedConnection, Consumer, Outlet {
   private held = false;
   private leaving = false;
   private underWay = 0;
-  private backEnd: BackEnd | null = null;
-  private follows: PresenceFollows | null = null;
+  private backEnd: SubscriberSession | null = null;
+  private follows: PresenceWatches | null = null;
   /** It has asked for events: of the queue, or of channels. */
   private receives = false;
 
   constructor(
     readonly shell: WebSocketShell,
-    private readonly caller: Caller,
+    private readonly caller: Principal,
     private readonly address: string,
     private readonly flushLater: (connection: ApiConnection) => void,
   ) {
@@ -149,7 +149,7 @@ export class ApiConnection implements BufferedConnection, Consumer, Outlet {
       this.underWay--;
       if (error !== null) this.refuse(error, jsonOf(id));
       else if (id !== null && this.corked && this.socket !== null && isPlain(result)) {
-        this.socket.send(countsAnswer(result.success, result.fail, id), false);
+        this.socket.send(encodePublishResponse(result.success, result.fail, id), false);
       } else this.write(resultEnvelope(countsJson(result), jsonOf(id)));
       this.order.done('publish');
       this.answered();
@@ -304,23 +304,23 @@ export class ApiConnection implements BufferedConnection, Consumer, Outlet {
   }
 
   // ── channels and patterns ──
-  subscribe(what: Subscribable, texts: unknown, answer: Answer, since?: unknown): void {
+  subscribe(what: SubscriptionKind, texts: unknown, answer: Answer, since?: unknown): void {
     this.receives = true;
     this.subscriber().subscribe(what, texts, (error, began) => answer(error, subscribedJson(began)), since);
   }
 
-  unsubscribe(what: Subscribable, texts: unknown, answer: Answer): void {
+  unsubscribe(what: SubscriptionKind, texts: unknown, answer: Answer): void {
     answer(this.subscriber().unsubscribe(what, texts), SUCCESS);
   }
 
-  private subscriber(): BackEnd {
-    this.backEnd ??= new BackEnd(this.shell.backplane, this, this.shell.limits.maxPatterns);
+  private subscriber(): SubscriberSession {
+    this.backEnd ??= new SubscriberSession(this.shell.backplane, this, this.shell.limits.maxPatterns);
     return this.backEnd;
   }
 
-  presence(): PresenceFollows {
+  presence(): PresenceWatches {
     this.receives = true;
-    this.follows ??= new PresenceFollows(this.shell.backplane, (event) => this.tell(event));
+    this.follows ??= new PresenceWatches(this.shell.backplane, (event) => this.tell(event));
     return this.follows;
   }
 
@@ -332,7 +332,7 @@ export class ApiConnection implements BufferedConnection, Consumer, Outlet {
 
   gaveUp(reason: string): void {
     const { caller, address, shell } = this;
-    giveUp(shell.backplane, reason, { client: address, user: caller.name, transport: 'websocket' });
+    recordDrop(shell.backplane, reason, { client: address, user: caller.name, transport: 'websocket' });
   }
 
   /** It does not read what is for it. */

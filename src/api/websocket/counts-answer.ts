@@ -11,7 +11,7 @@ const ZERO = 0x30;
 let written = { success: -1, fail: -1, end: 0 };
 
 /** The answer's bytes, to be used before the next call. All three are integers from 0 to 2^53-1. */
-export function countsAnswer(success: number, fail: number, id: number): Uint8Array {
+export function encodePublishResponse(success: number, fail: number, id: number): Uint8Array {
   if (success !== written.success || fail !== written.fail) {
     written = { success, fail, end: putText(0, `${PREFIX}${success},"f":${fail}},"i":`) };
   }

@@ -1,5 +1,5 @@
 /** The channels whose presence one connection of the WebSocket API follows: the list is the answer, each change after it an event. */
-import { channelProblem } from '../../core/channel.js';
+import { validateChannelName } from '../../core/channel.js';
 import type { Cancel } from '../../core/ports.js';
 import { MeshError } from '../../errors.js';
 import type { Answer } from '../calls.js';
@@ -16,7 +16,7 @@ interface Follow {
   answer: Answer | null;
 }
 
-export class PresenceFollows {
+export class PresenceWatches {
   private readonly follows = new Map<string, Follow>();
 
   constructor(
@@ -25,7 +25,7 @@ export class PresenceFollows {
   ) {}
 
   follow(channel: unknown, answer: Answer): void {
-    const problem = channelProblem(channel);
+    const problem = validateChannelName(channel);
     if (problem !== null) return answer(invalid(problem), '');
     const name = channel as string;
     if (this.follows.size >= MOST && !this.follows.has(name))
@@ -47,7 +47,7 @@ export class PresenceFollows {
 
   /** What it does not follow is passed over. */
   unfollow(channel: unknown, answer: Answer): void {
-    const problem = channelProblem(channel);
+    const problem = validateChannelName(channel);
     if (problem !== null) return answer(invalid(problem), '');
     this.end(channel as string);
     answer(null, SUCCESS);

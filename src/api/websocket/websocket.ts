@@ -3,15 +3,15 @@
  * have: consuming the queue and subscribing to channels. api-connection.ts is one connection's calls,
  * server/server-web-socket.ts its frames; this file is the handshake and what they share.
  */
-import { giveUp } from '../../core/drops.js';
+import { recordDrop } from '../../core/drops.js';
 import { MeshError } from '../../errors.js';
-import type { Caller } from '../access/access.js';
+import type { Principal } from '../access/access.js';
 import { leaving } from '../access/access-gate.js';
 import type { Exchange } from '../http/exchange.js';
 import type { Routes } from '../http/routes.js';
 import { invalid } from '../operations.js';
 import { acceptOf, ServerWebSocket } from '../server/server-web-socket.js';
-import { within } from '../server/within.js';
+import { withTimeout } from '../server/within.js';
 import { ApiConnection, type WebSocketShell } from './api-connection.js';
 
 export const WEBSOCKET_PATH = '/ws/v1';
@@ -58,7 +58,7 @@ export class WebSocketApi {
   async close(graceMs: number): Promise<void> {
     this.drain(true);
     if (this.open.size > 0) {
-      await within(graceMs, (done) => {
+      await withTimeout(graceMs, (done) => {
         this.emptied = done;
       });
     }
@@ -82,11 +82,11 @@ export class WebSocketApi {
     exchange.login((caller) => this.accept(exchange, caller));
   }
 
-  private accept(exchange: Exchange, caller: Caller): void {
+  private accept(exchange: Exchange, caller: Principal): void {
     const { gate, limits, shares, now, backplane } = this.shell;
     if (gate.draining) return exchange.refuse(leaving());
     if (this.open.size >= limits.maxConnections) {
-      giveUp(backplane, 'connection_limit', { address: exchange.address, limit: 'api.maxConnections' });
+      recordDrop(backplane, 'connection_limit', { address: exchange.address, limit: 'api.maxConnections' });
       const text = `this node takes ${limits.maxConnections} connections (api.maxConnections)`;
       return exchange.refuse(new MeshError('overloaded', text, 1));
     }

@@ -6,7 +6,7 @@ const LAST_MS = 10_000;
 /** After a process was ready for so long, its earlier deaths count no more. */
 const LONG_MS = 60_000;
 /** After so many deaths in a row, none of them after a long life, the process is not started again. */
-export const MAX_DEATHS = 5;
+export const MAX_CRASHES = 5;
 
 export class Backoff {
   private deaths = 0;
@@ -21,7 +21,7 @@ export class Backoff {
     if (this.readyAt !== null && now - this.readyAt >= LONG_MS) this.deaths = 0;
     this.readyAt = null;
     this.deaths++;
-    if (this.deaths >= MAX_DEATHS) return null;
+    if (this.deaths >= MAX_CRASHES) return null;
     return Math.min(FIRST_MS * 2 ** (this.deaths - 1), LAST_MS);
   }
 }

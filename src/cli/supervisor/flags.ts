@@ -1,13 +1,13 @@
 /** What differs between the nodes of a machine: names, ports of their own, and whom they join. */
 import type { Config } from '../../config/schema.js';
 import type { Addresses } from '../../node/running-node.js';
-import type { Place } from './place.js';
+import type { WorkerSlot } from './place.js';
 
 /**
  * Settings for the next process of a place, as flags. The first node has the configuration's own ports for peers and gRPC; those that
  * it chose itself stay for the processes that replace it, because others have learned them.
  */
-export function flagsOf(place: Place, places: readonly Place[], config: Config, apiPort: number): string[] {
+export function flagsOf(place: WorkerSlot, places: readonly WorkerSlot[], config: Config, apiPort: number): string[] {
   const first = places[0].addresses;
   const api = `api.port=${apiPort}`;
   if (first === null) return [api];

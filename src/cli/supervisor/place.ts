@@ -2,7 +2,7 @@
 import type { ChildProcess } from 'node:child_process';
 import type { Addresses } from '../../node/running-node.js';
 import type { SiblingState } from '../../node/siblings.js';
-import type { Told } from '../process-words.js';
+import type { SupervisorMessage } from '../process-words.js';
 import { Backoff } from './backoff.js';
 
 /** waiting: to be started as soon as it may; resting: after a death; ended: for good. */
@@ -12,7 +12,7 @@ export type PlaceState = 'waiting' | 'starting' | 'ready' | 'resting' | 'ended';
 const SILENT = 10;
 const STUCK = 60;
 
-export class Place {
+export class WorkerSlot {
   state: PlaceState = 'waiting';
   child: ChildProcess | null = null;
   /** Names the process that runs now. */
@@ -85,7 +85,7 @@ export class Place {
   }
 
   /** Says it to the process, unless that is what it said last. */
-  tellOnce(told: Told): void {
+  tellOnce(told: SupervisorMessage): void {
     const text = JSON.stringify(told);
     if (text === this.lastTold) return;
     this.lastTold = text;
@@ -93,7 +93,7 @@ export class Place {
   }
 
   /** Lost when the process is gone. */
-  tell(told: Told): void {
+  tell(told: SupervisorMessage): void {
     if (this.child?.connected) this.child.send(told, () => undefined);
   }
 }

@@ -8,15 +8,15 @@ import type { Config } from '../../config/schema.js';
 import { MeshError } from '../../errors.js';
 import { openSharedPort, type SharedPort } from '../../node/shared-port.js';
 import { createLog, type NodeLog } from '../../ops/log.js';
-import { shipped } from '../../shipped.js';
+import { packagePath } from '../../shipped.js';
 import { CommandError, EXIT } from '../exit.js';
-import { type Report, type Said, SHARING } from '../process-words.js';
-import { askToLeave, onHangup, onSignals } from '../signals.js';
-import { MAX_DEATHS } from './backoff.js';
+import { type Report, SHARING, type WorkerMessage } from '../process-words.js';
+import { onHangup, onSignals, requestShutdown } from '../signals.js';
+import { MAX_CRASHES } from './backoff.js';
 import { flagsOf } from './flags.js';
-import { Place } from './place.js';
+import { WorkerSlot } from './place.js';
 
-const MAIN = shipped('dist/main.js');
+const MAIN = packagePath('dist/main.js');
 /** How often it is looked who has fallen silent. */
 const LOOK_MS = 1000;
 /** How soon a node is started again that cannot start with the files as they are now. */
@@ -39,18 +39,18 @@ export async function supervise(options: Started, config: Config): Promise<void>
       process.exit(EXIT.refused);
     },
   });
-  process.on('disconnect', askToLeave);
+  process.on('disconnect', requestShutdown);
   onHangup(() => supervisor.reload());
   try {
     await supervisor.run();
   } finally {
-    process.off('disconnect', askToLeave);
+    process.off('disconnect', requestShutdown);
     if (process.connected) process.disconnect();
   }
 }
 
 class Supervisor {
-  private readonly places: readonly Place[];
+  private readonly places: readonly WorkerSlot[];
   private leaving = false;
   private failure: CommandError | null = null;
   private allReady = false;
@@ -65,7 +65,7 @@ class Supervisor {
     private readonly log: NodeLog,
   ) {
     const name = (i: number) => (i === 1 ? config.node.id || 'node 1' : `${config.node.id || 'node'}.${i}`);
-    this.places = Array.from({ length: options.workers }, (_, i) => new Place(i + 1, name(i + 1)));
+    this.places = Array.from({ length: options.workers }, (_, i) => new WorkerSlot(i + 1, name(i + 1)));
   }
 
   async run(): Promise<void> {
@@ -142,7 +142,7 @@ class Supervisor {
     }
   }
 
-  private launch(place: Place): void {
+  private launch(place: WorkerSlot): void {
     const { config, set } = this.options;
     const flags = [...set, ...flagsOf(place, this.places, this.config, this.api?.port ?? 0)].flatMap((flag) => [
       '--set',
@@ -153,7 +153,7 @@ class Supervisor {
       env: { ...process.env, [SHARING]: String(this.places.length) },
     });
     place.started(child);
-    child.on('message', (message) => this.heard(place, child, message as Said));
+    child.on('message', (message) => this.heard(place, child, message as WorkerMessage));
     child.once('exit', (code, signal) => this.ended(place, signal ?? `code ${code}`, code));
     child.once('error', (error) => {
       // Where it could not even be made there is no exit.
@@ -161,7 +161,7 @@ class Supervisor {
     });
   }
 
-  private heard(place: Place, child: ChildProcess, said: Said): void {
+  private heard(place: WorkerSlot, child: ChildProcess, said: WorkerMessage): void {
     if (place.child !== child) return;
     if (said.kind === 'to') {
       const to = this.places.find(({ key, child }) => key === said.to && child !== null);
@@ -173,7 +173,7 @@ class Supervisor {
     this.tellAll();
   }
 
-  private ready(place: Place, { addresses }: Report): void {
+  private ready(place: WorkerSlot, { addresses }: Report): void {
     place.state = 'ready';
     place.addresses = addresses;
     place.backoff.ready(performance.now());
@@ -186,7 +186,7 @@ class Supervisor {
     this.allReady = true;
   }
 
-  private ended(place: Place, how: string, code: number | null): void {
+  private ended(place: WorkerSlot, how: string, code: number | null): void {
     const { nodeId } = place;
     // A process that was asked before it could listen, or when it had left and listened no more, is ended by the signal itself.
     const politely = code === 0 || how === 'SIGTERM' || how === 'SIGINT';
@@ -212,7 +212,7 @@ class Supervisor {
     // The others run with the files of before, and go on until somebody has mended them: a configuration, a script.
     const restMs = code === EXIT.usage ? MENDED_MS : place.backoff.died(performance.now());
     if (restMs === null) {
-      const text = `${nodeId} ended ${MAX_DEATHS} times in a row, the last time with ${how}; its log may say why`;
+      const text = `${nodeId} ended ${MAX_CRASHES} times in a row, the last time with ${how}; its log may say why`;
       this.fail(place, new CommandError(EXIT.refused, text));
       return;
     }
@@ -231,7 +231,7 @@ class Supervisor {
   }
 
   /** The machine cannot be kept as it was asked for: the others leave, and whoever started this decides. */
-  private fail(place: Place, failure: CommandError): void {
+  private fail(place: WorkerSlot, failure: CommandError): void {
     this.log.error('the nodes of this machine end', { why: failure.message });
     this.failure = failure;
     place.state = 'ended';

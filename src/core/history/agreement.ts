@@ -3,17 +3,17 @@
  * recovered, and what is written meanwhile proves nothing (Epoch.loose).
  */
 import type { Peer } from '../peers/peer.js';
-import type { Peers } from '../peers/peers.js';
+import type { PeerTable } from '../peers/peers.js';
 import type { Log } from '../ports.js';
 
-export class Agreement {
+export class PolicyMismatchDetector {
   /** The rules that peers have, as far as they told in this session. */
   private readonly rulesOf = new Map<Peer, string>();
   private differed = false;
 
   constructor(
     private readonly hash: string,
-    private readonly peers: Peers,
+    private readonly peers: PeerTable,
     private readonly log: Log,
     /** It is another one than before. */
     private readonly changed: () => void,

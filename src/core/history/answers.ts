@@ -1,15 +1,15 @@
 /** What a sequencer answers to a node that reads a stream: only entries that all keepers have, and only what it can prove. */
 import type { Read, ReadAnswer } from '../history-frames.js';
-import type { RuleName } from '../rules.js';
-import type { Copies } from './copies.js';
-import { UNSIGNED } from './entry-log.js';
-import { CHUNK_BYTES, chunks, type Keeper } from './keeper.js';
-import type { Lead } from './lead.js';
-import { endOf, placeOf, positionIn } from './position.js';
-import type { Sequencer } from './sequencer.js';
+import type { SafetyRule } from '../rules.js';
+import type { Replicator } from './copies.js';
+import { NO_DEDUP_KEY } from './entry-log.js';
+import { CHUNK_BYTES, chunks, type Replica } from './keeper.js';
+import type { LeaderState } from './lead.js';
+import { endOf, epochIndex, positionIn } from './position.js';
+import type { Leader } from './sequencer.js';
 import type { Stream } from './stream.js';
-import type { Streams } from './streams.js';
-import type { Succession } from './succession.js';
+import type { StreamStore } from './streams.js';
+import type { Leadership } from './succession.js';
 
 export type ReadRequest = Omit<Read, 'kind' | 'id'>;
 export type ReadReply = Omit<ReadAnswer, 'kind' | 'id'>;
@@ -27,17 +27,17 @@ export function exceedsSize({ outcome, first, top }: ReadReply, size: number): b
 /** Who is on a channel, as the sequencer of its hidden stream knows (presence/recorder.ts): at most so many, as an entry; null: not now. */
 export type MembersOf = (name: string, limit: number) => Uint8Array | null;
 
-export class Answers {
+export class ReadHandler {
   constructor(
-    private readonly streams: Streams,
-    private readonly succession: Pick<Succession, 'leadOf' | 'isMine'>,
-    private readonly sequencer: Pick<Sequencer, 'park' | 'remove'>,
-    private readonly copies: Pick<Copies, 'doubt'>,
-    private readonly keeper: Keeper,
+    private readonly streams: StreamStore,
+    private readonly succession: Pick<Leadership, 'leadOf' | 'isMine'>,
+    private readonly sequencer: Pick<Leader, 'park' | 'remove'>,
+    private readonly copies: Pick<Replicator, 'doubt'>,
+    private readonly keeper: Replica,
     private readonly now: () => number,
     private readonly rulesDiffer: () => boolean,
     private readonly membersOf: MembersOf,
-    private readonly without: RuleName | undefined,
+    private readonly without: SafetyRule | undefined,
   ) {}
 
   /** `reply` is called once: now, or when this node may speak for the stream. `isSure`: it has waited for that. */
@@ -72,29 +72,29 @@ export class Answers {
   }
 
   /** This node knows nothing of that position. Another one may have given it, which went on while this one stood still. */
-  private isStrange({ lineage }: Stream, lead: Lead, { what, epoch, offset }: ReadRequest): boolean {
+  private isStrange({ lineage }: Stream, lead: LeaderState, { what, epoch, offset }: ReadRequest): boolean {
     if (what !== 'after' || epoch === '' || lead.others.length === 0) return false;
     return positionIn({ lineage, top: lead.committed }, { epoch, offset }) === null;
   }
 
   /** The list as it is after the last entry, once all keepers have that one: no later sequencer can know of another list there. */
-  private members(stream: Stream, lead: Lead, limit: number, reply: (answer: ReadReply) => void): void {
+  private members(stream: Stream, lead: LeaderState, limit: number, reply: (answer: ReadReply) => void): void {
     const data = this.membersOf(stream.name, limit);
     if (data === null) return reply(REFUSED);
     const { lineage, top } = stream;
-    const entries = [{ ...UNSIGNED, binary: false, data, ageMs: 0, headers: '' }];
+    const entries = [{ ...NO_DEDUP_KEY, binary: false, data, ageMs: 0, headers: '' }];
     const answer: ReadReply = { outcome: 'ok', lineage, top, first: top + 1, entries };
     const last = lead.open.last();
     if (last === undefined || this.without === 'list-after-keepers') reply(answer);
     else last.join(({ outcome }) => reply(outcome === 'refused' ? REFUSED : answer), true);
   }
 
-  private remove(stream: Stream, lead: Lead, reply: (answer: ReadReply) => void): void {
+  private remove(stream: Stream, lead: LeaderState, reply: (answer: ReadReply) => void): void {
     const top = lead.committed;
     this.sequencer.remove(stream, lead, top, (isGone) => reply(isGone ? this.found(stream, top, top + 1, 0) : REFUSED));
   }
 
-  private answer(stream: Stream, lead: Lead, request: ReadRequest): ReadReply {
+  private answer(stream: Stream, lead: LeaderState, request: ReadRequest): ReadReply {
     const { committed } = lead;
     const { what, limit } = request;
     if (what === 'newest') {
@@ -121,7 +121,7 @@ export class Answers {
   ): Exclude<ReadReply['outcome'], 'ok' | 'refused'> | null {
     const { lineage } = stream;
     if (!stream.hidden && this.rulesDiffer()) return 'rules_differ';
-    const at = epoch === '' && offset === 0 ? 0 : placeOf(lineage, epoch);
+    const at = epoch === '' && offset === 0 ? 0 : epochIndex(lineage, epoch);
     if (at < 0) return 'unknown_epoch';
     if (lineage.slice(at).some(({ loose }) => loose)) return 'rules_differ';
     if (epoch === '') return lineage[0].from === 1 && stream.first === 1 ? null : 'too_old';

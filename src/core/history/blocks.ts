@@ -17,7 +17,7 @@ interface Page {
   used: number;
 }
 
-export class Blocks {
+export class BlockAllocator {
   private used = 0;
   private readonly pages: (Page | null)[] = [];
   /** Pages with free blocks, from the last to the first: that one is filled, and so the others become empty. */

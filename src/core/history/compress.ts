@@ -15,4 +15,4 @@ export function compress(bytes: Uint8Array): Uint8Array | null {
   return piece.length < (bytes.length * 7) / 8 ? piece : null;
 }
 
-export const expand = (piece: Uint8Array): Uint8Array => inflateRawSync(piece, OPTIONS);
+export const decompress = (piece: Uint8Array): Uint8Array => inflateRawSync(piece, OPTIONS);

@@ -4,13 +4,13 @@
  * keeper's sync mark: by then the keeper has told what it holds, so only the rest is sent.
  */
 
-import type { Epoch, Stored, StoredEntry } from '../history-frames.js';
+import type { Epoch, ReplicateAck, StoredEntry } from '../history-frames.js';
 import type { Peer, Session } from '../peers/peer.js';
-import { chunks, type Keeper } from './keeper.js';
-import { type Copy, isOpen, type Lead } from './lead.js';
+import { chunks, type Replica } from './keeper.js';
+import { isOpen, type LeaderState, type ReplicaProgress } from './lead.js';
 import { isPrefix } from './position.js';
 import type { Stream } from './stream.js';
-import { UnderWay } from './under-way.js';
+import { InflightQueue } from './under-way.js';
 
 export interface CopyRoles {
   readonly selfId: string;
@@ -26,23 +26,23 @@ export interface CopyRoles {
 /** The keeper has it already. */
 const NO_LINEAGE: readonly Epoch[] = [];
 
-export class Copies {
+export class Replicator {
   /** Streams of which a keeper needs a whole copy, or a node has to forget its own. */
   private readonly needs = new Map<string, Set<Stream>>();
-  private readonly underWay = new WeakMap<Session, UnderWay>();
+  private readonly underWay = new WeakMap<Session, InflightQueue>();
   /** Streams with entries that were not sent. */
   private dirty: Stream[] = [];
 
   constructor(
     private readonly roles: CopyRoles,
-    private readonly keeper: Keeper,
+    private readonly keeper: Replica,
     private readonly limits: { readonly historyCopies: number },
     /** False leaves H4 out. */
     private readonly forget: boolean,
   ) {}
 
   /** Who keeps the stream now is `others`; everybody else forgets it. */
-  turnTo(stream: Stream, lead: Lead, others: readonly string[]): void {
+  turnTo(stream: Stream, lead: LeaderState, others: readonly string[]): void {
     const before = lead.copies;
     lead.others = others;
     lead.copies = before.filter(({ peer }) => others.includes(peer.nodeId) && this.roles.peerOf(peer.nodeId) === peer);
@@ -56,12 +56,12 @@ export class Copies {
     for (const nodeId of others) if (!this.follows(lead, nodeId)) this.need(stream, lead, nodeId);
   }
 
-  private follows(lead: Lead, nodeId: string): boolean {
+  private follows(lead: LeaderState, nodeId: string): boolean {
     return lead.copies.some((copy) => copy.peer.nodeId === nodeId && isOpen(copy));
   }
 
   /** Last offset that all other keepers have; null when one has nothing yet. */
-  ackedByAll(stream: Stream, { others, copies }: Lead): number | null {
+  ackedByAll(stream: Stream, { others, copies }: LeaderState): number | null {
     if (copies.length < others.length) return null;
     let low = stream.top;
     for (const copy of copies) {
@@ -80,23 +80,23 @@ export class Copies {
     return needs;
   }
 
-  private underWayIn(session: Session): UnderWay {
+  private underWayIn(session: Session): InflightQueue {
     let underWay = this.underWay.get(session);
     if (underWay === undefined) {
-      underWay = new UnderWay();
+      underWay = new InflightQueue();
       this.underWay.set(session, underWay);
     }
     return underWay;
   }
 
-  need(stream: Stream, lead: Lead, nodeId: string): void {
+  need(stream: Stream, lead: LeaderState, nodeId: string): void {
     lead.copies = lead.copies.filter(({ peer }) => peer.nodeId !== nodeId);
     this.needsOf(nodeId).add(stream);
     this.pump(nodeId);
   }
 
   /** It may hold a copy and is no keeper. */
-  takeBack(stream: Stream, lead: Lead, nodeId: string): void {
+  takeBack(stream: Stream, lead: LeaderState, nodeId: string): void {
     lead.copies = lead.copies.filter(({ peer }) => peer.nodeId !== nodeId);
     const peer = this.roles.peerOf(nodeId);
     if (!this.forget || !peer?.inView) return;
@@ -129,7 +129,7 @@ export class Copies {
   }
 
   /** Told in a session that is over, or in another view: whether it holds a copy it has told in this one. */
-  private forgetAgain(stream: Stream, lead: Lead, peer: Peer, fresh: boolean): void {
+  private forgetAgain(stream: Stream, lead: LeaderState, peer: Peer, fresh: boolean): void {
     if (!fresh && lead.forgetting.get(peer.nodeId) === peer.session) return;
     if (stream.haves?.has(peer)) {
       lead.mustForget(peer.nodeId, peer.session);
@@ -137,7 +137,7 @@ export class Copies {
     } else this.onForgot(stream, lead, peer);
   }
 
-  onForgot(stream: Stream, lead: Lead, peer: Peer): void {
+  onForgot(stream: Stream, lead: LeaderState, peer: Peer): void {
     if (!lead.forgot(peer.nodeId)) return;
     this.needsOf(peer.nodeId).delete(stream);
     stream.haves?.delete(peer);
@@ -146,7 +146,7 @@ export class Copies {
   }
 
   /** Everything that the keeper lacks, as far as it has told what it has. */
-  private sendWhole(stream: Stream, lead: Lead, peer: Peer): void {
+  private sendWhole(stream: Stream, lead: LeaderState, peer: Peer): void {
     const have = stream.haves?.get(peer);
     const fits = have !== undefined && isPrefix(have, stream) && have.top + 1 >= stream.first && have.top > 0;
     const base = fits ? Math.min(have.top, stream.top) : 0;
@@ -161,8 +161,8 @@ export class Copies {
   /** Returns the number of the last frame. */
   private send(
     stream: Stream,
-    lead: Lead,
-    copy: Copy,
+    lead: LeaderState,
+    copy: ReplicaProgress,
     lineage: readonly Epoch[],
     base: number,
     first: number,
@@ -197,29 +197,29 @@ export class Copies {
   }
 
   /** Something of it was removed: each keeper hears of it behind what it was sent; one without a copy will with that. */
-  removed(stream: Stream, lead: Lead): void {
+  removed(stream: Stream, lead: LeaderState): void {
     for (const copy of lead.copies) if (isOpen(copy)) this.sendNothing(stream, lead, copy);
   }
 
   /** The keepers are asked whether they still follow. */
-  doubt(stream: Stream, lead: Lead): void {
+  doubt(stream: Stream, lead: LeaderState): void {
     for (const copy of lead.copies)
       if (isOpen(copy) && copy.asked === 0) copy.asked = this.sendNothing(stream, lead, copy);
   }
 
-  private sendNothing(stream: Stream, lead: Lead, copy: Copy): number {
+  private sendNothing(stream: Stream, lead: LeaderState, copy: ReplicaProgress): number {
     return this.send(stream, lead, copy, NO_LINEAGE, 0, copy.sent + 1, [[]]);
   }
 
   /** The world outside was told of more: whoever leads the stream next goes on from there. */
-  told(stream: Stream, lead: Lead): void {
+  told(stream: Stream, lead: LeaderState): void {
     const { name: channel, due } = stream;
     for (const copy of lead.copies)
       if (isOpen(copy)) copy.peer.outbox.sendLoose({ kind: 'told', channel, epoch: lead.epoch, due });
   }
 
   /** There is an entry more: it leaves at the end of the turn, with others. */
-  appended(stream: Stream, lead: Lead): void {
+  appended(stream: Stream, lead: LeaderState): void {
     if (lead.isDirty || lead.others.length === 0) return;
     lead.isDirty = true;
     if (this.dirty.push(stream) === 1) this.roles.flushSoon();
@@ -237,7 +237,7 @@ export class Copies {
   }
 
   /** Mostly the same entries to each of them. */
-  private sendRest(stream: Stream, lead: Lead): void {
+  private sendRest(stream: Stream, lead: LeaderState): void {
     let from = 0;
     let parts: readonly (readonly StoredEntry[])[] = [];
     for (const copy of lead.copies) {
@@ -255,7 +255,7 @@ export class Copies {
     }
   }
 
-  private since(stream: Stream, { open }: Lead, from: number): readonly StoredEntry[] {
+  private since(stream: Stream, { open }: LeaderState, from: number): readonly StoredEntry[] {
     const first = open.first()?.offset ?? Number.POSITIVE_INFINITY;
     if (from < first) return this.keeper.told(stream.log.from(from));
     const skipped = from - first;
@@ -265,7 +265,7 @@ export class Copies {
   }
 
   /** A keeper answered. */
-  onStored(peer: Peer, { first, last, fits }: Stored): void {
+  onStored(peer: Peer, { first, last, fits }: ReplicateAck): void {
     const underWay = this.underWayIn(peer.session!);
     const before = underWay.whole;
     underWay.answered(first, last, ({ stream, lead, copy, top, removed }, id) => {

@@ -1,18 +1,18 @@
 /** A place in a chain of blocks (blocks.ts), from which on it is read or written. */
-import { BLOCK_BYTES, type Blocks } from './blocks.js';
+import { BLOCK_BYTES, type BlockAllocator } from './blocks.js';
 
 /** A place is one number: the block, and where in it; right behind its last byte is a place, too. */
 const PLACES = 2 * BLOCK_BYTES;
 
 export const blockAt = (place: number): number => Math.floor(place / PLACES);
 
-export class Cursor {
+export class BlockCursor {
   private block = 0;
   private at = 0;
   private bytes: Uint8Array = new Uint8Array(0);
   private start = 0;
 
-  constructor(readonly blocks: Blocks) {}
+  constructor(readonly blocks: BlockAllocator) {}
 
   get place(): number {
     return this.block * PLACES + this.at;

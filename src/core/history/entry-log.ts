@@ -2,11 +2,11 @@
  * The entries of one channel that a node keeps: offsets without a hole, oldest first. They are bytes in a chain of blocks (blocks.ts):
  * as objects, a hundred thousand channels with ten small messages each would take three times their bytes.
  */
-import { compress, expand, MAX_COMPRESSED } from './compress.js';
-import { blockAt, type Cursor } from './cursor.js';
+import { compress, decompress, MAX_COMPRESSED } from './compress.js';
+import { type BlockCursor, blockAt } from './cursor.js';
 
 /** Who published an entry: the key that the caller gave, or else the publishing process and its own number. */
-export interface Mark {
+export interface DedupKey {
   readonly key: string;
   /** Boot of the process; 0 for what a sequencer wrote of its own accord. */
   readonly by: number;
@@ -14,9 +14,9 @@ export interface Mark {
 }
 
 /** Of an entry that nobody published. */
-export const UNSIGNED: Mark = { key: '', by: 0, seq: 0 };
+export const NO_DEDUP_KEY: DedupKey = { key: '', by: 0, seq: 0 };
 
-interface Content extends Mark {
+interface Content extends DedupKey {
   readonly binary: boolean;
   readonly data: Uint8Array;
   readonly headers: string;
@@ -41,7 +41,7 @@ const KINDS = 8;
 /** Times are kept in steps of so many ms. */
 const STEP_MS = 50;
 /** Of the entries with every so manieth offset it is remembered where they begin. */
-const LANDMARKS = 64;
+const INDEX_INTERVAL = 64;
 
 const NOTHING = new Uint8Array(0);
 
@@ -62,7 +62,7 @@ export class EntryLog {
   private landmarks: number[] | null = null;
   private marks: Map<string, number> | null = null;
 
-  constructor(private readonly cursor: Cursor) {}
+  constructor(private readonly cursor: BlockCursor) {}
 
   /** Bytes that it takes. */
   get size(): number {
@@ -93,7 +93,7 @@ export class EntryLog {
       this.oldestAt = this.began;
       this.head = cursor.begin().place;
     } else cursor.to(this.tail).makeRoom();
-    if (this.landmarks !== null && offset % LANDMARKS === 0) this.landmarks.push(cursor.place);
+    if (this.landmarks !== null && offset % INDEX_INTERVAL === 0) this.landmarks.push(cursor.place);
     const who = key !== '' ? KEY : by === this.author ? 0 : OTHER;
     cursor.writeNumber(data.length * KINDS + (headers === '' ? who : HEADERS) + (binary ? BINARY : 0));
     cursor.writeNumber(Math.max(0, Math.round((at - this.began) / STEP_MS)));
@@ -129,7 +129,7 @@ export class EntryLog {
   }
 
   /** Offset of the entry that was published under that mark. */
-  find(mark: Mark): number | undefined {
+  find(mark: DedupKey): number | undefined {
     if (this.marks === null) {
       this.marks = new Map();
       for (const entry of this.heads()) this.marks.set(nameOf(entry), entry.offset);
@@ -162,7 +162,7 @@ export class EntryLog {
       const name = nameOf(this.read(this.firstOffset, false));
       if (this.marks.get(name) === this.firstOffset) this.marks.delete(name);
     }
-    if (this.firstOffset % LANDMARKS === 0) this.landmarks?.shift();
+    if (this.firstOffset % INDEX_INTERVAL === 0) this.landmarks?.shift();
     this.firstOffset++;
     this.oldestAt = null;
     this.length--;
@@ -232,7 +232,7 @@ export class EntryLog {
 
   private expand(): void {
     if (!this.isCompressed) return;
-    this.replace(expand(this.cursor.to(this.head).readBytes(this.compressed)));
+    this.replace(decompress(this.cursor.to(this.head).readBytes(this.compressed)));
     this.compressed = 0;
   }
 
@@ -248,14 +248,14 @@ export class EntryLog {
   // ── asleep (sleepers.ts) ──
 
   /** Behind its entries, where bytes may be written until it is open again. */
-  end(): Cursor {
+  end(): BlockCursor {
     if (this.length === 0) return this.cursor.begin();
     this.oldestAt = this.firstAt;
     return this.cursor.to(this.tail).makeRoom();
   }
 
   /** Writes what it knows there; from then on that is the log. */
-  save(cursor: Cursor): void {
+  save(cursor: BlockCursor): void {
     if (this.length === 0) return;
     cursor.writeNumber(this.firstOffset);
     cursor.writeNumber(this.head);
@@ -268,7 +268,7 @@ export class EntryLog {
   }
 
   /** Becomes the log of so many entries that was saved there. */
-  load(cursor: Cursor, length: number): void {
+  load(cursor: BlockCursor, length: number): void {
     this.length = length;
     if (length === 0) return;
     this.firstOffset = cursor.readNumber();
@@ -289,20 +289,20 @@ export class EntryLog {
   // ── places ──
 
   private placeOf(offset: number): number {
-    if (offset - this.firstOffset < LANDMARKS) return this.placeAfter(this.head, offset - this.firstOffset);
-    const first = Math.ceil(this.firstOffset / LANDMARKS);
+    if (offset - this.firstOffset < INDEX_INTERVAL) return this.placeAfter(this.head, offset - this.firstOffset);
+    const first = Math.ceil(this.firstOffset / INDEX_INTERVAL);
     this.landmarks ??= this.findLandmarks(first);
-    const nearest = Math.floor(offset / LANDMARKS);
-    return this.placeAfter(this.landmarks[nearest - first], offset - nearest * LANDMARKS);
+    const nearest = Math.floor(offset / INDEX_INTERVAL);
+    return this.placeAfter(this.landmarks[nearest - first], offset - nearest * INDEX_INTERVAL);
   }
 
   private findLandmarks(first: number): number[] {
     const places: number[] = [];
-    let place = this.placeAfter(this.head, first * LANDMARKS - this.firstOffset);
+    let place = this.placeAfter(this.head, first * INDEX_INTERVAL - this.firstOffset);
     const end = this.firstOffset + this.length;
-    for (let offset = first * LANDMARKS; offset < end; offset += LANDMARKS) {
+    for (let offset = first * INDEX_INTERVAL; offset < end; offset += INDEX_INTERVAL) {
       places.push(place);
-      if (offset + LANDMARKS < end) place = this.placeAfter(place, LANDMARKS);
+      if (offset + INDEX_INTERVAL < end) place = this.placeAfter(place, INDEX_INTERVAL);
     }
     return places;
   }
@@ -350,6 +350,6 @@ export class EntryLog {
   }
 }
 
-function nameOf({ key, by, seq }: Mark): string {
+function nameOf({ key, by, seq }: DedupKey): string {
   return key === '' ? `${by} ${seq}` : `k${key}`;
 }

@@ -1,8 +1,8 @@
 /** One question about what is kept of a channel, answered from as many reads as that takes. */
-import { bytesOf, type HistoryOutcome, type Message, type NotRecovered } from '../message.js';
+import { bytesOf, type HistoryOutcome, type Message, type RecoveryFailure } from '../message.js';
 import { exceedsSize, type ReadReply, type ReadRequest } from './answers.js';
 import { positionAt, positionIn } from './position.js';
-import { type HistoryQuestion, MAX_READ } from './question.js';
+import { type HistoryQuery, MAX_READ } from './question.js';
 
 /** Messages that are answered with unless the question says otherwise. */
 const DEFAULT_LIMIT = 100;
@@ -13,7 +13,7 @@ export interface ExtractRoles {
   messages(answer: ReadReply): Message[];
 }
 
-export class Extract {
+export class PagedRead {
   private readonly found: Message[] = [];
   private bytes = 0;
   private readonly most: number;
@@ -24,7 +24,7 @@ export class Extract {
     private readonly roles: ExtractRoles,
     /** Everything after the position that was asked for, or where the channel stands. */
     private readonly request: ReadRequest,
-    private readonly question: HistoryQuestion,
+    private readonly question: HistoryQuery,
     private readonly maxBytes: number,
     private readonly done: (outcome: HistoryOutcome) => void,
   ) {
@@ -51,7 +51,7 @@ export class Extract {
       const own = outcome === 'unknown_epoch' && since?.anyEpoch ? positionIn(answer, since) : null;
       if (own !== null && own.epoch !== request.epoch) return this.read({ ...request, ...own });
       if (outcome !== 'ok')
-        return this.done({ ok: true, position, recovered: false, reason: outcome as NotRecovered, messages: [] });
+        return this.done({ ok: true, position, recovered: false, reason: outcome as RecoveryFailure, messages: [] });
       const messages = this.roles.messages(answer);
       this.add(messages);
       const last = messages.at(-1)?.position;

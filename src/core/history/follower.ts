@@ -7,7 +7,7 @@ import type { Tuning } from '../mesh-options.js';
 import { bytesOf, type Message, type Position } from '../message.js';
 import type { Delivered } from '../ports.js';
 import type { ReadReply } from './answers.js';
-import { formatPosition, holds, type Lineage, placeAt, placeOf, positionAt } from './position.js';
+import { containsPosition, type EpochHistory, epochIndex, formatPosition, placeAt, positionAt } from './position.js';
 
 export interface FollowerRoles {
   /** To the local subscribers of the channel. */
@@ -38,7 +38,7 @@ const MAX_HEALED = 10_000;
 /** Where the channel should be is looked at after so long. */
 const EXPECT_MS = 200;
 
-export class Follower {
+export class StreamReceiver {
   /** Of the last message; null before the first, and then the next one is it. */
   position: Position | null = null;
   /** Messages that came since somebody began to recover; null while nobody does. */
@@ -48,7 +48,7 @@ export class Follower {
   sequencer = 0;
   /** Who got what was read from the sequencer before it came by itself: its publisher asks then. Null while there is nothing of the kind. */
   private healed: Map<string, Delivered> | null = null;
-  private lineage: Lineage = [];
+  private lineage: EpochHistory = [];
   private held: Message[] = [];
   private heldBytes = 0;
   private recentBytes = 0;
@@ -86,20 +86,20 @@ export class Follower {
       if (offset <= position.offset) return 'old';
       return offset === position.offset + 1 && !this.hasEnded(epoch, offset) ? 'next' : 'ahead';
     }
-    const here = placeOf(lineage, position.epoch);
-    const there = placeOf(lineage, epoch);
+    const here = epochIndex(lineage, position.epoch);
+    const there = epochIndex(lineage, epoch);
     if (here < 0 || there < 0) return 'ahead';
     if (there < here) return 'old';
     const continues =
       offset === position.offset + 1 &&
       placeAt(lineage, offset) === there &&
-      holds({ lineage, top: Number.POSITIVE_INFINITY }, position);
+      containsPosition({ lineage, top: Number.POSITIVE_INFINITY }, position);
     return continues ? 'next' : 'ahead';
   }
 
   /** Somebody else has written that offset, as far as is known here. */
   private hasEnded(epoch: string, offset: number): boolean {
-    const at = placeOf(this.lineage, epoch);
+    const at = epochIndex(this.lineage, epoch);
     return at >= 0 && placeAt(this.lineage, offset) !== at;
   }
 
@@ -136,7 +136,9 @@ export class Follower {
   /** What comes here after that position goes on from it: both are of one stream, as far as is known. */
   goesOnFrom(position: Position): boolean {
     const { position: here, lineage } = this;
-    return here !== null && (here.epoch === position.epoch || holds({ lineage, top: here.offset }, position));
+    return (
+      here !== null && (here.epoch === position.epoch || containsPosition({ lineage, top: here.offset }, position))
+    );
   }
 
   startRecent(): void {
@@ -230,11 +232,11 @@ export class Follower {
   }
 
   /** Offset of the first message of that stream from which on there is no hole in what is held. */
-  private heldFrom(lineage: Lineage): number {
+  private heldFrom(lineage: EpochHistory): number {
     let first = Number.POSITIVE_INFINITY;
     let last = -1;
     for (const { position } of this.held) {
-      if (!holds({ lineage, top: Number.POSITIVE_INFINITY }, position!)) continue;
+      if (!containsPosition({ lineage, top: Number.POSITIVE_INFINITY }, position!)) continue;
       if (position!.offset !== last + 1) first = position!.offset;
       last = position!.offset;
     }
@@ -244,11 +246,11 @@ export class Follower {
   // ── what others tell ──
 
   /** Where the channel stands, as its sequencer says. */
-  head(lineage: Lineage, top: number): void {
+  head(lineage: EpochHistory, top: number): void {
     this.lineage = lineage;
     if (this.position === null) return;
     this.drain();
-    if (!holds({ lineage, top }, this.position) || this.position.offset < top) this.fill();
+    if (!containsPosition({ lineage, top }, this.position) || this.position.offset < top) this.fill();
   }
 
   /** It should come to that offset by itself, soon. */
@@ -260,7 +262,7 @@ export class Follower {
   }
 
   /** Nothing came here yet: live messages go on from there. */
-  begin(lineage: Lineage, top: number): void {
+  begin(lineage: EpochHistory, top: number): void {
     if (this.position !== null) return this.expect(top);
     this.lineage = lineage;
     this.position = positionAt(lineage, top);

@@ -1,34 +1,34 @@
 /** The channels with history that have local subscribers, and when each of them is compared with its sequencer. */
 
-import type { Head } from '../history-frames.js';
+import type { StreamPosition } from '../history-frames.js';
 import type { Peer } from '../peers/peer.js';
-import { presentOn } from '../presence-name.js';
-import { Follower, type FollowerLimits, type FollowerRoles } from './follower.js';
-import type { KeepersOf } from './keeper.js';
+import { channelOfPresenceStream } from '../presence-name.js';
+import { type FollowerLimits, type FollowerRoles, StreamReceiver } from './follower.js';
+import type { ReplicasOf } from './keeper.js';
 
 /** Holes are looked for in so many channels at once, and in the next ones after a pause. */
 const AT_ONCE = 500;
 const PAUSE_MS = 10;
 
-export class Followers {
-  private readonly byName = new Map<string, Follower>();
+export class StreamReceivers {
+  private readonly byName = new Map<string, StreamReceiver>();
 
   constructor(
     private readonly rolesOf: (channel: string) => FollowerRoles,
     private readonly limits: FollowerLimits,
-    private readonly keepers: KeepersOf,
+    private readonly keepers: ReplicasOf,
     private readonly later: (ms: number, fn: () => void) => void,
     /** Boot of the process that has that name now; 0: none. */
     private readonly bootOf: (nodeId: string) => number,
   ) {}
 
-  find(name: string): Follower | undefined {
+  find(name: string): StreamReceiver | undefined {
     return this.byName.get(name);
   }
 
   /** The channel has its first local subscriber, or its last one has gone. */
   began(name: string): void {
-    this.byName.set(name, new Follower(name, this.rolesOf(name), this.limits));
+    this.byName.set(name, new StreamReceiver(name, this.rolesOf(name), this.limits));
   }
   ended(name: string): void {
     const follower = this.byName.get(name);
@@ -37,7 +37,7 @@ export class Followers {
     this.byName.delete(name);
   }
 
-  onHead({ channel, lineage, top }: Head): void {
+  onHead({ channel, lineage, top }: StreamPosition): void {
     this.byName.get(channel)?.head(lineage, top);
   }
 
@@ -53,14 +53,14 @@ export class Followers {
    */
   viewChanged(): void {
     this.fill((follower) => {
-      if (presentOn(follower.name) === null) return false;
+      if (channelOfPresenceStream(follower.name) === null) return false;
       const before = follower.sequencer;
       follower.sequencer = this.bootOf(this.keepers(follower.name)[0] ?? '');
       return follower.sequencer !== before;
     });
   }
 
-  private fill(which: (follower: Follower) => boolean): void {
+  private fill(which: (follower: StreamReceiver) => boolean): void {
     let count = 0;
     for (const follower of this.byName.values()) {
       if (!which(follower)) continue;

@@ -5,16 +5,16 @@
 import type { Message, Position } from '../message.js';
 import type { Peer } from '../peers/peer.js';
 import type { MembersOf } from './answers.js';
-import type { Copies } from './copies.js';
-import type { Lead } from './lead.js';
-import { holds } from './position.js';
-import type { Sequencer } from './sequencer.js';
+import type { Replicator } from './copies.js';
+import type { LeaderState } from './lead.js';
+import { containsPosition } from './position.js';
+import type { Leader } from './sequencer.js';
 import { laterDue, type Stream } from './stream.js';
-import type { StreamRule, Streams } from './streams.js';
-import type { Succession } from './succession.js';
+import type { StreamRule, StreamStore } from './streams.js';
+import type { Leadership } from './succession.js';
 
 /** Who writes them. */
-export interface Author {
+export interface InternalStreamWriter {
   /** This node leads that stream from now on, and all keepers have what was there. */
   began(name: string): void;
   /** All keepers have that entry. False: it is not to be sent to anybody. */
@@ -23,17 +23,17 @@ export interface Author {
 }
 
 /** A stream while this node leads it; after the next hand-over it is another `lead`. */
-export interface Led {
+export interface LedStream {
   readonly stream: Stream;
-  readonly lead: Lead;
+  readonly lead: LeaderState;
 }
 
-export class HiddenStreams {
+export class InternalStreams {
   constructor(
-    private readonly streams: Streams,
-    private readonly succession: Pick<Succession, 'leadOf' | 'isMine'>,
-    private readonly sequencer: Pick<Sequencer, 'write' | 'park'>,
-    private readonly copies: Pick<Copies, 'told'>,
+    private readonly streams: StreamStore,
+    private readonly succession: Pick<Leadership, 'leadOf' | 'isMine'>,
+    private readonly sequencer: Pick<Leader, 'write' | 'park'>,
+    private readonly copies: Pick<Replicator, 'told'>,
     /** Another node that is the stream's sequencer. */
     private readonly leaderOf: (name: string) => Peer | undefined,
     /** False leaves the rule `told-to-keepers` out. */
@@ -41,7 +41,7 @@ export class HiddenStreams {
   ) {}
 
   /** Null while this node does not lead it. */
-  led(name: string): Led | null {
+  led(name: string): LedStream | null {
     const stream = this.streams.find(name);
     const lead = stream === undefined ? null : this.succession.leadOf(stream);
     return lead?.ready ? { stream: stream!, lead } : null;
@@ -56,12 +56,12 @@ export class HiddenStreams {
   }
 
   /** False: it takes no more now. */
-  write({ stream, lead }: Led, data: Uint8Array, rule: StreamRule): boolean {
+  write({ stream, lead }: LedStream, data: Uint8Array, rule: StreamRule): boolean {
     return this.sequencer.write(stream, lead, data, rule);
   }
 
   /** The world outside is to be told from that offset on; 0: of nothing. */
-  tellFrom({ stream, lead }: Led, due: number): void {
+  tellFrom({ stream, lead }: LedStream, due: number): void {
     if (stream.due === due) return;
     stream.due = due;
     this.copies.told(stream, lead);
@@ -71,7 +71,7 @@ export class HiddenStreams {
   told(name: string, last: Position): void {
     const due = last.offset + 1;
     const stream = this.streams.find(name);
-    if (stream !== undefined && holds(stream, last)) stream.due = laterDue(stream.due, due);
+    if (stream !== undefined && containsPosition(stream, last)) stream.due = laterDue(stream.due, due);
     if (!this.spread) return;
     const led = this.led(name);
     if (led !== null) this.copies.told(led.stream, led.lead);

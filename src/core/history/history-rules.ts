@@ -1,14 +1,14 @@
 /** Which channels have a history: the configured list, in which the first entry that matches a channel counts. */
-import { channelProblem } from '../channel.js';
+import { validateChannelName } from '../channel.js';
 import type { HistoryRule } from '../mesh-options.js';
 import { Pattern } from '../pattern.js';
 import { hash128 } from '../peers/hash128.js';
-import { presentOn } from '../presence-name.js';
+import { channelOfPresenceStream } from '../presence-name.js';
 
 /** Of hidden streams, before their sequencer has said how much of them it needs (presence/recorder.ts). */
 const HIDDEN: HistoryRule = { channels: [], size: 100, ttlMs: 300_000 };
 
-export class HistoryRules {
+export class HistoryPolicies {
   /** The same on all nodes whose rules are the same; empty without rules. */
   readonly hash: string;
   private readonly patterns: readonly { readonly pattern: Pattern; readonly rule: HistoryRule }[];
@@ -22,9 +22,9 @@ export class HistoryRules {
 
   /** Null: nothing is kept of it. `name`: a channel, or where its presence is told (presence-name.ts). */
   of(name: string): HistoryRule | null {
-    const channel = presentOn(name);
+    const channel = channelOfPresenceStream(name);
     // What is no channel, such as the name that a pattern goes by, has none: peers end a link on which one is asked about.
-    if (channelProblem(channel ?? name) !== null) return null;
+    if (validateChannelName(channel ?? name) !== null) return null;
     for (const { pattern, rule } of this.patterns) {
       if (!pattern.matches(channel ?? name)) continue;
       if (channel !== null) return rule.presence ? HIDDEN : null;

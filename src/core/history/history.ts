@@ -13,9 +13,9 @@ import type { HistoryOutcome, Message, Position, PublishResult, Since, Subscribe
 import type { Peer } from '../peers/peer.js';
 import type { Delivered, Subscriber } from '../ports.js';
 import type { ReadReply } from './answers.js';
-import { Extract } from './extract.js';
+import { PagedRead } from './extract.js';
 import { positionAt } from './position.js';
-import type { HistoryQuestion } from './question.js';
+import type { HistoryQuery } from './question.js';
 import { messagesOf, Workings } from './workings.js';
 
 export interface HistoryCounts {
@@ -112,14 +112,14 @@ export class History extends Workings {
   }
 
   /** What is kept of a channel: after a position, or the newest. `done` is called once. */
-  read(channel: string, question: HistoryQuestion, done: (outcome: HistoryOutcome) => void): void {
+  read(channel: string, question: HistoryQuery, done: (outcome: HistoryOutcome) => void): void {
     if (!this.hasKeepers) return done({ ok: false, reason: 'unavailable' });
     const roles = {
       read: this.reader.read.bind(this.reader),
       messages: (answer: ReadReply) => messagesOf(channel, answer),
     };
     const request = this.after(channel, question.since ?? null);
-    new Extract(roles, request, question, this.tuning.historyHeldBytes, done).start();
+    new PagedRead(roles, request, question, this.tuning.historyHeldBytes, done).start();
   }
 
   /** Nothing that was published on the channel until now is kept any more. `done(false)`: not all keepers have said so in time. */

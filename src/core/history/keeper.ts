@@ -3,17 +3,26 @@
  * told to. H3: it takes orders only from the node that it holds for the sequencer itself.
  */
 
-import type { Forget, Have, HaveEntry, Pull, Pulled, Store, StoredEntry, Told } from '../history-frames.js';
+import type {
+  DropReplica,
+  FetchLog,
+  FetchLogResponse,
+  HaveEntry,
+  NotifyOffset,
+  ReplicaState,
+  Replicate,
+  StoredEntry,
+} from '../history-frames.js';
 import { bytesOf } from '../message.js';
 import type { Peer, Session } from '../peers/peer.js';
 import type { Clock } from '../ports.js';
 import type { Entry } from './entry-log.js';
-import { holds } from './position.js';
-import { type KeepersRing, laterDue, type Stream } from './stream.js';
-import type { Streams } from './streams.js';
+import { containsPosition } from './position.js';
+import { laterDue, type ReplicaPlacement, type Stream } from './stream.js';
+import type { StreamStore } from './streams.js';
 
 /** Who keeps a channel's history in the present view: the sequencer first. */
-export type KeepersOf = (channel: string) => readonly string[];
+export type ReplicasOf = (channel: string) => readonly string[];
 
 /** Bytes of payload in one frame, from which on the rest goes into another one. */
 export const CHUNK_BYTES = 524_288;
@@ -28,13 +37,13 @@ interface Run {
   readonly fits: boolean;
 }
 
-export class Keeper {
+export class Replica {
   private readonly answers = new Map<Peer, Run>();
 
   constructor(
-    private readonly streams: Streams,
+    private readonly streams: StreamStore,
     /** Of the present view. */
-    private readonly ring: () => KeepersRing,
+    private readonly ring: () => ReplicaPlacement,
     private readonly clock: Clock,
     private readonly selfId: string,
     private readonly peerOf: (nodeId: string) => Peer | undefined,
@@ -46,7 +55,7 @@ export class Keeper {
     private readonly flushSoon: () => void,
   ) {}
 
-  onStore(peer: Peer, frame: Store): void {
+  onStore(peer: Peer, frame: Replicate): void {
     const held = this.streams.find(frame.channel);
     const fits =
       this.mayTell(peer, frame.channel, held) &&
@@ -56,7 +65,7 @@ export class Keeper {
 
   /** The copy becomes another one, or there is one from now on. */
   private renew(
-    { channel, from, entries, lineage, base, size, ttlMs, due, removed }: Store,
+    { channel, from, entries, lineage, base, size, ttlMs, due, removed }: Replicate,
     held: Stream | undefined,
   ): boolean {
     if (held !== undefined) this.yieldLead(held);
@@ -71,7 +80,7 @@ export class Keeper {
     return true;
   }
 
-  private extend(frame: Store, stream: Stream | undefined): boolean {
+  private extend(frame: Replicate, stream: Stream | undefined): boolean {
     if (stream === undefined || stream.lineage.at(-1)?.epoch !== frame.epoch || stream.top !== frame.from - 1)
       return false;
     this.streams.rule(stream, frame);
@@ -101,7 +110,7 @@ export class Keeper {
     this.answers.clear();
   }
 
-  onTold(peer: Peer, { channel, epoch, due }: Told): void {
+  onTold(peer: Peer, { channel, epoch, due }: NotifyOffset): void {
     const stream = this.streams.find(channel);
     if (stream === undefined) return;
     if (this.mayTell(peer, channel, stream)) {
@@ -111,10 +120,10 @@ export class Keeper {
     // It was being told when another node took over: that has happened, whoever says so.
     const have = stream.haves?.get(peer);
     if (have !== undefined) stream.haves!.set(peer, { ...have, due: laterDue(have.due, due) });
-    if (holds(stream, { epoch, offset: due - 1 })) stream.due = laterDue(stream.due, due);
+    if (containsPosition(stream, { epoch, offset: due - 1 })) stream.due = laterDue(stream.due, due);
   }
 
-  onForget(peer: Peer, { channel, epoch }: Forget): void {
+  onForget(peer: Peer, { channel, epoch }: DropReplica): void {
     const stream = this.streams.find(channel);
     if (!this.mayTell(peer, channel, stream)) return;
     if (stream !== undefined) {
@@ -137,12 +146,23 @@ export class Keeper {
   }
 
   /** A new sequencer asks for the longest copy. By now it may be forgotten: then it hears of an empty one. */
-  onPull(peer: Peer, { channel }: Pull): void {
+  onPull(peer: Peer, { channel }: FetchLog): void {
     const stream = this.streams.find(channel) ?? this.streams.blank(channel);
     const { lineage, top, size, ttlMs, due, removed } = stream;
     let first = stream.first;
     for (const entries of chunks(this.told(stream.log.from(first)))) {
-      const frame: Pulled = { kind: 'pulled', channel, lineage, top, first, entries, size, ttlMs, due, removed };
+      const frame: FetchLogResponse = {
+        kind: 'pulled',
+        channel,
+        lineage,
+        top,
+        first,
+        entries,
+        size,
+        ttlMs,
+        due,
+        removed,
+      };
       peer.outbox.sendLoose(frame);
       first += entries.length;
     }
@@ -179,7 +199,7 @@ export class Keeper {
     }
     for (const [peer, entries] of outgoing) {
       for (let i = 0; i < entries.length; i += HAVES) {
-        const frame: Have = { kind: 'have', entries: entries.slice(i, i + HAVES) };
+        const frame: ReplicaState = { kind: 'have', entries: entries.slice(i, i + HAVES) };
         peer.outbox.sendControl(frame);
       }
     }

@@ -10,7 +10,7 @@ export type AppendResult = Omit<Appended, 'kind' | 'id'>;
 export type Answer = (result: AppendResult) => void;
 
 /** An entry that not all keepers are known to have, and who is to hear of it. */
-export class Open {
+export class UncommittedEntry {
   /** Tries of the same publish, and others with its key, which are told that it was there already. Null: there are none. */
   private others: { readonly answer: Answer; readonly isSame: boolean }[] | null = null;
 
@@ -38,7 +38,7 @@ export class Open {
 }
 
 /** The copy of one other keeper, in one session. */
-export interface Copy {
+export interface ReplicaProgress {
   readonly peer: Peer;
   readonly session: Session;
   /** Last offset that was sent, and that it has. */
@@ -51,34 +51,34 @@ export interface Copy {
 }
 
 /** Somebody wants to know when no keeper has anything up to that offset. */
-export interface Removal {
+export interface PendingPurge {
   readonly upTo: number;
   /** False: another node may lead the stream now, and is to be asked. */
   readonly done: (isGone: boolean) => void;
 }
 
 /** What was sent in an earlier session is not known to have come. */
-export function isOpen({ peer, session }: Copy): boolean {
+export function isOpen({ peer, session }: ReplicaProgress): boolean {
   return peer.session === session;
 }
 
 /** One each for all leads: every message asks, and what thousands of channels have of their own is in no cache. */
 const NOBODY: ReadonlyMap<string, Session | null> = new Map();
-const NOTHING: readonly Removal[] = [];
+const NOTHING: readonly PendingPurge[] = [];
 
-export class Lead {
+export class LeaderState {
   /** All keepers have what was there when it began, and nobody else has a copy (H2, H4). */
   ready = false;
   /** Last offset that all keepers have. */
   committed: number;
   /** The other keepers in the view that was last looked at, and their copies, as far as they have one. */
   others: readonly string[] = [];
-  copies: readonly Copy[] = [];
+  copies: readonly ReplicaProgress[] = [];
   /** Who must forget its copy, and the session in which it was told; null: not told yet. */
   forgetting: ReadonlyMap<string, Session | null> = NOBODY;
   /** Their offsets are those after `committed`. */
-  readonly open = new Fifo<Open>();
-  removals: readonly Removal[] = NOTHING;
+  readonly open = new Fifo<UncommittedEntry>();
+  removals: readonly PendingPurge[] = NOTHING;
   /** Number of the last publish of each node, by its boot: they come in order. Null until one comes: then it is read from what was taken over. */
   last: Map<number, number> | null = null;
   /** There are entries that were not sent to all keepers. */

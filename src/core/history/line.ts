@@ -3,8 +3,8 @@ import type { HistoryRule } from '../mesh-options.js';
 import type { Message, PublishResult } from '../message.js';
 import type { Peer, Session } from '../peers/peer.js';
 
-export interface Item {
-  readonly line: Line;
+export interface PendingPublish {
+  readonly line: PublishQueue;
   readonly message: Message;
   readonly rule: HistoryRule;
   /** Empty: the caller gave none. */
@@ -17,12 +17,12 @@ export interface Item {
   id: number;
   tries: number;
   /** Its neighbours in the line. */
-  before: Item | null;
-  next: Item | null;
+  before: PendingPublish | null;
+  next: PendingPublish | null;
   isOver: boolean;
 }
 
-export class Line {
+export class PublishQueue {
   /** Where they were sent; null: to this node itself, or nowhere yet. */
   to: Peer | null = null;
   session: Session | null = null;
@@ -32,10 +32,10 @@ export class Line {
   isResting = false;
   /** It was said where they go. */
   private isTurned = false;
-  private first: Item | null = null;
-  private last: Item | null = null;
+  private first: PendingPublish | null = null;
+  private last: PendingPublish | null = null;
   /** The first that is to be sent. */
-  private unsent: Item | null = null;
+  private unsent: PendingPublish | null = null;
 
   constructor(readonly channel: string) {}
 
@@ -48,7 +48,7 @@ export class Line {
     return this.isTurned && !this.refused && (this.to === null || this.to.session === this.session);
   }
 
-  add(item: Item): void {
+  add(item: PendingPublish): void {
     item.before = this.last;
     if (this.last === null) this.first = item;
     else this.last.next = item;
@@ -56,7 +56,7 @@ export class Line {
     this.unsent ??= item;
   }
 
-  remove(item: Item): void {
+  remove(item: PendingPublish): void {
     const { before, next } = item;
     if (before === null) this.first = next;
     else before.next = next;
@@ -76,13 +76,13 @@ export class Line {
   }
 
   /** The next to be sent; null: none is left, or one has been refused. */
-  take(): Item | null {
+  take(): PendingPublish | null {
     const item = this.refused ? null : this.unsent;
     if (item !== null) this.unsent = item.next;
     return item;
   }
 
-  *items(): Iterable<Item> {
+  *items(): Iterable<PendingPublish> {
     for (let item = this.first; item !== null; item = item.next) yield item;
   }
 }

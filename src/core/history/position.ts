@@ -6,11 +6,11 @@
 import type { Epoch } from '../history-frames.js';
 import type { Position } from '../message.js';
 
-export type Lineage = readonly Epoch[];
+export type EpochHistory = readonly Epoch[];
 
 /** A copy as it is compared: its epochs, oldest first, and its last offset. */
-export interface Extent {
-  readonly lineage: Lineage;
+export interface LogRange {
+  readonly lineage: EpochHistory;
   readonly top: number;
 }
 
@@ -40,49 +40,49 @@ export function positionProblem(text: unknown): string | null {
 }
 
 /** Last offset of the epoch at that place. */
-export function endOf({ lineage, top }: Extent, at: number): number {
+export function endOf({ lineage, top }: LogRange, at: number): number {
   return at + 1 < lineage.length ? lineage[at + 1].from - 1 : top;
 }
 
 /** Place of the epoch in the lineage, -1 when it is not there. */
-export function placeOf(lineage: Lineage, epoch: string): number {
+export function epochIndex(lineage: EpochHistory, epoch: string): number {
   return lineage.findIndex((one) => one.epoch === epoch);
 }
 
 /** Place of the epoch that wrote that offset. What was before the first one is given to the first. */
-export function placeAt(lineage: Lineage, offset: number): number {
+export function placeAt(lineage: EpochHistory, offset: number): number {
   let at = lineage.length - 1;
   while (at > 0 && lineage[at].from > offset) at--;
   return at;
 }
 
 /** The position of that offset: its epoch is the one that wrote it, never one that has written nothing yet. */
-export function positionAt(lineage: Lineage, offset: number): Position {
+export function positionAt(lineage: EpochHistory, offset: number): Position {
   return { epoch: lineage[placeAt(lineage, offset)].epoch, offset };
 }
 
 /** The position is one of that copy: its epoch wrote it there, or begins right after it. */
-export function holds(extent: Extent, { epoch, offset }: Position): boolean {
-  const at = placeOf(extent.lineage, epoch);
+export function containsPosition(extent: LogRange, { epoch, offset }: Position): boolean {
+  const at = epochIndex(extent.lineage, epoch);
   return at >= 0 && offset >= extent.lineage[at].from - 1 && offset <= endOf(extent, at);
 }
 
 /** The position of that offset where its epoch is any of the same history (Since.anyEpoch); null when it is of another one. */
-export function positionIn({ lineage, top }: Extent, { epoch, offset }: Position): Position | null {
-  return placeOf(lineage, epoch) >= 0 && offset <= top ? positionAt(lineage, offset) : null;
+export function positionIn({ lineage, top }: LogRange, { epoch, offset }: Position): Position | null {
+  return epochIndex(lineage, epoch) >= 0 && offset <= top ? positionAt(lineage, offset) : null;
 }
 
 /** Everything in `a` is in `b` as well, as far as offsets go. Epochs that have written nothing do not count. */
-export function isPrefix(a: Extent, b: Extent): boolean {
+export function isPrefix(a: LogRange, b: LogRange): boolean {
   if (a.lineage.length === 0) return true;
   const last = placeAt(a.lineage, a.top);
   const { epoch, from } = a.lineage[last];
-  const at = placeOf(b.lineage, epoch);
+  const at = epochIndex(b.lineage, epoch);
   return at >= 0 && b.lineage[at].from === from && a.top <= Math.max(endOf(b, at), from - 1);
 }
 
 /** The lineage with one more epoch, which begins after `top`. An epoch that wrote nothing gives its place, unless it is the root. */
-export function continued(lineage: Lineage, top: number, epoch: Epoch): Epoch[] {
+export function continued(lineage: EpochHistory, top: number, epoch: Epoch): Epoch[] {
   const kept = [...lineage];
   while (kept.length > 1 && kept[kept.length - 1].from > top) kept.pop();
   kept.push(epoch);

@@ -3,7 +3,7 @@ import { utf8Length } from '../channel.js';
 import type { Since } from '../message.js';
 import { parsePosition, positionProblem } from './position.js';
 
-export interface HistoryQuestion {
+export interface HistoryQuery {
   /** What came after it; left out: the newest messages. */
   readonly since?: Since;
   /** So many messages at most. */
@@ -28,11 +28,11 @@ export function keyProblem(key: unknown, name = 'key'): string | null {
 }
 
 /** The question that three values from outside make; a text: what is wrong with them. Null is as good as left out. */
-export function readQuestion(asked: {
+export function parseHistoryQuery(asked: {
   readonly since?: unknown;
   readonly limit?: unknown;
   readonly reverse?: unknown;
-}): HistoryQuestion | string {
+}): HistoryQuery | string {
   const since = asked.since ?? undefined;
   const limit = asked.limit ?? undefined;
   const reverse = asked.reverse ?? false;

@@ -6,10 +6,10 @@
 import type { ReadAnswer } from '../history-frames.js';
 import type { Peer, Session } from '../peers/peer.js';
 import type { Clock } from '../ports.js';
-import type { Answers, ReadReply, ReadRequest } from './answers.js';
-import type { KeepersOf } from './keeper.js';
+import type { ReadHandler, ReadReply, ReadRequest } from './answers.js';
+import type { ReplicasOf } from './keeper.js';
 
-interface Question {
+interface PendingRead {
   readonly request: ReadRequest;
   readonly deadline: number;
   readonly done: ((answer: ReadReply | null) => void)[];
@@ -22,22 +22,22 @@ interface Question {
 export interface ReaderRoles {
   readonly selfId: string;
   readonly clock: Clock;
-  readonly keepers: KeepersOf;
+  readonly keepers: ReplicasOf;
   peerOf(nodeId: string): Peer | undefined;
 }
 
 const RETRY_MS = 30;
 
 export class Reader {
-  private readonly questions = new Set<Question>();
-  private readonly underWay = new Map<number, Question>();
+  private readonly questions = new Set<PendingRead>();
+  private readonly underWay = new Map<number, PendingRead>();
   /** Of this turn. */
-  private fresh = new Map<string, Question>();
+  private fresh = new Map<string, PendingRead>();
   private lastId = 0;
   private ticking = false;
 
   constructor(
-    private readonly answers: Answers,
+    private readonly answers: ReadHandler,
     private readonly roles: ReaderRoles,
     /** A question is given up after so long. */
     private readonly patienceMs: number,
@@ -58,7 +58,7 @@ export class Reader {
       return;
     }
     const deadline = this.roles.clock.now() + this.patienceMs;
-    const question: Question = { request, deadline, done: [done], id: 0, to: null, session: null };
+    const question: PendingRead = { request, deadline, done: [done], id: 0, to: null, session: null };
     this.questions.add(question);
     this.fresh.set(key, question);
     if (this.fresh.size === 1) this.roles.clock.endOfTurn(this.sendFresh);
@@ -71,7 +71,7 @@ export class Reader {
     for (const question of fresh.values()) this.send(question);
   };
 
-  private send(question: Question): void {
+  private send(question: PendingRead): void {
     if (question.id !== 0 || !this.questions.has(question)) return;
     const sequencer = this.roles.keepers(question.request.channel)[0];
     if (sequencer === undefined) return;
@@ -80,13 +80,13 @@ export class Reader {
     this.answers.read(question.request, (answer) => this.onReply(id, answer));
   }
 
-  private sendTo(question: Question, peer: Peer | undefined): void {
+  private sendTo(question: PendingRead, peer: Peer | undefined): void {
     if (!peer?.session) return;
     const id = this.number(question, peer);
     peer.outbox.sendLoose({ kind: 'read', id, ...question.request });
   }
 
-  private number(question: Question, peer: Peer | null): number {
+  private number(question: PendingRead, peer: Peer | null): number {
     question.id = ++this.lastId;
     question.to = peer;
     question.session = peer?.session ?? null;
@@ -107,7 +107,7 @@ export class Reader {
     if (answer.outcome !== 'refused') this.end(question, answer);
   }
 
-  private end(question: Question, answer: ReadReply | null): void {
+  private end(question: PendingRead, answer: ReadReply | null): void {
     this.underWay.delete(question.id);
     if (this.questions.delete(question)) for (const done of question.done) done(answer);
   }

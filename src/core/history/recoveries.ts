@@ -6,19 +6,19 @@ import type { Tuning } from '../mesh-options.js';
 import {
   bytesOf,
   type Message,
-  type NotRecovered,
   type Position,
+  type RecoveryFailure,
   type Since,
   type SubscribeOutcome,
 } from '../message.js';
 import type { Cancel, Clock, ReplaySubscriber, Subscriber } from '../ports.js';
-import { presentOn } from '../presence-name.js';
-import type { Subscribers } from '../routing/subscribers.js';
-import type { RuleName } from '../rules.js';
+import { channelOfPresenceStream } from '../presence-name.js';
+import type { SubscriptionRegistry } from '../routing/subscribers.js';
+import type { SafetyRule } from '../rules.js';
 import { exceedsSize, type ReadReply } from './answers.js';
-import type { Follower } from './follower.js';
-import { type Lineage, positionAt, positionIn } from './position.js';
-import { RecoveryQueue, ROOM_MS } from './recovery-queue.js';
+import type { StreamReceiver } from './follower.js';
+import { type EpochHistory, positionAt, positionIn } from './position.js';
+import { RecoveryLimiter, ROOM_MS } from './recovery-queue.js';
 
 /** A streamed replay is abandoned when the subscriber's send buffer stays full for this long. */
 const STALL_TIMEOUT_MS = 60_000;
@@ -26,17 +26,20 @@ const STALL_TIMEOUT_MS = 60_000;
 type Done = (outcome: SubscribeOutcome) => void;
 
 /** The local subscribers (routing/subscribers.ts). */
-export type Seats = Pick<Subscribers, 'subscribe' | 'unsubscribe' | 'isSubscribed' | 'mayHaveMore' | 'attend'>;
+export type LocalSubscriptions = Pick<
+  SubscriptionRegistry,
+  'subscribe' | 'unsubscribe' | 'isSubscribed' | 'mayHaveMore' | 'attend'
+>;
 
 export interface RecoveryRoles {
   readonly clock: Clock;
-  follower(name: string): Follower | undefined;
+  follower(name: string): StreamReceiver | undefined;
   /** What came after that position; null: only where the channel stands. */
   read(name: string, after: Position | null, done: (answer: ReadReply | null) => void): void;
   /** Returns the `size` of the channel's history rule. */
   sizeOf(name: string): number;
   messages(name: string, answer: ReadReply): Message[];
-  count(outcome: 'recovered' | NotRecovered): void;
+  count(outcome: 'recovered' | RecoveryFailure): void;
 }
 
 interface Recovery {
@@ -55,25 +58,25 @@ interface Recovery {
   cancelTimer: Cancel;
   /** The last offset that the reads reached; null while they go on. */
   top: number | null;
-  lineage: Lineage;
+  lineage: EpochHistory;
   /** Ends the interest that it holds. */
   leave: Cancel;
   over: boolean;
 }
 
-export class Recoveries {
+export class RecoveryCoordinator {
   private readonly open = new Map<string, Set<Recovery>>();
   /** Channels of each subscriber that it recovers on, or waits to. */
   private readonly names = new Map<Subscriber, Set<string>>();
-  private readonly queue: RecoveryQueue;
+  private readonly queue: RecoveryLimiter;
 
   constructor(
-    private readonly seats: Seats,
+    private readonly seats: LocalSubscriptions,
     private readonly roles: RecoveryRoles,
     private readonly limits: Pick<Tuning, 'historyHeld' | 'historyHeldBytes' | 'subscribeTimeoutMs'>,
-    private readonly without: RuleName | undefined,
+    private readonly without: SafetyRule | undefined,
   ) {
-    this.queue = new RecoveryQueue(roles.clock);
+    this.queue = new RecoveryLimiter(roles.clock);
   }
 
   get waiting(): number {
@@ -193,13 +196,13 @@ export class Recoveries {
   private readMore(recovery: Recovery, after: Since): void {
     const { name, subscriber, since } = recovery;
     // Presence streams are consumed by the node itself, and their sequencer decides how much they retain.
-    const isPresence = presentOn(name) !== null;
+    const isPresence = channelOfPresenceStream(name) !== null;
     this.roles.read(name, after, (answer) => {
       if (recovery.over) return;
       if (answer === null) return this.fail(recovery, 'unavailable');
       const own = answer.outcome === 'unknown_epoch' && after.anyEpoch ? positionIn(answer, after) : null;
       if (own !== null) return this.readMore(recovery, own);
-      if (answer.outcome !== 'ok') return this.fail(recovery, answer.outcome as NotRecovered, answer);
+      if (answer.outcome !== 'ok') return this.fail(recovery, answer.outcome as RecoveryFailure, answer);
       const isFirstPage = after.offset === since.offset && after.offset >= 0;
       if (!isPresence && isFirstPage && exceedsSize(answer, this.roles.sizeOf(name)))
         return this.fail(recovery, 'too_old', answer);
@@ -288,7 +291,7 @@ export class Recoveries {
   }
 
   /** It is subscribed all the same, from where the channel is. */
-  private fail(recovery: Recovery, reason: NotRecovered, answer?: ReadReply): void {
+  private fail(recovery: Recovery, reason: RecoveryFailure, answer?: ReadReply): void {
     const { name, subscriber, done, degraded } = recovery;
     const follower = this.roles.follower(name);
     if (answer) follower?.begin(answer.lineage, answer.top);

@@ -26,7 +26,7 @@ interface Waiting {
   going: boolean;
 }
 
-export class RecoveryQueue {
+export class RecoveryLimiter {
   private readonly queues = new Map<Subscriber, Waiting>();
 
   constructor(private readonly clock: Pick<Clock, 'after'>) {}

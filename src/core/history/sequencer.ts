@@ -9,13 +9,13 @@ import type { Tuning } from '../mesh-options.js';
 import { bytesOf, type Message, type PublishResult } from '../message.js';
 import type { Peer } from '../peers/peer.js';
 import type { Meter } from '../ports.js';
-import type { RuleName } from '../rules.js';
-import type { Copies } from './copies.js';
-import { UNSIGNED } from './entry-log.js';
-import { type Answer, type AppendResult, type Lead, Open, type Removal } from './lead.js';
+import type { SafetyRule } from '../rules.js';
+import type { Replicator } from './copies.js';
+import { NO_DEDUP_KEY } from './entry-log.js';
+import { type Answer, type AppendResult, type LeaderState, type PendingPurge, UncommittedEntry } from './lead.js';
 import { positionAt } from './position.js';
 import type { Stream } from './stream.js';
-import type { StreamRule, Streams } from './streams.js';
+import type { StreamRule, StreamStore } from './streams.js';
 
 export interface SequencerRoles {
   readonly selfId: string;
@@ -32,9 +32,9 @@ export interface SequencerRoles {
 }
 
 /** Which streams this node leads (succession.ts). */
-export interface StreamsOfMine {
+export interface LeadershipLookup {
   /** This node's lead of the stream in the present view; null while it has none. */
-  leadOf(stream: Stream): Lead | null;
+  leadOf(stream: Stream): LeaderState | null;
   /** It is the sequencer, or is to be. */
   isMine(stream: Stream): boolean;
   /** Somebody asks for it: it is taken over as soon as that may be. */
@@ -64,17 +64,17 @@ const openBytesOf = (entry: StoredEntry): number => OPEN_BYTES + bytesOf(entry);
 const MAX_PARKED = 4096;
 const MAX_OPEN = 65_536;
 
-export class Sequencer {
+export class Leader {
   /** Bytes of the entries that not all keepers are known to have, of all streams. */
   private openBytes = 0;
 
   constructor(
-    private readonly streams: Streams,
-    private readonly copies: Copies,
-    private readonly succession: StreamsOfMine,
+    private readonly streams: StreamStore,
+    private readonly copies: Replicator,
+    private readonly succession: LeadershipLookup,
     private readonly roles: SequencerRoles,
     private readonly limits: Pick<Tuning, 'historyQueueBytes'>,
-    private readonly without: RuleName | undefined,
+    private readonly without: SafetyRule | undefined,
   ) {}
 
   // ── append ──
@@ -100,7 +100,7 @@ export class Sequencer {
     );
   }
 
-  private take(stream: Stream, lead: Lead, peer: Peer | null, request: AppendRequest, answer: Answer): void {
+  private take(stream: Stream, lead: LeaderState, peer: Peer | null, request: AppendRequest, answer: Answer): void {
     const by = peer?.record.boot ?? this.roles.boot;
     const { seq, after, key } = request;
     lead.last ??= stream.log.lastOfEach();
@@ -140,20 +140,20 @@ export class Sequencer {
   }
 
   /** An entry of this node's own on a stream that it leads. False: its keepers are too far behind to take more. */
-  write(stream: Stream, lead: Lead, data: Uint8Array, rule: StreamRule): boolean {
+  write(stream: Stream, lead: LeaderState, data: Uint8Array, rule: StreamRule): boolean {
     if (this.isFull(lead)) return false;
     this.streams.rule(stream, rule);
-    this.add(stream, lead, { ...UNSIGNED, binary: false, data, ageMs: 0, headers: '' }, NOBODY);
+    this.add(stream, lead, { ...NO_DEDUP_KEY, binary: false, data, ageMs: 0, headers: '' }, NOBODY);
     return true;
   }
 
-  private isFull(lead: Lead): boolean {
+  private isFull(lead: LeaderState): boolean {
     return lead.open.length >= MAX_OPEN || this.openBytes > this.limits.historyQueueBytes;
   }
 
-  private add(stream: Stream, lead: Lead, entry: StoredEntry, answer: Answer): void {
+  private add(stream: Stream, lead: LeaderState, entry: StoredEntry, answer: Answer): void {
     const offset = this.streams.append(stream, entry);
-    lead.open.push(new Open(offset, entry, answer));
+    lead.open.push(new UncommittedEntry(offset, entry, answer));
     this.openBytes += openBytesOf(entry);
     this.roles.meter.count('history_appends_total');
     this.copies.appended(stream, lead);
@@ -161,10 +161,10 @@ export class Sequencer {
   }
 
   /** What the sequencer before had not delivered when it gave the stream up: its publishers ask again, and hear of it. */
-  resume(stream: Stream, lead: Lead, delivered: number): void {
+  resume(stream: Stream, lead: LeaderState, delivered: number): void {
     lead.committed = Math.max(delivered, stream.first - 1);
     for (const entry of stream.log.from(lead.committed + 1)) {
-      const open = new Open(entry.offset, { ...entry, ageMs: 0 }, NOBODY);
+      const open = new UncommittedEntry(entry.offset, { ...entry, ageMs: 0 }, NOBODY);
       lead.open.push(open);
       this.openBytes += openBytesOf(open.entry);
     }
@@ -197,12 +197,12 @@ export class Sequencer {
   }
 
   /** Last offset that all keepers have; null when one has nothing yet, or somebody has what nobody may have. */
-  private known(stream: Stream, lead: Lead): number | null {
+  private known(stream: Stream, lead: LeaderState): number | null {
     if (this.without === 'history-replicate-first') return stream.top;
     return lead.forgetting.size > 0 ? null : this.copies.ackedByAll(stream, lead);
   }
 
-  private deliver(stream: Stream, lead: Lead): void {
+  private deliver(stream: Stream, lead: LeaderState): void {
     const open = lead.open.shift()!;
     const { offset, entry } = open;
     this.openBytes -= openBytesOf(entry);
@@ -222,7 +222,7 @@ export class Sequencer {
   // ── remove ──
 
   /** Nothing up to that offset is kept any more. What is under way goes on, and so do positions. */
-  remove(stream: Stream, lead: Lead, upTo: number, done: Removal['done'] = () => {}): void {
+  remove(stream: Stream, lead: LeaderState, upTo: number, done: PendingPurge['done'] = () => {}): void {
     if (lead.removals.length >= MAX_PARKED) return done(false);
     lead.removals = [...lead.removals, { upTo, done }];
     // Who publishes the last of it once more, because its answer was lost, is still known.
@@ -233,9 +233,9 @@ export class Sequencer {
   }
 
   /** Whoever waits for it is told, once no node of the view has any of it. */
-  private tellRemoved(stream: Stream, lead: Lead): void {
+  private tellRemoved(stream: Stream, lead: LeaderState): void {
     if (lead.removals.length === 0 || this.known(stream, lead) === null) return;
-    const isOver = ({ upTo }: Removal): boolean => lead.copies.every(({ removed }) => removed >= upTo);
+    const isOver = ({ upTo }: PendingPurge): boolean => lead.copies.every(({ removed }) => removed >= upTo);
     const over = lead.removals.filter(isOver);
     lead.removals = lead.removals.filter((removal) => !over.includes(removal));
     for (const { done } of over) done(true);
@@ -244,7 +244,7 @@ export class Sequencer {
   // ── giving up ──
 
   /** Their publishers try again. */
-  refuse(lead: Lead): void {
+  refuse(lead: LeaderState): void {
     for (let open = lead.open.shift(); open !== undefined; open = lead.open.shift()) {
       this.openBytes -= openBytesOf(open.entry);
       open.tellPublisher(REFUSED);

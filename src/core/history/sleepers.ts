@@ -5,8 +5,8 @@
  */
 import type { Epoch } from '../history-frames.js';
 import type { Peer, Session } from '../peers/peer.js';
-import type { Cursor } from './cursor.js';
-import { Lead } from './lead.js';
+import type { BlockCursor } from './cursor.js';
+import { LeaderState } from './lead.js';
 import type { Stream } from './stream.js';
 
 export interface SleeperRoles {
@@ -17,7 +17,7 @@ export interface SleeperRoles {
 }
 
 /** What leads of this node have in common while their streams sleep: who the other keepers are, in which sessions, in which view. */
-interface Crew {
+interface ReplicaSet {
   readonly number: number;
   readonly digest: string;
   readonly others: readonly string[];
@@ -25,14 +25,14 @@ interface Crew {
   sleepers: number;
 }
 
-export class Sleepers {
-  private readonly crews = new Map<number, Crew>();
+export class IdleStreamPacker {
+  private readonly crews = new Map<number, ReplicaSet>();
   /** Those of the present view and sessions, by their keepers: a ring has one list for many channels. */
-  private present = new Map<readonly string[], Crew>();
+  private present = new Map<readonly string[], ReplicaSet>();
   private lastCrew = 0;
 
   constructor(
-    private readonly cursor: Cursor,
+    private readonly cursor: BlockCursor,
     private readonly roles: SleeperRoles,
   ) {}
 
@@ -103,9 +103,9 @@ export class Sleepers {
     stream.log.open(place);
   }
 
-  private resume(stream: Stream, crew: Crew, last: Map<number, number> | null): void {
+  private resume(stream: Stream, crew: ReplicaSet, last: Map<number, number> | null): void {
     const { lineage, top, removed } = stream;
-    const lead = new Lead(lineage[lineage.length - 1].epoch, top);
+    const lead = new LeaderState(lineage[lineage.length - 1].epoch, top);
     lead.ready = true;
     lead.last = last;
     lead.others = crew.others;
@@ -117,7 +117,7 @@ export class Sleepers {
     if (--crew.sleepers === 0 && !isPresent) this.crews.delete(crew.number);
   }
 
-  private crewOf(name: string, { others, copies }: Lead): Crew {
+  private crewOf(name: string, { others, copies }: LeaderState): ReplicaSet {
     const keepers = this.roles.keepers(name);
     const digest = this.roles.digest();
     let crew = this.present.get(keepers);
@@ -144,14 +144,14 @@ export class Sleepers {
   }
 }
 
-function writeLast(cursor: Cursor, last: Map<number, number> | null): void {
+function writeLast(cursor: BlockCursor, last: Map<number, number> | null): void {
   cursor.writeNumber(last === null ? 0 : last.size + 1);
   for (const [by, seq] of last ?? []) {
     cursor.writeNumber(by);
     cursor.writeNumber(seq);
   }
 }
-function readLast(cursor: Cursor): Map<number, number> | null {
+function readLast(cursor: BlockCursor): Map<number, number> | null {
   const count = cursor.readNumber();
   if (count === 0) return null;
   const last = new Map<number, number>();

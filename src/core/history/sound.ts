@@ -2,22 +2,22 @@
  * Whether what a peer says of a stream can be: offsets from 1 on, epochs in order. The copies count on it. One that does not hold would be
  * written in a way in which nobody can read it any more, and the node would fall over it later.
  */
-import type { Have, HistoryDataFrame } from '../history-frames.js';
-import type { Lineage } from './position.js';
+import type { HistoryDataFrame, ReplicaState } from '../history-frames.js';
+import type { EpochHistory } from './position.js';
 
 /** Positions have 15 digits (position.ts). */
 const LAST_OFFSET = 1e15 - 1;
 
 const isOffset = (offset: number): boolean => offset > 0 && offset <= LAST_OFFSET;
 
-function isLineage(lineage: Lineage): boolean {
+function isLineage(lineage: EpochHistory): boolean {
   return lineage.every(({ from }, i) => isOffset(from) && (i === 0 || lineage[i - 1].from <= from));
 }
 
-const isCopy = ({ lineage, top }: { readonly lineage: Lineage; readonly top: number }): boolean =>
+const isCopy = ({ lineage, top }: { readonly lineage: EpochHistory; readonly top: number }): boolean =>
   isLineage(lineage) && top <= LAST_OFFSET;
 
-export function isSound(frame: Have | HistoryDataFrame): boolean {
+export function isValidHistoryFrame(frame: ReplicaState | HistoryDataFrame): boolean {
   switch (frame.kind) {
     case 'have':
       return frame.entries.every((have) => have.lineage.length > 0 && isCopy(have));

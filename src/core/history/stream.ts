@@ -1,10 +1,10 @@
 /** What a node knows of one channel with history: its copy, and what is under way on it. All of a node's are streams.ts. */
 import type { HaveEntry } from '../history-frames.js';
 import type { Peer } from '../peers/peer.js';
-import { presentOn } from '../presence-name.js';
+import { channelOfPresenceStream } from '../presence-name.js';
 import type { EntryLog } from './entry-log.js';
-import type { Lead } from './lead.js';
-import type { Extent, Lineage } from './position.js';
+import type { LeaderState } from './lead.js';
+import type { EpochHistory, LogRange } from './position.js';
 
 /** How far the world outside was told, as two copies of a stream know it: what one of them was told of has happened. */
 export function laterDue(one: number, other: number): number {
@@ -12,13 +12,13 @@ export function laterDue(one: number, other: number): number {
 }
 
 /** What a stream asks of a view's ring (peers/ring.ts). */
-export interface KeepersRing {
+export interface ReplicaPlacement {
   keepers(channel: string): readonly string[];
 }
 
-export class Stream implements Extent {
+export class Stream implements LogRange {
   /** Empty: nothing is known of its past. */
-  lineage: Lineage = [];
+  lineage: EpochHistory = [];
   /** Last offset; 0 before the first. */
   top = 0;
   /** The channel's rule: this node's, or that of who publishes and asks. */
@@ -32,10 +32,10 @@ export class Stream implements Extent {
   touchedAt = 0;
   latestAt = 0;
   /** Its sequencer by that ring, when somebody last asked who may write here (keeper.ts). */
-  ring: KeepersRing | null = null;
+  ring: ReplicaPlacement | null = null;
   sequencer: string | undefined = undefined;
   /** This node is its sequencer, and at work (sequencer.ts). */
-  lead: Lead | null = null;
+  lead: LeaderState | null = null;
   /** Digest of the view in which this node last looked whether it is. */
   seen = '';
   /** Copies of others, as they told since their last announcement. */
@@ -49,7 +49,7 @@ export class Stream implements Extent {
     readonly name: string,
     readonly log: EntryLog,
   ) {
-    this.hidden = presentOn(name) !== null;
+    this.hidden = channelOfPresenceStream(name) !== null;
   }
 
   /** Offset of the oldest entry, or of the next one. */

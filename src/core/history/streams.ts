@@ -7,10 +7,10 @@ import { Fifo } from '../fifo.js';
 import type { Epoch, StoredEntry } from '../history-frames.js';
 import type { Tuning } from '../mesh-options.js';
 import type { Clock, Meter } from '../ports.js';
-import { Blocks } from './blocks.js';
-import { Cursor } from './cursor.js';
+import { BlockAllocator } from './blocks.js';
+import { BlockCursor } from './cursor.js';
 import { EntryLog } from './entry-log.js';
-import { type SleeperRoles, Sleepers } from './sleepers.js';
+import { IdleStreamPacker, type SleeperRoles } from './sleepers.js';
 import { Stream } from './stream.js';
 
 /** What the name of a stream takes in memory, about. */
@@ -42,7 +42,7 @@ export interface StreamRoles extends SleeperRoles {
   isHeard(channel: string): boolean;
 }
 
-export class Streams {
+export class StreamStore {
   /** Of all streams. */
   entries = 0;
   /** Called when one has been forgotten. */
@@ -53,8 +53,8 @@ export class Streams {
   private readonly tired = new Fifo<Stream>();
   private looks = 0;
   /** Where all logs are. */
-  private readonly cursor = new Cursor(new Blocks());
-  readonly sleepers: Sleepers;
+  private readonly cursor = new BlockCursor(new BlockAllocator());
+  readonly sleepers: IdleStreamPacker;
   private sweeping = false;
   private evicting = false;
   private sweep: Iterator<[string, Stream | number]> | null = null;
@@ -68,7 +68,7 @@ export class Streams {
     private readonly ruleOf: (channel: string) => StreamRule | null,
     private readonly roles: StreamRoles,
   ) {
-    this.sleepers = new Sleepers(this.cursor, roles);
+    this.sleepers = new IdleStreamPacker(this.cursor, roles);
   }
 
   get size(): number {

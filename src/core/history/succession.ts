@@ -4,23 +4,23 @@
  * writes under an epoch of its own.
  */
 
-import type { Epoch, Have, HaveEntry, Pulled, StoredEntry } from '../history-frames.js';
+import type { Epoch, FetchLogResponse, HaveEntry, ReplicaState, StoredEntry } from '../history-frames.js';
 import type { Peer, Session } from '../peers/peer.js';
 import type { Log, Meter } from '../ports.js';
-import type { RuleName } from '../rules.js';
-import type { Copies } from './copies.js';
-import type { KeepersOf } from './keeper.js';
-import { Lead } from './lead.js';
-import { continued, type Extent, isPrefix } from './position.js';
+import type { SafetyRule } from '../rules.js';
+import type { Replicator } from './copies.js';
+import type { ReplicasOf } from './keeper.js';
+import { LeaderState } from './lead.js';
+import { continued, isPrefix, type LogRange } from './position.js';
 import { laterDue, type Stream } from './stream.js';
-import type { Streams } from './streams.js';
+import type { StreamStore } from './streams.js';
 
 export interface SuccessionRoles {
   readonly selfId: string;
   readonly boot: number;
   readonly log: Log;
   readonly meter: Meter;
-  readonly keepers: KeepersOf;
+  readonly keepers: ReplicasOf;
   digest(): string;
   /** Past the join gate or among members who are, settled, and every member's sync mark is this node's digest (H1). */
   isWhole(): boolean;
@@ -30,21 +30,21 @@ export interface SuccessionRoles {
 }
 
 /** The sequencer's work on one stream (sequencer.ts). */
-export interface Desk {
+export interface LeaderOps {
   /** A keeper has more, or fewer have to have it. */
   commit(stream: Stream): void;
   /** Nothing up to that offset is kept any more. */
-  remove(stream: Stream, lead: Lead, upTo: number): void;
+  remove(stream: Stream, lead: LeaderState, upTo: number): void;
   /** What waits for the keepers is the publishers' to try again. */
-  refuse(lead: Lead): void;
+  refuse(lead: LeaderState): void;
   /** What came after that offset was delivered to nobody yet. */
-  resume(stream: Stream, lead: Lead, delivered: number): void;
+  resume(stream: Stream, lead: LeaderState, delivered: number): void;
   /** What waited for a lead goes on. */
   unpark(stream: Stream): void;
 }
 
 /** A copy that is on its way, in pieces. */
-interface Coming {
+interface PendingFetch {
   readonly peer: Peer;
   readonly session: Session;
   /** Last offset of it that was delivered. */
@@ -58,16 +58,16 @@ interface Coming {
 
 /** From where a lead goes on. */
 interface Beginning {
-  readonly root?: Root;
+  readonly root?: ResetReason;
   readonly top?: number;
   /** Last offset that was delivered. */
   readonly delivered?: number;
   /** This node's own lead until now. */
-  readonly before?: Lead;
+  readonly before?: LeaderState;
 }
 
 /** Why a past cannot be proved. */
-type Root = 'diverged' | 'rules';
+type ResetReason = 'diverged' | 'rules';
 
 /** Copies that may be on their way here. */
 const MAX_PULLS = 1000;
@@ -75,12 +75,12 @@ const MAX_PULLS = 1000;
 /** Of the names of all epochs that the process with that boot writes. */
 const beginningOf = (boot: number): string => `${boot.toString(36)}-`;
 
-export class Succession {
+export class Leadership {
   /** How many streams this node leads, and those that it is to lead once it may. */
   leading = 0;
   private readonly waiting = new Set<Stream>();
   /** Copies that are on their way to this node. */
-  private readonly pulls = new Map<Stream, Coming>();
+  private readonly pulls = new Map<Stream, PendingFetch>();
   /** Streams that are to be looked at since the view has changed, or a session. */
   private walk: Iterator<string> | null = null;
   private walking = false;
@@ -88,13 +88,13 @@ export class Succession {
   private readonly othersOf = new WeakMap<readonly string[], readonly string[]>();
 
   constructor(
-    private readonly streams: Streams,
-    private readonly copies: Copies,
-    private readonly desk: Desk,
+    private readonly streams: StreamStore,
+    private readonly copies: Replicator,
+    private readonly desk: LeaderOps,
     private readonly roles: SuccessionRoles,
     /** Streams looked at in one turn. */
     private readonly atOnce: number,
-    private readonly without: RuleName | undefined,
+    private readonly without: SafetyRule | undefined,
   ) {
     streams.dropped = (stream) => this.close(stream);
   }
@@ -102,7 +102,7 @@ export class Succession {
   // ── taking over ──
 
   /** This node's lead of the stream in the present view. */
-  leadOf(stream: Stream): Lead | null {
+  leadOf(stream: Stream): LeaderState | null {
     if (stream.seen !== this.roles.digest()) this.look(stream);
     return stream.lead;
   }
@@ -165,9 +165,9 @@ export class Succession {
    * Who gave a stream up tells how far it was delivered: its own copy ends there (`giveUp`), and the rest waited for its keepers. Where its
    * last sequencer is gone, all of it counts as delivered.
    */
-  private deliveredOf(stream: Stream, best: Extent): number {
+  private deliveredOf(stream: Stream, best: LogRange): number {
     const { epoch } = best.lineage.at(-1) ?? { epoch: '' };
-    const isOf = (boot: number, { lineage }: Extent): boolean =>
+    const isOf = (boot: number, { lineage }: LogRange): boolean =>
       epoch.startsWith(beginningOf(boot)) && lineage.at(-1)?.epoch === epoch;
     if (isOf(this.roles.boot, stream)) return stream.top;
     for (const [peer, have] of stream.haves ?? []) if (isOf(peer.record.boot, have)) return have.top;
@@ -180,7 +180,7 @@ export class Succession {
   }
 
   /** The longest copy, or a piece of it. */
-  onPulled(peer: Peer, { channel, lineage, top, first, entries, due, removed, ...rule }: Pulled): void {
+  onPulled(peer: Peer, { channel, lineage, top, first, entries, due, removed, ...rule }: FetchLogResponse): void {
     const stream = this.streams.find(channel);
     const pull = stream && this.pulls.get(stream);
     if (!stream || pull?.peer !== peer || pull.session !== peer.session || stream.lead !== null) return;
@@ -214,7 +214,7 @@ export class Succession {
       stream.due = laterDue(stream.due, due);
       this.streams.remove(stream, removed);
     }
-    const lead = new Lead(stream.lineage.at(-1)!.epoch, stream.top);
+    const lead = new LeaderState(stream.lineage.at(-1)!.epoch, stream.top);
     if (delivered !== undefined && delivered < top) this.desk.resume(stream, lead, delivered);
     if (stream.lead === null) this.leading++;
     stream.lead = lead;
@@ -227,7 +227,7 @@ export class Succession {
     this.desk.commit(stream);
   }
 
-  private openEpoch(stream: Stream, root: Root | undefined, top: number): void {
+  private openEpoch(stream: Stream, root: ResetReason | undefined, top: number): void {
     const differ = this.isLoose(stream);
     const { meter, log, boot } = this.roles;
     const isNew = stream.lineage.length === 0 && root === undefined;
@@ -254,7 +254,7 @@ export class Succession {
   }
 
   /** While members have different rules, some publish past the stream: what is written now is no proof of anything. */
-  private checkRules(stream: Stream, lead: Lead): void {
+  private checkRules(stream: Stream, lead: LeaderState): void {
     if (stream.lineage.at(-1)!.loose === this.isLoose(stream)) return;
     this.desk.refuse(lead);
     this.begin(stream, { root: 'rules', before: lead });
@@ -283,7 +283,7 @@ export class Succession {
    * What not all keepers are known to have was delivered to nobody, and is no part of the past: a node that stood still finds a pile of
    * it, while another one wrote on in its place.
    */
-  private giveUp(stream: Stream, lead: Lead): void {
+  private giveUp(stream: Stream, lead: LeaderState): void {
     stream.lead = null;
     this.leading--;
     this.desk.refuse(lead);
@@ -292,7 +292,7 @@ export class Succession {
 
   // ── what others hold ──
 
-  onHave(peer: Peer, { entries }: Have): void {
+  onHave(peer: Peer, { entries }: ReplicaState): void {
     for (const have of entries) {
       const stream = this.streams.get(have.channel);
       stream.haves ??= new Map();
@@ -303,7 +303,7 @@ export class Succession {
   }
 
   /** A copy turns up while this node leads: it is a part of this one, or it goes on from it, or both sides of a partition wrote. */
-  private judge(stream: Stream, lead: Lead, peer: Peer, have: HaveEntry): void {
+  private judge(stream: Stream, lead: LeaderState, peer: Peer, have: HaveEntry): void {
     if (isPrefix(have, stream)) {
       stream.due = laterDue(stream.due, have.due);
       if (have.removed > stream.removed) this.desk.remove(stream, lead, have.removed);

@@ -1,12 +1,12 @@
 /** The Store frames that one keeper was sent in this session and has not answered. It answers in order, many with one frame. */
 import { Fifo } from '../fifo.js';
-import type { Copy, Lead } from './lead.js';
+import type { LeaderState, ReplicaProgress } from './lead.js';
 import type { Stream } from './stream.js';
 
 export interface Sent {
   readonly stream: Stream;
-  readonly lead: Lead;
-  readonly copy: Copy;
+  readonly lead: LeaderState;
+  readonly copy: ReplicaProgress;
   /** Last offset that it has then. */
   readonly top: number;
   /** And up to where nothing is kept. */
@@ -15,7 +15,7 @@ export interface Sent {
   readonly isWhole: boolean;
 }
 
-export class UnderWay {
+export class InflightQueue {
   /** Whole copies among them. */
   whole = 0;
   private readonly sent = new Fifo<Sent>();

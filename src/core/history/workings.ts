@@ -3,35 +3,35 @@
  * What they are told of the world is history.ts.
  */
 
-import type { Head } from '../history-frames.js';
+import type { StreamPosition } from '../history-frames.js';
 import type { HistoryRule, Tuning } from '../mesh-options.js';
 import type { Message, Position, PublishResult } from '../message.js';
 import type { Peer } from '../peers/peer.js';
-import type { Peers } from '../peers/peers.js';
+import type { PeerTable } from '../peers/peers.js';
 import type { Delivered, Ports } from '../ports.js';
-import type { RuleName } from '../rules.js';
-import { Agreement } from './agreement.js';
-import { Answers, type ReadReply, type ReadRequest } from './answers.js';
-import { Copies } from './copies.js';
+import type { SafetyRule } from '../rules.js';
+import { PolicyMismatchDetector } from './agreement.js';
+import { ReadHandler, type ReadReply, type ReadRequest } from './answers.js';
+import { Replicator } from './copies.js';
 import type { FollowerRoles } from './follower.js';
-import { Followers } from './followers.js';
-import { type Author, HiddenStreams } from './hidden.js';
-import { HistoryRules } from './history-rules.js';
-import { Keeper, type KeepersOf } from './keeper.js';
+import { StreamReceivers } from './followers.js';
+import { InternalStreams, type InternalStreamWriter } from './hidden.js';
+import { HistoryPolicies } from './history-rules.js';
+import { Replica, type ReplicasOf } from './keeper.js';
 import { positionAt } from './position.js';
 import { Reader } from './reader.js';
-import { Recoveries, type Seats } from './recoveries.js';
-import { Sequencer } from './sequencer.js';
+import { type LocalSubscriptions, RecoveryCoordinator } from './recoveries.js';
+import { Leader } from './sequencer.js';
 import type { Stream } from './stream.js';
-import { Streams } from './streams.js';
-import { Succession } from './succession.js';
-import { Writer } from './writer.js';
+import { StreamStore } from './streams.js';
+import { Leadership } from './succession.js';
+import { Producer } from './writer.js';
 
 /** What the history asks of the rest of the node. */
-export interface HistoryParts {
+export interface HistoryDeps {
   readonly boot: number;
-  readonly peers: Peers;
-  readonly seats: Seats;
+  readonly peers: PeerTable;
+  readonly seats: LocalSubscriptions;
   /** Routes as an owner does, with its position. */
   route(message: Message, done: (result: PublishResult) => void): string | null;
   /** To the local subscribers of the channel, and how many they are. */
@@ -42,7 +42,7 @@ export interface HistoryParts {
   gap(channel: string, why: string): void;
   /** This node's view is one of the mesh, not of some that are about to join it (membership/join-gate.ts). */
   knowsMesh(): boolean;
-  readonly author: Author;
+  readonly author: InternalStreamWriter;
   /** `gather` is to be called at the end of the turn. */
   gatherSoon(): void;
 }
@@ -56,24 +56,24 @@ class HistoryBase {
   readonly meter: Ports['meter'];
   readonly log: Ports['log'];
   readonly boot: number;
-  readonly rules: HistoryRules;
+  readonly rules: HistoryPolicies;
 
   constructor(
     rules: readonly HistoryRule[],
-    protected readonly parts: HistoryParts,
+    protected readonly parts: HistoryDeps,
     ports: Pick<Ports, 'clock' | 'meter' | 'log'>,
     protected readonly tuning: Tuning,
-    protected readonly without: RuleName | undefined,
+    protected readonly without: SafetyRule | undefined,
   ) {
     this.clock = ports.clock;
     this.meter = ports.meter;
     this.log = ports.log;
     this.boot = parts.boot;
     this.selfId = parts.peers.selfId;
-    this.rules = new HistoryRules(rules);
+    this.rules = new HistoryPolicies(rules);
   }
 
-  readonly keepers: KeepersOf = (channel) => this.parts.peers.view.ring.keepers(channel);
+  readonly keepers: ReplicasOf = (channel) => this.parts.peers.view.ring.keepers(channel);
 
   readonly peerOf = (nodeId: string): Peer | undefined => this.parts.peers.find(nodeId);
 
@@ -81,14 +81,14 @@ class HistoryBase {
 }
 
 export class Workings extends HistoryBase {
-  readonly streams = new Streams(this.clock, this.meter, this.tuning, (channel) => this.rules.of(channel), {
+  readonly streams = new StreamStore(this.clock, this.meter, this.tuning, (channel) => this.rules.of(channel), {
     selfId: this.selfId,
     digest: () => this.parts.peers.digest,
     keepers: this.keepers,
     isHeard: (channel) => this.parts.audience(channel) > 0 || this.parts.interested(channel).length > 0,
   });
 
-  readonly keeper: Keeper = new Keeper(
+  readonly keeper: Replica = new Replica(
     this.streams,
     () => this.parts.peers.view.ring,
     this.clock,
@@ -99,7 +99,7 @@ export class Workings extends HistoryBase {
     this.parts.gatherSoon,
   );
 
-  readonly copies: Copies = new Copies(
+  readonly copies: Replicator = new Replicator(
     {
       selfId: this.selfId,
       peerOf: this.peerOf,
@@ -112,7 +112,7 @@ export class Workings extends HistoryBase {
     this.without !== 'history-forget',
   );
 
-  readonly succession: Succession = new Succession(
+  readonly succession: Leadership = new Leadership(
     this.streams,
     this.copies,
     {
@@ -137,7 +137,7 @@ export class Workings extends HistoryBase {
     this.without,
   );
 
-  readonly sequencer: Sequencer = new Sequencer(
+  readonly sequencer: Leader = new Leader(
     this.streams,
     this.copies,
     this.succession,
@@ -154,7 +154,7 @@ export class Workings extends HistoryBase {
     this.without,
   );
 
-  readonly answers = new Answers(
+  readonly answers = new ReadHandler(
     this.streams,
     this.succession,
     this.sequencer,
@@ -166,7 +166,7 @@ export class Workings extends HistoryBase {
     this.without,
   );
 
-  readonly hidden = new HiddenStreams(
+  readonly hidden = new InternalStreams(
     this.streams,
     this.succession,
     this.sequencer,
@@ -177,7 +177,7 @@ export class Workings extends HistoryBase {
 
   readonly reader = new Reader(this.answers, this, this.tuning.subscribeTimeoutMs);
 
-  readonly writer = new Writer(
+  readonly writer = new Producer(
     {
       selfId: this.selfId,
       clock: this.clock,
@@ -189,7 +189,7 @@ export class Workings extends HistoryBase {
     this.tuning,
   );
 
-  readonly followers = new Followers(
+  readonly followers = new StreamReceivers(
     (channel) => this.followerRoles(channel),
     this.tuning,
     this.keepers,
@@ -197,7 +197,7 @@ export class Workings extends HistoryBase {
     (nodeId) => (nodeId === this.selfId ? this.boot : (this.parts.peers.find(nodeId)?.record.boot ?? 0)),
   );
 
-  readonly recoveries: Recoveries = new Recoveries(
+  readonly recoveries: RecoveryCoordinator = new RecoveryCoordinator(
     this.parts.seats,
     {
       clock: this.clock,
@@ -215,13 +215,16 @@ export class Workings extends HistoryBase {
     this.without,
   );
 
-  readonly agreement: Agreement = new Agreement(this.rules.hash, this.parts.peers, this.log, () =>
-    this.succession.rulesChanged(),
+  readonly agreement: PolicyMismatchDetector = new PolicyMismatchDetector(
+    this.rules.hash,
+    this.parts.peers,
+    this.log,
+    () => this.succession.rulesChanged(),
   );
 
   private leads({ name: channel, lineage, lead, hidden }: Stream): void {
     if (hidden) this.parts.author.began(channel);
-    const head: Head = { kind: 'head', channel, lineage, top: lead!.committed };
+    const head: StreamPosition = { kind: 'head', channel, lineage, top: lead!.committed };
     for (const peer of this.parts.interested(channel)) if (peer.session !== null) peer.outbox.sendLoose(head);
     this.followers.onHead(head);
   }

@@ -8,16 +8,16 @@ import type { HistoryRule, Tuning } from '../mesh-options.js';
 import { bytesOf, type Message, type PublishResult } from '../message.js';
 import type { Peer } from '../peers/peer.js';
 import type { Clock, Meter } from '../ports.js';
-import type { KeepersOf } from './keeper.js';
+import type { ReplicasOf } from './keeper.js';
 import type { AppendResult } from './lead.js';
-import { type Item, Line } from './line.js';
+import { type PendingPublish, PublishQueue } from './line.js';
 import type { AppendRequest } from './sequencer.js';
 
 export interface WriterRoles {
   readonly selfId: string;
   readonly clock: Clock;
   readonly meter: Meter;
-  readonly keepers: KeepersOf;
+  readonly keepers: ReplicasOf;
   peerOf(nodeId: string): Peer | undefined;
   /** This node is the sequencer. */
   append(request: AppendRequest, answer: (result: AppendResult) => void): void;
@@ -27,20 +27,20 @@ const TICK_MS = 25;
 /** One in so many publishes is timed for the histogram. */
 const TIMED = 16;
 
-export class Writer {
+export class Producer {
   waiting = 0;
   private bytes = 0;
   /** Channels with publishes that have no answer, or had some since the last tick. */
-  private readonly lines = new Map<string, Line>();
+  private readonly lines = new Map<string, PublishQueue>();
   /** Of them, those with publishes that are not under way. */
-  private readonly stuck = new Set<Line>();
+  private readonly stuck = new Set<PublishQueue>();
   /** And those that had none at some time since the last tick. */
-  private resting: Line[] = [];
+  private resting: PublishQueue[] = [];
   /** Those that were sent, by the number of the try, from `firstId` on; some were sent again since, or have their answer. */
-  private readonly sent = new Fifo<Item>();
+  private readonly sent = new Fifo<PendingPublish>();
   private firstId = 1;
   /** All that wait, oldest first; some have their answer by now. */
-  private readonly order = new Fifo<Item>();
+  private readonly order = new Fifo<PendingPublish>();
   private lastSeq = 0;
   private ticking = false;
 
@@ -63,10 +63,10 @@ export class Writer {
       return `overloaded: ${this.waiting} publishes wait for the sequencers of their channels`;
     let line = this.lines.get(channel);
     if (line === undefined) {
-      line = new Line(channel);
+      line = new PublishQueue(channel);
       this.lines.set(channel, line);
     }
-    const item: Item = {
+    const item: PendingPublish = {
       line,
       message,
       rule,
@@ -93,7 +93,7 @@ export class Writer {
   // ── sending ──
 
   /** What is not under way, in order; all of it anew when the sequencer or its session is another one. */
-  private send(line: Line): void {
+  private send(line: PublishQueue): void {
     const sequencer = this.roles.keepers(line.channel)[0];
     const peer = sequencer === this.roles.selfId ? null : this.roles.peerOf(sequencer ?? '');
     if (peer === undefined || peer?.session === null) return void this.stuck.add(line);
@@ -105,13 +105,13 @@ export class Writer {
     this.sendItems(line);
   }
 
-  private sendItems(line: Line): void {
+  private sendItems(line: PublishQueue): void {
     for (let item = line.take(); item !== null; item = line.take()) this.sendItem(item, line.to);
     if (line.refused) this.stuck.add(line);
     else if (this.stuck.size > 0) this.stuck.delete(line);
   }
 
-  private sendItem(item: Item, peer: Peer | null): void {
+  private sendItem(item: PendingPublish, peer: Peer | null): void {
     const { key, seq, before, rule } = item;
     const { channel, binary, data, headers = '' } = item.message;
     const id = this.firstId + this.sent.length;
@@ -173,7 +173,7 @@ export class Writer {
     }
   }
 
-  private end(item: Item, result: PublishResult): void {
+  private end(item: PendingPublish, result: PublishResult): void {
     const { line, message, began, seq, done } = item;
     line.remove(item);
     if (line.isEmpty) this.rest(line);
@@ -186,7 +186,7 @@ export class Writer {
   }
 
   /** All publishes of the channel have their answers: the next one often follows soon. */
-  private rest(line: Line): void {
+  private rest(line: PublishQueue): void {
     if (this.stuck.delete(line) || !line.isOpen) this.lines.delete(line.channel);
     else if (!line.isResting) {
       line.isResting = true;
@@ -205,7 +205,7 @@ export class Writer {
 
   // ── giving up ──
 
-  private fail(item: Item): void {
+  private fail(item: PendingPublish): void {
     const { channel } = item.line;
     const sequencer = this.roles.keepers(channel)[0] ?? this.roles.selfId;
     item.id = 0;

@@ -4,10 +4,10 @@
  */
 import { IDEMPOTENCY } from '../features.js';
 import type { Tuning } from '../mesh-options.js';
-import { afterReading } from '../patience.js';
-import type { Asks } from '../peers/asks.js';
+import { timeoutAfterIo } from '../patience.js';
+import type { PeerRpc } from '../peers/asks.js';
 import { JsonRequest } from '../peers/json-requests.js';
-import type { Peers } from '../peers/peers.js';
+import type { PeerTable } from '../peers/peers.js';
 import type { Cancel, Ports } from '../ports.js';
 import { type Claimant, KeyStore, type StoredKey, type UsedKey, type Verdict } from './key-store.js';
 
@@ -44,8 +44,8 @@ export class KeyReplicas {
 
   constructor(
     private readonly boot: number,
-    private readonly peers: Peers,
-    asks: Asks,
+    private readonly peers: PeerTable,
+    asks: PeerRpc,
     private readonly ports: Pick<Ports, 'clock' | 'log' | 'meter'>,
     private readonly tuning: Tuning,
   ) {
@@ -111,7 +111,7 @@ export class KeyReplicas {
     }
     decide();
     if (finished) return;
-    cancel = afterReading(this.ports.clock, STRAGGLER_MS, () => {
+    cancel = timeoutAfterIo(this.ports.clock, STRAGGLER_MS, () => {
       patient = false;
       decide();
     });

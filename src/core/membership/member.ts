@@ -17,12 +17,12 @@ import type { Identity, MemberRecord } from '../frames.js';
  *     member itself takes either back, with a higher incarnation.
  */
 export function precedence(a: MemberRecord, b: MemberRecord): number {
-  if (a.gen !== b.gen) return ahead(a.gen, b.gen);
+  if (a.gen !== b.gen) return serialCompare(a.gen, b.gen);
   if (a.boot !== b.boot) return a.boot - b.boot;
   const end = endRank(a) - endRank(b);
   if (end !== 0) return end;
   if (!isLive(a)) return 0;
-  if (a.incarnation !== b.incarnation) return ahead(a.incarnation, b.incarnation);
+  if (a.incarnation !== b.incarnation) return serialCompare(a.incarnation, b.incarnation);
   if (a.role !== b.role) return a.role === 'leaving' ? 1 : -1;
   if (a.state !== b.state) return a.state === 'suspect' ? 1 : -1;
   return 0;
@@ -35,12 +35,12 @@ export function precedence(a: MemberRecord, b: MemberRecord): number {
 const ROUND = 2 ** 52;
 
 /** The generation or incarnation that comes so many after `count`. */
-export function after(count: number, by = 1): number {
+export function serialAdd(count: number, by = 1): number {
   return (count + by) % ROUND;
 }
 
 /** Positive when `a` is the newer one of two generations or incarnations, negative when `b` is. */
-export function ahead(a: number, b: number): number {
+export function serialCompare(a: number, b: number): number {
   const by = (a % ROUND) - (b % ROUND);
   return Math.abs(by) > ROUND / 2 ? -by : by;
 }
@@ -49,13 +49,13 @@ export function ahead(a: number, b: number): number {
  * A process that finds its name used before starts that many generations above the earlier one, which raises its own by one for
  * each refuted death: when that one was only frozen and wakes, it does not outrank its successor.
  */
-export const LIFE = 1000;
+export const RESTART_GENERATION_STEP = 1000;
 
 /**
  * `record` tells of the death of a member that nobody here suspects. Who comes back from the other side of a partition says so of everybody:
  * while there is a session with the member, it is told, and goes on under its next generation before anybody here lets go of it.
  */
-export function isRumour(record: MemberRecord, known: MemberRecord): boolean {
+export function isUnconfirmedDeath(record: MemberRecord, known: MemberRecord): boolean {
   return record.state === 'dead' && known.state === 'alive' && sameIdentity(record, known);
 }
 

@@ -6,11 +6,19 @@
 import type { Identity, MemberRecord, MembershipFrame } from '../frames.js';
 import type { Clock, LinkEnd, Log, Meter, Random } from '../ports.js';
 import { LocalHealth } from './health.js';
-import { after, ahead, isLive, isRumour, LIFE, precedence, sameIdentity } from './member.js';
+import {
+  isLive,
+  isUnconfirmedDeath,
+  precedence,
+  RESTART_GENERATION_STEP,
+  sameIdentity,
+  serialAdd,
+  serialCompare,
+} from './member.js';
 import { Prober } from './prober.js';
 import type { Timings } from './profiles.js';
-import { Spread } from './spread.js';
-import { Suspects } from './suspects.js';
+import { Gossiper } from './spread.js';
+import { SuspicionTimers } from './suspects.js';
 import { type Ended, Tombstones } from './tombstones.js';
 
 export type MembershipSelf = Pick<MemberRecord, 'nodeId' | 'address' | 'api' | 'version' | 'boot'>;
@@ -44,10 +52,10 @@ export class Membership {
   private readonly table = new Map<string, MemberRecord>();
   private readonly byBoot = new Map<number, string>();
   private readonly tombstones: Tombstones;
-  private readonly suspects: Suspects;
+  private readonly suspects: SuspicionTimers;
   private readonly health: LocalHealth;
   private readonly prober: Prober;
-  private readonly spread: Spread;
+  private readonly spread: Gossiper;
   /** When the record of each name that is known last changed, in changes of this table. */
   private readonly changedAt = new Map<string, number>();
   private changeNumber = 0;
@@ -69,14 +77,14 @@ export class Membership {
       this.changedAt.delete(nodeId),
     );
     this.health = new LocalHealth(timings.probeTimeoutMs / 2);
-    this.suspects = new Suspects(timings, roles.clock, (nodeId, refused) => this.expired(nodeId, refused));
+    this.suspects = new SuspicionTimers(timings, roles.clock, (nodeId, refused) => this.expired(nodeId, refused));
     const shared = {
       clock: roles.clock,
       random: roles.random,
       send: (nodeId: string, frame: MembershipFrame) => this.roles.send(nodeId, frame),
       others: () => this.others(),
     };
-    this.spread = new Spread(timings, { ...shared, records: () => this.records() });
+    this.spread = new Gossiper(timings, { ...shared, records: () => this.records() });
     this.prober = new Prober(timings, this.health, {
       ...shared,
       isOther: (nodeId) => nodeId !== this.me.nodeId && this.table.has(nodeId),
@@ -158,7 +166,12 @@ export class Membership {
     const known = this.member(identity.nodeId);
     if (known === undefined) return false;
     if (sameIdentity(known, identity)) return !isLive(known);
-    return ahead(known.boot === identity.boot ? known.gen : after(known.gen, LIFE), identity.gen) > 0;
+    return (
+      serialCompare(
+        known.boot === identity.boot ? known.gen : serialAdd(known.gen, RESTART_GENERATION_STEP),
+        identity.gen,
+      ) > 0
+    );
   }
 
   /** Takes in what another node told of members. */
@@ -216,13 +229,13 @@ export class Membership {
 
   /** Somebody answered ACCUSED to that identity: if it is still mine, I go on under the next generation. */
   accused(identity: Identity = this.me): void {
-    if (sameIdentity(identity, this.me) && isLive(this.me)) this.raise(after(this.me.gen));
+    if (sameIdentity(identity, this.me) && isLive(this.me)) this.raise(serialAdd(this.me.gen));
   }
 
   /** An owner (rule 12, last step but one), or none any more (rule 18, first step); still in the view. False when it was that before. */
   turnInto(role: MemberRecord['role']): boolean {
     if (this.me.role === role) return false;
-    this.become({ ...this.me, role, incarnation: after(this.me.incarnation) });
+    this.become({ ...this.me, role, incarnation: serialAdd(this.me.incarnation) });
     return true;
   }
 
@@ -245,7 +258,7 @@ export class Membership {
 
   private hearOf(record: MemberRecord): void {
     const known = this.member(record.nodeId);
-    if (known !== undefined && isRumour(record, known)) {
+    if (known !== undefined && isUnconfirmedDeath(record, known)) {
       this.prober.probeSoon(record.nodeId);
       if (this.roles.send(record.nodeId, { kind: 'gossip', updates: [record] })) return;
     }
@@ -262,8 +275,8 @@ export class Membership {
     if (sameIdentity(record, this.me) && isLive(record)) {
       this.health.refuted();
       this.roles.meter.count('refutations_total', 1, 'suspicion');
-      this.become({ ...this.me, incarnation: after(record.incarnation) });
-    } else this.raise(after(record.gen));
+      this.become({ ...this.me, incarnation: serialAdd(record.incarnation) });
+    } else this.raise(serialAdd(record.gen));
   }
 
   /**
@@ -271,9 +284,9 @@ export class Membership {
    * the older one, awake again; but what is said to live at this node's own address is its predecessor, known late.
    */
   private hearOfNamesake(record: MemberRecord): void {
-    const above = after(record.gen, LIFE);
+    const above = serialAdd(record.gen, RESTART_GENERATION_STEP);
     if (!this.roles.isReady()) {
-      if (ahead(above, this.me.gen) > 0) this.raise(above);
+      if (serialCompare(above, this.me.gen) > 0) this.raise(above);
     } else if (precedence(record, this.me) > 0) {
       if (isLive(record) && record.address !== this.me.address) this.roles.replaced(record);
       else this.raise(above);

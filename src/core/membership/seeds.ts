@@ -4,12 +4,12 @@
  * meshes that know nothing of each other meet only through a name that shows both. What became of dialing them is join-gate.ts.
  */
 import type { Tuning } from '../mesh-options.js';
-import type { Cancel, Clock, Names, Random, Resolution } from '../ports.js';
+import type { Cancel, Clock, Random, Resolution, Resolver } from '../ports.js';
 
 export interface SeedRoles {
   readonly clock: Clock;
   readonly random: Random;
-  readonly names: Names;
+  readonly names: Resolver;
   /** How far this node has come: `joining` and `alone` look again soon. */
   state(): 'joining' | 'alone' | 'together';
   /** Addresses that no seed stood for before; perhaps none: then something else about the seeds has changed. */

@@ -16,7 +16,7 @@ export interface SpreadRoles {
   records(): readonly MemberRecord[];
 }
 
-export class Spread {
+export class Gossiper {
   private readonly queue = new GossipQueue();
   private cancelGossip: Cancel | null = null;
   private cancelExchange: Cancel = () => {};

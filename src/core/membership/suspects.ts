@@ -8,7 +8,7 @@ interface Case {
   cancel: Cancel;
 }
 
-export class Suspects {
+export class SuspicionTimers {
   private readonly cases = new Map<string, Case>();
 
   /** `expired` is called when a member's time in suspicion is over; `refused`: its host says that nobody listens there. */

@@ -1,39 +1,39 @@
 /** Hands each frame of an open session to the part that it is for. */
 
-import type { DataFrame, Frame, Numbering } from '../frames.js';
+import type { DataFrame, Frame, SequenceStart } from '../frames.js';
 import type { History } from '../history/history.js';
-import { isSound } from '../history/sound.js';
+import { isValidHistoryFrame } from '../history/sound.js';
 import type { Membership } from '../membership/membership.js';
-import type { Absences } from '../peers/absences.js';
-import type { Announcer } from '../peers/announce.js';
-import type { Asks } from '../peers/asks.js';
+import type { LostInstances } from '../peers/absences.js';
+import type { ViewAnnouncer } from '../peers/announce.js';
+import type { PeerRpc } from '../peers/asks.js';
 import type { Canaries } from '../peers/canary.js';
 import type { Peer } from '../peers/peer.js';
 import type { RelayedLinks } from '../peers/relay.js';
-import type { Sessions } from '../peers/session.js';
+import type { SessionManager } from '../peers/session.js';
 import type { Presence } from '../presence/presence.js';
 import type { Directory } from '../routing/directory.js';
 import type { Interests } from '../routing/interest.js';
-import type { Leases } from '../routing/leases.js';
+import type { LeaseGrants } from '../routing/leases.js';
 import type { Lookups } from '../routing/lookup.js';
 import type { Router } from '../routing/router.js';
-import type { Leave } from './leave.js';
-import type { Turn } from './turn.js';
+import type { GracefulLeave } from './leave.js';
+import type { FlushScheduler } from './turn.js';
 
 export interface IncomingParts {
   readonly membership: Membership;
-  readonly sessions: Sessions;
-  readonly absences: Absences;
-  readonly announcer: Announcer;
+  readonly sessions: SessionManager;
+  readonly absences: LostInstances;
+  readonly announcer: ViewAnnouncer;
   readonly interests: Interests;
   readonly directory: Directory;
-  readonly leases: Leases;
+  readonly leases: LeaseGrants;
   readonly lookups: Lookups;
   readonly router: Router;
   readonly relays: RelayedLinks;
-  readonly asks: Asks;
+  readonly asks: PeerRpc;
   readonly canaries: Canaries;
-  readonly turn: Turn;
+  readonly turn: FlushScheduler;
   readonly history: History | null;
   needHistory(): History;
   needPresence(): Presence;
@@ -42,7 +42,7 @@ export interface IncomingParts {
 export interface IncomingRoles {
   now(): number;
   /** The leave under way. */
-  leave(): Leave | null;
+  leave(): GracefulLeave | null;
   /** Messages from that peer may have been missed, on that channel or on any. */
   gap(channel: string | null, peer: Peer, why: string): void;
 }
@@ -59,7 +59,7 @@ const ANSWERS: ReadonlySet<DataFrame['kind']> = new Set<DataFrame['kind']>([
   'canaryEcho',
 ]);
 
-export class Incoming {
+export class FrameDispatcher {
   constructor(
     private readonly to: IncomingParts,
     private readonly roles: IncomingRoles,
@@ -124,7 +124,7 @@ export class Incoming {
       case 'relayEnd':
         return to.relays.onRelayEnd(peer, frame);
       case 'have':
-        if (!isSound(frame)) return this.misfit(peer, frame);
+        if (!isValidHistoryFrame(frame)) return this.misfit(peer, frame);
         return to.needHistory().control(peer, frame);
       case 'historyRules':
         return to.needHistory().control(peer, frame);
@@ -184,7 +184,7 @@ export class Incoming {
       case 'read':
       case 'readAnswer':
       case 'head':
-        if (!isSound(frame)) return this.misfit(peer, frame);
+        if (!isValidHistoryFrame(frame)) return this.misfit(peer, frame);
         return to.needHistory().data(peer, frame);
       case 'attend':
       case 'roll':
@@ -200,7 +200,7 @@ export class Incoming {
   }
 
   /** Where the peer's numbers go on tells whether anything was lost between the sessions (rules 12 and 16). */
-  private numbering(peer: Peer, { epoch, first }: Numbering): void {
+  private numbering(peer: Peer, { epoch, first }: SequenceStart): void {
     const start = peer.inbox.numbering(epoch, first);
     if (start === 'hole') this.roles.gap(null, peer, 'it gave up messages while there was no session');
     if (start === 'new' && peer.session?.bothReady) {

@@ -3,16 +3,16 @@
  * publishing and subscribing are the same for all channels.
  */
 import type { HistoryCounts, StreamReport } from '../history/history.js';
-import type { HistoryQuestion } from '../history/question.js';
+import type { HistoryQuery } from '../history/question.js';
 import type { HistoryOutcome, NotAnswered, Position, PresenceOutcome } from '../message.js';
-import type { Cancel, Subscriber, Who } from '../ports.js';
-import type { Change } from '../presence/entry.js';
-import type { Outside } from '../presence/herald.js';
+import type { Cancel, PresenceIdentity, Subscriber } from '../ports.js';
+import type { PresenceChangeEntry } from '../presence/entry.js';
+import type { PresenceSink } from '../presence/herald.js';
 import type { PresenceCounts } from '../presence/presence.js';
-import type { Parts } from './parts.js';
+import type { MeshComponents } from './parts.js';
 
 export abstract class KeptChannels {
-  protected abstract readonly parts: Parts;
+  protected abstract readonly parts: MeshComponents;
   /** This node may ask and answer for the mesh now. */
   protected abstract takesPart(): boolean;
 
@@ -20,7 +20,7 @@ export abstract class KeptChannels {
    * What is kept of a channel with history: the newest messages (100 unless `limit` says otherwise, 10,000 at most), or those
    * after `since`; oldest first, or newest first with `reverse`. `done` is called once.
    */
-  history(channel: string, question: HistoryQuestion, done: (outcome: HistoryOutcome) => void): void {
+  history(channel: string, question: HistoryQuery, done: (outcome: HistoryOutcome) => void): void {
     if (!this.takesPart()) return done({ ok: false, reason: 'not_ready' });
     if (!this.parts.history?.has(channel)) return done({ ok: false, reason: 'no_history' });
     this.parts.history.read(channel, question, done);
@@ -57,7 +57,7 @@ export abstract class KeptChannels {
     return this.parts.hasPresence(channel);
   }
   /** As whom a subscriber is shown from now on: on one channel that it is subscribed to, or on all, also later ones; null: not at all. */
-  setPresence(subscriber: Subscriber, who: Who | null, channel?: string): void {
+  setPresence(subscriber: Subscriber, who: PresenceIdentity | null, channel?: string): void {
     this.parts.presence?.set(subscriber, who, channel);
   }
   /** Who is on the channel: at most `limit` of them (10,000), with 0 none but the counts. `done` is called once. */
@@ -69,7 +69,7 @@ export abstract class KeptChannels {
   /** The same, and each change after it, until the returned function is called. */
   followPresence(
     channel: string,
-    changed: (change: Change) => void,
+    changed: (change: PresenceChangeEntry) => void,
     began: (outcome: PresenceOutcome) => void,
   ): Cancel {
     const reason = this.noPresence(channel);
@@ -84,7 +84,7 @@ export abstract class KeptChannels {
    * Hands over who came and who went on the channels that this node records; before `start`. Each event once in the whole mesh, and once
    * more under the same id where a sequencer ended before `done`.
    */
-  onPresence(outside: Outside): void {
+  onPresence(outside: PresenceSink): void {
     if (this.parts.presence !== null) this.parts.presence.herald.outside = outside;
   }
   presenceCounts(): PresenceCounts | null {

@@ -10,11 +10,11 @@ import type { Deduplicator } from '../idempotency/deduplicator.js';
 import type { KeyReplicas } from '../idempotency/key-replicas.js';
 import type { Membership } from '../membership/membership.js';
 import type { Peer } from '../peers/peer.js';
-import type { Peers } from '../peers/peers.js';
+import type { PeerTable } from '../peers/peers.js';
 import type { Ports } from '../ports.js';
 import type { Presence } from '../presence/presence.js';
 import type { Interests } from '../routing/interest.js';
-import type { Leases } from '../routing/leases.js';
+import type { LeaseGrants } from '../routing/leases.js';
 import type { Lookups } from '../routing/lookup.js';
 
 /** A step that waits: what for, in words, and whether it has come. */
@@ -26,9 +26,9 @@ interface Step {
 
 export interface LeaveParts {
   readonly membership: Membership;
-  readonly peers: Peers;
+  readonly peers: PeerTable;
   readonly interests: Interests;
-  readonly leases: Leases;
+  readonly leases: LeaseGrants;
   readonly lookups: Lookups;
   readonly history: History | null;
   readonly presence: Pick<Presence, 'corrections'> | null;
@@ -36,7 +36,7 @@ export interface LeaveParts {
   readonly keyReplicas: Pick<KeyReplicas, 'idle'>;
 }
 
-export class Leave {
+export class GracefulLeave {
   /** The clients are being closed: nobody new may subscribe. */
   draining = false;
   /** They are closed: nothing new is published either. */

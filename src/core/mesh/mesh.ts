@@ -7,28 +7,28 @@ import { ClientIds } from '../client-id.js';
 import { IDEMPOTENCY } from '../features.js';
 import type { Frame, MemberRecord } from '../frames.js';
 import type { MeshOptions } from '../mesh-options.js';
-import type { ChannelExplanation, EndReport, MeshCounts, PeerReport, Phase } from '../mesh-report.js';
+import type { ChannelExplanation, DepartedMember, MeshCounts, PeerReport, Phase } from '../mesh-report.js';
 import type {
   AskOutcome,
   Message,
   PublishOptions,
   PublishResult,
-  SubscribedAt,
+  RecoveryResult,
   SubscribeOptions,
   SubscribeOutcome,
 } from '../message.js';
-import type { Answerer } from '../peers/asks.js';
+import type { RpcHandler } from '../peers/asks.js';
 import type { Peer } from '../peers/peer.js';
 import type { Lane, LinkEnd, LinkEvents, LinkId, Ports, Subscriber } from '../ports.js';
 import { explain } from '../routing/explain.js';
 import type { ChannelTraffic } from '../routing/traffic.js';
 import { KeptChannels } from './kept-channels.js';
-import { Leave } from './leave.js';
-import { countsOf, endsOf, membersOf } from './overview.js';
-import { Parts } from './parts.js';
-import { Reminder } from './reminder.js';
+import { GracefulLeave } from './leave.js';
+import { countsOf, departedMembers, membersOf } from './overview.js';
+import { MeshComponents } from './parts.js';
+import { NotReadyLogger } from './reminder.js';
 
-const NO_HISTORY: SubscribedAt = { position: null, recovered: false, reason: 'no_history', replay: [] };
+const NO_HISTORY: RecoveryResult = { position: null, recovered: false, reason: 'no_history', replay: [] };
 
 /** A node that is ready looks at its lanes less often than one that joins or leaves: each look wakes an idle process. */
 const READY_WATCH = 4;
@@ -39,8 +39,8 @@ export class Mesh extends KeptChannels implements LinkEvents {
   readonly boot: number;
   phase: Phase = 'joining';
 
-  protected readonly parts: Parts;
-  private leaving: Leave | null = null;
+  protected readonly parts: MeshComponents;
+  private leaving: GracefulLeave | null = null;
   private onReady: () => void = () => {};
   /** The living process that has taken this node's name; null while none has. */
   replacedBy: MemberRecord | null = null;
@@ -49,7 +49,7 @@ export class Mesh extends KeptChannels implements LinkEvents {
   private readonly clientIds: ClientIds;
   /** The state of the peers (`Peers.changes`) for which every waiting subscribe was looked at. */
   private lookedAt = -1;
-  private reminder: Reminder | null = null;
+  private reminder: NotReadyLogger | null = null;
   /**
    * A message came back from each peer: this node can be reached, and clients may come. They stay when one link breaks later: the
    * nodes at both of its ends would else go, and with the way between two sites all nodes of both.
@@ -67,7 +67,7 @@ export class Mesh extends KeptChannels implements LinkEvents {
       ...(ports.sockets.ids?.() ?? []),
       ...this.parts.subscribers.ids(),
     ]);
-    this.parts = new Parts(options, ports, {
+    this.parts = new MeshComponents(options, ports, {
       boot: this.boot,
       opened: (...event) => this.opened(...event),
       received: (...event) => this.received(...event),
@@ -92,7 +92,7 @@ export class Mesh extends KeptChannels implements LinkEvents {
   /** Joins through the seeds (host:port); none: begins a mesh of its own. `onReady` is called once, however this node becomes ready. */
   start(seeds: readonly string[], onReady: () => void): void {
     this.onReady = onReady;
-    this.reminder = new Reminder(this.ports.clock, this.ports.log, () => this.parts.gate.reasons());
+    this.reminder = new NotReadyLogger(this.ports.clock, this.ports.log, () => this.parts.gate.reasons());
     this.parts.gate.start();
     this.parts.membership.start();
     this.parts.canaries.start();
@@ -111,7 +111,7 @@ export class Mesh extends KeptChannels implements LinkEvents {
   leave(drain: (drained: () => void) => void, done: () => void): void {
     if (this.phase === 'leaving' || this.phase === 'left') return;
     this.phase = 'leaving';
-    this.leaving = new Leave(this.parts, this.ports, this.parts.tuning.leaveStepMs, drain, () => {
+    this.leaving = new GracefulLeave(this.parts, this.ports, this.parts.tuning.leaveStepMs, drain, () => {
       this.stop();
       done();
     });
@@ -289,7 +289,7 @@ export class Mesh extends KeptChannels implements LinkEvents {
     if (peer === undefined) return this.parts.asks.refuse(done, 'no_such_node', `no node ${target} in this mesh`);
     this.parts.asks.ask(peer, op, body, done);
   }
-  answer(op: string, fn: Answerer): void {
+  answer(op: string, fn: RpcHandler): void {
     this.parts.asks.answer(op, fn);
   }
 
@@ -336,8 +336,8 @@ export class Mesh extends KeptChannels implements LinkEvents {
     return membersOf(this.parts);
   }
   /** Members that ended lately, the last one first. */
-  gone(): EndReport[] {
-    return endsOf(this.parts);
+  gone(): DepartedMember[] {
+    return departedMembers(this.parts);
   }
   explain(name: string): ChannelExplanation {
     const channel = this.parts.channels.find(name);

@@ -6,42 +6,42 @@ import type { KeyReplicas } from '../idempotency/key-replicas.js';
 import type { JoinGate } from '../membership/join-gate.js';
 import type { Membership } from '../membership/membership.js';
 import type { Tuning } from '../mesh-options.js';
-import type { Absences } from '../peers/absences.js';
-import type { Announcer } from '../peers/announce.js';
-import type { Asks } from '../peers/asks.js';
+import type { LostInstances } from '../peers/absences.js';
+import type { ViewAnnouncer } from '../peers/announce.js';
+import type { PeerRpc } from '../peers/asks.js';
 import type { Canaries } from '../peers/canary.js';
 import type { Dialer } from '../peers/dialer.js';
 import { Outbox, type OutboxLimits } from '../peers/outbox.js';
 import { Peer } from '../peers/peer.js';
-import type { Peers } from '../peers/peers.js';
+import type { PeerTable } from '../peers/peers.js';
 import { type RelayedLinks, viaAddress } from '../peers/relay.js';
-import type { Sessions } from '../peers/session.js';
+import type { SessionManager } from '../peers/session.js';
 import type { ViewChange } from '../peers/view.js';
 import type { DialEnd, LinkEnd, Ports } from '../ports.js';
 import type { Presence } from '../presence/presence.js';
 import type { Directory } from '../routing/directory.js';
 import type { Interests } from '../routing/interest.js';
-import type { Leases } from '../routing/leases.js';
+import type { LeaseGrants } from '../routing/leases.js';
 import type { Lookups } from '../routing/lookup.js';
-import type { Turn } from './turn.js';
+import type { FlushScheduler } from './turn.js';
 
 export interface NeighbourParts {
   readonly membership: Membership;
-  readonly peers: Peers;
-  readonly absences: Absences;
-  readonly sessions: Sessions;
+  readonly peers: PeerTable;
+  readonly absences: LostInstances;
+  readonly sessions: SessionManager;
   readonly dialer: Dialer;
   readonly gate: JoinGate;
-  readonly announcer: Announcer;
+  readonly announcer: ViewAnnouncer;
   readonly interests: Interests;
   readonly directory: Directory;
-  readonly leases: Leases;
+  readonly leases: LeaseGrants;
   readonly lookups: Lookups;
   readonly keyReplicas: Pick<KeyReplicas, 'rebalance'>;
-  readonly asks: Asks;
+  readonly asks: PeerRpc;
   readonly canaries: Canaries;
   readonly relays: RelayedLinks;
-  readonly turn: Turn;
+  readonly turn: FlushScheduler;
   readonly history: History | null;
   readonly presence: Presence | null;
 }
@@ -49,7 +49,7 @@ export interface NeighbourParts {
 type NeighbourLimits = OutboxLimits &
   Pick<Tuning, 'redialMinMs' | 'resumeMs' | 'stalledMs' | 'leaveStepMs' | 'relayAfterMs' | 'announcementsPerSecond'>;
 
-export class Neighbours {
+export class PeerLifecycle {
   private announcing = false;
   private announcedAt = Number.NEGATIVE_INFINITY;
 

@@ -1,13 +1,13 @@
 /** What a mesh tells people and tools about itself, read from its parts; the shapes are mesh-report.ts. */
 
 import type { MemberRecord } from '../frames.js';
-import type { EndReport, MeshCounts, PeerReport } from '../mesh-report.js';
+import type { DepartedMember, MeshCounts, PeerReport } from '../mesh-report.js';
 import type { Echo } from '../peers/canary.js';
 import type { Peer } from '../peers/peer.js';
-import type { Parts } from './parts.js';
+import type { MeshComponents } from './parts.js';
 
 /** All other members, as this node sees them. */
-export function membersOf({ peers, membership, canaries, ports }: Parts): PeerReport[] {
+export function membersOf({ peers, membership, canaries, ports }: MeshComponents): PeerReport[] {
   const now = ports.clock.now();
   return peers.inView.map((peer) => {
     const record = membership.member(peer.nodeId) ?? peer.record;
@@ -45,14 +45,21 @@ const GONE_MS = 3_600_000;
 const GONE = 64;
 
 /** Members that ended lately, the last one first. */
-export function endsOf({ membership, ports }: Parts): EndReport[] {
+export function departedMembers({ membership, ports }: MeshComponents): DepartedMember[] {
   const now = ports.clock.now();
   return membership
     .endedWithin(GONE_MS, GONE)
     .map(({ record, since, why }) => ({ member: record, endedMs: now - since, why }));
 }
 
-export function countsOf({ subscribers, interests, directory, leases, lookups, membership }: Parts): MeshCounts {
+export function countsOf({
+  subscribers,
+  interests,
+  directory,
+  leases,
+  lookups,
+  membership,
+}: MeshComponents): MeshCounts {
   return {
     channels: subscribers.channelCount,
     patterns: subscribers.patternCount,

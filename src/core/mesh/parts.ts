@@ -14,34 +14,34 @@ import { PROFILES } from '../membership/profiles.js';
 import { Seeds } from '../membership/seeds.js';
 import { DEFAULTS, type MeshOptions, type Tuning } from '../mesh-options.js';
 import type { Message } from '../message.js';
-import { Absences } from '../peers/absences.js';
-import { Announcer } from '../peers/announce.js';
-import { Asks } from '../peers/asks.js';
+import { LostInstances } from '../peers/absences.js';
+import { ViewAnnouncer } from '../peers/announce.js';
+import { PeerRpc } from '../peers/asks.js';
 import { Canaries } from '../peers/canary.js';
 import { Dialer } from '../peers/dialer.js';
 import type { Peer } from '../peers/peer.js';
-import { Peers } from '../peers/peers.js';
+import { PeerTable } from '../peers/peers.js';
 import { RelayedLinks } from '../peers/relay.js';
-import { Sessions } from '../peers/session.js';
-import { Views } from '../peers/views.js';
+import { SessionManager } from '../peers/session.js';
+import { ViewTracker } from '../peers/views.js';
 import type { Delivered, LinkEvents, Ports } from '../ports.js';
 import { Presence } from '../presence/presence.js';
-import { presenceName } from '../presence-name.js';
-import type { Channel } from '../routing/channel-record.js';
-import { Channels } from '../routing/channels.js';
+import { presenceStreamOf } from '../presence-name.js';
+import type { ChannelState } from '../routing/channel-record.js';
+import { ChannelTable } from '../routing/channels.js';
 import { Directory } from '../routing/directory.js';
 import { Interests } from '../routing/interest.js';
-import { Leases } from '../routing/leases.js';
+import { LeaseGrants } from '../routing/leases.js';
 import { Lookups } from '../routing/lookup.js';
 import { Owners } from '../routing/owners.js';
 import { Router } from '../routing/router.js';
-import { Subscribers } from '../routing/subscribers.js';
-import { Traffic } from '../routing/traffic.js';
-import { Incoming } from './incoming.js';
-import type { Leave } from './leave.js';
-import { Neighbours } from './neighbours.js';
+import { SubscriptionRegistry } from '../routing/subscribers.js';
+import { ChannelStats } from '../routing/traffic.js';
+import { FrameDispatcher } from './incoming.js';
+import type { GracefulLeave } from './leave.js';
+import { PeerLifecycle } from './neighbours.js';
 import { subscribeTimeoutOf } from './subscribe-timeout.js';
-import { Turn } from './turn.js';
+import { FlushScheduler } from './turn.js';
 
 /** What the parts ask of the Mesh that holds them. */
 export interface MeshRoles extends LinkEvents {
@@ -50,7 +50,7 @@ export interface MeshRoles extends LinkEvents {
   check(): void;
   isOver(): boolean;
   newClientId(): string;
-  leave(): Leave | null;
+  leave(): GracefulLeave | null;
   /** `peer`: from whom messages may have been missed; null: from whoever published. */
   gap(channel: string | null, peer: Peer | null, why: string): void;
   /** Another living process has this node's name. */
@@ -81,8 +81,8 @@ class PartsBase {
   }
 }
 
-export class Parts extends PartsBase {
-  readonly channels = new Channels();
+export class MeshComponents extends PartsBase {
+  readonly channels = new ChannelTable();
 
   readonly membership: Membership = new Membership(
     { ...this.options.node, boot: this.mesh.boot },
@@ -97,20 +97,20 @@ export class Parts extends PartsBase {
     },
   );
 
-  readonly views: Views = new Views(
+  readonly views: ViewTracker = new ViewTracker(
     this.membership,
     { ring: this.tuning, genInDigest: this.without !== 'gen-in-digest' },
     this.ports.log,
     (change) => this.neighbours.viewChanged(change),
   );
 
-  readonly peers = new Peers(this.options.node.nodeId, this.views.now);
+  readonly peers = new PeerTable(this.options.node.nodeId, this.views.now);
 
-  readonly absences = new Absences();
+  readonly absences = new LostInstances();
 
   readonly relays = new RelayedLinks(this.ports.links, this.peers, this.ports.clock, this.tuning, this.mesh);
 
-  readonly sessions: Sessions = new Sessions(
+  readonly sessions: SessionManager = new SessionManager(
     this.membership,
     this.peers,
     { ...this.ports, links: this.relays },
@@ -159,11 +159,11 @@ export class Parts extends PartsBase {
     strays: () => this.strays(),
   });
 
-  readonly announcer = new Announcer(this.peers, this.membership, this.without !== 'merge-members', () =>
+  readonly announcer = new ViewAnnouncer(this.peers, this.membership, this.without !== 'merge-members', () =>
     this.turn.checkSoon(),
   );
 
-  readonly turn: Turn = new Turn(
+  readonly turn: FlushScheduler = new FlushScheduler(
     this.ports.clock,
     this.membership,
     this.announcer,
@@ -174,7 +174,7 @@ export class Parts extends PartsBase {
 
   readonly owners = new Owners(this.peers);
 
-  readonly leases = new Leases(this.channels, this.peers, this.ports.clock, this.tuning, this.without);
+  readonly leases = new LeaseGrants(this.channels, this.peers, this.ports.clock, this.tuning, this.without);
 
   readonly interests = new Interests(
     this.channels,
@@ -188,7 +188,7 @@ export class Parts extends PartsBase {
     (only) => this.besides(only),
   );
 
-  readonly subscribers: Subscribers = new Subscribers(
+  readonly subscribers: SubscriptionRegistry = new SubscriptionRegistry(
     this.channels,
     {
       want: (channel) => {
@@ -247,9 +247,9 @@ export class Parts extends PartsBase {
     this.without,
   );
 
-  readonly traffic = new Traffic(this.ports.clock);
+  readonly traffic = new ChannelStats(this.ports.clock);
 
-  readonly asks = new Asks(this.ports.clock, this.tuning);
+  readonly asks = new PeerRpc(this.ports.clock, this.tuning);
 
   readonly keyReplicas = new KeyReplicas(this.mesh.boot, this.peers, this.asks, this.ports, this.tuning);
 
@@ -257,14 +257,14 @@ export class Parts extends PartsBase {
 
   readonly canaries = new Canaries(this.peers, this.ports.clock, this.tuning.canaryEveryMs);
 
-  readonly neighbours: Neighbours = new Neighbours(
+  readonly neighbours: PeerLifecycle = new PeerLifecycle(
     this,
     { ...this.ports, links: this.relays },
     this.tuning,
     (channel, peer, why) => this.mesh.gap(channel, peer, why),
   );
 
-  readonly incoming: Incoming = new Incoming(this, {
+  readonly incoming: FrameDispatcher = new FrameDispatcher(this, {
     now: () => this.ports.clock.now(),
     leave: () => this.mesh.leave(),
     gap: (channel, peer, why) => this.mesh.gap(channel, peer, why),
@@ -348,7 +348,7 @@ export class Parts extends PartsBase {
   }
 
   hasPresence(channel: string): boolean {
-    return this.tellsPresence && this.history!.has(presenceName(channel));
+    return this.tellsPresence && this.history!.has(presenceStreamOf(channel));
   }
 
   /** What is told before SYNC, in small steps: of histories, and of clients on channels with presence. */
@@ -365,13 +365,13 @@ export class Parts extends PartsBase {
     };
   }
 
-  private deliver(channel: Channel | undefined, message: Message): Delivered {
+  private deliver(channel: ChannelState | undefined, message: Message): Delivered {
     const delivered = this.handOver(channel, message);
     this.traffic.delivered(message.channel, delivered.success);
     return delivered;
   }
 
-  private handOver(channel: Channel | undefined, message: Message): Delivered {
+  private handOver(channel: ChannelState | undefined, message: Message): Delivered {
     const { history, subscribers } = this;
     if (history === null || message.position === undefined) return subscribers.deliver(channel, message);
     return history.deliver(
@@ -382,7 +382,7 @@ export class Parts extends PartsBase {
   }
 
   /** Rules 3 and 5. */
-  private isAcknowledged(channel: Channel): boolean {
+  private isAcknowledged(channel: ChannelState): boolean {
     return (this.without === 'settled' || this.peers.settled()) && this.interests.acknowledged(channel);
   }
 

@@ -4,7 +4,7 @@ import type { Clock, Log } from '../ports.js';
 const FIRST_MS = 2000;
 const SELDOM_MS = 60_000;
 
-export class Reminder {
+export class NotReadyLogger {
   private pauseMs = FIRST_MS;
   private at: number;
 

@@ -6,12 +6,12 @@
  */
 
 import type { Membership } from '../membership/membership.js';
-import type { Announcer } from '../peers/announce.js';
+import type { ViewAnnouncer } from '../peers/announce.js';
 import type { Peer } from '../peers/peer.js';
 import type { Clock } from '../ports.js';
 import type { Directory } from '../routing/directory.js';
 
-export class Turn {
+export class FlushScheduler {
   private awake: Peer[] = [];
   /** Peers that counts are owed to. */
   private delivered: Peer[] = [];
@@ -22,7 +22,7 @@ export class Turn {
   constructor(
     private readonly clock: Clock,
     private readonly membership: Pick<Membership, 'reportNow'>,
-    private readonly announcer: Pick<Announcer, 'acknowledge'>,
+    private readonly announcer: Pick<ViewAnnouncer, 'acknowledge'>,
     private readonly directory: Pick<Directory, 'takeAcks'>,
     /** Looks at what waits for this node to be settled: the gate, subscribes, a leave. */
     private readonly check: () => void,

@@ -4,14 +4,14 @@
  * between, only this memory does (docs/routing.md rule 12). One entry per name, bounded.
  */
 import type { Identity } from '../frames.js';
-import { remember } from '../remember.js';
+import { setBounded } from '../remember.js';
 
 /** Names remembered; the oldest is forgotten first. As many as tombstones (membership/profiles.ts). */
 const MOST = 4096;
 /** Processes of one name that were lost one after the other, before any of them came back. More say no more than these. */
 const MOST_LIVES = 4;
 
-export class Absences {
+export class LostInstances {
   /** The processes of each name that were lost, the names in the order of their last loss. */
   private readonly lost = new Map<string, readonly number[]>();
   /** The process of each name that said goodbye to this node: it left in a view with this node in it. */
@@ -21,7 +21,7 @@ export class Absences {
   ended({ nodeId, boot }: Identity): void {
     if (this.parted.get(nodeId) === boot) return;
     const lives = this.lost.get(nodeId) ?? [];
-    if (!lives.includes(boot)) remember(this.lost, nodeId, [...lives, boot].slice(-MOST_LIVES), MOST);
+    if (!lives.includes(boot)) setBounded(this.lost, nodeId, [...lives, boot].slice(-MOST_LIVES), MOST);
   }
 
   /** It says goodbye; perhaps only now, after others told of it. */
@@ -29,7 +29,7 @@ export class Absences {
     const lives = this.lost.get(nodeId)?.filter((one) => one !== boot) ?? [];
     if (lives.length > 0) this.lost.set(nodeId, lives);
     else this.lost.delete(nodeId);
-    remember(this.parted, nodeId, boot, MOST);
+    setBounded(this.parted, nodeId, boot, MOST);
   }
 
   /** A session with that process begins. True, once, when it follows another one of its name that was lost. */

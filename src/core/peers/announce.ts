@@ -5,16 +5,16 @@
 import type { Announce, AnnounceAck, MemberRecord, Sync } from '../frames.js';
 import type { Membership } from '../membership/membership.js';
 import type { Peer } from './peer.js';
-import type { Peers } from './peers.js';
+import type { PeerTable } from './peers.js';
 
-export class Announcer {
+export class ViewAnnouncer {
   /** Digests whose announcement is to be acknowledged at the end of the turn. */
   private readonly due = new Map<Peer, string>();
   /** Change count of the membership that each was last told in its present session. */
   private readonly told = new Map<Peer, number>();
 
   constructor(
-    private readonly peers: Peers,
+    private readonly peers: PeerTable,
     private readonly membership: Pick<Membership, 'changeCount' | 'recordsSince' | 'merge'>,
     private readonly mergeMembers: boolean,
     /** The whole view acknowledged this node's digest. */

@@ -1,12 +1,12 @@
 /** Requests from node to node: one question, one answer, in time or not at all. What `op` and body mean is the asker's. */
-import type { Ask, Reply } from '../frames.js';
+import type { RpcRequest, RpcResponse } from '../frames.js';
 import type { Tuning } from '../mesh-options.js';
 import type { AskOutcome } from '../message.js';
-import { afterReading } from '../patience.js';
+import { timeoutAfterIo } from '../patience.js';
 import type { Clock } from '../ports.js';
 import type { Peer } from './peer.js';
 
-export type Answerer = (body: Uint8Array, reply: (ok: boolean, body: Uint8Array) => void) => void;
+export type RpcHandler = (body: Uint8Array, reply: (ok: boolean, body: Uint8Array) => void) => void;
 
 /** A question to a peer that is not answered yet. */
 interface Question {
@@ -19,8 +19,8 @@ interface Question {
 const decoder = new TextDecoder();
 const encoder = new TextEncoder();
 
-export class Asks {
-  private readonly answerers = new Map<string, Answerer>();
+export class PeerRpc {
+  private readonly answerers = new Map<string, RpcHandler>();
   /** By id, oldest first. */
   private readonly questions = new Map<number, Question>();
   /** How many there are to each peer, and their bytes. */
@@ -34,7 +34,7 @@ export class Asks {
     private readonly limits: Pick<Tuning, 'askTimeoutMs' | 'maxAsks' | 'queueBytes'>,
   ) {}
 
-  answer(op: string, fn: Answerer): void {
+  answer(op: string, fn: RpcHandler): void {
     this.answerers.set(op, fn);
   }
 
@@ -71,7 +71,7 @@ export class Asks {
   }
 
   /** A peer may ask what no node of this version does: that is refused. A bug in an answer shows where a node asks itself. */
-  onAsk(peer: Peer, { id, op, body }: Ask): void {
+  onAsk(peer: Peer, { id, op, body }: RpcRequest): void {
     const { session } = peer;
     const reply = (ok: boolean, answer: Uint8Array): void => {
       if (peer.session === session) peer.outbox.sendLoose({ kind: 'reply', id, ok, body: answer });
@@ -93,7 +93,7 @@ export class Asks {
     });
   }
 
-  onReply({ id, ok, body }: Reply): void {
+  onReply({ id, ok, body }: RpcResponse): void {
     this.end(id, ok ? { ok, body } : { ok, reason: 'refused', text: decoder.decode(body) });
   }
 
@@ -115,7 +115,7 @@ export class Asks {
   /** One timer for all: questions are in the order of their deadlines. */
   private time(ms: number): void {
     this.timing = true;
-    afterReading(this.clock, ms, () => {
+    timeoutAfterIo(this.clock, ms, () => {
       const now = this.clock.now();
       for (const [id, { peer, deadline }] of this.questions) {
         if (deadline > now) return this.time(deadline - now);

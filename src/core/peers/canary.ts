@@ -2,7 +2,7 @@
 
 import type { Cancel, Clock } from '../ports.js';
 import type { Peer } from './peer.js';
-import type { Peers } from './peers.js';
+import type { PeerTable } from './peers.js';
 
 /** The last canary of a session that came back. */
 export interface Echo {
@@ -20,7 +20,7 @@ export class Canaries {
   stop: Cancel = () => {};
 
   constructor(
-    private readonly peers: Peers,
+    private readonly peers: PeerTable,
     private readonly clock: Clock,
     private readonly everyMs: number,
   ) {}

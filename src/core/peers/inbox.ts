@@ -1,5 +1,5 @@
 /** What came from one peer over the data lane: the numbering of its publishes, and the counts that it waits for (rules 13, 16). */
-import type { DeliveredFrame } from '../frames.js';
+import type { PublishAck } from '../frames.js';
 
 export class Inbox {
   /** Numbering that the peer uses, 0 before the first session, and the last number that arrived. */
@@ -55,7 +55,7 @@ export class Inbox {
   }
 
   /** The counts to send back now; null when there are none. */
-  takeCounts(): DeliveredFrame | null {
+  takeCounts(): PublishAck | null {
     if (this.counts.length === 0) return null;
     const frame = { kind: 'delivered', seq: this.countsFrom, counts: this.counts } as const;
     this.counts = [];

@@ -1,6 +1,6 @@
 /** Requests between nodes whose bodies are JSON and that belong to one protocol feature (features.ts). */
-import type { Asks } from './asks.js';
-import type { Peers } from './peers.js';
+import type { PeerRpc } from './asks.js';
+import type { PeerTable } from './peers.js';
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
@@ -9,8 +9,8 @@ export class JsonRequest<Request, Response> {
   private readonly op: string;
 
   constructor(
-    private readonly asks: Asks,
-    private readonly peers: Peers,
+    private readonly asks: PeerRpc,
+    private readonly peers: PeerTable,
     private readonly feature: string,
     name: string,
     private readonly handler: (request: Request, respond: (response: Response) => void) => void,

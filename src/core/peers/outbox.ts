@@ -7,7 +7,7 @@ import type { ControlFrame, DataFrame, Dropped, Frame, NumberedFrame } from '../
 import type { Tuning } from '../mesh-options.js';
 import { bytesOf, type Message, type Position } from '../message.js';
 import type { LinkId, Links } from '../ports.js';
-import type { PublishCounts } from './publish-counts.js';
+import type { PublishTracker } from './publish-counts.js';
 
 /** Where a subscriber count is remembered: a row of the directory, or of a lease. */
 export interface Counted {
@@ -20,7 +20,7 @@ type Refused = Pick<Dropped, 'count' | 'channels'>;
 /** A numbered frame that the peer has not acknowledged. It is made when it is sent, and its number is its place. */
 interface InFlight {
   readonly content: Message | Refused;
-  pending: PublishCounts | null;
+  pending: PublishTracker | null;
   /** Null for one that may come again, and is answered with nothing then. */
   row: Counted | null;
 }
@@ -99,7 +99,7 @@ export class Outbox {
   }
 
   /** Takes a publish; false when the bound is reached, and then the peer is told how many were refused. */
-  publish(message: Message, pending: PublishCounts | null, row: Counted | null): boolean {
+  publish(message: Message, pending: PublishTracker | null, row: Counted | null): boolean {
     const size = sizeOf(message);
     this.tellDrops();
     if (this.untold > 0 || !this.hasRoom(size)) {

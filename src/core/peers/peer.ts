@@ -19,7 +19,7 @@ export interface Session {
 }
 
 /** What is to be done for a peer at the end of the turn; only turn.ts writes it. */
-export interface Due {
+export interface PendingFlush {
   /** It waits in the list of peers with something to flush. */
   awake: boolean;
   /** Counts are owed to it; they leave one turn later. */
@@ -50,7 +50,7 @@ export class Peer {
   readonly acked: string = '';
 
   readonly inbox = new Inbox();
-  readonly due: Due = { awake: false, counts: false, goodbye: false };
+  readonly due: PendingFlush = { awake: false, counts: false, goodbye: false };
 
   constructor(
     readonly record: MemberRecord,

@@ -12,7 +12,7 @@ type Writable<T> = { -readonly [K in keyof T]: T[K] };
 
 const NOBODY: ReadonlySet<string> = new Set();
 
-export class Peers {
+export class PeerTable {
   /** Members of the view but this node, by nodeId; some may have no session. */
   inView: readonly Peer[] = [];
   private readonly byId = new Map<string, Peer>();

@@ -3,7 +3,7 @@ import type { PublishResult } from '../message.js';
 
 const COMPLETE: readonly string[] = [];
 
-export class PublishCounts {
+export class PublishTracker {
   private waiting = 1;
   private success = 0;
   private fail = 0;

@@ -1,13 +1,13 @@
 /** A publish whose way is written down, with times: whom it asked, where it was sent, and when each node had delivered it. */
-import type { PublishResult, Step } from '../message.js';
-import { PublishCounts } from './publish-counts.js';
+import type { PublishResult, TraceStep } from '../message.js';
+import { PublishTracker } from './publish-counts.js';
 
-export class PublishTrace extends PublishCounts {
+export class TracingPublishTracker extends PublishTracker {
   private readonly began: number;
 
   constructor(
     done: (result: PublishResult) => void,
-    private readonly steps: Step[],
+    private readonly steps: TraceStep[],
     private readonly now: () => number,
   ) {
     super(done);
@@ -29,7 +29,7 @@ export class PublishTrace extends PublishCounts {
     super.unconfirm(node, lastCount);
   }
 
-  private note(what: Step['what'], node: string | null, success = 0, fail = 0): void {
+  private note(what: TraceStep['what'], node: string | null, success = 0, fail = 0): void {
     this.steps.push({ ms: this.now() - this.began, what, node, success, fail });
   }
 }

@@ -8,10 +8,10 @@ import type { Frame, Relay, RelayEnd } from '../frames.js';
 import type { Tuning } from '../mesh-options.js';
 import type { Clock, Lane, LinkEvents, LinkId, Links } from '../ports.js';
 import type { Peer } from './peer.js';
-import type { Peers } from './peers.js';
+import type { PeerTable } from './peers.js';
 
 /** A link to `other` through `via`. */
-interface Detour {
+interface RelayedLink {
   readonly link: LinkId;
   readonly via: Peer;
   readonly other: string;
@@ -29,7 +29,7 @@ export function viaAddress(third: string, other: string): string {
 }
 
 export class RelayedLinks implements Links {
-  private readonly detours = new Map<LinkId, Detour>();
+  private readonly detours = new Map<LinkId, RelayedLink>();
   /** Who is relayed to whom here: "from>to", both ways. */
   private readonly pairs = new Map<string, { readonly from: Peer; readonly to: Peer }>();
   /** Below every id of a real link. */
@@ -37,7 +37,7 @@ export class RelayedLinks implements Links {
 
   constructor(
     private readonly direct: Links,
-    private readonly peers: Peers,
+    private readonly peers: PeerTable,
     private readonly clock: Clock,
     /** A relayed link that needs more for one peer ends. */
     private readonly limits: Pick<Tuning, 'queueFrames'>,
@@ -142,12 +142,12 @@ export class RelayedLinks implements Links {
     else to.outbox.sendLoose(frame);
   }
 
-  private find(via: Peer, other: string): Detour | undefined {
+  private find(via: Peer, other: string): RelayedLink | undefined {
     for (const detour of this.detours.values()) if (detour.via === via && detour.other === other) return detour;
     return undefined;
   }
 
-  private end(detour: Detour, why: string): void {
+  private end(detour: RelayedLink, why: string): void {
     this.detours.delete(detour.link);
     this.events.closed(detour.link, 'reset', why);
   }

@@ -2,13 +2,13 @@
  * Opening sessions: HELLO, ACCEPT and REJECT on a fresh link, and which of two links to one node is the session
  * (docs/routing.md "Links", rules 11 and 12). Whom to dial and when is dialer.ts.
  */
-import { giveUp } from '../drops.js';
+import { recordDrop } from '../drops.js';
 import type { Accept, DataFrame, Frame, Hello, Identity, MemberRecord, Reject } from '../frames.js';
 import { isLive, sameIdentity } from '../membership/member.js';
 import type { Membership } from '../membership/membership.js';
 import type { Cancel, DialEnd, Lane, LinkEnd, LinkId, Ports } from '../ports.js';
 import type { Peer } from './peer.js';
-import type { Peers } from './peers.js';
+import type { PeerTable } from './peers.js';
 
 /** Range of the peer protocol that this node speaks. */
 const PROTOCOL = { min: 4, max: 4 };
@@ -44,7 +44,7 @@ export interface SessionSettings {
 }
 
 /** A link before it is a session. */
-interface Opening {
+interface PendingHandshake {
   readonly link: LinkId;
   /** Address that this node dialed; null for an incoming link. */
   readonly dialed: string | null;
@@ -58,15 +58,15 @@ interface Opening {
   readonly timeout: Cancel;
 }
 
-export class Sessions {
-  private readonly openings = new Map<LinkId, Opening>();
+export class SessionManager {
+  private readonly openings = new Map<LinkId, PendingHandshake>();
   /** The highest number of a session that was proposed or fixed, as far as this process has seen (a Lamport clock). */
   private lastNumber = 0;
   private stopped = false;
 
   constructor(
     private readonly membership: Pick<Membership, 'self' | 'member' | 'records' | 'isTombstoned' | 'merge' | 'accused'>,
-    private readonly peers: Peers,
+    private readonly peers: PeerTable,
     private readonly ports: Pick<Ports, 'links' | 'clock' | 'log' | 'meter'>,
     private readonly settings: SessionSettings,
     private readonly events: SessionEvents,
@@ -77,7 +77,7 @@ export class Sessions {
     this.openings.set(link, this.begin(link, address));
   }
 
-  private begin(link: LinkId, dialed: string | null): Opening {
+  private begin(link: LinkId, dialed: string | null): PendingHandshake {
     const timeout = this.ports.clock.after(this.settings.handshakeMs, () => {
       this.openings.delete(link);
       this.ports.links.close(link, 'no handshake in time');
@@ -173,7 +173,7 @@ export class Sessions {
     };
   }
 
-  private onHello(opening: Opening, hello: Hello): void {
+  private onHello(opening: PendingHandshake, hello: Hello): void {
     if (this.events.hasLeft()) return this.giveUp(opening, 'this node has left', 'rejected');
     const problem = this.judge(hello);
     if (problem !== null) {
@@ -211,7 +211,7 @@ export class Sessions {
     return this.lastNumber;
   }
 
-  private onAccept(opening: Opening, accept: Accept): void {
+  private onAccept(opening: PendingHandshake, accept: Accept): void {
     if (this.events.hasLeft()) return this.giveUp(opening, 'this node has left', 'rejected');
     const problem = this.judge(accept);
     if (problem !== null) {
@@ -278,17 +278,17 @@ export class Sessions {
    * `about`: the name whose record is the reason. That record is told in any case, so that its process knows above which generation
    * to go: `records` has neither the ends of members never met here nor old ones.
    */
-  private reject(opening: Opening, reason: Reject['reason'], text: string, about?: string): void {
+  private reject(opening: PendingHandshake, reason: Reject['reason'], text: string, about?: string): void {
     const records = this.membership.records();
     const known = about === undefined ? undefined : this.membership.member(about);
     const members = known === undefined || records.includes(known) ? records : [...records, known];
     this.ports.links.send(opening.link, 'control', [{ kind: 'reject', reason, text, members }]);
     this.drop(opening);
     this.ports.links.close(opening.link, reason);
-    if (reason === 'name' || reason === 'protocol') giveUp(this.ports, 'peer_denied', { peer: about, why: text });
+    if (reason === 'name' || reason === 'protocol') recordDrop(this.ports, 'peer_denied', { peer: about, why: text });
   }
 
-  private onReject(opening: Opening, reject: Reject): void {
+  private onReject(opening: PendingHandshake, reject: Reject): void {
     const end = REJECTED[reject.reason];
     this.giveUp(opening, reject.reason, end, reject.text);
     this.rejected(reject, opening.said);
@@ -297,25 +297,25 @@ export class Sessions {
   /** Also of an open session: its dialer found this node's record dead. `said`: whom that is about, so that several accusers raise one generation. */
   rejected(reject: Reject, said: Identity = this.membership.self()): void {
     if (reject.reason === 'name' || reject.reason === 'protocol')
-      giveUp(this.ports, 'peer_denied', { why: reject.text });
+      recordDrop(this.ports, 'peer_denied', { why: reject.text });
     // First what its side knows: where there was an earlier process of this name, this node goes far above it.
     const about = reject.reason === 'accused' || reject.reason === 'name';
     if (this.settings.mergeMembers || about) this.membership.merge(reject.members);
     if (reject.reason === 'accused') this.membership.accused(said);
   }
 
-  private giveUp(opening: Opening, reason: string, end: DialEnd, why = reason): void {
+  private giveUp(opening: PendingHandshake, reason: string, end: DialEnd, why = reason): void {
     this.drop(opening);
     this.ports.links.close(opening.link, reason);
     if (opening.dialed !== null) this.events.dialEnded(opening.dialed, end, why);
   }
 
-  private drop(opening: Opening): void {
+  private drop(opening: PendingHandshake): void {
     opening.timeout();
     this.openings.delete(opening.link);
   }
 
-  private establish(peer: Peer, opening: Opening, speech: Omit<Accept, 'kind'>): void {
+  private establish(peer: Peer, opening: PendingHandshake, speech: Omit<Accept, 'kind'>): void {
     this.close(peer, 'replaced by a newer session', 'ended');
     this.drop(opening);
     const session = {

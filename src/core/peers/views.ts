@@ -11,7 +11,7 @@ export interface ViewSettings {
   readonly genInDigest?: boolean;
 }
 
-export class Views {
+export class ViewTracker {
   /** The view, its digest and its ring change together, at the moment of `changed`. */
   now: View;
 

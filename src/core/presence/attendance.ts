@@ -3,13 +3,13 @@
  * many together, and a sum of all in each new session and view, from which it sees whether it lacks anything.
  */
 import { utf8Length } from '../channel.js';
-import { giveUp } from '../drops.js';
-import type { Clock, Log, Meter, Subscriber, Who } from '../ports.js';
-import type { Attend, PresenceFrame, Roll, RollEntry } from '../presence-frames.js';
+import { recordDrop } from '../drops.js';
+import type { Clock, Log, Meter, PresenceIdentity, Subscriber } from '../ports.js';
+import type { PresenceDigest, PresenceFrame, PresenceUpdate, RollEntry } from '../presence-frames.js';
 import type { Placeholder } from '../routing/subscribers.js';
 import type { Confirmations } from './confirmations.js';
-import type { Member } from './entry.js';
-import { addTo, NO_SUM, takeFrom } from './roster.js';
+import type { PresenceMember } from './entry.js';
+import { addTo, EMPTY_CHECKSUM, takeFrom } from './roster.js';
 
 export interface AttendanceRoles {
   readonly log: Log;
@@ -25,10 +25,10 @@ export interface AttendanceRoles {
 
 /** The clients of one channel. */
 interface Here {
-  readonly members: Map<string, Member>;
+  readonly members: Map<string, PresenceMember>;
   sum: number;
   /** Since its sequencer was last told; null: gone. */
-  readonly changed: Map<string, Member | null>;
+  readonly changed: Map<string, PresenceMember | null>;
 }
 
 /** Members of one frame, and channels of a roll. */
@@ -46,7 +46,7 @@ const MAX_USER = 255;
 const MAX_INFO = 1024;
 
 /** Why a client cannot be present as that, in words for the caller's error; null when it can. */
-export function whoProblem({ user, info }: Who): string | null {
+export function validateIdentity({ user, info }: PresenceIdentity): string | null {
   // It would be another one where it is written, and two nodes would compare sums without end.
   if (!user.isWellFormed() || !info.isWellFormed()) return 'user and info must not contain half of a surrogate pair';
   if (utf8Length(user) > MAX_USER) return `user may have at most ${MAX_USER} bytes, this one has ${utf8Length(user)}`;
@@ -55,12 +55,12 @@ export function whoProblem({ user, info }: Who): string | null {
 }
 
 /** What is wrong with how many of those on a channel are to be named. Null is as good as left out. */
-export function namedProblem(limit: unknown): string | null {
+export function validateLimit(limit: unknown): string | null {
   if (limit === undefined || limit === null || (Number.isSafeInteger(limit) && (limit as number) >= 0)) return null;
   return 'limit must be a whole number, 0 for the counts alone';
 }
 
-export class Attendance {
+export class LocalPresence {
   /** Clients on channels with presence, each counted on each of them. */
   size = 0;
   private readonly here = new Map<string, Here>();
@@ -68,7 +68,7 @@ export class Attendance {
   /** When the next changes may be told, ms. */
   private restsUntil = 0;
   /** As whom subscribers are, where that was said since they came. */
-  private readonly said = new WeakMap<Subscriber, Who | null>();
+  private readonly said = new WeakMap<Subscriber, PresenceIdentity | null>();
 
   /** By channel and client ID, the number of subscriptions. A stand-in or a recovery briefly overlaps with the client's own. */
   private readonly holders = new Map<string, Map<string, number>>();
@@ -96,26 +96,26 @@ export class Attendance {
   }
 
   /** From now on it is shown as that, on these channels and those that it comes to later; null: not at all. */
-  say(subscriber: Subscriber, who: Who | null, channels: readonly string[]): void {
+  say(subscriber: Subscriber, who: PresenceIdentity | null, channels: readonly string[]): void {
     this.said.set(subscriber, who);
     this.sayOn(subscriber, who, channels);
   }
   /** On these alone. */
-  sayOn({ id }: Subscriber, who: Who | null, channels: readonly string[]): void {
+  sayOn({ id }: Subscriber, who: PresenceIdentity | null, channels: readonly string[]): void {
     for (const channel of channels) {
       if (who === null) this.take(channel, id);
       else this.put(channel, id, who);
     }
   }
 
-  private put(channel: string, client: string, who: Who): void {
-    const why = whoProblem(who);
-    if (why !== null) giveUp(this.roles, 'presence_too_large', { client, channel, why });
+  private put(channel: string, client: string, who: PresenceIdentity): void {
+    const why = validateIdentity(who);
+    if (why !== null) recordDrop(this.roles, 'presence_too_large', { client, channel, why });
     const info = why === null ? who.info : '';
-    const user = why === null || whoProblem({ user: who.user, info }) === null ? who.user : '';
+    const user = why === null || validateIdentity({ user: who.user, info }) === null ? who.user : '';
     let here = this.here.get(channel);
     if (here === undefined) {
-      here = { members: new Map(), sum: NO_SUM, changed: new Map() };
+      here = { members: new Map(), sum: EMPTY_CHECKSUM, changed: new Map() };
       this.here.set(channel, here);
     }
     const before = here.members.get(client);
@@ -144,7 +144,7 @@ export class Attendance {
 
   // ── what has changed, at the end of the turn, or of the rest ──
 
-  private changes(channel: string, here: Here, client: string, member: Member | null): void {
+  private changes(channel: string, here: Here, client: string, member: PresenceMember | null): void {
     here.changed.set(client, member);
     this.dirty.add(channel);
     if (this.dirty.size > 1) return;
@@ -163,7 +163,7 @@ export class Attendance {
   flushOf(channel: string): void {
     if (!this.dirty.delete(channel)) return;
     const here = this.here.get(channel)!;
-    const rows: Member[] = [];
+    const rows: PresenceMember[] = [];
     const gone: string[] = [];
     for (const [client, member] of here.changed) {
       if (member === null) gone.push(client);
@@ -180,14 +180,14 @@ export class Attendance {
     nodeId: string,
     channel: string,
     { sum }: Here,
-    rows: readonly Member[],
+    rows: readonly PresenceMember[],
     gone: readonly string[],
     whole: boolean,
   ): void {
     for (let i = 0; i === 0 || i < rows.length; i += FRAME_MEMBERS) {
       const more = i + FRAME_MEMBERS < rows.length;
       const part = rows.slice(i, i + FRAME_MEMBERS);
-      const frame: Attend = { kind: 'attend', channel, rows: part, gone: more ? [] : gone, sum, whole, more };
+      const frame: PresenceUpdate = { kind: 'attend', channel, rows: part, gone: more ? [] : gone, sum, whole, more };
       this.roles.send(nodeId, frame);
     }
   }
@@ -218,7 +218,7 @@ export class Attendance {
     for (const [nodeId, entries] of ofNode) {
       for (let i = 0; i === 0 || i < entries.length; i += FRAME_CHANNELS) {
         const more = i + FRAME_CHANNELS < entries.length;
-        const frame: Roll = {
+        const frame: PresenceDigest = {
           kind: 'roll',
           digest,
           entries: entries.slice(i, i + FRAME_CHANNELS),
@@ -231,4 +231,4 @@ export class Attendance {
   }
 }
 
-const NOBODY_HERE: Here = { members: new Map(), sum: NO_SUM, changed: new Map() };
+const NOBODY_HERE: Here = { members: new Map(), sum: EMPTY_CHECKSUM, changed: new Map() };

@@ -4,18 +4,18 @@
  * stream, it asks the sequencer whether the reported events are still part of the stream. If not, the sequencer writes corrections: a leave
  * for each reported member that is gone, and a join for each current member.
  */
-import { holds, positionAt } from '../history/position.js';
+import { containsPosition, positionAt } from '../history/position.js';
 import type { Position } from '../message.js';
 import type { Clock } from '../ports.js';
-import { type Member, type PresenceEvent, readCorrection, readEntry } from './entry.js';
-import type { Sheet } from './sheet.js';
+import { type PresenceEvent, type PresenceMember, readCorrection, readEntry } from './entry.js';
+import type { PresenceLog } from './sheet.js';
 
 export interface CorrectionRequest {
   readonly channel: string;
   /** The position of the last event that the sender reported. */
   readonly position: Position;
   /** Some of the members that it reported, or null to ask only whether the position is part of the stream. */
-  readonly members: readonly Member[] | null;
+  readonly members: readonly PresenceMember[] | null;
   /** True in the last request, which makes the sequencer repeat the current members. */
   readonly last: boolean;
 }
@@ -30,7 +30,7 @@ export interface CorrectionTransport {
 
 /** What consumers may believe about one channel because of this node. */
 interface Reported {
-  readonly members: Map<string, Member>;
+  readonly members: Map<string, PresenceMember>;
   position: Position;
   /** True while a batch is being delivered. It can arrive after the new sequencer's events, so the correction waits for it. */
   delivering: boolean;
@@ -52,9 +52,9 @@ export class Corrections {
   ) {}
 
   /** This node leads the stream and takes over the responsibility for what earlier sequencers reported from it. */
-  opened({ channel, roster, led: { stream, lead } }: Sheet): void {
+  opened({ channel, roster, led: { stream, lead } }: PresenceLog): void {
     const before = this.reported.get(channel);
-    if (before !== undefined && !holds(stream, before.position)) this.handOver(channel, before);
+    if (before !== undefined && !containsPosition(stream, before.position)) this.handOver(channel, before);
     const members = [...roster.all()];
     for (const { data } of stream.log.from(Math.max(stream.due, stream.first))) {
       const entry = readEntry(data) ?? readCorrection(data);

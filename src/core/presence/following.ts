@@ -4,8 +4,8 @@
  */
 import type { Message, Position, PresenceOutcome, SubscribeOutcome } from '../message.js';
 import type { Cancel, Subscriber } from '../ports.js';
-import { presenceName } from '../presence-name.js';
-import { type Change, type Member, presenceEvent } from './entry.js';
+import { presenceStreamOf } from '../presence-name.js';
+import { type PresenceChangeEntry, type PresenceMember, presenceEvent } from './entry.js';
 
 export interface FollowingRoles {
   readonly clientId: string;
@@ -17,8 +17,8 @@ export interface FollowingRoles {
 
 const AGAIN_MS = 200;
 
-export class Following implements Subscriber {
-  private members: Map<string, Member> | null = null;
+export class PresenceWatcher implements Subscriber {
+  private members: Map<string, PresenceMember> | null = null;
   private isOver = false;
   /** Changes come only after the list that they follow. */
   private live = false;
@@ -29,7 +29,7 @@ export class Following implements Subscriber {
   constructor(
     readonly channel: string,
     private readonly roles: FollowingRoles,
-    private readonly changed: (change: Change) => void,
+    private readonly changed: (change: PresenceChangeEntry) => void,
     /** Called once, with the first list, or why there is none. */
     private began: ((outcome: PresenceOutcome) => void) | null,
   ) {
@@ -57,7 +57,7 @@ export class Following implements Subscriber {
 
   private follow(list: Extract<PresenceOutcome, { ok: true }>): void {
     const look = this.looks;
-    this.roles.subscribe(this, presenceName(this.channel), list.position, (outcome) => {
+    this.roles.subscribe(this, presenceStreamOf(this.channel), list.position, (outcome) => {
       if (this.isOver || look !== this.looks) return;
       if (!outcome.ok || !outcome.history?.recovered) return this.anew();
       this.compare(list);
@@ -99,7 +99,7 @@ export class Following implements Subscriber {
     if (this.isOver) return;
     this.live = false;
     this.looks++;
-    this.roles.unsubscribe(this, presenceName(this.channel));
+    this.roles.unsubscribe(this, presenceStreamOf(this.channel));
     this.lookLater();
   }
 
@@ -107,6 +107,6 @@ export class Following implements Subscriber {
     this.isOver = true;
     this.live = false;
     this.waiting();
-    this.roles.unsubscribe(this, presenceName(this.channel));
+    this.roles.unsubscribe(this, presenceStreamOf(this.channel));
   }
 }

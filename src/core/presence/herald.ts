@@ -3,16 +3,16 @@
  * have it. The stream is the queue: how far the world was told goes to the keepers, and whoever leads the stream next goes on from there.
  * So only what was being told when a sequencer ended is told again, under the same id.
  */
-import type { HiddenStreams, Led } from '../history/hidden.js';
+import type { InternalStreams, LedStream } from '../history/hidden.js';
 import { formatPosition, positionAt } from '../history/position.js';
 import type { Position } from '../message.js';
 import type { Meter } from '../ports.js';
-import { presenceName } from '../presence-name.js';
+import { presenceStreamOf } from '../presence-name.js';
 import type { Corrections } from './corrections.js';
 import { type PresenceEvent, presenceEvent, readCorrection } from './entry.js';
-import type { Sheet } from './sheet.js';
+import type { PresenceLog } from './sheet.js';
 
-export interface Outside {
+export interface PresenceSink {
   /** Somebody wants to know. It may change, as scripts do: then it begins with the next event. */
   isThere(): boolean;
   /** Events of one channel, in order; `done` is called when they need not be told again. */
@@ -21,7 +21,7 @@ export interface Outside {
 
 export interface HeraldRoles {
   readonly meter: Pick<Meter, 'count'>;
-  readonly streams: Pick<HiddenStreams, 'led' | 'tellFrom' | 'told'>;
+  readonly streams: Pick<InternalStreams, 'led' | 'tellFrom' | 'told'>;
   readonly corrections: Pick<Corrections, 'opened' | 'delivering'>;
   endOfTurn(fn: () => void): void;
 }
@@ -29,10 +29,10 @@ export interface HeraldRoles {
 /** Events that are told at once. */
 const AT_ONCE = 100;
 
-const NOBODY: Outside = { isThere: () => false, tell: (_events, done) => done() };
+const NOBODY: PresenceSink = { isThere: () => false, tell: (_events, done) => done() };
 
-export class Herald {
-  outside: Outside = NOBODY;
+export class PresenceNotifier {
+  outside: PresenceSink = NOBODY;
   /** Channels of which something is being told. */
   private readonly telling = new Set<string>();
   /** Channels with entries that are to be looked at, and the first of them. */
@@ -45,7 +45,7 @@ export class Herald {
   }
 
   /** Before anything is written: its keepers are to know that what follows has to be told. */
-  opened(sheet: Sheet): void {
+  opened(sheet: PresenceLog): void {
     const { led, channel } = sheet;
     const { stream } = led;
     const isThere = this.outside.isThere();
@@ -66,14 +66,14 @@ export class Herald {
     this.fresh.clear();
     const isThere = this.outside.isThere();
     for (const [channel, offset] of channels) {
-      const led = this.telling.has(channel) ? null : this.roles.streams.led(presenceName(channel));
+      const led = this.telling.has(channel) ? null : this.roles.streams.led(presenceStreamOf(channel));
       if (led === null) continue;
       if (!isThere) this.roles.streams.tellFrom(led, 0);
       else this.tell(channel, led, offset);
     }
   };
 
-  private tell(channel: string, led: Led, offset: number): void {
+  private tell(channel: string, led: LedStream, offset: number): void {
     const { stream, lead } = led;
     if (stream.due === 0) this.roles.streams.tellFrom(led, offset);
     const from = Math.max(stream.due, stream.first);
@@ -99,7 +99,7 @@ export class Herald {
 
   private told(channel: string, last: Position): void {
     if (!this.telling.delete(channel)) return;
-    this.roles.streams.told(presenceName(channel), last);
+    this.roles.streams.told(presenceStreamOf(channel), last);
     this.committed(channel, last.offset + 1);
   }
 }

@@ -4,8 +4,8 @@
  */
 import type { Message, PresenceOutcome } from '../message.js';
 import type { Clock, Subscriber } from '../ports.js';
-import { presentOn } from '../presence-name.js';
-import { type Change, type Member, presenceEvent, writeChange } from './entry.js';
+import { channelOfPresenceStream } from '../presence-name.js';
+import { type PresenceChangeEntry, type PresenceMember, presenceEvent, writeChange } from './entry.js';
 
 export interface ViewSource {
   list(channel: string, done: (outcome: PresenceOutcome) => void): void;
@@ -15,7 +15,7 @@ export interface ViewSource {
 interface View {
   /** A subscriber is counted twice at the moment its recovery ends. */
   readonly subscribers: Map<Subscriber, number>;
-  readonly members: Map<string, Member>;
+  readonly members: Map<string, PresenceMember>;
   /** The subscribers that experienced a gap and have not been sent the difference. */
   readonly stale: Set<Subscriber>;
   /** The clients that had an event since the list was requested, or null if no request is pending. The stream is right about them. */
@@ -77,7 +77,7 @@ export class LocalViews {
     const isCurrent = (): boolean => this.views.get(name) === view && view.changed === changed;
     const request = (): void => {
       if (!isCurrent()) return;
-      this.source.list(presentOn(name)!, (outcome) => {
+      this.source.list(channelOfPresenceStream(name)!, (outcome) => {
         if (!isCurrent()) return;
         if (outcome.ok) this.apply(name, view, outcome, changed);
         else this.clock.after(RETRY_MS, request);
@@ -94,7 +94,7 @@ export class LocalViews {
     // Events are withheld on a channel that is too large to list, so there is no view to repair.
     if (!list.complete) return;
     const { clients, users, position } = list;
-    const emit = (event: Change['event'], member: Member): void => {
+    const emit = (event: PresenceChangeEntry['event'], member: PresenceMember): void => {
       if (event === 'leave') members.delete(member.client);
       else members.set(member.client, member);
       if (recipients.length === 0) return;

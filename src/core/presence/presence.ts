@@ -5,26 +5,26 @@
  */
 import { PRESENCE_SYNC } from '../features.js';
 import type { DataFrame } from '../frames.js';
-import type { Author, HiddenStreams } from '../history/hidden.js';
+import type { InternalStreams, InternalStreamWriter } from '../history/hidden.js';
 import type { Tuning } from '../mesh-options.js';
 import type { Message, Position, PresenceOutcome, SubscribeOutcome } from '../message.js';
-import type { Asks } from '../peers/asks.js';
+import type { PeerRpc } from '../peers/asks.js';
 import { JsonRequest } from '../peers/json-requests.js';
 import type { Peer } from '../peers/peer.js';
-import type { Peers } from '../peers/peers.js';
-import type { Cancel, Ports, Subscriber, Who } from '../ports.js';
+import type { PeerTable } from '../peers/peers.js';
+import type { Cancel, Ports, PresenceIdentity, Subscriber } from '../ports.js';
 import type { PresenceFrame } from '../presence-frames.js';
-import { presenceName, presentOn } from '../presence-name.js';
+import { channelOfPresenceStream, presenceStreamOf } from '../presence-name.js';
 import type { Placeholder } from '../routing/subscribers.js';
-import type { RuleName } from '../rules.js';
-import { Attendance } from './attendance.js';
+import type { SafetyRule } from '../rules.js';
+import { LocalPresence } from './attendance.js';
 import { Confirmations } from './confirmations.js';
 import { type CorrectionRequest, type CorrectionResponse, Corrections } from './corrections.js';
-import { type Change, readEntry } from './entry.js';
-import { Following } from './following.js';
-import { Herald } from './herald.js';
+import { type PresenceChangeEntry, readEntry } from './entry.js';
+import { PresenceWatcher } from './following.js';
+import { PresenceNotifier } from './herald.js';
 import { LocalViews } from './local-views.js';
-import { Recorder } from './recorder.js';
+import { PresenceReconciler } from './recorder.js';
 
 export interface PresenceCounts {
   /** Clients of this node on channels with presence. */
@@ -38,9 +38,9 @@ export interface PresenceCounts {
 
 export interface PresenceParts {
   readonly boot: number;
-  readonly peers: Peers;
-  readonly asks: Asks;
-  readonly streams: HiddenStreams;
+  readonly peers: PeerTable;
+  readonly asks: PeerRpc;
+  readonly streams: InternalStreams;
   /** Members of the channel were recorded, so subscribes that waited for them can be confirmed. */
   confirmed(channel: string): void;
   readonly seats: Seats;
@@ -59,12 +59,12 @@ export interface Seats {
   unsubscribe(subscriber: Subscriber, name: string): void;
 }
 
-export class Presence implements Author {
-  readonly attendance: Attendance;
-  readonly herald: Herald;
+export class Presence implements InternalStreamWriter {
+  readonly attendance: LocalPresence;
+  readonly herald: PresenceNotifier;
   readonly views: LocalViews;
   readonly corrections: Corrections;
-  private readonly recorder: Recorder;
+  private readonly recorder: PresenceReconciler;
   private readonly confirmations: Confirmations;
   private readonly recordedRequest: JsonRequest<{ channel: string; clients: string[] }, readonly string[]>;
   private readonly correctRequest: JsonRequest<CorrectionRequest, CorrectionResponse>;
@@ -72,13 +72,13 @@ export class Presence implements Author {
   private living = new Set<number>();
   private digest = '';
   private readonly clock: Ports['clock'];
-  private readonly followings = new Set<Following>();
+  private readonly followings = new Set<PresenceWatcher>();
 
   constructor(
     private readonly parts: PresenceParts,
     { clock, log, meter }: Pick<Ports, 'clock' | 'log' | 'meter'>,
     private readonly tuning: Tuning,
-    private readonly without: RuleName | undefined,
+    private readonly without: SafetyRule | undefined,
   ) {
     const { peers, streams, asks, seats } = parts;
     this.clock = clock;
@@ -98,7 +98,7 @@ export class Presence implements Author {
     this.correctRequest = new JsonRequest(asks, peers, PRESENCE_SYNC, 'correct', (request, respond) =>
       this.whenLeading(request.channel, () => this.recorder.correct(request, respond)),
     );
-    this.attendance = new Attendance({
+    this.attendance = new LocalPresence({
       confirmations: this.confirmations,
       log,
       meter,
@@ -107,7 +107,7 @@ export class Presence implements Author {
       sequencer: (channel) => this.sequencerOf(channel),
       send: (nodeId, frame) => this.send(nodeId, frame),
     });
-    this.recorder = new Recorder(
+    this.recorder = new PresenceReconciler(
       {
         clock,
         meter,
@@ -120,17 +120,17 @@ export class Presence implements Author {
       tuning,
       without,
     );
-    this.herald = new Herald({ meter, streams, endOfTurn, corrections: this.corrections });
+    this.herald = new PresenceNotifier({ meter, streams, endOfTurn, corrections: this.corrections });
   }
 
   private sequencerOf(channel: string): string | undefined {
-    return this.parts.peers.view.ring.keepers(presenceName(channel))[0];
+    return this.parts.peers.view.ring.keepers(presenceStreamOf(channel))[0];
   }
 
   /** If this node is about to lead the channel's stream, a read waits for that. `then` is called in every case. */
   private whenLeading(channel: string, then: () => void): void {
     if (this.recorder.leads(channel) || this.sequencerOf(channel) !== this.parts.peers.selfId) then();
-    else this.parts.members(presenceName(channel), 0, then, then);
+    else this.parts.members(presenceStreamOf(channel), 0, then, then);
   }
 
   private checkRecorded(channel: string, clients: string[], done: (recorded: readonly string[]) => void): void {
@@ -140,7 +140,7 @@ export class Presence implements Author {
       return this.recordedRequest.send(sequencer, { channel, clients }, (recorded) => done(recorded ?? []));
     // An older sequencer responds to a read after it has replicated the changes that were sent before it on the same connection.
     this.parts.members(
-      presenceName(channel),
+      presenceStreamOf(channel),
       0,
       () => done(clients),
       () => done([]),
@@ -187,7 +187,8 @@ export class Presence implements Author {
   /** A subscriber joined a channel or a presence stream, or began to recover on it. */
   joined(name: string, subscriber: Subscriber): void {
     if (this.parts.has(name)) this.attendance.joined(name, subscriber);
-    else if (presentOn(name) !== null && !(subscriber instanceof Following)) this.views.joined(name, subscriber);
+    else if (channelOfPresenceStream(name) !== null && !(subscriber instanceof PresenceWatcher))
+      this.views.joined(name, subscriber);
   }
   left(name: string, subscriber: Subscriber): void {
     this.attendance.left(name, subscriber);
@@ -202,7 +203,7 @@ export class Presence implements Author {
   }
 
   /** What is over the bounds (attendance.ts `whoProblem`) is refused and counted. */
-  set(subscriber: Subscriber, who: Who | null, channel?: string): void {
+  set(subscriber: Subscriber, who: PresenceIdentity | null, channel?: string): void {
     const { seats, has } = this.parts;
     const mine = channel === undefined ? seats.channelsOf(subscriber) : [channel];
     const shown = mine.filter((name) => has(name) && seats.isSubscribed(subscriber, name));
@@ -213,7 +214,7 @@ export class Presence implements Author {
   list(channel: string, limit = Number.POSITIVE_INFINITY, done: (outcome: PresenceOutcome) => void): void {
     this.attendance.flushOf(channel);
     this.parts.members(
-      presenceName(channel),
+      presenceStreamOf(channel),
       Math.min(limit, this.tuning.presenceListed),
       (position, listing) => {
         const entry = readEntry(listing);
@@ -226,7 +227,11 @@ export class Presence implements Author {
   }
 
   /** `began` gets the list, or why there is none; `changed` each change after it, until the returned function is called. */
-  follow(channel: string, changed: (change: Change) => void, began: (outcome: PresenceOutcome) => void): Cancel {
+  follow(
+    channel: string,
+    changed: (change: PresenceChangeEntry) => void,
+    began: (outcome: PresenceOutcome) => void,
+  ): Cancel {
     const { seats, newClientId } = this.parts;
     const roles = {
       ...seats,
@@ -234,7 +239,7 @@ export class Presence implements Author {
       list: (name: string, done: (outcome: PresenceOutcome) => void) => this.list(name, undefined, done),
       after: (ms: number, fn: () => void) => this.clock.after(ms, fn),
     };
-    const following = new Following(channel, roles, changed, began);
+    const following = new PresenceWatcher(channel, roles, changed, began);
     this.followings.add(following);
     return () => {
       following.close();
@@ -247,7 +252,7 @@ export class Presence implements Author {
   /** Changes of that hidden stream were missed here. */
   missed(name: string, isPermanent: boolean): void {
     if (isPermanent && this.without !== 'presence-view-repair') this.views.gap(name);
-    for (const following of this.followings) if (presenceName(following.channel) === name) following.anew();
+    for (const following of this.followings) if (presenceStreamOf(following.channel) === name) following.anew();
   }
 
   data(peer: Peer, frame: DataFrame & PresenceFrame): void {
@@ -277,14 +282,15 @@ export class Presence implements Author {
   // ── the hidden streams that this node leads ──
 
   began(name: string): void {
-    this.recorder.lookAt(presentOn(name)!);
+    this.recorder.lookAt(channelOfPresenceStream(name)!);
   }
   committed(message: Message): boolean {
-    const channel = presentOn(message.channel)!;
+    const channel = channelOfPresenceStream(message.channel)!;
     this.herald.committed(channel, message.position!.offset);
     return this.recorder.committed(channel, message);
   }
-  readonly members = (name: string, limit: number): Uint8Array | null => this.recorder.members(presentOn(name)!, limit);
+  readonly members = (name: string, limit: number): Uint8Array | null =>
+    this.recorder.members(channelOfPresenceStream(name)!, limit);
 
   counts(): PresenceCounts {
     return {

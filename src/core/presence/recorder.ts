@@ -2,31 +2,31 @@
  * A node as the sequencer of channels' hidden streams: compares what every node says of its clients with what is written, and writes who
  * came and who went. Every comparison can be broken off or done again: what counts is how things are, not what was heard.
  */
-import type { HiddenStreams } from '../history/hidden.js';
-import { holds } from '../history/position.js';
+import type { InternalStreams } from '../history/hidden.js';
+import { containsPosition } from '../history/position.js';
 import type { Tuning } from '../mesh-options.js';
 import type { Message } from '../message.js';
 import type { Clock, Meter } from '../ports.js';
-import type { Attend, Roll } from '../presence-frames.js';
-import { presenceName } from '../presence-name.js';
-import type { RuleName } from '../rules.js';
+import type { PresenceDigest, PresenceUpdate } from '../presence-frames.js';
+import { presenceStreamOf } from '../presence-name.js';
+import type { SafetyRule } from '../rules.js';
 import type { CorrectionRequest, CorrectionResponse } from './corrections.js';
-import { type Change, type Member, readEntry, writeListing } from './entry.js';
-import { type Report, Reports, type Said } from './node-sums.js';
-import { NO_SUM } from './roster.js';
-import { Sheet } from './sheet.js';
+import { type PresenceChangeEntry, type PresenceMember, readEntry, writeListing } from './entry.js';
+import { type MemberUpdate, type NodeDigest, Reports } from './node-sums.js';
+import { EMPTY_CHECKSUM } from './roster.js';
+import { PresenceLog } from './sheet.js';
 
 export interface RecorderRoles {
   readonly clock: Clock;
   readonly meter: Meter;
-  readonly streams: HiddenStreams;
+  readonly streams: InternalStreams;
   digest(): string;
   /** That process is in this node's view. */
   lives(boot: number): boolean;
   /** Asks a process for all its clients on the channel; the answer comes later. */
   recall(boot: number, channel: string): void;
   /** This node leads the channel's stream, from what is written there. */
-  opened(sheet: Sheet): void;
+  opened(sheet: PresenceLog): void;
 }
 
 /** `walkChannels`: changes written by looking in one turn; a quarter as many channels are looked at. */
@@ -40,9 +40,9 @@ const AGAIN_MS = 50;
 /** Bytes of the members in one answer, about. */
 const ANSWER_BYTES = 2_097_152;
 
-export class Recorder {
+export class PresenceReconciler {
   /** Of channels with somebody on them: what is written of an empty one is read again when somebody comes. */
-  private readonly sheets = new Map<string, Sheet>();
+  private readonly sheets = new Map<string, PresenceLog>();
   private readonly reports = new Reports();
   /** Channels that are to be looked at. */
   private readonly pending = new Set<string>();
@@ -53,7 +53,7 @@ export class Recorder {
   constructor(
     private readonly roles: RecorderRoles,
     private readonly limits: RecorderLimits,
-    private readonly without: RuleName | undefined,
+    private readonly without: SafetyRule | undefined,
   ) {}
 
   /** Channels that this node records, and members of all of them. */
@@ -63,22 +63,22 @@ export class Recorder {
     return { recorded: this.sheets.size, members };
   }
 
-  private keep(sheet: Sheet): void {
+  private keep(sheet: PresenceLog): void {
     if (sheet.roster.clients > 0) this.sheets.set(sheet.channel, sheet);
     else this.sheets.delete(sheet.channel);
   }
 
   /** The channel's sheet while this node leads its stream. */
-  private sheet(channel: string): Sheet | null {
+  private sheet(channel: string): PresenceLog | null {
     const { streams } = this.roles;
-    const led = streams.led(presenceName(channel));
+    const led = streams.led(presenceStreamOf(channel));
     const known = this.sheets.get(channel);
     if (led === null) {
       this.sheets.delete(channel);
       return null;
     }
     if (known?.led.lead === led.lead) return known;
-    const sheet = new Sheet(channel, led, streams);
+    const sheet = new PresenceLog(channel, led, streams);
     this.keep(sheet);
     this.roles.opened(sheet);
     sheet.renew();
@@ -88,28 +88,28 @@ export class Recorder {
   // ── what nodes say ──
 
   /** Clients of that process came or went, or these are all of them. */
-  onAttend(boot: number, frame: Attend): void {
+  onAttend(boot: number, frame: PresenceUpdate): void {
     const report = this.reports.of(boot);
     const said = report.onAttend(frame);
     if (said !== null) this.take(boot, report, said);
   }
 
-  private take(boot: number, report: Report, said: Said): void {
+  private take(boot: number, report: NodeDigest, said: MemberUpdate): void {
     if (!this.reports.isPresent(boot, report)) return;
     const sheet = this.sheet(said.channel);
-    if (sheet === null) this.roles.streams.seek(presenceName(said.channel), () => this.take(boot, report, said));
+    if (sheet === null) this.roles.streams.seek(presenceStreamOf(said.channel), () => this.take(boot, report, said));
     else if (!this.apply(sheet, boot, said)) report.asked.delete(said.channel);
     else if (sheet.roster.sumOf(boot) !== said.sum) this.ask(boot, report, said.channel);
   }
 
-  private apply(sheet: Sheet, boot: number, { rows, gone, whole }: Said): boolean {
+  private apply(sheet: PresenceLog, boot: number, { rows, gone, whole }: MemberUpdate): boolean {
     if (!rows.every((row) => this.join(sheet, row)) || !gone.every((client) => this.leave(sheet, client))) return false;
     if (!whole) return true;
     const there = new Set(rows.map(({ client }) => client));
     return [...sheet.roster.of(boot)].every(({ client }) => there.has(client) || this.leave(sheet, client));
   }
 
-  private ask(boot: number, { asked }: Report, channel: string): void {
+  private ask(boot: number, { asked }: NodeDigest, channel: string): void {
     if (asked.has(channel)) return;
     asked.add(channel);
     this.roles.meter.count('presence_recalls_total');
@@ -117,10 +117,10 @@ export class Recorder {
   }
 
   /** In a new session, and in each view. */
-  onRoll(boot: number, frame: Roll): void {
+  onRoll(boot: number, frame: PresenceDigest): void {
     if (this.without === 'presence-roll' || !this.reports.onRoll(boot, frame)) return;
     for (const channel of this.reports.of(boot).sums.keys()) this.lookAt(channel);
-    for (const [channel, { roster }] of this.sheets) if (roster.sumOf(boot) !== NO_SUM) this.lookAt(channel);
+    for (const [channel, { roster }] of this.sheets) if (roster.sumOf(boot) !== EMPTY_CHECKSUM) this.lookAt(channel);
   }
 
   /** What it says in its next session counts. Its clients stay where they are until then, or until it is dead. */
@@ -160,7 +160,7 @@ export class Recorder {
       this.pending.delete(channel);
       const sheet = this.sheet(channel);
       if (sheet !== null) this.look(sheet);
-      else if (this.isSaid(channel)) this.roles.streams.seek(presenceName(channel), () => this.lookAt(channel));
+      else if (this.isSaid(channel)) this.roles.streams.seek(presenceStreamOf(channel), () => this.lookAt(channel));
     }
     this.budget = Number.POSITIVE_INFINITY;
     if (this.pending.size > 0) this.stepSoon(0);
@@ -171,7 +171,7 @@ export class Recorder {
     return false;
   }
 
-  private look(sheet: Sheet): void {
+  private look(sheet: PresenceLog): void {
     const { channel, roster } = sheet;
     const { lives, digest } = this.roles;
     for (const boot of roster.boots())
@@ -182,15 +182,15 @@ export class Recorder {
     }
   }
 
-  private compare(sheet: Sheet, boot: number, report: Report, sum: number | null): boolean {
-    if (sheet.roster.sumOf(boot) === (sum ?? NO_SUM)) return true;
+  private compare(sheet: PresenceLog, boot: number, report: NodeDigest, sum: number | null): boolean {
+    if (sheet.roster.sumOf(boot) === (sum ?? EMPTY_CHECKSUM)) return true;
     if (sum === null) return this.clear(sheet, boot);
     this.ask(boot, report, sheet.channel);
     return true;
   }
 
   /** None of its clients is there. */
-  private clear(sheet: Sheet, boot: number): boolean {
+  private clear(sheet: PresenceLog, boot: number): boolean {
     for (const { client } of [...sheet.roster.of(boot)]) {
       if (this.budget <= 0) {
         this.lookAt(sheet.channel);
@@ -203,7 +203,7 @@ export class Recorder {
 
   // ── writing: false when the keepers are too far behind; then everything is looked at again ──
 
-  private join(sheet: Sheet, { client, user, info }: Member): boolean {
+  private join(sheet: PresenceLog, { client, user, info }: PresenceMember): boolean {
     const { roster } = sheet;
     const member = { client, user, info };
     const known = roster.find(client);
@@ -218,7 +218,7 @@ export class Recorder {
     return before.every((one) => this.write(sheet, 'leave', one));
   }
 
-  private leave(sheet: Sheet, client: string): boolean {
+  private leave(sheet: PresenceLog, client: string): boolean {
     const { roster, channel } = sheet;
     const member = roster.find(client);
     if (member === undefined || roster.away.has(client)) return true;
@@ -231,7 +231,7 @@ export class Recorder {
     return true;
   }
 
-  private write(sheet: Sheet, event: Change['event'], member: Member): boolean {
+  private write(sheet: PresenceLog, event: PresenceChangeEntry['event'], member: PresenceMember): boolean {
     this.budget--;
     this.roles.meter.count('presence_changes_total', 1, event);
     if (sheet.write(event, member)) {
@@ -242,7 +242,7 @@ export class Recorder {
     return false;
   }
 
-  private discard({ channel }: Sheet): void {
+  private discard({ channel }: PresenceLog): void {
     this.sheets.delete(channel);
     this.pending.add(channel);
     this.stepSoon(AGAIN_MS);
@@ -251,7 +251,7 @@ export class Recorder {
   // ── requests ──
 
   leads(channel: string): boolean {
-    return this.roles.streams.led(presenceName(channel)) !== null;
+    return this.roles.streams.led(presenceStreamOf(channel)) !== null;
   }
 
   /** Responds with those clients that are members, once all replicas have their joins. */
@@ -268,7 +268,7 @@ export class Recorder {
   ): void {
     const sheet = this.sheet(channel);
     if (sheet === null) return respond('retry');
-    if (members === null) return respond(holds(sheet.led.stream, position) ? 'intact' : 'proceed');
+    if (members === null) return respond(containsPosition(sheet.led.stream, position) ? 'intact' : 'proceed');
     const { roster } = sheet;
     const written =
       members.every((member) => roster.find(member.client) !== undefined || sheet.correct('leave', member)) &&
@@ -302,7 +302,7 @@ export class Recorder {
     if (sheet === null) return null;
     if (this.pending.delete(channel)) this.look(sheet);
     const { roster } = sheet;
-    const members: Member[] = [];
+    const members: PresenceMember[] = [];
     const most = Math.min(limit, this.limits.presenceListed);
     let bytes = 0;
     for (const member of most === 0 ? [] : roster.all()) {

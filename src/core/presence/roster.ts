@@ -4,24 +4,24 @@
  */
 import { bootOfClientId } from '../client-id.js';
 import { hash128 } from '../peers/hash128.js';
-import type { Counts, Member } from './entry.js';
+import type { Counts, PresenceMember } from './entry.js';
 
 /** The members whose connections one process has. */
 interface Part {
-  readonly members: Map<string, Member>;
+  readonly members: Map<string, PresenceMember>;
   sum: number;
 }
 
 const SUMS = 2 ** 48;
 
 /** Of nobody. */
-export const NO_SUM = 0;
+export const EMPTY_CHECKSUM = 0;
 
 /** The order does not matter: members are added to a sum, and taken from it. */
-export function addTo(sum: number, { client, user, info }: Member): number {
+export function addTo(sum: number, { client, user, info }: PresenceMember): number {
   return (sum + hashOf(client, user, info)) % SUMS;
 }
-export function takeFrom(sum: number, { client, user, info }: Member): number {
+export function takeFrom(sum: number, { client, user, info }: PresenceMember): number {
   return (sum - hashOf(client, user, info) + SUMS) % SUMS;
 }
 
@@ -30,28 +30,28 @@ function hashOf(client: string, user: string, info: string): number {
   return a * 65_536 + (b & 0xffff);
 }
 
-export class Roster implements Counts {
+export class MemberSet implements Counts {
   clients = 0;
   private readonly parts = new Map<number, Part>();
   private readonly users_ = new Map<string, number>();
   /** Members whose client has gone, while their leave is held back; they are in no sum. */
-  readonly away = new Map<string, Member>();
+  readonly away = new Map<string, PresenceMember>();
 
   get users(): number {
     return this.users_.size;
   }
 
-  find(client: string): Member | undefined {
+  find(client: string): PresenceMember | undefined {
     return this.parts.get(bootOfClientId(client) ?? 0)?.members.get(client);
   }
 
   /** Adds a member, or replaces the one of that client. */
-  put(member: Member): void {
+  put(member: PresenceMember): void {
     this.remove(member.client);
     const boot = bootOfClientId(member.client) ?? 0;
     let part = this.parts.get(boot);
     if (part === undefined) {
-      part = { members: new Map(), sum: NO_SUM };
+      part = { members: new Map(), sum: EMPTY_CHECKSUM };
       this.parts.set(boot, part);
     }
     part.members.set(member.client, member);
@@ -75,7 +75,7 @@ export class Roster implements Counts {
   }
 
   /** Its client has gone; others are not to know yet. */
-  retire(member: Member): void {
+  retire(member: PresenceMember): void {
     if (this.away.has(member.client)) return;
     this.away.set(member.client, member);
     const part = this.parts.get(bootOfClientId(member.client) ?? 0)!;
@@ -87,12 +87,12 @@ export class Roster implements Counts {
     return [...this.parts.keys()];
   }
   sumOf(boot: number): number {
-    return this.parts.get(boot)?.sum ?? NO_SUM;
+    return this.parts.get(boot)?.sum ?? EMPTY_CHECKSUM;
   }
-  of(boot: number): Iterable<Member> {
+  of(boot: number): Iterable<PresenceMember> {
     return this.parts.get(boot)?.members.values() ?? [];
   }
-  *all(): Iterable<Member> {
+  *all(): Iterable<PresenceMember> {
     for (const { members } of this.parts.values()) yield* members.values();
   }
 }

@@ -2,11 +2,18 @@
  * The hidden stream of one channel as its sequencer writes it. The stream alone tells who is there: it begins with the first change, or
  * with a whole list that is written anew now and then, so that what came before can go.
  */
-import type { HiddenStreams, Led } from '../history/hidden.js';
+import type { InternalStreams, LedStream } from '../history/hidden.js';
 import { MAX_EPOCHS, placeAt } from '../history/position.js';
 import { FOREVER } from '../history/streams.js';
-import { type Change, type Member, readEntry, writeChange, writeCorrection, writeListing } from './entry.js';
-import { Roster } from './roster.js';
+import {
+  type PresenceChangeEntry,
+  type PresenceMember,
+  readEntry,
+  writeChange,
+  writeCorrection,
+  writeListing,
+} from './entry.js';
+import { MemberSet } from './roster.js';
 
 /** A whole list is written when so many entries came since the last one, and two for each member. */
 const LIST_AFTER = 16;
@@ -21,8 +28,8 @@ const OLD_EPOCHS = MAX_EPOCHS / 2;
 /** Entries that stay because the world outside was not told of them; older ones it never hears of. */
 const MAX_UNTOLD = 10_000;
 
-export class Sheet {
-  roster = new Roster();
+export class PresenceLog {
+  roster = new MemberSet();
   /** Entries from here on tell who is there, and all keepers have them. */
   private floor: number;
   /** Where the last whole list ends. */
@@ -32,8 +39,8 @@ export class Sheet {
 
   constructor(
     readonly channel: string,
-    readonly led: Led,
-    private readonly streams: Pick<HiddenStreams, 'write'>,
+    readonly led: LedStream,
+    private readonly streams: Pick<InternalStreams, 'write'>,
   ) {
     const { stream } = led;
     this.floor = stream.first;
@@ -44,7 +51,7 @@ export class Sheet {
   /** Who is there, from what is written. A list that its author did not finish does not count. */
   private read(): void {
     const { stream } = this.led;
-    let list: Roster | null = null;
+    let list: MemberSet | null = null;
     let from = 0;
     for (const { offset, data } of stream.log.from(stream.first)) {
       const entry = readEntry(data);
@@ -56,7 +63,7 @@ export class Sheet {
         continue;
       }
       if (list === null) {
-        list = new Roster();
+        list = new MemberSet();
         from = offset;
       }
       for (const member of entry.members) list.put(member);
@@ -69,7 +76,7 @@ export class Sheet {
   }
 
   /** False: the keepers are too far behind. Then this sheet is not true any more. */
-  write(event: Change['event'], member: Member): boolean {
+  write(event: PresenceChangeEntry['event'], member: PresenceMember): boolean {
     const { roster } = this;
     if (event === 'leave') roster.remove(member.client);
     else roster.put(member);
@@ -78,7 +85,7 @@ export class Sheet {
   }
 
   /** Writes an event for hooks without changing the roster. Returns false as `write` does. */
-  correct(event: Change['event'], { client, user, info }: Member): boolean {
+  correct(event: PresenceChangeEntry['event'], { client, user, info }: PresenceMember): boolean {
     const { clients, users } = this.roster;
     return this.append(writeCorrection({ event, client, user, info, clients, users })) && this.listIfDue();
   }
@@ -129,8 +136,8 @@ export class Sheet {
   }
 }
 
-function inPieces(members: Iterable<Member>): Member[][] {
-  const pieces: Member[][] = [[]];
+function inPieces(members: Iterable<PresenceMember>): PresenceMember[][] {
+  const pieces: PresenceMember[][] = [[]];
   let bytes = 0;
   for (const member of members) {
     if (bytes > ENTRY_BYTES) {

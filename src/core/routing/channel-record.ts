@@ -2,27 +2,27 @@
  * What this node keeps of one channel, or of one pattern: a record with a part for each file of this folder that has
  * something to remember of it. Shapes only; each part is written by the file that is named beside it.
  */
-import { Few } from '../few.js';
+import { SmallSet } from '../few.js';
 import type { Message, SubscribeOutcome } from '../message.js';
 import type { Pattern } from '../pattern.js';
 import type { Counted } from '../peers/outbox.js';
 import type { Peer, Session } from '../peers/peer.js';
-import type { PublishCounts } from '../peers/publish-counts.js';
-import type { Audience, Subscriber } from '../ports.js';
+import type { PublishTracker } from '../peers/publish-counts.js';
+import type { ChannelSubscribers, Subscriber } from '../ports.js';
 
-export class Channel {
+export class ChannelState {
   /** Owners in the view `ownersDigest`, and whether this node is one (owners.ts). */
   owners: readonly string[] = [];
   ownersDigest = '';
   owned = false;
   /** Local subscribers (subscribers.ts), and what the owners know of them (interest.ts). */
-  audience: LocalAudience | null = null;
+  audience: LocalSubscribers | null = null;
   interest: Interest | null = null;
   /** Interested peers, when this node answers for the channel, and who keeps a copy of that answer (directory.ts, leases.ts). */
-  rows: readonly Row[] = NO_ROWS;
+  rows: readonly RouteEntry[] = NO_ROWS;
   granted: GrantedLeases | null = null;
   /** Look-ups, leases and waiting publishes of this node (lookup.ts). */
-  publisher: PublisherSide | null = null;
+  publisher: LookupState | null = null;
 
   constructor(
     readonly name: string,
@@ -38,19 +38,19 @@ export class Channel {
 }
 
 /** A node that is interested in a channel. */
-export interface Row extends Counted {
+export interface RouteEntry extends Counted {
   readonly peer: Peer;
 }
 
-export const NO_ROWS: readonly Row[] = [];
+export const NO_ROWS: readonly RouteEntry[] = [];
 
 // ── subscribers.ts ──
 
-export class LocalAudience implements Audience {
-  readonly subscribers = new Few<Subscriber>();
+export class LocalSubscribers implements ChannelSubscribers {
+  readonly subscribers = new SmallSet<Subscriber>();
   notes: unknown = null;
   /** By who waits; null while nobody does. Tens of thousands may, where a node is lost and its clients come here. */
-  waits: Map<Subscriber, Wait[]> | null = null;
+  waits: Map<Subscriber, PendingSubscribe[]> | null = null;
   /** Those that hold the interest without getting messages yet (history/recoveries.ts). */
   guests = 0;
 
@@ -58,11 +58,11 @@ export class LocalAudience implements Audience {
 }
 
 /** A subscribe that the mesh has not acknowledged. */
-export interface Wait {
+export interface PendingSubscribe {
   readonly subscriber: Subscriber;
-  readonly channel: Channel;
+  readonly channel: ChannelState;
   /** Where it is kept: the channel may have another one by now. */
-  readonly audience: LocalAudience;
+  readonly audience: LocalSubscribers;
   readonly deadline: number;
   /** It made the subscription, so it takes it back when it fails; an earlier one that was acknowledged stays (rule 5). */
   readonly fresh: boolean;
@@ -86,7 +86,7 @@ export interface Interest {
 
 /** What one owner was told about one channel, in one session. */
 export interface Registration {
-  readonly channel: Channel;
+  readonly channel: ChannelState;
   readonly peer: Peer;
   readonly session: Session;
   acked: boolean;
@@ -96,7 +96,7 @@ export interface Registration {
 
 /** One holder's copy of the answer for one channel. */
 export interface Grant {
-  readonly channel: Channel;
+  readonly channel: ChannelState;
   readonly holder: string;
   /** The holder's copy has ended by then on any clock that drifts less than 10 %, ms. */
   readonly until: number;
@@ -109,7 +109,7 @@ export type GrantedLeases = Map<string, Grant>;
 // ── lookup.ts ──
 
 /** What a channel's record keeps for publishes of this node. */
-export interface PublisherSide {
+export interface LookupState {
   lease: HeldLease | null;
   readonly queue: Waiting[];
   /** Publishes that went through the queue and left it. */
@@ -128,7 +128,7 @@ export interface PublisherSide {
 /** A publish on its way to other nodes. */
 export interface Queued {
   readonly message: Message;
-  readonly pending: PublishCounts | null;
+  readonly pending: PublishTracker | null;
   /** See `PublishOptions.allNodes`. */
   readonly allNodes?: boolean;
 }
@@ -144,5 +144,5 @@ export interface HeldLease {
   readonly session: Session;
   readonly digest: string;
   readonly until: number;
-  readonly rows: Row[];
+  readonly rows: RouteEntry[];
 }

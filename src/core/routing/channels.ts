@@ -1,26 +1,26 @@
 /** The channels that this node has anything to do with: one record each, so that a publish needs one look-up by name. */
 import { patternOf } from '../pattern.js';
-import { presentOn } from '../presence-name.js';
-import { Channel } from './channel-record.js';
-import { Patterns } from './patterns.js';
+import { channelOfPresenceStream } from '../presence-name.js';
+import { ChannelState } from './channel-record.js';
+import { PatternIndex } from './patterns.js';
 
-const NO_CHANNELS: readonly Channel[] = [];
+const NO_CHANNELS: readonly ChannelState[] = [];
 
-export class Channels {
-  private readonly byName = new Map<string, Channel>();
-  private readonly patterns = new Patterns();
+export class ChannelTable {
+  private readonly byName = new Map<string, ChannelState>();
+  private readonly patterns = new PatternIndex();
 
   get size(): number {
     return this.byName.size;
   }
-  find(name: string): Channel | undefined {
+  find(name: string): ChannelState | undefined {
     return this.byName.get(name);
   }
   /** The record, made when there is none. Whoever takes a part out of it calls `release`. */
-  get(name: string): Channel {
+  get(name: string): ChannelState {
     let channel = this.byName.get(name);
     if (channel === undefined) {
-      channel = new Channel(name, patternOf(name));
+      channel = new ChannelState(name, patternOf(name));
       this.byName.set(name, channel);
       if (channel.pattern !== null) this.patterns.add(channel);
     }
@@ -29,14 +29,14 @@ export class Channels {
   /** What has subscribers on this node, and how many. */
   *audiences(): Iterable<readonly [name: string, subscribers: number]> {
     for (const { name, audience } of this.byName.values())
-      if (audience !== null && presentOn(name) === null) yield [name, audience.subscribers.size];
+      if (audience !== null && channelOfPresenceStream(name) === null) yield [name, audience.subscribers.size];
   }
   /** Records of the patterns, of any node, that the channel of that name matches. */
-  matching(name: string): readonly Channel[] {
+  matching(name: string): readonly ChannelState[] {
     return this.patterns.isEmpty ? NO_CHANNELS : this.patterns.matching(name);
   }
   /** Forgets the record when nothing is in it any more. */
-  release(channel: Channel): void {
+  release(channel: ChannelState): void {
     if (!channel.isEmpty || !this.byName.delete(channel.name)) return;
     if (channel.pattern !== null) this.patterns.delete(channel);
   }

@@ -6,20 +6,20 @@
 import type { Lookup, Register } from '../frames.js';
 import type { Tuning } from '../mesh-options.js';
 import type { Peer } from '../peers/peer.js';
-import type { Peers } from '../peers/peers.js';
+import type { PeerTable } from '../peers/peers.js';
 import type { Clock } from '../ports.js';
-import type { RuleName } from '../rules.js';
-import { type Channel, NO_ROWS, type Row } from './channel-record.js';
-import type { Channels } from './channels.js';
-import type { Leases } from './leases.js';
+import type { SafetyRule } from '../rules.js';
+import { type ChannelState, NO_ROWS, type RouteEntry } from './channel-record.js';
+import type { ChannelTable } from './channels.js';
+import type { LeaseGrants } from './leases.js';
 import type { Owners } from './owners.js';
 
 /** Of one peer: the channels of its rows, and what is to be acknowledged to it, as in frames.ts RegisterAck. */
 interface Registered {
-  readonly channels: Set<Channel>;
+  readonly channels: Set<ChannelState>;
   runs: number[];
   /** Of sessions that are over; those that this one brings again are taken out. */
-  readonly old: Set<Channel>;
+  readonly old: Set<ChannelState>;
   /** It has registered all that it wants. */
   isWhole: boolean;
 }
@@ -32,11 +32,11 @@ export class Directory {
   private ending = false;
 
   constructor(
-    private readonly channels: Channels,
-    private readonly peers: Peers,
+    private readonly channels: ChannelTable,
+    private readonly peers: PeerTable,
     private readonly owners: Owners,
-    private readonly leases: Pick<Leases, 'added' | 'removed' | 'grant'>,
-    private readonly without: RuleName | undefined,
+    private readonly leases: Pick<LeaseGrants, 'added' | 'removed' | 'grant'>,
+    private readonly without: SafetyRule | undefined,
     /** Something is to be acknowledged to that peer at the end of the turn (`takeAcks`). */
     private readonly acksDue: (peer: Peer) => void,
     private readonly clock: Pick<Clock, 'after'>,
@@ -63,7 +63,7 @@ export class Directory {
     if (peer.synced === this.peers.digest) this.leases.removed(channel, peer.nodeId);
   }
 
-  private add(peer: Peer, channel: Channel, number: number): void {
+  private add(peer: Peer, channel: ChannelState, number: number): void {
     const { channels, old } = this.registeredBy(peer);
     if (!channels.has(channel)) {
       channels.add(channel);
@@ -75,14 +75,14 @@ export class Directory {
     });
   }
 
-  private addRow(peer: Peer, channel: Channel): void {
-    const row: Row = { peer, lastCount: 1 };
+  private addRow(peer: Peer, channel: ChannelState): void {
+    const row: RouteEntry = { peer, lastCount: 1 };
     if (channel.rows === NO_ROWS) channel.rows = [row];
-    else (channel.rows as Row[]).push(row);
+    else (channel.rows as RouteEntry[]).push(row);
     this.size++;
   }
 
-  private removeRow(peer: Peer, channel: Channel): void {
+  private removeRow(peer: Peer, channel: ChannelState): void {
     const rows = channel.rows.filter((row) => row.peer !== peer);
     channel.rows = rows.length === 0 ? NO_ROWS : rows;
     this.size--;
@@ -166,7 +166,7 @@ export class Directory {
   }
 
   /** The directory's nodes, and every member that this node has no proof about. */
-  private interested(channel: Channel): string[] {
+  private interested(channel: ChannelState): string[] {
     const nodes = new Set(channel.rows.map((row) => row.peer.nodeId));
     if (channel.interest !== null) nodes.add(this.peers.selfId);
     if (this.without !== 'unsynced-members-included') for (const { nodeId } of this.peers.unsynced()) nodes.add(nodeId);

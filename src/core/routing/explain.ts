@@ -1,24 +1,24 @@
 /** What this node tells people about where a publish would go; shapes are mesh-report.ts. */
 
 import type { ChannelExplanation, Route, RouteReason } from '../mesh-report.js';
-import type { Peers } from '../peers/peers.js';
-import { type Channel, NO_ROWS, type Row } from './channel-record.js';
-import { askedGrounds, ownGrounds, recipients } from './recipients.js';
+import type { PeerTable } from '../peers/peers.js';
+import { type ChannelState, NO_ROWS, type RouteEntry } from './channel-record.js';
+import { planAsOwner, planFromLookup, recipients } from './recipients.js';
 
 /** `patterns`: those that the channel matches; `leased`: rows of the channel's lease, when there is a valid one. */
 export function explain(
   name: string,
-  channel: Channel | undefined,
-  patterns: readonly Channel[],
-  peers: Peers,
-  leased: readonly Row[] | null,
+  channel: ChannelState | undefined,
+  patterns: readonly ChannelState[],
+  peers: PeerTable,
+  leased: readonly RouteEntry[] | null,
 ): ChannelExplanation {
   const route = new Map<string, RouteReason>();
   const subscribers = [channel, ...patterns].reduce((sum, one) => sum + (one?.audience?.subscribers.size ?? 0), 0);
   const owners = peers.view.ring.owners(name);
   const owned = owners.includes(peers.selfId);
   if (subscribers > 0) route.set(peers.selfId, 'subscribers here');
-  const grounds = owned ? ownGrounds(channel, peers) : askedGrounds(leased ?? NO_ROWS, peers);
+  const grounds = owned ? planAsOwner(channel, peers) : planFromLookup(leased ?? NO_ROWS, peers);
   recipients(grounds, patterns, ({ nodeId }, _row, why) => route.set(nodeId, why));
   return {
     channel: name,

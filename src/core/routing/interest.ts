@@ -7,12 +7,12 @@
 import { Fifo } from '../fifo.js';
 import type { Tuning } from '../mesh-options.js';
 import type { Peer } from '../peers/peer.js';
-import type { Peers } from '../peers/peers.js';
+import type { PeerTable } from '../peers/peers.js';
 import type { Clock } from '../ports.js';
-import type { RuleName } from '../rules.js';
-import type { Channel, Registration } from './channel-record.js';
-import type { Channels } from './channels.js';
-import type { Leases } from './leases.js';
+import type { SafetyRule } from '../rules.js';
+import type { ChannelState, Registration } from './channel-record.js';
+import type { ChannelTable } from './channels.js';
+import type { LeaseGrants } from './leases.js';
 import type { Owners } from './owners.js';
 import { Registrations } from './registrations.js';
 
@@ -21,26 +21,26 @@ const MOST_LINGERING = 100_000;
 
 export class Interests {
   /** Channels with an Interest. */
-  private readonly wanted = new Set<Channel>();
+  private readonly wanted = new Set<ChannelState>();
   /** And patterns with one. */
-  private readonly patterns = new Set<Channel>();
-  private readonly dirty: Channel[] = [];
-  private readonly lingering = new Fifo<{ readonly channel: Channel; readonly until: number }>();
+  private readonly patterns = new Set<ChannelState>();
+  private readonly dirty: ChannelState[] = [];
+  private readonly lingering = new Fifo<{ readonly channel: ChannelState; readonly until: number }>();
   /** What each peer is told in its present session. */
   private readonly told = new Map<Peer, Registrations>();
   /** Walks that are not done: through all interest once a view is announced (for all peers) or a session has begun (for one). */
   private readonly walks = new Set<Walk>();
 
   constructor(
-    private readonly channels: Channels,
-    private readonly peers: Peers,
+    private readonly channels: ChannelTable,
+    private readonly peers: PeerTable,
     private readonly owners: Owners,
-    private readonly leases: Pick<Leases, 'added' | 'removed'>,
+    private readonly leases: Pick<LeaseGrants, 'added' | 'removed'>,
     private readonly clock: Clock,
     private readonly limits: Pick<Tuning, 'registerBatchMs' | 'lingerMs' | 'walkChannels'>,
-    private readonly without: RuleName | undefined,
+    private readonly without: SafetyRule | undefined,
     /** An owner acknowledged a registration of this channel. */
-    private readonly progressed: (channel: Channel) => void,
+    private readonly progressed: (channel: ChannelState) => void,
     /** What is to be told before SYNC beside the interest, in small steps, to all peers or to one; null: nothing. */
     private readonly besides: (only: Peer | null) => Iterator<null> | null,
   ) {}
@@ -50,7 +50,7 @@ export class Interests {
   }
 
   /** The channel has a subscriber here. */
-  want(channel: Channel): void {
+  want(channel: ChannelState): void {
     if (channel.pattern !== null) return this.wantPattern(channel);
     if (channel.interest !== null) {
       channel.interest.lingerUntil = null;
@@ -64,7 +64,7 @@ export class Interests {
   }
 
   /** The last subscriber has gone: the interest outlives it a little, so that churn costs nothing. */
-  unwant(channel: Channel): void {
+  unwant(channel: ChannelState): void {
     // A leaving node has withdrawn it already (rule 18); back ends go after that.
     if (channel.interest === null) return;
     if (channel.pattern !== null) {
@@ -80,7 +80,7 @@ export class Interests {
   }
 
   /** All owners in the present view acknowledged the latest registration (rule 5). */
-  acknowledged(channel: Channel): boolean {
+  acknowledged(channel: ChannelState): boolean {
     if (channel.pattern !== null) return this.knownToAll(channel);
     const owners = this.owners.of(channel);
     const knows = (ownerId: string): boolean => {
@@ -147,7 +147,7 @@ export class Interests {
   }
 
   /** It is told at once, lest an announcement overtakes it. */
-  private wantPattern(channel: Channel): void {
+  private wantPattern(channel: ChannelState): void {
     const registrations: Registration[] = [];
     channel.interest = { registrations, own: null, dirty: false, lingerUntil: null };
     this.patterns.add(channel);
@@ -157,7 +157,7 @@ export class Interests {
     this.flush();
   }
 
-  private knownToAll({ interest }: Channel): boolean {
+  private knownToAll({ interest }: ChannelState): boolean {
     let known = 0;
     for (const { peer, session, acked } of interest?.registrations ?? []) {
       if (acked && peer.inView && session === peer.session) known++;
@@ -168,7 +168,7 @@ export class Interests {
 
   // ── channels: their owners in the present view are told ──
 
-  private find(channel: Channel, peer: Peer | undefined): Registration | undefined {
+  private find(channel: ChannelState, peer: Peer | undefined): Registration | undefined {
     return channel.interest?.registrations.find((one) => one.peer === peer && one.session === peer.session);
   }
 
@@ -178,7 +178,7 @@ export class Interests {
   }
 
   /** Registers the channel where it lacks: at `only`, or at every owner. */
-  private place(channel: Channel, only: Peer | null): void {
+  private place(channel: ChannelState, only: Peer | null): void {
     const interest = channel.interest!;
     if (only === null) interest.dirty = false;
     const owners = this.owners.of(channel);
@@ -198,7 +198,7 @@ export class Interests {
    * From who owns it no more. Only once the view that says so is announced: until then the peer answers for the view before,
    * and takes this node's sync mark of it for the proof that no row is missing.
    */
-  private takeBack(channel: Channel): void {
+  private takeBack(channel: ChannelState): void {
     const owners = this.owners.of(channel);
     this.forget(channel, ({ peer, session }) => {
       if (session !== peer.session || owners.includes(peer.nodeId)) return false;
@@ -207,12 +207,12 @@ export class Interests {
     });
   }
 
-  private forget(channel: Channel, isOver: (registration: Registration) => boolean): void {
+  private forget(channel: ChannelState, isOver: (registration: Registration) => boolean): void {
     const { registrations } = channel.interest!;
     for (let i = registrations.length - 1; i >= 0; i--) if (isOver(registrations[i])) registrations.splice(i, 1);
   }
 
-  private tellOwn(channel: Channel): void {
+  private tellOwn(channel: ChannelState): void {
     const own = { told: false };
     channel.interest!.own = own;
     this.leases.added(channel, this.peers.selfId, () => {
@@ -221,7 +221,7 @@ export class Interests {
     });
   }
 
-  private tell(channel: Channel, peer: Peer, on: boolean): Registration {
+  private tell(channel: ChannelState, peer: Peer, on: boolean): Registration {
     let told = this.told.get(peer);
     if (told === undefined) {
       told = new Registrations(peer);
@@ -286,7 +286,7 @@ export class Interests {
     if (channel.interest?.lingerUntil === until) this.withdraw(channel);
   }
 
-  private withdraw(channel: Channel): void {
+  private withdraw(channel: ChannelState): void {
     for (const { peer, session } of channel.interest!.registrations) {
       if (session === peer.session) this.tell(channel, peer, false);
     }
@@ -300,7 +300,7 @@ export class Interests {
 
 interface Walk {
   readonly only: Peer | null;
-  readonly rest: Iterator<Channel>;
+  readonly rest: Iterator<ChannelState>;
   /** Comes after it. */
   besides: Iterator<null> | null;
 }

@@ -6,18 +6,18 @@
 
 import type { Tuning } from '../mesh-options.js';
 import type { Peer } from '../peers/peer.js';
-import type { Peers } from '../peers/peers.js';
+import type { PeerTable } from '../peers/peers.js';
 import type { Clock } from '../ports.js';
-import type { RuleName } from '../rules.js';
-import type { Channel, Grant } from './channel-record.js';
-import type { Channels } from './channels.js';
+import type { SafetyRule } from '../rules.js';
+import type { ChannelState, Grant } from './channel-record.js';
+import type { ChannelTable } from './channels.js';
 
 /** Grants that have ended are looked for no more often than this: thousands may end in a second. */
 const SWEEP_MS = 50;
 /** The owner waits that much longer than the holder keeps. */
 const CLOCK_DRIFT = 1.1;
 
-export class Leases {
+export class LeaseGrants {
   /** All grants in the order of their ends; some are replaced by later ones. */
   private grants: Grant[] = [];
   /** What runs when the holder has acknowledged the update or revocation of that number. */
@@ -27,11 +27,11 @@ export class Leases {
   private sweeping = false;
 
   constructor(
-    private readonly channels: Channels,
-    private readonly peers: Peers,
+    private readonly channels: ChannelTable,
+    private readonly peers: PeerTable,
     private readonly clock: Clock,
     private readonly limits: Pick<Tuning, 'leaseMs' | 'leaseGraceMs' | 'maxLeases'>,
-    private readonly without: RuleName | undefined,
+    private readonly without: SafetyRule | undefined,
   ) {}
 
   get size(): number {
@@ -39,7 +39,7 @@ export class Leases {
   }
 
   /** The peer may keep the answer that it is about to get; returns for how long, ms, 0 when not. */
-  grant(channel: Channel, peer: Peer): number {
+  grant(channel: ChannelState, peer: Peer): number {
     if (this.grants.length >= this.limits.maxLeases) return 0;
     const until = this.clock.now() + this.limits.leaseMs * CLOCK_DRIFT + this.limits.leaseGraceMs;
     const grant = { channel, holder: peer.nodeId, until, number: ++this.lastGrant };
@@ -51,7 +51,7 @@ export class Leases {
   }
 
   /** A node became interested: `done` once every copy has it or has ended, perhaps at once. */
-  added(channel: Channel, nodeId: string, done: () => void): void {
+  added(channel: ChannelState, nodeId: string, done: () => void): void {
     if (channel.granted === null) return done();
     const now = this.clock.now();
     const holders = [...channel.granted.values()].filter((one) => one.until > now && one.holder !== nodeId);
@@ -64,7 +64,7 @@ export class Leases {
   }
 
   /** A node is no longer interested: the copies learn of it when they do. */
-  removed(channel: Channel, nodeId: string): void {
+  removed(channel: ChannelState, nodeId: string): void {
     if (channel.granted === null) return;
     const now = this.clock.now();
     for (const { holder, until } of channel.granted.values()) {
@@ -73,7 +73,14 @@ export class Leases {
   }
 
   /** `then` runs when the holder has acknowledged, or its copy has ended. */
-  private tell(channel: Channel, nodeId: string, on: boolean, holder: string, endsIn: number, then: () => void): void {
+  private tell(
+    channel: ChannelState,
+    nodeId: string,
+    on: boolean,
+    holder: string,
+    endsIn: number,
+    then: () => void,
+  ): void {
     const id = ++this.lastId;
     this.waiting.set(id, then);
     this.clock.after(endsIn, () => this.onAck(id));

@@ -6,18 +6,18 @@
 
 import type { LeaseRevoke, LeaseUpdate, LookupAnswer } from '../frames.js';
 import type { Tuning } from '../mesh-options.js';
-import { afterReading } from '../patience.js';
+import { timeoutAfterIo } from '../patience.js';
 import type { Peer, Session } from '../peers/peer.js';
-import type { Peers } from '../peers/peers.js';
+import type { PeerTable } from '../peers/peers.js';
 import type { Ports } from '../ports.js';
-import type { RuleName } from '../rules.js';
-import type { Channel, HeldLease, PublisherSide, Queued, Row, Waiting } from './channel-record.js';
-import type { Channels } from './channels.js';
+import type { SafetyRule } from '../rules.js';
+import type { ChannelState, HeldLease, LookupState, Queued, RouteEntry, Waiting } from './channel-record.js';
+import type { ChannelTable } from './channels.js';
 import type { Owners } from './owners.js';
 
 /** One question to one owner. The answer is good for the publishes that had begun when it left: the first `covers` since the channel's record was made. */
 interface Question {
-  readonly channel: Channel;
+  readonly channel: ChannelState;
   readonly owner: Peer;
   readonly session: Session;
   readonly sentAt: number;
@@ -39,10 +39,10 @@ type LookupLimits = Pick<
 /** What a look-up ends in (router.ts). A send that would go to most of the view needs budget; false: not sent, for want of it. */
 export interface Forwarding {
   /** Sends to those rows, and to whoever has to be sent to whatever the answer says. */
-  forwardTo(rows: readonly Row[], queued: Queued): boolean;
+  forwardTo(rows: readonly RouteEntry[], queued: Queued): boolean;
   forwardToAll(queued: Queued): boolean;
   /** This node owns the channel now: its own directory decides. */
-  forwardAsOwner(channel: Channel, queued: Queued): boolean;
+  forwardAsOwner(channel: ChannelState, queued: Queued): boolean;
   /** It is too late: every member is unconfirmed. */
   giveUp(queued: Queued): void;
 }
@@ -50,23 +50,23 @@ export interface Forwarding {
 export class Lookups {
   /** Publishes that wait, look-ups under way, leases held. */
   queued = 0;
-  private readonly looking = new Set<Channel>();
-  private readonly sides = new Set<Channel>();
+  private readonly looking = new Set<ChannelState>();
+  private readonly sides = new Set<ChannelState>();
   /** Channels with a lease, perhaps one that has ended. */
-  private readonly held = new Set<Channel>();
+  private readonly held = new Set<ChannelState>();
   private readonly questions = new Map<number, Question>();
   private lastQuestion = 0;
   private lastLook = 0;
   private sweeping = false;
 
   constructor(
-    private readonly channels: Channels,
-    private readonly peers: Peers,
+    private readonly channels: ChannelTable,
+    private readonly peers: PeerTable,
     private readonly owners: Owners,
     private readonly forwarding: Forwarding,
     private readonly ports: Pick<Ports, 'clock' | 'meter'>,
     private readonly limits: LookupLimits,
-    private readonly without: RuleName | undefined,
+    private readonly without: SafetyRule | undefined,
   ) {}
 
   get size(): number {
@@ -78,7 +78,7 @@ export class Lookups {
   }
 
   /** Sends by the lease, or after a look-up. Null, or why it cannot wait. */
-  publish(channel: Channel, queued: Queued): string | null {
+  publish(channel: ChannelState, queued: Queued): string | null {
     const now = this.ports.clock.now();
     const side = this.sideOf(channel, now);
     if (side.queue.length === 0) {
@@ -96,7 +96,7 @@ export class Lookups {
   }
 
   /** Rows of a lease that is valid now: its owner still has a session with this node, and the view is the same. */
-  leased(channel: Channel): readonly Row[] | null {
+  leased(channel: ChannelState): readonly RouteEntry[] | null {
     const lease = channel.publisher?.lease ?? null;
     if (lease === null) return null;
     const valid =
@@ -105,12 +105,12 @@ export class Lookups {
     return valid ? lease.rows : null;
   }
 
-  private drop(channel: Channel): void {
+  private drop(channel: ChannelState): void {
     channel.publisher!.lease = null;
     this.held.delete(channel);
   }
 
-  private keep(channel: Channel, lease: HeldLease): void {
+  private keep(channel: ChannelState, lease: HeldLease): void {
     if (this.held.size >= this.limits.maxLeases && this.leases >= this.limits.maxLeases) return;
     channel.publisher!.lease = lease;
     this.held.add(channel);
@@ -120,7 +120,7 @@ export class Lookups {
     return digest === this.peers.digest || this.without === 'digest-equality';
   }
 
-  private sideOf(channel: Channel, now: number): PublisherSide {
+  private sideOf(channel: ChannelState, now: number): LookupState {
     if (channel.publisher === null) {
       channel.publisher = {
         lease: null,
@@ -146,7 +146,7 @@ export class Lookups {
 
   // ── one look-up at a time per channel (rule 8) ──
 
-  private begin(channel: Channel, side: PublisherSide): void {
+  private begin(channel: ChannelState, side: LookupState): void {
     this.ports.meter.count('lookups_total');
     this.looking.add(channel);
     side.startedAt = this.ports.clock.now();
@@ -161,7 +161,7 @@ export class Lookups {
       lookupHedgeMs,
       ifOpen(() => this.ask(channel, side)),
     );
-    afterReading(
+    timeoutAfterIo(
       this.ports.clock,
       lookupGiveUpMs,
       ifOpen(() => this.flood(channel, side)),
@@ -170,7 +170,7 @@ export class Lookups {
   }
 
   /** Asks the first owner in the present view that was not asked, or decides here when this node is one. */
-  private ask(channel: Channel, side: PublisherSide): void {
+  private ask(channel: ChannelState, side: LookupState): void {
     if (this.owners.owns(channel)) {
       this.serve(channel, side, side.queue.length, (queued) => this.forwarding.forwardAsOwner(channel, queued));
       return;
@@ -219,8 +219,8 @@ export class Lookups {
     this.serve(channel, side, served, (queued) => this.forwarding.forwardTo(leased ?? rows, queued));
   }
 
-  private rowsOf(nodes: readonly string[]): Row[] {
-    const rows: Row[] = [];
+  private rowsOf(nodes: readonly string[]): RouteEntry[] {
+    const rows: RouteEntry[] = [];
     for (const nodeId of nodes) {
       const peer = this.peers.find(nodeId);
       if (peer !== undefined) rows.push({ peer, lastCount: 1 });
@@ -229,7 +229,7 @@ export class Lookups {
   }
 
   /** Sends the first `count` that wait. Those that began after the answer's question need one of their own. */
-  private serve(channel: Channel, side: PublisherSide, count: number, send: (queued: Waiting) => boolean): void {
+  private serve(channel: ChannelState, side: LookupState, count: number, send: (queued: Waiting) => boolean): void {
     let sent = 0;
     while (sent < count && send(side.queue[sent])) side.queue[sent++].pending?.settle(0, 0, null);
     side.queue.splice(0, sent);
@@ -242,7 +242,7 @@ export class Lookups {
   }
 
   /** No owner answered in time: to the whole view, as far as the budget goes; the rest waits for the next try (rule 17). */
-  private flood(channel: Channel, side: PublisherSide): void {
+  private flood(channel: ChannelState, side: LookupState): void {
     const tooOld = this.ports.clock.now() - this.limits.publishTimeoutMs;
     const { look } = side;
     this.serve(channel, side, side.queue.length, (queued) => {
@@ -302,7 +302,7 @@ export class Lookups {
     }
   }
 
-  private again(channel: Channel): void {
+  private again(channel: ChannelState): void {
     const side = channel.publisher!;
     side.asked.clear();
     this.ask(channel, side);

@@ -1,16 +1,16 @@
 /** Which nodes answer for a channel in the present view (docs/routing.md "The ring"), kept with the channel's record. */
-import type { Peers } from '../peers/peers.js';
+import type { PeerTable } from '../peers/peers.js';
 import type { View } from '../peers/view.js';
-import type { Channel } from './channel-record.js';
+import type { ChannelState } from './channel-record.js';
 
 export class Owners {
   private view: View | null = null;
   private all = false;
 
-  constructor(private readonly peers: Peers) {}
+  constructor(private readonly peers: PeerTable) {}
 
   /** Ids of the channel's owners, in the order in which they are asked. */
-  of(channel: Channel): readonly string[] {
+  of(channel: ChannelState): readonly string[] {
     const { view } = this.peers;
     if (channel.ownersDigest !== view.digest) {
       channel.ownersDigest = view.digest;
@@ -21,7 +21,7 @@ export class Owners {
   }
 
   /** This node is one of them. */
-  owns(channel: Channel): boolean {
+  owns(channel: ChannelState): boolean {
     this.of(channel);
     return channel.owned;
   }

@@ -1,19 +1,19 @@
 /** The patterns that anybody in the mesh subscribes to, by what they begin with: a name is compared with few of them. */
-import { presentOn } from '../presence-name.js';
-import type { Channel } from './channel-record.js';
+import { channelOfPresenceStream } from '../presence-name.js';
+import type { ChannelState } from './channel-record.js';
 
-export class Patterns {
+export class PatternIndex {
   /** Records by the length of their pattern's prefix, then by the prefix. */
-  private readonly byLength = new Map<number, Map<string, Set<Channel>>>();
+  private readonly byLength = new Map<number, Map<string, Set<ChannelState>>>();
   /** The last answer: a publish asks when it is routed and when it is delivered, and the next one is often of the same channel. */
   private lastName: string | null = null;
-  private lastFound: readonly Channel[] = [];
+  private lastFound: readonly ChannelState[] = [];
 
   get isEmpty(): boolean {
     return this.byLength.size === 0;
   }
 
-  add(channel: Channel): void {
+  add(channel: ChannelState): void {
     const { prefix } = channel.pattern!;
     let byPrefix = this.byLength.get(prefix.length);
     if (byPrefix === undefined) {
@@ -26,7 +26,7 @@ export class Patterns {
     this.lastName = null;
   }
 
-  delete(channel: Channel): void {
+  delete(channel: ChannelState): void {
     const { prefix } = channel.pattern!;
     const byPrefix = this.byLength.get(prefix.length)!;
     const alike = byPrefix.get(prefix)!;
@@ -37,7 +37,7 @@ export class Patterns {
     if (byPrefix.size === 0) this.byLength.delete(prefix.length);
   }
 
-  matching(name: string): readonly Channel[] {
+  matching(name: string): readonly ChannelState[] {
     if (name !== this.lastName) {
       this.lastFound = this.find(name);
       this.lastName = name;
@@ -45,9 +45,9 @@ export class Patterns {
     return this.lastFound;
   }
 
-  private find(name: string): Channel[] {
-    const found: Channel[] = [];
-    if (presentOn(name) !== null) return found;
+  private find(name: string): ChannelState[] {
+    const found: ChannelState[] = [];
+    if (channelOfPresenceStream(name) !== null) return found;
     for (const [length, byPrefix] of this.byLength) {
       const alike = length <= name.length ? byPrefix.get(name.slice(0, length)) : undefined;
       if (alike === undefined) continue;

@@ -5,13 +5,13 @@
 
 import type { RouteReason } from '../mesh-report.js';
 import type { Peer } from '../peers/peer.js';
-import type { Peers } from '../peers/peers.js';
-import type { RuleName } from '../rules.js';
-import { type Channel, NO_ROWS, type Row } from './channel-record.js';
+import type { PeerTable } from '../peers/peers.js';
+import type { SafetyRule } from '../rules.js';
+import { type ChannelState, NO_ROWS, type RouteEntry } from './channel-record.js';
 
 /** What a route rests on: nodes known to be interested, and members about which nothing is proved. */
-export interface Grounds {
-  readonly rows: readonly Row[];
+export interface RoutePlan {
+  readonly rows: readonly RouteEntry[];
   /** Why those of `rows` are sent to. */
   readonly why: RouteReason;
   readonly doubtful: readonly Peer[];
@@ -20,27 +20,27 @@ export interface Grounds {
 }
 
 /** An owner's: its directory's rows, and every member whose sync mark is not this view (rule 6). */
-export function ownGrounds(channel: Channel | undefined, peers: Peers, without?: RuleName): Grounds {
+export function planAsOwner(channel: ChannelState | undefined, peers: PeerTable, without?: SafetyRule): RoutePlan {
   const doubtful = without === 'unsynced-members-included' ? peers.mismatched() : peers.unsynced();
   return { rows: channel?.rows ?? NO_ROWS, why: 'interest', doubtful, digest: peers.digest };
 }
 
 /** Of who asked an owner: the rows of its answer, and every member that announced another view (rule 7). */
-export function askedGrounds(rows: readonly Row[], peers: Peers, without?: RuleName): Grounds {
+export function planFromLookup(rows: readonly RouteEntry[], peers: PeerTable, without?: SafetyRule): RoutePlan {
   const doubtful = without === 'mismatched-announcements-included' ? [] : peers.mismatched();
   return { rows, why: 'lease', doubtful, digest: peers.digest };
 }
 
 /** Without an answer: everybody (rule 17). */
-export function noGrounds(peers: Peers): Grounds {
+export function planFlood(peers: PeerTable): RoutePlan {
   return { rows: NO_ROWS, why: 'no owner answered', doubtful: peers.inView, digest: peers.digest };
 }
 
 /** Calls `each` once for every node that the publish goes to. `patterns`: those that its channel matches. */
 export function recipients(
-  { rows, why, doubtful, digest }: Grounds,
-  patterns: readonly Channel[],
-  each: (peer: Peer, row: Row | null, why: RouteReason) => void,
+  { rows, why, doubtful, digest }: RoutePlan,
+  patterns: readonly ChannelState[],
+  each: (peer: Peer, row: RouteEntry | null, why: RouteReason) => void,
 ): void {
   const matching = patterns.length === 0 ? NO_ROWS : rowsOfPatterns(rows, patterns);
   for (const row of rows) if (row.peer.mayBeOwed) each(row.peer, row, why);
@@ -55,9 +55,9 @@ export function recipients(
  * Nodes with a matching pattern that are not in `rows`. What is known of patterns here is valid for every member that announced
  * this node's view (interest.ts `tellPatterns`), and the others are sent to anyway.
  */
-function rowsOfPatterns(rows: readonly Row[], patterns: readonly Channel[]): readonly Row[] {
+function rowsOfPatterns(rows: readonly RouteEntry[], patterns: readonly ChannelState[]): readonly RouteEntry[] {
   const seen = new Set(rows.map(({ peer }) => peer));
-  const found: Row[] = [];
+  const found: RouteEntry[] = [];
   for (const pattern of patterns) {
     for (const row of pattern.rows) {
       if (seen.has(row.peer)) continue;
@@ -68,7 +68,7 @@ function rowsOfPatterns(rows: readonly Row[], patterns: readonly Channel[]): rea
   return found;
 }
 
-function hasPeer(rows: readonly Row[], peer: Peer): boolean {
+function hasPeer(rows: readonly RouteEntry[], peer: Peer): boolean {
   for (const row of rows) if (row.peer === peer) return true;
   return false;
 }

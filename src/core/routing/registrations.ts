@@ -3,7 +3,7 @@
  * holds the first one, and an acknowledgement a run of them.
  */
 import type { Peer } from '../peers/peer.js';
-import type { Channel, Registration } from './channel-record.js';
+import type { ChannelState, Registration } from './channel-record.js';
 
 /** Registrations of one REGISTER frame. */
 const FRAME_ENTRIES = 1000;
@@ -24,7 +24,7 @@ export class Registrations {
   }
 
   /** That this node wants the channel, or no longer does. */
-  tell(channel: Channel, on: boolean): Registration {
+  tell(channel: ChannelState, on: boolean): Registration {
     const { peer } = this;
     const told = { channel, peer, session: peer.session!, acked: false };
     this.waiting.push(told);

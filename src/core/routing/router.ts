@@ -3,25 +3,25 @@
  * A message from a peer is delivered here and goes no further. Rules 1, 6, 7, 13, 14 and 17.
  */
 
-import { giveUp } from '../drops.js';
+import { recordDrop } from '../drops.js';
 import type { Publish } from '../frames.js';
 import type { Tuning } from '../mesh-options.js';
-import type { Message, PublishResult, Step } from '../message.js';
-import { afterReading } from '../patience.js';
+import type { Message, PublishResult, TraceStep } from '../message.js';
+import { timeoutAfterIo } from '../patience.js';
 import type { Counted } from '../peers/outbox.js';
 import type { Peer } from '../peers/peer.js';
-import type { Peers } from '../peers/peers.js';
-import { PublishCounts } from '../peers/publish-counts.js';
-import { PublishTrace } from '../peers/publish-trace.js';
+import type { PeerTable } from '../peers/peers.js';
+import { PublishTracker } from '../peers/publish-counts.js';
+import { TracingPublishTracker } from '../peers/publish-trace.js';
 import type { Cancel, Ports } from '../ports.js';
-import type { RuleName } from '../rules.js';
+import type { SafetyRule } from '../rules.js';
 import { TokenBucket } from '../token-bucket.js';
-import type { Channel, Queued, Row } from './channel-record.js';
-import type { Channels } from './channels.js';
+import type { ChannelState, Queued, RouteEntry } from './channel-record.js';
+import type { ChannelTable } from './channels.js';
 import type { Forwarding, Lookups } from './lookup.js';
 import type { Owners } from './owners.js';
-import { askedGrounds, type Grounds, noGrounds, ownGrounds, recipients } from './recipients.js';
-import type { Subscribers } from './subscribers.js';
+import { planAsOwner, planFlood, planFromLookup, type RoutePlan, recipients } from './recipients.js';
+import type { SubscriptionRegistry } from './subscribers.js';
 
 /** How often publishes are looked at for being over their time, as a share of that time. */
 const EXPIRY_STEPS = 20;
@@ -37,14 +37,14 @@ export class Router implements Forwarding {
   private watching = false;
 
   constructor(
-    private readonly channels: Channels,
-    private readonly peers: Peers,
+    private readonly channels: ChannelTable,
+    private readonly peers: PeerTable,
     private readonly owners: Pick<Owners, 'owns' | 'ownsAll'>,
-    private readonly subscribers: Pick<Subscribers, 'deliver'>,
+    private readonly subscribers: Pick<SubscriptionRegistry, 'deliver'>,
     private readonly lookups: Pick<Lookups, 'publish'>,
     private readonly ports: Pick<Ports, 'clock' | 'log' | 'meter'>,
     private readonly limits: Pick<Tuning, 'publishTimeoutMs' | 'floodsPerSecond' | 'floodBurst' | 'replicateAllUpTo'>,
-    private readonly without: RuleName | undefined,
+    private readonly without: SafetyRule | undefined,
   ) {
     this.floods = new TokenBucket(limits.floodsPerSecond, limits.floodBurst, ports.clock.now());
   }
@@ -58,7 +58,7 @@ export class Router implements Forwarding {
   publish(
     message: Message,
     done: ((result: PublishResult) => void) | null,
-    steps?: Step[],
+    steps?: TraceStep[],
     allNodes = false,
   ): string | null {
     const pending = done === null ? null : this.countsFor(done, steps);
@@ -80,7 +80,7 @@ export class Router implements Forwarding {
   // ── route: decide the nodes (rules 6 and 7) ──
 
   /** An owner asks nobody; everybody else goes by a lease or a look-up, and so does who waits behind one. */
-  private route(channel: Channel | undefined, queued: Queued): string | null {
+  private route(channel: ChannelState | undefined, queued: Queued): string | null {
     if (!channel?.publisher?.queue.length) {
       if (this.peers.inView.length === 0) return null;
       if (this.owners.ownsAll() || (channel !== undefined && this.owners.owns(channel))) {
@@ -90,18 +90,18 @@ export class Router implements Forwarding {
     return this.lookups.publish(channel ?? this.channels.get(queued.message.channel), queued);
   }
 
-  forwardAsOwner(channel: Channel | undefined, queued: Queued): boolean {
-    return this.forwardInBudget(ownGrounds(channel, this.peers, this.without), queued);
+  forwardAsOwner(channel: ChannelState | undefined, queued: Queued): boolean {
+    return this.forwardInBudget(planAsOwner(channel, this.peers, this.without), queued);
   }
 
   /** What a look-up ends in: an owner's answer, or none in time. */
-  forwardTo(rows: readonly Row[], queued: Queued): boolean {
-    return this.forwardInBudget(askedGrounds(rows, this.peers, this.without), queued);
+  forwardTo(rows: readonly RouteEntry[], queued: Queued): boolean {
+    return this.forwardInBudget(planFromLookup(rows, this.peers, this.without), queued);
   }
 
   forwardToAll(queued: Queued): boolean {
     if (!this.mayFlood()) return false;
-    this.forwardBy(noGrounds(this.peers), queued);
+    this.forwardBy(planFlood(this.peers), queued);
     return true;
   }
 
@@ -115,7 +115,7 @@ export class Router implements Forwarding {
     }
   }
 
-  private forwardInBudget(grounds: Grounds, queued: Queued): boolean {
+  private forwardInBudget(grounds: RoutePlan, queued: Queued): boolean {
     if (this.isWide(grounds.doubtful) && !this.mayFlood()) return false;
     this.forwardBy(grounds, queued);
     return true;
@@ -135,7 +135,7 @@ export class Router implements Forwarding {
 
   // ── forward: one frame per node, sent at the end of the turn ──
 
-  private forwardBy(grounds: Grounds, { message, pending, allNodes }: Queued): void {
+  private forwardBy(grounds: RoutePlan, { message, pending, allNodes }: Queued): void {
     const patterns = this.channels.matching(message.channel);
     if (allNodes) this.forwardToOthers(grounds, patterns, message);
     if (grounds.rows.length === 0 && grounds.doubtful.length === 0 && patterns.length === 0) return;
@@ -144,19 +144,19 @@ export class Router implements Forwarding {
   }
 
   /** Sends an uncounted copy to each connected peer that is not a recipient, so an unresponsive one cannot delay the publisher. */
-  private forwardToOthers(grounds: Grounds, patterns: readonly Channel[], message: Message): void {
+  private forwardToOthers(grounds: RoutePlan, patterns: readonly ChannelState[], message: Message): void {
     const others = new Set(this.peers.inView);
     recipients(grounds, patterns, (peer) => others.delete(peer));
     this.watch();
     for (const peer of others) if (peer.mayBeOwed && peer.session !== null) this.forward(peer, null, message, null);
   }
 
-  private forward(peer: Peer, row: Counted | null, message: Message, pending: PublishCounts | null): void {
+  private forward(peer: Peer, row: Counted | null, message: Message, pending: PublishTracker | null): void {
     const open = peer.session !== null;
     if (open || peer.resumable) {
       // Without a session it waits for the session's return, but its counts are not waited for (rules 13 and 16).
       const taken = peer.outbox.publish(message, open ? pending : null, row);
-      if (!taken) giveUp(this.ports, 'peer_queue_full', { peer: peer.nodeId });
+      if (!taken) recordDrop(this.ports, 'peer_queue_full', { peer: peer.nodeId });
       if (taken && open) return;
     } else peer.outbox.refuse(message.channel);
     pending?.expect(peer.nodeId);
@@ -175,9 +175,9 @@ export class Router implements Forwarding {
 
   // ── counts: summed by publish-counts.ts as the peers' acknowledgements come in (outbox.ts), or given up here ──
 
-  private countsFor(done: (result: PublishResult) => void, steps: Step[] | undefined): PublishCounts {
-    if (steps !== undefined) return new PublishTrace(done, steps, () => this.ports.clock.now());
-    return new PublishCounts(this.accepted++ % TIMED === 0 ? this.timed(done) : done);
+  private countsFor(done: (result: PublishResult) => void, steps: TraceStep[] | undefined): PublishTracker {
+    if (steps !== undefined) return new TracingPublishTracker(done, steps, () => this.ports.clock.now());
+    return new PublishTracker(this.accepted++ % TIMED === 0 ? this.timed(done) : done);
   }
 
   private timed(done: (result: PublishResult) => void): (result: PublishResult) => void {
@@ -191,7 +191,7 @@ export class Router implements Forwarding {
   private watch(): void {
     if (this.watching) return;
     this.watching = true;
-    this.stop = afterReading(this.ports.clock, this.limits.publishTimeoutMs / EXPIRY_STEPS, this.expire);
+    this.stop = timeoutAfterIo(this.ports.clock, this.limits.publishTimeoutMs / EXPIRY_STEPS, this.expire);
   }
 
   private readonly expire = (): void => {

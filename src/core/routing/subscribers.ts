@@ -2,37 +2,37 @@
  * The local subscribers: who is on which channel or pattern, and which of them still wait for the mesh to know (rule 5).
  */
 
-import { giveUp } from '../drops.js';
-import { Few } from '../few.js';
+import { recordDrop } from '../drops.js';
+import { SmallSet } from '../few.js';
 import type { Tuning } from '../mesh-options.js';
 import type { Message, SubscribeOutcome } from '../message.js';
-import { afterReading } from '../patience.js';
+import { timeoutAfterIo } from '../patience.js';
 import { isPatternName } from '../pattern.js';
-import type { Cancel, Clock, Delivered, Log, Meter, Sockets, Subscriber, Who } from '../ports.js';
-import { type Channel, LocalAudience, type Wait } from './channel-record.js';
-import type { Channels } from './channels.js';
+import type { Cancel, Clock, Delivered, LocalDelivery, Log, Meter, PresenceIdentity, Subscriber } from '../ports.js';
+import { type ChannelState, LocalSubscribers, type PendingSubscribe } from './channel-record.js';
+import type { ChannelTable } from './channels.js';
 
 /** A subscriber that holds a client's place on a channel until its subscribe is confirmed. */
 export interface Placeholder extends Subscriber {
   /** The client, which becomes a member as soon as the placeholder joins. */
   readonly principal?: Subscriber;
   /** Returns how the client is shown on this channel, if that differs from its other channels. */
-  presenceOn?(channel: string): Who | undefined;
+  presenceOn?(channel: string): PresenceIdentity | undefined;
 }
 
 /** What the owners know of this node's interest (interest.ts), and whether this node is settled (rule 3). */
 export interface Registrar {
-  want(channel: Channel): void;
-  unwant(channel: Channel): void;
+  want(channel: ChannelState): void;
+  unwant(channel: ChannelState): void;
   /** A subscribe of that channel may be acknowledged now. */
-  acknowledged(channel: Channel): boolean;
+  acknowledged(channel: ChannelState): boolean;
   /** Channels that the subscriber will be on when it has what it missed there (history/recoveries.ts): they count as well. */
   recovering(subscriber: Subscriber): number;
   /** The subscriber is on the channel now, or no more. */
-  joined(channel: Channel, subscriber: Subscriber): void;
-  left(channel: Channel, subscriber: Subscriber): void;
+  joined(channel: ChannelState, subscriber: Subscriber): void;
+  left(channel: ChannelState, subscriber: Subscriber): void;
   /** Returns false while a presence query could miss the subscriber. `reevaluate` is called when that changes. */
-  isListed(channel: Channel, subscriber: Subscriber): boolean;
+  isListed(channel: ChannelState, subscriber: Subscriber): boolean;
 }
 
 /** What a channel and a subscription take, about: measured with names of 20 bytes and of 1,000. */
@@ -44,24 +44,24 @@ const KNOWN: SubscribeOutcome = { ok: true, degraded: false };
 const CLOSED: SubscribeOutcome = { ok: false, reason: 'closed' };
 const TIMEOUT: SubscribeOutcome = { ok: false, reason: 'timeout' };
 
-export class Subscribers {
+export class SubscriptionRegistry {
   /** Channels and patterns with a subscriber, and subscriptions of both. */
   channelCount = 0;
   patternCount = 0;
   subscriptionCount = 0;
   /** Channels and patterns of each subscriber. */
-  private readonly joined = new Map<Subscriber, Few<Channel>>();
+  private readonly joined = new Map<Subscriber, SmallSet<ChannelState>>();
   /** Those that want to be told of gaps: few beside the clients. */
   private readonly wary = new Set<Subscriber>();
   /** Those that are not over, by deadline, which is also the order in which they began. */
-  private readonly waits = new Set<Wait>();
+  private readonly waits = new Set<PendingSubscribe>();
   /** `endWaits` will look at them. */
   private watching = false;
 
   constructor(
-    private readonly channels: Channels,
+    private readonly channels: ChannelTable,
     private readonly registrar: Registrar,
-    private readonly sockets: Sockets,
+    private readonly sockets: LocalDelivery,
     private readonly clock: Clock,
     private readonly tell: { readonly log: Log; readonly meter: Pick<Meter, 'count'> },
     private readonly limits: Pick<Tuning, 'subscribeTimeoutMs' | 'subscriptionBytes' | 'maxPatterns'>,
@@ -97,8 +97,8 @@ export class Subscribers {
   /** At once, or when the mesh knows. */
   private wait(
     subscriber: Subscriber,
-    channel: Channel,
-    audience: LocalAudience,
+    channel: ChannelState,
+    audience: LocalSubscribers,
     fresh: boolean,
     allowDegraded: boolean,
     done: (outcome: SubscribeOutcome) => void,
@@ -121,7 +121,7 @@ export class Subscribers {
     done: (outcome: SubscribeOutcome) => void,
   ): void {
     const limit = drop === 'too_many_patterns' && reason === 'node_limit' ? 'cluster.maxPatterns' : undefined;
-    giveUp(this.tell, drop, { client: standsFor ?? id, user: presence?.user, limit });
+    recordDrop(this.tell, drop, { client: standsFor ?? id, user: presence?.user, limit });
     done({ ok: false, reason });
   }
 
@@ -166,7 +166,7 @@ export class Subscribers {
     };
   }
 
-  private leave(guest: Subscriber, channel: Channel, audience: LocalAudience): void {
+  private leave(guest: Subscriber, channel: ChannelState, audience: LocalSubscribers): void {
     audience.guests--;
     this.endWaitsOf(guest, audience, CLOSED);
     this.endIfEmpty(channel, audience);
@@ -199,19 +199,19 @@ export class Subscribers {
     return bytes >= this.limits.subscriptionBytes;
   }
 
-  private countAudience(channel: Channel, by: 1 | -1): void {
+  private countAudience(channel: ChannelState, by: 1 | -1): void {
     if (channel.pattern === null) this.channelCount += by;
     else this.patternCount += by;
   }
 
-  private add(subscriber: Subscriber, channel: Channel): LocalAudience {
+  private add(subscriber: Subscriber, channel: ChannelState): LocalSubscribers {
     const audience = this.audienceOf(channel);
     if (audience.subscribers.has(subscriber)) return audience;
     audience.subscribers.add(subscriber);
     this.subscriptionCount++;
     let channels = this.joined.get(subscriber);
     if (channels === undefined) {
-      channels = new Few();
+      channels = new SmallSet();
       this.joined.set(subscriber, channels);
     }
     channels.add(channel);
@@ -221,9 +221,9 @@ export class Subscribers {
     return audience;
   }
 
-  private audienceOf(channel: Channel): LocalAudience {
+  private audienceOf(channel: ChannelState): LocalSubscribers {
     if (channel.audience === null) {
-      channel.audience = new LocalAudience(channel.name);
+      channel.audience = new LocalSubscribers(channel.name);
       this.countAudience(channel, 1);
       this.registrar.want(channel);
     }
@@ -253,7 +253,7 @@ export class Subscribers {
     return [...(this.joined.get(subscriber) ?? [])].map((channel) => channel.name);
   }
 
-  private remove(subscriber: Subscriber, channel: Channel, why: SubscribeOutcome): void {
+  private remove(subscriber: Subscriber, channel: ChannelState, why: SubscribeOutcome): void {
     const audience = channel.audience!;
     audience.subscribers.delete(subscriber);
     this.subscriptionCount--;
@@ -263,7 +263,7 @@ export class Subscribers {
     this.endWaitsOf(subscriber, audience, why);
   }
 
-  private endIfEmpty(channel: Channel, audience: LocalAudience): void {
+  private endIfEmpty(channel: ChannelState, audience: LocalSubscribers): void {
     if (audience.subscribers.size > 0 || audience.guests > 0 || channel.audience !== audience) return;
     channel.audience = null;
     this.countAudience(channel, -1);
@@ -276,12 +276,12 @@ export class Subscribers {
   }
 
   /** Hands a message to this node's subscribers, once for each of their subscriptions; it goes no further. */
-  deliver(channel: Channel | undefined, message: Message): Delivered {
+  deliver(channel: ChannelState | undefined, message: Message): Delivered {
     const delivered = this.deliverToChannel(channel, message);
     return this.deliverToPatterns(message, delivered);
   }
 
-  deliverToChannel(channel: Channel | undefined, message: Message): Delivered {
+  deliverToChannel(channel: ChannelState | undefined, message: Message): Delivered {
     const audience = channel?.audience ?? null;
     return audience === null || audience.subscribers.size === 0 ? NOBODY : this.sockets.deliver(audience, message);
   }
@@ -301,7 +301,7 @@ export class Subscribers {
   }
 
   /** What the owners know of that channel has changed. */
-  reevaluate(channel: Channel): void {
+  reevaluate(channel: ChannelState): void {
     const audience = channel.audience;
     if (!audience?.waits || !this.registrar.acknowledged(channel)) return;
     for (const subscriber of audience.waits.keys())
@@ -313,11 +313,11 @@ export class Subscribers {
     for (const wait of [...this.waits]) if (!wait.over) this.reevaluate(wait.channel);
   }
 
-  private endWaitsOf(subscriber: Subscriber, audience: LocalAudience, outcome: SubscribeOutcome): void {
+  private endWaitsOf(subscriber: Subscriber, audience: LocalSubscribers, outcome: SubscribeOutcome): void {
     for (const wait of [...(audience.waits?.get(subscriber) ?? [])]) this.end(wait, outcome);
   }
 
-  private end(wait: Wait, outcome: SubscribeOutcome): void {
+  private end(wait: PendingSubscribe, outcome: SubscribeOutcome): void {
     if (wait.over) return;
     wait.over = true;
     this.waits.delete(wait);
@@ -331,7 +331,7 @@ export class Subscribers {
 
   private watch(ms: number): void {
     this.watching = true;
-    afterReading(this.clock, ms, () => this.endWaits());
+    timeoutAfterIo(this.clock, ms, () => this.endWaits());
   }
 
   private endWaits(): void {

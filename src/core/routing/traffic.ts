@@ -25,7 +25,7 @@ interface Count {
   deliveries: number;
 }
 
-export class Traffic {
+export class ChannelStats {
   /** Null while nobody looks. */
   private counts: Map<string, Count> | null = null;
   private last: readonly ChannelTraffic[] = [];

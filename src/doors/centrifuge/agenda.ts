@@ -3,15 +3,15 @@ import type { Cancel, Clock } from '../../core/ports.js';
 
 const SECOND_MS = 1000;
 
-export interface Due {
+export interface TimerEntry {
   /** The second for which it is listed; entries for others are old. */
   due: number;
   /** Does what is due, and lists itself again. */
   tick(second: number): void;
 }
 
-export class Agenda {
-  private readonly lists = new Map<number, Due[]>();
+export class TimerWheel {
+  private readonly lists = new Map<number, TimerEntry[]>();
   private done: number;
   private cancel: Cancel;
 
@@ -26,7 +26,7 @@ export class Agenda {
   }
 
   /** Lists it for that second, or for the next one where that has passed; an earlier entry counts no more. */
-  list(who: Due, second: number): void {
+  list(who: TimerEntry, second: number): void {
     const due = Math.max(second, this.done + 1);
     if (who.due === due) return;
     who.due = due;

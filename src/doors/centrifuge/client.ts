@@ -2,17 +2,17 @@
  * One client: reads its commands and has them carried out one after the other. While a callback of the script decides, the next ones
  * wait, and the socket is not read; what only waits for the mesh holds nobody up.
  */
-import { clientFields, giveUp } from '../../core/drops.js';
+import { clientFields, recordDrop } from '../../core/drops.js';
 import type { SubscribeOutcome } from '../../core/message.js';
 import type { Clock, Log, Meter } from '../../core/ports.js';
-import type { Due } from './agenda.js';
-import { ENDS, type EndCode, type ErrorCode, endOf, endOfError, errorOf } from './codes.js';
+import type { TimerEntry } from './agenda.js';
+import { DISCONNECTS, type DisconnectCode, type ErrorCode, endOf, endOfError, errorOf } from './codes.js';
 import { type Grant, PLAIN } from './grant.js';
 import type { Headers, Script, Socket } from './roles.js';
-import { type Asked, ask, disconnects, type No, type Ruling } from './ruling.js';
-import type { StandIn } from './stand-in.js';
-import type { Enter, Subscription, Term, Wish } from './subscription.js';
-import type { Format } from './wire/format.js';
+import { type Asked, callHook, type Deny, disconnects, type HookResult } from './ruling.js';
+import type { SubscribeBuffer } from './stand-in.js';
+import type { CommitSubscribe, Expirable, SubscribeParams, Subscription } from './subscription.js';
+import type { ProtocolCodec } from './wire/format.js';
 import { type Command, type Fields, Malformed, type Method } from './wire/frames.js';
 import type { Payload } from './wire/payload.js';
 
@@ -30,7 +30,7 @@ const NO_CHANNELS: readonly string[] = [];
 export type Phase = 'new' | 'connecting' | 'in' | 'refused' | 'gone';
 
 /** Whom a client turns to. */
-export interface Surroundings {
+export interface ClientDeps {
   readonly clock: Clock;
   readonly log: Log;
   readonly meter: Meter;
@@ -44,13 +44,13 @@ export interface Surroundings {
   tick(client: Client, second: number): void;
   /** Subscriptions that the client did not ask for, and their ends. */
   readonly subscriptions: {
-    add(client: Client, channel: string, done: (outcome: SubscribeOutcome) => void, wish: Wish): void;
-    take(client: Client, channel: string, end?: EndCode): boolean;
+    add(client: Client, channel: string, done: (outcome: SubscribeOutcome) => void, wish: SubscribeParams): void;
+    take(client: Client, channel: string, end?: DisconnectCode): boolean;
     takeAll(client: Client): void;
   };
 }
 
-export class Client implements Term, Due {
+export class Client implements Expirable, TimerEntry {
   phase: Phase = 'new';
   info: Payload | null = null;
   expireAt = 0;
@@ -63,11 +63,11 @@ export class Client implements Term, Due {
   transport = '';
   readonly subscriptions = new Map<string, Subscription>();
   /** Is on channels for it until it is answered. */
-  standIn: StandIn | null = null;
+  standIn: SubscribeBuffer | null = null;
   /** One of `subscriptions` has an end, or had. */
   hasExpiring = false;
   /** What the server subscribed it to while it was connecting: it enters with the answer to that. */
-  readonly first = new Map<string, Enter>();
+  readonly first = new Map<string, CommitSubscribe>();
   /** Second of the next ping. */
   nextPing = 0;
   due = 0;
@@ -87,16 +87,16 @@ export class Client implements Term, Due {
   private running = false;
   private paused = false;
   /** How this door ended it, for the script. */
-  private ended: EndCode | null = null;
+  private ended: DisconnectCode | null = null;
   /** Tells the script of its end, when all that came before is handled. */
   private farewell: (() => void) | null = null;
 
   constructor(
     readonly socket: Socket,
-    readonly format: Format,
+    readonly format: ProtocolCodec,
     /** Headers of the upgrade request; emptied when the client is in. */
     public headers: Headers,
-    private readonly around: Surroundings,
+    private readonly around: ClientDeps,
   ) {}
 
   /** Kept with the connection, by which the API finds all of a user's. */
@@ -143,8 +143,8 @@ export class Client implements Term, Due {
     this.answers = true;
     this.waitingBytes = this.next < this.backlog.length ? this.waitingBytes + frame.length : 0;
     if (this.waitingBytes <= WAITING_BYTES) return this.receive(frame);
-    giveUp(this.around, 'unanswered', clientFields(this.socket));
-    this.end(ENDS.tooManyRequests);
+    recordDrop(this.around, 'unanswered', clientFields(this.socket));
+    this.end(DISCONNECTS.tooManyRequests);
   }
 
   private run(): void {
@@ -210,9 +210,9 @@ export class Client implements Term, Due {
   }
 
   /** The script's word; null where it has no such callback. `done` is called once, perhaps at once. */
-  ask(callback: string, asked: Asked, done: (ruling: Ruling | null) => void): void {
+  ask(callback: string, asked: Asked, done: (ruling: HookResult | null) => void): void {
     const concurrent = this.inFlight.length > 0 && CONCURRENT_CALLBACKS.has(callback);
-    ask(this.around.script, this.socket, callback, concurrent ? { ...asked, concurrent } : asked, done);
+    callHook(this.around.script, this.socket, callback, concurrent ? { ...asked, concurrent } : asked, done);
   }
 
   // ── answers ──
@@ -235,7 +235,7 @@ export class Client implements Term, Due {
     this.write({ id, error: { code, message, temporary } });
   }
 
-  deny(id: number, { code, reason, kind }: No): void {
+  deny(id: number, { code, reason, kind }: Deny): void {
     if (disconnects({ code, kind })) return this.end(endOf(code, reason));
     const error = errorOf(code, reason);
     this.fail(id, kind === undefined ? error : { ...error, temporary: kind === 'temporary' || undefined });
@@ -243,11 +243,11 @@ export class Client implements Term, Due {
 
   /** For frames that no client of the protocol sends. */
   refuse(why: string): void {
-    giveUp(this.around, 'protocol_error', { ...clientFields(this.socket), why });
-    this.end({ ...ENDS.badRequest, reason: `${ENDS.badRequest.reason}: ${why}` });
+    recordDrop(this.around, 'protocol_error', { ...clientFields(this.socket), why });
+    this.end({ ...DISCONNECTS.badRequest, reason: `${DISCONNECTS.badRequest.reason}: ${why}` });
   }
 
-  end(end: EndCode): void {
+  end(end: DisconnectCode): void {
     if (this.ended !== null) return;
     this.ended = end;
     this.socket.close(end.code, end.reason);

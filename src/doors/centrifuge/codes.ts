@@ -32,12 +32,12 @@ export const badRequest = (why: string): ErrorCode => more(ERRORS.badRequest, wh
 export const notAvailable = (what: string): ErrorCode => more(ERRORS.notAvailable, what);
 
 /** How a connection ends. */
-export interface EndCode {
+export interface DisconnectCode {
   readonly code: number;
   readonly reason: string;
 }
 
-export const ENDS = {
+export const DISCONNECTS = {
   shutdown: { code: 3001, reason: 'shutdown' },
   serverError: { code: 3004, reason: 'internal server error' },
   expired: { code: 3005, reason: 'connection expired' },
@@ -53,14 +53,14 @@ export const ENDS = {
   channelLimit: { code: 3505, reason: 'channel limit' },
   permissionDenied: { code: 3507, reason: 'permission denied' },
   notAvailable: { code: 3508, reason: 'not available' },
-} as const satisfies Record<string, EndCode>;
+} as const satisfies Record<string, DisconnectCode>;
 
 /** How a subscription ends that the client did not end: from 2500 on it subscribes again by itself. */
 export const UNSUBSCRIBES = {
   server: { code: 2000, reason: 'server unsubscribe' },
   insufficientState: { code: 2500, reason: 'insufficient state' },
   expired: { code: 2501, reason: 'subscription expired' },
-} as const satisfies Record<string, EndCode>;
+} as const satisfies Record<string, DisconnectCode>;
 
 const BY_CODE = new Map<number, ErrorCode>(Object.values(ERRORS).map((error) => [error.code, error]));
 
@@ -71,9 +71,9 @@ export function errorOf(code: number, message: string | null): ErrorCode {
   return message === null ? known : { ...known, message };
 }
 
-const END_BY_CODE = new Map<number, EndCode>(Object.values(ENDS).map((end) => [end.code, end]));
+const END_BY_CODE = new Map<number, DisconnectCode>(Object.values(DISCONNECTS).map((end) => [end.code, end]));
 
-export function endOf(code: number, reason: string | null): EndCode {
+export function endOf(code: number, reason: string | null): DisconnectCode {
   return { code, reason: reason ?? END_BY_CODE.get(code)?.reason ?? 'disconnect' };
 }
 
@@ -82,14 +82,14 @@ export const FIRST_END = 3000;
 /** The highest WebSocket close code. */
 export const LAST_END = 4999;
 
-const END_OF_ERROR = new Map<number, EndCode>([
-  [ERRORS.tokenExpired.code, ENDS.expired],
-  [ERRORS.expired.code, ENDS.expired],
-  [ERRORS.tooManyRequests.code, ENDS.tooManyRequests],
-  [ERRORS.permissionDenied.code, ENDS.permissionDenied],
+const END_OF_ERROR = new Map<number, DisconnectCode>([
+  [ERRORS.tokenExpired.code, DISCONNECTS.expired],
+  [ERRORS.expired.code, DISCONNECTS.expired],
+  [ERRORS.tooManyRequests.code, DISCONNECTS.tooManyRequests],
+  [ERRORS.permissionDenied.code, DISCONNECTS.permissionDenied],
 ]);
 
 /** For clients that cannot be answered. */
-export function endOfError({ code }: ErrorCode): EndCode {
-  return END_OF_ERROR.get(code) ?? ENDS.serverError;
+export function endOfError({ code }: ErrorCode): DisconnectCode {
+  return END_OF_ERROR.get(code) ?? DISCONNECTS.serverError;
 }

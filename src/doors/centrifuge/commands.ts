@@ -1,15 +1,15 @@
 /** The commands of a client that is in, one function each; what is not here is in connecting.ts. docs/centrifugo.md lists them. */
-import { channelProblem } from '../../core/channel.js';
+import { validateChannelName } from '../../core/channel.js';
 import type { PublishOptions, PublishResult } from '../../core/message.js';
 import type { Client } from './client.js';
-import { badRequest, ENDS, ERRORS, type ErrorCode } from './codes.js';
+import { badRequest, DISCONNECTS, ERRORS, type ErrorCode } from './codes.js';
 import { type Grant, hasExpired } from './grant.js';
 import { readHistory } from './history.js';
-import type { Parts } from './parts.js';
-import { maySubscribe, publishError } from './permission.js';
+import type { AdapterContext } from './parts.js';
+import { authorizeSubscribe, publishError } from './permission.js';
 import { readPresence, readPresenceStats } from './presence.js';
 import type { Mesh } from './roles.js';
-import type { Yes } from './ruling.js';
+import type { Allow } from './ruling.js';
 import { Subscription } from './subscription.js';
 import type { Subscriptions } from './subscriptions.js';
 import { type Fields, type Method, REJECT_UNRECOVERED, type Requests, type SubscribeRequest } from './wire/frames.js';
@@ -22,7 +22,7 @@ const ROOM_MS = 20;
 
 export class Commands {
   constructor(
-    private readonly parts: Parts,
+    private readonly parts: AdapterContext,
     private readonly subscriptions: Subscriptions,
   ) {}
 
@@ -33,7 +33,7 @@ export class Commands {
     const problem = subscribeProblem(client, request);
     if (problem !== null) return client.fail(id, problem);
     const go = client.occupy(request.channel);
-    maySubscribe(this.parts, client, request, (grant) => {
+    authorizeSubscribe(this.parts, client, request, (grant) => {
       if ('yes' in grant) client.deny(id, grant);
       else if (hasExpired(grant.expireAt, this.parts.unixTime())) client.fail(id, ERRORS.expired);
       // The server may have subscribed the client while the script was deciding.
@@ -164,7 +164,7 @@ export class Commands {
   send(client: Client, _id: number, { data }: Requests['send']): void {
     const go = client.hold();
     client.ask('on_message', { args: [data?.data ?? ''] }, (ruling) => {
-      if (ruling === null) client.end(ENDS.notAvailable);
+      if (ruling === null) client.end(DISCONNECTS.notAvailable);
       go();
     });
   }
@@ -176,7 +176,7 @@ const INVALID_TAGS: ErrorCode = {
 };
 
 /** Reads the options that `on_publish` returned. Returns null if its tags are invalid. */
-function publishOptions(client: Client, channel: string, yes: Yes): PublishOptions | null {
+function publishOptions(client: Client, channel: string, yes: Allow): PublishOptions | null {
   const info = infoOf(client, channel);
   const tags = readTags(yes.text('tags'));
   if (tags === null) return null;
@@ -200,7 +200,7 @@ function readTags(json: string | null): string | null {
 }
 
 function channelError(channel: string): ErrorCode | null {
-  const problem = channelProblem(channel);
+  const problem = validateChannelName(channel);
   return problem === null ? null : badRequest(problem);
 }
 

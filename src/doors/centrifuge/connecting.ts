@@ -1,15 +1,15 @@
 /** How a client gets in: its token, the word of `on_connect`, and the channels that both name. */
-import { channelProblem } from '../../core/channel.js';
+import { validateChannelName } from '../../core/channel.js';
 import type { SubscribeOutcome } from '../../core/message.js';
 import { Rejected } from '../../tokens/usable-key.js';
 import type { Client } from './client.js';
-import { ENDS, ERRORS } from './codes.js';
+import { DISCONNECTS, ERRORS } from './codes.js';
 import { type Grant, grantsOf, hasExpired, metaOf } from './grant.js';
-import type { Parts } from './parts.js';
+import type { AdapterContext } from './parts.js';
 import { maySubscribeTo } from './permission.js';
 import { infoText } from './presence.js';
 import { rejection } from './renewal.js';
-import { type No, no, type Yes } from './ruling.js';
+import { type Allow, type Deny, no } from './ruling.js';
 import type { Subscriptions } from './subscriptions.js';
 import type { ConnectClaims } from './tokens.js';
 import type { ConnectRequest } from './wire/frames.js';
@@ -26,9 +26,9 @@ interface Applicant {
   readonly go: () => void;
 }
 
-export class Connecting {
+export class ConnectHandler {
   constructor(
-    private readonly parts: Parts,
+    private readonly parts: AdapterContext,
     private readonly subscriptions: Subscriptions,
   ) {}
 
@@ -40,7 +40,7 @@ export class Connecting {
     if (tokens.none || (request.token === '' && tokens.optional)) return this.ask(applicant);
     if (request.token === '') {
       tokens.reportMissing(client.socket);
-      return client.end({ ...ENDS.badRequest, reason: `${ENDS.badRequest.reason}: a token is needed` });
+      return client.end({ ...DISCONNECTS.badRequest, reason: `${DISCONNECTS.badRequest.reason}: a token is needed` });
     }
     tokens.connect(request.token, client.socket).then((claims) => {
       if (client.phase === 'gone') return;
@@ -79,7 +79,7 @@ export class Connecting {
     });
   }
 
-  private letIn(applicant: Applicant, yes: Yes | null): void {
+  private letIn(applicant: Applicant, yes: Allow | null): void {
     const { client, request, claims } = applicant;
     client.user = yes?.text('user') ?? client.user;
     client.info = yes?.data('info') ?? client.info;
@@ -96,7 +96,7 @@ export class Connecting {
    */
   private addWanted(client: Client, { subs }: ConnectRequest, channels: Map<string, Grant>, then: () => void): void {
     const wanted = Object.entries(subs)
-      .filter(([channel]) => !channels.has(channel) && channelProblem(channel) === null)
+      .filter(([channel]) => !channels.has(channel) && validateChannelName(channel) === null)
       .map(([channel, sub]) => ({ ...sub, channel }));
     maySubscribeTo(this.parts, client, wanted, (grants) => {
       for (const [channel, grant] of grants)
@@ -106,10 +106,10 @@ export class Connecting {
   }
 
   /** On these channels, and then in. */
-  private join(applicant: Applicant, yes: Yes | null, channels: ReadonlyMap<string, Grant>): void {
+  private join(applicant: Applicant, yes: Allow | null, channels: ReadonlyMap<string, Grant>): void {
     const { client, request } = applicant;
     let open = channels.size;
-    let problem: No | null = null;
+    let problem: Deny | null = null;
     const subscribed = (outcome: SubscribeOutcome): void => {
       if (!outcome.ok) problem ??= PROBLEMS[outcome.reason] ?? no(ERRORS.internal);
       if (--open > 0 || client.phase === 'gone') return;
@@ -129,7 +129,7 @@ export class Connecting {
     }
   }
 
-  private enter({ client, id, go }: Applicant, yes: Yes | null): void {
+  private enter({ client, id, go }: Applicant, yes: Allow | null): void {
     const { agenda, random, pingSeconds, version } = this.parts;
     client.phase = 'in';
     client.headers = [];
@@ -162,7 +162,7 @@ export class Connecting {
   }
 
   /** After an error the client closes the connection itself; if it does not, it is closed as stale. */
-  private refuse({ client, id, go }: Applicant, why: No): void {
+  private refuse({ client, id, go }: Applicant, why: Deny): void {
     client.phase = 'refused';
     this.subscriptions.takeAll(client);
     client.deny(id, why);
@@ -170,8 +170,8 @@ export class Connecting {
   }
 }
 
-const PROBLEMS: Readonly<Record<string, No>> = {
-  limit: no(ENDS.channelLimit),
-  node_limit: no(ENDS.channelLimit),
+const PROBLEMS: Readonly<Record<string, Deny>> = {
+  limit: no(DISCONNECTS.channelLimit),
+  node_limit: no(DISCONNECTS.channelLimit),
   pattern_limit: no(ERRORS.unknownChannel),
 };

@@ -1,14 +1,14 @@
 /** Decides what one subscription receives: its tags filter, delta encoding, recovery mode, and join and leave events. */
 import type { ChannelView } from '../../core/connection.js';
-import type { Message, Since, SubscribedAt } from '../../core/message.js';
+import type { Message, RecoveryResult, Since } from '../../core/message.js';
 import type { ChannelOptions } from './channel-options.js';
 import { badRequest, ERRORS, type ErrorCode, notAvailable } from './codes.js';
 import { overrideProblem } from './override.js';
 import type { Mesh } from './roles.js';
-import type { Wish } from './subscription.js';
+import type { SubscribeParams } from './subscription.js';
 import { compileTagsFilter, type TagsFilter } from './tags-filter.js';
 import { DeltaEncoder } from './wire/delta.js';
-import type { Format } from './wire/format.js';
+import type { ProtocolCodec } from './wire/format.js';
 import type { Fields } from './wire/frames.js';
 import { standingOf } from './wire/publication.js';
 
@@ -22,16 +22,16 @@ export interface Delivery {
   /** Null if the subscription receives the same frames as all others in its format. */
   readonly view: ChannelView | null;
   /** Returns the fields of the subscribe result that describe the position and the recovered publications. */
-  result(history: SubscribedAt | undefined): Fields;
+  result(history: RecoveryResult | undefined): Fields;
 }
 
 /** Returns an error if the request or the grant asks for something that cannot be honored. */
 export function planDelivery(
   mesh: Pick<Mesh, 'hasHistory' | 'hasPresence'>,
   options: ChannelOptions,
-  format: Format,
+  format: ProtocolCodec,
   channel: string,
-  { grant: { override }, since: asked, presence, request }: Wish,
+  { grant: { override }, since: asked, presence, request }: SubscribeParams,
 ): Delivery | ErrorCode {
   if (request !== undefined && request.type !== 0) return ERRORS.notAvailable;
   const problem = overrideProblem(mesh, channel, override);
@@ -61,12 +61,12 @@ export function planDelivery(
   };
 }
 
-function filteredView(filter: TagsFilter, format: Format): ChannelView {
+function filteredView(filter: TagsFilter, format: ProtocolCodec): ChannelView {
   return { wants: filter, published: (message: Message) => (filter(message) ? format.published(message) : null) };
 }
 
 /** Keeps only the newest publication, or none if the client is already at the current position. */
-function recoverFromCache(history: SubscribedAt, asked: Since | undefined): SubscribedAt {
+function recoverFromCache(history: RecoveryResult, asked: Since | undefined): RecoveryResult {
   const { position } = history;
   const isCurrent =
     asked !== undefined && asked.offset > 0 && asked.offset === position?.offset && asked.epoch === position.epoch;

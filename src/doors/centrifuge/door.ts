@@ -6,20 +6,20 @@ import type { ClientAccess } from '../../access/client-access.js';
 import type { ServerConfig } from '../../config/schema.js';
 import type { Message } from '../../core/message.js';
 import { MeshError } from '../../errors.js';
-import { Agenda } from './agenda.js';
+import { TimerWheel } from './agenda.js';
 import { readChannelOptions } from './channel-options.js';
-import { Client, type Surroundings } from './client.js';
-import { ENDS, ERRORS, UNSUBSCRIBES } from './codes.js';
+import { Client, type ClientDeps } from './client.js';
+import { DISCONNECTS, ERRORS, UNSUBSCRIBES } from './codes.js';
 import { Commands } from './commands.js';
-import { Connecting } from './connecting.js';
-import { EventClients } from './event-clients.js';
+import { ConnectHandler } from './connecting.js';
+import { SseAuthorizer } from './event-clients.js';
 import { Expiry } from './expiry.js';
-import type { Parts } from './parts.js';
-import { Renewal } from './renewal.js';
-import type { DoorRoles, Socket } from './roles.js';
+import type { AdapterContext } from './parts.js';
+import { RefreshHandler } from './renewal.js';
+import type { AdapterDeps, Socket } from './roles.js';
 import { Subscriptions } from './subscriptions.js';
 import { Tokens } from './tokens.js';
-import type { Format } from './wire/format.js';
+import type { ProtocolCodec } from './wire/format.js';
 import type { Method } from './wire/frames.js';
 import { ONE_WAY, type Request, transportOf } from './wire/transports.js';
 
@@ -30,7 +30,7 @@ const MAX_CONCURRENCY = 1024;
 type Verdict = {
   readonly accept: true;
   readonly protocol?: string;
-  readonly idiom: Format;
+  readonly idiom: ProtocolCodec;
   readonly first?: Uint8Array;
 };
 
@@ -41,13 +41,13 @@ export interface DoorSettings extends Pick<ServerConfig, 'options' | 'idleTimeou
   readonly isLoopback: boolean;
 }
 
-export class CentrifugeDoor {
-  private readonly parts: Parts;
-  private readonly surroundings: Surroundings;
-  private readonly eventClients: EventClients;
+export class CentrifugeAdapter {
+  private readonly parts: AdapterContext;
+  private readonly surroundings: ClientDeps;
+  private readonly eventClients: SseAuthorizer;
 
   /** Throws a MeshError when a key of the options cannot be used. */
-  constructor({ options, access, idleTimeoutSeconds, version, isLoopback }: DoorSettings, roles: DoorRoles) {
+  constructor({ options, access, idleTimeoutSeconds, version, isLoopback }: DoorSettings, roles: AdapterDeps) {
     // Twice within the idle timeout: who answers is heard of in time.
     const pingSeconds =
       idleTimeoutSeconds > 0 ? Math.min(PING_SECONDS, Math.max(1, Math.floor(idleTimeoutSeconds / 2.2))) : PING_SECONDS;
@@ -57,7 +57,7 @@ export class CentrifugeDoor {
     this.parts = {
       ...roles,
       tokens: new Tokens(access),
-      agenda: new Agenda(roles.clock),
+      agenda: new TimerWheel(roles.clock),
       pingSeconds,
       hasRefreshProxy: hasProxy('refresh'),
       hasSubRefreshProxy: hasProxy('sub_refresh'),
@@ -65,7 +65,7 @@ export class CentrifugeDoor {
       open: isLoopback,
       plan: (client) => expiry.plan(client),
     };
-    this.eventClients = new EventClients(this.parts);
+    this.eventClients = new SseAuthorizer(this.parts);
     const subscriptions = new Subscriptions(this.parts, readChannelOptions(options));
     const expiry = new Expiry(this.parts, subscriptions);
     const commands = commandsOf(this.parts, subscriptions);
@@ -95,7 +95,7 @@ export class CentrifugeDoor {
   }
 
   /** For `GET /sse`: the gateway does the rest. */
-  events(...asked: Parameters<EventClients['begin']>): void {
+  events(...asked: Parameters<SseAuthorizer['begin']>): void {
     this.eventClients.begin(...asked);
   }
 
@@ -114,7 +114,7 @@ export class CentrifugeDoor {
     for (const socket of [...subscribers]) {
       const client = 'door' in socket ? socket.door : null;
       if (!(client instanceof Client)) continue;
-      if (client.subscriptions.get(channel)?.isAsked === false) client.end(ENDS.insufficientState);
+      if (client.subscriptions.get(channel)?.isAsked === false) client.end(DISCONNECTS.insufficientState);
       else this.surroundings.subscriptions.take(client, channel, UNSUBSCRIBES.insufficientState);
     }
   }
@@ -148,10 +148,10 @@ function concurrencyOf(text: string): number {
 
 type CommandTable = Readonly<Record<Method, (client: Client, id: number, request: never) => void>>;
 
-function commandsOf(parts: Parts, subscriptions: Subscriptions): CommandTable {
-  const connecting = new Connecting(parts, subscriptions);
+function commandsOf(parts: AdapterContext, subscriptions: Subscriptions): CommandTable {
+  const connecting = new ConnectHandler(parts, subscriptions);
   const commands = new Commands(parts, subscriptions);
-  const renewal = new Renewal(parts, subscriptions);
+  const renewal = new RefreshHandler(parts, subscriptions);
   const none = (client: Client, id: number): void => client.fail(id, ERRORS.notAvailable);
   return {
     connect: (...command) => connecting.begin(...command),

@@ -4,22 +4,22 @@
  * asked about anew.
  */
 import { Rejected } from '../../tokens/usable-key.js';
-import type { Due } from './agenda.js';
-import { ENDS, ERRORS, errorOf, FIRST_END } from './codes.js';
+import type { TimerEntry } from './agenda.js';
+import { DISCONNECTS, ERRORS, errorOf, FIRST_END } from './codes.js';
 import { grantsOf, hasExpired, metaOf } from './grant.js';
-import type { Parts } from './parts.js';
+import type { AdapterContext } from './parts.js';
 import { type Asker, maySubscribeTo } from './permission.js';
 import { infoText } from './presence.js';
 import { rejection } from './renewal.js';
 import type { Socket } from './roles.js';
-import { type Asked, ask, type No, no, type Ruling } from './ruling.js';
+import { type Asked, callHook, type Deny, type HookResult, no } from './ruling.js';
 import type { ConnectClaims } from './tokens.js';
 import type { Request } from './wire/transports.js';
 
 type Verdict = { readonly accept: true } | { readonly accept: false; readonly status: number; readonly body: string };
 
 const UNAUTHORIZED: ReadonlySet<number> = new Set([
-  ENDS.invalidToken.code,
+  DISCONNECTS.invalidToken.code,
   ERRORS.unauthorized.code,
   ERRORS.tokenExpired.code,
   ERRORS.expired.code,
@@ -28,14 +28,14 @@ const UNAUTHORIZED: ReadonlySet<number> = new Set([
 /** Where its end is far off it is looked at again after so long: one that is gone must not stay in the agenda for as long as its token lasts. */
 const LOOK_SECONDS = 60;
 
-class EventClient implements Asker, Due {
+class EventClient implements Asker, TimerEntry {
   due = 0;
   readonly isOver = false;
   private expireAt = Number.POSITIVE_INFINITY;
 
   constructor(
     readonly socket: Socket,
-    private readonly parts: Parts,
+    private readonly parts: AdapterContext,
   ) {}
 
   get holder(): string {
@@ -44,8 +44,8 @@ class EventClient implements Asker, Due {
   get identity(): Asker['identity'] {
     return { user: this.socket.user, remote_addr: this.socket.remoteAddress };
   }
-  ask(callback: string, asked: Asked, done: (ruling: Ruling | null) => void): void {
-    ask(this.parts.script, this.socket, callback, asked, done);
+  ask(callback: string, asked: Asked, done: (ruling: HookResult | null) => void): void {
+    callHook(this.parts.script, this.socket, callback, asked, done);
   }
 
   endAt(expireAt: number): void {
@@ -57,18 +57,18 @@ class EventClient implements Asker, Due {
   tick(): void {
     if (!this.socket.isOpen) return;
     if (this.expireAt > this.parts.unixTime()) this.endAt(this.expireAt);
-    else this.socket.close(ENDS.expired.code, ENDS.expired.reason);
+    else this.socket.close(DISCONNECTS.expired.code, DISCONNECTS.expired.reason);
   }
 }
 
-export class EventClients {
-  constructor(private readonly parts: Parts) {}
+export class SseAuthorizer {
+  constructor(private readonly parts: AdapterContext) {}
 
   /** `done` is called once, perhaps at once. */
   begin(socket: Socket, request: Request, channels: readonly string[], done: (verdict: Verdict) => void): void {
     const { script, tokens } = this.parts;
     const client = new EventClient(socket, this.parts);
-    const decide = (why: No | null, expireAt = Number.POSITIVE_INFINITY): void => {
+    const decide = (why: Deny | null, expireAt = Number.POSITIVE_INFINITY): void => {
       done(why === null ? { accept: true } : { accept: false, ...answerOf(why) });
       // Refused, or gone while it was asked about: nobody else will tell of its end.
       if (!socket.isOpen) script.closed(socket, null);
@@ -89,7 +89,7 @@ export class EventClients {
     request: Request,
     claims: ConnectClaims | null,
     channels: readonly string[],
-    decide: (why: No | null, expireAt?: number) => void,
+    decide: (why: Deny | null, expireAt?: number) => void,
   ): void {
     const { socket } = client;
     socket.user = claims?.user ?? '';
@@ -128,7 +128,7 @@ function tokenOf({ requestUri, headers }: Request): string {
 }
 
 /** A browser comes back by itself after an end of the connection, never after a status. */
-function answerOf({ code, reason, kind }: No): { readonly status: number; readonly body: string } {
+function answerOf({ code, reason, kind }: Deny): { readonly status: number; readonly body: string } {
   const { message } = code < FIRST_END ? errorOf(code, reason) : { message: reason ?? 'refused' };
   const isTemporary = kind === 'temporary' || code === ERRORS.internal.code;
   return { status: UNAUTHORIZED.has(code) ? 401 : isTemporary ? 503 : 403, body: `${message}\n` };

@@ -1,9 +1,9 @@
 /** What happens to a client by time alone: pings, and the ends of its connection and subscriptions where they are not renewed. */
 import type { Client } from './client.js';
-import { ENDS, UNSUBSCRIBES } from './codes.js';
-import type { Parts } from './parts.js';
+import { DISCONNECTS, UNSUBSCRIBES } from './codes.js';
+import type { AdapterContext } from './parts.js';
 import { setInfo } from './renewal.js';
-import type { Term } from './subscription.js';
+import type { Expirable } from './subscription.js';
 import type { Subscriptions } from './subscriptions.js';
 
 /** How long after the end a new token, or the script's answer, may still come. */
@@ -13,7 +13,7 @@ const STALE_SECONDS = 10;
 
 export class Expiry {
   constructor(
-    private readonly parts: Parts,
+    private readonly parts: AdapterContext,
     private readonly subscriptions: Subscriptions,
   ) {}
 
@@ -26,16 +26,16 @@ export class Expiry {
     agenda.list(client, agenda.now + first);
   }
 
-  private secondsLeft({ expireAt, refreshes }: Term): number {
+  private secondsLeft({ expireAt, refreshes }: Expirable): number {
     return Math.ceil(expireAt + (refreshes ? GRACE_SECONDS : 0) - this.parts.unixTime());
   }
 
   tick(client: Client, second: number): void {
     if (client.isOver) return;
-    if (client.phase !== 'in') return client.end(ENDS.stale);
+    if (client.phase !== 'in') return client.end(DISCONNECTS.stale);
     if (second >= client.nextPing) {
       // The gateway hears for itself who has a WebSocket.
-      if (client.session !== '' && !client.answers) return client.end(ENDS.noPong);
+      if (client.session !== '' && !client.answers) return client.end(DISCONNECTS.noPong);
       client.answers = false;
       client.write({});
       client.nextPing = second + this.parts.pingSeconds;
@@ -43,17 +43,17 @@ export class Expiry {
     for (const term of termsOf(client)) {
       if (this.secondsLeft(term) > 0) continue;
       if (term === client) this.endConnection(client);
-      else this.endSubscription(client, (term as { channel: string } & Term).channel, term);
+      else this.endSubscription(client, (term as { channel: string } & Expirable).channel, term);
     }
     this.plan(client);
   }
 
   private endConnection(client: Client): void {
-    if (client.refreshes) return client.end(ENDS.expired);
-    this.renew(client, client, 'on_refresh', {}, () => client.end(ENDS.expired));
+    if (client.refreshes) return client.end(DISCONNECTS.expired);
+    this.renew(client, client, 'on_refresh', {}, () => client.end(DISCONNECTS.expired));
   }
 
-  private endSubscription(client: Client, channel: string, subscription: Term): void {
+  private endSubscription(client: Client, channel: string, subscription: Expirable): void {
     const end = (): void => {
       if (client.subscriptions.get(channel) === subscription)
         this.subscriptions.take(client, channel, UNSUBSCRIBES.expired);
@@ -63,7 +63,7 @@ export class Expiry {
   }
 
   /** Asks the script, which gets the time that a client would have. */
-  private renew(client: Client, term: Term, callback: string, request: object, otherwise: () => void): void {
+  private renew(client: Client, term: Expirable, callback: string, request: object, otherwise: () => void): void {
     term.refreshes = true;
     client.ask(callback, { args: [{ ...request, ...client.identity }] }, (ruling) => {
       if (client.phase !== 'in') return;
@@ -78,8 +78,8 @@ export class Expiry {
 }
 
 /** The connection and those of its subscriptions that end by themselves. */
-function termsOf(client: Client): Term[] {
-  const terms: Term[] = client.expireAt > 0 ? [client] : [];
+function termsOf(client: Client): Expirable[] {
+  const terms: Expirable[] = client.expireAt > 0 ? [client] : [];
   if (client.hasExpiring) for (const one of client.subscriptions.values()) if (one.expireAt > 0) terms.push(one);
   return terms;
 }

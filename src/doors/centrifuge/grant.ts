@@ -1,5 +1,5 @@
 /** What a token or a callback says of a subscription, or of a connection. */
-import { writeExact } from '../../core/exact-json.js';
+import { stringifyBigIntJson } from '../../core/exact-json.js';
 import { type Override, readOverride } from './override.js';
 import { Payload } from './wire/payload.js';
 
@@ -57,7 +57,7 @@ export const metaOf = (claims: Claims | undefined): string | undefined => textOf
 /** Whether an expiry time has passed. Zero means no expiry. */
 export const hasExpired = (expireAt: number, now: number): boolean => expireAt > 0 && expireAt <= now;
 
-const textOf = (value: unknown): string => (value === undefined || value === null ? '' : writeExact(value));
+const textOf = (value: unknown): string => (value === undefined || value === null ? '' : stringifyBigIntJson(value));
 
 function payloadOf(json: string, base64: unknown): Payload | null {
   if (typeof base64 === 'string' && base64 !== '') return Payload.ofBase64(base64);

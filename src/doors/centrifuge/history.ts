@@ -2,15 +2,15 @@
  * What is kept of a channel, as clients and back ends of Centrifugo ask for it: page by page, from the oldest message on or, in reverse,
  * from the newest. What is not kept any more is passed over: the offsets tell.
  */
-import { channelProblem } from '../../core/channel.js';
-import { type HistoryQuestion, MAX_READ } from '../../core/history/question.js';
+import { validateChannelName } from '../../core/channel.js';
+import { type HistoryQuery, MAX_READ } from '../../core/history/question.js';
 import type { HistoryOutcome, Message, NotAnswered } from '../../core/message.js';
 import { badRequest, ERRORS, type ErrorCode, notAvailable } from './codes.js';
 import type { Fields, Requests } from './wire/frames.js';
 import { publicationOf, sinceOf } from './wire/publication.js';
 
 interface Mesh {
-  history(channel: string, question: HistoryQuestion, done: (outcome: HistoryOutcome) => void): void;
+  history(channel: string, question: HistoryQuery, done: (outcome: HistoryOutcome) => void): void;
 }
 
 type Asked = Pick<Requests['history'], 'since' | 'reverse'> & { readonly limit: number };
@@ -22,7 +22,7 @@ export function readHistory(
   done: (error: ErrorCode | null, result: Fields) => void,
 ): void {
   const bad = (why: string): void => done(badRequest(why), {});
-  const problem = channelProblem(channel);
+  const problem = validateChannelName(channel);
   if (problem !== null) return bad(problem);
   if (limit < -1 || limit > MAX_READ) return bad(`limit must be from -1 (all) to ${MAX_READ}`);
   const asked: Asked = { limit: limit === -1 ? MAX_READ : limit, since, reverse };
@@ -46,7 +46,7 @@ export function removeHistory(
   { channel }: { readonly channel: string },
   done: (error: ErrorCode | null, result: Fields) => void,
 ): void {
-  const problem = channelProblem(channel);
+  const problem = validateChannelName(channel);
   if (problem !== null) return done(badRequest(problem), {});
   mesh.removeHistory(channel, (why) =>
     done(why === null ? null : why === 'no_history' ? NONE_KEPT : ERRORS.internal, {}),
@@ -54,7 +54,7 @@ export function removeHistory(
 }
 
 /** Asks for that page alone; null where the page can only be found in all that is kept. */
-function questionFor({ limit, since, reverse }: Asked): HistoryQuestion | null {
+function questionFor({ limit, since, reverse }: Asked): HistoryQuery | null {
   if (limit === 0 || (since === null && reverse)) return { limit };
   if (since === null) return { since: { epoch: '', offset: 0 }, limit };
   if (since.epoch === '') return null;

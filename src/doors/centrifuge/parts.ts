@@ -1,12 +1,12 @@
 /** What the parts of one server of this door share. */
-import type { Agenda } from './agenda.js';
+import type { TimerWheel } from './agenda.js';
 import type { Client } from './client.js';
-import type { DoorRoles } from './roles.js';
+import type { AdapterDeps } from './roles.js';
 import type { Tokens } from './tokens.js';
 
-export interface Parts extends DoorRoles {
+export interface AdapterContext extends AdapterDeps {
   readonly tokens: Tokens;
-  readonly agenda: Agenda;
+  readonly agenda: TimerWheel;
   /** Between two pings of a client. */
   readonly pingSeconds: number;
   /** The `refresh_proxy` option is set and the script handles it, so the server refreshes connections instead of the client. */

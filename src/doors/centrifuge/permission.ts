@@ -4,36 +4,36 @@ import type { Client } from './client.js';
 import { ERRORS, type ErrorCode } from './codes.js';
 import { type Grant, PLAIN } from './grant.js';
 import { readOverride } from './override.js';
-import type { Parts } from './parts.js';
+import type { AdapterContext } from './parts.js';
 import { rejection } from './renewal.js';
 import type { Socket } from './roles.js';
-import { type No, no } from './ruling.js';
+import { type Deny, no } from './ruling.js';
 import type { SubscribeRequest } from './wire/frames.js';
 
 /** Whoever is asked about. */
 export type Asker = Pick<Client, 'holder' | 'isOver' | 'identity' | 'ask'> & { readonly socket: Socket };
 type Wanted = Pick<SubscribeRequest, 'channel' | 'token' | 'data'>;
-type Done = (grant: Grant | No) => void;
+type Done = (grant: Grant | Deny) => void;
 
 /**
  * What a client may have of several channels, and why not the first of the others. They are asked about one after the other: a script has
  * only so many questions of one client wait. Those that are answered at once must not pile up.
  */
 export function maySubscribeTo(
-  parts: Parts,
+  parts: AdapterContext,
   client: Asker,
   wanted: readonly Wanted[],
-  done: (grants: ReadonlyMap<string, Grant>, refused: No | null) => void,
+  done: (grants: ReadonlyMap<string, Grant>, refused: Deny | null) => void,
 ): void {
   const grants = new Map<string, Grant>();
-  let refused: No | null = null;
+  let refused: Deny | null = null;
   let next = 0;
   let isAsking = false;
   const askOn = (): void => {
     isAsking = true;
     for (let asked = next; asked === next && next < wanted.length && !client.isOver; asked++) {
       const { channel } = wanted[next];
-      maySubscribe(parts, client, wanted[next], (grant) => {
+      authorizeSubscribe(parts, client, wanted[next], (grant) => {
         if ('yes' in grant) refused ??= grant;
         else grants.set(channel, grant);
         next++;
@@ -47,13 +47,13 @@ export function maySubscribeTo(
 }
 
 /** Returns the error for a publish that the listener's rules deny, or null if the script may decide. */
-export function publishError({ tokens }: Parts, { user, socket }: Client, channel: string): ErrorCode | null {
+export function publishError({ tokens }: AdapterContext, { user, socket }: Client, channel: string): ErrorCode | null {
   if (tokens.allows('publish', channel, user) === false) return ERRORS.permissionDenied;
   return tokens.access.exceedsRate(user, socket.id) ? ERRORS.tooManyRequests : null;
 }
 
 /** `done` is called once, perhaps at once. */
-export function maySubscribe(parts: Parts, client: Asker, request: Wanted, done: Done): void {
+export function authorizeSubscribe(parts: AdapterContext, client: Asker, request: Wanted, done: Done): void {
   const { channel, token } = request;
   if (token === '' || !parts.tokens.verifiesSubscriptions) return ask(parts, client, request, null, done);
   parts.tokens.subscribe(token, channel, client.holder, client.socket).then((granted) => {
@@ -65,7 +65,7 @@ export function maySubscribe(parts: Parts, client: Asker, request: Wanted, done:
 }
 
 function ask(
-  { open, tokens }: Parts,
+  { open, tokens }: AdapterContext,
   client: Asker,
   { channel, token, data }: Wanted,
   granted: Grant | null,

@@ -3,10 +3,10 @@
  * subscription is to be shown with. What others keep there is shown as the connection's.
  */
 
-import { channelProblem } from '../../core/channel.js';
-import { parseExact, writeExact } from '../../core/exact-json.js';
+import { validateChannelName } from '../../core/channel.js';
+import { parseBigIntJson, stringifyBigIntJson } from '../../core/exact-json.js';
 import type { Message, PresenceOutcome } from '../../core/message.js';
-import { type Change, type Member, presenceEvent } from '../../core/presence/entry.js';
+import { type PresenceChangeEntry, type PresenceMember, presenceEvent } from '../../core/presence/entry.js';
 import { badRequest, ERRORS, type ErrorCode } from './codes.js';
 import type { Mesh } from './roles.js';
 import type { Fields } from './wire/frames.js';
@@ -21,18 +21,18 @@ export function infoText(connection: Payload | null, subscription: Payload | nul
   return writeJson({ conn_info: connection ?? undefined, chan_info: subscription ?? undefined });
 }
 
-function clientInfo({ client, user, info }: Member): Fields {
+function clientInfo({ client, user, info }: PresenceMember): Fields {
   return { user, client, ...(info === '' ? {} : infosOf(info)) };
 }
 
 function infosOf(text: string): Fields {
   const whole = { conn_info: Payload.ofText(text) };
   try {
-    const infos: unknown = parseExact(text);
+    const infos: unknown = parseBigIntJson(text);
     if (typeof infos !== 'object' || infos === null || Array.isArray(infos)) return whole;
     const entries = Object.entries(infos);
     if (!entries.every(([name]) => name === 'conn_info' || name === 'chan_info')) return whole;
-    return Object.fromEntries(entries.map(([name, info]) => [name, Payload.ofText(writeExact(info))]));
+    return Object.fromEntries(entries.map(([name, info]) => [name, Payload.ofText(stringifyBigIntJson(info))]));
   } catch {
     return whole;
   }
@@ -42,7 +42,7 @@ function infosOf(text: string): Fields {
 export function presencePush(message: Message): Fields | null {
   const event = presenceEvent(message);
   if (event === null || event.event === 'update') return null;
-  const { channel, event: name }: { channel: string; event: Change['event'] } = event;
+  const { channel, event: name }: { channel: string; event: PresenceChangeEntry['event'] } = event;
   return { push: { channel, [name]: { info: clientInfo(event) } } };
 }
 
@@ -68,7 +68,7 @@ function ask(
   done: Done,
   show: (found: Found) => Fields,
 ): void {
-  const problem = channelProblem(channel);
+  const problem = validateChannelName(channel);
   if (problem !== null) return done(badRequest(problem), {});
   if (!mesh.hasPresence(channel)) return done(ERRORS.notAvailable, {});
   mesh.presence(channel, limit === undefined ? {} : { limit }, (outcome) => {

@@ -1,21 +1,21 @@
 /** A client brings a new token before the end of its connection or of a subscription. */
 import { Rejected } from '../../tokens/usable-key.js';
 import type { Client } from './client.js';
-import { ENDS, ERRORS } from './codes.js';
+import { DISCONNECTS, ERRORS } from './codes.js';
 import { type Grant, metaOf } from './grant.js';
-import type { Parts } from './parts.js';
+import type { AdapterContext } from './parts.js';
 import { infoText } from './presence.js';
 import type { Mesh } from './roles.js';
-import { type No, no } from './ruling.js';
-import { Subscription, type Term } from './subscription.js';
+import { type Deny, no } from './ruling.js';
+import { type Expirable, Subscription } from './subscription.js';
 import type { Subscriptions } from './subscriptions.js';
 import type { ConnectClaims } from './tokens.js';
 import type { Requests } from './wire/frames.js';
 import type { Payload } from './wire/payload.js';
 
-export class Renewal {
+export class RefreshHandler {
   constructor(
-    private readonly parts: Parts,
+    private readonly parts: AdapterContext,
     private readonly subscriptions: Subscriptions,
   ) {}
 
@@ -42,12 +42,12 @@ export class Renewal {
     client: Client,
     id: number,
     method: 'refresh' | 'sub_refresh',
-    term: Term,
+    term: Expirable,
     granted: Promise<Grant | ConnectClaims | Rejected>,
     request: object,
   ): void {
     const go = client.hold();
-    const denied = (why: No): void => {
+    const denied = (why: Deny): void => {
       client.deny(id, why);
       go();
     };
@@ -56,12 +56,12 @@ export class Renewal {
       if (grant instanceof Rejected) {
         if (grant.why !== 'expired') return denied(rejection(grant));
         // Any other error is final for the client, though its next token may be good: it comes back, or tries again.
-        if (method === 'refresh') return denied(no(ENDS.expired));
+        if (method === 'refresh') return denied(no(DISCONNECTS.expired));
         client.fail(id, { ...ERRORS.tokenExpired, temporary: true });
         return go();
       }
       const claims = method === 'refresh' ? (grant as ConnectClaims) : null;
-      if (claims !== null && channelsDiffer(client, claims)) return denied(no(ENDS.insufficientState));
+      if (claims !== null && channelsDiffer(client, claims)) return denied(no(DISCONNECTS.insufficientState));
       const asked = { ...client.identity, ...request, claims: claims?.all, meta: metaOf(claims?.all) };
       client.ask(`on_${method}`, { args: [asked] }, (ruling) => {
         if (ruling !== null && !ruling.yes) return denied(ruling);
@@ -101,7 +101,7 @@ function channelsDiffer({ subscriptions, tokenChannels }: Client, { subs }: Conn
 }
 
 /** Replaces the info of a connection or subscription and updates presence. Null keeps the current info. */
-export function setInfo(mesh: Mesh, client: Client, term: Term, info: Payload | null): void {
+export function setInfo(mesh: Mesh, client: Client, term: Expirable, info: Payload | null): void {
   if (info === null) return;
   term.info = info;
   if (term === client) client.socket.info = infoText(info, null);
@@ -112,7 +112,9 @@ export function setInfo(mesh: Mesh, client: Client, term: Term, info: Payload | 
 }
 
 /** What a client is told whose token was not taken. */
-export function rejection({ why, error }: Rejected): No {
+export function rejection({ why, error }: Rejected): Deny {
   if (why === 'expired') return no(ERRORS.tokenExpired);
-  return why === 'unavailable' ? no(ERRORS.internal) : no(ENDS.invalidToken, `${ENDS.invalidToken.reason}: ${error}`);
+  return why === 'unavailable'
+    ? no(ERRORS.internal)
+    : no(DISCONNECTS.invalidToken, `${DISCONNECTS.invalidToken.reason}: ${error}`);
 }

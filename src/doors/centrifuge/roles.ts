@@ -1,10 +1,10 @@
 /** What the door asks of the node. node/doors/centrifuge-door.ts connects them; the shapes are those of gateway/roles.ts, core/mesh/mesh.ts and scripting/script.ts. */
-import type { WebSocketLine } from '../../core/connection.js';
+import type { FramedConnection } from '../../core/connection.js';
 import type { Mesh as WholeMesh } from '../../core/mesh/mesh.js';
 import type { Clock, Log, Meter, Random, Subscriber } from '../../core/ports.js';
 
 /** A client's socket. */
-export interface Socket extends Omit<Subscriber, 'isOpen'>, Pick<WebSocketLine, OfLine> {
+export interface Socket extends Omit<Subscriber, 'isOpen'>, Pick<FramedConnection, OfLine> {
   /** The door's own notes: its Client. */
   door: unknown;
 }
@@ -55,7 +55,7 @@ export interface Script {
   closed(socket: Socket, error: string | null): void;
 }
 
-export interface DoorRoles {
+export interface AdapterDeps {
   readonly mesh: Mesh;
   readonly script: Script;
   readonly clock: Clock;

@@ -1,11 +1,11 @@
 /** The word of a server's script on what a client wants: yes, perhaps with more to say, or no with a number. */
 import { isUtf8 } from 'node:buffer';
-import { parseExact } from '../../core/exact-json.js';
-import { ENDS, ERRORS, FIRST_END, LAST_END } from './codes.js';
+import { parseBigIntJson } from '../../core/exact-json.js';
+import { DISCONNECTS, ERRORS, FIRST_END, LAST_END } from './codes.js';
 import type { Answer, Headers, Script, Socket } from './roles.js';
 import { Payload } from './wire/payload.js';
 
-export interface No {
+export interface Deny {
   readonly yes: false;
   /** Below 3000 of an error, else of an end. */
   readonly code: number;
@@ -14,7 +14,7 @@ export interface No {
   readonly kind?: 'error' | 'temporary' | 'disconnect';
 }
 
-export class Yes {
+export class Allow {
   readonly yes = true;
 
   constructor(private readonly answer: Answer = null) {}
@@ -45,12 +45,12 @@ export class Yes {
   /** A table or list. */
   json(name: string): unknown {
     const value = this.field(name);
-    return Buffer.isBuffer(value) ? parseExact(value.toString()) : null;
+    return Buffer.isBuffer(value) ? parseBigIntJson(value.toString()) : null;
   }
 }
 
 type PlainAnswer = null | boolean | number | Buffer;
-export type Ruling = Yes | No;
+export type HookResult = Allow | Deny;
 
 export interface Asked {
   /** What the callback is given; an object comes last. */
@@ -62,41 +62,41 @@ export interface Asked {
   readonly concurrent?: boolean;
 }
 
-export function no({ code }: { readonly code: number }, reason: string | null = null): No {
+export function no({ code }: { readonly code: number }, reason: string | null = null): Deny {
   return { yes: false, code, reason };
 }
 const DENIED = no(ERRORS.permissionDenied);
 const FAILED = no(ERRORS.internal);
 
 /** `done` is called once, perhaps at once. Null: the script has no such callback. */
-export function ask(
+export function callHook(
   script: Script,
   socket: Socket,
   name: string,
   asked: Asked,
-  done: (ruling: Ruling | null) => void,
+  done: (ruling: HookResult | null) => void,
 ): void {
   if (!script.defines(name)) return done(null);
   script.ask(socket, { name, ...asked, done: (answers) => done(answers === null ? FAILED : rulingOf(answers)) });
 }
 
 /** `false [, code [, reason [, kind]]]` is a refusal. So is nil followed by any value, which is how Lua functions report failure. */
-function rulingOf([first = null, ...rest]: readonly Answer[]): Ruling {
-  if (first !== false && (first !== null || rest.every((value) => value === null))) return new Yes(first);
+function rulingOf([first = null, ...rest]: readonly Answer[]): HookResult {
+  if (first !== false && (first !== null || rest.every((value) => value === null))) return new Allow(first);
   const [code, text, named] = rest;
   if (typeof code !== 'number') return DENIED;
   const reason = Buffer.isBuffer(text) ? text.toString() : null;
   const kind = KINDS.find((name) => name === String(named));
   const isValid = Number.isInteger(code) && code > 0 && code <= MAX_ERROR_CODE;
   if (!disconnects({ code, kind })) return { ...no(isValid ? { code } : DENIED, reason), kind };
-  return no(isValid && code >= FIRST_END && code <= LAST_END ? { code } : ENDS.serverError, reason);
+  return no(isValid && code >= FIRST_END && code <= LAST_END ? { code } : DISCONNECTS.serverError, reason);
 }
 
 const KINDS = ['error', 'temporary', 'disconnect'] as const;
 const MAX_ERROR_CODE = 0xffffffff;
 
 /** Whether a refusal closes the connection instead of answering the command with an error. */
-export function disconnects({ code, kind }: Pick<No, 'code' | 'kind'>): boolean {
+export function disconnects({ code, kind }: Pick<Deny, 'code' | 'kind'>): boolean {
   return kind === undefined ? code >= FIRST_END : kind === 'disconnect';
 }
 

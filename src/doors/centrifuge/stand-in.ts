@@ -2,9 +2,9 @@
  * Stands for a client on the channels that it has asked for, until it is answered. Clients of this protocol pass over what comes before
  * the answer to their subscribe, or to their connect, so what is published meanwhile, and counted as delivered, is kept for them.
  */
-import { clientFields, giveUp } from '../../core/drops.js';
+import { clientFields, recordDrop } from '../../core/drops.js';
 import { bytesOf, type Message, type Since, type SubscribeOutcome } from '../../core/message.js';
-import type { Log, Meter, Subscriber, Who } from '../../core/ports.js';
+import type { Log, Meter, PresenceIdentity, Subscriber } from '../../core/ports.js';
 import type { Placeholder } from '../../core/routing/subscribers.js';
 import type { Mesh, Socket } from './roles.js';
 
@@ -14,7 +14,7 @@ const MOST_BYTES = 1_048_576;
 const MESSAGE_BYTES = 200;
 const NONE: readonly Message[] = [];
 
-export class StandIn implements Placeholder {
+export class SubscribeBuffer implements Placeholder {
   /** Empty, because connection lists show only the client itself. Presence shows it through `principal`. */
   readonly id = '';
   readonly acceptsPartialReplay = true;
@@ -26,7 +26,7 @@ export class StandIn implements Placeholder {
     private readonly socket: Socket,
     private readonly mesh: Mesh,
     private readonly tell: { readonly log: Log; readonly meter: Meter },
-    readonly presenceOn?: (channel: string) => Who | undefined,
+    readonly presenceOn?: (channel: string) => PresenceIdentity | undefined,
   ) {}
 
   get principal(): Subscriber {
@@ -61,7 +61,7 @@ export class StandIn implements Placeholder {
   take(message: Message): boolean {
     const bytes = bytesOf(message) + MESSAGE_BYTES;
     if (this.bytes + bytes > MOST_BYTES) {
-      giveUp(this.tell, 'subscribe_backlog', clientFields(this.socket));
+      recordDrop(this.tell, 'subscribe_backlog', clientFields(this.socket));
       return false;
     }
     this.bytes += bytes;

@@ -5,7 +5,7 @@ import type { Grant } from './grant.js';
 import type { Fields, SubscribeRequest } from './wire/frames.js';
 import type { Payload } from './wire/payload.js';
 
-export interface Term {
+export interface Expirable {
   /** Seconds since 1970; 0: never. */
   expireAt: number;
   /** The client brings a new token in time; else the script is asked at the end. */
@@ -15,7 +15,7 @@ export interface Term {
 }
 
 /** What comes with a subscription: what was granted, and from where on it is wanted. */
-export interface Wish {
+export interface SubscribeParams {
   readonly grant: Grant;
   readonly since?: Since;
   /** The client also wants to hear who joins and who leaves. */
@@ -30,9 +30,9 @@ export type Refused = Extract<SubscribeOutcome, { ok: false }>['reason'];
 export type Joined = { readonly result: Fields } | { readonly error: ErrorCode; readonly reason: Refused };
 
 /** Puts the client on the channel, when it is answered with `joined`; `after` brings it what came before. */
-export type Enter = () => { readonly joined: Joined; after(): void };
+export type CommitSubscribe = () => { readonly joined: Joined; after(): void };
 
-export class Subscription implements Term {
+export class Subscription implements Expirable {
   expireAt = 0;
   refreshes = false;
   info: Payload | null = null;

@@ -2,19 +2,26 @@
  * Takes clients on channels and off them, in the mesh and in their own eyes: whoever did not ask for it is told by a push. Scripts and
  * the API, which subscribe any connection, come through here as well.
  */
-import { channelProblem } from '../../core/channel.js';
+import { validateChannelName } from '../../core/channel.js';
 import type { Position, Since, SubscribeOutcome } from '../../core/message.js';
-import type { Who } from '../../core/ports.js';
-import { presenceName } from '../../core/presence-name.js';
+import type { PresenceIdentity } from '../../core/ports.js';
+import { presenceStreamOf } from '../../core/presence-name.js';
 import type { ChannelOptions } from './channel-options.js';
 import type { Client } from './client.js';
-import { ENDS, type EndCode, ERRORS, type ErrorCode, UNSUBSCRIBES } from './codes.js';
+import { DISCONNECTS, type DisconnectCode, ERRORS, type ErrorCode, UNSUBSCRIBES } from './codes.js';
 import { type Delivery, planDelivery } from './delivery.js';
 import type { Grant } from './grant.js';
-import type { Parts } from './parts.js';
+import type { AdapterContext } from './parts.js';
 import { infoText, presencePush } from './presence.js';
-import { StandIn } from './stand-in.js';
-import { type Enter, type Joined, type Refused, Subscription, type Term, type Wish } from './subscription.js';
+import { SubscribeBuffer } from './stand-in.js';
+import {
+  type CommitSubscribe,
+  type Expirable,
+  type Joined,
+  type Refused,
+  type SubscribeParams,
+  Subscription,
+} from './subscription.js';
 import type { Fields } from './wire/frames.js';
 
 const PROBLEMS: Readonly<Record<Refused, ErrorCode>> = {
@@ -30,7 +37,7 @@ const PROBLEMS: Readonly<Record<Refused, ErrorCode>> = {
 
 export class Subscriptions {
   constructor(
-    private readonly parts: Parts,
+    private readonly parts: AdapterContext,
     private readonly options: ChannelOptions,
   ) {}
 
@@ -38,15 +45,15 @@ export class Subscriptions {
   join(
     client: Client,
     subscription: Subscription,
-    wish: Wish,
-    known: (enter: Enter, outcome: SubscribeOutcome) => void,
+    wish: SubscribeParams,
+    known: (enter: CommitSubscribe, outcome: SubscribeOutcome) => void,
   ): void {
     const { channel } = subscription;
     const { grant } = wish;
     const delivery = planDelivery(this.parts.mesh, this.options, client.format, channel, wish);
     if ('code' in delivery) {
       // The protocol has no error reply for one channel of a connect command.
-      const { code } = delivery.code === ERRORS.badRequest.code ? ENDS.badRequest : ENDS.notAvailable;
+      const { code } = delivery.code === ERRORS.badRequest.code ? DISCONNECTS.badRequest : DISCONNECTS.notAvailable;
       if (client.phase === 'connecting') client.end({ code, reason: delivery.message });
       const joined = { error: delivery, reason: 'closed' } as const;
       return known(() => ({ joined, after: NOTHING }), { ok: false, reason: 'closed' });
@@ -57,7 +64,7 @@ export class Subscriptions {
     if (grant.expireAt > 0) client.hasExpiring = true;
     const { mesh } = this.parts;
     const begin = (hear: () => void): void => {
-      client.standIn ??= new StandIn(client.socket, mesh, this.parts, channelPresenceOf(client));
+      client.standIn ??= new SubscribeBuffer(client.socket, mesh, this.parts, channelPresenceOf(client));
       client.standIn.subscribe(channel, delivery.since, (outcome) =>
         known(() => this.enter(client, subscription, grant, delivery, outcome, hear), outcome),
       );
@@ -77,7 +84,7 @@ export class Subscriptions {
     delivery: Delivery,
     known: SubscribeOutcome,
     hear: () => void,
-  ): ReturnType<Enter> {
+  ): ReturnType<CommitSubscribe> {
     const { mesh } = this.parts;
     const { channel } = subscription;
     // Left while the mesh was being asked. The stand-in may be there for a later subscription.
@@ -123,7 +130,7 @@ export class Subscriptions {
         client.socket.catchUp(outcome.history.replay);
         done();
       } else if (subscription.isAsked) this.take(client, channel, UNSUBSCRIBES.insufficientState);
-      else client.end(ENDS.insufficientState);
+      else client.end(DISCONNECTS.insufficientState);
     };
     if (isCurrent()) this.parts.mesh.subscribe(client.socket, channel, finished, { since });
   }
@@ -156,11 +163,11 @@ export class Subscriptions {
         if (push !== null) client.write(push, true);
       }
     };
-    this.parts.mesh.subscribe(client.socket, presenceName(channel), answered, { since });
+    this.parts.mesh.subscribe(client.socket, presenceStreamOf(channel), answered, { since });
   }
 
   /** What a client is told of an end: nothing, where it need not do anything. */
-  termOf({ expireAt, refreshes }: Term): Fields {
+  termOf({ expireAt, refreshes }: Expirable): Fields {
     if (expireAt === 0 || !refreshes) return {};
     return { expires: true, ttl: Math.max(1, Math.ceil(expireAt - this.parts.unixTime())) };
   }
@@ -168,7 +175,7 @@ export class Subscriptions {
   /** Because the client wants to. */
   leave(client: Client, channel: string): void {
     const { mesh } = this.parts;
-    if (client.subscriptions.get(channel)?.hearsPresence) mesh.unsubscribe(client.socket, presenceName(channel));
+    if (client.subscriptions.get(channel)?.hearsPresence) mesh.unsubscribe(client.socket, presenceStreamOf(channel));
     client.subscriptions.delete(channel);
     client.standIn?.leave(channel);
     mesh.unsubscribe(client.socket, channel);
@@ -178,10 +185,10 @@ export class Subscriptions {
   // ── not asked for by the client ──
 
   /** What it is subscribed to while it connects is told in the answer to that. */
-  add(client: Client, channel: string, done: (outcome: SubscribeOutcome) => void, wish: Wish): void {
+  add(client: Client, channel: string, done: (outcome: SubscribeOutcome) => void, wish: SubscribeParams): void {
     if (client.subscriptions.has(channel)) return done(JOINED);
     // A client of this protocol cannot be told of the channels behind a pattern.
-    if (channelProblem(channel) !== null) return done({ ok: false, reason: 'pattern_limit' });
+    if (validateChannelName(channel) !== null) return done({ ok: false, reason: 'pattern_limit' });
     this.join(client, new Subscription(channel, false), wish, (enter, outcome) => {
       if (outcome.ok && client.phase !== 'in') {
         client.first.set(channel, enter);
@@ -199,7 +206,7 @@ export class Subscriptions {
   }
 
   /** The code says whether the client is to subscribe again. False when it was not on the channel. */
-  take(client: Client, channel: string, { code, reason }: EndCode = UNSUBSCRIBES.server): boolean {
+  take(client: Client, channel: string, { code, reason }: DisconnectCode = UNSUBSCRIBES.server): boolean {
     if (!client.subscriptions.has(channel)) return false;
     this.leave(client, channel);
     client.first.delete(channel);
@@ -213,7 +220,7 @@ export class Subscriptions {
 }
 
 /** Returns how the client is shown on channels whose subscription has its own info. */
-function channelPresenceOf(client: Client): (channel: string) => Who | undefined {
+function channelPresenceOf(client: Client): (channel: string) => PresenceIdentity | undefined {
   return (channel) => {
     const info = client.subscriptions.get(channel)?.info;
     return info ? { user: client.user, info: infoText(client.info, info) } : undefined;
@@ -223,4 +230,4 @@ function channelPresenceOf(client: Client): (channel: string) => Who | undefined
 const JOINED: SubscribeOutcome = { ok: true, degraded: false };
 const NOTHING = (): void => {};
 /** It was on the channel, and is no longer. */
-const LEFT: ReturnType<Enter> = { joined: { result: {} }, after: NOTHING };
+const LEFT: ReturnType<CommitSubscribe> = { joined: { result: {} }, after: NOTHING };

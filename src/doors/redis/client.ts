@@ -2,25 +2,32 @@
  * One connected client: its requests in order, its replies in order, what it is subscribed to. Publishes run side by side, and
  * the mesh keeps their order; every other command waits until those before it are answered, and those behind it wait for it.
  */
-import { giveUp } from '../../core/drops.js';
-import type { Sender } from '../../core/unfinished.js';
+import { recordDrop } from '../../core/drops.js';
+import type { InboundSource } from '../../core/unfinished.js';
 import { MeshError } from '../../errors.js';
 import type { BufferedConnection } from '../../flow-control/outbound-budget.js';
 import { type Endpoint, plainIp } from '../../net/address.js';
-import { type Answer, type Command, type CommandClient, type CommandShell, SAID, type Transaction } from './command.js';
-import { Output, type Outputs } from './output.js';
-import type { Pushes } from './pushes.js';
-import { Replies } from './replies.js';
+import {
+  type Answer,
+  type Command,
+  type CommandClient,
+  type CommandContext,
+  SAID,
+  type Transaction,
+} from './command.js';
+import { type OutputBatcher, OutputBuffer } from './output.js';
+import type { PushCache } from './pushes.js';
+import { ReplyQueue } from './replies.js';
 import { encodeReply, failure, type Line, type Protocol, Push, type Reply } from './reply.js';
-import { OVERSIZED, ProtocolError, type RequestBounds, RequestReader } from './request-reader.js';
+import { OVERSIZED, ProtocolError, type RequestBounds, RespParser } from './request-reader.js';
 import type { Busy, Caller, Role } from './roles.js';
 import type { Sink } from './socket-writer.js';
 import { Subscriptions } from './subscriptions.js';
 
 /** What a client is given beside its socket. */
-export interface ClientShell extends CommandShell {
-  readonly pushes: Pushes;
-  readonly outputs: Outputs;
+export interface ClientShell extends CommandContext {
+  readonly pushes: PushCache;
+  readonly outputs: OutputBatcher;
   readonly maxSubscriptions: number;
   readonly maxPatterns: number;
 }
@@ -52,7 +59,7 @@ const MIN_BYTES_PER_MS = 16;
 /** What somebody may send who has not logged in: as in Redis. */
 const STRANGERS: RequestBounds = { maxArguments: 10, maxBulk: 16 * 1024, maxRequest: 64 * 1024 };
 
-export class Client implements BufferedConnection, CommandClient, Busy, Sender {
+export class Client implements BufferedConnection, CommandClient, Busy, InboundSource {
   name = '';
   caller: Caller | null;
   replies: 'on' | 'off' | 'skip' = 'on';
@@ -61,9 +68,9 @@ export class Client implements BufferedConnection, CommandClient, Busy, Sender {
   readonly since = performance.now();
   readonly subscriptions: Subscriptions;
 
-  private reader = new RequestReader();
-  private readonly output: Output;
-  private readonly answers = new Replies((bytes) => this.output.write(bytes));
+  private reader = new RespParser();
+  private readonly output: OutputBuffer;
+  private readonly answers = new ReplyQueue((bytes) => this.output.write(bytes));
   /** Publishes under way. */
   private underWay = 0;
   /** A command that lets no other run beside it is under way. */
@@ -96,7 +103,7 @@ export class Client implements BufferedConnection, CommandClient, Busy, Sender {
     private readonly socket: ClientSocket,
   ) {
     this.caller = shell.entrance.open ? { name: '' } : null;
-    this.output = new Output(shell.outputs, socket, shell.maxBackpressureBytes, () => this.tooSlow());
+    this.output = new OutputBuffer(shell.outputs, socket, shell.maxBackpressureBytes, () => this.tooSlow());
     const gaveUp = (reason: string): void => this.gaveUp(reason);
     const listener = { output: this.output, pushes: shell.pushes, gaveUp };
     this.subscriptions = new Subscriptions(shell.mesh, shell.registry, shell, listener);
@@ -340,7 +347,7 @@ export class Client implements BufferedConnection, CommandClient, Busy, Sender {
   }
 
   refuseUnfinished(why: string): void {
-    this.reader = new RequestReader();
+    this.reader = new RespParser();
     this.shell.entrance.failed(new MeshError('overloaded', why));
     this.answers.fill(this.answers.place(), this.encoded(failure(`ERR ${why}`)));
     this.end();
@@ -421,7 +428,7 @@ export class Client implements BufferedConnection, CommandClient, Busy, Sender {
 
   gaveUp(reason: string): void {
     const { address, name, caller, shell } = this;
-    giveUp(shell, reason, { client: address, user: caller?.name, name, transport: 'redis' });
+    recordDrop(shell, reason, { client: address, user: caller?.name, name, transport: 'redis' });
   }
 
   private tooSlow(): void {

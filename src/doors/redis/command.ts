@@ -1,8 +1,8 @@
 /** What a command is, and what it sees of the client that sent it. The commands themselves are listed in commands.ts. */
 import type { Endpoint } from '../../net/address.js';
 import type { Kind } from './pushes.js';
-import type { Questions } from './questions.js';
-import type { Registry } from './registry.js';
+import type { PubSubQueries } from './questions.js';
+import type { SubscriptionCounts } from './registry.js';
 import type { Line, Protocol, Reply } from './reply.js';
 import type { RequestBounds } from './request-reader.js';
 import type { Caller, DoorRoles, Role } from './roles.js';
@@ -45,9 +45,9 @@ export interface Transaction {
 }
 
 /** The door that a client came by. */
-export interface CommandShell extends DoorRoles {
-  readonly registry: Registry;
-  readonly questions: Questions;
+export interface CommandContext extends DoorRoles {
+  readonly registry: SubscriptionCounts;
+  readonly questions: PubSubQueries;
   readonly commands: ReadonlyMap<string, Command>;
   readonly clients: ReadonlyMap<number, CommandClient>;
   /** Since the node began. */
@@ -65,7 +65,7 @@ export interface CommandClient {
   readonly ip: string;
   /** Where it reached this node. */
   readonly reached: Endpoint;
-  readonly shell: CommandShell;
+  readonly shell: CommandContext;
   readonly subscriptions: Subscriptions;
   /** Subscribed: in RESP2 such a client may not do anything else. */
   readonly isSubscribed: boolean;

@@ -1,8 +1,8 @@
 /** Publishing and subscribing, and PUBSUB's questions about it. */
 import { isUtf8 } from 'node:buffer';
-import { channelProblem } from '../../core/channel.js';
+import { validateChannelName } from '../../core/channel.js';
 import type { PublishResult } from '../../core/message.js';
-import { inSteps } from '../../in-steps.js';
+import { forEachBatched } from '../../in-steps.js';
 import { type Answer, type Command, type CommandClient, SAID } from './command.js';
 import { bytesOf, nameOf } from './names.js';
 import type { Kind } from './pushes.js';
@@ -33,7 +33,8 @@ function publishOne(
   // A message of a history that is not known to be kept has a problem, too: 0 would say that nobody listens.
   const counted = ({ success, problem }: PublishResult): void =>
     done(problem === undefined ? null : `ERR ${problem}`, success);
-  const refused = channelProblem(name) ?? client.shell.mesh.publish(name, Buffer.from(data), !isUtf8(data), counted);
+  const refused =
+    validateChannelName(name) ?? client.shell.mesh.publish(name, Buffer.from(data), !isUtf8(data), counted);
   if (refused !== null) done(`ERR ${refused}`, 0);
 }
 
@@ -61,7 +62,7 @@ function evaluate(client: CommandClient, [, script, keys, payload, ...channels]:
     if (waiting === 0) answer(problem === null ? null : failure(problem));
   };
   const publishTo = (channel: Buffer): void => publishOne(client, channel, payload, published);
-  inSteps(channels, publishTo, undefined, AT_ONCE);
+  forEachBatched(channels, publishTo, undefined, AT_ONCE);
 }
 
 /** Confirms each in the order in which they were named, when the whole mesh knows of it. */
@@ -88,7 +89,7 @@ function subscribe(kind: Kind, verb: string, client: CommandClient, [, ...names]
       ended[i] = problem;
       tell();
     });
-  inSteps(names.entries(), askOne, undefined, AT_ONCE);
+  forEachBatched(names.entries(), askOne, undefined, AT_ONCE);
 }
 
 function unsubscribe(kind: Kind, verb: string, client: CommandClient, [, ...names]: Buffer[], answer: Answer): void {
@@ -100,7 +101,7 @@ function unsubscribe(kind: Kind, verb: string, client: CommandClient, [, ...name
     client.subscriptions.unsubscribe(kind, name);
     say(name);
   };
-  inSteps(named, endOne, () => answer(SAID), AT_ONCE);
+  forEachBatched(named, endOne, () => answer(SAID), AT_ONCE);
 }
 
 function ask(client: CommandClient, [, subcommand, ...args]: Buffer[], answer: Answer): void {

@@ -2,7 +2,7 @@
  * MULTI, EXEC and their kin: pipelines of many libraries (redis-py) begin with one. Requests are kept until EXEC, which carries them out
  * in order and answers all at once. There are no keys that anybody could change meanwhile.
  */
-import { inSteps } from '../../in-steps.js';
+import { forEachBatched } from '../../in-steps.js';
 import { type Answer, type Command, type CommandClient, SAID, type Transaction } from './command.js';
 import { failure, Line, OK, type Reply } from './reply.js';
 import { AT_ONCE } from './subscriptions.js';
@@ -51,7 +51,7 @@ class Queue implements Transaction {
         replies[i] = reply === SAID ? null : reply;
         if (--left === 0) answer(replies);
       });
-    inSteps(this.requests.entries(), runOne, undefined, AT_ONCE);
+    forEachBatched(this.requests.entries(), runOne, undefined, AT_ONCE);
   }
 }
 

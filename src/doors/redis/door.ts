@@ -3,17 +3,17 @@
  * URL here and has a mesh. docs/redis.md says command by command what is served.
  */
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
-import { giveUp } from '../../core/drops.js';
+import { recordDrop } from '../../core/drops.js';
 import { MeshError } from '../../errors.js';
 import { type Endpoint, endpointText } from '../../net/address.js';
 import { KEEP_ALIVE_MS, portError } from '../../net/port.js';
-import { regularly } from '../../regularly.js';
+import { setSharedInterval } from '../../regularly.js';
 import { Client, type ClientShell } from './client.js';
 import { COMMANDS } from './commands.js';
-import { Outputs } from './output.js';
-import { Pushes } from './pushes.js';
-import { Questions } from './questions.js';
-import { Registry } from './registry.js';
+import { OutputBatcher } from './output.js';
+import { PushCache } from './pushes.js';
+import { PubSubQueries } from './questions.js';
+import { SubscriptionCounts } from './registry.js';
 import type { DoorRoles } from './roles.js';
 
 export interface DoorSettings {
@@ -42,7 +42,7 @@ const FAREWELL_MS = 5000;
 /** Who shuts its side still gets the answers to what it sent. */
 const SOCKET = { noDelay: true, allowHalfOpen: true };
 
-export class RedisDoor {
+export class RedisListener {
   readonly transport = 'redis';
   port = 0;
   private readonly server: Server;
@@ -56,14 +56,14 @@ export class RedisDoor {
     private readonly roles: DoorRoles,
   ) {
     const { maxBodyBytes, maxBackpressureBytes, maxSubscriptions, maxPatterns, isCluster } = settings;
-    const registry = new Registry();
+    const registry = new SubscriptionCounts();
     this.shell = {
       ...roles,
       commands: COMMANDS,
       registry,
-      questions: new Questions(roles.mesh, registry),
-      pushes: new Pushes(),
-      outputs: new Outputs(roles.entrance.outbound),
+      questions: new PubSubQueries(roles.mesh, registry),
+      pushes: new PushCache(),
+      outputs: new OutputBatcher(roles.entrance.outbound),
       clients: this.clients,
       totals: { connections: 0, commands: 0 },
       bounds: {
@@ -82,7 +82,7 @@ export class RedisDoor {
       roles.entrance.accept(raw, (socket, client) => this.accept(socket, client));
     });
     roles.entrance.outbound.track(() => this.clients.values());
-    this.restSweep = regularly(SWEEP_MS, () => this.sweep());
+    this.restSweep = setSharedInterval(SWEEP_MS, () => this.sweep());
   }
 
   /** Open connections. */
@@ -159,7 +159,7 @@ export class RedisDoor {
 
   /** What it has sent is read, or the connection would stay; and not for ever. */
   private refuse(socket: Socket, from: Endpoint): void {
-    giveUp(this.roles, 'too_many_connections', { address: from.ip, port: this.port });
+    recordDrop(this.roles, 'too_many_connections', { address: from.ip, port: this.port });
     const late = setTimeout(() => socket.destroy(), FAREWELL_MS).unref();
     socket.on('error', () => undefined).once('close', () => clearTimeout(late));
     socket.resume().end('-ERR max number of clients reached\r\n');

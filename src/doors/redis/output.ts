@@ -25,14 +25,14 @@ const EMPTY: Row = { before: 0, piece: NOTHING, bytes: 0, longer: 0, joined: nul
  * The outputs of all clients of a door. Those that were written to in this turn have a row each, by its number: to note a number
  * costs a third of what a reference does, which the collector has to hear of.
  */
-export class Outputs {
+export class OutputBatcher {
   private rows: Row[] = [{ ...EMPTY }];
-  private written: Output[] = [];
+  private written: OutputBuffer[] = [];
 
   constructor(readonly budget: Pick<SharedBudget, 'gave'>) {}
 
   /** Writes to it at the end of this turn. */
-  add(output: Output): void {
+  add(output: OutputBuffer): void {
     if (this.written.push(output) === 1) setImmediate(this.flush);
   }
 
@@ -72,7 +72,7 @@ export class Outputs {
   };
 }
 
-export class Output extends SocketWriter {
+export class OutputBuffer extends SocketWriter {
   protocol: Protocol = 2;
   /** What waits for the end of this turn; 0: nothing. */
   private row = 0;
@@ -82,7 +82,7 @@ export class Output extends SocketWriter {
 
   /** `over` is called once, when more than `bound` bytes wait. */
   constructor(
-    private readonly outputs: Outputs,
+    private readonly outputs: OutputBatcher,
     sink: Sink,
     private readonly bound: number,
     private readonly over: () => void,

@@ -9,7 +9,7 @@ export type Kind = (typeof KINDS)[number];
 
 const NAMES: Readonly<Record<Kind, MessageName>> = { channel: 'message', pattern: 'pmessage', shard: 'smessage' };
 
-export class Pushes {
+export class PushCache {
   private last: Message | null = null;
   /** Of `last`: to channels in RESP2 and RESP3, to shard channels in RESP2 and RESP3. */
   private readonly forms: (Buffer | null)[] = [null, null, null, null];

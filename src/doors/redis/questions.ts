@@ -3,10 +3,10 @@
  * mesh's names, patterns as the bytes that clients wrote (base64).
  */
 import { isPatternName } from '../../core/pattern.js';
-import { inSteps } from '../../in-steps.js';
+import { forEachBatched } from '../../in-steps.js';
 import { Glob } from './glob.js';
 import { bytesOf } from './names.js';
-import type { Registry } from './registry.js';
+import type { SubscriptionCounts } from './registry.js';
 import type { Mesh } from './roles.js';
 
 /** Channels and patterns that one node lists. */
@@ -25,10 +25,10 @@ type Answer =
 /** An error in words, or what was asked for. */
 export type Done<T> = (error: string | null, result: T) => void;
 
-export class Questions {
+export class PubSubQueries {
   constructor(
     private readonly mesh: Mesh,
-    private readonly registry: Registry,
+    private readonly registry: SubscriptionCounts,
   ) {
     mesh.onQuestion((question, reply) =>
       this.answer(JSON.parse(Buffer.from(question).toString()) as Question, (answer) => reply(encode(answer))),
@@ -102,7 +102,7 @@ function findMatching(names: Iterable<string>, pattern: string | null, told: (an
   const look = (name: string): void => {
     if (glob === null || glob.matches(bytesOf(name))) found.push(name);
   };
-  inSteps(names, look, () => told(listed(found)), atOnce);
+  forEachBatched(names, look, () => told(listed(found)), atOnce);
 }
 
 function listed(names: readonly string[]): Answer {

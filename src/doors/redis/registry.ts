@@ -1,7 +1,7 @@
 /** What the clients of this node's door are subscribed to, as PUBSUB asks: which patterns, which shard channels, and how often. */
 import type { Subscription } from './subscription.js';
 
-export class Registry {
+export class SubscriptionCounts {
   /** Patterns, as their clients wrote them (latin1), and how many clients have each. */
   readonly patterns = new Map<string, number>();
   /** Shard channels, by the mesh's name. */

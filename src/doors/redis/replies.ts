@@ -1,21 +1,21 @@
 /** Replies leave in the order of their requests, whichever is there first. */
 
 /** Where a reply goes. */
-export interface Place {
+export interface ReplySlot {
   /** Null until it is there; empty for a request without a reply. */
   bytes: Uint8Array | null;
-  next: Place | null;
+  next: ReplySlot | null;
 }
 
-export class Replies {
-  private first: Place | null = null;
-  private last: Place | null = null;
+export class ReplyQueue {
+  private first: ReplySlot | null = null;
+  private last: ReplySlot | null = null;
 
   constructor(private readonly write: (bytes: Uint8Array) => void) {}
 
   /** For the request that is read now. */
-  place(): Place {
-    const place: Place = { bytes: null, next: null };
+  place(): ReplySlot {
+    const place: ReplySlot = { bytes: null, next: null };
     if (this.last === null) this.first = place;
     else this.last.next = place;
     this.last = place;
@@ -23,7 +23,7 @@ export class Replies {
   }
 
   /** The reply is there; it is written as soon as those before it are. */
-  fill(place: Place, bytes: Uint8Array): void {
+  fill(place: ReplySlot, bytes: Uint8Array): void {
     place.bytes = bytes;
     for (let { first } = this; first !== null && first.bytes !== null; first = first.next) {
       this.first = first.next;

@@ -37,7 +37,7 @@ const MAX_DIGITS = 19;
 /** Lines with a length are nearly all shorter. */
 const SHORT_LINE = 8;
 
-export class RequestReader {
+export class RespParser {
   /** What has come and was not read yet, from `at` on; `chunks` came after it and wait until there are enough of them. */
   private bytes: Buffer = NOTHING;
   private at = 0;

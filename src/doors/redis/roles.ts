@@ -2,7 +2,7 @@
 import type { Socket } from 'node:net';
 import type { Mesh as WholeMesh } from '../../core/mesh/mesh.js';
 import type { Log, Meter } from '../../core/ports.js';
-import type { Sender } from '../../core/unfinished.js';
+import type { InboundSource } from '../../core/unfinished.js';
 import type { MeshError } from '../../errors.js';
 import type { SharedBudget } from '../../flow-control/outbound-budget.js';
 import type { Endpoint } from '../../net/address.js';
@@ -42,7 +42,7 @@ export interface Shares {
   /** Lets it work, at once or when its turn comes. */
   wake(busy: Busy): void;
   /** It has so many bytes of a request that is not whole. */
-  keeps(sender: Sender, bytes: number): void;
+  keeps(sender: InboundSource, bytes: number): void;
   forget(busy: Busy): void;
 }
 

@@ -3,13 +3,13 @@ import type { Message } from '../../core/message.js';
 import type { Subscriber } from '../../core/ports.js';
 import type { Glob } from './glob.js';
 import { bytesOf } from './names.js';
-import type { Output } from './output.js';
-import type { Kind, Pushes } from './pushes.js';
+import type { OutputBuffer } from './output.js';
+import type { Kind, PushCache } from './pushes.js';
 
 /** Where a client's messages go. */
 export interface Listener {
-  readonly output: Output;
-  readonly pushes: Pushes;
+  readonly output: OutputBuffer;
+  readonly pushes: PushCache;
   /** It wanted more than it may have, or got more than it takes; counted as `reason`. */
   gaveUp(reason: string): void;
 }
@@ -23,8 +23,8 @@ export class Subscription implements Subscriber {
   /** A pattern of the mesh matches more than one of Redis may mean. */
   wants?: (message: Message) => boolean;
   private held: Message[] | null = null;
-  private readonly output: Output;
-  private readonly pushes: Pushes;
+  private readonly output: OutputBuffer;
+  private readonly pushes: PushCache;
 
   constructor(
     readonly id: string,

@@ -3,15 +3,15 @@
  * a channel is: the two differ in how their messages are announced to the client. Each subscription is confirmed when the whole
  * mesh knows of it; a message that comes before that waits, so that the client hears the confirmation first.
  */
-import { channelProblem } from '../../core/channel.js';
+import { validateChannelName } from '../../core/channel.js';
 import type { SubscribeOutcome } from '../../core/message.js';
 import { patternName } from '../../core/pattern.js';
-import { WHY_NOT_SUBSCRIBED } from '../../core/subscribable.js';
-import { inSteps } from '../../in-steps.js';
+import { SUBSCRIBE_ERRORS } from '../../core/subscribable.js';
+import { forEachBatched } from '../../in-steps.js';
 import { Glob } from './glob.js';
 import { nameOf } from './names.js';
 import { KINDS, type Kind } from './pushes.js';
-import type { Registry } from './registry.js';
+import type { SubscriptionCounts } from './registry.js';
 import type { Mesh } from './roles.js';
 import { type Listener, Subscription } from './subscription.js';
 
@@ -42,7 +42,7 @@ export class Subscriptions {
 
   constructor(
     private readonly mesh: Mesh,
-    private readonly registry: Registry,
+    private readonly registry: SubscriptionCounts,
     private readonly bounds: { readonly maxSubscriptions: number; readonly maxPatterns: number },
     private readonly listener: Listener,
   ) {}
@@ -84,7 +84,7 @@ export class Subscriptions {
       if (this.all[kind].get(key) !== subscription) return done('closed');
       if (outcome.ok) return done(null);
       this.forget(subscription);
-      done(WHY_NOT_SUBSCRIBED[outcome.reason]);
+      done(SUBSCRIBE_ERRORS[outcome.reason]);
     };
     if (registration.outcome !== null) registration.onOutcome(registration.outcome);
   }
@@ -114,7 +114,7 @@ export class Subscriptions {
       return `a pattern may have at most ${LONGEST_PATTERN} bytes`;
     const glob = kind === 'pattern' ? new Glob(bytes) : null;
     const name = glob === null ? nameOf(bytes) : patternName(glob.coarse);
-    const problem = glob === null ? channelProblem(name) : null;
+    const problem = glob === null ? validateChannelName(name) : null;
     if (problem !== null) return problem;
     const subscription = new Subscription(this.mesh.newClientId(), kind, Buffer.from(bytes), name, glob, this.listener);
     const registration: Registration = { subscription, outcome: null, onOutcome: null };
@@ -154,7 +154,7 @@ export class Subscriptions {
 
   /** `done` is called once, perhaps at once. */
   unsubscribeAll(done?: () => void): void {
-    inSteps(this.every(), ({ kind, bytes }) => this.unsubscribe(kind, bytes), done, AT_ONCE);
+    forEachBatched(this.every(), ({ kind, bytes }) => this.unsubscribe(kind, bytes), done, AT_ONCE);
   }
 
   private *every(): Iterable<Subscription> {

@@ -1,6 +1,6 @@
 /** The body of a request: in one piece, or read over. */
 import type { HttpRequest, HttpResponse } from 'uWebSockets.js';
-import { PIECE_BYTES, type Sender, Unfinished } from '../../core/unfinished.js';
+import { InboundBudget, type InboundSource, PIECE_BYTES } from '../../core/unfinished.js';
 
 /** So much is read of what nobody wants: who still sends, and finds the connection closed, never reads the answer. */
 const MAX_UNWANTED_BYTES = 67_108_864;
@@ -17,7 +17,7 @@ export function readBody(
   req: HttpRequest,
   maxBytes: number,
   done: (body: Buffer | null) => void,
-  unfinished = new Unfinished(),
+  unfinished = new InboundBudget(),
 ): void {
   // Of an empty one the library tells nothing where the head came in two pieces.
   if (req.getHeader('transfer-encoding') === '' && !(Number(req.getHeader('content-length')) > 0))
@@ -26,7 +26,7 @@ export function readBody(
   let bytes = 0;
   let pieces = 0;
   let over = false;
-  const sender: Sender = {
+  const sender: InboundSource = {
     refuseUnfinished() {
       over = true;
       chunks = [];

@@ -1,11 +1,11 @@
 /** A client of a door that hears by an HTTP answer, frame after frame, and speaks by requests of its own, which may come to any node. */
 import type { SendOutcome } from '../../core/connection.js';
 import type { Message } from '../../core/message.js';
-import type { Ending } from '../close.js';
+import type { CloseReason } from '../close.js';
 import type { StreamIdiom } from '../roles.js';
 import { StreamConnection } from './stream-connection.js';
 
-export class DoorStream extends StreamConnection {
+export class HttpStreamConnection extends StreamConnection {
   private idiom!: StreamIdiom;
 
   /** From here on it may be sent something. */
@@ -43,7 +43,7 @@ export class DoorStream extends StreamConnection {
   /** Its door does that. */
   ping(): void {}
 
-  protected farewell(ending: Ending): Buffer {
+  protected farewell(ending: CloseReason): Buffer {
     return bufferOf(this.idiom.farewell(this.idiom.ending(ending)));
   }
 }

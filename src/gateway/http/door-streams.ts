@@ -4,24 +4,24 @@
  */
 import type { HttpRequest, HttpResponse, TemplatedApp } from 'uWebSockets.js';
 import { endpointText } from '../../net/address.js';
-import type { HandshakeVerdict, HttpClients, StreamIdiom, WebSocketScript } from '../roles.js';
-import type { ServerOptions, ServerShare } from '../server-share.js';
+import type { HandshakeVerdict, HttpClients, StreamIdiom, WebSocketHandler } from '../roles.js';
+import type { ListenerContext, ServerOptions } from '../server-share.js';
 import { headRefusal, originRefusal, remoteOf, requestOf } from '../websocket-handshake.js';
 import { answer, answerPreflight, crossOrigin, type Head, refuseStream, STREAM_HEAD } from './answer-heads.js';
 import { readBody } from './body.js';
-import { DoorStream } from './door-stream.js';
+import { HttpStreamConnection } from './door-stream.js';
 
 /** Answers a request. */
 export type Serve = (app: TemplatedApp, res: HttpResponse, req: HttpRequest) => void;
 
-export class DoorStreams {
+export class HttpStreamHandler {
   readonly protocol = 'http_stream';
-  readonly connections = new Map<string, DoorStream>();
+  readonly connections = new Map<string, HttpStreamConnection>();
 
   constructor(
     private readonly http: HttpClients,
-    private readonly options: ServerOptions<WebSocketScript>,
-    private readonly shared: ServerShare<WebSocketScript>,
+    private readonly options: ServerOptions<WebSocketHandler>,
+    private readonly shared: ListenerContext<WebSocketHandler>,
     /** No client may come in now. */
     private readonly isClosed: (address: string) => boolean,
   ) {}
@@ -70,7 +70,7 @@ export class DoorStreams {
     const begin = (body: Buffer | null): void => {
       const id = this.options.newClientId();
       const gone = (): void => void this.connections.delete(id);
-      const stream = new DoorStream(id, remoteAddress, app, res, this.shared, gone);
+      const stream = new HttpStreamConnection(id, remoteAddress, app, res, this.shared, gone);
       this.connections.set(id, stream);
       this.shared.script.handshake(stream, request, (verdict) => this.decide(stream, verdict, res, head, body));
     };
@@ -78,7 +78,13 @@ export class DoorStreams {
     else this.read(res, req, head, remoteAddress, begin);
   }
 
-  private decide(stream: DoorStream, verdict: HandshakeVerdict, res: HttpResponse, head: Head, body: Buffer | null) {
+  private decide(
+    stream: HttpStreamConnection,
+    verdict: HandshakeVerdict,
+    res: HttpResponse,
+    head: Head,
+    body: Buffer | null,
+  ) {
     if (!stream.isAsked) return;
     if (!verdict.accept) {
       stream.over();

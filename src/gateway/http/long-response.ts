@@ -1,11 +1,11 @@
 /** An HTTP answer that goes on for as long as the client stays: written in pieces, no faster than the client reads. */
 import type { HttpResponse } from 'uWebSockets.js';
-import type { Deferred } from '../deferred.js';
+import type { WriteBatcher } from '../deferred.js';
 
 /** Bytes handed to the socket at once: it keeps what it does not take. */
 const WRITE_BYTES = 65_536;
 
-export class LongResponse {
+export class StreamingResponse {
   /** Deferred's: its pieces need no place among the messages of topics. */
   readonly topics = 0;
   private queue: Buffer[] = [];
@@ -16,7 +16,7 @@ export class LongResponse {
 
   constructor(
     private readonly res: HttpResponse,
-    private readonly turn: Deferred,
+    private readonly turn: WriteBatcher,
     /** Says nothing to the client. */
     private readonly filler: () => Buffer,
     /** Something has left. */

@@ -4,22 +4,22 @@
  * gets what it missed.
  */
 import type { HttpResponse, TemplatedApp } from 'uWebSockets.js';
-import { Allowance } from '../../core/allowance.js';
-import type { ChannelView, SendOutcome, WebSocketLine } from '../../core/connection.js';
+import { ReplayCredit } from '../../core/allowance.js';
+import type { ChannelView, FramedConnection, SendOutcome } from '../../core/connection.js';
 import type { Message } from '../../core/message.js';
 import { ChannelViews } from '../channel-views.js';
 import { ClientConnection } from '../client-connection.js';
-import { type Ending, SLOW_CONSUMER } from '../close.js';
-import type { WebSocketScript } from '../roles.js';
-import type { ServerShare } from '../server-share.js';
-import { LongResponse } from './long-response.js';
+import { type CloseReason, SLOW_CONSUMER } from '../close.js';
+import type { WebSocketHandler } from '../roles.js';
+import type { ListenerContext } from '../server-share.js';
+import { StreamingResponse } from './long-response.js';
 
-export abstract class StreamConnection extends ClientConnection<WebSocketScript> implements WebSocketLine {
+export abstract class StreamConnection extends ClientConnection<WebSocketHandler> implements FramedConnection {
   protected views: ChannelViews | undefined;
   wants: ((message: Message) => boolean) | undefined;
   readonly unheard = 0;
-  protected readonly response: LongResponse;
-  private readonly missed = new Allowance();
+  protected readonly response: StreamingResponse;
+  private readonly missed = new ReplayCredit();
   /** `asked`: nobody has decided. `joining`: let in, and its answer has not begun. */
   protected phase: 'asked' | 'joining' | 'open' | 'over' = 'asked';
 
@@ -28,7 +28,7 @@ export abstract class StreamConnection extends ClientConnection<WebSocketScript>
     remoteAddress: string,
     readonly app: TemplatedApp,
     res: HttpResponse,
-    shared: ServerShare<WebSocketScript>,
+    shared: ListenerContext<WebSocketHandler>,
     private readonly gone: () => void,
   ) {
     super(id, remoteAddress, shared);
@@ -36,14 +36,14 @@ export abstract class StreamConnection extends ClientConnection<WebSocketScript>
     const wrote = (): void => {
       this.heard = shared.tick;
     };
-    this.response = new LongResponse(res, shared.turn, () => this.filler, wrote);
+    this.response = new StreamingResponse(res, shared.turn, () => this.filler, wrote);
     res.onAborted(() => this.over());
   }
 
   /** Says nothing to the client. */
   protected abstract readonly filler: Buffer;
   /** The last that it hears. */
-  protected abstract farewell(ending: Ending): Buffer;
+  protected abstract farewell(ending: CloseReason): Buffer;
 
   /** Writes a message; one that is not `bounded` may wait beyond the bound. False when it could not. */
   protected abstract give(message: Message, bounded: boolean): boolean;
@@ -119,7 +119,7 @@ export abstract class StreamConnection extends ClientConnection<WebSocketScript>
   // ── the end ──
 
   /** At the end of the turn; what was sent before is sent first. */
-  end(ending: Ending): void {
+  end(ending: CloseReason): void {
     if (this.ending !== null || this.phase === 'over') return;
     this.ending = ending;
     // A slow consumer is found in the middle of a delivery, whose subscribers stay as they are.
@@ -127,7 +127,7 @@ export abstract class StreamConnection extends ClientConnection<WebSocketScript>
     this.shared.turn.atEnd(() => this.finish(ending));
   }
 
-  private finish(ending: Ending): void {
+  private finish(ending: CloseReason): void {
     if (this.phase !== 'open' || ending === SLOW_CONSUMER) return this.cut();
     const { waiting } = this;
     if (waiting > 0 && !this.shared.backlog.mayKeep(waiting)) return this.cut();

@@ -1,6 +1,6 @@
 /** What a request for server-sent events asks for: `GET /sse?channel=a&channel=b`, and where the client was. */
-import { channelProblem } from '../../core/channel.js';
-import { OVERSIZED_ID, type Places, parsePlaces } from './event-text.js';
+import { validateChannelName } from '../../core/channel.js';
+import { type ChannelPositions, OVERSIZED_ID, parsePlaces } from './event-text.js';
 
 export const EVENTS_PATH = '/sse';
 
@@ -9,7 +9,7 @@ export interface EventRequest {
   /** Messages come as the script's `on_publish` makes them. */
   readonly positions: boolean;
   /** Null: the client has not been here. 'malformed': what it says is no id of such a stream. */
-  readonly places: Places | null | 'malformed' | 'id_too_long';
+  readonly places: ChannelPositions | null | 'malformed' | 'id_too_long';
 }
 
 /** A text: what is wrong. `lastEventId`: the header, which is newer than the one in the URL. */
@@ -20,7 +20,7 @@ export function readEventRequest(query: string, lastEventId: string, maxChannels
   if (channels.length === 0) return `name a channel: ${EVENTS_PATH}?channel=news`;
   if (channels.length > maxChannels)
     return `at most ${maxChannels} channels (maxSubscriptions), not ${channels.length}`;
-  const wrong = channels.map(channelProblem).find((problem) => problem !== null);
+  const wrong = channels.map(validateChannelName).find((problem) => problem !== null);
   if (wrong) return wrong;
   const positions = params.get('positions') ?? 'false';
   if (positions !== 'true' && positions !== 'false') return 'positions must be true or false';

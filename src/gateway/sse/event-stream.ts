@@ -5,16 +5,16 @@
  */
 import type { HttpResponse, TemplatedApp } from 'uWebSockets.js';
 import type { SendOutcome } from '../../core/connection.js';
-import { giveUp } from '../../core/drops.js';
+import { recordDrop } from '../../core/drops.js';
 import type { Message, Position } from '../../core/message.js';
-import type { Ending } from '../close.js';
+import type { CloseReason } from '../close.js';
 import { StreamConnection } from '../http/stream-connection.js';
-import type { WebSocketScript } from '../roles.js';
-import type { ServerShare } from '../server-share.js';
+import type { WebSocketHandler } from '../roles.js';
+import type { ListenerContext } from '../server-share.js';
 import type { EventRequest } from './event-request.js';
 import { COMMENT, eventText, formatPlaces, type MessageEvents, OVERSIZED_ID } from './event-text.js';
 
-export class EventStream extends StreamConnection {
+export class SseConnection extends StreamConnection {
   protected readonly filler = COMMENT;
   private readonly places: (Position | null)[];
   private head: readonly (readonly [string, string])[] = [];
@@ -26,7 +26,7 @@ export class EventStream extends StreamConnection {
     readonly request: EventRequest,
     private readonly maxIdLength: number,
     res: HttpResponse,
-    shared: ServerShare<WebSocketScript>,
+    shared: ListenerContext<WebSocketHandler>,
     private readonly events: MessageEvents,
     gone: () => void,
   ) {
@@ -82,7 +82,7 @@ export class EventStream extends StreamConnection {
     if (at >= 0 && message.position !== undefined) this.places[at] = message.position;
     if (sent === null) return false;
     if (!sent.binary) return this.put(this.events.make(sent, this.lastId), bounded) === 'sent';
-    giveUp(this.shared, 'binary_event', { channel: message.channel });
+    recordDrop(this.shared, 'binary_event', { channel: message.channel });
     this.tell('refused', message.channel, 'binary');
     return false;
   }
@@ -113,7 +113,7 @@ export class EventStream extends StreamConnection {
     if (this.phase === 'open' && this.waiting === 0) this.response.add(COMMENT);
   }
 
-  protected farewell({ code, reason }: Ending): Buffer {
+  protected farewell({ code, reason }: CloseReason): Buffer {
     return eventText({ event: 'close', data: JSON.stringify({ code, reason }) });
   }
 }

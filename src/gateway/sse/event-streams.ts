@@ -7,11 +7,11 @@ import type { HttpRequest, HttpResponse, TemplatedApp } from 'uWebSockets.js';
 import type { SubscribeOutcome } from '../../core/message.js';
 import { endpointText } from '../../net/address.js';
 import { answerPreflight, crossOrigin, type Head, refuseStream, STREAM_HEAD } from '../http/answer-heads.js';
-import type { HandshakeVerdict, WebSocketScript } from '../roles.js';
-import type { ServerOptions, ServerShare } from '../server-share.js';
-import { headRefusal, originRefusal, type Refusal, remoteOf, requestOf } from '../websocket-handshake.js';
+import type { HandshakeVerdict, WebSocketHandler } from '../roles.js';
+import type { ListenerContext, ServerOptions } from '../server-share.js';
+import { type HttpRejection, headRefusal, originRefusal, remoteOf, requestOf } from '../websocket-handshake.js';
 import { eventIdAllowance, readEventRequest } from './event-request.js';
-import { EventStream } from './event-stream.js';
+import { SseConnection } from './event-stream.js';
 import { MessageEvents } from './event-text.js';
 
 /** A client that lost its connection comes back after so long, and up to twice as long: not all at once. */
@@ -19,14 +19,14 @@ const RETRY_MS = 500;
 
 const EVENTS_HEAD: Head = [['content-type', 'text/event-stream; charset=utf-8'], ...STREAM_HEAD];
 
-export class EventStreams {
+export class SseHandler {
   readonly protocol = 'sse';
-  readonly connections = new Map<string, EventStream>();
+  readonly connections = new Map<string, SseConnection>();
   private readonly events = new MessageEvents();
 
   constructor(
-    private readonly options: ServerOptions<WebSocketScript>,
-    private readonly shared: ServerShare<WebSocketScript>,
+    private readonly options: ServerOptions<WebSocketHandler>,
+    private readonly shared: ListenerContext<WebSocketHandler>,
     /** No client may come in now. */
     private readonly isClosed: (address: string) => boolean,
   ) {}
@@ -34,7 +34,7 @@ export class EventStreams {
   serve(app: TemplatedApp, res: HttpResponse, req: HttpRequest): void {
     const { config, newClientId, proxies } = this.options;
     const remoteAddress = endpointText(remoteOf(res, req, proxies));
-    const refuse = (refusal: Refusal, head: Head): void => {
+    const refuse = (refusal: HttpRejection, head: Head): void => {
       this.shared.refused(remoteAddress, refusal);
       refuseStream(res, refusal.status, refusal.body, head);
     };
@@ -55,13 +55,13 @@ export class EventStreams {
     const request = requestOf(req, remoteAddress);
     const id = newClientId();
     const gone = (): void => void this.connections.delete(id);
-    const stream = new EventStream(id, remoteAddress, app, asked, maxIdLength, res, this.shared, this.events, gone);
+    const stream = new SseConnection(id, remoteAddress, app, asked, maxIdLength, res, this.shared, this.events, gone);
     this.connections.set(id, stream);
     const decide = (verdict: HandshakeVerdict): void => this.decide(stream, verdict, cors, res);
     this.shared.tell(() => stream.isAsked && this.shared.script.events?.(stream, request, asked.channels, decide));
   }
 
-  private decide(stream: EventStream, verdict: HandshakeVerdict, cors: Head, res: HttpResponse): void {
+  private decide(stream: SseConnection, verdict: HandshakeVerdict, cors: Head, res: HttpResponse): void {
     if (!stream.isAsked) return;
     if (!verdict.accept) {
       stream.over();
@@ -85,7 +85,7 @@ export class EventStreams {
   }
 
   /** What it missed has been given to it; where that was not possible, it is told. */
-  private joined(stream: EventStream, channel: string, { history }: Extract<SubscribeOutcome, { ok: true }>): void {
+  private joined(stream: SseConnection, channel: string, { history }: Extract<SubscribeOutcome, { ok: true }>): void {
     const { places } = stream.request;
     if (typeof places === 'string') stream.tell('reset', channel, places);
     if (history === undefined) return;

@@ -3,17 +3,17 @@ import { formatPosition, parsePosition } from '../../core/history/position.js';
 import type { Message, Position } from '../../core/message.js';
 
 /** Where a client is on each channel that it asked for, in that order; null: the channel has no history, or nobody knows. */
-export type Places = readonly (Position | null)[];
+export type ChannelPositions = readonly (Position | null)[];
 
 const NOWHERE = '-';
 
 /** `1k2f9x-3:57,-,1k2f9x-1:3` */
-export function formatPlaces(places: Places): string {
+export function formatPlaces(places: ChannelPositions): string {
   return places.map((place) => (place === null ? NOWHERE : formatPosition(place))).join(',');
 }
 
 /** Null for a text that is no id of a stream with so many channels. */
-export function parsePlaces(text: string, channels: number): Places | null {
+export function parsePlaces(text: string, channels: number): ChannelPositions | null {
   const parts = text.split(',');
   if (parts.length !== channels) return null;
   const places = parts.map((part) => (part === NOWHERE ? null : parsePosition(part)));

@@ -1,12 +1,12 @@
 /** Centrifugo's server API, connected to the mesh; and this node's answer to what it has done to connections on all nodes. */
 
 import type { Connection } from '../../core/connection.js';
-import { ServerCalls } from '../../doors/centrifuge/server-api/calls.js';
+import { MethodDispatcher } from '../../doors/centrifuge/server-api/calls.js';
 import { ServerGrpc } from '../../doors/centrifuge/server-api/grpc.js';
 import { ServerApi } from '../../doors/centrifuge/server-api/http.js';
-import { carryOut, isMeant, type Order } from '../../doors/centrifuge/server-api/orders.js';
-import { inSteps } from '../../in-steps.js';
-import { Survey } from '../survey.js';
+import { applyCommand, type ControlCommand, matchesTarget } from '../../doors/centrifuge/server-api/orders.js';
+import { forEachBatched } from '../../in-steps.js';
+import { ScatterGather } from '../survey.js';
 import type { HttpDoorParts } from './door-parts.js';
 
 interface Answer {
@@ -14,7 +14,7 @@ interface Answer {
 }
 
 export function createCentrifugeApi({ mesh, backplane, gateway, subscribing }: HttpDoorParts): ServerApi {
-  const orders = new Survey<Order, Answer>(mesh, 'centrifuge', (order, told) => {
+  const orders = new ScatterGather<ControlCommand, Answer>(mesh, 'centrifuge', (order, told) => {
     let problem: string | null = null;
     let open = 1;
     const done = (why: string | null): void => {
@@ -22,15 +22,15 @@ export function createCentrifugeApi({ mesh, backplane, gateway, subscribing }: H
       if (--open === 0) told({ problem });
     };
     const look = (connection: Connection): void => {
-      if (!isMeant(order, connection)) return;
+      if (!matchesTarget(order, connection)) return;
       open++;
-      carryOut<Connection>(order, connection, subscribing, done);
+      applyCommand<Connection>(order, connection, subscribing, done);
     };
     const one = order.client === '' ? undefined : gateway.connection(order.client);
     const candidates = order.client === '' ? gateway.connections() : one === undefined ? [] : [one];
-    inSteps(candidates, look, () => done(null));
+    forEachBatched(candidates, look, () => done(null));
   });
-  const calls = new ServerCalls({
+  const calls = new MethodDispatcher({
     publish: (channel, data, binary, done, options) => backplane.publish(channel, data, binary, done, options),
     hasPresence: (channel) => mesh.hasPresence(channel),
     hasHistory: (channel) => mesh.hasHistory(channel),

@@ -1,8 +1,8 @@
 /** A server that speaks Centrifugo's protocol, connected to the mesh and to its script. */
 import { isLoopback } from '../../config/broken-rules.js';
 import type { ServerConfig } from '../../config/schema.js';
-import type { WebSocketLine } from '../../core/connection.js';
-import { CentrifugeDoor } from '../../doors/centrifuge/door.js';
+import type { FramedConnection } from '../../core/connection.js';
+import { CentrifugeAdapter } from '../../doors/centrifuge/door.js';
 import { Emulation } from '../../doors/centrifuge/emulation.js';
 import type { Script as DoorScript } from '../../doors/centrifuge/roles.js';
 import { emulationPath, socketPaths, streamPaths } from '../../doors/centrifuge/wire/transports.js';
@@ -14,7 +14,7 @@ import type { ClientDoorParts } from './door-parts.js';
 
 export function listenCentrifuge(parts: ClientDoorParts, server: ServerConfig, script: Script): Promise<Listening> {
   const { gateway, mesh, clock, log, metrics: meter, takedown } = parts;
-  const door = new CentrifugeDoor(
+  const door = new CentrifugeAdapter(
     { ...server, access: script.access.listener, version: `lumesh ${version}`, isLoopback: isLoopback(server.bind) },
     {
       mesh,
@@ -49,11 +49,11 @@ export function listenCentrifuge(parts: ClientDoorParts, server: ServerConfig, s
 /** The sockets that the door hands on are those that the gateway gave it. */
 function roleOf(script: Script): DoorScript {
   return {
-    begin: (socket) => script.begin(socket as WebSocketLine),
-    letIn: (socket) => script.letIn(socket as WebSocketLine),
+    begin: (socket) => script.begin(socket as FramedConnection),
+    letIn: (socket) => script.letIn(socket as FramedConnection),
     defines: (callback) => script.defines(callback),
-    mayGoOn: (socket) => script.mayGoOn(socket as WebSocketLine),
-    ask: (socket, question) => script.ask(socket as WebSocketLine, question),
-    closed: (socket, error) => script.closed(socket as WebSocketLine, error),
+    mayGoOn: (socket) => script.mayGoOn(socket as FramedConnection),
+    ask: (socket, question) => script.ask(socket as FramedConnection, question),
+    closed: (socket, error) => script.closed(socket as FramedConnection, error),
   };
 }

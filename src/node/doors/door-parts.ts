@@ -1,12 +1,12 @@
 /** What doors may be made of (doors.ts). */
-import type { Entrance } from '../../api/entrance.js';
+import type { AdapterHost } from '../../api/entrance.js';
 import type { Backplane } from '../../api/roles.js';
 import type { Config } from '../../config/schema.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 import type { Clock, Log, Meter } from '../../core/ports.js';
 import type { Gateway } from '../../gateway/gateway.js';
-import type { Subscribing } from '../subscribing.js';
-import type { Takedown } from '../takedown.js';
+import type { SubscriptionDispatch } from '../subscribing.js';
+import type { CleanupStack } from '../takedown.js';
 
 /** Those for back ends. */
 export interface DoorParts {
@@ -15,7 +15,7 @@ export interface DoorParts {
   readonly log: Log;
   readonly meter: Meter;
   /** The API's logins, roles and limits; calls are counted under the door's transport. */
-  readonly entrance: Entrance;
+  readonly entrance: AdapterHost;
 }
 
 /** HTTP APIs on the API port, whose logins, roles and limits they have. */
@@ -23,7 +23,7 @@ export interface HttpDoorParts {
   readonly mesh: Mesh;
   readonly backplane: Backplane;
   readonly gateway: Gateway;
-  readonly subscribing: Subscribing;
+  readonly subscribing: SubscriptionDispatch;
 }
 
 /** Protocols of client ports. */
@@ -33,5 +33,5 @@ export interface ClientDoorParts {
   readonly clock: Clock;
   readonly log: Log;
   readonly metrics: Meter;
-  readonly takedown: Takedown;
+  readonly takedown: CleanupStack;
 }

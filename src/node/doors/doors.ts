@@ -3,8 +3,8 @@
  * protocol of client ports. What it does lives in a folder of its own in src/doors/, and knows only the roles that it asks for.
  */
 import type { Transport } from '../../api/access/access-gate.js';
-import type { ApiDoor, Entrance } from '../../api/entrance.js';
-import type { HttpDoor } from '../../api/http/http-door.js';
+import type { AdapterHost, AdapterListener } from '../../api/entrance.js';
+import type { HttpAdapter } from '../../api/http/http-door.js';
 import type { ServerConfig } from '../../config/schema.js';
 import type { Listening } from '../../gateway/gateway.js';
 import type { Script } from '../../scripting/script.js';
@@ -14,19 +14,21 @@ import type { ClientDoorParts, DoorParts, HttpDoorParts } from './door-parts.js'
 import { createRedisDoor } from './redis-door.js';
 
 /** Ports for back ends. They open, drain and close with the API's own ports. */
-const API_DOORS: readonly (readonly [Transport, (parts: DoorParts) => ApiDoor])[] = [['redis', createRedisDoor]];
+const API_DOORS: readonly (readonly [Transport, (parts: DoorParts) => AdapterListener])[] = [
+  ['redis', createRedisDoor],
+];
 
 export function createApiDoors(
   parts: Omit<DoorParts, 'entrance'>,
-  entranceOf: (transport: Transport) => Entrance,
-): ApiDoor[] {
+  entranceOf: (transport: Transport) => AdapterHost,
+): AdapterListener[] {
   return API_DOORS.map(([transport, create]) => create({ ...parts, entrance: entranceOf(transport) }));
 }
 
 /** HTTP APIs of other systems, on the API port. */
-const HTTP_DOORS: readonly ((parts: HttpDoorParts) => HttpDoor)[] = [createCentrifugeApi];
+const HTTP_DOORS: readonly ((parts: HttpDoorParts) => HttpAdapter)[] = [createCentrifugeApi];
 
-export function createHttpDoors(parts: HttpDoorParts): HttpDoor[] {
+export function createHttpDoors(parts: HttpDoorParts): HttpAdapter[] {
   return HTTP_DOORS.map((create) => create(parts));
 }
 

@@ -1,16 +1,16 @@
 /** The Redis door, connected to the mesh and to the API's logins. */
 import type { Mesh } from '../../core/mesh/mesh.js';
-import { RedisDoor } from '../../doors/redis/door.js';
+import { RedisListener } from '../../doors/redis/door.js';
 import { version } from '../../ops/version.js';
-import { askAll } from '../survey.js';
+import { requestAll } from '../survey.js';
 import type { DoorParts } from './door-parts.js';
 
 /** What doors of one mesh ask each other. */
 const QUESTION = 'redis';
 
-export function createRedisDoor({ config: { api }, mesh, entrance, log, meter }: DoorParts): RedisDoor {
+export function createRedisDoor({ config: { api }, mesh, entrance, log, meter }: DoorParts): RedisListener {
   const publishOptions = { allNodes: api.redisPublishToAllNodes };
-  return new RedisDoor(
+  return new RedisListener(
     { ...api, port: api.redisPort, isCluster: api.redisCluster, patienceMs: api.http.requestSeconds * 1000 },
     {
       entrance,
@@ -41,7 +41,7 @@ function askDoors(
   question: Uint8Array,
   done: (error: string | null, answers: readonly Uint8Array[]) => void,
 ): void {
-  askAll(mesh, QUESTION, question, (outcomes) => {
+  requestAll(mesh, QUESTION, question, (outcomes) => {
     const answers: Uint8Array[] = [];
     let error: string | null = null;
     for (const [nodeId, outcome] of outcomes) {

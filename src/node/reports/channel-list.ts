@@ -2,9 +2,9 @@
 import type { ChannelList, ChannelQuery } from '../../api/roles.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 import { isPatternName, patternName, patternOf } from '../../core/pattern.js';
-import { inSteps } from '../../in-steps.js';
-import { Survey } from '../survey.js';
-import { Lowest } from './lowest.js';
+import { forEachBatched } from '../../in-steps.js';
+import { ScatterGather } from '../survey.js';
+import { TopK } from './lowest.js';
 
 type Row = readonly [channel: string, subscribers: number];
 
@@ -19,12 +19,12 @@ const byName = ([a]: Row, [b]: Row): number => (a < b ? -1 : a > b ? 1 : 0);
 
 /** Returns what asks all nodes; also makes this node answer. */
 export function listChannels(mesh: Mesh): (query: ChannelQuery, done: (list: ChannelList) => void) => void {
-  const survey = new Survey<ChannelQuery, Answer>(mesh, 'channels', (query, told) =>
+  const survey = new ScatterGather<ChannelQuery, Answer>(mesh, 'channels', (query, told) =>
     own(mesh.audiences(), query, told),
   );
   return (query, done) =>
     survey.ask(query, (answers) => {
-      const page = new Lowest<Row>(query.limit, byName);
+      const page = new TopK<Row>(query.limit, byName);
       const nodesOf = new Map<string, number>();
       const sums = new Map<string, number>();
       for (const answer of answers.values()) {
@@ -53,7 +53,7 @@ export function own(
   told: (answer: Answer) => void,
 ): void {
   const pattern = match === '' ? null : patternOf(patternName(match));
-  const page = new Lowest<Row>(limit, byName);
+  const page = new TopK<Row>(limit, byName);
   let matching = 0;
   const look = (row: Row): void => {
     const [name, subscribers] = row;
@@ -62,5 +62,5 @@ export function own(
     matching++;
     if (name > after) page.offer(row);
   };
-  inSteps(audiences, look, () => told({ rows: page.items(), matching, more: page.cut }));
+  forEachBatched(audiences, look, () => told({ rows: page.items(), matching, more: page.cut }));
 }

@@ -5,14 +5,14 @@ import { formatPosition } from '../../core/history/position.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 import type { ChannelExplanation } from '../../core/mesh-report.js';
 import { explainLookup } from '../../core/routing/explain.js';
-import { type Answers, Survey } from '../survey.js';
+import { type Answers, ScatterGather } from '../survey.js';
 
 /** What one node says of a channel, with its copy of the history; of an older version without that. */
 type Said = ChannelExplanation & { readonly history?: StreamReport | null };
 
 /** Returns what asks all nodes; also makes this node answer. */
 export function reportChannel(mesh: Mesh): Reports['channel'] {
-  const survey = new Survey<string, Said>(mesh, 'channel', (name, told) =>
+  const survey = new ScatterGather<string, Said>(mesh, 'channel', (name, told) =>
     told({ ...mesh.explain(name), history: mesh.explainHistory(name) }),
   );
   return (channel, done) => survey.ask(channel, (answers) => done(channelReport(mesh, channel, answers)));

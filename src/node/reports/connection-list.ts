@@ -13,10 +13,10 @@ import type { Connection } from '../../core/connection.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 import { patternName, patternOf } from '../../core/pattern.js';
 import type { Subscriber } from '../../core/ports.js';
-import { inSteps } from '../../in-steps.js';
+import { forEachBatched } from '../../in-steps.js';
 import { hostOf } from '../advertise.js';
-import { Survey } from '../survey.js';
-import { Lowest } from './lowest.js';
+import { ScatterGather } from '../survey.js';
+import { TopK } from './lowest.js';
 
 export interface Clients {
   /** All connections of this node. */
@@ -50,8 +50,8 @@ const byId = (a: { readonly id: string }, b: { readonly id: string }): number =>
 
 /** Also makes this node answer. */
 export function connectionCalls(mesh: Mesh, clients: Clients): ConnectionCalls {
-  const lists = new Survey<ConnectionQuery, Answer>(mesh, 'connections', (query, told) => {
-    const page = new Lowest<Connection>(query.limit, byId);
+  const lists = new ScatterGather<ConnectionQuery, Answer>(mesh, 'connections', (query, told) => {
+    const page = new TopK<Connection>(query.limit, byId);
     const after = { id: query.after };
     let matching = 0;
     const look = (connection: Connection): void => {
@@ -62,7 +62,7 @@ export function connectionCalls(mesh: Mesh, clients: Clients): ConnectionCalls {
       told({ rows: page.items().map((one) => reportOf(mesh, one)), matching, more: page.cut }),
     );
   });
-  const closings = new Survey<Closing, number>(mesh, 'close', ({ filter, code, reason }, told) => {
+  const closings = new ScatterGather<Closing, number>(mesh, 'close', ({ filter, code, reason }, told) => {
     let closed = 0;
     const close = (connection: Connection): void => {
       connection.close(code, reason);
@@ -84,7 +84,7 @@ export function connectionCalls(mesh: Mesh, clients: Clients): ConnectionCalls {
 }
 
 function listOf(answers: ReadonlyMap<string, Answer | null>, limit: number): ConnectionList {
-  const page = new Lowest<ConnectionReport>(limit, byId);
+  const page = new TopK<ConnectionReport>(limit, byId);
   for (const answer of answers.values()) for (const row of answer?.rows ?? []) page.offer(row);
   const connections = page.items();
   const more = page.cut || [...answers.values()].some((answer) => answer?.more);
@@ -113,8 +113,8 @@ function find(
     if (one !== undefined && (channel === '' || mesh.subscribersTo(channel).has(one))) look(one);
     return done();
   }
-  if (channel === '') return inSteps(clients.connections(), look, done);
-  inSteps([...mesh.subscribersTo(channel)], (one: Subscriber) => look(clients.connection(one.id)), done);
+  if (channel === '') return forEachBatched(clients.connections(), look, done);
+  forEachBatched([...mesh.subscribersTo(channel)], (one: Subscriber) => look(clients.connection(one.id)), done);
 }
 
 function reportOf(mesh: Mesh, connection: Connection): ConnectionReport {

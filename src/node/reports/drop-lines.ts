@@ -22,7 +22,7 @@ interface Told {
   namesSince: number;
 }
 
-export class DropLines {
+export class DropLogLimiter {
   private readonly reasons = new Map<string, Told>();
 
   /** Whether one more line may name somebody. */

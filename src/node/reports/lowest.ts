@@ -1,7 +1,7 @@
 /** A page of a long list, without sorting it: the lowest items after a place, from items in any order. */
 
 /** Keeps the lowest `most` of what it is offered. */
-export class Lowest<Item> {
+export class TopK<Item> {
   private kept: Item[] = [];
   /** The highest of a full page: what is above it need not be kept. */
   private bound: Item | null = null;

@@ -1,8 +1,8 @@
 /** The members of the mesh with what each says of itself, and the links between them. */
 import type { LinkReport, NodeReport, Reports } from '../../api/roles.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
-import type { EndReport, PeerReport } from '../../core/mesh-report.js';
-import { type Answers, gatherRows, Survey } from '../survey.js';
+import type { DepartedMember, PeerReport } from '../../core/mesh-report.js';
+import { type Answers, gatherRows, ScatterGather } from '../survey.js';
 
 /** What a node says of itself to the others. */
 export type SelfReport = {
@@ -14,7 +14,7 @@ export type SelfReport = {
 
 /** Returns what asks all nodes; also makes this node answer. */
 export function listNodes(mesh: Mesh, self: () => SelfReport): Reports['nodes'] {
-  const survey = new Survey<null, SelfReport>(mesh, 'self', (_, told) => told(self()));
+  const survey = new ScatterGather<null, SelfReport>(mesh, 'self', (_, told) => told(self()));
   return (gone, done) => {
     const members = mesh.members();
     survey.ask(null, (answers) => {
@@ -49,7 +49,7 @@ function nodeReports(mesh: Mesh, members: readonly PeerReport[], answers: Answer
   return [own, ...others];
 }
 
-function endOf({ member, endedMs, why }: EndReport): NodeReport {
+function endOf({ member, endedMs, why }: DepartedMember): NodeReport {
   const { nodeId, state, role, address, api, version } = member;
   const gone = { seconds: Math.round(endedMs / 1000), why };
   return { nodeId, state, role, address, api, version, self: false, ...saidBy(null), gone, link: null };

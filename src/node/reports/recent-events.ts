@@ -8,8 +8,8 @@ import type { Mesh } from '../../core/mesh/mesh.js';
 import type { LogFields } from '../../core/ports.js';
 import type { NodeLog } from '../../ops/log.js';
 import type { NodeEvent } from '../running-node.js';
-import { Survey } from '../survey.js';
-import { DropLines } from './drop-lines.js';
+import { ScatterGather } from '../survey.js';
+import { DropLogLimiter } from './drop-lines.js';
 
 type Level = EventReport['level'];
 /** One event as one node tells it; `at` in milliseconds since 1970. */
@@ -25,9 +25,9 @@ const GOES_ON_MS = 60_000;
 /** An event has the first line of a field's text, cut to this; the log has all of it. */
 const FIELD_CHARACTERS = 300;
 
-export class Events {
+export class EventLog {
   private readonly kept: Told[] = [];
-  private readonly drops = new DropLines();
+  private readonly drops = new DropLogLimiter();
   private ready = false;
 
   /** Keeps so many, the latest. */
@@ -96,14 +96,16 @@ const firstLine = (value: unknown): unknown =>
 /** Returns what asks all nodes for their latest; also makes this node answer. */
 export function listEvents(
   mesh: Mesh,
-  events: Events,
+  events: EventLog,
 ): (limit: number, done: (events: readonly EventReport[]) => void) => void {
-  const survey = new Survey<number, readonly Told[]>(mesh, 'events', (limit, told) => told(events.newest(limit)));
+  const survey = new ScatterGather<number, readonly Told[]>(mesh, 'events', (limit, told) =>
+    told(events.newest(limit)),
+  );
   return (limit, done) =>
     survey.ask(limit, (answers) => {
       const all = [...answers].flatMap(([node, told]) => (told ?? []).map((one) => ({ node, one })));
       done(
-        together(all.sort((a, b) => a.one.at - b.one.at))
+        mergeEvents(all.sort((a, b) => a.one.at - b.one.at))
           .slice(-limit)
           .reverse(),
       );
@@ -111,7 +113,7 @@ export function listEvents(
 }
 
 /** `all` in the order of time. A clock may be off by some seconds, so the first one to tell gives the time. */
-export function together(all: readonly { readonly node: string; readonly one: Told }[]): EventReport[] {
+export function mergeEvents(all: readonly { readonly node: string; readonly one: Told }[]): EventReport[] {
   const found: (Omit<EventReport, 'at'> & { at: number; readonly nodes: string[] })[] = [];
   const open = new Map<string, (typeof found)[number]>();
   for (const { node, one } of all) {

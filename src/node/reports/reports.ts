@@ -11,7 +11,7 @@ import { reportChannel } from './channel-report.js';
 import { type Clients, connectionCalls } from './connection-list.js';
 import { listLinks, listNodes, type SelfReport } from './node-list.js';
 import { listQueues } from './queue-list.js';
-import { type Events, listEvents } from './recent-events.js';
+import { type EventLog, listEvents } from './recent-events.js';
 import { listScripts } from './script-list.js';
 
 /** What the API answers, for the commands that ask it. */
@@ -30,7 +30,7 @@ export interface ReportedParts {
   readonly mesh: Mesh;
   readonly config: Config;
   readonly gateway: Clients;
-  readonly events: Events;
+  readonly events: EventLog;
   readonly scripts: readonly Script[];
 }
 

@@ -7,10 +7,10 @@ import type { IncomingMessage } from 'node:http';
 import { createRequire } from 'node:module';
 import type * as Undici from 'undici';
 import type { HttpClientConfig } from '../../config/schema.js';
-import { giveUp } from '../../core/drops.js';
+import { recordDrop } from '../../core/drops.js';
 import type { Log, Meter } from '../../core/ports.js';
 import { connectionErrorText, HttpConnections, takeBasicCredentials } from '../../net/http-connections.js';
-import { Refused } from './refused.js';
+import { LuaApiError } from './refused.js';
 import { percentEncode } from './text.js';
 
 const load = createRequire(import.meta.url);
@@ -68,9 +68,9 @@ export class HttpClient {
     this.connections = new HttpConnections(config.connections);
   }
 
-  async request(asked: HttpRequest): Promise<HttpResponse | Refused> {
+  async request(asked: HttpRequest): Promise<HttpResponse | LuaApiError> {
     const first = firstHop(asked);
-    if (first instanceof Refused) return first;
+    if (first instanceof LuaApiError) return first;
     if (this.pending >= this.config.maxPending) {
       return this.full(first, `more than ${this.config.maxPending} requests are under way (lua.http.maxPending)`);
     }
@@ -86,8 +86,9 @@ export class HttpClient {
     try {
       return await this.follow(first, signal);
     } catch (error) {
-      if (signal.aborted) return new Refused(`timeout: ${asked.method} ${first.url.origin} took over ${timeoutMs} ms`);
-      return new Refused(`${asked.method} ${first.url.origin}: ${connectionErrorText(error as Error)}`);
+      if (signal.aborted)
+        return new LuaApiError(`timeout: ${asked.method} ${first.url.origin} took over ${timeoutMs} ms`);
+      return new LuaApiError(`${asked.method} ${first.url.origin}: ${connectionErrorText(error as Error)}`);
     } finally {
       this.pending--;
       this.pendingBytes -= size;
@@ -99,12 +100,12 @@ export class HttpClient {
     this.connections.close();
   }
 
-  private full({ url }: Hop, problem: string): Refused {
-    giveUp(this.tell, 'http_full', { address: url.origin });
-    return new Refused(problem);
+  private full({ url }: Hop, problem: string): LuaApiError {
+    recordDrop(this.tell, 'http_full', { address: url.origin });
+    return new LuaApiError(problem);
   }
 
-  private async follow(hop: Hop, signal: AbortSignal): Promise<HttpResponse | Refused> {
+  private async follow(hop: Hop, signal: AbortSignal): Promise<HttpResponse | LuaApiError> {
     const received = new Map<string, string>();
     for (let hops = 0; ; hops++) {
       const answer = await this.ask(hop, signal);
@@ -121,9 +122,9 @@ export class HttpClient {
       const body = await bodyOf(answer, maxResponseBytes);
       if (![301, 302, 303, 307, 308].includes(status) || location === undefined) {
         if (body !== null) return { status, headers, cookies: received, body, url: hop.url.href };
-        return new Refused(`the response has more than ${maxResponseBytes} bytes (lua.http.maxResponseBytes)`);
+        return new LuaApiError(`the response has more than ${maxResponseBytes} bytes (lua.http.maxResponseBytes)`);
       }
-      if (hops === MAX_REDIRECTS) return new Refused(`stopped after ${MAX_REDIRECTS} redirects`);
+      if (hops === MAX_REDIRECTS) return new LuaApiError(`stopped after ${MAX_REDIRECTS} redirects`);
       const problem = redirect(hop, status, location);
       if (problem !== null) return problem;
     }
@@ -169,30 +170,30 @@ async function bodyOf(response: IncomingMessage, maxBytes: number): Promise<Buff
 /** Names of methods, headers and cookies (RFC 9110, 5.6.2). */
 const TOKEN = /^[!#$%&'*+.^_`|~0-9A-Za-z-]+$/;
 
-function firstHop(asked: HttpRequest): Hop | Refused {
+function firstHop(asked: HttpRequest): Hop | LuaApiError {
   const url = httpUrl(asked.url);
-  if (url instanceof Refused) return url;
-  if (!TOKEN.test(asked.method)) return new Refused(`"${asked.method}" is not an HTTP method`);
-  if (asked.method === 'CONNECT') return new Refused('the CONNECT method is not supported');
+  if (url instanceof LuaApiError) return url;
+  if (!TOKEN.test(asked.method)) return new LuaApiError(`"${asked.method}" is not an HTTP method`);
+  if (asked.method === 'CONNECT') return new LuaApiError('the CONNECT method is not supported');
   if (asked.query !== undefined && asked.query !== '') {
     url.search = url.search === '' ? asked.query : `${url.search}&${asked.query}`;
   }
   const headers = new Map<string, string>();
   for (const [name, value] of asked.headers ?? []) {
-    if (!TOKEN.test(name)) return new Refused(`${JSON.stringify(name)} is not a header name`);
-    if (/[\r\n\0]/.test(value)) return new Refused(`the value of header ${name} contains a line break or NUL`);
-    if (RESERVED_HEADERS.has(name.toLowerCase())) return new Refused(`scripts cannot set the ${name} header`);
+    if (!TOKEN.test(name)) return new LuaApiError(`${JSON.stringify(name)} is not a header name`);
+    if (/[\r\n\0]/.test(value)) return new LuaApiError(`the value of header ${name} contains a line break or NUL`);
+    if (RESERVED_HEADERS.has(name.toLowerCase())) return new LuaApiError(`scripts cannot set the ${name} header`);
     headers.set(name.toLowerCase(), value);
   }
   const [declared, length] = [headers.get('content-length'), asked.body?.length ?? 0];
   if (declared !== undefined && length > 0 && Number(declared) !== length)
-    return new Refused(
+    return new LuaApiError(
       `${asked.method} ${url.origin}: the content-length header is ${declared}, but the body has ${length} bytes`,
     );
   headers.delete('content-length');
   for (const [name, value] of asked.cookies ?? []) {
     if (!TOKEN.test(name) || /[\r\n\0;]/.test(value)) {
-      return new Refused(`${JSON.stringify(`${name}=${value}`)} is not a cookie`);
+      return new LuaApiError(`${JSON.stringify(`${name}=${value}`)} is not a cookie`);
     }
   }
   const fromUrl = takeBasicCredentials(url);
@@ -205,9 +206,9 @@ function firstHop(asked: HttpRequest): Hop | Refused {
 }
 
 /** Takes the hop where the server sends it. What browsers and other clients do: 303 and a redirected POST become GET. */
-function redirect(hop: Hop, status: number, location: string): Refused | null {
+function redirect(hop: Hop, status: number, location: string): LuaApiError | null {
   const url = httpUrl(percentEncode(location, /[\x80-\xff]/g), hop.url);
-  if (url instanceof Refused) return new Refused(`redirected to a place that is none: ${url.error}`);
+  if (url instanceof LuaApiError) return new LuaApiError(`redirected to a place that is none: ${url.error}`);
   if ((status === 303 && hop.method !== 'HEAD') || (status < 303 && hop.method === 'POST')) {
     hop.method = 'GET';
     hop.body = undefined;
@@ -225,15 +226,15 @@ function redirect(hop: Hop, status: number, location: string): Refused | null {
   return null;
 }
 
-function httpUrl(text: string, base?: URL): URL | Refused {
+function httpUrl(text: string, base?: URL): URL | LuaApiError {
   try {
     const url = new URL(text, base);
     if (url.protocol === 'http:' || url.protocol === 'https:') return url;
-    return new Refused(`"${url.protocol.slice(0, -1)}" is not http or https`);
+    return new LuaApiError(`"${url.protocol.slice(0, -1)}" is not http or https`);
   } catch {
     // Scripts log this error, so everything that may be a password is masked.
     const masked = text.replace(/^([a-z]+:\/\/)?.*@/is, '$1***@');
-    return new Refused(`${JSON.stringify(masked)} is not an absolute http or https URL`);
+    return new LuaApiError(`${JSON.stringify(masked)} is not an absolute http or https URL`);
   }
 }
 

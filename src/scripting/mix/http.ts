@@ -5,7 +5,7 @@ import { findHeader } from '../upgrade.js';
 import { ScriptError, type Stack } from '../vm/stack.js';
 import { durationMs, HttpClient, type HttpRequest, type HttpResponse } from './http-client.js';
 import type { MakeModule } from './module.js';
-import { Refused } from './refused.js';
+import { LuaApiError } from './refused.js';
 import { Options, pushTable } from './tables.js';
 import { percentEncode } from './text.js';
 
@@ -30,7 +30,7 @@ export function http(config: HttpClientConfig): MakeModule {
           return wait(L, (resume) => {
             client.request(asked).then((answer) =>
               resume((L) => {
-                if (answer instanceof Refused) return stack.pushFailure(L, answer.error);
+                if (answer instanceof LuaApiError) return stack.pushFailure(L, answer.error);
                 pushTable(stack, L, responseTable(answer));
                 return 1;
               }),

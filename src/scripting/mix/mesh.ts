@@ -1,7 +1,7 @@
 /** `mix.mesh`: publish, send, and what is kept of a channel. */
-import { channelProblem, NOT_UTF8 as NOT_UTF8_CHANNEL } from '../../core/channel.js';
+import { NOT_UTF8 as NOT_UTF8_CHANNEL, validateChannelName } from '../../core/channel.js';
 import { formatPosition } from '../../core/history/position.js';
-import { type HistoryQuestion, keyProblem, readQuestion } from '../../core/history/question.js';
+import { type HistoryQuery, keyProblem, parseHistoryQuery } from '../../core/history/question.js';
 import type { HistoryOutcome, PublishResult } from '../../core/message.js';
 import type { ConnectionState } from '../connection-state.js';
 import type { ScriptHost } from '../roles.js';
@@ -94,7 +94,7 @@ function readPublish(
   if (!isText(stack.checkBytes(L, 1))) return NOT_UTF8_CHANNEL;
   const asked = read(stack, L);
   if (typeof asked === 'string') return asked;
-  const wrong = channelProblem(asked.to);
+  const wrong = validateChannelName(asked.to);
   if (wrong !== null || stack.isNil(L, 4)) return wrong ?? asked;
   const options = new Options(stack, L, 4, 'mix.mesh.publish').only('key', 'traceparent');
   const key = options.utf8('key');
@@ -102,16 +102,16 @@ function readPublish(
 }
 
 /** (channel [, { limit =, since =, reverse = }]) */
-function readHistory(stack: Stack, L: number): { channel: string; question: HistoryQuestion } | string {
+function readHistory(stack: Stack, L: number): { channel: string; question: HistoryQuery } | string {
   if (!isText(stack.checkBytes(L, 1))) return NOT_UTF8_CHANNEL;
   const channel = stack.checkText(L, 1);
   const options = new Options(stack, L, 2, 'mix.mesh.history').only('limit', 'since', 'reverse');
-  const question = readQuestion({
+  const question = parseHistoryQuery({
     since: options.text('since'),
     limit: options.number('limit'),
     reverse: options.flag('reverse'),
   });
-  const wrong = channelProblem(channel);
+  const wrong = validateChannelName(channel);
   return wrong !== null || typeof question === 'string' ? (wrong ?? (question as string)) : { channel, question };
 }
 

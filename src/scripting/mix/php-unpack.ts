@@ -1,6 +1,6 @@
 /** `mix.php_unpack`: PHP's unpack over bytes. Where PHP warns and goes on, this refuses and says why. */
 import { NUMBER_CODES } from './php-format.js';
-import { Refused } from './refused.js';
+import { LuaApiError } from './refused.js';
 
 /** Most values one call may give: each takes more of this process's memory than the byte it may come from. */
 const MAX_VALUES = 262_144;
@@ -14,33 +14,33 @@ interface Step {
   readonly name: string;
 }
 
-export function phpUnpack(format: string, input: Buffer): Unpacked | Refused {
+export function phpUnpack(format: string, input: Buffer): Unpacked | LuaApiError {
   const into: Unpacked = new Map();
   let at = 0;
   for (const part of format.split('/')) {
     const match = /^([\s\S])(\*|[0-9]*)([\s\S]*)$/.exec(part);
-    if (match === null) return new Refused('empty part in format');
+    if (match === null) return new LuaApiError('empty part in format');
     const [, code, repeat, name] = match as unknown as [string, string, string, string];
     const count = repeat === '' ? 1 : repeat === '*' ? -1 : Number(repeat);
     const next = read({ code, count, name }, input, at, into);
-    if (next instanceof Refused) return next;
+    if (next instanceof LuaApiError) return next;
     at = next;
   }
   return into;
 }
 
 /** Reads one part of the format and returns where the next one starts. */
-function read(step: Step, input: Buffer, at: number, into: Unpacked): number | Refused {
+function read(step: Step, input: Buffer, at: number, into: Unpacked): number | LuaApiError {
   const { code, count } = step;
   switch (code) {
     case 'x':
       if (count < 0) return input.length;
       return at + count <= input.length ? at + count : shortage(step, 1, input.length - at);
     case 'X':
-      if (count < 0) return new Refused('type X: "*" means nothing here');
-      return count <= at ? at - count : new Refused('type X: outside of string');
+      if (count < 0) return new LuaApiError('type X: "*" means nothing here');
+      return count <= at ? at - count : new LuaApiError('type X: outside of string');
     case '@':
-      return count >= 0 && count <= input.length ? count : new Refused('type @: outside of string');
+      return count >= 0 && count <= input.length ? count : new LuaApiError('type @: outside of string');
     case 'a':
     case 'A':
     case 'Z':
@@ -53,7 +53,7 @@ function read(step: Step, input: Buffer, at: number, into: Unpacked): number | R
   }
 }
 
-function readText(step: Step, input: Buffer, at: number, into: Unpacked): number | Refused {
+function readText(step: Step, input: Buffer, at: number, into: Unpacked): number | LuaApiError {
   const { code, count } = step;
   const size = count < 0 ? input.length - at : count;
   if (at + size > input.length) return shortage(step, size, input.length - at);
@@ -69,7 +69,7 @@ function readText(step: Step, input: Buffer, at: number, into: Unpacked): number
 /** NUL, tab, line feed, carriage return, space: what A takes off the end. */
 const PADDING: ReadonlySet<number> = new Set([0, 9, 10, 13, 32]);
 
-function readHex(step: Step, input: Buffer, at: number, into: Unpacked): number | Refused {
+function readHex(step: Step, input: Buffer, at: number, into: Unpacked): number | LuaApiError {
   const size = step.count < 0 ? input.length - at : Math.ceil(step.count / 2);
   if (at + size > input.length) return shortage(step, size, input.length - at);
   let digits = input.toString('hex', at, at + size);
@@ -79,13 +79,13 @@ function readHex(step: Step, input: Buffer, at: number, into: Unpacked): number 
   return at + size;
 }
 
-function readNumbers(step: Step, input: Buffer, at: number, into: Unpacked): number | Refused {
+function readNumbers(step: Step, input: Buffer, at: number, into: Unpacked): number | LuaApiError {
   const number = NUMBER_CODES.get(step.code);
-  if (number === undefined) return new Refused(`type ${step.code}: invalid format type`);
+  if (number === undefined) return new LuaApiError(`type ${step.code}: invalid format type`);
   const there = Math.floor((input.length - at) / number.size);
   const count = step.count < 0 ? there : step.count;
   if (count > there) return shortage(step, number.size, input.length - at - there * number.size);
-  if (into.size + count > MAX_VALUES) return new Refused(`more than ${MAX_VALUES} values`);
+  if (into.size + count > MAX_VALUES) return new LuaApiError(`more than ${MAX_VALUES} values`);
   for (let i = 0; i < count; i++) {
     into.set(key(step, i + 1, step.count === 1), number.read(input, at + i * number.size));
   }
@@ -98,6 +98,6 @@ function key({ name }: Step, index: number, single: boolean): string | number {
   return /^(0|[1-9][0-9]{0,14})$/.test(text) ? Number(text) : text;
 }
 
-function shortage({ code }: Step, needed: number, there: number): Refused {
-  return new Refused(`type ${code}: not enough input, need ${needed} bytes but only ${there} are there`);
+function shortage({ code }: Step, needed: number, there: number): LuaApiError {
+  return new LuaApiError(`type ${code}: not enough input, need ${needed} bytes but only ${there} are there`);
 }

@@ -1,10 +1,10 @@
 /** Who is on a channel: `conn:set_presence` says as whom a client is shown there, `mix.mesh.presence` lists everybody. */
 import { isUtf8 } from 'node:buffer';
-import { channelProblem, NOT_UTF8 as NOT_UTF8_CHANNEL } from '../../core/channel.js';
-import { parseExact } from '../../core/exact-json.js';
+import { NOT_UTF8 as NOT_UTF8_CHANNEL, validateChannelName } from '../../core/channel.js';
+import { parseBigIntJson } from '../../core/exact-json.js';
 import { formatPosition } from '../../core/history/position.js';
 import type { PresenceOutcome } from '../../core/message.js';
-import { namedProblem, whoProblem } from '../../core/presence/attendance.js';
+import { validateIdentity, validateLimit } from '../../core/presence/attendance.js';
 import { infoOf } from '../../core/presence/entry.js';
 import type { Connections } from '../connection-state.js';
 import type { ScriptHost } from '../roles.js';
@@ -29,7 +29,7 @@ export function presenceMethods(
       const user = said ?? connection?.user ?? '';
       encoder ??= new JsonEncoder(stack);
       const info = readInfo(stack, encoder, L);
-      const problem = typeof info === 'string' ? whoProblem({ user, info }) : info.problem;
+      const problem = typeof info === 'string' ? validateIdentity({ user, info }) : info.problem;
       if (problem !== null) return stack.pushTextOrNil(L, problem);
       if (connection === undefined) return stack.pushTextOrNil(L, 'connection closed');
       connection.user = user;
@@ -58,7 +58,7 @@ export function presence(host: ScriptHost): MakeModule {
         if (!isUtf8(stack.checkBytes(L, 1))) return stack.pushFailure(L, NOT_UTF8_CHANNEL);
         const channel = stack.checkText(L, 1);
         const limit = new Options(stack, L, 2, 'mix.mesh.presence').only('limit').number('limit');
-        const wrong = channelProblem(channel) ?? namedProblem(limit);
+        const wrong = validateChannelName(channel) ?? validateLimit(limit);
         if (wrong !== null) return stack.pushFailure(L, wrong);
         return wait(L, (resume) => {
           host.presence(channel, { limit }, (outcome) =>
@@ -81,6 +81,6 @@ const PROBLEMS: Readonly<Record<Extract<PresenceOutcome, { ok: false }>['reason'
 };
 
 function tableOf({ position, members, ok: _, ...counts }: Extract<PresenceOutcome, { ok: true }>): object {
-  const list = members.map(({ client, user, info }) => ({ client, user, info: infoOf(info, parseExact) }));
+  const list = members.map(({ client, user, info }) => ({ client, user, info: infoOf(info, parseBigIntJson) }));
   return { ...counts, position: formatPosition(position), members: list };
 }

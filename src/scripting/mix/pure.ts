@@ -6,7 +6,7 @@ import type { HostFunction, MakeModule } from './module.js';
 import type { PackValue } from './php-format.js';
 import { phpPack } from './php-pack.js';
 import { phpUnpack } from './php-unpack.js';
-import { Refused } from './refused.js';
+import { LuaApiError } from './refused.js';
 import { pushTable, type TableValue } from './tables.js';
 import { parseStr, strSplit } from './text.js';
 import { parseUrl, queryOf } from './url.js';
@@ -18,8 +18,8 @@ export const pure: MakeModule = ({ stack }) => ({
 });
 
 /** Pushes a result, or nil and why there is none. */
-function answer(stack: Stack, L: number, result: TableValue | Refused): number {
-  if (result instanceof Refused) return stack.pushFailure(L, result.error);
+function answer(stack: Stack, L: number, result: TableValue | LuaApiError): number {
+  if (result instanceof LuaApiError) return stack.pushFailure(L, result.error);
   pushTable(stack, L, result);
   return 1;
 }
@@ -86,7 +86,7 @@ function texts(stack: Stack): Functions {
   const latin1 = (L: number) => stack.checkBytes(L, 1).toString('latin1');
   const parts: HostFunction = (L) => {
     const url = parseUrl(latin1(L));
-    return answer(stack, L, url instanceof Refused ? url : new Map(Object.entries(url)));
+    return answer(stack, L, url instanceof LuaApiError ? url : new Map(Object.entries(url)));
   };
   return {
     'mix.str_split'(L) {

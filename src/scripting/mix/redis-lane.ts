@@ -23,13 +23,13 @@ const LONGEST_LOADING_MS = 10_000;
 export interface LaneEvents {
   ready(): void;
   /** Not reachable, or not any more. */
-  over(lane: RedisLane): void;
+  over(lane: RedisConnection): void;
 }
 
 /** A command was not sent: there is no connection. */
 export class NotReachable extends Error {}
 
-export class RedisLane {
+export class RedisConnection {
   /** Commands that wait for their turn or their answer. */
   pending = 0;
   /** Why it is not connected, as far as anybody said. */

@@ -3,13 +3,13 @@
  * or when the server answers that it is the wrong one. While it is away, commands fail with the reason; none is ever sent twice.
  */
 import type { RedisConfig } from '../../config/schema.js';
-import { giveUp } from '../../core/drops.js';
+import { recordDrop } from '../../core/drops.js';
 import type { Log, Meter } from '../../core/ports.js';
-import { NotReachable, placeOf, RedisLane } from './redis-lane.js';
-import { Refused } from './refused.js';
+import { NotReachable, placeOf, RedisConnection } from './redis-lane.js';
+import { LuaApiError } from './refused.js';
 
 /** nil, integer, bytes, list; an error within a list stands where its value would. */
-export type RedisReply = null | bigint | Buffer | Refused | readonly RedisReply[];
+export type RedisReply = null | bigint | Buffer | LuaApiError | readonly RedisReply[];
 
 const FIRST_RETRY_MS = 100;
 const LONGEST_RETRY_MS = 2000;
@@ -30,9 +30,9 @@ const WRONG_SERVER = /(^|-)(READONLY|LOADING|MASTERDOWN|CLUSTERDOWN)\b/;
 
 export class RedisPool {
   private readonly place: string;
-  private lanes: RedisLane[] = [];
+  private lanes: RedisConnection[] = [];
   /** Lanes that were replaced and still have commands. */
-  private readonly retired = new Set<RedisLane>();
+  private readonly retired = new Set<RedisConnection>();
   private pending = 0;
   private pendingBytes = 0;
   private closed = false;
@@ -56,13 +56,13 @@ export class RedisPool {
   async command(words: readonly Buffer[]): Promise<RedisReply> {
     const [first, ...args] = words;
     const name = first?.toString('latin1').toUpperCase() ?? '';
-    if (!/^[A-Z][A-Z0-9._-]*$/.test(name)) return new Refused(`"${name}" is not the name of a Redis command`);
+    if (!/^[A-Z][A-Z0-9._-]*$/.test(name)) return new LuaApiError(`"${name}" is not the name of a Redis command`);
     if (UNSHAREABLE.has(name)) {
-      return new Refused(
+      return new LuaApiError(
         `${name} needs a connection of its own, mix.redis shares them; use EVAL where it must be atomic`,
       );
     }
-    if (this.closed) return new Refused('the server is stopping');
+    if (this.closed) return new LuaApiError('the server is stopping');
     if (this.pending >= this.config.maxPending) {
       return this.full(
         `more than ${this.config.maxPending} commands wait for Redis "${this.config.name}" (maxPending)`,
@@ -80,7 +80,7 @@ export class RedisPool {
     } catch (error) {
       const { message } = error as Error;
       if ((error as Error).name === 'ReplyError' && WRONG_SERVER.test(message)) this.replace(lane, message);
-      return new Refused(this.explain(error as Error));
+      return new LuaApiError(this.explain(error as Error));
     } finally {
       this.pending--;
       this.pendingBytes -= size;
@@ -93,17 +93,17 @@ export class RedisPool {
     for (const lane of [...this.lanes, ...this.retired]) lane.close();
   }
 
-  private full(problem: string): Refused {
-    giveUp(this, 'redis_full', { redis: this.config.name });
-    return new Refused(problem);
+  private full(problem: string): LuaApiError {
+    recordDrop(this, 'redis_full', { redis: this.config.name });
+    return new LuaApiError(problem);
   }
 
   /** The connection with the least to do; a new one while all are busy and the pool may grow. */
-  private calmest(): RedisLane {
-    let best: RedisLane | undefined;
+  private calmest(): RedisConnection {
+    let best: RedisConnection | undefined;
     for (const lane of this.lanes) if (best === undefined || lane.pending < best.pending) best = lane;
     if (best !== undefined && (best.pending === 0 || this.lanes.length >= this.config.poolSize)) return best;
-    const lane = new RedisLane(this.config, this.failures === 0 ? 0 : backOff(this.failures), {
+    const lane = new RedisConnection(this.config, this.failures === 0 ? 0 : backOff(this.failures), {
       ready: () => this.reachable(),
       over: (lane) => this.over(lane),
     });
@@ -118,7 +118,7 @@ export class RedisPool {
     this.log.info('Redis is reachable again', { name: this.config.name, addr: this.place });
   }
 
-  private over(lane: RedisLane): void {
+  private over(lane: RedisConnection): void {
     this.retired.delete(lane);
     if (!this.lanes.includes(lane)) return;
     this.lanes = this.lanes.filter((other) => other !== lane);
@@ -131,7 +131,7 @@ export class RedisPool {
   }
 
   /** Every connection made so far leads to a server that is the wrong one: the next command asks for the address again. */
-  private replace(lane: RedisLane, problem: string): void {
+  private replace(lane: RedisConnection, problem: string): void {
     const now = performance.now();
     if (now < this.replaceAt || !this.lanes.includes(lane)) return;
     this.wrong = now - this.replaceAt < IN_A_ROW_MS ? this.wrong + 1 : 0;
@@ -169,6 +169,6 @@ function reply(value: unknown): RedisReply {
   if (typeof value === 'string' && /^-?[0-9]+$/.test(value)) return BigInt(value);
   if (typeof value === 'number' && Number.isSafeInteger(value)) return BigInt(value);
   if (Array.isArray(value)) return value.map(reply);
-  if (value instanceof Error) return new Refused(value.message);
+  if (value instanceof Error) return new LuaApiError(value.message);
   return Buffer.from(String(value), 'utf8');
 }

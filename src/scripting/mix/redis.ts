@@ -3,7 +3,7 @@ import type { RedisConfig } from '../../config/schema.js';
 import { LUA_TYPE, ScriptError } from '../vm/stack.js';
 import type { MakeModule, ModuleHost } from './module.js';
 import { RedisPool, type RedisReply } from './redis-pool.js';
-import { Refused } from './refused.js';
+import { LuaApiError } from './refused.js';
 
 export function redis(servers: readonly RedisConfig[]): MakeModule {
   return (vm) => {
@@ -25,7 +25,7 @@ export function redis(servers: readonly RedisConfig[]): MakeModule {
           return vm.wait(L, (resume) => {
             pool.command(words).then((reply) =>
               resume((L) => {
-                if (reply instanceof Refused) return stack.pushFailure(L, reply.error);
+                if (reply instanceof LuaApiError) return stack.pushFailure(L, reply.error);
                 pushReply(vm, L, reply);
                 return 1;
               }),
@@ -63,7 +63,7 @@ function pushReply(vm: ModuleHost, L: number, reply: RedisReply, within = false)
     else stack.pushNil(L);
   } else if (typeof reply === 'bigint') stack.pushInteger(L, reply);
   else if (Buffer.isBuffer(reply)) stack.pushBytes(L, reply);
-  else if (reply instanceof Refused) {
+  else if (reply instanceof LuaApiError) {
     stack.createTable(L, 0, 1);
     stack.pushText(L, reply.error);
     stack.setField(L, 'err');

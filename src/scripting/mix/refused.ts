@@ -1,5 +1,5 @@
 /** How a pure function of the library says no: the text becomes the script's `err`, the other results are nil. */
 
-export class Refused {
+export class LuaApiError {
   constructor(readonly error: string) {}
 }

@@ -2,8 +2,8 @@
 import { isUtf8 } from 'node:buffer';
 import { NOT_UTF8 } from '../../core/channel.js';
 import { formatPosition, parsePosition, positionProblem } from '../../core/history/position.js';
-import type { Position, SubscribedAt, SubscribeOutcome, SubscribeWish } from '../../core/message.js';
-import { CHANNELS, PATTERNS, type Subscribable, WHY_NOT_SUBSCRIBED } from '../../core/subscribable.js';
+import type { ClientSubscribeOptions, Position, RecoveryResult, SubscribeOutcome } from '../../core/message.js';
+import { CHANNELS, PATTERNS, SUBSCRIBE_ERRORS, type SubscriptionKind } from '../../core/subscribable.js';
 import type { Connections } from '../connection-state.js';
 import type { ScriptHost } from '../roles.js';
 import { LUA_TYPE, type Stack } from '../vm/stack.js';
@@ -14,7 +14,7 @@ import { Options, pushTable } from './tables.js';
 const REPLACED = '\ufffd';
 
 /** The names of those from argument 2 to `last`, or in the list there, or what is wrong with one. */
-function namesAt(stack: Stack, L: number, last: number, what: Subscribable): string[] | string {
+function namesAt(stack: Stack, L: number, last: number, what: SubscriptionKind): string[] | string {
   const names: string[] = [];
   if (stack.type(L, 2) !== LUA_TYPE.table) {
     for (let at = 2; at <= last; at++) {
@@ -35,7 +35,7 @@ function namesAt(stack: Stack, L: number, last: number, what: Subscribable): str
   return names.length === 0 ? `no ${what.kind} was named` : names;
 }
 
-function addName(stack: Stack, L: number, at: number, { kind, problem, name }: Subscribable, to: string[]) {
+function addName(stack: Stack, L: number, at: number, { kind, problem, name }: SubscriptionKind, to: string[]) {
   const text = stack.checkText(L, at);
   if (text.includes(REPLACED) && !isUtf8(stack.checkBytes(L, at))) return NOT_UTF8.replace('channel', kind);
   const wrong = problem(text);
@@ -44,7 +44,7 @@ function addName(stack: Stack, L: number, at: number, { kind, problem, name }: S
 }
 
 /** The options after the channels, `{ since =, positions = }`; a text: what is wrong with them. */
-function wishAt(stack: Stack, L: number, at: number, channels: number): SubscribeWish | string {
+function wishAt(stack: Stack, L: number, at: number, channels: number): ClientSubscribeOptions | string {
   const options = new Options(stack, L, at, 'conn:subscribe').only('since', 'positions');
   const since = options.text('since');
   const positions = options.flag('positions') ?? false;
@@ -62,7 +62,7 @@ export function subscriptionMethods(
   host: ScriptHost,
 ): Record<string, HostFunction> {
   const subscribe =
-    (what: Subscribable): HostFunction =>
+    (what: SubscriptionKind): HostFunction =>
     (L) => {
       const connection = connections.reached(L)?.connection;
       const top = stack.getTop(L);
@@ -71,12 +71,12 @@ export function subscriptionMethods(
       if (typeof names === 'string') return stack.pushTextOrNil(L, names);
       const wish = hasWish ? wishAt(stack, L, top, names.length) : undefined;
       if (typeof wish === 'string') return stack.pushTextOrNil(L, wish);
-      if (connection === undefined || !connection.isOpen) return stack.pushTextOrNil(L, WHY_NOT_SUBSCRIBED.closed);
+      if (connection === undefined || !connection.isOpen) return stack.pushTextOrNil(L, SUBSCRIBE_ERRORS.closed);
       return wait(L, (resume) => {
         let left = names.length;
         let failed: string | null = null;
         const one = (outcome: SubscribeOutcome): void => {
-          if (!outcome.ok) failed ??= WHY_NOT_SUBSCRIBED[outcome.reason];
+          if (!outcome.ok) failed ??= SUBSCRIBE_ERRORS[outcome.reason];
           if (--left > 0) return;
           const history = outcome.ok && names.length === 1 ? outcome.history : undefined;
           resume((L) => {
@@ -88,7 +88,7 @@ export function subscriptionMethods(
       });
     };
   const unsubscribe =
-    (what: Subscribable): HostFunction =>
+    (what: SubscriptionKind): HostFunction =>
     (L) => {
       const connection = connections.at(L)?.connection;
       if (stack.getTop(L) === 1) {
@@ -112,7 +112,7 @@ export function subscriptionMethods(
 function pushBeginning(
   stack: Stack,
   L: number,
-  { position, recovered, reason, replay, streamed = 0 }: SubscribedAt,
+  { position, recovered, reason, replay, streamed = 0 }: RecoveryResult,
   now: Position | null,
 ): 2 {
   const at = now ?? position;

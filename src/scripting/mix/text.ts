@@ -3,7 +3,7 @@
  * string with one character per byte (latin1), so that splitting and searching stay byte-exact.
  */
 import { utf8Size } from './json-decode.js';
-import { Refused } from './refused.js';
+import { LuaApiError } from './refused.js';
 
 /** What a query string turns into: text, or a table with text and integer keys. */
 export type QueryTable = Map<string | number | bigint, string | QueryTable>;
@@ -41,19 +41,19 @@ export function* strSplit(text: Buffer, separator: Buffer): Generator<readonly [
  * PHP's parse_str: `a=1&b[]=2&c[k][l]=3`. In the first part of a name, dots and spaces become `_`. `[]` counts from 1, as Lua
  * does; an index that is written out stays what it is.
  */
-export function parseStr(text: string): QueryTable | Refused {
-  if (text.length > MAX_QUERY_BYTES) return new Refused(`more than ${MAX_QUERY_BYTES} bytes`);
+export function parseStr(text: string): QueryTable | LuaApiError {
+  if (text.length > MAX_QUERY_BYTES) return new LuaApiError(`more than ${MAX_QUERY_BYTES} bytes`);
   const root: QueryTable = new Map();
   const lasts: Lasts = new Map();
   let variables = 0;
   for (const pair of text.split('&')) {
     if (pair === '') continue;
-    if (++variables > MAX_VARIABLES) return new Refused(`more than ${MAX_VARIABLES} variables`);
+    if (++variables > MAX_VARIABLES) return new LuaApiError(`more than ${MAX_VARIABLES} variables`);
     const equals = pair.indexOf('=');
     const [name = ''] = percentDecode(equals < 0 ? pair : pair.slice(0, equals), true).split('\0', 1);
     const value = equals < 0 ? '' : percentDecode(pair.slice(equals + 1), true);
     const problem = place(root, lasts, name.replace(/^ +/, ''), value);
-    if (problem !== null) return new Refused(problem);
+    if (problem !== null) return new LuaApiError(problem);
   }
   return root;
 }

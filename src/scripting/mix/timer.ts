@@ -1,5 +1,5 @@
 /** `mix.timer`: functions that run later. A timer belongs to the version of the scripts that set it and ends with it. */
-import { later } from '../../regularly.js';
+import { setLongTimeout } from '../../regularly.js';
 import { ScriptError, type Stack } from '../vm/stack.js';
 import type { MakeModule } from './module.js';
 
@@ -72,7 +72,7 @@ export class Timers {
     const ref = stack.keep(L);
     const timer: Timer = { generation, ref, stop: () => {} };
     const wait = (): void => {
-      timer.stop = later(ms, again ? next : () => this.fire(id));
+      timer.stop = setLongTimeout(ms, again ? next : () => this.fire(id));
     };
     const next = (): void => {
       wait();

@@ -2,7 +2,7 @@
  * `mix.parse_url`: the parts of a URL or relative reference (RFC 3986), one character per byte as in text.ts. Their names and what each
  * holds are those of Go's net/url, which CONNMIX' scripts know.
  */
-import { Refused } from './refused.js';
+import { LuaApiError } from './refused.js';
 import { MAX_QUERY_BYTES, parseStr, percentDecode, type QueryTable } from './text.js';
 
 /** A part that is not there is the empty string; `host` keeps its port, as in `example.com:8080`. */
@@ -31,22 +31,23 @@ const PLAIN_IN_FRAGMENT = /[A-Za-z0-9\-_.~$&+,/:;=?@!()*]/;
 /** RFC 3986 appendix B. */
 const PARTS = /^(?:([^:/?#]+):)?(?:\/\/([^/?#]*))?([^?#]*)(?:\?([^#]*))?(?:#([\s\S]*))?$/;
 
-export function parseUrl(text: string): UrlParts | Refused {
-  if (text.length > MAX_QUERY_BYTES) return new Refused(`more than ${MAX_QUERY_BYTES} bytes`);
+export function parseUrl(text: string): UrlParts | LuaApiError {
+  if (text.length > MAX_QUERY_BYTES) return new LuaApiError(`more than ${MAX_QUERY_BYTES} bytes`);
   // biome-ignore lint/suspicious/noControlCharactersInRegex: control characters are what this refuses
   const control = /[\x00-\x20\x7f]/.exec(text);
-  if (control !== null) return new Refused(`a URL must not contain byte ${control[0].charCodeAt(0)}, write it as %xx`);
-  if (/%(?![0-9a-fA-F]{2})/.test(text)) return new Refused('"%" must be followed by two hex digits');
+  if (control !== null)
+    return new LuaApiError(`a URL must not contain byte ${control[0].charCodeAt(0)}, write it as %xx`);
+  if (/%(?![0-9a-fA-F]{2})/.test(text)) return new LuaApiError('"%" must be followed by two hex digits');
   const [, scheme = '', authority, rest = '', query, rawFragment = ''] = PARTS.exec(text) ?? [];
   if (scheme !== '' && !/^[A-Za-z][A-Za-z0-9+.-]*$/.test(scheme)) {
-    return new Refused(`"${scheme}" is not a scheme: letters, digits, "+", "-" and "." after a letter`);
+    return new LuaApiError(`"${scheme}" is not a scheme: letters, digits, "+", "-" and "." after a letter`);
   }
   const at = (authority ?? '').lastIndexOf('@');
   const host = (authority ?? '').slice(at + 1);
   const hostProblem = checkHost(host);
-  if (hostProblem !== null) return new Refused(hostProblem);
+  if (hostProblem !== null) return new LuaApiError(hostProblem);
   const values = parseStr(query ?? '');
-  if (values instanceof Refused) return values;
+  if (values instanceof LuaApiError) return values;
   const isOpaque = scheme !== '' && authority === undefined && rest !== '' && !rest.startsWith('/');
   const path = isOpaque ? NO_PART : part(rest, PLAIN_IN_PATH);
   const fragment = part(rawFragment, PLAIN_IN_FRAGMENT);

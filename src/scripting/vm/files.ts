@@ -1,18 +1,18 @@
 /** The Lua and WebAssembly of scripting/, as files: lua/ (the prelude of every VM) and wasm/ (built from the text beside it). */
 import { readFileSync } from 'node:fs';
-import { shipped } from '../../shipped.js';
+import { packagePath } from '../../shipped.js';
 
 const texts = new Map<string, Buffer>();
 const modules = new Map<string, Promise<WebAssembly.Module>>();
 
 /** The text of lua/NAME.lua. */
 export function luaFile(name: string): Buffer {
-  return kept(texts, name, () => readFileSync(shipped(`src/scripting/lua/${name}.lua`)));
+  return kept(texts, name, () => readFileSync(packagePath(`src/scripting/lua/${name}.lua`)));
 }
 
 /** The module wasm/NAME.wasm. */
 export function wasmFile(name: string): Promise<WebAssembly.Module> {
-  return kept(modules, name, () => WebAssembly.compile(readFileSync(shipped(`src/scripting/wasm/${name}.wasm`))));
+  return kept(modules, name, () => WebAssembly.compile(readFileSync(packagePath(`src/scripting/wasm/${name}.wasm`))));
 }
 
 function kept<T>(map: Map<string, T>, name: string, read: () => T): T {

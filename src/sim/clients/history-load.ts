@@ -4,9 +4,9 @@
  */
 import type { Message, SubscribeOutcome } from '../../core/message.js';
 import { isPatternName } from '../../core/pattern.js';
-import type { Audience, Delivered } from '../../core/ports.js';
-import { HistoryLedger, Roamer, type Windows } from '../oracle/history-ledger.js';
-import { type Ledger, type Moment, NEVER, SimSubscriber } from '../oracle/ledger.js';
+import type { ChannelSubscribers, Delivered } from '../../core/ports.js';
+import { HistoryLedger, ReconnectingClient, type Windows } from '../oracle/history-ledger.js';
+import { type DeliveryModel, type Moment, NEVER, SimSubscriber } from '../oracle/ledger.js';
 import type { HistoryShape } from '../plan/shapes.js';
 import type { Trace } from '../trace.js';
 import type { SeededRandom } from '../world/random.js';
@@ -55,7 +55,7 @@ export class HistoryLoad {
     readonly shape: HistoryShape,
     windows: Windows,
     private readonly time: VirtualTime,
-    private readonly ledger: Ledger,
+    private readonly ledger: DeliveryModel,
     trace: Trace,
     private readonly random: SeededRandom,
     /** Processes that run. */
@@ -66,7 +66,7 @@ export class HistoryLoad {
     this.removals = new Removals(ledger, this.book);
     for (const channel of this.channels) ledger.channels.add(channel);
     for (let i = 0; i < shape.roamers; i++)
-      this.book.roamers.push(new Roamer(`roamer${i}`, random.pick(this.channels)));
+      this.book.roamers.push(new ReconnectingClient(`roamer${i}`, random.pick(this.channels)));
   }
 
   has(channel: string): boolean {
@@ -155,7 +155,7 @@ export class HistoryLoad {
 
   // ── follow ──
 
-  private connectLater(roamer: Roamer): void {
+  private connectLater(roamer: ReconnectingClient): void {
     this.time.at(this.time.now + this.random.scaled(1, this.shape.awayMs), null, () => {
       const node = this.readyNode();
       if (node === null || node.stalledUntil > this.time.now) return this.connectLater(roamer);
@@ -163,7 +163,7 @@ export class HistoryLoad {
     });
   }
 
-  private connect(roamer: Roamer, node: SimNode): void {
+  private connect(roamer: ReconnectingClient, node: SimNode): void {
     if (roamer.subscriber !== null) return;
     const { channel } = roamer;
     const subscriber = new RoamingSubscriber(`${roamer.name}.${++this.connections}`, node, this.time, (messages) => {
@@ -185,21 +185,21 @@ export class HistoryLoad {
     if (!this.stopped) this.stay(roamer, subscriber, node);
   }
 
-  private stay(roamer: Roamer, subscriber: SimSubscriber, node: SimNode): void {
+  private stay(roamer: ReconnectingClient, subscriber: SimSubscriber, node: SimNode): void {
     this.time.at(this.time.now + this.random.exponential(this.shape.stayMs), node, () => {
       if (roamer.subscriber !== subscriber || this.stopped) return;
       this.leave(roamer, subscriber);
     });
   }
 
-  private leave(roamer: Roamer, subscriber: SimSubscriber): void {
+  private leave(roamer: ReconnectingClient, subscriber: SimSubscriber): void {
     for (const subscription of [...subscriber.subscriptions.values()]) this.ledger.ended(subscription);
     subscriber.node.mesh.unsubscribeAll(subscriber);
     if (roamer.subscriber === subscriber) this.disconnected(roamer);
   }
 
   /** It has no connection: it comes back soon, with its position, also when the load has ended. */
-  private disconnected(roamer: Roamer): void {
+  private disconnected(roamer: ReconnectingClient): void {
     this.book.gone(roamer);
     roamer.subscriber = null;
     roamer.subscription = null;
@@ -224,7 +224,7 @@ export class HistoryLoad {
 
   // ── receive ──
 
-  deliver(node: SimNode, message: Message, audience: Audience): Delivered {
+  deliver(node: SimNode, message: Message, audience: ChannelSubscribers): Delivered {
     const { size } = audience.subscribers;
     const id = new DataView(message.data.buffer, message.data.byteOffset).getUint32(0);
     if (message.position === undefined)

@@ -3,10 +3,10 @@
  * node; watchers take the list, follow what changes, and take it anew when they are told that they missed something.
  */
 import type { Message, PresenceOutcome, SubscribeOutcome } from '../../core/message.js';
-import type { Audience, Delivered, Who } from '../../core/ports.js';
+import type { ChannelSubscribers, Delivered, PresenceIdentity } from '../../core/ports.js';
 import { type PresenceEvent, presenceEvent } from '../../core/presence/entry.js';
-import { presenceName, presentOn } from '../../core/presence-name.js';
-import { type Ledger, SimSubscriber } from '../oracle/ledger.js';
+import { channelOfPresenceStream, presenceStreamOf } from '../../core/presence-name.js';
+import { type DeliveryModel, SimSubscriber } from '../oracle/ledger.js';
 import { apply, type Member, PresenceLedger } from '../oracle/presence-ledger.js';
 import type { PresenceShape } from '../plan/shapes.js';
 import type { SeededRandom } from '../world/random.js';
@@ -17,7 +17,7 @@ import type { VirtualTime } from '../world/time.js';
 class Visitor extends SimSubscriber {
   constructor(
     node: SimNode,
-    public presence: Who,
+    public presence: PresenceIdentity,
   ) {
     super(node.mesh.newClientId(), node, false);
   }
@@ -61,7 +61,7 @@ export class PresenceLoad {
   constructor(
     private readonly shape: PresenceShape,
     private readonly time: VirtualTime,
-    private readonly ledger: Ledger,
+    private readonly ledger: DeliveryModel,
     private readonly random: SeededRandom,
     private readonly nodes: () => readonly SimNode[],
   ) {
@@ -85,7 +85,7 @@ export class PresenceLoad {
 
   /** Names of hidden streams. */
   has(channel: string): boolean {
-    return presentOn(channel) !== null;
+    return channelOfPresenceStream(channel) !== null;
   }
 
   begin(): void {
@@ -116,7 +116,7 @@ export class PresenceLoad {
     );
   }
 
-  private whoIs(person: Person): Who {
+  private whoIs(person: Person): PresenceIdentity {
     return { user: person.name, info: this.random.chance(0.5) ? '' : `{"said":${++person.said}}` };
   }
 
@@ -207,7 +207,7 @@ export class PresenceLoad {
   }
 
   private follow(watcher: Watcher, subscriber: SimSubscriber, list: PresenceOutcome & { ok: true }): void {
-    const name = presenceName(watcher.channel);
+    const name = presenceStreamOf(watcher.channel);
     const subscription = this.ledger.subscribing(subscriber, name);
     const done = (outcome: SubscribeOutcome): void => {
       this.ledger.answered(subscription, outcome);
@@ -239,7 +239,7 @@ export class PresenceLoad {
   /** Watchers there may have missed something. */
   gap(node: SimNode, name: string): void {
     for (const watcher of this.watchers) {
-      if (watcher.passive || watcher.subscriber?.node !== node || presenceName(watcher.channel) !== name) continue;
+      if (watcher.passive || watcher.subscriber?.node !== node || presenceStreamOf(watcher.channel) !== name) continue;
       // Not within the call that says so.
       watcher.members = null;
       this.time.at(this.time.now, node, () => {
@@ -248,7 +248,7 @@ export class PresenceLoad {
     }
   }
 
-  deliver(node: SimNode, message: Message, { subscribers }: Audience): Delivered {
+  deliver(node: SimNode, message: Message, { subscribers }: ChannelSubscribers): Delivered {
     for (const subscriber of subscribers) {
       const watcher = this.watchers.find((one) => one.subscriber === subscriber);
       if (watcher !== undefined) this.hear(watcher, message);

@@ -5,7 +5,7 @@
 import { positionAt } from '../../core/history/position.js';
 import type { Message, Position } from '../../core/message.js';
 import { type HistoryLedger, nameOf } from '../oracle/history-ledger.js';
-import type { Ledger, Moment } from '../oracle/ledger.js';
+import type { DeliveryModel, Moment } from '../oracle/ledger.js';
 import type { SimNode } from '../world/sim-node.js';
 
 interface Removed {
@@ -27,7 +27,7 @@ export class Removals {
   private readonly suspicions: Suspicion[] = [];
 
   constructor(
-    private readonly ledger: Ledger,
+    private readonly ledger: DeliveryModel,
     private readonly book: HistoryLedger,
   ) {}
 

@@ -1,8 +1,8 @@
 /** What clients do: they subscribe, unsubscribe and publish at random, on each node, in the node's own turns. */
 import type { Message } from '../../core/message.js';
 import { patternName } from '../../core/pattern.js';
-import type { Audience, Delivered } from '../../core/ports.js';
-import { type Ledger, NEVER, SimSubscriber } from '../oracle/ledger.js';
+import type { ChannelSubscribers, Delivered } from '../../core/ports.js';
+import { type DeliveryModel, NEVER, SimSubscriber } from '../oracle/ledger.js';
 import type { Load } from '../plan/shapes.js';
 import type { SeededRandom } from '../world/random.js';
 import type { SimNode } from '../world/sim-node.js';
@@ -15,7 +15,7 @@ const ID_BYTES = 4;
 export interface OtherLoad {
   /** What is delivered there is theirs. */
   has(channel: string): boolean;
-  deliver(node: SimNode, message: Message, audience: Audience): Delivered;
+  deliver(node: SimNode, message: Message, audience: ChannelSubscribers): Delivered;
   drain(node: SimNode): void;
   end(node: SimNode): void;
   subscribersOf(node: SimNode): SimSubscriber[];
@@ -36,7 +36,7 @@ export class Workload {
   constructor(
     private readonly load: Load,
     private readonly time: VirtualTime,
-    private readonly ledger: Ledger,
+    private readonly ledger: DeliveryModel,
     stream: (name: string) => SeededRandom,
     sites: number,
   ) {
@@ -144,7 +144,7 @@ export class Workload {
   }
 
   /** A node hands a message to its clients. */
-  deliver(node: SimNode, message: Message, audience: Audience): Delivered {
+  deliver(node: SimNode, message: Message, audience: ChannelSubscribers): Delivered {
     const { subscribers } = audience;
     const { data, channel, binary } = message;
     const other = this.others.find((one) => one.has(channel));

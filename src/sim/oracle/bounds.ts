@@ -4,7 +4,7 @@ import { PROFILES } from '../../core/membership/profiles.js';
 import { DEFAULTS, type Tuning } from '../../core/mesh-options.js';
 import type { SimNode } from '../world/sim-node.js';
 import type { VirtualTime } from '../world/time.js';
-import type { Ledger } from './ledger.js';
+import type { DeliveryModel } from './ledger.js';
 
 export class Bounds {
   private readonly tuning: Tuning;
@@ -12,7 +12,7 @@ export class Bounds {
 
   constructor(
     private readonly time: VirtualTime,
-    private readonly ledger: Ledger,
+    private readonly ledger: DeliveryModel,
     tuning: Partial<Tuning>,
     /** Largest payload, and what a frame may add to it, in bytes. */
     private readonly slackBytes: number,

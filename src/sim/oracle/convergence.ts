@@ -7,10 +7,10 @@ import { isPatternName } from '../../core/pattern.js';
 import type { Workload } from '../clients/workload.js';
 import type { Cluster } from '../world/cluster.js';
 import type { SimNode } from '../world/sim-node.js';
-import { covers, type Ledger } from './ledger.js';
+import { covers, type DeliveryModel } from './ledger.js';
 
 /** Why the mesh is not whole yet; null when it is. */
-export function unsettled(cluster: Cluster, ledger: Ledger, workload: Workload): string | null {
+export function unsettled(cluster: Cluster, ledger: DeliveryModel, workload: Workload): string | null {
   const { nodes } = cluster;
   // The last ones were killed or have left.
   if (nodes.length === 0) return null;
@@ -55,7 +55,7 @@ function links(cluster: Cluster): string | null {
  * Each owner would send a publish to exactly the nodes with a subscriber, of the channel or of a pattern; interest that lingers
  * has ended by now.
  */
-function directories(cluster: Cluster, ledger: Ledger, workload: Workload): string | null {
+function directories(cluster: Cluster, ledger: DeliveryModel, workload: Workload): string | null {
   const nodesWith = (isWanted: (name: string) => boolean): string[] =>
     cluster.nodes.filter((node) => namesOf(workload, node).some(isWanted)).map((node) => node.nodeId);
   let rows = 0;

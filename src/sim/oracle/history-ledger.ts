@@ -2,10 +2,10 @@
  * The oracle's book of channels with history (docs/history.md "What the simulator checks"): which message has which position, which were
  * accepted, and what every client that moves about has got. Broken promises that show at once are noted here, the others at rest.
  */
-import type { Message, Position, PublishResult, SubscribedAt } from '../../core/message.js';
+import type { Message, Position, PublishResult, RecoveryResult } from '../../core/message.js';
 import type { Trace } from '../trace.js';
 import type { SimNode } from '../world/sim-node.js';
-import { type Ledger, type Moment, NEVER, type SimSubscriber, type Subscription } from './ledger.js';
+import { type DeliveryModel, type Moment, NEVER, type SimSubscriber, type Subscription } from './ledger.js';
 
 /** A message that was accepted: all keepers had it. */
 interface Accepted {
@@ -44,7 +44,7 @@ interface Denied {
 const HELD_MS = 1000;
 
 /** A client of one channel that comes back with its position, on any node. */
-export class Roamer {
+export class ReconnectingClient {
   /** Of the connection that it has now. */
   subscriber: SimSubscriber | null = null;
   subscription: Subscription | null = null;
@@ -77,7 +77,7 @@ export class HistoryLedger {
   /** When clients left or were told of a gap, by channel. */
   private readonly left = new Map<string, number[]>();
   readonly accepted: Accepted[] = [];
-  readonly roamers: Roamer[] = [];
+  readonly roamers: ReconnectingClient[] = [];
   recovered = 0;
   notRecovered = 0;
   readonly denied: Denied[] = [];
@@ -92,7 +92,7 @@ export class HistoryLedger {
   private readonly missing: Set<Subscription>[] = [];
 
   constructor(
-    private readonly ledger: Ledger,
+    private readonly ledger: DeliveryModel,
     private readonly trace: Trace,
     private readonly now: () => number,
     private readonly windows: Windows,
@@ -141,7 +141,12 @@ export class HistoryLedger {
 
   // ── clients ──
 
-  subscribed(roamer: Roamer, node: SimNode, history: SubscribedAt | undefined, asked: Position | null): void {
+  subscribed(
+    roamer: ReconnectingClient,
+    node: SimNode,
+    history: RecoveryResult | undefined,
+    asked: Position | null,
+  ): void {
     if (history === undefined || history.position === null) return this.forget(roamer, null);
     const { recovered, replay, position, reason } = history;
     this.note(
@@ -173,19 +178,19 @@ export class HistoryLedger {
   }
 
   /** Records missed messages that a client received, either as a streamed page or with the subscribe result. */
-  replayed(roamer: Roamer, node: SimNode, messages: readonly Message[]): void {
+  replayed(roamer: ReconnectingClient, node: SimNode, messages: readonly Message[]): void {
     for (const message of messages) {
       this.handedTo(message, 1);
       this.got(roamer, node, message);
     }
   }
 
-  private deny({ name, channel, since }: Roamer, position: Position): void {
+  private deny({ name, channel, since }: ReconnectingClient, position: Position): void {
     this.denied.push({ roamer: name, channel, position, since: since ?? 0, at: this.ledger.moment() });
   }
 
   /** It begins anew, from there on. */
-  forget(roamer: Roamer, position: Position | null): void {
+  forget(roamer: ReconnectingClient, position: Position | null): void {
     roamer.position = position;
     roamer.since = position === null ? null : this.ledger.moment();
     roamer.from = position?.offset ?? 0;
@@ -197,14 +202,14 @@ export class HistoryLedger {
   }
 
   /** Its connection is over, or it was told that messages were missed: it does not get what waits for a hole to be filled. */
-  gone({ channel }: Roamer): void {
+  gone({ channel }: ReconnectingClient): void {
     const left = this.left.get(channel);
     if (left) left.push(this.now());
     else this.left.set(channel, [this.now()]);
   }
 
   /** A message came to that client, live or replayed. */
-  got(roamer: Roamer, node: SimNode, message: Message): void {
+  got(roamer: ReconnectingClient, node: SimNode, message: Message): void {
     const id = new DataView(message.data.buffer, message.data.byteOffset).getUint32(0);
     const position = message.position!;
     const { channel, name } = roamer;

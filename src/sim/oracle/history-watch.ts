@@ -7,7 +7,7 @@ import { DEFAULTS, type Tuning } from '../../core/mesh-options.js';
 import type { HistoryLoad } from '../clients/history-load.js';
 import type { Cluster } from '../world/cluster.js';
 import type { SimNode } from '../world/sim-node.js';
-import type { Ledger, Moment } from './ledger.js';
+import type { DeliveryModel, Moment } from './ledger.js';
 import type { ViewWatch } from './view-watch.js';
 
 export class HistoryWatch {
@@ -23,7 +23,7 @@ export class HistoryWatch {
   constructor(
     private readonly cluster: Cluster,
     private readonly load: HistoryLoad,
-    private readonly ledger: Ledger,
+    private readonly ledger: DeliveryModel,
     tuning: Partial<Tuning>,
     private readonly slackBytes: number,
   ) {

@@ -1,5 +1,5 @@
 /** The guarantee of docs/routing.md, judged: each publication once its result is known, and what is owed at the end. */
-import { type Ledger, NEVER, type Publication, type Subscription } from './ledger.js';
+import { type DeliveryModel, NEVER, type Publication, type Subscription } from './ledger.js';
 import type { ViewWatch } from './view-watch.js';
 
 /** A miss that the publisher was told of, or that a parting of the two nodes excuses: the subscriber's node owes a gap. */
@@ -8,13 +8,13 @@ interface Debt {
   readonly subscription: Subscription;
 }
 
-export class Judge {
+export class DeliveryChecker {
   /** Misses that the publisher was told of. */
   reported = 0;
   private readonly debts: Debt[] = [];
 
   constructor(
-    private readonly ledger: Ledger,
+    private readonly ledger: DeliveryModel,
     private readonly views: ViewWatch,
     /** No miss is excused and every result is complete: only graceful things happen in this run. */
     public lossless: boolean,

@@ -6,7 +6,7 @@ import type { Frame } from '../../core/frames.js';
 import { DEFAULTS, type Tuning } from '../../core/mesh-options.js';
 import type { SimNode } from '../world/sim-node.js';
 import type { VirtualTime } from '../world/time.js';
-import type { Ledger } from './ledger.js';
+import type { DeliveryModel } from './ledger.js';
 
 /** An owner keeps its record that much longer than the holder its copy. */
 const DRIFT = 1.1;
@@ -20,7 +20,7 @@ export class LeaseWatch {
 
   constructor(
     private readonly time: VirtualTime,
-    private readonly ledger: Ledger,
+    private readonly ledger: DeliveryModel,
     /** The process that now has that name. */
     private readonly named: (nodeId: string) => SimNode,
     tuning: Partial<Tuning>,

@@ -72,7 +72,7 @@ export function covers(name: string, channel: string): boolean {
 }
 
 /** A promise that was broken. */
-export interface Breach {
+export interface Violation {
   /** Item of docs/routing.md "What the simulator checks". */
   readonly promise: string;
   readonly text: string;
@@ -80,12 +80,12 @@ export interface Breach {
   readonly channel: string | null;
 }
 
-export class Ledger {
+export class DeliveryModel {
   /** Every channel that anybody subscribed or published to, or is going to. */
   readonly channels = new Set<string>();
   readonly publications: Publication[] = [];
   readonly gaps: Gap[] = [];
-  readonly breaches: Breach[] = [];
+  readonly breaches: Violation[] = [];
   readonly readyAt = new Map<SimNode, Moment>();
   /** Subscribes that wait for their acknowledgement. */
   readonly waiting = new Set<Subscription>();

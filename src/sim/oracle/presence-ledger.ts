@@ -5,7 +5,7 @@
 import type { PresenceOutcome } from '../../core/message.js';
 import type { PresenceEvent } from '../../core/presence/entry.js';
 import type { SimNode } from '../world/sim-node.js';
-import type { Ledger } from './ledger.js';
+import type { DeliveryModel } from './ledger.js';
 
 export interface Member {
   readonly client: string;
@@ -41,7 +41,7 @@ export class PresenceLedger {
   readonly again: string[] = [];
 
   constructor(
-    private readonly ledger: Ledger,
+    private readonly ledger: DeliveryModel,
     private readonly now: () => number,
   ) {}
 

@@ -1,10 +1,10 @@
 /** Presence seen from outside at rest: every list, everybody who follows one, and the world outside know who is there. */
 import { DEFAULTS, type Tuning } from '../../core/mesh-options.js';
-import { presenceName } from '../../core/presence-name.js';
+import { presenceStreamOf } from '../../core/presence-name.js';
 import type { PresenceLoad } from '../clients/presence-load.js';
 import type { Cluster } from '../world/cluster.js';
 import { copiesAtRest } from './history-watch.js';
-import type { Ledger, Moment } from './ledger.js';
+import type { DeliveryModel, Moment } from './ledger.js';
 import { difference, type Member } from './presence-ledger.js';
 
 export class PresenceWatch {
@@ -17,7 +17,7 @@ export class PresenceWatch {
   constructor(
     private readonly cluster: Cluster,
     private readonly load: PresenceLoad,
-    private readonly ledger: Ledger,
+    private readonly ledger: DeliveryModel,
     private readonly hooks: boolean,
     tuning: Partial<Tuning>,
   ) {
@@ -33,7 +33,7 @@ export class PresenceWatch {
       if (counts !== null && counts.telling > 0) return `${name} is still telling the world of presence`;
     }
     for (const channel of this.load.channels) {
-      const why = copiesAtRest(nodes, presenceName(channel), true) ?? this.heard(channel);
+      const why = copiesAtRest(nodes, presenceStreamOf(channel), true) ?? this.heard(channel);
       if (why !== null) return why;
     }
     this.restAt = this.ledger.moment();
@@ -86,7 +86,7 @@ export class PresenceWatch {
 
   private judgeOutside(wasSplit: boolean): void {
     for (const channel of this.load.channels) {
-      const reports = this.cluster.nodes.map(({ mesh }) => mesh.explainHistory(presenceName(channel)));
+      const reports = this.cluster.nodes.map(({ mesh }) => mesh.explainHistory(presenceStreamOf(channel)));
       // All keepers were lost at once, and nobody has come since: the mesh does not know that there was a channel.
       if (!wasSplit && !reports.some((report) => report?.position?.offset)) continue;
       const why = difference(this.load.book.outside.get(channel) ?? new Map(), this.load.truth(channel));

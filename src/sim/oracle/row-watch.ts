@@ -6,14 +6,14 @@
 import type { Frame } from '../../core/frames.js';
 import { isPatternName } from '../../core/pattern.js';
 import type { SimNode } from '../world/sim-node.js';
-import { type Ledger, NEVER, type SimSubscriber } from './ledger.js';
+import { type DeliveryModel, NEVER, type SimSubscriber } from './ledger.js';
 
 export class RowWatch {
   /** Members whose frame of this turn may have cost a row. */
   private readonly due = new Map<SimNode, Set<SimNode>>();
 
   constructor(
-    private readonly ledger: Ledger,
+    private readonly ledger: DeliveryModel,
     /** The process that now has that name; undefined for one that does not run. */
     private readonly named: (nodeId: string) => SimNode | undefined,
     private readonly subscribersOf: (node: SimNode) => readonly SimSubscriber[],

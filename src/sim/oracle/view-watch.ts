@@ -5,7 +5,7 @@
 import type { Frame } from '../../core/frames.js';
 import type { Cluster } from '../world/cluster.js';
 import type { SimNode } from '../world/sim-node.js';
-import { type Ledger, type Moment, NEVER } from './ledger.js';
+import { type DeliveryModel, type Moment, NEVER } from './ledger.js';
 
 interface Absence {
   readonly from: Moment;
@@ -39,7 +39,7 @@ export class ViewWatch {
 
   constructor(
     private readonly cluster: Cluster,
-    private readonly ledger: Ledger,
+    private readonly ledger: DeliveryModel,
   ) {}
 
   /** Looks at a node after its turn. */

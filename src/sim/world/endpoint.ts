@@ -2,18 +2,18 @@
 import type { Frame } from '../../core/frames.js';
 import type { Lane, LinkEnd, LinkEvents, LinkId, Links } from '../../core/ports.js';
 import type { Host } from './time.js';
-import type { End, Place, Wire } from './wire.js';
+import type { End, SimAddress, SimLink } from './wire.js';
 
 /** The network, as one that dials sees it (network.ts). */
 export interface Dialing {
-  connect(dialer: Endpoint, address: string): Wire<Endpoint>;
+  connect(dialer: Endpoint, address: string): SimLink<Endpoint>;
   /** Sees each batch that arrives. */
   watch(to: Endpoint, from: Endpoint, lane: Lane, frames: readonly Frame[], sentAt: number): void;
 }
 
 /** One end of a link. */
 interface OpenLink {
-  readonly wire: Wire<Endpoint>;
+  readonly wire: SimLink<Endpoint>;
   /** Lanes whose end has arrived. */
   ended: number;
 }
@@ -25,7 +25,7 @@ export class Endpoint implements Links, End {
 
   constructor(
     private readonly network: Dialing,
-    readonly place: Place,
+    readonly place: SimAddress,
     readonly host: Host,
     readonly nodeId: string,
   ) {}
@@ -34,12 +34,12 @@ export class Endpoint implements Links, End {
     this.events = events;
   }
 
-  get wires(): Wire<Endpoint>[] {
+  get wires(): SimLink<Endpoint>[] {
     return [...this.held.values()].map((hold) => hold.wire);
   }
 
   /** Ids of open links, with the place at the other side. */
-  openLinks(): { readonly link: LinkId; readonly to: Place }[] {
+  openLinks(): { readonly link: LinkId; readonly to: SimAddress }[] {
     return [...this.held]
       .filter(([, { wire }]) => wire.acceptor !== null && wire.ending === null)
       .map(([link, { wire }]) => ({ link, to: wire.across(link).place }));
@@ -71,13 +71,13 @@ export class Endpoint implements Links, End {
   }
 
   /** This process accepted the link. */
-  accept(wire: Wire<Endpoint>): void {
+  accept(wire: SimLink<Endpoint>): void {
     this.held.set(wire.acceptorId, { wire, ended: 0 });
     this.events?.opened(wire.acceptorId, null, wire.dialer.nodeId);
   }
 
   /** The dial went through. */
-  opened(wire: Wire<Endpoint>): void {
+  opened(wire: SimLink<Endpoint>): void {
     if (this.held.has(wire.dialerId)) this.events?.opened(wire.dialerId, wire.address, wire.acceptor!.nodeId);
   }
 

@@ -3,7 +3,7 @@
  * nodes have one seed, a name, and what is said of it differs from node to node and changes: it is late, it lacks nodes, it has
  * nodes that are gone, or there is no answer for a while. Once the faults stop it is true.
  */
-import type { Names, Resolution } from '../../core/ports.js';
+import type { Resolution, Resolver } from '../../core/ports.js';
 import type { SeededRandom } from './random.js';
 import type { Host, VirtualTime } from './time.js';
 
@@ -66,7 +66,7 @@ export class NameService {
     this.isTrue = true;
   }
 
-  of(host: Host, asker: string): Names {
+  of(host: Host, asker: string): Resolver {
     return {
       resolve: (seed, done) => {
         if (this.story !== null && !this.isTrue) return done(this.story(asker));

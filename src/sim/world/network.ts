@@ -6,10 +6,10 @@ import type { Lane, LinkId } from '../../core/ports.js';
 import { type Dialing, Endpoint } from './endpoint.js';
 import type { SeededRandom } from './random.js';
 import type { Host, VirtualTime } from './time.js';
-import { type Place, type Ways, Wire } from './wire.js';
+import { type Routes, type SimAddress, SimLink } from './wire.js';
 
 /** A place, and the process that listens there now. */
-export interface Listening extends Place {
+export interface Listening extends SimAddress {
   endpoint: Endpoint | null;
 }
 
@@ -29,7 +29,7 @@ const LANES: readonly Lane[] = ['control', 'data'];
 const DIAL_TIMEOUT_MS = 3000;
 const DIAL_RETRY_MS = 250;
 
-export class Network implements Dialing, Ways {
+export class Network implements Dialing, Routes {
   readonly places: Listening[] = [];
   /** Sees each batch that arrives. */
   watch: Dialing['watch'] = () => {};
@@ -94,16 +94,16 @@ export class Network implements Dialing, Ways {
     this.breakAll(endpoint);
   }
 
-  passes(from: Place, to: Place, lane: Lane): boolean {
+  passes(from: SimAddress, to: SimAddress, lane: Lane): boolean {
     return to.up && !this.heldWays.has(laneOfWay(from, to, lane));
   }
 
   /** From now on nothing moves from `from` to `to`, on these lanes: they are two connections, and may break one by one. */
-  hold(from: Place, to: Place, lanes: readonly Lane[] = LANES): void {
+  hold(from: SimAddress, to: SimAddress, lanes: readonly Lane[] = LANES): void {
     for (const lane of lanes) this.heldWays.add(laneOfWay(from, to, lane));
   }
 
-  release(from: Place, to: Listening): void {
+  release(from: SimAddress, to: Listening): void {
     const held = LANES.filter((lane) => this.heldWays.delete(laneOfWay(from, to, lane)));
     if (!to.up) return;
     for (const wire of to.endpoint?.wires ?? []) {
@@ -114,15 +114,15 @@ export class Network implements Dialing, Ways {
   }
 
   /** From now on everything takes so much longer from `from` to `to`, on these lanes. */
-  slow(from: Place, to: Place, ms: number, lanes: readonly Lane[] = LANES): void {
+  slow(from: SimAddress, to: SimAddress, ms: number, lanes: readonly Lane[] = LANES): void {
     for (const lane of lanes) this.slowWays.set(laneOfWay(from, to, lane), ms);
   }
 
   /** A firewall: nobody at `from` can dial `to`; nobody even refuses. */
-  wall(from: Place, to: Place): void {
+  wall(from: SimAddress, to: SimAddress): void {
     this.walls.add(way(from, to));
   }
-  unwall(from: Place, to: Place): void {
+  unwall(from: SimAddress, to: SimAddress): void {
     this.walls.delete(way(from, to));
   }
 
@@ -133,7 +133,7 @@ export class Network implements Dialing, Ways {
     for (const from of this.places) for (const to of this.places) this.release(from, to);
   }
 
-  latency(from: Place, to: Place, lane: Lane = 'control'): number {
+  latency(from: SimAddress, to: SimAddress, lane: Lane = 'control'): number {
     const shape = this.shape;
     const random = this.random;
     const slow = shape.slowShare > 0 && random.chance(shape.slowShare) ? random.between(0, shape.slowMs) : 0;
@@ -141,7 +141,7 @@ export class Network implements Dialing, Ways {
     return usual * this.factor(from, to) + slow + (this.slowWays.get(laneOfWay(from, to, lane)) ?? 0);
   }
 
-  private factor(from: Place, to: Place): number {
+  private factor(from: SimAddress, to: SimAddress): number {
     if (this.shape.spread === 1) return 1;
     const key = way(from, to);
     let factor = this.factors.get(key);
@@ -153,9 +153,9 @@ export class Network implements Dialing, Ways {
   }
 
   /** Opens a link: a round trip, or an end that says why not. */
-  connect(dialer: Endpoint, address: string): Wire<Endpoint> {
+  connect(dialer: Endpoint, address: string): SimLink<Endpoint> {
     this.lastLink += 2;
-    const wire = new Wire<Endpoint>(this.lastLink, dialer, address);
+    const wire = new SimLink<Endpoint>(this.lastLink, dialer, address);
     const deadline = this.time.now + DIAL_TIMEOUT_MS;
     this.time.at(deadline, dialer.host, () => {
       if (!wire.given) this.failDial(wire);
@@ -164,7 +164,7 @@ export class Network implements Dialing, Ways {
     return wire;
   }
 
-  private attempt(wire: Wire<Endpoint>, deadline: number): void {
+  private attempt(wire: SimLink<Endpoint>, deadline: number): void {
     const from = wire.dialer.place;
     const to = this.left.has(wire.address) ? undefined : this.byAddress.get(wire.address);
     const trip = to === undefined ? 1 : this.latency(from, to);
@@ -180,7 +180,7 @@ export class Network implements Dialing, Ways {
     });
   }
 
-  private accept(wire: Wire<Endpoint>, acceptor: Endpoint): void {
+  private accept(wire: SimLink<Endpoint>, acceptor: Endpoint): void {
     const { time } = this;
     time.at(time.now, acceptor.host, () => {
       if (wire.given) return;
@@ -196,20 +196,20 @@ export class Network implements Dialing, Ways {
   }
 
   /** The deadline of a dial passed. */
-  private failDial(wire: Wire<Endpoint>): void {
+  private failDial(wire: SimLink<Endpoint>): void {
     wire.given = true;
     if (wire.acceptor === null) wire.dialer.lost(wire.dialerId, 'unreachable', 'no answer');
     else this.break(wire);
   }
 
-  private endDial(wire: Wire<Endpoint>, end: 'refused' | 'unreachable'): void {
+  private endDial(wire: SimLink<Endpoint>, end: 'refused' | 'unreachable'): void {
     wire.given = true;
     const back = end === 'refused' ? this.latency(wire.dialer.place, wire.dialer.place) : 0;
     this.time.at(this.time.now + back, wire.dialer.host, () => wire.dialer.lost(wire.dialerId, end, end));
   }
 
   /** Resets a link: some of what is under way still arrives, and each side learns of the end in its own time. */
-  break(wire: Wire<Endpoint>): void {
+  break(wire: SimLink<Endpoint>): void {
     if (wire.ending !== null || wire.acceptor === null) return;
     wire.ending = { end: 'reset', text: 'connection reset' };
     for (const pipe of wire.pipes) {
@@ -226,10 +226,10 @@ export class Network implements Dialing, Ways {
   }
 }
 
-function way(from: Place, to: Place): number {
+function way(from: SimAddress, to: SimAddress): number {
   return from.index * 65_536 + to.index;
 }
 
-function laneOfWay(from: Place, to: Place, lane: Lane): number {
+function laneOfWay(from: SimAddress, to: SimAddress, lane: Lane): number {
   return 2 * way(from, to) + LANES.indexOf(lane);
 }

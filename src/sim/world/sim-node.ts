@@ -3,9 +3,9 @@ import type { Frame } from '../../core/frames.js';
 import { Mesh } from '../../core/mesh/mesh.js';
 import type { HistoryRule, MeshOptions, Tuning } from '../../core/mesh-options.js';
 import type { Message } from '../../core/message.js';
-import type { Audience, Delivered, Log, Meter, Ports } from '../../core/ports.js';
+import type { ChannelSubscribers, Delivered, Log, Meter, Ports } from '../../core/ports.js';
 import type { PresenceEvent } from '../../core/presence/entry.js';
-import type { RuleName } from '../../core/rules.js';
+import type { SafetyRule } from '../../core/rules.js';
 import type { TurnShape } from '../plan/swarm.js';
 import type { Trace } from '../trace.js';
 import type { Endpoint } from './endpoint.js';
@@ -28,7 +28,7 @@ export interface Site {
 
 /** What a node tells the rest of the simulation. */
 export interface NodeEvents {
-  delivered(node: SimNode, message: Message, audience: Audience): Delivered;
+  delivered(node: SimNode, message: Message, audience: ChannelSubscribers): Delivered;
   gap(node: SimNode, channel: string | null, peer: string, why: string): void;
   ready(node: SimNode): void;
   /** Another process has its name: it is to end. */
@@ -55,7 +55,7 @@ export interface World {
   readonly hooks: boolean;
   readonly turns: TurnShape;
   readonly uptimeMs?: number;
-  readonly without?: RuleName;
+  readonly without?: SafetyRule;
   readonly events: NodeEvents;
 }
 
@@ -138,7 +138,7 @@ export class SimNode implements Host {
       links: this.endpoint,
       names: this.world.names.of(this, this.site.address),
       sockets: {
-        deliver: (audience: Audience, message: Message) => events.delivered(this, message, audience),
+        deliver: (audience: ChannelSubscribers, message: Message) => events.delivered(this, message, audience),
         joined: () => {},
         left: () => {},
       },

@@ -4,7 +4,7 @@ import type { Lane, LinkEnd, LinkId } from '../../core/ports.js';
 import type { Event, Host, VirtualTime } from './time.js';
 
 /** An address, and whether there is anybody. */
-export interface Place {
+export interface SimAddress {
   readonly index: number;
   readonly address: string;
   /** False: the host is off, and nobody even refuses. */
@@ -13,7 +13,7 @@ export interface Place {
 
 /** Where a link ends: what its pipes tell the process there (endpoint.ts). */
 export interface End {
-  readonly place: Place;
+  readonly place: SimAddress;
   readonly host: Host;
   received(link: LinkId, lane: Lane, frames: readonly Frame[], sentAt: number): void;
   drained(link: LinkId, lane: Lane): void;
@@ -22,14 +22,14 @@ export interface End {
 }
 
 /** The ways between places (network.ts). */
-export interface Ways {
+export interface Routes {
   readonly time: VirtualTime;
   /** Batches under way on one lane from which it counts as full. */
   readonly laneBatches: number;
   /** Something moves now from one to the other. */
-  passes(from: Place, to: Place, lane: Lane): boolean;
+  passes(from: SimAddress, to: SimAddress, lane: Lane): boolean;
   /** How long a batch takes, ms; another number at each call. */
-  latency(from: Place, to: Place, lane: Lane): number;
+  latency(from: SimAddress, to: SimAddress, lane: Lane): number;
 }
 
 /** What travels: frames, or the end of the lane. */
@@ -48,7 +48,7 @@ class Pipe {
   private full = false;
 
   constructor(
-    private readonly ways: Ways,
+    private readonly ways: Routes,
     readonly lane: Lane,
     readonly from: End,
     readonly to: End,
@@ -106,7 +106,7 @@ class Pipe {
   }
 }
 
-export class Wire<E extends End = End> {
+export class SimLink<E extends End = End> {
   /** From the dialer to the acceptor and back; empty while it is being opened. */
   pipes: readonly Pipe[] = [];
   acceptor: E | null = null;
@@ -127,7 +127,7 @@ export class Wire<E extends End = End> {
     return this.dialerId + 1;
   }
 
-  open(ways: Ways, acceptor: E): void {
+  open(ways: Routes, acceptor: E): void {
     this.acceptor = acceptor;
     const { dialer, dialerId, acceptorId } = this;
     this.pipes = [

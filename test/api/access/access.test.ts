@@ -2,9 +2,9 @@ import { randomBytes, scryptSync } from 'node:crypto';
 import { once } from 'node:events';
 import t from 'tap';
 import { WebSocket } from 'ws';
-import { Access, hostPattern } from '../../../src/api/access/access.js';
-import { Brake } from '../../../src/api/access/brake.js';
-import { countedAs } from '../../../src/api/access/counted-as.js';
+import { Authenticator, hostPattern } from '../../../src/api/access/access.js';
+import { LoginThrottle } from '../../../src/api/access/brake.js';
+import { rateLimitKey } from '../../../src/api/access/counted-as.js';
 import { accessOf, live, type UserSetting } from '../live.js';
 
 const basic = (pair: string) => ({ authorization: `Basic ${Buffer.from(pair).toString('base64')}` });
@@ -123,10 +123,10 @@ t.test('whoever has one IPv6 address has its whole /64, so they count as one; IP
     ['::', '0:0:0:0::/64'],
     ['fe80::1%eth0', 'fe80:0:0:0::/64'],
   ];
-  for (const [address, by] of counted) t.equal(countedAs(address), by, address);
+  for (const [address, by] of counted) t.equal(rateLimitKey(address), by, address);
 
   const waited: number[] = [];
-  const access = new Access(
+  const access = new Authenticator(
     accessOf({ users: [{ username: 'a', password: 'b' }] }),
     () => 0,
     (ms) => waited.push(ms),
@@ -169,7 +169,7 @@ t.test('changed users hold at once, also for open connections', async (t) => {
 function logins(user: UserSetting) {
   const state = { now: 0 };
   const due: { at: number; fn: () => void }[] = [];
-  const access = new Access(
+  const access = new Authenticator(
     accessOf({ users: [user, { username: 'other', password: 'p' }] }),
     () => state.now,
     (ms, fn) => due.push({ at: state.now + ms, fn }),
@@ -219,7 +219,7 @@ t.test('guesses at a hashed password count before their outcome is known, and on
 });
 
 t.test('who tries many names at once leaves others room to log in', async (t) => {
-  const access = new Access(accessOf({ users: [{ username: 'a', passwordHash: hashOf('b') }] }), () => 0);
+  const access = new Authenticator(accessOf({ users: [{ username: 'a', passwordHash: hashOf('b') }] }), () => 0);
   const login = (pair: string, address: string) =>
     new Promise<string>((resolve) =>
       access.login(bearer(pair).authorization, address, (error) => resolve(error?.kind ?? 'in')),
@@ -243,7 +243,7 @@ t.test('many connections of one back end log in at once with one check of the pa
 
 t.test('the brake doubles up to ten seconds and forgets after ten minutes', async (t) => {
   let now = 0;
-  const brake = new Brake(() => now);
+  const brake = new LoginThrottle(() => now);
   const waits = [];
   for (let i = 0; i < 12; i++) {
     brake.failed('x');
@@ -262,7 +262,7 @@ t.test(
   'who guesses at keys is slowed as who guesses at passwords, and who had the right one before is not',
   async (t) => {
     const waited: number[] = [];
-    const access = new Access(
+    const access = new Authenticator(
       accessOf({ users: [{ username: 'a', password: 'right' }] }),
       () => 0,
       (ms) => waited.push(ms),

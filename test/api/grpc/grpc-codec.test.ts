@@ -2,7 +2,7 @@
 import { fileURLToPath } from 'node:url';
 import { loadSync, type ServiceDefinition } from '@grpc/proto-loader';
 import t from 'tap';
-import type { Beginning } from '../../../src/api/back-end.js';
+import type { SubscribeResult } from '../../../src/api/back-end.js';
 import { type Framed, FramedWriter, serializeBatch } from '../../../src/api/grpc/framed-writer.js';
 import {
   decodePublish,
@@ -139,7 +139,7 @@ t.test('keys, positions and beginnings are written and read as the library does'
   const gap = (pattern: string | null) => Subscribe.responseDeserialize(encodeGap('c', pattern));
   t.match(gap(null), { channel: 'c', gap: true, pattern: '', began: null });
   t.match(gap('c*'), { channel: 'c', gap: true, pattern: 'c*' });
-  const began = (beginning: Beginning) => Subscribe.responseDeserialize(encodeBeginning('c', beginning));
+  const began = (beginning: SubscribeResult) => Subscribe.responseDeserialize(encodeBeginning('c', beginning));
   t.match(began({ position, recovered: true, reason: null }), {
     channel: 'c',
     began: { position: '1k2f9x-3:57', recovered: true, reason: '' },

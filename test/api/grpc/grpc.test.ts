@@ -5,7 +5,7 @@ import grpc from '@grpc/grpc-js';
 import { loadSync } from '@grpc/proto-loader';
 import { protoPath as healthProto } from 'grpc-health-check';
 import t, { type Test } from 'tap';
-import { Unfinished } from '../../../src/core/unfinished.js';
+import { InboundBudget } from '../../../src/core/unfinished.js';
 import { accessOf, type LiveOptions, live } from '../live.js';
 import { lumeshClient, type Reply, publishStream as stream, subscribe } from './lumesh-client.js';
 
@@ -281,7 +281,7 @@ t.test('a back end subscribes to channels and patterns at once, and learns by wh
 });
 
 t.test('the request of a subscription is whole, and no room is made for others at its cost', async (t) => {
-  const unfinished = new Unfinished(100_000);
+  const unfinished = new InboundBudget(100_000);
   const { client, mesh } = await grpcLive(t, { unfinished });
   const channels = Array.from({ length: 1000 }, (_, i) => `${'x'.repeat(50)}-${i}`);
   const call = subscribe(client, channels);

@@ -1,14 +1,14 @@
 import { connect, type Socket } from 'node:net';
 import { PassThrough } from 'node:stream';
 import t from 'tap';
-import { type Busy, FairShares } from '../../../src/api/server/fair-shares.js';
+import { FairScheduler, type Schedulable } from '../../../src/api/server/fair-shares.js';
 import { HttpConnection } from '../../../src/api/server/http-connection.js';
 import { frame, upgrade } from '../../raw-web-socket.js';
 import { live } from '../live.js';
 import { publish, RawHttp, request } from '../live-raw.js';
 
 /** A connection with work for so many pieces, each of which takes some milliseconds of the test's clock. */
-class Work implements Busy {
+class Work implements Schedulable {
   done = 0;
   rests = 0;
 
@@ -32,7 +32,7 @@ const nextTurn = () => new Promise<void>((resolve) => setImmediate(resolve));
 
 t.test('who has little is done at once; who has more than a share waits for the others', async (t) => {
   const clock = { now: 0 };
-  const shares = new FairShares(() => clock.now);
+  const shares = new FairScheduler(() => clock.now);
   const little = new Work(clock, 1, 0.1);
   shares.wake(little);
   t.equal(little.done, 1);
@@ -53,7 +53,7 @@ t.test('who has little is done at once; who has more than a share waits for the 
 
 t.test('who waits in line has a quarter of the time of others, and more and more while these are silent', async (t) => {
   const clock = { now: 0 };
-  const shares = new FairShares(() => clock.now);
+  const shares = new FairScheduler(() => clock.now);
   const much = new Work(clock, Number.POSITIVE_INFINITY, 0.0625);
   shares.wake(much);
   await nextTurn();
@@ -72,7 +72,7 @@ t.test('who waits in line has a quarter of the time of others, and more and more
 
 t.test('who sends much by and by and is alone is no other to itself', async (t) => {
   const clock = { now: 0 };
-  const shares = new FairShares(() => clock.now);
+  const shares = new FairScheduler(() => clock.now);
   for (let i = 0; i < 10; i++) {
     const much = new Work(clock, 40, 0.0625);
     shares.wake(much);
@@ -83,7 +83,7 @@ t.test('who sends much by and by and is alone is no other to itself', async (t) 
 
 t.test('who comes again before anybody else has longer at once', async (t) => {
   const clock = { now: 0 };
-  const shares = new FairShares(() => clock.now);
+  const shares = new FairScheduler(() => clock.now);
   const much = new Work(clock, 20, 0.0625);
   const atOnce = async (): Promise<number> => {
     much.done = 0;
@@ -99,7 +99,7 @@ t.test('who comes again before anybody else has longer at once', async (t) => {
 
 t.test('who had to wait for the turn is not behind what is handled at once in the next ones', async (t) => {
   const clock = { now: 0 };
-  const shares = new FairShares(() => clock.now);
+  const shares = new FairScheduler(() => clock.now);
   const flood = () => {
     for (let i = 0; i < 20; i++) shares.wake(new Work(clock, 1, 1));
   };
@@ -116,7 +116,7 @@ t.test('who had to wait for the turn is not behind what is handled at once in th
 
 t.test('fifty with much get the same, whatever comes meanwhile', async (t) => {
   const clock = { now: 0 };
-  const shares = new FairShares(() => clock.now);
+  const shares = new FairScheduler(() => clock.now);
   const all = Array.from({ length: 50 }, () => new Work(clock, 100, 1));
   for (const one of all) shares.wake(one);
   for (let i = 0; i < 1000; i++) {
@@ -134,7 +134,7 @@ t.test('who publishes waits while the clients of this node have enough to get', 
   const clock = { now: 0 };
   const waiting: (() => void)[] = [];
   const outflow = { isFull: false, whenFree: (go: () => void) => void waiting.push(go) };
-  const shares = new FairShares(() => clock.now, outflow);
+  const shares = new FairScheduler(() => clock.now, outflow);
   const [much, little] = [new Work(clock, 100, 0.01), new Work(clock, 1, 0.01)];
   shares.wake(much);
   t.equal(much.done, 50);
@@ -150,7 +150,7 @@ t.test('who publishes waits while the clients of this node have enough to get', 
 
 t.test('who sends half a request and closes is done with when its turn has come', async (t) => {
   const clock = { now: 0 };
-  const shares = new FairShares(() => clock.now);
+  const shares = new FairScheduler(() => clock.now);
   shares.wake(new Work(clock, 1, 100));
   const socket = new PassThrough();
   const times = { keepAliveMs: 1000, requestMs: 1000, lingerMs: 1000 };

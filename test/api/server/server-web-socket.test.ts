@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import type { Socket } from 'node:net';
 import { Duplex, PassThrough } from 'node:stream';
 import t from 'tap';
-import { FairShares } from '../../../src/api/server/fair-shares.js';
+import { FairScheduler } from '../../../src/api/server/fair-shares.js';
 import { ServerWebSocket, type WebSocketEvents } from '../../../src/api/server/server-web-socket.js';
 import { frame, upgrade } from '../../raw-web-socket.js';
 import { live, raw } from '../live.js';
@@ -10,7 +10,7 @@ import { live, raw } from '../live.js';
 /** A connection on that stream, before its first byte, and a clock that the test moves. */
 function webSocketOn(stream: Duplex, events: Partial<WebSocketEvents> = {}, idleMs = 1_000_000) {
   const clock = { now: 0 };
-  const shares = new FairShares(() => clock.now);
+  const shares = new FairScheduler(() => clock.now);
   const limits = { maxPayloadBytes: 1000, maxBackpressureBytes: 1000, idleMs };
   const ignored = { message() {}, drained() {}, buffered() {}, tooSlow() {}, silent() {}, closing() {}, closed() {} };
   const webSocket = new ServerWebSocket(stream as Socket, limits, shares, () => clock.now, { ...ignored, ...events });

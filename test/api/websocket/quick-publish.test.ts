@@ -1,5 +1,5 @@
 import t from 'tap';
-import { countsAnswer } from '../../../src/api/websocket/counts-answer.js';
+import { encodePublishResponse } from '../../../src/api/websocket/counts-answer.js';
 import { readQuickPublish } from '../../../src/api/websocket/quick-publish.js';
 import fc from '../../property.js';
 
@@ -43,7 +43,8 @@ t.test('answers written as bytes are those that JSON would write', async (t) => 
   fc.assert(
     fc.property(fc.array(fc.tuple(number, number, number), { minLength: 1 }), (answers) =>
       answers.every(
-        ([s, f, i]) => Buffer.from(countsAnswer(s, f, i)).toString() === JSON.stringify({ E: null, r: { s, f }, i }),
+        ([s, f, i]) =>
+          Buffer.from(encodePublishResponse(s, f, i)).toString() === JSON.stringify({ E: null, r: { s, f }, i }),
       ),
     ),
   );

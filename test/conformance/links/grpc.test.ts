@@ -1,17 +1,17 @@
 import t from 'tap';
-import type { GrpcLinks } from '../../../src/links/links.js';
+import type { GrpcTransport } from '../../../src/links/links.js';
 import { freeAddress, startLinks, until, waking } from '../../links/world.js';
 import { linksConformance, type Side } from './suite.js';
 
 linksConformance(t, 'gRPC', async () => {
-  const started: GrpcLinks[] = [];
+  const started: GrpcTransport[] = [];
   return {
     async node(name) {
       const { links } = await startLinks(name);
       started.push(links);
       return { links, address: links.address(), attach: (events) => links.attach(waking(events)) };
     },
-    kill: (side: Side) => (side.links as GrpcLinks).cut(),
+    kill: (side: Side) => (side.links as GrpcTransport).cut(),
     nobody: freeAddress,
     until,
     async end() {

@@ -1,6 +1,6 @@
 /** The simplest Sockets there can be: subscribers that remember. For tests of whatever sits above the port. */
 import type { Message } from '../../../src/core/message.js';
-import type { Audience, Delivered, Sockets, Subscriber } from '../../../src/core/ports.js';
+import type { ChannelSubscribers, Delivered, LocalDelivery, Subscriber } from '../../../src/core/ports.js';
 
 export class PlainSubscriber implements Subscriber {
   readonly messages: Message[] = [];
@@ -11,8 +11,8 @@ export class PlainSubscriber implements Subscriber {
   }
 }
 
-export class PlainSockets implements Sockets {
-  deliver(audience: Audience, message: Message): Delivered {
+export class PlainSockets implements LocalDelivery {
+  deliver(audience: ChannelSubscribers, message: Message): Delivered {
     let success = 0;
     for (const subscriber of audience.subscribers) if (subscriber.take(message)) success++;
     return { success, fail: audience.subscribers.size - success };

@@ -2,7 +2,7 @@
 
 import t from 'tap';
 import type { Message } from '../../../src/core/message.js';
-import type { Audience, Delivered, Sockets, Subscriber } from '../../../src/core/ports.js';
+import type { ChannelSubscribers, Delivered, LocalDelivery, Subscriber } from '../../../src/core/ports.js';
 import fc from '../../property.js';
 
 /** One end of a subscriber: what the core holds, and what came out at the other side. */
@@ -13,7 +13,7 @@ export interface Seat {
 }
 
 export interface Bench {
-  readonly sockets: Sockets;
+  readonly sockets: LocalDelivery;
   /** A subscriber of whatever kind this bench is about. */
   seat(): Promise<Seat>;
   /** The end of an event-loop turn. */
@@ -21,12 +21,12 @@ export interface Bench {
   close(): Promise<void>;
 }
 
-class LocalChannel implements Audience {
+class LocalChannel implements ChannelSubscribers {
   readonly subscribers = new Set<Subscriber>();
   notes: unknown = null;
   constructor(
     readonly channel: string,
-    private readonly sockets: Sockets,
+    private readonly sockets: LocalDelivery,
   ) {}
   join({ subscriber }: Seat): void {
     this.subscribers.add(subscriber);

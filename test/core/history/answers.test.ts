@@ -1,12 +1,12 @@
 /** What a sequencer tells of its streams to who asks, and what it cannot prove. */
 import t from 'tap';
-import { Agreement } from '../../../src/core/history/agreement.js';
-import { Answers, type ReadReply, type ReadRequest } from '../../../src/core/history/answers.js';
+import { PolicyMismatchDetector } from '../../../src/core/history/agreement.js';
+import { ReadHandler, type ReadReply, type ReadRequest } from '../../../src/core/history/answers.js';
 import type { Entry } from '../../../src/core/history/entry-log.js';
-import type { Keeper } from '../../../src/core/history/keeper.js';
-import { Lead, Open } from '../../../src/core/history/lead.js';
+import type { Replica } from '../../../src/core/history/keeper.js';
+import { LeaderState, UncommittedEntry } from '../../../src/core/history/lead.js';
 import type { Peer } from '../../../src/core/peers/peer.js';
-import type { Peers } from '../../../src/core/peers/peers.js';
+import type { PeerTable } from '../../../src/core/peers/peers.js';
 import { awakeStreams, epoch } from './kept.js';
 
 const REFUSED = { outcome: 'refused', epoch: '', offset: 0, success: 0, fail: 0, unconfirmed: [] } as const;
@@ -22,14 +22,14 @@ function answering() {
   streams.become(stream, lineage, 0, 1);
   streams.rule(stream, { size: 100, ttlMs: 1000 });
   for (let i = 0; i < 7; i++) streams.append(stream, entry);
-  const lead = new Lead('b-1', 6);
+  const lead = new LeaderState('b-1', 6);
   lead.ready = true;
-  const last = new Open(7, entry, () => {});
+  const last = new UncommittedEntry(7, entry, () => {});
   lead.open.push(last);
   stream.lead = lead;
   const parked: { then: () => void; full: () => void }[] = [];
   const removals: ((isGone: boolean) => void)[] = [];
-  const answers = new Answers(
+  const answers = new ReadHandler(
     streams,
     { leadOf: (one) => (state.leads ? one.lead : null), isMine: () => state.mine },
     {
@@ -37,7 +37,7 @@ function answering() {
       remove: (_stream, _lead, _upTo, done) => void removals.push(done!),
     },
     { doubt: () => void state.doubts++ },
-    { told: (entries: readonly Entry[]) => entries } as unknown as Keeper,
+    { told: (entries: readonly Entry[]) => entries } as unknown as Replica,
     () => time.now,
     () => state.differs,
     () => state.listing,
@@ -145,9 +145,9 @@ t.test(
     const member = (nodeId: string, announced = 'view') => ({ nodeId, announced, session: {} as object | null });
     const [a, b] = [member('a'), member('b', '')];
     const said: string[] = [];
-    const agreement: Agreement = new Agreement(
+    const agreement: PolicyMismatchDetector = new PolicyMismatchDetector(
       'mine',
-      { inView: [a, b] } as unknown as Peers,
+      { inView: [a, b] } as unknown as PeerTable,
       {
         debug: () => {},
         info: (text) => void said.push(text),

@@ -1,10 +1,10 @@
 /** What the other keepers of a stream are sent, and what they are known to have. */
 import t from 'tap';
 import type { Frame } from '../../../src/core/frames.js';
-import { Copies } from '../../../src/core/history/copies.js';
+import { Replicator } from '../../../src/core/history/copies.js';
 import type { Entry } from '../../../src/core/history/entry-log.js';
-import type { Keeper } from '../../../src/core/history/keeper.js';
-import { Lead } from '../../../src/core/history/lead.js';
+import type { Replica } from '../../../src/core/history/keeper.js';
+import { LeaderState } from '../../../src/core/history/lead.js';
 import type { Stream } from '../../../src/core/history/stream.js';
 import type { Peer } from '../../../src/core/peers/peer.js';
 import { awakeStreams, entry, epoch } from './kept.js';
@@ -33,7 +33,7 @@ function copying(...synced: string[]) {
   const known = new Set(synced);
   let progress = 0;
   let flushes = 0;
-  const copies = new Copies(
+  const copies = new Replicator(
     {
       selfId: 'me',
       peerOf: (nodeId) => nodes.get(nodeId) as unknown as Peer | undefined,
@@ -41,7 +41,7 @@ function copying(...synced: string[]) {
       progressed: () => void progress++,
       flushSoon: () => void flushes++,
     },
-    { told: (entries: readonly Entry[]) => entries } as unknown as Keeper,
+    { told: (entries: readonly Entry[]) => entries } as unknown as Replica,
     { historyCopies: 2 },
     true,
   );
@@ -49,11 +49,11 @@ function copying(...synced: string[]) {
     const data = new Uint8Array(bytes);
     for (let i = 0; i < count; i++) streams.append(stream, entry({ seq: stream.top + 1, data }));
   };
-  const lead = (name: string, count: number): { stream: Stream; lead: Lead } => {
+  const lead = (name: string, count: number): { stream: Stream; lead: LeaderState } => {
     const stream = streams.get(name);
     streams.become(stream, [epoch('e-1')], 0, 1);
     add(stream, count);
-    stream.lead = new Lead('e-1', count);
+    stream.lead = new LeaderState('e-1', count);
     return { stream, lead: stream.lead };
   };
   const peer = (nodeId: string): Peer => nodes.get(nodeId) as unknown as Peer;

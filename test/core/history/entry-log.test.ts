@@ -1,8 +1,8 @@
 /** The entries of a channel, packed into one piece of memory, are those of a plain list. */
 
 import t from 'tap';
-import { Blocks } from '../../../src/core/history/blocks.js';
-import { Cursor } from '../../../src/core/history/cursor.js';
+import { BlockAllocator } from '../../../src/core/history/blocks.js';
+import { BlockCursor } from '../../../src/core/history/cursor.js';
 import { type Entry, EntryLog } from '../../../src/core/history/entry-log.js';
 import fc from '../../property.js';
 
@@ -42,8 +42,8 @@ const before = fc.oneof(
 t.test('whatever is added, taken away and read, it is what a list would have', async (t) => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 12 }), before, fc.nat(150), (steps, ahead, limit) => {
-      const blocks = new Blocks();
-      const log = new EntryLog(new Cursor(blocks));
+      const blocks = new BlockAllocator();
+      const log = new EntryLog(new BlockCursor(blocks));
       let list: Entry[] = [];
       let top = ahead;
       let at = 1000;
@@ -97,7 +97,7 @@ t.test('whatever is added, taken away and read, it is what a list would have', a
 });
 
 t.test('blocks that are given back are used again, no block twice, and an empty page goes', async (t) => {
-  const blocks = new Blocks();
+  const blocks = new BlockAllocator();
   const take = (count: number): number[] => Array.from({ length: count }, () => blocks.take());
   const pagesOf = (some: readonly number[]): number => new Set(some.map((block) => blocks.bytesOf(block))).size;
   const all = take(3 * 2048);

@@ -1,8 +1,8 @@
 /** One question about a channel's past, against a sequencer that answers in pieces. */
 import t from 'tap';
 import type { ReadReply, ReadRequest } from '../../../src/core/history/answers.js';
-import { Extract } from '../../../src/core/history/extract.js';
-import type { HistoryQuestion } from '../../../src/core/history/question.js';
+import { PagedRead } from '../../../src/core/history/extract.js';
+import type { HistoryQuery } from '../../../src/core/history/question.js';
 import type { HistoryOutcome, Message } from '../../../src/core/message.js';
 import { epoch } from './kept.js';
 
@@ -18,7 +18,7 @@ const message = (offset: number): Message => ({
 });
 
 /** The answer to that question about 130 messages of ten bytes each, and how often the sequencer was asked. */
-function extract(question: HistoryQuestion, maxBytes = 1e6) {
+function extract(question: HistoryQuery, maxBytes = 1e6) {
   const reads: ReadRequest[] = [];
   const read = (request: ReadRequest, done: (answer: ReadReply | null) => void): void => {
     reads.push(request);
@@ -33,7 +33,7 @@ function extract(question: HistoryQuestion, maxBytes = 1e6) {
   const { epoch, offset } = question.since ?? { epoch: '', offset: 0 };
   const what = offset < 0 ? 'newest' : question.since ? 'after' : 'head';
   const told: HistoryOutcome[] = [];
-  new Extract(
+  new PagedRead(
     { read, messages: (answer) => answer.entries as unknown as Message[] },
     { channel: 'c', what, epoch, offset, limit: offset < 0 ? -offset : 1000, size: 100_000, ttlMs: 0 },
     question,

@@ -1,11 +1,11 @@
 /** One node's place in a channel with history: what is next, what it had, and what waits behind a hole. The simulator has the rest. */
 import t from 'tap';
 import type { ReadReply } from '../../../src/core/history/answers.js';
-import { Follower, type FollowerRoles } from '../../../src/core/history/follower.js';
-import { Followers } from '../../../src/core/history/followers.js';
+import { type FollowerRoles, StreamReceiver } from '../../../src/core/history/follower.js';
+import { StreamReceivers } from '../../../src/core/history/followers.js';
 import type { Message, Position } from '../../../src/core/message.js';
 import type { Peer } from '../../../src/core/peers/peer.js';
-import { presenceName } from '../../../src/core/presence-name.js';
+import { presenceStreamOf } from '../../../src/core/presence-name.js';
 import { epoch } from './kept.js';
 
 const LIMITS = { historyHeld: 3, historyHeldBytes: 1000 };
@@ -34,7 +34,7 @@ function following(later: (ms: number, fn: () => void) => void = () => {}) {
   const asked: { after: Position; done: (answer: ReadReply | null) => void }[] = [];
   const counted: string[] = [];
   const gaps: string[] = [];
-  const follower = new Follower(
+  const follower = new StreamReceiver(
     'c',
     {
       deliver: (one) => {
@@ -270,14 +270,14 @@ t.test('holes are looked for in the channels of one sequencer, 500 at once', asy
     ['a', 1],
     ['b', 2],
   ]);
-  const followers = new Followers(
+  const followers = new StreamReceivers(
     (channel) => ({ ...ROLES, read: () => void read.push(channel) }),
     LIMITS,
     (channel) => [channel.at(-1)!],
     (ms, fn) => void later.push({ ms, fn }),
     (nodeId) => boots.get(nodeId) ?? 0,
   );
-  const names = [...Array.from({ length: 1001 }, (_, i) => `${i} a`), 'one b', presenceName('room a'), 'gone a'];
+  const names = [...Array.from({ length: 1001 }, (_, i) => `${i} a`), 'one b', presenceStreamOf('room a'), 'gone a'];
   for (const name of names) {
     followers.began(name);
     followers.find(name)!.begin([epoch('a-1')], 1);
@@ -303,7 +303,7 @@ t.test(
   async (t) => {
     const read: string[] = [];
     let boot = 1;
-    const followers = new Followers(
+    const followers = new StreamReceivers(
       (channel) => ({
         ...ROLES,
         read: (_, done) => {
@@ -316,15 +316,15 @@ t.test(
       () => {},
       () => boot,
     );
-    for (const name of ['c', presenceName('c')]) {
+    for (const name of ['c', presenceStreamOf('c')]) {
       followers.began(name);
       followers.find(name)!.begin([epoch('a-1')], 1);
     }
     followers.viewChanged();
     followers.viewChanged();
-    t.same(read.splice(0), [presenceName('c')]);
+    t.same(read.splice(0), [presenceStreamOf('c')]);
     boot = 2;
     followers.viewChanged();
-    t.same(read, [presenceName('c')]);
+    t.same(read, [presenceStreamOf('c')]);
   },
 );

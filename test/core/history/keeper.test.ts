@@ -1,10 +1,10 @@
 /** What a keeper does for the sequencer of a stream, and for nobody else. */
 import t from 'tap';
 import type { Frame } from '../../../src/core/frames.js';
-import { HiddenStreams } from '../../../src/core/history/hidden.js';
-import { chunks, Keeper } from '../../../src/core/history/keeper.js';
-import { Lead } from '../../../src/core/history/lead.js';
-import type { Have, Store } from '../../../src/core/history-frames.js';
+import { InternalStreams } from '../../../src/core/history/hidden.js';
+import { chunks, Replica } from '../../../src/core/history/keeper.js';
+import { LeaderState } from '../../../src/core/history/lead.js';
+import type { ReplicaState, Replicate } from '../../../src/core/history-frames.js';
 import type { Peer } from '../../../src/core/peers/peer.js';
 import { awakeStreams, entry, epoch } from './kept.js';
 
@@ -26,7 +26,7 @@ function keeping() {
   const ring = {
     keepers: (channel: string) => [channel.startsWith('mine') ? 'me' : channel.startsWith('b') ? 'b' : 'a', 'me'],
   };
-  const keeper = new Keeper(
+  const keeper = new Replica(
     streams,
     () => ring,
     clock,
@@ -37,7 +37,7 @@ function keeping() {
     () => void flushes++,
   );
   let id = 0;
-  const store = (by: string, count: number, more: Partial<Store> = {}): string => {
+  const store = (by: string, count: number, more: Partial<Replicate> = {}): string => {
     const entries = Array.from({ length: count }, (_, i) => {
       return entry({ seq: i + 1, ageMs: 100 });
     });
@@ -146,11 +146,11 @@ t.test('each sequencer is told of its streams here, in frames of 500', async (t)
   const tell = (only: Peer | null): string[] => {
     sent.length = 0;
     for (const _ of keeper.tellHaves(only));
-    return sent.map(({ to, frame }) => `${to} ${(frame as Have).entries.length}`);
+    return sent.map(({ to, frame }) => `${to} ${(frame as ReplicaState).entries.length}`);
   };
   t.same(tell(null), ['a 500', 'a 1', 'b 1']);
   t.equal(yielded.length, 502);
-  t.match((sent.at(-1)!.frame as Have).entries, [{ channel: 'b', top: 1, first: 1, due: 1 }]);
+  t.match((sent.at(-1)!.frame as ReplicaState).entries, [{ channel: 'b', top: 1, first: 1, due: 1 }]);
   t.same(tell(peerOf('b')!), ['b 1']);
   nodes.get('a')!.session = null;
   t.same(tell(null), ['b 1']);
@@ -173,7 +173,7 @@ t.test('a copy that is renewed keeps how far the world was told of what it had a
 t.test('how far the world outside was told goes to whoever leads the stream by now, and to its keepers', async (t) => {
   const { keeper, streams, peerOf, sent, store } = keeping();
   const copied: number[] = [];
-  const hidden = new HiddenStreams(
+  const hidden = new InternalStreams(
     streams,
     { leadOf: ({ lead }) => lead, isMine: () => true },
     { write: () => true, park: () => {} },
@@ -206,7 +206,7 @@ t.test('how far the world outside was told goes to whoever leads the stream by n
   t.same(sent, [{ to: 'a', frame: { kind: 'told', channel: 'c', epoch: 'e-1', due: 6 } }]);
   hidden.told('c', { epoch: 'x-1', offset: 7 });
   t.equal(stream.due, 6, 'it was another stream');
-  const lead = new Lead('e-1', 5);
+  const lead = new LeaderState('e-1', 5);
   lead.ready = true;
   stream.lead = lead;
   sent.length = 0;

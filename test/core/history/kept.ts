@@ -1,5 +1,5 @@
 /** What a node keeps of channels, for tests of each part that has to do with it. */
-import { Streams } from '../../../src/core/history/streams.js';
+import { StreamStore } from '../../../src/core/history/streams.js';
 import type { Epoch, StoredEntry } from '../../../src/core/history-frames.js';
 import { DEFAULTS } from '../../../src/core/mesh-options.js';
 import type { Clock } from '../../../src/core/ports.js';
@@ -20,8 +20,8 @@ export const entry = (more: Partial<StoredEntry> = {}): StoredEntry => ({
 const STILL: Clock = { now: () => 0, after: () => () => {}, endOfTurn: () => {} };
 
 /** Streams without bounds and rules, none of which falls asleep: no turn ends. */
-export function awakeStreams(clock = STILL): Streams {
+export function awakeStreams(clock = STILL): StreamStore {
   const limits = { ...DEFAULTS, historyBytes: 1e9, historyMetaTtlMs: 1e9, historyAwakeMs: 1e9, historyRecent: 0 };
   const roles = { selfId: 'me', digest: () => '', keepers: () => ['me'], isHeard: () => false };
-  return new Streams(clock, { count: () => {}, observe: () => {} }, limits, () => null, roles);
+  return new StreamStore(clock, { count: () => {}, observe: () => {} }, limits, () => null, roles);
 }

@@ -1,8 +1,8 @@
 import t from 'tap';
 import {
+  containsPosition,
   continued,
   formatPosition,
-  holds,
   isPrefix,
   parsePosition,
   positionIn,
@@ -35,7 +35,8 @@ t.test('a position is read as it was written, and anything else is refused in wo
 const TWO = { lineage: [epoch('a-1', 1), epoch('b-1', 41)], top: 60 };
 
 t.test('a copy holds the positions that its epochs wrote, and the one right before each', async (t) => {
-  const held = (name: string, offsets: number[]) => offsets.map((offset) => holds(TWO, { epoch: name, offset }));
+  const held = (name: string, offsets: number[]) =>
+    offsets.map((offset) => containsPosition(TWO, { epoch: name, offset }));
   t.same(held('a-1', [0, 40, 41]), [true, true, false]);
   t.same(held('b-1', [39, 40, 60, 61]), [false, true, true, false]);
   t.same(held('c-1', [20]), [false]);

@@ -1,24 +1,24 @@
 import t from 'tap';
-import { keyProblem, readQuestion } from '../../../src/core/history/question.js';
+import { keyProblem, parseHistoryQuery } from '../../../src/core/history/question.js';
 
 t.test('a question takes a position, a number of messages and an order; what is null is left out', async (t) => {
-  t.same(readQuestion({}), { reverse: false });
-  t.same(readQuestion({ since: null, limit: null, reverse: null }), { reverse: false });
-  t.same(readQuestion({ since: 'a-1:5', limit: 0, reverse: true }), {
+  t.same(parseHistoryQuery({}), { reverse: false });
+  t.same(parseHistoryQuery({ since: null, limit: null, reverse: null }), { reverse: false });
+  t.same(parseHistoryQuery({ since: 'a-1:5', limit: 0, reverse: true }), {
     since: { epoch: 'a-1', offset: 5 },
     limit: 0,
     reverse: true,
   });
-  t.match(readQuestion({ limit: 10_000 }), { limit: 10_000 });
+  t.match(parseHistoryQuery({ limit: 10_000 }), { limit: 10_000 });
 });
 
 t.test('a question that cannot be answered is told what is wrong with it', async (t) => {
-  t.match(readQuestion({ since: 'x' }), /^since: a position must be .*, not "x"$/);
+  t.match(parseHistoryQuery({ since: 'x' }), /^since: a position must be .*, not "x"$/);
   for (const limit of [-1, 1.5, 10_001, '5'])
-    t.equal(readQuestion({ limit }), `limit must be a whole number from 0 to 10000, not ${limit}`);
-  t.match(readQuestion({ limit: 'x'.repeat(100) }), /, not x{24}$/);
-  t.match(readQuestion({ limit: { toString: 1 } }), /, not an object$/);
-  t.equal(readQuestion({ reverse: 1 }), 'reverse must be true or false');
+    t.equal(parseHistoryQuery({ limit }), `limit must be a whole number from 0 to 10000, not ${limit}`);
+  t.match(parseHistoryQuery({ limit: 'x'.repeat(100) }), /, not x{24}$/);
+  t.match(parseHistoryQuery({ limit: { toString: 1 } }), /, not an object$/);
+  t.equal(parseHistoryQuery({ reverse: 1 }), 'reverse must be true or false');
 });
 
 t.test('an idempotency key has 1 to 255 bytes, or there is none', async (t) => {

@@ -1,6 +1,6 @@
 /** Questions to a channel's sequencer, whichever node that is. */
 import t from 'tap';
-import type { Answers, ReadReply, ReadRequest } from '../../../src/core/history/answers.js';
+import type { ReadHandler, ReadReply, ReadRequest } from '../../../src/core/history/answers.js';
 import { Reader } from '../../../src/core/history/reader.js';
 import type { Read } from '../../../src/core/history-frames.js';
 import type { Peer } from '../../../src/core/peers/peer.js';
@@ -34,7 +34,7 @@ function reading() {
       if (at.waits) own.push(reply);
       else reply(REPLY);
     },
-  } as unknown as Answers;
+  } as unknown as ReadHandler;
   const reader = new Reader(
     answers,
     {

@@ -1,8 +1,8 @@
 /** A subscriber that comes back, step by step: what it is told, and from when on it gets live messages. */
 import t from 'tap';
 import type { ReadReply } from '../../../src/core/history/answers.js';
-import { Follower } from '../../../src/core/history/follower.js';
-import { Recoveries } from '../../../src/core/history/recoveries.js';
+import { StreamReceiver } from '../../../src/core/history/follower.js';
+import { RecoveryCoordinator } from '../../../src/core/history/recoveries.js';
 import type { Message, Position, Since, SubscribeOutcome } from '../../../src/core/message.js';
 import type { Subscriber } from '../../../src/core/ports.js';
 import { testClock } from '../test-clock.js';
@@ -26,7 +26,7 @@ function returning(limits = { historyHeld: 5, historyHeldBytes: 1000 }) {
   const holes: ((answer: ReadReply | null) => void)[] = [];
   const counted: string[] = [];
   let left = 0;
-  const follower: Follower = new Follower(
+  const follower: StreamReceiver = new StreamReceiver(
     'c',
     {
       deliver: () => ({ success: 0, fail: 0 }),
@@ -40,7 +40,7 @@ function returning(limits = { historyHeld: 5, historyHeldBytes: 1000 }) {
     },
     { historyHeld: 100, historyHeldBytes: 1e6 },
   );
-  const recoveries: Recoveries = new Recoveries(
+  const recoveries: RecoveryCoordinator = new RecoveryCoordinator(
     {
       subscribe: (subscriber, _name, _degraded, done) => {
         seated.add(subscriber);

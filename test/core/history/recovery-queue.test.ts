@@ -1,11 +1,11 @@
 /** How many recoveries one subscriber has under way. */
 import t from 'tap';
-import { RecoveryQueue } from '../../../src/core/history/recovery-queue.js';
+import { RecoveryLimiter } from '../../../src/core/history/recovery-queue.js';
 
 /** A subscriber that comes back to channels `0` to `9`; `later` runs what was put off. */
 function returning(hasRoom: () => boolean = () => true) {
   const put: (() => void)[] = [];
-  const queue = new RecoveryQueue({
+  const queue = new RecoveryLimiter({
     after: (_ms, fn) => {
       put.push(fn);
       return () => {};

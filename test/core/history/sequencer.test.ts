@@ -1,8 +1,8 @@
 /** How a stream's entries get their places, and when they are delivered. */
 import t from 'tap';
-import type { Copies } from '../../../src/core/history/copies.js';
-import { type AppendResult, type Copy, Lead } from '../../../src/core/history/lead.js';
-import { Sequencer } from '../../../src/core/history/sequencer.js';
+import type { Replicator } from '../../../src/core/history/copies.js';
+import { type AppendResult, LeaderState, type ReplicaProgress } from '../../../src/core/history/lead.js';
+import { Leader } from '../../../src/core/history/sequencer.js';
 import type { Stream } from '../../../src/core/history/stream.js';
 import type { Peer } from '../../../src/core/peers/peer.js';
 import { awakeStreams, epoch } from './kept.js';
@@ -12,11 +12,11 @@ function leading(historyQueueBytes = 1e9) {
   const streams = awakeStreams();
   const all = { have: 0 as number | null, mine: true, started: 0, appends: 0, during: () => {} };
   const delivered: string[] = [];
-  const took: { lead: Lead | null } = { lead: null };
+  const took: { lead: LeaderState | null } = { lead: null };
   const stream = streams.get('c');
-  const sequencer = new Sequencer(
+  const sequencer = new Leader(
     streams,
-    { ackedByAll: () => all.have, appended: () => {}, removed: () => {} } as unknown as Copies,
+    { ackedByAll: () => all.have, appended: () => {}, removed: () => {} } as unknown as Replicator,
     {
       leadOf: (one: Stream) => {
         one.lead = took.lead;
@@ -66,7 +66,7 @@ function leading(historyQueueBytes = 1e9) {
   };
   const lead = (): void => {
     streams.become(stream, [epoch('e-1')], 0, 1);
-    took.lead = new Lead('e-1', 0);
+    took.lead = new LeaderState('e-1', 0);
     took.lead.others = ['other'];
     stream.lead = took.lead;
   };
@@ -119,7 +119,7 @@ t.test('what was published to the sequencer before is known when all keepers hav
   const { took, append, lead, have, told } = leading();
   lead();
   append(1, { key: 'k' });
-  took.lead = new Lead('e-2', 1);
+  took.lead = new LeaderState('e-2', 1);
   append(1, { key: 'k', by: 5 });
   t.same(told(), []);
   have(1);
@@ -144,7 +144,7 @@ t.test('what the sequencer before had not delivered is, and its publisher hears 
   const { sequencer, stream, took, append, lead, have, told } = leading();
   lead();
   for (const seq of [1, 2, 3]) append(seq, { by: 7, bytes: seq });
-  const next = new Lead('f-1', 3);
+  const next = new LeaderState('f-1', 3);
   Object.assign(next, { others: ['other'] });
   sequencer.resume(stream, next, 1);
   took.lead = next;
@@ -267,7 +267,7 @@ t.test('what is removed is gone when all keepers say so; what is under way, and 
   const { sequencer, stream, append, lead, have, told, took } = leading();
   lead();
   const { lead: led } = took;
-  const copy = { removed: 0 } as Copy;
+  const copy = { removed: 0 } as ReplicaProgress;
   led!.copies = [copy];
   const removed: boolean[] = [];
   const remove = (): void => sequencer.remove(stream, led!, led!.committed, (isGone) => removed.push(isGone));

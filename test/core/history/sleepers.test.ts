@@ -1,9 +1,9 @@
 /** Streams that nobody uses sleep as bytes, and are what they were when somebody comes back to them. */
 import t, { type Test } from 'tap';
 import { Fifo } from '../../../src/core/fifo.js';
-import { Lead, type Open } from '../../../src/core/history/lead.js';
+import { LeaderState, type UncommittedEntry } from '../../../src/core/history/lead.js';
 import type { Stream } from '../../../src/core/history/stream.js';
-import { Streams } from '../../../src/core/history/streams.js';
+import { StreamStore } from '../../../src/core/history/streams.js';
 import { DEFAULTS } from '../../../src/core/mesh-options.js';
 import type { Peer, Session } from '../../../src/core/peers/peer.js';
 import { entry, epoch } from './kept.js';
@@ -23,7 +23,7 @@ function world() {
     endOfTurn: (fn: () => void) => void ends.push(fn),
   };
   const view = { digest: 'first' };
-  const streams = new Streams(
+  const streams = new StreamStore(
     clock,
     { count: () => {}, observe: () => {} },
     { ...DEFAULTS, historyRecent: 0, historyMetaTtlMs: 100_000, historyAwakeMs: 0, historyCompressMs: 1000 },
@@ -124,14 +124,14 @@ t.test(
     const { streams, view, write, endTurn } = world();
     const peer = { nodeId: 'b', session: {} as Session | null } as Peer;
     const led = write('mine', ['one']);
-    const lead = new Lead('e1-é', 0);
+    const lead = new LeaderState('e1-é', 0);
     Object.assign(led, { lead, seen: view.digest });
     Object.assign(lead, { ready: true, committed: 1, others: ['b'], last: new Map([[7, 1]]) });
     lead.copies = [{ peer, session: peer.session!, sent: 1, acked: 0, removed: 0, asked: 0 }];
     endTurn();
     t.equal(streams.find('mine'), led, 'a keeper has not acknowledged');
     lead.copies[0].acked = 1;
-    const sleep = (): Lead => {
+    const sleep = (): LeaderState => {
       streams.get('other');
       endTurn();
       const { lead, seen } = streams.find('mine')!;
@@ -152,12 +152,12 @@ t.test(
 t.test('a lead is idle when nothing is under way, and all keepers have everything', async (t) => {
   const session = {} as Session;
   const copy = { peer: { session } as Peer, session, sent: 3, acked: 3, removed: 0, asked: 0 };
-  const idle = (more: Partial<Lead>): boolean =>
-    Object.assign(new Lead('e-1', 3), { ready: true, others: ['a'], copies: [copy], ...more }).isIdle(3);
+  const idle = (more: Partial<LeaderState>): boolean =>
+    Object.assign(new LeaderState('e-1', 3), { ready: true, others: ['a'], copies: [copy], ...more }).isIdle(3);
   t.ok(idle({}));
-  const open = new Fifo<Open>();
-  open.push({} as Open);
-  const busy: Partial<Lead>[] = [
+  const open = new Fifo<UncommittedEntry>();
+  open.push({} as UncommittedEntry);
+  const busy: Partial<LeaderState>[] = [
     { ready: false },
     { isDirty: true },
     { delivering: true },

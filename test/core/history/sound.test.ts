@@ -1,17 +1,23 @@
 import t from 'tap';
-import { isSound } from '../../../src/core/history/sound.js';
-import type { Have, HistoryDataFrame, Pulled, ReadAnswer, Store } from '../../../src/core/history-frames.js';
+import { isValidHistoryFrame } from '../../../src/core/history/sound.js';
+import type {
+  FetchLogResponse,
+  HistoryDataFrame,
+  ReadAnswer,
+  ReplicaState,
+  Replicate,
+} from '../../../src/core/history-frames.js';
 import { epoch } from './kept.js';
 
 const copy = { channel: 'c', lineage: [epoch('a-1'), epoch('a-1', 4)], top: 9, first: 3, due: 0, removed: 0 };
 const rule = { size: 10, ttlMs: 1000 };
-const store: Store = { kind: 'store', id: 1, epoch: 'a-1', from: 6, base: 5, entries: [], ...copy, ...rule };
-const pulled: Pulled = { kind: 'pulled', entries: [], ...copy, ...rule };
+const store: Replicate = { kind: 'store', id: 1, epoch: 'a-1', from: 6, base: 5, entries: [], ...copy, ...rule };
+const pulled: FetchLogResponse = { kind: 'pulled', entries: [], ...copy, ...rule };
 const answer: ReadAnswer = { kind: 'readAnswer', id: 1, outcome: 'ok', entries: [], ...copy };
-const have: Have = { kind: 'have', entries: [copy] };
+const have: ReplicaState = { kind: 'have', entries: [copy] };
 
 t.test('what a node says of a stream is sound, and what would spoil a copy is not', async (t) => {
-  const sound: (Have | HistoryDataFrame)[] = [
+  const sound: (ReplicaState | HistoryDataFrame)[] = [
     store,
     { ...store, lineage: [], base: 0, from: 1 },
     pulled,
@@ -21,8 +27,8 @@ t.test('what a node says of a stream is sound, and what would spoil a copy is no
     have,
     { ...copy, kind: 'head' },
   ];
-  for (const frame of sound) t.ok(isSound(frame), frame.kind);
-  const broken: (Have | HistoryDataFrame)[] = [
+  for (const frame of sound) t.ok(isValidHistoryFrame(frame), frame.kind);
+  const broken: (ReplicaState | HistoryDataFrame)[] = [
     { ...store, from: 0, base: 0 },
     { ...store, from: 2 ** 53 - 1, base: 0 },
     { ...store, base: 7 },
@@ -35,5 +41,5 @@ t.test('what a node says of a stream is sound, and what would spoil a copy is no
     { ...have, entries: [{ ...copy, lineage: [] }] },
     { ...copy, kind: 'head', lineage: [] },
   ];
-  for (const frame of broken) t.notOk(isSound(frame), JSON.stringify(frame));
+  for (const frame of broken) t.notOk(isValidHistoryFrame(frame), JSON.stringify(frame));
 });

@@ -1,7 +1,7 @@
 /** What a node keeps of channels, and what it lets go. */
 import t from 'tap';
-import { Lead } from '../../../src/core/history/lead.js';
-import { FOREVER, type StreamLimits, Streams } from '../../../src/core/history/streams.js';
+import { LeaderState } from '../../../src/core/history/lead.js';
+import { FOREVER, type StreamLimits, StreamStore } from '../../../src/core/history/streams.js';
 import { DEFAULTS } from '../../../src/core/mesh-options.js';
 import { testClock } from '../test-clock.js';
 import { epoch } from './kept.js';
@@ -14,7 +14,7 @@ function keeping(some: Partial<StreamLimits> = {}) {
   const counted: string[] = [];
   const meter = { count: (name: string) => void counted.push(name), observe: () => {} };
   const limits = { ...DEFAULTS, historyBytes: 1e9, historyMetaTtlMs: 1e9, historyCompressMs: 1e9, historyRecent: 0 };
-  const streams = new Streams(clock, meter, { ...limits, ...some }, () => RULE, ROLES);
+  const streams = new StreamStore(clock, meter, { ...limits, ...some }, () => RULE, ROLES);
   const add = (name: string, count: number, bytes = 1, ageMs = 0): void => {
     const stream = streams.get(name);
     if (stream.lineage.length === 0) streams.become(stream, [epoch('a-1')], 0, 1);
@@ -137,7 +137,7 @@ t.test('a copy that becomes another one keeps what both have, but nothing from b
 t.test('what not all keepers have stays, however much it is, and nothing goes for it', async (t) => {
   const { streams, add, kept } = keeping();
   const stream = streams.get('c');
-  stream.lead = new Lead('a-1', 0);
+  stream.lead = new LeaderState('a-1', 0);
   add('c', 12);
   t.equal(kept('c'), '1 to 12');
   for (const [committed, first] of [
@@ -155,7 +155,7 @@ t.test('a channel that somebody waits for stays when it is forgotten, without it
   const { streams, add } = keeping();
   const dropped: string[] = [];
   streams.dropped = ({ name }) => void dropped.push(name);
-  const reasons = { lead: new Lead('a-1', 0), haves: new Map(), parked: [] };
+  const reasons = { lead: new LeaderState('a-1', 0), haves: new Map(), parked: [] };
   for (const [name, reason] of Object.entries(reasons)) {
     t.notOk(streams.holdsAny);
     const stream = streams.get(name);

@@ -1,10 +1,10 @@
 /** Which copy a new sequencer goes on from, and when it may. */
 import t from 'tap';
 import type { Frame } from '../../../src/core/frames.js';
-import type { Copies } from '../../../src/core/history/copies.js';
-import type { Lead } from '../../../src/core/history/lead.js';
+import type { Replicator } from '../../../src/core/history/copies.js';
+import type { LeaderState } from '../../../src/core/history/lead.js';
 import type { Stream } from '../../../src/core/history/stream.js';
-import { Succession } from '../../../src/core/history/succession.js';
+import { Leadership } from '../../../src/core/history/succession.js';
 import type { StoredEntry } from '../../../src/core/history-frames.js';
 import type { Peer } from '../../../src/core/peers/peer.js';
 import { awakeStreams, epoch } from './kept.js';
@@ -33,11 +33,11 @@ function taking(atOnce = 100) {
     turnTo: () => {},
     viewChanged: () => void did.push('the view'),
     sessionLost: ({ nodeId }: Peer) => void did.push(`lost ${nodeId}`),
-    takeBack: (_stream: Stream, _lead: Lead, nodeId: string) => void did.push(`take back ${nodeId}`),
+    takeBack: (_stream: Stream, _lead: LeaderState, nodeId: string) => void did.push(`take back ${nodeId}`),
   };
-  const succession = new Succession(
+  const succession = new Leadership(
     streams,
-    copies as unknown as Copies,
+    copies as unknown as Replicator,
     {
       commit: () => void did.push('commit'),
       remove: (stream, _lead, upTo) => void did.push(`remove to ${upTo} of ${stream.name}`),

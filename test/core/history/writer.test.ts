@@ -1,6 +1,6 @@
 /** Publishes that wait for the sequencer of their channel. */
 import t from 'tap';
-import { Writer } from '../../../src/core/history/writer.js';
+import { Producer } from '../../../src/core/history/writer.js';
 import type { Append } from '../../../src/core/history-frames.js';
 import type { PublishResult } from '../../../src/core/message.js';
 import type { Peer } from '../../../src/core/peers/peer.js';
@@ -15,7 +15,7 @@ function writing(limits = { publishTimeoutMs: 1000, historyQueue: 3, historyQueu
   const peer = { nodeId: 'there', session: {}, outbox: { sendLoose: (frame: Append) => sent.push(frame) } };
   const counted: string[] = [];
   const timed: number[] = [];
-  const writer = new Writer(
+  const writer = new Producer(
     {
       selfId: 'here',
       clock,

@@ -4,7 +4,7 @@ import { GossipQueue, retransmits } from '../../../src/core/membership/gossip.js
 import { LocalHealth } from '../../../src/core/membership/health.js';
 import { PROFILES } from '../../../src/core/membership/profiles.js';
 import { sample, shuffled } from '../../../src/core/membership/sample.js';
-import { Spread } from '../../../src/core/membership/spread.js';
+import { Gossiper } from '../../../src/core/membership/spread.js';
 import { Suspicion } from '../../../src/core/membership/suspicion.js';
 import { Tombstones } from '../../../src/core/membership/tombstones.js';
 import { SeededRandom } from '../../../src/sim/world/random.js';
@@ -134,7 +134,7 @@ t.test('samples are distinct, within the list, and leave it alone', async (t) =>
 t.test('news goes to three members at a time, as often as the size of the mesh asks for', async (t) => {
   const { clock, pass } = testClock();
   const told: string[] = [];
-  const spread = new Spread(PROFILES.lan, {
+  const spread = new Gossiper(PROFILES.lan, {
     clock,
     random: new SeededRandom(1),
     others: () => ['b', 'c', 'd', 'e', 'f', 'g'],
@@ -161,7 +161,7 @@ t.test('the whole table goes to one member now and then, who is to answer with i
   const { clock, pass } = testClock();
   const frames: MembershipFrame[] = [];
   const members = [record('a'), record('b')];
-  const spread = new Spread(PROFILES.lan, {
+  const spread = new Gossiper(PROFILES.lan, {
     clock,
     random: { fraction: () => 0.5, uint32: () => 0 },
     others: () => ['b', 'c'],

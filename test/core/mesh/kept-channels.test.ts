@@ -1,9 +1,9 @@
 /** What any node can say of channels with history or presence, whoever keeps them. */
 import t from 'tap';
-import { HistoryRules } from '../../../src/core/history/history-rules.js';
+import { HistoryPolicies } from '../../../src/core/history/history-rules.js';
 import type { HistoryOutcome, PresenceOutcome, PublishResult, SubscribeOutcome } from '../../../src/core/message.js';
-import type { Change } from '../../../src/core/presence/entry.js';
-import { presenceName } from '../../../src/core/presence-name.js';
+import type { PresenceChangeEntry } from '../../../src/core/presence/entry.js';
+import { presenceStreamOf } from '../../../src/core/presence-name.js';
 import type { World } from '../../../src/sim/world/sim-node.js';
 import { bytes, KeptStage, textOf } from '../../sim/kept-stage.js';
 
@@ -130,8 +130,8 @@ t.test('a position on a channel without history is answered with that', async (t
 });
 
 t.test('what is no channel has neither history nor presence', async (t) => {
-  const rules = new HistoryRules([{ channels: ['*'], size: 1, ttlMs: 1, presence: true }]);
-  const kept = (name: string) => [rules.of(name), rules.of(presenceName(name))].map((rule) => rule !== null);
+  const rules = new HistoryPolicies([{ channels: ['*'], size: 1, ttlMs: 1, presence: true }]);
+  const kept = (name: string) => [rules.of(name), rules.of(presenceStreamOf(name))].map((rule) => rule !== null);
   t.same(kept('é'), [true, true]);
   for (const name of ['', 'a b', 'a\n', '\ud800', 'x'.repeat(1025)])
     t.same(kept(name), [false, false], name.slice(0, 9));
@@ -152,7 +152,7 @@ t.test('every node can list who is on a channel with presence, and follow who co
     members: [{ client: ann.id, user: 'ann', info: 'x' }],
     complete: true,
   });
-  const changes: Change[] = [];
+  const changes: PresenceChangeEntry[] = [];
   let end = (): void => {};
   stage.answer(2, (mesh, done) => {
     end = mesh.followPresence('p', (change) => changes.push(change), done);

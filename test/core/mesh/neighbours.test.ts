@@ -1,10 +1,10 @@
 /** What a node does about its neighbours as they come, go and keep silent. What a mesh makes of it: mesh.test.ts and test/sim. */
 import t from 'tap';
 import type { MemberRecord } from '../../../src/core/frames.js';
-import { type NeighbourParts, Neighbours } from '../../../src/core/mesh/neighbours.js';
-import { Absences } from '../../../src/core/peers/absences.js';
+import { type NeighbourParts, PeerLifecycle } from '../../../src/core/mesh/neighbours.js';
+import { LostInstances } from '../../../src/core/peers/absences.js';
 import type { Peer, Session } from '../../../src/core/peers/peer.js';
-import { Peers } from '../../../src/core/peers/peers.js';
+import { PeerTable } from '../../../src/core/peers/peers.js';
 import { compareViews, View } from '../../../src/core/peers/view.js';
 import type { DialEnd } from '../../../src/core/ports.js';
 import { KeptStage } from '../../sim/kept-stage.js';
@@ -30,7 +30,7 @@ function among(...names: string[]) {
   const { clock, pass } = testClock();
   const log: string[] = [];
   const say = (text: string): void => void log.push(text);
-  const peers = new Peers('m', new View([record('m')], SHAPE));
+  const peers = new PeerTable('m', new View([record('m')], SHAPE));
   const gate = { open: true, dialEnded: () => {} };
   const joined = new Set<number>();
   const lane = { takes: true };
@@ -43,7 +43,7 @@ function among(...names: string[]) {
       ['interests', 'directory', 'leases', 'lookups', 'asks', 'relays', 'turn'].map((one) => [one, told]),
     ),
     peers,
-    absences: new Absences(),
+    absences: new LostInstances(),
     gate,
     history: null,
     presence: null,
@@ -68,7 +68,7 @@ function among(...names: string[]) {
       },
     },
   } as unknown as NeighbourParts;
-  const neighbours = new Neighbours(
+  const neighbours = new PeerLifecycle(
     parts,
     {
       clock,

@@ -1,12 +1,12 @@
 import t from 'tap';
-import { Reminder } from '../../../src/core/mesh/reminder.js';
+import { NotReadyLogger } from '../../../src/core/mesh/reminder.js';
 import type { Log } from '../../../src/core/ports.js';
 
 t.test('a node that does not become ready says so after two seconds, and then more and more seldom', async (t) => {
   let now = 5000;
   const said: number[] = [];
   const log = { warn: () => void said.push(now - 5000) } as unknown as Log;
-  const reminder = new Reminder({ now: () => now }, log, () => ['why']);
+  const reminder = new NotReadyLogger({ now: () => now }, log, () => ['why']);
   for (; now < 305_000; now += 250) reminder.tick();
   t.same(said, [2000, 4000, 8000, 16_000, 32_000, 64_000, 124_000, 184_000, 244_000]);
 });
@@ -16,7 +16,7 @@ t.test('it says nothing where nothing is missing any more', async (t) => {
   const said: object[] = [];
   const log = { warn: (_: string, about: object) => void said.push(about) } as unknown as Log;
   const missing: string[] = [];
-  const reminder = new Reminder({ now: () => now }, log, () => missing);
+  const reminder = new NotReadyLogger({ now: () => now }, log, () => missing);
   now = 2000;
   reminder.tick();
   t.same(said, []);

@@ -1,7 +1,7 @@
 /** In which order things leave at the end of a turn. */
 import t from 'tap';
 import type { Frame } from '../../../src/core/frames.js';
-import { Turn } from '../../../src/core/mesh/turn.js';
+import { FlushScheduler } from '../../../src/core/mesh/turn.js';
 import type { Peer } from '../../../src/core/peers/peer.js';
 
 /** The turns of a node with two peers; `end` ends one, and has what happened in that. */
@@ -10,7 +10,7 @@ function turning() {
   const say = (text: string) => () => void log.push(text);
   let ends: (() => void)[] = [];
   const acks: number[] = [];
-  const turn = new Turn(
+  const turn = new FlushScheduler(
     { now: () => 0, after: () => () => {}, endOfTurn: (fn) => void ends.push(fn) },
     { reportNow: say('view') },
     { acknowledge: say('acks of views') },

@@ -1,10 +1,10 @@
 import t from 'tap';
-import { Absences } from '../../../src/core/peers/absences.js';
+import { LostInstances } from '../../../src/core/peers/absences.js';
 
 const one = (boot: number, nodeId = 'n1') => ({ nodeId, boot, gen: 0 });
 
 t.test('a process that follows a lost one of its name is known for that, once', async (t) => {
-  const absences = new Absences();
+  const absences = new LostInstances();
   t.notOk(absences.follows(one(1)));
   absences.ended(one(1));
   absences.ended(one(1));
@@ -16,7 +16,7 @@ t.test('a process that follows a lost one of its name is known for that, once', 
 });
 
 t.test('who said goodbye was not lost, whether that was heard before its end or after', async (t) => {
-  const absences = new Absences();
+  const absences = new LostInstances();
   absences.saidGoodbye(one(1));
   absences.ended(one(1));
   t.notOk(absences.follows(one(2)));
@@ -30,7 +30,7 @@ t.test('who said goodbye was not lost, whether that was heard before its end or 
 });
 
 t.test('the oldest names are forgotten first', async (t) => {
-  const absences = new Absences();
+  const absences = new LostInstances();
   for (let i = 0; i < 4097; i++) absences.ended(one(1, `n${i}`));
   t.same(
     [0, 1, 4096].map((i) => absences.follows(one(2, `n${i}`))),

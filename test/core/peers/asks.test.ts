@@ -1,8 +1,8 @@
 /** Questions from node to node: how many may wait, for how long, and who still gets an answer. */
 import t from 'tap';
-import type { Ask, Frame } from '../../../src/core/frames.js';
+import type { Frame, RpcRequest } from '../../../src/core/frames.js';
 import type { AskOutcome } from '../../../src/core/message.js';
-import { Asks } from '../../../src/core/peers/asks.js';
+import { PeerRpc } from '../../../src/core/peers/asks.js';
 import type { Peer } from '../../../src/core/peers/peer.js';
 import { testClock } from '../test-clock.js';
 
@@ -11,10 +11,14 @@ const nothing = new Uint8Array();
 /** Questions of one node, at most two to each peer, and how they ended. */
 function asking(limits = { maxAsks: 2, queueBytes: 100 }) {
   const { time, clock, pass } = testClock();
-  const asks = new Asks(clock, { askTimeoutMs: 2000, ...limits });
-  const sent: Ask[] = [];
+  const asks = new PeerRpc(clock, { askTimeoutMs: 2000, ...limits });
+  const sent: RpcRequest[] = [];
   const peer = (nodeId: string) =>
-    ({ nodeId, session: {}, outbox: { sendLoose: (frame: Frame) => sent.push(frame as Ask) } }) as unknown as Peer;
+    ({
+      nodeId,
+      session: {},
+      outbox: { sendLoose: (frame: Frame) => sent.push(frame as RpcRequest) },
+    }) as unknown as Peer;
   const ended: string[] = [];
   const ask = (to: Peer, name: string, bytes = 0): void =>
     asks.ask(to, 'op', new Uint8Array(bytes), (outcome: AskOutcome) =>

@@ -3,7 +3,7 @@ import t from 'tap';
 import type { ControlFrame, DataFrame, Frame } from '../../../src/core/frames.js';
 import type { PublishResult } from '../../../src/core/message.js';
 import { Outbox } from '../../../src/core/peers/outbox.js';
-import { PublishCounts } from '../../../src/core/peers/publish-counts.js';
+import { PublishTracker } from '../../../src/core/peers/publish-counts.js';
 
 const control = (id: number): ControlFrame => ({ kind: 'leaseAck', id });
 const loose = (id: number): DataFrame => ({ kind: 'canary', id });
@@ -25,7 +25,7 @@ function laned(limits = { queueFrames: 10_000, queueBytes: 1e9 }) {
   const results: PublishResult[] = [];
   const row = { lastCount: 5 };
   const publish = (bytes = 1, channel = 'c'): boolean => {
-    const pending = new PublishCounts((result) => results.push(result));
+    const pending = new PublishTracker((result) => results.push(result));
     const taken = outbox.publish({ channel, binary: false, data: new Uint8Array(bytes) }, pending, row);
     pending.settle(0, 0, 'self');
     return taken;

@@ -3,7 +3,7 @@ import type { DataFrame, Frame } from '../../../src/core/frames.js';
 import type { PublishResult } from '../../../src/core/message.js';
 import { Inbox } from '../../../src/core/peers/inbox.js';
 import { Outbox } from '../../../src/core/peers/outbox.js';
-import { PublishCounts } from '../../../src/core/peers/publish-counts.js';
+import { PublishTracker } from '../../../src/core/peers/publish-counts.js';
 import type { Lane } from '../../../src/core/ports.js';
 
 const LIMITS = { queueFrames: 5, queueBytes: 100_000 };
@@ -22,7 +22,7 @@ function outboxOf(epoch = 7) {
   const outbox = new Outbox('peer', epoch, LIMITS, links, () => {});
   const results: PublishResult[] = [];
   const publish = (channel: string): boolean => {
-    const pending = new PublishCounts((result) => results.push(result));
+    const pending = new PublishTracker((result) => results.push(result));
     const taken = outbox.publish({ channel, binary: false, data: new Uint8Array(10) }, pending, null);
     pending.settle(0, 0, 'self');
     return taken;

@@ -1,12 +1,12 @@
 import t from 'tap';
-import type { PublishResult, Step } from '../../../src/core/message.js';
-import { PublishTrace } from '../../../src/core/peers/publish-trace.js';
+import type { PublishResult, TraceStep } from '../../../src/core/message.js';
+import { TracingPublishTracker } from '../../../src/core/peers/publish-trace.js';
 
 t.test('the way of a publish is written down, with times since it began', async (t) => {
   let now = 1000;
-  const steps: Step[] = [];
+  const steps: TraceStep[] = [];
   const results: PublishResult[] = [];
-  const trace = new PublishTrace(
+  const trace = new TracingPublishTracker(
     (result) => results.push(result),
     steps,
     () => now,

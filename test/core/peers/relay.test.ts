@@ -2,7 +2,7 @@
 import t from 'tap';
 import type { Frame, Publish, Relay } from '../../../src/core/frames.js';
 import type { Peer } from '../../../src/core/peers/peer.js';
-import type { Peers } from '../../../src/core/peers/peers.js';
+import type { PeerTable } from '../../../src/core/peers/peers.js';
 import { RelayedLinks, viaAddress } from '../../../src/core/peers/relay.js';
 import type { Lane } from '../../../src/core/ports.js';
 
@@ -32,7 +32,7 @@ function relaying(queueFrames = 10) {
       close: (link, reason) => void did.push(`closed direct ${link}: ${reason}`),
       send: (link) => did.push(`sent on ${link}`) > 0,
     },
-    { selfId: 'me', find: (nodeId: string) => peers.get(nodeId) } as unknown as Peers,
+    { selfId: 'me', find: (nodeId: string) => peers.get(nodeId) } as unknown as PeerTable,
     { now: () => 0, after: () => () => {}, endOfTurn: (fn) => void ends.push(fn) },
     { queueFrames },
     {

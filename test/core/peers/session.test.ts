@@ -3,8 +3,8 @@ import t from 'tap';
 import type { Frame, Hello, Identity, MemberRecord } from '../../../src/core/frames.js';
 import { Outbox } from '../../../src/core/peers/outbox.js';
 import { Peer } from '../../../src/core/peers/peer.js';
-import { Peers } from '../../../src/core/peers/peers.js';
-import { type SessionEvents, Sessions } from '../../../src/core/peers/session.js';
+import { PeerTable } from '../../../src/core/peers/peers.js';
+import { type SessionEvents, SessionManager } from '../../../src/core/peers/session.js';
 import { View } from '../../../src/core/peers/view.js';
 import type { LogFields } from '../../../src/core/ports.js';
 import { record as recordOf } from '../record.js';
@@ -35,7 +35,7 @@ function among(...others: MemberRecord[]) {
   const meter = { count: () => {}, observe: () => {} };
   const log = { debug: () => {}, info: () => {}, warn: write, error: write };
   const self = record('here', 1);
-  const membership: ConstructorParameters<typeof Sessions>[0] = {
+  const membership: ConstructorParameters<typeof SessionManager>[0] = {
     self: () => self,
     records: () => [self],
     member: (nodeId) => others.find((other) => other.nodeId === nodeId),
@@ -43,7 +43,7 @@ function among(...others: MemberRecord[]) {
     isTombstoned: ({ nodeId }) => nodeId === 'dead',
     accused: ({ nodeId }: Identity) => void did.push(`${nodeId} was accused`),
   };
-  const peers = new Peers('here', new View([self], { replicateAllUpTo: 8, replicas: 3 }));
+  const peers = new PeerTable('here', new View([self], { replicateAllUpTo: 8, replicas: 3 }));
   for (const other of others) {
     const outbox = new Outbox(other.nodeId, 7, { queueFrames: 10, queueBytes: 1000 }, links, () => {});
     peers.add(new Peer(other, outbox, 0));
@@ -60,7 +60,7 @@ function among(...others: MemberRecord[]) {
     data: ({ nodeId }, frames) => void did.push(`${nodeId} sends ${kinds(frames)}`),
     relayOf: (link) => (link < 0 ? 'third' : null),
   };
-  const sessions = new Sessions(
+  const sessions = new SessionManager(
     membership,
     peers,
     { links, clock, log, meter },

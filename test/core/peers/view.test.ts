@@ -2,9 +2,9 @@ import t from 'tap';
 import type { MemberRecord } from '../../../src/core/frames.js';
 import type { Outbox } from '../../../src/core/peers/outbox.js';
 import { Peer } from '../../../src/core/peers/peer.js';
-import { Peers } from '../../../src/core/peers/peers.js';
+import { PeerTable } from '../../../src/core/peers/peers.js';
 import { compareViews, View } from '../../../src/core/peers/view.js';
-import { Views } from '../../../src/core/peers/views.js';
+import { ViewTracker } from '../../../src/core/peers/views.js';
 import { record } from '../record.js';
 
 const SHAPE = { replicateAllUpTo: 8, replicas: 3 };
@@ -65,7 +65,7 @@ t.test('people are told who came and who is another process now, not of new gene
     member: (nodeId: string) => records.find((one) => one.nodeId === nodeId),
     whyGone: () => '',
   };
-  const views = new Views(roster, { ring: SHAPE }, { info: say, warn: say }, () => {});
+  const views = new ViewTracker(roster, { ring: SHAPE }, { info: say, warn: say }, () => {});
   const told = (...now: MemberRecord[]): string[] => {
     records = now;
     views.follow(new Set());
@@ -80,7 +80,7 @@ t.test(
   'a view is whole when all that are not just joining have acknowledged it and said that this was all',
   async (t) => {
     const view = new View([me, a, record('new', { role: 'leaving' })], SHAPE);
-    const peers = new Peers('me', new View([me], SHAPE));
+    const peers = new PeerTable('me', new View([me], SHAPE));
     for (const one of [a, record('new', { role: 'leaving' })]) peers.add(new Peer(one, {} as Outbox, 0));
     peers.turnTo(view);
     const [first, joining] = peers.inView;

@@ -1,6 +1,6 @@
 import t from 'tap';
 import type { Subscriber } from '../../../src/core/ports.js';
-import { Attendance } from '../../../src/core/presence/attendance.js';
+import { LocalPresence } from '../../../src/core/presence/attendance.js';
 import type { PresenceFrame } from '../../../src/core/presence-frames.js';
 
 const confirmations = { added: () => {}, removed: () => {}, sent: () => {} };
@@ -23,7 +23,7 @@ t.test('one who comes is told of at once, a storm in frames for many', async (t)
   const send = (_: string, frame: PresenceFrame): void => {
     if (frame.kind === 'attend') told.push({ channel: frame.channel, rows: frame.rows.length });
   };
-  const attendance = new Attendance({
+  const attendance = new LocalPresence({
     confirmations,
     log: quiet,
     meter: { count: () => {} },
@@ -65,7 +65,7 @@ t.test(
   'whoever lacks clients gets all of them, and a roll has all channels, in frames of a bounded size',
   async (t) => {
     const frames: PresenceFrame[] = [];
-    const attendance = new Attendance({
+    const attendance = new LocalPresence({
       confirmations,
       log: quiet,
       meter: { count: () => {} },
@@ -110,7 +110,7 @@ t.test(
   async (t) => {
     const told: string[] = [];
     const counted: string[] = [];
-    const attendance = new Attendance({
+    const attendance = new LocalPresence({
       confirmations,
       log: quiet,
       meter: { count: (name, _by, label) => void counted.push(`${name}/${label}`) },

@@ -1,10 +1,10 @@
 /** Following who is on a channel: where changes were missed, the next list makes up for them. */
 import t from 'tap';
 import type { Position, PresenceOutcome, SubscribeOutcome } from '../../../src/core/message.js';
-import { type Change, type Member, writeChange } from '../../../src/core/presence/entry.js';
-import { Following } from '../../../src/core/presence/following.js';
+import { type PresenceChangeEntry, type PresenceMember, writeChange } from '../../../src/core/presence/entry.js';
+import { PresenceWatcher } from '../../../src/core/presence/following.js';
 
-const member = (client: string, info = ''): Member => ({ client, user: 'ann', info });
+const member = (client: string, info = ''): PresenceMember => ({ client, user: 'ann', info });
 
 /** A channel whose list and stream the test plays; `recovers`: whether a list can be gone on from. */
 function channel(answers = true) {
@@ -41,13 +41,13 @@ function channel(answers = true) {
       return () => waiting.delete(fn);
     },
   };
-  const following = new Following(
+  const following = new PresenceWatcher(
     'c',
     roles,
     ({ event, client, info }) => heard.push(`${event} ${client}${info}`),
     (outcome) => began.push(outcome),
   );
-  const says = (event: Change['event'], one: Member): void => {
+  const says = (event: PresenceChangeEntry['event'], one: PresenceMember): void => {
     const data = writeChange({ event, ...one, clients: 2, users: 1 });
     following.take({ channel: 'presence c', data, binary: false, position: { epoch: 'a-1', offset: 9 } });
   };

@@ -1,25 +1,25 @@
 import t from 'tap';
-import { Blocks } from '../../../src/core/history/blocks.js';
-import { Cursor } from '../../../src/core/history/cursor.js';
+import { BlockAllocator } from '../../../src/core/history/blocks.js';
+import { BlockCursor } from '../../../src/core/history/cursor.js';
 import { EntryLog } from '../../../src/core/history/entry-log.js';
-import type { Led } from '../../../src/core/history/hidden.js';
-import { Lead } from '../../../src/core/history/lead.js';
+import type { LedStream } from '../../../src/core/history/hidden.js';
+import { LeaderState } from '../../../src/core/history/lead.js';
 import { Stream } from '../../../src/core/history/stream.js';
 import { writeChange } from '../../../src/core/presence/entry.js';
-import { Herald } from '../../../src/core/presence/herald.js';
-import { Sheet } from '../../../src/core/presence/sheet.js';
-import { presenceName } from '../../../src/core/presence-name.js';
+import { PresenceNotifier } from '../../../src/core/presence/herald.js';
+import { PresenceLog } from '../../../src/core/presence/sheet.js';
+import { presenceStreamOf } from '../../../src/core/presence-name.js';
 import { epoch } from '../history/kept.js';
 
 /** The sequencer of a room, whose world outside listens or not; `heard` has whom it was told of. */
 function telling() {
-  const stream = new Stream(presenceName('room'), new EntryLog(new Cursor(new Blocks())));
+  const stream = new Stream(presenceStreamOf('room'), new EntryLog(new BlockCursor(new BlockAllocator())));
   stream.lineage = [epoch('e')];
-  const led: Led = { stream, lead: new Lead('e', 0) };
-  const sheet = new Sheet('room', led, { write: () => true });
+  const led: LedStream = { stream, lead: new LeaderState('e', 0) };
+  const sheet = new PresenceLog('room', led, { write: () => true });
   const ends: (() => void)[] = [];
   const counted: string[] = [];
-  const herald = new Herald({
+  const herald = new PresenceNotifier({
     meter: { count: (name, by) => void counted.push(`${by} ${name}`) },
     streams: {
       led: () => led,

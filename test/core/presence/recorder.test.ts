@@ -1,23 +1,23 @@
 /** What a sequencer writes of who is there, from what each node says of its own clients. */
 import t from 'tap';
 import { formatClientId } from '../../../src/core/client-id.js';
-import type { HiddenStreams, Led } from '../../../src/core/history/hidden.js';
-import { Lead } from '../../../src/core/history/lead.js';
+import type { InternalStreams, LedStream } from '../../../src/core/history/hidden.js';
+import { LeaderState } from '../../../src/core/history/lead.js';
 import type { StreamRule } from '../../../src/core/history/streams.js';
 import type { Message } from '../../../src/core/message.js';
-import { type Member, readEntry } from '../../../src/core/presence/entry.js';
+import { type PresenceMember, readEntry } from '../../../src/core/presence/entry.js';
 import type { Reports } from '../../../src/core/presence/node-sums.js';
-import { Recorder, type RecorderLimits } from '../../../src/core/presence/recorder.js';
-import { addTo, NO_SUM } from '../../../src/core/presence/roster.js';
+import { PresenceReconciler, type RecorderLimits } from '../../../src/core/presence/recorder.js';
+import { addTo, EMPTY_CHECKSUM } from '../../../src/core/presence/roster.js';
 import { awakeStreams, entry, epoch } from '../history/kept.js';
 import { testClock } from '../test-clock.js';
 
-const member = (boot: number, number: number, info = ''): Member => ({
+const member = (boot: number, number: number, info = ''): PresenceMember => ({
   client: formatClientId(boot, number),
   user: `${boot}.${number}`,
   info,
 });
-const sumOf = (members: readonly Member[]): number => members.reduce(addTo, NO_SUM);
+const sumOf = (members: readonly PresenceMember[]): number => members.reduce(addTo, EMPTY_CHECKSUM);
 
 /** It leads the streams of all channels; the processes 1 and 2 live. `written` has what came into the streams. */
 function recording(limits: Partial<RecorderLimits> = {}) {
@@ -28,24 +28,24 @@ function recording(limits: Partial<RecorderLimits> = {}) {
     observe: () => {},
   };
   const streams = awakeStreams();
-  const leads = new Map<string, Led>();
+  const leads = new Map<string, LedStream>();
   const state = { digest: 'd', living: [1, 2], takes: true, leads: true };
   const written: string[] = [];
   const entries: Message[] = [];
   const opened: string[] = [];
   const recalled: string[] = [];
-  const led = (name: string): Led | null => {
+  const led = (name: string): LedStream | null => {
     if (!state.leads) return null;
     let one = leads.get(name);
     if (one === undefined) {
       const stream = streams.get(name);
       streams.become(stream, [epoch('e')], 0, 1);
-      one = { stream, lead: new Lead('e', 0) };
+      one = { stream, lead: new LeaderState('e', 0) };
       leads.set(name, one);
     }
     return one;
   };
-  const write = ({ stream }: Led, data: Uint8Array, rule: StreamRule): boolean => {
+  const write = ({ stream }: LedStream, data: Uint8Array, rule: StreamRule): boolean => {
     if (!state.takes) return false;
     streams.rule(stream, rule);
     streams.append(stream, entry({ by: 0, seq: 0, data }));
@@ -55,7 +55,7 @@ function recording(limits: Partial<RecorderLimits> = {}) {
     return true;
   };
   const sought: (() => void)[] = [];
-  const recorder = new Recorder(
+  const recorder = new PresenceReconciler(
     {
       clock,
       meter,
@@ -63,7 +63,7 @@ function recording(limits: Partial<RecorderLimits> = {}) {
         led,
         write,
         seek: (_: string, then: () => void) => void sought.push(then),
-      } as unknown as HiddenStreams,
+      } as unknown as InternalStreams,
       digest: () => state.digest,
       lives: (boot) => state.living.includes(boot),
       recall: (boot, channel) => void recalled.push(`${boot} ${channel}`),
@@ -74,8 +74,8 @@ function recording(limits: Partial<RecorderLimits> = {}) {
   );
   const attend = (
     boot: number,
-    rows: Member[],
-    more: { gone?: Member[]; sum?: number; whole?: boolean; channel?: string } = {},
+    rows: PresenceMember[],
+    more: { gone?: PresenceMember[]; sum?: number; whole?: boolean; channel?: string } = {},
   ): void => {
     const { gone = [], sum = sumOf(rows), whole = false, channel = 'c' } = more;
     const frame = { channel, rows, gone: gone.map(({ client }) => client), sum, whole, more: false };

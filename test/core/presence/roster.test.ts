@@ -1,9 +1,9 @@
 import t from 'tap';
 import { formatClientId } from '../../../src/core/client-id.js';
-import type { Member } from '../../../src/core/presence/entry.js';
-import { NO_SUM, Roster } from '../../../src/core/presence/roster.js';
+import type { PresenceMember } from '../../../src/core/presence/entry.js';
+import { EMPTY_CHECKSUM, MemberSet } from '../../../src/core/presence/roster.js';
 
-const member = (boot: number, number: number, user = 'ann', info = ''): Member => ({
+const member = (boot: number, number: number, user = 'ann', info = ''): PresenceMember => ({
   client: formatClientId(boot, number),
   user,
   info,
@@ -13,7 +13,7 @@ t.test(
   'two rosters of a process are told apart by their sums, whatever the order and whatever came and went',
   async (t) => {
     const members = [member(1, 1), member(1, 2, 'bob'), member(1, 3, 'bob', 'x'), member(2, 1)];
-    const [one, other] = [new Roster(), new Roster()];
+    const [one, other] = [new MemberSet(), new MemberSet()];
     for (const each of members) one.put(each);
     for (const each of [...members].reverse()) other.put(each);
     t.equal(one.sumOf(1), other.sumOf(1));
@@ -27,12 +27,12 @@ t.test(
     one.put(members[0]);
     t.equal(one.sumOf(1), other.sumOf(1));
     for (const { client } of members) one.remove(client);
-    t.same([one.sumOf(1), one.boots(), one.clients, one.users], [NO_SUM, [], 0, 0]);
+    t.same([one.sumOf(1), one.boots(), one.clients, one.users], [EMPTY_CHECKSUM, [], 0, 0]);
   },
 );
 
 t.test('who is away is still there for others, but in no sum', async (t) => {
-  const roster = new Roster();
+  const roster = new MemberSet();
   const [ann, bob] = [member(1, 1), member(1, 2, 'bob')];
   roster.put(ann);
   const sum = roster.sumOf(1);

@@ -1,13 +1,13 @@
 /** The stream of one channel's presence tells who is there, however long it has been and however often it was handed over. */
 import t from 'tap';
 import { formatClientId } from '../../../src/core/client-id.js';
-import { parseExact, writeExact } from '../../../src/core/exact-json.js';
-import type { Led } from '../../../src/core/history/hidden.js';
-import { Lead } from '../../../src/core/history/lead.js';
+import { parseBigIntJson, stringifyBigIntJson } from '../../../src/core/exact-json.js';
+import type { LedStream } from '../../../src/core/history/hidden.js';
+import { LeaderState } from '../../../src/core/history/lead.js';
 import { continued, MAX_EPOCHS } from '../../../src/core/history/position.js';
 import type { StreamRule } from '../../../src/core/history/streams.js';
 import { infoOf, presenceEvent, readEntry, writeChange } from '../../../src/core/presence/entry.js';
-import { Sheet } from '../../../src/core/presence/sheet.js';
+import { PresenceLog } from '../../../src/core/presence/sheet.js';
 import { awakeStreams, entry, epoch } from '../history/kept.js';
 
 const member = (n: number, info = '') => ({ client: formatClientId(1, n), user: `user ${n}`, info });
@@ -18,19 +18,19 @@ function stream() {
   const stream = streams.get('presence c');
   let epochs = 0;
   const room = { left: Number.POSITIVE_INFINITY };
-  const write = ({ lead }: Led, data: Uint8Array, rule: StreamRule): boolean => {
+  const write = ({ lead }: LedStream, data: Uint8Array, rule: StreamRule): boolean => {
     if (room.left-- <= 0) return false;
     streams.rule(stream, rule);
     lead.committed = streams.append(stream, entry({ by: 0, seq: 0, data }));
     return true;
   };
-  const takeOver = (): Sheet => {
+  const takeOver = (): PresenceLog => {
     const name = `e-${++epochs}`;
     const lineage = continued(stream.lineage, stream.top, epoch(name, stream.top + 1));
     streams.become(stream, lineage, stream.top, stream.top + 1);
-    const lead = new Lead(name, stream.top);
+    const lead = new LeaderState(name, stream.top);
     stream.lead = lead;
-    const sheet = new Sheet('c', { stream, lead }, { write });
+    const sheet = new PresenceLog('c', { stream, lead }, { write });
     sheet.renew();
     return sheet;
   };
@@ -122,9 +122,9 @@ t.test(
       [null, { age: 7 }, 'away'],
     );
     const exact = '{"ids":[12345678901234567891,-9007199254740993,7],"__proto__":"12345678901234567891","x":1.5}';
-    const value = infoOf(exact, parseExact) as { ids: unknown[] };
+    const value = infoOf(exact, parseBigIntJson) as { ids: unknown[] };
     t.same(value.ids, [12345678901234567891n, -9007199254740993n, 7]);
-    t.equal(writeExact(value), exact, 'long integers keep their digits');
+    t.equal(stringifyBigIntJson(value), exact, 'long integers keep their digits');
     const data = writeChange({ event: 'join', ...member(1, 'x'), clients: 1, users: 1 });
     const heard = (channel: string) =>
       presenceEvent({ channel, data, binary: false, position: { epoch: 'e-1', offset: 4 } });

@@ -2,8 +2,8 @@
 import t from 'tap';
 import type { Frame, LookupAnswer } from '../../../src/core/frames.js';
 import type { Peer } from '../../../src/core/peers/peer.js';
-import type { Peers } from '../../../src/core/peers/peers.js';
-import { Channels } from '../../../src/core/routing/channels.js';
+import type { PeerTable } from '../../../src/core/peers/peers.js';
+import { ChannelTable } from '../../../src/core/routing/channels.js';
 import { Directory } from '../../../src/core/routing/directory.js';
 import type { Owners } from '../../../src/core/routing/owners.js';
 
@@ -15,14 +15,14 @@ function owning() {
     return { nodeId, session: {} as object | null, synced: 'd', outbox: { sendControl } };
   });
   const peers = { digest: 'd', selfId: 'me', unsynced: () => nodes.filter(({ synced }) => synced !== 'd') };
-  const channels = new Channels();
+  const channels = new ChannelTable();
   const copied: string[] = [];
   const waiting: (() => void)[] = [];
   const due: string[] = [];
   const later: (() => void)[] = [];
   const directory = new Directory(
     channels,
-    peers as unknown as Peers,
+    peers as unknown as PeerTable,
     { owns: ({ name }: { name: string }) => name !== 'theirs' } as unknown as Owners,
     {
       added: (channel, nodeId, done) => {

@@ -3,9 +3,9 @@ import t from 'tap';
 import type { Frame } from '../../../src/core/frames.js';
 import { patternName } from '../../../src/core/pattern.js';
 import type { Peer } from '../../../src/core/peers/peer.js';
-import type { Peers } from '../../../src/core/peers/peers.js';
-import type { Channel } from '../../../src/core/routing/channel-record.js';
-import { Channels } from '../../../src/core/routing/channels.js';
+import type { PeerTable } from '../../../src/core/peers/peers.js';
+import type { ChannelState } from '../../../src/core/routing/channel-record.js';
+import { ChannelTable } from '../../../src/core/routing/channels.js';
 import { Interests } from '../../../src/core/routing/interest.js';
 import type { Owners } from '../../../src/core/routing/owners.js';
 import { quietSwarm } from '../../../src/sim/plan/quiet.js';
@@ -78,7 +78,7 @@ function telling(besides = 0) {
   });
   const [x, y, z] = nodes as unknown as Peer[];
   const moved = new Map<string, string>();
-  const ownersOf = (channel: Channel): string[] => {
+  const ownersOf = (channel: ChannelState): string[] => {
     const owners = [...(moved.get(channel.name) ?? channel.name.split('-')[0])];
     channel.owned = owners.includes('m');
     return owners;
@@ -86,7 +86,7 @@ function telling(besides = 0) {
   const copies: string[] = [];
   const waiting: (() => void)[] = [];
   const progressed: string[] = [];
-  const channels = new Channels();
+  const channels = new ChannelTable();
   const interests = new Interests(
     channels,
     {
@@ -95,8 +95,8 @@ function telling(besides = 0) {
       inView: nodes,
       all: () => nodes,
       find: (id: string) => nodes.find(({ nodeId }) => nodeId === id),
-    } as unknown as Peers,
-    { of: ownersOf, owns: (channel: Channel) => ownersOf(channel).includes('m') } as unknown as Owners,
+    } as unknown as PeerTable,
+    { of: ownersOf, owns: (channel: ChannelState) => ownersOf(channel).includes('m') } as unknown as Owners,
     {
       added: ({ name }, _nodeId, done) => {
         copies.push(`+${name}`);

@@ -2,9 +2,9 @@
 import t from 'tap';
 import type { Frame } from '../../../src/core/frames.js';
 import type { Peer } from '../../../src/core/peers/peer.js';
-import type { Peers } from '../../../src/core/peers/peers.js';
-import { Channels } from '../../../src/core/routing/channels.js';
-import { Leases } from '../../../src/core/routing/leases.js';
+import type { PeerTable } from '../../../src/core/peers/peers.js';
+import { ChannelTable } from '../../../src/core/routing/channels.js';
+import { LeaseGrants } from '../../../src/core/routing/leases.js';
 import { testClock } from '../test-clock.js';
 
 /** An owner that grants for a second, which it counts as 1,300 ms, to at most three. */
@@ -23,10 +23,10 @@ function granting() {
       return [nodeId, { nodeId, session: {} as object | null, outbox: { sendControl } }];
     }),
   );
-  const channels = new Channels();
-  const leases = new Leases(
+  const channels = new ChannelTable();
+  const leases = new LeaseGrants(
     channels,
-    { find: (nodeId: string) => nodes.get(nodeId) } as unknown as Peers,
+    { find: (nodeId: string) => nodes.get(nodeId) } as unknown as PeerTable,
     clock,
     { leaseMs: 1000, leaseGraceMs: 200, maxLeases: 3 },
     undefined,

@@ -2,9 +2,9 @@
 import t from 'tap';
 import type { Frame, LookupAnswer } from '../../../src/core/frames.js';
 import type { Peer } from '../../../src/core/peers/peer.js';
-import type { Peers } from '../../../src/core/peers/peers.js';
-import { PublishCounts } from '../../../src/core/peers/publish-counts.js';
-import { Channels } from '../../../src/core/routing/channels.js';
+import type { PeerTable } from '../../../src/core/peers/peers.js';
+import { PublishTracker } from '../../../src/core/peers/publish-counts.js';
+import { ChannelTable } from '../../../src/core/routing/channels.js';
 import { Lookups } from '../../../src/core/routing/lookup.js';
 import type { Owners } from '../../../src/core/routing/owners.js';
 import { testClock } from '../test-clock.js';
@@ -33,11 +33,11 @@ function looking() {
   );
   const peers = { digest: 'd', find: (nodeId: string) => nodes.get(nodeId) };
   const budget = { floods: 100, owns: false, sends: true };
-  const channels = new Channels();
+  const channels = new ChannelTable();
   const textOf = ({ message }: { message: { data: Uint8Array } }): string => String(message.data[0]);
   const lookups = new Lookups(
     channels,
-    peers as unknown as Peers,
+    peers as unknown as PeerTable,
     { of: () => ['x', 'y'], owns: () => budget.owns } as unknown as Owners,
     {
       forwardTo: (rows, queued) =>
@@ -52,7 +52,7 @@ function looking() {
   );
   const ended: number[] = [];
   const publish = (number: number, name = 'c'): void => {
-    const pending = new PublishCounts(() => ended.push(number));
+    const pending = new PublishTracker(() => ended.push(number));
     const message = { channel: name, binary: false, data: new Uint8Array([number]) };
     const refused = lookups.publish(channels.get(name), { message, pending });
     if (refused !== null) throw new Error(refused);

@@ -1,7 +1,7 @@
 import t from 'tap';
 import type { Frame } from '../../../src/core/frames.js';
 import type { Peer } from '../../../src/core/peers/peer.js';
-import { Channel, type Registration } from '../../../src/core/routing/channel-record.js';
+import { ChannelState, type Registration } from '../../../src/core/routing/channel-record.js';
 import { Registrations } from '../../../src/core/routing/registrations.js';
 
 /** What one peer is told, as `first: channels`, with a minus before those that end. */
@@ -22,7 +22,7 @@ function told() {
     frames,
     registrations,
     acknowledge,
-    tell: (name: string, on = true) => registrations.tell(new Channel(name), on),
+    tell: (name: string, on = true) => registrations.tell(new ChannelState(name), on),
   };
 }
 

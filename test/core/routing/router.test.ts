@@ -1,10 +1,10 @@
 /** Whom a publish goes to, and what its publisher hears. */
 import t from 'tap';
-import type { Message, PublishResult, Step } from '../../../src/core/message.js';
+import type { Message, PublishResult, TraceStep } from '../../../src/core/message.js';
 import type { Peer } from '../../../src/core/peers/peer.js';
-import type { Peers } from '../../../src/core/peers/peers.js';
-import type { PublishCounts } from '../../../src/core/peers/publish-counts.js';
-import { Channels } from '../../../src/core/routing/channels.js';
+import type { PeerTable } from '../../../src/core/peers/peers.js';
+import type { PublishTracker } from '../../../src/core/peers/publish-counts.js';
+import { ChannelTable } from '../../../src/core/routing/channels.js';
 import { Router } from '../../../src/core/routing/router.js';
 import { testClock } from '../test-clock.js';
 
@@ -24,11 +24,11 @@ function routing(count = 3, limits: object = {}) {
   const counted = new Map<string, number>();
   const observed: string[] = [];
   const state = { takes: true, owns: true };
-  const waiting: PublishCounts[] = [];
+  const waiting: PublishTracker[] = [];
   const refused: string[] = [];
   const inView = Array.from({ length: count }, (_, i) => {
     const nodeId = `n${i + 1}`;
-    const publish = (message: Message, pending: PublishCounts | null): boolean => {
+    const publish = (message: Message, pending: PublishTracker | null): boolean => {
       if (!state.takes) return false;
       sent.push(`${nodeId} ${message.channel}`);
       pending?.expect(nodeId);
@@ -48,11 +48,11 @@ function routing(count = 3, limits: object = {}) {
     unsynced: () => inView.filter(({ synced }) => synced !== 'd'),
     mismatched: () => inView.filter(({ announced }) => announced !== 'd'),
   };
-  const channels = new Channels();
+  const channels = new ChannelTable();
   const asked: string[] = [];
   const router = new Router(
     channels,
-    peers as unknown as Peers,
+    peers as unknown as PeerTable,
     { owns: () => state.owns, ownsAll: () => state.owns },
     { deliver: () => ({ success: 2, fail: 1 }) },
     { publish: ({ name }) => (asked.push(name) > 3 ? 'overloaded' : null) },
@@ -69,7 +69,7 @@ function routing(count = 3, limits: object = {}) {
   );
   channels.get('c').rows = [{ peer: inView[0] as unknown as Peer, lastCount: 4 }];
   const results: PublishResult[] = [];
-  const publish = (channel = 'c', steps?: Step[]): string[] => {
+  const publish = (channel = 'c', steps?: TraceStep[]): string[] => {
     const message = { channel, binary: false, data: new Uint8Array(1) };
     const refused = router.publish(message, (result) => results.push(result), steps);
     return refused === null ? sent.splice(0) : [refused];
@@ -169,7 +169,7 @@ t.test('publishes are counted together now and then, and one in sixteen is timed
   t.equal(counted.get('publishes_total'), 18);
   run(1000);
   t.equal(counted.get('publishes_total'), 18);
-  const steps: Step[] = [];
+  const steps: TraceStep[] = [];
   publish('c', steps);
   waiting.at(-1)!.settle(1, 0, 'n1');
   t.same(

@@ -1,11 +1,11 @@
 import t from 'tap';
-import { Few } from '../../../src/core/few.js';
+import { SmallSet } from '../../../src/core/few.js';
 import type { SubscribeOutcome } from '../../../src/core/message.js';
 import { patternName } from '../../../src/core/pattern.js';
-import type { Audience, Log, Subscriber } from '../../../src/core/ports.js';
-import type { Channel } from '../../../src/core/routing/channel-record.js';
-import { Channels } from '../../../src/core/routing/channels.js';
-import { Subscribers } from '../../../src/core/routing/subscribers.js';
+import type { ChannelSubscribers, Log, Subscriber } from '../../../src/core/ports.js';
+import type { ChannelState } from '../../../src/core/routing/channel-record.js';
+import { ChannelTable } from '../../../src/core/routing/channels.js';
+import { SubscriptionRegistry } from '../../../src/core/routing/subscribers.js';
 import fc from '../../property.js';
 import { testClock } from '../test-clock.js';
 
@@ -23,21 +23,21 @@ function subscribers() {
   const log: Log = { debug: nothing, info: nothing, warn: (_, fields) => named.push(fields?.client), error: nothing };
   const events: string[] = [];
   const registrar = {
-    want: ({ name }: Channel) => void events.push(`${name} wanted`),
-    unwant: ({ name }: Channel) => void events.push(`${name} unwanted`),
+    want: ({ name }: ChannelState) => void events.push(`${name} wanted`),
+    unwant: ({ name }: ChannelState) => void events.push(`${name} unwanted`),
     acknowledged: () => known.is,
     isListed: () => true,
     recovering: () => known.recovering,
-    joined: ({ name }: Channel, { id }: Subscriber) => void events.push(`${name} has ${id}`),
-    left: ({ name }: Channel, { id }: Subscriber) => void events.push(`${name} lost ${id}`),
+    joined: ({ name }: ChannelState, { id }: Subscriber) => void events.push(`${name} has ${id}`),
+    left: ({ name }: ChannelState, { id }: Subscriber) => void events.push(`${name} lost ${id}`),
   };
   const sockets = {
-    deliver: ({ subscribers }: Audience) => ({ success: subscribers.size, fail: 1 }),
-    joined: ({ channel }: Audience, { id }: Subscriber) => void events.push(`socket ${id} on ${channel}`),
-    left: ({ channel }: Audience, { id }: Subscriber) => void events.push(`socket ${id} off ${channel}`),
+    deliver: ({ subscribers }: ChannelSubscribers) => ({ success: subscribers.size, fail: 1 }),
+    joined: ({ channel }: ChannelSubscribers, { id }: Subscriber) => void events.push(`socket ${id} on ${channel}`),
+    left: ({ channel }: ChannelSubscribers, { id }: Subscriber) => void events.push(`socket ${id} off ${channel}`),
   };
-  const channels = new Channels();
-  const all = new Subscribers(
+  const channels = new ChannelTable();
+  const all = new SubscriptionRegistry(
     channels,
     registrar,
     sockets,
@@ -295,7 +295,7 @@ t.test('those on a channel are what a set would have, in its order', async () =>
   const step = fc.tuple(fc.constantFrom('add' as const, 'delete' as const), fc.constantFrom(...ones));
   fc.assert(
     fc.property(fc.array(step, { maxLength: 12 }), (steps) => {
-      const few = new Few<object>();
+      const few = new SmallSet<object>();
       const set = new Set<object>();
       return steps.every(([what, one]) => {
         if (what === 'add') {

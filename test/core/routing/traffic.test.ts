@@ -1,10 +1,10 @@
 import t from 'tap';
-import { Traffic } from '../../../src/core/routing/traffic.js';
+import { ChannelStats } from '../../../src/core/routing/traffic.js';
 import { testClock } from '../test-clock.js';
 
 t.test('channels are counted only while somebody looks, and the busiest are told', async (t) => {
   const { clock, pass: run } = testClock();
-  const traffic = new Traffic(clock);
+  const traffic = new ChannelStats(clock);
   const load = (): void => {
     for (const [channel, publishes, subscribers] of [
       ['quiet', 1, 1],

@@ -7,7 +7,7 @@ import { PLAIN } from '../../../src/doors/centrifuge/grant.js';
 import { JsonFormat } from '../../../src/doors/centrifuge/wire/format.js';
 import type { Requests } from '../../../src/doors/centrifuge/wire/frames.js';
 import { readJson } from '../../../src/doors/centrifuge/wire/json.js';
-import { asked, IDLE, RESTART, SLOW_CONSUMER, TOO_LARGE, UNREAD } from '../../../src/gateway/close.js';
+import { IDLE, RESTART, requestedClose, SLOW_CONSUMER, TOO_LARGE, UNREAD } from '../../../src/gateway/close.js';
 import fc from '../../property.js';
 import { FakeNode, FakeSocket } from './fake-node.js';
 import { SECRET, sign } from './servers.js';
@@ -233,8 +233,8 @@ t.test('what the gateway ends has the protocol’s number, by which clients come
     [IDLE, 3012],
     [UNREAD, 3013],
     [TOO_LARGE, 1009],
-    [asked(1000, ''), 3503],
-    [asked(4001, 'again'), 4001],
+    [requestedClose(1000, ''), 3503],
+    [requestedClose(4001, 'again'), 4001],
   ] as const)
     t.match(new JsonFormat().ending(ending), { code });
 });

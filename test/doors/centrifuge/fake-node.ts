@@ -3,7 +3,7 @@ import { ClientAccess } from '../../../src/access/client-access.js';
 import { mergeOptions } from '../../../src/access/listener-options.js';
 import type { Message, Position, SubscribeOutcome } from '../../../src/core/message.js';
 import type { Subscriber } from '../../../src/core/ports.js';
-import { CentrifugeDoor, type DoorSettings } from '../../../src/doors/centrifuge/door.js';
+import { CentrifugeAdapter, type DoorSettings } from '../../../src/doors/centrifuge/door.js';
 import type { Answer, Mesh, Script, Socket } from '../../../src/doors/centrifuge/roles.js';
 import { Counts, Lines, TestClock } from '../../gateway/harness.js';
 
@@ -73,7 +73,7 @@ export class FakeNode {
   /** Who is on which channel. The first subscribe to `slow` is answered when `answer` is called. */
   private readonly audiences = new Map<string, Set<Subscriber>>();
   private readonly waiting = new Map<Subscriber, (outcome: SubscribeOutcome) => void>();
-  readonly door: CentrifugeDoor;
+  readonly door: CentrifugeAdapter;
   /** Answers each question for the history of `slow`. */
   readonly reads: (() => void)[] = [];
   /** When it began, in seconds since 1970. */
@@ -96,7 +96,7 @@ export class FakeNode {
       isLoopback: true,
       ...more,
     };
-    this.door = new CentrifugeDoor(settings, {
+    this.door = new CentrifugeAdapter(settings, {
       clock: this.clock,
       log: new Lines(),
       meter: this.counts,

@@ -6,7 +6,7 @@ import { promisify } from 'node:util';
 import grpc from '@grpc/grpc-js';
 import { loadSync } from '@grpc/proto-loader';
 import t from 'tap';
-import { ServerCalls } from '../../../src/doors/centrifuge/server-api/calls.js';
+import { MethodDispatcher } from '../../../src/doors/centrifuge/server-api/calls.js';
 import type { ServerRoles } from '../../../src/doors/centrifuge/server-api/roles.js';
 import { goBuild } from '../../go.js';
 import { missing } from '../../missing.js';
@@ -183,7 +183,7 @@ t.test('many at once leave others their turn', async (t) => {
   for (const parallel of [false, true]) {
     let turns = 0;
     let outcomes = 0;
-    new ServerCalls(mesh).runAll(
+    new MethodDispatcher(mesh).runAll(
       calls,
       parallel,
       () => null,

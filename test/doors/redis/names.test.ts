@@ -1,5 +1,5 @@
 import t from 'tap';
-import { channelProblem } from '../../../src/core/channel.js';
+import { validateChannelName } from '../../../src/core/channel.js';
 import { Pattern } from '../../../src/core/pattern.js';
 import { Glob } from '../../../src/doors/redis/glob.js';
 import { bytesOf, characterAt, nameOf } from '../../../src/doors/redis/names.js';
@@ -33,7 +33,7 @@ t.test('other names are escaped, one to one', async (t) => {
   fc.assert(
     fc.property(bytes, (channel) => {
       const name = nameOf(channel);
-      return channelProblem(name) === null && bytesOf(name).equals(channel);
+      return validateChannelName(name) === null && bytesOf(name).equals(channel);
     }),
     { numRuns: 2000 },
   );
@@ -79,7 +79,7 @@ t.test('the coarse pattern of the mesh misses nothing that the pattern means', a
       const glob = new Glob(pattern);
       const coarse = new Pattern(glob.coarse);
       const isMissed = (one: Buffer) => glob.matches(one) && !coarse.matches(nameOf(one));
-      return channelProblem(glob.coarse) === null && ![channel, alike, pattern].some(isMissed);
+      return validateChannelName(glob.coarse) === null && ![channel, alike, pattern].some(isMissed);
     }),
     { numRuns: 5000 },
   );

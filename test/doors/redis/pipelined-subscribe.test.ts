@@ -1,9 +1,9 @@
 /** SUBSCRIBE commands whose reply the client does not wait for. The mesh is a stub, so the test decides when each is confirmed. */
 import t, { type Test } from 'tap';
-import { FairShares } from '../../../src/api/server/fair-shares.js';
+import { FairScheduler } from '../../../src/api/server/fair-shares.js';
 import type { SubscribeOutcome } from '../../../src/core/message.js';
 import type { Subscriber } from '../../../src/core/ports.js';
-import { RedisDoor } from '../../../src/doors/redis/door.js';
+import { RedisListener } from '../../../src/doors/redis/door.js';
 import type { Entrance, Mesh } from '../../../src/doors/redis/roles.js';
 import { MeshError } from '../../../src/errors.js';
 import { quietLog } from '../../node/cluster.js';
@@ -26,7 +26,7 @@ async function start(t: Test, overrides: Partial<Entrance> = {}) {
     unsubscribe: (_: Subscriber, name: string) => subscribers.delete(name),
   } as unknown as Mesh;
   const entrance: Entrance = {
-    shares: new FairShares(() => 0),
+    shares: new FairScheduler(() => 0),
     outbound: { track() {}, gave() {} },
     accept: (socket, taken) => taken(socket, { ip: '127.0.0.1', port: 1 }),
     open: true,
@@ -43,7 +43,7 @@ async function start(t: Test, overrides: Partial<Entrance> = {}) {
     maxSubscriptions: 4,
     maxPatterns: 4,
   };
-  const door = new RedisDoor(
+  const door = new RedisListener(
     { bind: '127.0.0.1', port: 0, isCluster: false, patienceMs: 60_000, ...limits },
     { mesh, entrance, log: quietLog(), meter: { count() {}, observe() {} } },
   );

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { OVERSIZED, ProtocolError, RequestReader, splitInline } from '../../../src/doors/redis/request-reader.js';
+import { OVERSIZED, ProtocolError, RespParser, splitInline } from '../../../src/doors/redis/request-reader.js';
 import fc from '../../property.js';
 import { parsed } from './parsed.js';
 
@@ -14,7 +14,7 @@ function request(...words: readonly (string | Buffer)[]): Buffer {
 
 /** All requests of these pieces, as latin1 text. */
 function readAll(pieces: readonly Buffer[], bounds = BOUNDS): string[][] {
-  const reader = new RequestReader();
+  const reader = new RespParser();
   const found: string[][] = [];
   for (const piece of pieces) {
     reader.push(piece);
@@ -69,7 +69,7 @@ t.test('whatever bytes are broken, redis-parser reads the same requests', async 
       for (const [at, byte] of changes) bytes[at % bytes.length] = byte;
       const pieces = [bytes.subarray(0, cut % bytes.length), bytes.subarray(cut % bytes.length)];
       const own: string[][] = [];
-      const reader = new RequestReader();
+      const reader = new RespParser();
       try {
         for (const piece of pieces) {
           reader.push(piece);
@@ -113,14 +113,14 @@ t.test('what is no RESP is refused in the words of Redis', async (t) => {
     ['*2\rx', 'a line ends with CR and LF'],
   ];
   for (const [bytes, message] of cases) {
-    const reader = new RequestReader();
+    const reader = new RespParser();
     reader.push(Buffer.from(bytes));
     t.throws(() => reader.next(BOUNDS), new ProtocolError(message), bytes.slice(0, 40));
   }
 });
 
 t.test('what many empty arguments take counts', async (t) => {
-  const reader = new RequestReader();
+  const reader = new RespParser();
   reader.push(Buffer.from(`*101\r\n${'$0\r\n\r\n'.repeat(100)}`));
   t.equal(reader.next({ ...BOUNDS, maxArguments: 200 }), null);
   t.ok(reader.keptBytes > 10_000);
@@ -150,7 +150,7 @@ t.test('RequestReader: discards an oversized request without buffering it, howev
     request('PING'),
   ]);
   for (const size of [1, 2, 3, 7, 100, bytes.length]) {
-    const reader = new RequestReader();
+    const reader = new RespParser();
     const found: string[] = [];
     let mostKept = 0;
     for (let at = 0; at < bytes.length; at += size) {

@@ -3,7 +3,7 @@ import { get, type IncomingMessage } from 'node:http';
 import t from 'tap';
 import type { ServerConfig } from '../../../src/config/schema.js';
 import type { Connection } from '../../../src/core/connection.js';
-import type { Message, SubscribedAt, SubscribeOutcome } from '../../../src/core/message.js';
+import type { Message, RecoveryResult, SubscribeOutcome } from '../../../src/core/message.js';
 import { serving, TestAudience, turn } from '../harness.js';
 
 /** What a client of `/sse` reads, as text. */
@@ -42,7 +42,7 @@ const message = (channel: string, text: string, offset?: number): Message => ({
   binary: false,
   ...(offset === undefined ? {} : { position: at(offset) }),
 });
-const began = (history?: Partial<SubscribedAt>): SubscribeOutcome => ({
+const began = (history?: Partial<RecoveryResult>): SubscribeOutcome => ({
   ok: true,
   degraded: false,
   ...(history === undefined

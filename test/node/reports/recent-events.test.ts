@@ -1,12 +1,12 @@
 /** What operators are shown of the last events: each once, and as much as they need. */
 import t from 'tap';
-import { DROPS, giveUp } from '../../../src/core/drops.js';
-import { tellStalled } from '../../../src/node/figures.js';
-import { Events, together } from '../../../src/node/reports/recent-events.js';
+import { DROPS, recordDrop } from '../../../src/core/drops.js';
+import { logStall } from '../../../src/node/figures.js';
+import { EventLog, mergeEvents } from '../../../src/node/reports/recent-events.js';
 import { quietLog } from '../cluster.js';
 
 t.test('events tell an operator who it was and what goes on, and no more than that', async (t) => {
-  const events = new Events(10);
+  const events = new EventLog(10);
   const lines: { message: string }[] = [];
   const log = events.keepOf(quietLog(lines as never));
   log.info('member joined', { event: 'joined', member: 'was there before this node' });
@@ -17,9 +17,9 @@ t.test('events tell an operator who it was and what goes on, and no more than th
   fails('entry.lua:8: out of tea\nstack traceback:\n\tentry.lua:7');
   log.warn('closed', { event: 'limit', reason: 'slow_consumer', user: 'zoe' });
   events.lookAtDrops(new Map([['slow_consumer', 1]]), log);
-  tellStalled({ lateMs: 900, cpuMs: 900 }, log);
-  tellStalled({ lateMs: 15_000, cpuMs: 100 }, log);
-  tellStalled({ lateMs: 2000, cpuMs: 1990 }, log);
+  logStall({ lateMs: 900, cpuMs: 900 }, log);
+  logStall({ lateMs: 15_000, cpuMs: 100 }, log);
+  logStall({ lateMs: 2000, cpuMs: 1990 }, log);
   t.match(events.newest(10), [
     { event: 'ready' },
     { event: 'script_failed', times: 2, fields: { error: 'entry.lua:8: out of tea' } },
@@ -34,12 +34,12 @@ t.test('events tell an operator who it was and what goes on, and no more than th
 t.test('the first clients that meet a bound are named, and the others are a number', async (t) => {
   const lines: { fields?: { client?: string; count?: number } }[] = [];
   const log = quietLog(lines as never);
-  const events = new Events(100);
+  const events = new EventLog(100);
   const kept = events.keepOf(log);
   const meter = { count() {} };
   for (let i = 0; i < 25; i++) {
     const client = i < 6 ? `c${i % 2}` : `c${i}`;
-    giveUp({ log: kept, meter }, 'too_large', { client });
+    recordDrop({ log: kept, meter }, 'too_large', { client });
   }
   events.lookAtDrops(new Map([['too_large', 25]]), kept);
   const clients = ['c0', 'c1', ...Array.from({ length: 8 }, (_, i) => `c${i + 6}`)];
@@ -53,7 +53,7 @@ t.test(
   'what several nodes saw of a member is one event, and what is given up is told once a minute for each reason',
   async (t) => {
     const lines: { level: string; message: string; fields?: unknown }[] = [];
-    const events = new Events(3);
+    const events = new EventLog(3);
     const log = events.keepOf(quietLog(lines));
     log.warn('not an event');
     for (const [slow, idle] of [
@@ -93,7 +93,7 @@ t.test(
       { node: 'a', one: dead(1500, 'y') },
       { node: 'b', one: dead(60_000, 'x') },
     ];
-    t.match(together(all), [
+    t.match(mergeEvents(all), [
       { at: '1970-01-01T00:00:01.000Z', nodes: ['a', 'b'], fields: { member: 'x' } },
       { nodes: ['a'], fields: { member: 'y' } },
       { at: '1970-01-01T00:01:00.000Z', nodes: ['b'], fields: { member: 'x' } },

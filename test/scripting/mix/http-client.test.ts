@@ -7,7 +7,7 @@ import { type AddressInfo, createServer as createRawServer } from 'node:net';
 import t from 'tap';
 import { schema } from '../../../src/config/schema.js';
 import { durationMs, HttpClient, type HttpRequest, type HttpResponse } from '../../../src/scripting/mix/http-client.js';
-import { Refused } from '../../../src/scripting/mix/refused.js';
+import { LuaApiError } from '../../../src/scripting/mix/refused.js';
 
 type Test = { teardown(fn: () => void): void };
 type Answer = (request: IncomingMessage, response: ServerResponse, body: Buffer) => void;
@@ -77,7 +77,7 @@ type Seen = { method: string; url: string; headers: Record<string, string>; body
 
 async function ask(asked: Partial<HttpRequest> & { url: string }, by = client): Promise<Asked> {
   const response = await by.request({ method: 'GET', ...asked });
-  if (response instanceof Refused) return { error: response.error };
+  if (response instanceof LuaApiError) return { error: response.error };
   const json = response.headers.get('content-type') === 'application/json';
   return { ...response, seen: json ? JSON.parse(response.body.toString()) : null, error: null };
 }

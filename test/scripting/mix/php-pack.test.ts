@@ -4,7 +4,7 @@ import t from 'tap';
 import { NUMBER_CODES, type PackValue } from '../../../src/scripting/mix/php-format.js';
 import { phpPack } from '../../../src/scripting/mix/php-pack.js';
 import { phpUnpack } from '../../../src/scripting/mix/php-unpack.js';
-import { Refused } from '../../../src/scripting/mix/refused.js';
+import { LuaApiError } from '../../../src/scripting/mix/refused.js';
 import fc from '../../property.js';
 
 const bytes = (text: string) => Buffer.from(text, 'latin1');
@@ -14,12 +14,12 @@ function packed(format: string, ...values: (PackValue | string)[]): string {
     format,
     values.map((value) => (typeof value === 'string' ? bytes(value) : value)),
   );
-  return out instanceof Refused ? `refused: ${out.error}` : out.toString('hex');
+  return out instanceof LuaApiError ? `refused: ${out.error}` : out.toString('hex');
 }
 
 function unpacked(format: string, hex: string): unknown {
   const out = phpUnpack(format, Buffer.from(hex, 'hex'));
-  if (out instanceof Refused) return `refused: ${out.error}`;
+  if (out instanceof LuaApiError) return `refused: ${out.error}`;
   return Object.fromEntries(
     [...out].map(([key, value]) => [key, Buffer.isBuffer(value) ? value.toString('latin1') : value]),
   );
@@ -126,10 +126,10 @@ t.test('every integer code gives back the low bytes of any integer', async () =>
     fc.assert(
       fc.property(fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }), (value) => {
         const out = phpPack(code, [value]);
-        if (out instanceof Refused) return false;
+        if (out instanceof LuaApiError) return false;
         const back = phpUnpack(`${code}v`, out);
         const expected = signed ? BigInt.asIntN(size * 8, value) : BigInt.asUintN(size * 8, value);
-        return !(back instanceof Refused) && back.get('v') === expected;
+        return !(back instanceof LuaApiError) && back.get('v') === expected;
       }),
     );
   }

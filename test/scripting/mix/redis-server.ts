@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { schema } from '../../../src/config/schema.js';
 import type { Log } from '../../../src/core/ports.js';
 import { RedisPool, type RedisReply } from '../../../src/scripting/mix/redis-pool.js';
-import { Refused } from '../../../src/scripting/mix/refused.js';
+import { LuaApiError } from '../../../src/scripting/mix/refused.js';
 
 export const hasRedis = spawnSync('redis-server', ['--version']).status === 0;
 
@@ -80,6 +80,6 @@ export async function ask(pool: RedisPool, ...words: (string | Buffer)[]): Promi
 }
 function plain(reply: RedisReply): unknown {
   if (Buffer.isBuffer(reply)) return reply.toString('latin1');
-  if (reply instanceof Refused) return `refused: ${reply.error}`;
+  if (reply instanceof LuaApiError) return `refused: ${reply.error}`;
   return Array.isArray(reply) ? reply.map(plain) : reply;
 }

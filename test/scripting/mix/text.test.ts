@@ -3,15 +3,15 @@
 import t from 'tap';
 import { base64Decode, base64Encode } from '../../../src/scripting/mix/base64.js';
 import { digest, hmacSha256, toHex, uuid } from '../../../src/scripting/mix/hash.js';
-import { Refused } from '../../../src/scripting/mix/refused.js';
+import { LuaApiError } from '../../../src/scripting/mix/refused.js';
 import { parseStr, type QueryTable, strSplit } from '../../../src/scripting/mix/text.js';
 import { parseUrl, queryOf, type UrlParts } from '../../../src/scripting/mix/url.js';
 import fc from '../../property.js';
 
 const bytes = (text: string) => Buffer.from(text, 'latin1');
 
-function plain(value: QueryTable | string | Refused): unknown {
-  if (value instanceof Refused) return `refused: ${value.error}`;
+function plain(value: QueryTable | string | LuaApiError): unknown {
+  if (value instanceof LuaApiError) return `refused: ${value.error}`;
   if (typeof value === 'string') return value;
   return Object.fromEntries([...value].map(([key, inner]) => [key, plain(inner)]));
 }
@@ -32,17 +32,17 @@ t.test('base64 follows RFC 4648 section 10', async (t) => {
   }
   t.strictSame(base64Decode(bytes('Zm9v\r\nYmFy\n')), bytes('foobar'), 'line breaks are skipped');
   for (const wrong of ['Zg', 'Zg=', 'Z===', 'Zg==Zg==', 'Zm9v!A==', 'Zm9_', 'Zm 9', 'Zg==\0']) {
-    t.ok(base64Decode(bytes(wrong)) instanceof Refused, `refuses ${JSON.stringify(wrong)}`);
+    t.ok(base64Decode(bytes(wrong)) instanceof LuaApiError, `refuses ${JSON.stringify(wrong)}`);
   }
   fc.assert(
     fc.property(fc.uint8Array(), (array) => {
       const back = base64Decode(base64Encode(Buffer.from(array)) as Buffer);
-      return !(back instanceof Refused) && back.equals(array);
+      return !(back instanceof LuaApiError) && back.equals(array);
     }),
   );
   const long = Buffer.alloc(16 * 1024 * 1024 + 1, 'a');
-  t.ok(base64Encode(long) instanceof Refused);
-  t.ok(base64Decode(long) instanceof Refused);
+  t.ok(base64Encode(long) instanceof LuaApiError);
+  t.ok(base64Decode(long) instanceof LuaApiError);
 });
 
 t.test('digests follow RFC 1321, RFC 3174, FIPS 180 and RFC 4231', async (t) => {
@@ -125,7 +125,7 @@ t.test("parse_str gives the PHP manual's results, lists counted from 1", async (
 t.test('parse_url gives every part of a URL', async (t) => {
   const parts = (text: string) => {
     const url = parseUrl(text);
-    if (url instanceof Refused) return `refused: ${url.error}`;
+    if (url instanceof LuaApiError) return `refused: ${url.error}`;
     return [url.scheme, url.user, url.host, url.path, url.raw_query, plain(url.query), url.fragment];
   };
   t.strictSame(parts('http://username:password@hostname:9090/path?arg=value#anchor'), [

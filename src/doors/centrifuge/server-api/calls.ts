@@ -1,6 +1,6 @@
 /** Calls of Centrifugo's server API, whichever format they came in: who may, what is wrong with one, and several one after the other. */
 import type { MeshError } from '../../../errors.js';
-import { inSteps } from '../../../in-steps.js';
+import { forEachBatched } from '../../../in-steps.js';
 import { badRequest, ERRORS, type ErrorCode, notAvailable } from '../codes.js';
 import { type Fields, Malformed, type Shape } from '../wire/frames.js';
 import { AT_ONCE, type Done, type Request, SERVER_METHODS, unsupportedField } from './methods.js';
@@ -17,7 +17,7 @@ export interface Call {
 
 export type Outcome = readonly [error: ErrorCode | null, result: Fields];
 
-export class ServerCalls {
+export class MethodDispatcher {
   constructor(private readonly mesh: ServerRoles) {}
 
   run({ method, read }: Call, may: May, done: Done): void {
@@ -51,7 +51,7 @@ export class ServerCalls {
         const soon = (at + 1) % AT_ONCE === 0 ? setImmediate : queueMicrotask;
         soon(() => run(at + 1));
       });
-    if (parallel) inSteps(calls.keys(), run, undefined, AT_ONCE);
+    if (parallel) forEachBatched(calls.keys(), run, undefined, AT_ONCE);
     else run(0);
   }
 }

@@ -1,12 +1,16 @@
 /** Centrifugo's server API over gRPC (proto/centrifugo-api.proto): the same methods, with their messages in protobuf. */
 import type { ServiceDefinition } from '@grpc/grpc-js';
 import { loadSync } from '@grpc/proto-loader';
-import { shipped } from '../../../shipped.js';
+import { packagePath } from '../../../shipped.js';
 import { plain, readMessage } from '../wire/protobuf.js';
-import type { Call, May, Outcome, ServerCalls } from './calls.js';
+import type { Call, May, MethodDispatcher, Outcome } from './calls.js';
 import { SERVER_METHODS, shown } from './methods.js';
 
-const definitions = loadSync(shipped('proto/centrifugo-api.proto'), { keepCase: true, longs: Number, defaults: true });
+const definitions = loadSync(packagePath('proto/centrifugo-api.proto'), {
+  keepCase: true,
+  longs: Number,
+  defaults: true,
+});
 
 type Raw = Readonly<Record<string, unknown>>;
 
@@ -18,7 +22,7 @@ interface Batch {
 export class ServerGrpc {
   readonly service = definitions['centrifugal.centrifugo.api.CentrifugoApi'] as ServiceDefinition;
 
-  constructor(private readonly calls: ServerCalls) {}
+  constructor(private readonly calls: MethodDispatcher) {}
 
   call(name: string, request: object, may: May, answer: (response: object) => void): void {
     if (name === 'Batch') return this.batch(request as Batch, may, answer);

@@ -8,7 +8,7 @@ import { badRequest, type ErrorCode } from '../codes.js';
 import { type Fields, Malformed } from '../wire/frames.js';
 import { readFields, writeJson } from '../wire/json.js';
 import { itemTexts, memberText } from '../wire/source-text.js';
-import type { Call, May, ServerCalls } from './calls.js';
+import type { Call, May, MethodDispatcher } from './calls.js';
 import type { ServerGrpc } from './grpc.js';
 import { SERVER_METHODS, shown } from './methods.js';
 
@@ -25,7 +25,7 @@ export class ServerApi {
   ];
 
   constructor(
-    private readonly calls: ServerCalls,
+    private readonly calls: MethodDispatcher,
     readonly grpc: ServerGrpc,
   ) {}
 

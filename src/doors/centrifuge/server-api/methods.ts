@@ -2,20 +2,20 @@
  * The methods of Centrifugo's server API, one function each. Requests and results are those of its definition
  * (https://centrifugal.dev/docs/server/server_api); what a mesh has no word for is refused, never passed over.
  */
-import { channelProblem } from '../../../core/channel.js';
+import { validateChannelName } from '../../../core/channel.js';
 import { keyProblem } from '../../../core/history/question.js';
 import type { PublishResult } from '../../../core/message.js';
 import { patternProblem } from '../../../core/pattern.js';
-import { inSteps } from '../../../in-steps.js';
+import { forEachBatched } from '../../../in-steps.js';
 import { isBase64 } from '../../../wire/texts.js';
-import { badRequest, ENDS, ERRORS, type ErrorCode, endOf, notAvailable } from '../codes.js';
+import { badRequest, DISCONNECTS, ERRORS, type ErrorCode, endOf, notAvailable } from '../codes.js';
 import { readHistory, removeHistory } from '../history.js';
 import { overrideProblem, readOverride } from '../override.js';
 import { readPresence, readPresenceStats } from '../presence.js';
 import type { Fields, Shape } from '../wire/frames.js';
 import { tagsOf } from '../wire/headers.js';
 import { Payload } from '../wire/payload.js';
-import type { Order } from './orders.js';
+import type { ControlCommand } from './orders.js';
 import type { ServerRoles } from './roles.js';
 
 /** Exactly one of the two. */
@@ -101,7 +101,7 @@ export const SERVER_METHODS: Readonly<Record<string, ServerMethod>> = {
     role: 'write',
     shape: { ...TARGET, channel: 'text' },
     run(mesh, { channel, user, client, session }, done) {
-      const problem = channel === '' ? null : channelProblem(channel);
+      const problem = channel === '' ? null : validateChannelName(channel);
       if (problem !== null) return done(badRequest(problem), {});
       order(mesh, { act: 'unsubscribe', channel, user, client }, session, done);
     },
@@ -113,7 +113,7 @@ export const SERVER_METHODS: Readonly<Record<string, ServerMethod>> = {
     run(mesh, { expired, expire_at, info, user, client, session }, done) {
       if (info !== null && info.json !== 'null') return done(notAvailable('info'), {});
       const act = expired
-        ? ({ act: 'disconnect', end: ENDS.expired, spared: [] } as const)
+        ? ({ act: 'disconnect', end: DISCONNECTS.expired, spared: [] } as const)
         : ({ act: 'refresh', expireAt: expire_at } as const);
       order(mesh, { ...act, user, client }, session, done);
     },
@@ -147,7 +147,7 @@ function publish(mesh: ServerRoles, request: Request, done: Done): void {
 }
 
 function publishTo(mesh: ServerRoles, channel: string, payload: Payload, request: Request, done: Done): void {
-  const problem = channelProblem(channel);
+  const problem = validateChannelName(channel);
   if (problem !== null) return done(badRequest(problem), {});
   const counted = ({ position, problem }: PublishResult): void => {
     if (problem !== undefined) done({ ...ERRORS.internal, message: problem }, {});
@@ -178,14 +178,14 @@ function broadcast(mesh: ServerRoles, request: Request, done: Done): void {
       responses[i] = error === null ? { result } : { error: shown(error) };
       if (--open === 0) done(null, { responses });
     });
-  inSteps(channels.entries(), publishOne, undefined, AT_ONCE);
+  forEachBatched(channels.entries(), publishOne, undefined, AT_ONCE);
 }
 
 export const shown = ({ code, message }: ErrorCode): Fields => ({ code, message });
 
 // ── connections of a user ──
 
-function order(mesh: ServerRoles, asked: Order, session: string, done: Done): void {
+function order(mesh: ServerRoles, asked: ControlCommand, session: string, done: Done): void {
   const { user, client } = asked;
   // Clients without a user can be named by their id.
   if (user === '' && client === '') return done(badRequest('user or client is needed'), {});
@@ -198,7 +198,7 @@ function order(mesh: ServerRoles, asked: Order, session: string, done: Done): vo
 
 function subscribe(mesh: ServerRoles, request: Request, done: Done): void {
   const { user, client, session, channel, info, b64info, data, b64data, expire_at } = request;
-  const problem = channelProblem(channel);
+  const problem = validateChannelName(channel);
   if (problem !== null) return done(badRequest(problem), {});
   const override = readOverride(request.override);
   if (override?.invalid !== undefined) return done(badRequest(override.invalid), {});
@@ -214,7 +214,7 @@ function subscribe(mesh: ServerRoles, request: Request, done: Done): void {
 function disconnect(mesh: ServerRoles, request: Request, done: Done): void {
   const { user, client, session, whitelist: spared } = request;
   const wish = parsedOf(request.disconnect) as { code?: unknown; reason?: unknown } | null;
-  const code = wish?.code || ENDS.forceNoReconnect.code;
+  const code = wish?.code || DISCONNECTS.forceNoReconnect.code;
   const reason = wish?.reason || null;
   const isCode = typeof code === 'number' && Number.isInteger(code) && code >= 3000 && code <= 4999;
   if (!isCode || (reason !== null && typeof reason !== 'string')) {

@@ -4,7 +4,7 @@
  */
 import type { SubscribeOutcome } from '../../../core/message.js';
 import { Client } from '../client.js';
-import { ENDS, type EndCode } from '../codes.js';
+import { DISCONNECTS, type DisconnectCode } from '../codes.js';
 import { readGrant, type WrittenGrant } from '../grant.js';
 
 export interface Target {
@@ -14,7 +14,7 @@ export interface Target {
 }
 
 /** Plain values: an order travels as JSON. */
-export type Order = Target &
+export type ControlCommand = Target &
   (
     | {
         readonly act: 'subscribe';
@@ -23,7 +23,7 @@ export type Order = Target &
       }
     /** Without a channel: from all. */
     | { readonly act: 'unsubscribe'; readonly channel: string }
-    | { readonly act: 'disconnect'; readonly end: EndCode; readonly spared: readonly string[] }
+    | { readonly act: 'disconnect'; readonly end: DisconnectCode; readonly spared: readonly string[] }
     /** Seconds since 1970; 0: never. */
     | { readonly act: 'refresh'; readonly expireAt: number }
   );
@@ -44,12 +44,12 @@ export interface Subscribing<Connection> {
   unsubscribeAll(connection: Connection): void;
 }
 
-export const isMeant = ({ user, client }: Target, { id, user: own, isOpen }: Connected): boolean =>
+export const matchesTarget = ({ user, client }: Target, { id, user: own, isOpen }: Connected): boolean =>
   isOpen && own === user && (client === '' || client === id);
 
 /** `done` is called once, perhaps at once: with why a subscribe failed, else null. */
-export function carryOut<Connection extends Connected>(
-  order: Order,
+export function applyCommand<Connection extends Connected>(
+  order: ControlCommand,
   connection: Connection,
   subscribing: Subscribing<Connection>,
   done: (problem: string | null) => void,
@@ -75,9 +75,9 @@ export function carryOut<Connection extends Connected>(
   }
 }
 
-function end(client: Client | null, connection: Connected, { code, reason }: EndCode): void {
+function end(client: Client | null, connection: Connected, { code, reason }: DisconnectCode): void {
   if (client !== null) client.end({ code, reason });
   // Numbers below 4000 are this protocol's own words.
-  else if (code < 4000) connection.close(1000, reason === ENDS.forceNoReconnect.reason ? '' : reason);
+  else if (code < 4000) connection.close(1000, reason === DISCONNECTS.forceNoReconnect.reason ? '' : reason);
   else connection.close(code, reason);
 }

@@ -1,7 +1,7 @@
 /** What the server API asks of the node. node/doors/centrifuge-api.ts connects it. */
 import type { Mesh } from '../../../core/mesh/mesh.js';
 import type { PublishResult } from '../../../core/message.js';
-import type { Order } from './orders.js';
+import type { ControlCommand } from './orders.js';
 
 interface Node {
   readonly nodeId: string;
@@ -33,5 +33,5 @@ export interface ServerRoles
   channels(pattern: string, limit: number, done: (page: ChannelPage) => void): void;
   nodes(done: (nodes: readonly Node[]) => void): void;
   /** Every node carries it out; `done` is told what went wrong on one of them, else null. */
-  order(order: Order, done: (problem: string | null) => void): void;
+  order(order: ControlCommand, done: (problem: string | null) => void): void;
 }

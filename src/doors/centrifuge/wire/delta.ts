@@ -3,7 +3,7 @@ import { isUtf8 } from 'node:buffer';
 import { createDelta } from 'fossil-delta';
 import type { ChannelView } from '../../../core/connection.js';
 import type { Message } from '../../../core/message.js';
-import type { Format } from './format.js';
+import type { ProtocolCodec } from './format.js';
 import type { Fields } from './frames.js';
 import { jsonOf, Payload } from './payload.js';
 import { publicationOf } from './publication.js';
@@ -13,12 +13,12 @@ const MAX_DELTA_BYTES = 262_144;
 
 /** The frames of the publication that is being delivered, by format and base. Subscribers with the same base share one delta. */
 let current: Message | null = null;
-const frames = new Map<Format, Map<Message | null, Message>>();
+const frames = new Map<ProtocolCodec, Map<Message | null, Message>>();
 
 export class DeltaEncoder implements ChannelView {
   private base: Message | null = null;
 
-  constructor(private readonly format: Format) {}
+  constructor(private readonly format: ProtocolCodec) {}
 
   wants(): boolean {
     return true;

@@ -4,8 +4,8 @@
  * all who get it in the same format.
  */
 import type { Message } from '../../../core/message.js';
-import { presentOn } from '../../../core/presence-name.js';
-import { ENDS, type EndCode } from '../codes.js';
+import { channelOfPresenceStream } from '../../../core/presence-name.js';
+import { DISCONNECTS, type DisconnectCode } from '../codes.js';
 import { presencePush } from '../presence.js';
 import type { Command, Fields } from './frames.js';
 import { membersOf } from './headers.js';
@@ -20,11 +20,11 @@ interface Frame {
 }
 
 /** As the gateway has it: `error` is null where the script or the API asked for the end. */
-interface Ending extends EndCode {
+interface Ending extends DisconnectCode {
   readonly error: string | null;
 }
 
-export abstract class Format {
+export abstract class ProtocolCodec {
   abstract readonly name: string;
   /** Whether frames are binary. */
   abstract readonly binary: boolean;
@@ -42,7 +42,8 @@ export abstract class Format {
 
   published(message: Message): Message | null {
     if (message !== this.last) {
-      const data = presentOn(message.channel) === null ? this.publication(message) : this.presence(message);
+      const data =
+        channelOfPresenceStream(message.channel) === null ? this.publication(message) : this.presence(message);
       this.lastWorded = data === null ? null : { ...message, data, binary: this.binary };
       this.last = message;
     }
@@ -61,7 +62,7 @@ export abstract class Format {
   ending(ending: Ending): Ending {
     if (ending.error !== null) return { ...ending, ...OWN_ENDS.get(ending.code) };
     if (ending.code !== 1000) return ending;
-    const { code, reason } = ENDS.forceNoReconnect;
+    const { code, reason } = DISCONNECTS.forceNoReconnect;
     return { ...ending, code, reason: ending.reason || reason };
   }
 
@@ -70,20 +71,20 @@ export abstract class Format {
   get filler(): Uint8Array {
     return this.write({});
   }
-  farewell({ code, reason }: EndCode): Uint8Array {
+  farewell({ code, reason }: DisconnectCode): Uint8Array {
     return this.write({ push: { disconnect: { code, reason } } });
   }
 }
 
 /** The gateway's codes (gateway/close.ts); a message that is too large stays 1009, which clients know. */
-const OWN_ENDS: ReadonlyMap<number, EndCode> = new Map<number, EndCode>([
-  [1001, ENDS.noPong],
-  [1008, ENDS.tooManyRequests],
-  [1012, ENDS.shutdown],
-  [1013, ENDS.slow],
+const OWN_ENDS: ReadonlyMap<number, DisconnectCode> = new Map<number, DisconnectCode>([
+  [1001, DISCONNECTS.noPong],
+  [1008, DISCONNECTS.tooManyRequests],
+  [1012, DISCONNECTS.shutdown],
+  [1013, DISCONNECTS.slow],
 ]);
 
-export class JsonFormat extends Format {
+export class JsonFormat extends ProtocolCodec {
   readonly binary = false;
 
   /** `before` and `after` part frames where the transport does not. */
@@ -119,7 +120,7 @@ export class JsonFormat extends Format {
 }
 
 /** For clients that only listen: what they say is how they connect, and what they hear are pushes, which stand for themselves. */
-export class OneWayFormat extends JsonFormat {
+export class UnidirectionalCodec extends JsonFormat {
   override readonly speaks = false;
 
   override read(frame: Uint8Array): Command[] {
@@ -136,7 +137,7 @@ export class OneWayFormat extends JsonFormat {
   }
 }
 
-export class ProtobufFormat extends Format {
+export class ProtobufFormat extends ProtocolCodec {
   readonly binary = true;
   readonly contentType = 'application/octet-stream';
 

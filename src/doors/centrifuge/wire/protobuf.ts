@@ -1,7 +1,7 @@
 /** The protocol in protobuf: each command or reply behind its length, several in a frame. The messages are in proto/centrifuge.proto. */
 import { isUtf8 } from 'node:buffer';
 import { loadSync, type MessageTypeDefinition } from '@grpc/proto-loader';
-import { shipped } from '../../../shipped.js';
+import { packagePath } from '../../../shipped.js';
 import { ByteReader, varintLength, writeVarint } from '../../../wire/bytes.js';
 import { readStrictly } from '../../../wire/texts.js';
 import {
@@ -20,7 +20,7 @@ import {
 } from './frames.js';
 import { Payload } from './payload.js';
 
-const definitions = loadSync(shipped('proto/centrifuge.proto'), { keepCase: true, longs: Number, defaults: true });
+const definitions = loadSync(packagePath('proto/centrifuge.proto'), { keepCase: true, longs: Number, defaults: true });
 const codecOf = (name: string) => definitions[`lumesh.centrifuge.${name}`] as MessageTypeDefinition<object, object>;
 const COMMAND = codecOf('Command');
 const REPLY = codecOf('Reply');

@@ -2,7 +2,7 @@
  * Messages and positions of the mesh as the protocol has them. Clients keep the epoch that they were told when they subscribed, while
  * offsets go on; so any epoch of the same history is taken back from them.
  */
-import type { Message, Since, SubscribedAt } from '../../../core/message.js';
+import type { Message, RecoveryResult, Since } from '../../../core/message.js';
 import type { Fields } from './frames.js';
 import { fieldsOf } from './headers.js';
 import { Payload } from './payload.js';
@@ -17,7 +17,7 @@ export function sinceOf({ epoch, offset }: { readonly epoch: string; readonly of
 
 /** How a subscription begins, for its client; `recovering`: it asked for what it had missed. */
 export function standingOf(
-  history: SubscribedAt | undefined,
+  history: RecoveryResult | undefined,
   recovering: boolean,
   encode: (message: Message) => Fields = publicationOf,
 ): Fields {

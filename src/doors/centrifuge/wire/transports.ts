@@ -4,7 +4,7 @@
  */
 
 import type { Headers } from '../roles.js';
-import { type Format, JsonFormat, OneWayFormat, ProtobufFormat } from './format.js';
+import { JsonFormat, ProtobufFormat, type ProtocolCodec, UnidirectionalCodec } from './format.js';
 
 /** The first request of a client, as the gateway gives it. */
 export interface Request {
@@ -14,7 +14,7 @@ export interface Request {
 }
 
 export interface Transport {
-  readonly format: Format;
+  readonly format: ProtocolCodec;
   /** The subprotocol that the client is told. */
   readonly protocol?: string;
   /** What it says with its URL. */
@@ -26,7 +26,7 @@ export interface Transport {
 const JSON_TEXT = 'centrifuge-json';
 const PROTOBUF = 'centrifuge-protobuf';
 /** By which a client names the format; without one, or a word in the URL, it is JSON. */
-const SUBPROTOCOLS: ReadonlyMap<string, Format> = new Map<string, Format>([
+const SUBPROTOCOLS: ReadonlyMap<string, ProtocolCodec> = new Map<string, ProtocolCodec>([
   [JSON_TEXT, new JsonFormat()],
   [PROTOBUF, new ProtobufFormat()],
 ]);
@@ -36,9 +36,9 @@ const LINES = new JsonFormat('json-lines', ...LINE);
 const MESSAGES = new ProtobufFormat('protobuf-stream');
 const EVENTS = new JsonFormat('json-events', ...EVENT);
 /** Pushes that stand for themselves, as text. */
-export const ONE_WAY = new OneWayFormat('one-way');
-const ONE_WAY_LINES = new OneWayFormat('one-way-lines', ...LINE);
-const ONE_WAY_EVENTS = new OneWayFormat('one-way-events', ...EVENT);
+export const ONE_WAY = new UnidirectionalCodec('one-way');
+const ONE_WAY_LINES = new UnidirectionalCodec('one-way-lines', ...LINE);
+const ONE_WAY_EVENTS = new UnidirectionalCodec('one-way-events', ...EVENT);
 
 const SOCKETS: Readonly<Record<string, (request: Request) => Transport>> = {
   '/connection/websocket': ofWebSocket,
