@@ -27,7 +27,7 @@ const clock = {
       timer.fn = null;
     };
   },
-  endOfTurn: (fn) => ends.push(fn),
+  defer: (fn) => ends.push(fn),
 };
 
 /** Runs `work` and the end of its turn; how long the loop was held up, ms. */
@@ -151,7 +151,7 @@ turn(() => {
   for (let i = 0; i < CHANNELS; i++) mesh.subscribe({ id: String(i) }, `user:${i}`, () => {});
 });
 pass(500);
-if (mesh.members().length !== NODES - 1 || !mesh.settled()) throw new Error('the mesh did not come together');
+if (mesh.members().length !== NODES - 1 || !mesh.isViewAcked()) throw new Error('the mesh did not come together');
 
 function publishSome() {
   for (let i = 0; i < 100; i++) mesh.publish(`user:${i * 7}`, new Uint8Array(8), false, null);

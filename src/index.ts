@@ -12,8 +12,8 @@ import { loadConfig } from './config/load.js';
 import type { Settings } from './config/renamed.js';
 import { watchConfig } from './config/watch.js';
 import { validateChannelName } from './core/channel.js';
-import { formatPosition, parsePosition, positionProblem } from './core/history/position.js';
-import { keyProblem, parseHistoryQuery } from './core/history/question.js';
+import { formatPosition, parsePosition, validatePosition } from './core/history/position.js';
+import { parseHistoryQuery, validateKey } from './core/history/question.js';
 import type { Message, PublishResult as Outcome, RecoveryResult, SubscribeOutcome } from './core/message.js';
 import { validateIdentity } from './core/presence/attendance.js';
 import { CHANNELS, PATTERNS, type SubscriptionKind } from './core/subscribable.js';
@@ -22,11 +22,11 @@ import type { Addresses, NodeEvent, NodeOptions, RunningNode } from './node/runn
 import {
   type FollowedPresence,
   followPresence,
-  functionProblem,
   invokeUserCallback,
   type PresenceAnswer,
   type PresenceChange,
   presence,
+  validateCallback,
 } from './node/who-is-there.js';
 import { createNodeFrom } from './node.js';
 
@@ -257,7 +257,7 @@ function wrap(running: RunningNode, maxBytes: number): LumeshNode {
     publish: (channel, payload, options) =>
       new Promise((resolve, reject) => {
         const { bytes, binary } = bytesOf(payload, maxBytes);
-        const refused = validateChannelName(channel) ?? keyProblem(options?.key);
+        const refused = validateChannelName(channel) ?? validateKey(options?.key);
         if (refused) return reject(new MeshError('invalid_argument', refused));
         const done = ({ problem, position, ...counts }: Outcome): void => {
           if (problem !== undefined) reject(new MeshError('overloaded', problem, 1));
@@ -301,28 +301,28 @@ function subscribe(
     // A number, or what JSON cannot say, comes from programs without types.
     const who = as && { user: String(as.user ?? ''), info: JSON.stringify(as.info) ?? '' };
     const problem =
-      functionProblem('received', received) ??
-      (onGap === undefined ? null : functionProblem('onGap', onGap)) ??
+      validateCallback('received', received) ??
+      (onGap === undefined ? null : validateCallback('onGap', onGap)) ??
       what.problem(text) ??
-      (since === undefined ? null : positionProblem(since)) ??
+      (since === undefined ? null : validatePosition(since)) ??
       (who ? validateIdentity(who) : null);
     if (problem !== null) return reject(new MeshError('invalid_argument', problem));
     const name = what.name(text);
     const subscriber = {
       id: mesh.newClientId(),
       presence: who,
-      take(message: Message): boolean {
+      onMessage(message: Message): boolean {
         invokeUserCallback(() => received(receivedOf(message)));
         return true;
       },
-      catchUp(messages: readonly Message[]): void {
-        for (const message of messages) subscriber.take(message);
+      replay(messages: readonly Message[]): void {
+        for (const message of messages) subscriber.onMessage(message);
       },
       gap: (channel: string | null) => invokeUserCallback(() => onGap?.(channel)),
     };
     const done = (outcome: SubscribeOutcome): void => {
       if (outcome.ok) {
-        subscriber.catchUp(outcome.history?.replay ?? []);
+        subscriber.replay(outcome.history?.replay ?? []);
         const close = (): void => void mesh.unsubscribe(subscriber, name);
         return resolve({ channel: text, ...beginningOf(outcome.history), close });
       }

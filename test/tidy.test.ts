@@ -249,7 +249,7 @@ t.test('in the core, imports run one way: mesh, routing, peers, membership, word
 const CORE_BANS: readonly (readonly [RegExp, string])[] = [
   [/\bDate\b/, 'Clock.now()'],
   [/\bMath\.random\b/, 'the Random port'],
-  [/\b(setTimeout|setInterval|setImmediate|queueMicrotask)\b/, 'Clock.after() or Clock.endOfTurn()'],
+  [/\b(setTimeout|setInterval|setImmediate|queueMicrotask)\b/, 'Clock.after() or Clock.defer()'],
   [/\b(performance|process|console|globalThis)\b\./, 'a port'],
   [/\basync\b|\bawait\b|\bnew Promise\b|\bPromise[.<]/, 'a callback: the core is synchronous'],
   [/\.(localeCompare|toLocale\w+)\b|\bIntl\b/, 'a comparison with < and >'],

@@ -95,6 +95,8 @@ export class SimulatedMesh {
     const { nodes } = this;
     const digest = nodes[0].digest();
     // Cheap questions first: this is asked after every step.
-    return nodes.every((mesh) => mesh.phase === 'ready' && mesh.digest() === digest) && nodes.every((m) => m.settled());
+    return (
+      nodes.every((mesh) => mesh.phase === 'ready' && mesh.digest() === digest) && nodes.every((m) => m.isViewAcked())
+    );
   }
 }

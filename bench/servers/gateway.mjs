@@ -2,7 +2,7 @@
 import { createGateway } from '../../dist/src/gateway/gateway.js';
 import { createClock, createRandom } from '../../dist/src/ops/clock.js';
 
-const audience = { channel: 'c', subscribers: new Set(), notes: null };
+const audience = { channel: 'c', subscribers: new Set(), fanoutState: null };
 let id = 0;
 const sums = new Map();
 const meter = { count: (name, by = 1) => sums.set(name, (sums.get(name) ?? 0) + by), observe() {} };

@@ -1,11 +1,11 @@
 /** A back end as a subscriber, whatever transport it came by: what it has subscribed to, all or nothing of a call, and the bound. */
-import { parsePosition, positionProblem } from '../core/history/position.js';
+import { parsePosition, validatePosition } from '../core/history/position.js';
 import type { Message, RecoveryResult, SubscribeOutcome } from '../core/message.js';
 import type { ReplaySubscriber, Subscriber } from '../core/ports.js';
 import { SUBSCRIBE_ERRORS, type SubscriptionKind } from '../core/subscribable.js';
 import { MeshError } from '../errors.js';
 import { excerpt } from './json.js';
-import { invalid, listProblem } from './operations.js';
+import { invalid, validateList } from './operations.js';
 import type { Backplane } from './roles.js';
 
 /** Channels and patterns one connection or stream may be subscribed to. */
@@ -58,10 +58,10 @@ export class SubscriberSession {
     const { outlet } = this;
     return {
       id: this.backplane.newClientId(),
-      take: (message) => outlet.take(message, pattern, false),
+      onMessage: (message) => outlet.take(message, pattern, false),
       gap: (channel) => outlet.gap(channel, pattern),
       hasRoom: () => outlet.hasRoom(),
-      catchUp: (messages) => {
+      replay: (messages) => {
         for (const message of messages) outlet.take(message, pattern, true);
       },
     };
@@ -77,7 +77,7 @@ export class SubscriberSession {
     done: (error: MeshError | null, began: Beginnings) => void,
     since?: unknown,
   ): void {
-    const problem = listProblem(what, texts) ?? sinceProblem(since, texts as string[]);
+    const problem = validateList(what, texts) ?? sinceProblem(since, texts as string[]);
     if (problem !== null) return done(invalid(problem), NONE);
     const named = [...new Set(texts as string[])];
     const added = named.filter((text) => !this.subscriptions.has(what.name(text)));
@@ -160,7 +160,7 @@ export class SubscriberSession {
         if (subscription.what.kind === what.kind) this.end(subscription);
       return null;
     }
-    const problem = listProblem(what, texts);
+    const problem = validateList(what, texts);
     if (problem !== null) return invalid(problem);
     for (const text of texts as string[]) {
       const subscription = this.subscriptions.get(what.name(text));
@@ -189,7 +189,7 @@ function sinceProblem(since: unknown, channels: readonly string[]): string | nul
   const named = new Set(channels);
   for (const [channel, position] of Object.entries(since)) {
     if (!named.has(channel)) return `since names ${excerpt(channel)}, which is no channel of this call`;
-    const wrong = positionProblem(position);
+    const wrong = validatePosition(position);
     if (wrong !== null) return `since of ${excerpt(channel)}: ${wrong}`;
   }
   return null;

@@ -2,7 +2,7 @@
  * Reads what lists are asked for: which page, and of what. What is left out or empty asks for everything.
  */
 import { validateChannelName } from '../core/channel.js';
-import { patternProblem } from '../core/pattern.js';
+import { validatePattern } from '../core/pattern.js';
 import { excerpt, type Params } from './json.js';
 import type { ChannelQuery, ConnectionFilter, ConnectionQuery } from './roles.js';
 
@@ -82,7 +82,7 @@ class Reader {
   }
 
   pattern(name: string): string {
-    return this.checked(name, this.text(name), patternProblem);
+    return this.checked(name, this.text(name), validatePattern);
   }
 
   id(name: string): string {

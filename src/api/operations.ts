@@ -5,7 +5,7 @@
  */
 import { validateChannelName } from '../core/channel.js';
 import { bootOfClientId } from '../core/client-id.js';
-import { keyProblem, parseHistoryQuery } from '../core/history/question.js';
+import { parseHistoryQuery, validateKey } from '../core/history/question.js';
 import type { CallOutcome, HistoryOutcome, PresenceOutcome, PublishResult, TraceStep } from '../core/message.js';
 import { validateLimit } from '../core/presence/attendance.js';
 import { CHANNELS, PATTERNS, type SubscriptionKind } from '../core/subscribable.js';
@@ -73,7 +73,7 @@ export class Operations {
     done: Done<PublishResult>,
     key?: unknown,
   ): void {
-    const problem = problemOf(channel) ?? keyProblem(key, 'k');
+    const problem = problemOf(channel) ?? validateKey(key, 'k');
     if (problem !== null) return done(invalid(problem), EMPTY);
     const counted = (result: PublishResult): void => done(notKept(result), result);
     const options = typeof key === 'string' ? { key } : undefined;
@@ -98,7 +98,7 @@ export class Operations {
 
   /** Publishes the same bytes to several channels and sums the counts. Nothing is published when one name is wrong. */
   broadcast(channels: unknown, data: Uint8Array, binary: boolean, wait: boolean, done: Done<PublishResult>): void {
-    const problem = listProblem(CHANNELS, channels);
+    const problem = validateList(CHANNELS, channels);
     if (problem !== null) return done(invalid(problem), EMPTY);
     const names = [...new Set(channels as string[])];
     let success = 0;
@@ -129,7 +129,7 @@ export class Operations {
 
   /** Sends to one client of any node. */
   send(clientId: unknown, data: Uint8Array, binary: boolean, done: Done<null>): void {
-    const problem = clientIdProblem(clientId);
+    const problem = validateClientId(clientId);
     if (problem !== null) return done(invalid(problem), null);
     if (bootOfClientId(clientId as string) === null) return done(noSuchConnection('send_failed', clientId), null);
     this.backplane.send(clientId as string, data, binary, (outcome) => done(callError(outcome, 'send_failed'), null));
@@ -137,7 +137,7 @@ export class Operations {
 
   /** Calls a function of one connection of any node. */
   call(clientId: unknown, name: unknown, args: unknown, done: Done<null>): void {
-    const problem = clientIdProblem(clientId) ?? callProblem(name, args);
+    const problem = validateClientId(clientId) ?? validateCall(name, args);
     if (problem !== null) return done(invalid(problem), null);
     if (bootOfClientId(clientId as string) === null) return done(noSuchConnection('call_failed', clientId), null);
     const list = (args ?? []) as unknown[];
@@ -222,7 +222,7 @@ export class Operations {
   closeConnections(params: Params, done: Done<ConnectionsClosed | null>): void {
     const { code = NORMAL, reason = '' } = params;
     const filter = connectionFilter(params);
-    const problem = typeof filter === 'string' ? filter : closeProblem([code, reason]);
+    const problem = typeof filter === 'string' ? filter : validateClose([code, reason]);
     if (problem !== null) return done(invalid(problem), null);
     const [number, text] = [code ?? NORMAL, reason ?? ''] as [number, string];
     this.backplane.closeConnections(filter as ConnectionFilter, number, text, (closed) => done(null, closed));
@@ -257,7 +257,7 @@ export function invalid(text: string): MeshError {
 }
 
 /** What is wrong with a list of channels, or of patterns. */
-export function listProblem({ kind, problem }: SubscriptionKind, list: unknown): string | null {
+export function validateList({ kind, problem }: SubscriptionKind, list: unknown): string | null {
   if (!Array.isArray(list)) return `${kind}s must be a list of strings`;
   if (list.length === 0) return `the list of ${kind}s must not be empty`;
   if (list.length > MAX_AT_ONCE) return `at most ${MAX_AT_ONCE} ${kind}s at once, not ${list.length}`;
@@ -268,7 +268,7 @@ export function listProblem({ kind, problem }: SubscriptionKind, list: unknown):
   return null;
 }
 
-function clientIdProblem(id: unknown): string | null {
+function validateClientId(id: unknown): string | null {
   if (typeof id === 'string' && /^[0-9]{1,20}$/.test(id)) return null;
   return 'a client id must be a decimal number, as a string or a number';
 }
@@ -283,7 +283,7 @@ function callError(outcome: CallOutcome, kind: 'send_failed' | 'call_failed'): M
 }
 
 /** What is wrong with conn.call's function name or its arguments. */
-function callProblem(name: unknown, args: unknown): string | null {
+function validateCall(name: unknown, args: unknown): string | null {
   if (!CONNECTION_CALLS.includes(name as ConnectionCall))
     return `f must be one of ${CONNECTION_CALLS.join(', ')}, not ${excerpt(name)}`;
   if (args !== undefined && args !== null && !Array.isArray(args)) return 'a must be a list of arguments';
@@ -291,24 +291,24 @@ function callProblem(name: unknown, args: unknown): string | null {
   switch (name as ConnectionCall) {
     case 'set_context_value':
       if (list.length !== 2 || typeof list[0] !== 'string') return 'set_context_value takes a key (string) and a value';
-      return contextProblem(list[0]) ?? contextProblem(list[1]);
+      return validateContext(list[0]) ?? validateContext(list[1]);
     case 'set_context':
       if (list.length !== 1 || !isObject(list[0])) return 'set_context takes one object';
-      return contextProblem(list[0]);
+      return validateContext(list[0]);
     case 'subscribe':
-      return listProblem(CHANNELS, list);
+      return validateList(CHANNELS, list);
     case 'unsubscribe':
-      return list.length === 0 ? null : listProblem(CHANNELS, list);
+      return list.length === 0 ? null : validateList(CHANNELS, list);
     case 'psubscribe':
-      return listProblem(PATTERNS, list);
+      return validateList(PATTERNS, list);
     case 'punsubscribe':
-      return list.length === 0 ? null : listProblem(PATTERNS, list);
+      return list.length === 0 ? null : validateList(PATTERNS, list);
     case 'close':
-      return closeProblem(list);
+      return validateClose(list);
   }
 }
 
-function closeProblem(list: readonly unknown[]): string | null {
+function validateClose(list: readonly unknown[]): string | null {
   const [code, reason] = list;
   if (list.length > 2) return 'close takes a code and a reason, both optional';
   if (code !== undefined && code !== null) {
@@ -333,7 +333,7 @@ const isObject = (value: unknown): boolean =>
   typeof value === 'object' && value !== null && (!Array.isArray(value) || value.length === 0);
 
 /** What is wrong with a value for a context. Walks level by level instead of recursing: the nesting comes from outside. */
-function contextProblem(value: unknown): string | null {
+function validateContext(value: unknown): string | null {
   let level: unknown[] = [value];
   for (let depth = 0; level.length > 0; depth++) {
     if (depth > MAX_DEPTH) return `arguments may be nested ${MAX_DEPTH} deep`;

@@ -47,7 +47,7 @@ export class SupervisedNode implements WorkerGroup {
   others(): readonly Sibling[] {
     return this.siblings.filter(({ key }) => key !== this.you);
   }
-  speaker(): Sibling | null {
+  primary(): Sibling | null {
     const [first] = this.siblings;
     return first === undefined || first.key === this.you ? null : first;
   }

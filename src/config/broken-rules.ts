@@ -1,5 +1,5 @@
 /** Rules that look at more than one setting. Each names the setting to change and says what to set. */
-import { proxyProblem } from '../net/trusted-proxies.js';
+import { validateProxy } from '../net/trusted-proxies.js';
 import { HOST_PORT } from './fields.js';
 import { nearest } from './problems.js';
 import type { Config } from './schema.js';
@@ -170,7 +170,7 @@ function ports({ cluster, api, servers }: Config, say: Say): void {
 
 function proxies({ trustedProxies }: Config, say: Say): void {
   for (const [i, text] of trustedProxies.entries()) {
-    const problem = proxyProblem(text);
+    const problem = validateProxy(text);
     if (problem !== null) say(`trustedProxies.${i}`, problem);
   }
 }

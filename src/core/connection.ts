@@ -21,23 +21,23 @@ export interface Connection extends Subscriber {
   /** How long it has been connected. */
   readonly ageSeconds: number;
   /** Bytes that wait for the client. */
-  readonly waiting: number;
+  readonly bufferedBytes: number;
   /** False from the moment the socket is gone or being closed. */
   readonly isOpen: boolean;
   /** This node ends it (the script, the API, a bound): nothing more of what the client sent is handled. */
   readonly isEnding: boolean;
   /** The script's own notes on this connection; the gateway never looks. */
-  notes: unknown;
+  scriptState: unknown;
   /** Who has to know of its subscriptions; null where the mesh alone does. */
   readonly door: AdapterSession | null;
   /**
    * Its messages of that channel are what the script makes of them (`publication`), or their bytes. To be set before it subscribes;
    * forgotten when it leaves the channel.
    */
-  present(channel: string, yes: boolean): void;
-  presents(channel: string): boolean;
+  setPublishHook(channel: string, yes: boolean): void;
+  usesPublishHook(channel: string): boolean;
   /** Takes what it missed, in order, beyond the bound of what may wait for it: else a slow client could never catch up. */
-  catchUp(messages: readonly Message[]): void;
+  replay(messages: readonly Message[]): void;
   /** Writes bytes to the client as they are (`conn:send`). `data` may be lent: it is copied or written before the call returns. */
   send(data: Uint8Array, binary: boolean): SendOutcome;
   /** Hands over what came through the mesh (publish, mesh.send): like send, but framed by `protocol_encode` on a socket server. */
@@ -75,7 +75,7 @@ export interface FramedConnection extends Connection {
   setView(channel: string, view: ChannelView | null): void;
   /** Writes a frame as it is, where `send` puts bytes into the door's idiom. `data` may be lent. */
   write(data: Uint8Array, binary: boolean): SendOutcome;
-  /** The same, for messages that the client had missed: beyond the bound of what may wait for it, as `catchUp`. */
+  /** The same, for messages that the client had missed: beyond the bound of what may wait for it, as `replay`. */
   writeMissed(data: Uint8Array, binary: boolean): void;
 }
 

@@ -28,7 +28,7 @@ export const EVENTS = {
   certificate_ends: 'A certificate in use has ended, or does so within a week.',
   settings_changed: 'A changed configuration was taken over.',
   settings_refused: 'A changed configuration cannot be used; the running one stays.',
-  wrong_login: 'Somebody gave a wrong name or password to the API, or wanted what their roles do not allow.',
+  wrong_login: 'Somebody gave a wrong name or password to the API, or wanted what their deps do not allow.',
 } as const;
 
 export type EventName = keyof typeof EVENTS;

@@ -213,5 +213,5 @@ export interface MeshOptions {
   /** Channels with a history (docs/history.md); none without. */
   readonly history?: readonly HistoryRule[];
   /** Leaves one rule out; only the simulator does. */
-  readonly without?: SafetyRule;
+  readonly disabledRule?: SafetyRule;
 }

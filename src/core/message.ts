@@ -114,7 +114,7 @@ export interface RecoveryResult {
   readonly reason: RecoveryFailure | null;
   /** To be handed to the subscriber before the call that brings this ends; live messages come after them. */
   readonly replay: readonly Message[];
-  /** The number of missed messages that were passed to `ReplaySubscriber.catchUp` before `replay`. Absent if there were none. */
+  /** The number of missed messages that were passed to `ReplaySubscriber.replay` before `replay`. Absent if there were none. */
   readonly streamed?: number;
   /**
    * `replay` is only the first page, and the subscriber is not subscribed. The caller must subscribe again from `position`. Set only
@@ -172,7 +172,7 @@ export type PresenceOutcome =
   | { readonly ok: false; readonly reason: 'no_presence' | 'not_ready' | 'unavailable' };
 
 /** What one request to another node's connection or to a node came back with. */
-export type AskOutcome =
+export type RpcOutcome =
   | { readonly ok: true; readonly body: Uint8Array }
   | {
       readonly ok: false;

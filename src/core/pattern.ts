@@ -24,7 +24,7 @@ export function patternOf(name: string): Pattern | null {
 }
 
 /** Why `pattern` cannot be one, in words for the caller's error; null when it can. It is made of what a channel is made of. */
-export function patternProblem(pattern: unknown): string | null {
+export function validatePattern(pattern: unknown): string | null {
   return validateChannelName(pattern)?.replace('a channel', 'a pattern') ?? null;
 }
 

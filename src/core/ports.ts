@@ -15,7 +15,7 @@ export interface Clock {
   /** Calls `fn` once, `ms` milliseconds from now. The returned function cancels it (and does nothing once it has run). */
   after(ms: number, fn: () => void): Cancel;
   /** Calls `fn` when the current event-loop turn's work is done: the moment at which batches leave. */
-  endOfTurn(fn: () => void): void;
+  defer(fn: () => void): void;
 }
 export type Cancel = () => void;
 
@@ -95,7 +95,7 @@ export interface Subscriber {
    * Hands over one message now, without waiting; false when it could not be taken (the taker has counted why). `name`: of the pattern
    * by which it comes, else of its channel.
    */
-  take(message: Message, name?: string): boolean;
+  onMessage(message: Message, name?: string): boolean;
   /**
    * Told, where it wants to know, that messages of that channel were missed here and cannot be had any more. Null: of any channel some
    * may have been, but for those with a history, which are told of one by one.
@@ -109,7 +109,7 @@ export interface ReplaySubscriber extends Subscriber {
    * Receives a large replay page by page before the subscribe completes. The next page is read when `hasRoom` is true. Without this
    * method the whole replay is buffered, up to `historyHeld` messages and `historyHeldBytes`.
    */
-  catchUp?(messages: readonly Message[]): void;
+  replay?(messages: readonly Message[]): void;
   /** For protocols that must reply before they send messages: a large replay ends after its first page (`SubscribedAt.partial`). */
   readonly acceptsPartialReplay?: boolean;
 }
@@ -119,7 +119,7 @@ export interface ChannelSubscribers {
   readonly channel: string;
   readonly subscribers: Iterable<Subscriber> & { readonly size: number };
   /** The sockets' own notes on this channel (which of its subscribers are on a native topic …), null at first. The core never looks. */
-  notes: unknown;
+  fanoutState: unknown;
 }
 
 /** Counts of one delivery on this node; a subscriber is in exactly one of them. */

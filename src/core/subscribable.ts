@@ -1,7 +1,7 @@
 /** The two kinds of what one can subscribe to, for everything that takes both alike: channels, and patterns of them. */
 import { validateChannelName } from './channel.js';
 import type { SubscribeOutcome } from './message.js';
-import { patternName, patternProblem } from './pattern.js';
+import { patternName, validatePattern } from './pattern.js';
 
 export interface SubscriptionKind {
   readonly kind: 'channel' | 'pattern';
@@ -12,7 +12,7 @@ export interface SubscriptionKind {
 }
 
 export const CHANNELS: SubscriptionKind = { kind: 'channel', problem: validateChannelName, name: (channel) => channel };
-export const PATTERNS: SubscriptionKind = { kind: 'pattern', problem: patternProblem, name: patternName };
+export const PATTERNS: SubscriptionKind = { kind: 'pattern', problem: validatePattern, name: patternName };
 
 /** Why a subscribe failed, in words for whoever asked. */
 export const SUBSCRIBE_ERRORS: Readonly<Record<Extract<SubscribeOutcome, { ok: false }>['reason'], string>> = {

@@ -6,12 +6,12 @@ import type { ServerScript } from './roles.js';
 import type { ListenerContext } from './server-share.js';
 
 export abstract class ClientConnection<Script extends ServerScript> {
-  notes: unknown = null;
+  scriptState: unknown = null;
   door: AdapterSession | null = null;
   user = '';
   info = '';
   /** Number of the idle sweep in which the connection was last known to live. */
-  heard: number;
+  lastActivityTick: number;
   protected ending: CloseReason | null = null;
   private readonly since: number;
 
@@ -20,7 +20,7 @@ export abstract class ClientConnection<Script extends ServerScript> {
     readonly remoteAddress: string,
     readonly shared: ListenerContext<Script>,
   ) {
-    this.heard = shared.tick;
+    this.lastActivityTick = shared.tick;
     this.since = shared.second;
   }
 
@@ -59,11 +59,11 @@ export abstract class ClientConnection<Script extends ServerScript> {
     return 'dropped';
   }
 
-  abstract readonly waiting: number;
+  abstract readonly bufferedBytes: number;
 
   /** Bytes that its socket keeps for it. */
   get kept(): number {
-    return this.waiting;
+    return this.bufferedBytes;
   }
 
   /** Frees what waits for it when the turn ends: too much waits for all clients together. */

@@ -107,7 +107,7 @@ export class WriteBatcher implements OutputThrottle {
   private schedule(): void {
     if (this.scheduled) return;
     this.scheduled = true;
-    this.clock.endOfTurn(this.run);
+    this.clock.defer(this.run);
   }
 
   private readonly run = (): void => {

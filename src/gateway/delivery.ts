@@ -30,7 +30,7 @@ export class Fanout implements LocalDelivery {
   ) {}
 
   deliver(audience: ChannelSubscribers, message: Message): Delivered {
-    const wide = audience.notes as TopicFanout | null;
+    const wide = audience.fanoutState as TopicFanout | null;
     const counts = wide === null ? deliverEach(audience.subscribers, message, audience.channel) : wide.deliver(message);
     if (counts.success > 0) {
       this.meter.count('deliveries_total', counts.success);
@@ -40,23 +40,23 @@ export class Fanout implements LocalDelivery {
   }
 
   joined(audience: ChannelSubscribers, subscriber: Subscriber): void {
-    const wide = audience.notes as TopicFanout | null;
+    const wide = audience.fanoutState as TopicFanout | null;
     if (wide !== null) wide.add(subscriber);
-    else if (audience.subscribers.size >= WIDE_FROM) audience.notes = new TopicFanout(audience, this.turn);
+    else if (audience.subscribers.size >= WIDE_FROM) audience.fanoutState = new TopicFanout(audience, this.turn);
   }
 
   left(audience: ChannelSubscribers, subscriber: Subscriber): void {
     this.remove(audience, subscriber);
     if (subscriber instanceof WebSocketConnection || subscriber instanceof TcpConnection)
-      subscriber.present(audience.channel, false);
+      subscriber.setPublishHook(audience.channel, false);
   }
 
   private remove(audience: ChannelSubscribers, subscriber: Subscriber): void {
-    const wide = audience.notes as TopicFanout | null;
+    const wide = audience.fanoutState as TopicFanout | null;
     if (wide === null) return;
     wide.remove(subscriber);
     if (audience.subscribers.size >= NARROW_BELOW) return;
     wide.dissolve();
-    audience.notes = null;
+    audience.fanoutState = null;
   }
 }

@@ -7,7 +7,7 @@ export function deliverEach(subscribers: Iterable<Subscriber>, message: Message,
   let fail = 0;
   for (const subscriber of subscribers) {
     if (subscriber.wants?.(message) === false) continue;
-    if (subscriber.take(message, name)) success++;
+    if (subscriber.onMessage(message, name)) success++;
     else fail++;
   }
   return { success, fail };

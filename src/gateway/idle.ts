@@ -20,9 +20,9 @@ const STEP_WITHOUT_TIMEOUT_MS = 6000;
 const BY_BYTE_FROM_SECONDS = 8;
 
 export interface IdleTracked {
-  heard: number;
+  lastActivityTick: number;
   /** Bytes sent since the client was heard. */
-  unheard: number;
+  bytesSinceActivity: number;
   /** It was not closed. */
   readonly isOpen: boolean;
   /** Half of the timeout is over. */
@@ -59,9 +59,10 @@ export function sweepIdle(
     begin(++tick);
     for (const connection of connections()) {
       if (timeout === 0 && connection.isOpen) continue;
-      const silent = tick - connection.heard;
+      const silent = tick - connection.lastActivityTick;
       if (silent === PING_AFTER) connection.ping();
-      else if (silent > longest + sweepsOf(connection.unheard / config.minBytesPerSecond)) connection.expire();
+      else if (silent > longest + sweepsOf(connection.bytesSinceActivity / config.minBytesPerSecond))
+        connection.expire();
     }
     cancel = clock.after(step, sweep);
   };

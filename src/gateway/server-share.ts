@@ -47,7 +47,7 @@ interface GivenUp {
   readonly user: string;
   readonly remoteAddress: string;
   /** Bytes. */
-  readonly waiting: number;
+  readonly bufferedBytes: number;
 }
 
 interface Refused {
@@ -184,7 +184,7 @@ export class ListenerContext<Script extends ServerScript> {
 
   /** A client is closed for what it did or did not do, or a message to it left out: who looks for the cause wants to know which. */
   gaveUp(reason: string, client: GivenUp): void {
-    recordDrop(this, reason, { ...clientFields(client), port: this.config.port, waiting: client.waiting });
+    recordDrop(this, reason, { ...clientFields(client), port: this.config.port, waiting: client.bufferedBytes });
   }
 
   drop(reason: string): void {

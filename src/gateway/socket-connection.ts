@@ -16,7 +16,7 @@ import { DeliveryOptions } from './terms.js';
 
 export class TcpConnection extends ClientConnection<TcpHandler> implements Connection {
   /** Bytes sent since the client was heard of. */
-  unheard = 0;
+  bytesSinceActivity = 0;
   private readonly terms = new DeliveryOptions();
   /** It is being given what it missed. */
   private catchesUp = false;
@@ -41,7 +41,7 @@ export class TcpConnection extends ClientConnection<TcpHandler> implements Conne
     return this.socket.writableLength <= this.shared.bound;
   }
 
-  get waiting(): number {
+  get bufferedBytes(): number {
     return this.socket.writableLength;
   }
 
@@ -58,8 +58,8 @@ export class TcpConnection extends ClientConnection<TcpHandler> implements Conne
   }
 
   private hear(): void {
-    this.heard = this.shared.tick;
-    this.unheard = 0;
+    this.lastActivityTick = this.shared.tick;
+    this.bytesSinceActivity = 0;
   }
 
   /** The client has finished sending. */
@@ -82,22 +82,22 @@ export class TcpConnection extends ClientConnection<TcpHandler> implements Conne
     return this.write(Buffer.from(framed));
   }
 
-  take(message: Message, name = message.channel): boolean {
+  onMessage(message: Message, name = message.channel): boolean {
     const sent = this.terms.presents(name) ? this.shared.presentation.published(message) : message;
     return sent !== null && this.deliver(sent.data) === 'sent';
   }
 
-  catchUp(messages: readonly Message[]): void {
+  replay(messages: readonly Message[]): void {
     this.catchesUp = true;
-    for (const message of messages) this.take(message);
+    for (const message of messages) this.onMessage(message);
     this.catchesUp = false;
   }
 
-  present(channel: string, yes: boolean): void {
+  setPublishHook(channel: string, yes: boolean): void {
     this.terms.present(channel, yes);
   }
 
-  presents(channel: string): boolean {
+  usesPublishHook(channel: string): boolean {
     return this.terms.presents(channel);
   }
 
@@ -115,7 +115,7 @@ export class TcpConnection extends ClientConnection<TcpHandler> implements Conne
       socket.cork();
       shared.turn.atEnd(this.uncork);
     }
-    this.unheard += data.length;
+    this.bytesSinceActivity += data.length;
     socket.write(data);
     shared.backlog.gave(data.length);
     return 'sent';
@@ -135,7 +135,7 @@ export class TcpConnection extends ClientConnection<TcpHandler> implements Conne
   end(ending: CloseReason): void {
     if (!this.isOpen) return;
     this.ending = ending;
-    this.heard = this.shared.tick;
+    this.lastActivityTick = this.shared.tick;
     // A slow consumer is found in the middle of a delivery, whose subscribers stay as they are.
     if (ending !== SLOW_CONSUMER) this.shared.unsubscribe(this);
     this.shared.turn.atEnd(() => {

@@ -55,7 +55,7 @@ export class WebSocketConnection
   /** Null where messages go to the client as they are. */
   idiom: Codec | null = null;
   /** Bytes sent since the client was heard of, those of wide channels not counted. */
-  unheard = 0;
+  bytesSinceActivity = 0;
   /** Pings and pongs since it was first heard of after the last sweep. */
   private controls = 0;
   /** What the intake notes of it (Source). */
@@ -96,7 +96,7 @@ export class WebSocketConnection
   }
 
   hasRoom(): boolean {
-    return this.waiting <= this.shared.bound;
+    return this.bufferedBytes <= this.shared.bound;
   }
 
   get isOpen(): boolean {
@@ -107,7 +107,7 @@ export class WebSocketConnection
     return this.ws;
   }
 
-  get waiting(): number {
+  get bufferedBytes(): number {
     return this.ws === null ? 0 : this.ws.getBufferedAmount() + this.queuedBytes;
   }
 
@@ -118,7 +118,7 @@ export class WebSocketConnection
 
   opened(ws: WebSocket<Attached>): void {
     this.ws = ws;
-    this.heard = this.shared.tick;
+    this.lastActivityTick = this.shared.tick;
   }
 
   send(data: Uint8Array, binary: boolean): SendOutcome {
@@ -130,7 +130,7 @@ export class WebSocketConnection
   write(data: Uint8Array, binary: boolean): SendOutcome {
     const refused = this.refusal(data.length);
     if (refused !== null) return refused;
-    this.unheard += data.length;
+    this.bytesSinceActivity += data.length;
     // What waits here has its place among the messages of topics, which must not change.
     const hasPlace = this.first !== null && this.topics > 0 && this.shared.turn.place > 0;
     // The library gathers what is sent within the read of the same socket, and copies it.
@@ -148,19 +148,19 @@ export class WebSocketConnection
     return this.send(data, binary);
   }
 
-  take(message: Message, name = message.channel): boolean {
+  onMessage(message: Message, name = message.channel): boolean {
     const sent = this.worded(message, name);
     if (sent === null) return false;
     if (this.refusal(sent.data.length) !== null) {
       this.views?.get(name)?.dropped?.();
       return false;
     }
-    this.unheard += sent.data.length;
+    this.bytesSinceActivity += sent.data.length;
     this.queue(sent.data, sent.binary);
     return true;
   }
 
-  catchUp(messages: readonly Message[]): void {
+  replay(messages: readonly Message[]): void {
     for (const message of messages) {
       const sent = this.worded(message, message.channel);
       if (sent !== null) this.writeMissed(sent.data, sent.binary);
@@ -169,7 +169,7 @@ export class WebSocketConnection
 
   writeMissed(data: Uint8Array, binary: boolean): void {
     if (!this.isOpen) return;
-    this.unheard += data.length;
+    this.bytesSinceActivity += data.length;
     this.queue(data, binary);
     this.terms ??= new DeliveryOptions();
     this.terms.missed.gave(data.length);
@@ -177,7 +177,7 @@ export class WebSocketConnection
 
   /** What it gets in the place of a channel's messages, or a pattern's; null: themselves. */
   wordingOf(channel: string): MessageEncoder | null {
-    return this.idiom ?? (this.presents(channel) ? this.shared.presentation : null);
+    return this.idiom ?? (this.usesPublishHook(channel) ? this.shared.presentation : null);
   }
 
   setView(channel: string, view: ChannelView | null): void {
@@ -190,12 +190,12 @@ export class WebSocketConnection
     return wording === null ? message : wording.published(message);
   }
 
-  present(channel: string, yes: boolean): void {
+  setPublishHook(channel: string, yes: boolean): void {
     if (yes) this.terms ??= new DeliveryOptions();
     this.terms?.present(channel, yes);
   }
 
-  presents(channel: string): boolean {
+  usesPublishHook(channel: string): boolean {
     return this.terms?.presents(channel) ?? false;
   }
 
@@ -205,7 +205,7 @@ export class WebSocketConnection
       this.shared.drop('closed');
       return 'closed';
     }
-    const { waiting } = this;
+    const { bufferedBytes: waiting } = this;
     // A message larger than the whole bound still goes to a client that has nothing waiting.
     return waiting > 0 && waiting + bytes > this.bound(waiting) ? this.overBound() : null;
   }
@@ -274,7 +274,7 @@ export class WebSocketConnection
     this.flush();
     // What is not read cannot be answered either: the client's own close frame, and the end of the connection, must be seen.
     if (this.stopped) this.shared.intake.start(this);
-    const { waiting } = this;
+    const { bufferedBytes: waiting } = this;
     if (waiting === 0 || this.shared.backlog.mayKeep(waiting)) this.ws?.end(code, reason);
     else this.ws?.close();
   }
@@ -300,9 +300,9 @@ export class WebSocketConnection
   }
 
   private hear(): void {
-    if (this.heard !== this.shared.tick) this.controls = 0;
-    this.heard = this.shared.tick;
-    this.unheard = 0;
+    if (this.lastActivityTick !== this.shared.tick) this.controls = 0;
+    this.lastActivityTick = this.shared.tick;
+    this.bytesSinceActivity = 0;
   }
 
   private hold(data: Uint8Array, binary: boolean): void {
@@ -361,7 +361,7 @@ export class WebSocketConnection
   /** The client pinged; uWebSockets.js has answered. A client that only pings and never reads must not fill the memory. */
   pinged(): void {
     this.ponged();
-    if (this.waiting > this.bound(this.waiting) && this.isOpen) this.giveUp();
+    if (this.bufferedBytes > this.bound(this.bufferedBytes) && this.isOpen) this.giveUp();
   }
 
   ponged(): void {

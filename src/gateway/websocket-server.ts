@@ -246,7 +246,7 @@ export class WebSocketListener {
     this.shared.tick = tick;
     if (this.config.idleTimeoutSeconds === 0) return;
     for (const handshake of this.handshakes) {
-      if (tick - handshake.connection.heard <= SWEEPS) continue;
+      if (tick - handshake.connection.lastActivityTick <= SWEEPS) continue;
       const body = 'The handshake was not answered in time.\n';
       handshake.decide({ accept: false, status: 503, body, drop: 'handshake_timeout' });
     }

@@ -73,7 +73,7 @@ class NativeTopic {
   deliver(message: Message, turn: WriteBatcher): number {
     if (this.seen !== turn.number) this.look(turn.number);
     let success = this.deliverWide(message, turn);
-    for (const connection of this.slow) if (connection.take(message, this.channel)) success++;
+    for (const connection of this.slow) if (connection.onMessage(message, this.channel)) success++;
     return success;
   }
 
@@ -111,12 +111,12 @@ class NativeTopic {
     this.seen = turnNumber;
     const { bound } = this.shared;
     for (const connection of this.slow) {
-      if (connection.waiting > bound * BACK_AT) continue;
+      if (connection.bufferedBytes > bound * BACK_AT) continue;
       this.slow.delete(connection);
       this.add(connection);
     }
     for (const connection of this.members) {
-      if (connection.waiting <= bound * LEAVE_AT) continue;
+      if (connection.bufferedBytes <= bound * LEAVE_AT) continue;
       this.leave(connection);
       this.slow.add(connection);
     }

@@ -10,7 +10,6 @@ import type { LinkFrame } from '../wire/kinds.js';
 import { ChannelInterner } from '../wire/name-table.js';
 import type { Introduction } from './dial.js';
 import {
-  greetingProblem,
   newNonce,
   prove,
   provenKey,
@@ -18,6 +17,7 @@ import {
   type Refusal,
   refusal,
   type Transcript,
+  validateGreeting,
   WRONG_SECRET,
 } from './handshake.js';
 import type { Keys } from './keys.js';
@@ -96,7 +96,7 @@ export class LinkAcceptor {
     stream: GrpcStream,
     remote: string,
   ): Half | null {
-    const problem = greetingProblem(greeting, this.self.clusterName);
+    const problem = validateGreeting(greeting, this.self.clusterName);
     if (problem !== null) {
       this.deny(stream, remote, greeting.nodeId, problem);
       return null;

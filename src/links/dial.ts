@@ -14,11 +14,11 @@ import {
   HANDSHAKE_VERSION,
   nameProblem,
   newNonce,
-  nonceProblem,
   prove,
   provenKey,
   proves,
   type Transcript,
+  validateNonce,
   WRONG_SECRET,
 } from './handshake.js';
 import type { Keys } from './keys.js';
@@ -128,7 +128,7 @@ export class Dial {
   }
 
   private challenged(challenge: LinkFrame & { kind: 'challenge' }): void {
-    const problem = nonceProblem(challenge.nonce);
+    const problem = validateNonce(challenge.nonce);
     if (problem !== null) {
       this.fail('denied', `the peer ${problem}`);
       return;

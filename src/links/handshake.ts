@@ -69,7 +69,7 @@ export interface Refusal {
 export const refusal = (told: string, more = ''): Refusal => ({ told, logged: told + more });
 
 /** Why the first words of a dialer are not acceptable; null when they are. */
-export function greetingProblem(
+export function validateGreeting(
   said: { readonly version: number; readonly cluster: string; readonly nodeId: string; readonly nonce: Uint8Array },
   cluster: string,
 ): Refusal | null {
@@ -79,7 +79,7 @@ export function greetingProblem(
   if (said.cluster !== cluster) {
     return refusal('is of another cluster', `: ${quoted(said.cluster)}, expected ${quoted(cluster)}`);
   }
-  const problem = nameProblem(said.nodeId) ?? nonceProblem(said.nonce);
+  const problem = nameProblem(said.nodeId) ?? validateNonce(said.nonce);
   return problem === null ? null : refusal(problem);
 }
 
@@ -87,7 +87,7 @@ export function nameProblem(nodeId: string): string | null {
   return nodeId.length === 0 || nodeId.length > MAX_NAME ? 'has no usable node id' : null;
 }
 
-export function nonceProblem(nonce: Uint8Array): string | null {
+export function validateNonce(nonce: Uint8Array): string | null {
   return nonce.length === NONCE_BYTES ? null : `sent a nonce of ${nonce.length} bytes, expected ${NONCE_BYTES}`;
 }
 

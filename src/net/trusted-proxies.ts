@@ -78,7 +78,7 @@ function forwardedFor(header: string): string[] {
 }
 
 /** Why a text of `trustedProxies` is neither an address nor a network; null when it is one. */
-export function proxyProblem(text: string): string | null {
+export function validateProxy(text: string): string | null {
   const [address, bits, ...rest] = text.split('/');
   const family = isIP(address);
   if (family === 0 || plainIp(address) === null || rest.length > 0) return `"${text}" is no address`;

@@ -125,7 +125,7 @@ export async function build(loaded: Loaded, options: NodeOptions, takedown: Clea
   const openPort = createPortOpener(loaded, log);
   if (options.api !== false) {
     await api.listen(openPort);
-    mesh.apiAt(`${reachable(config.api.bind)}:${api.httpPort}`);
+    mesh.setApiAddress(`${reachable(config.api.bind)}:${api.httpPort}`);
   }
   return { ...parts, api, openPort };
 }
@@ -229,7 +229,7 @@ function buildApi(
     };
   };
   if (siblings !== undefined) {
-    shareQueue(queue, siblings, (fn) => parts.clock.endOfTurn(fn));
+    shareQueue(queue, siblings, (fn) => parts.clock.defer(fn));
     siblings.report(() => ({ reasons: reasons(), leaving: state.leaving }));
   }
   const given = { log, meter, version, notReadyReasons: reasons, metrics: () => meter.text() };

@@ -16,7 +16,7 @@ export function aggregateWorkers(own: Backplane, siblings: WorkerGroup): Backpla
 
   /** Asks the one that speaks for the machine; this node answers for itself where that one does not. */
   const spoken = async <T>(op: string, body: unknown, answer: () => Promise<T>): Promise<T> => {
-    const speaker = siblings.speaker();
+    const speaker = siblings.primary();
     return ((speaker && (await siblings.ask(speaker.key, op, body))) as T | null) ?? answer();
   };
   return {

@@ -4,7 +4,7 @@
  */
 import { bootOfClientId } from '../core/client-id.js';
 import type { Mesh } from '../core/mesh/mesh.js';
-import type { AskOutcome, CallOutcome } from '../core/message.js';
+import type { CallOutcome, RpcOutcome } from '../core/message.js';
 import { readAnswer } from './survey.js';
 
 /** The connections of this node. */
@@ -23,10 +23,10 @@ const SEND_HEAD = 2;
 
 export class ClientRouter {
   constructor(
-    private readonly mesh: Pick<Mesh, 'boot' | 'ask' | 'answer'>,
+    private readonly mesh: Pick<Mesh, 'boot' | 'request' | 'handle'>,
     private readonly local: LocalConnections,
   ) {
-    mesh.answer('send', (body, reply) => {
+    mesh.handle('send', (body, reply) => {
       const idEnd = SEND_HEAD + body[1];
       const outcome = this.sendHere(
         decoder.decode(body.subarray(SEND_HEAD, idEnd)),
@@ -35,7 +35,7 @@ export class ClientRouter {
       );
       reply(true, encodeJson(outcome));
     });
-    mesh.answer('call', (body, reply) => {
+    mesh.handle('call', (body, reply) => {
       const { id, name, args } = JSON.parse(decoder.decode(body)) as { id: string; name: string; args: unknown[] };
       this.callHere(id, name, args, (outcome) => reply(true, encodeJson(outcome)));
     });
@@ -52,7 +52,7 @@ export class ClientRouter {
     body[1] = id.length;
     body.set(id, SEND_HEAD);
     body.set(payload, SEND_HEAD + id.length);
-    this.mesh.ask(boot, 'send', body, (answer) => done(outcomeOf(answer, clientId)));
+    this.mesh.request(boot, 'send', body, (answer) => done(outcomeOf(answer, clientId)));
   }
 
   /** Carries out a call on a connection of any node; `args` are JSON values. */
@@ -60,7 +60,7 @@ export class ClientRouter {
     const boot = bootOfClientId(clientId);
     if (boot === null) return done(notAnId(clientId));
     if (boot === this.mesh.boot) return this.callHere(clientId, name, args, done);
-    this.mesh.ask(boot, 'call', encodeJson({ id: clientId, name, args }), (answer) =>
+    this.mesh.request(boot, 'call', encodeJson({ id: clientId, name, args }), (answer) =>
       done(outcomeOf(answer, clientId)),
     );
   }
@@ -79,7 +79,7 @@ export class ClientRouter {
   }
 }
 
-function outcomeOf(answer: AskOutcome, clientId: string): CallOutcome {
+function outcomeOf(answer: RpcOutcome, clientId: string): CallOutcome {
   const outcome = readAnswer(answer) as CallOutcome | null;
   if (outcome !== null) return outcome;
   if (!answer.ok && answer.reason === 'no_such_node')

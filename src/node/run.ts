@@ -51,7 +51,7 @@ export function run(parts: NodeParts, takedown: CleanupStack): RunningNode {
     closing ??= end();
     return closing;
   };
-  mesh.whenReplaced(() => void close());
+  mesh.onNameTaken(() => void close());
 
   const clients: string[] = [];
   const ready = new Promise<void>((resolve, reject) => {

@@ -39,12 +39,12 @@ export function subscribeClient(
   if (!connection.isOpen) return done({ ok: false, reason: 'closed' });
   // How it gets messages is settled when a subscription begins, so one of the other kind ends first: its sockets are found by that. The
   // mesh does not notice: interest outlives it.
-  const changes = connection.presents(channel) !== positions;
+  const changes = connection.usesPublishHook(channel) !== positions;
   if (changes) mesh.unsubscribe(connection, channel);
-  connection.present(channel, positions);
+  connection.setPublishHook(channel, positions);
   const ended = (outcome: SubscribeOutcome): void => {
-    if (outcome.ok) connection.catchUp(outcome.history?.replay ?? []);
-    else if (changes) connection.present(channel, false);
+    if (outcome.ok) connection.replay(outcome.history?.replay ?? []);
+    else if (changes) connection.setPublishHook(channel, false);
     done(outcome);
   };
   mesh.subscribe(connection, channel, ended, { since });

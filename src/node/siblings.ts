@@ -26,7 +26,7 @@ export interface WorkerGroup {
   /** Those that are up, without this one. */
   others(): readonly Sibling[];
   /** The one that speaks for the machine where answers depend on who gives them; null when that is this node. */
-  speaker(): Sibling | null;
+  primary(): Sibling | null;
   /** Why the others are not ready, in words; empty when all are. */
   reasons(): readonly string[];
   /** Called whenever one of the others came or went. */

@@ -3,14 +3,14 @@
  * (channels, connections, members) goes this way. What question and answer hold is up to who asks. Reaching one connection is
  * reach.ts.
  */
-import type { AskOutcome } from '../core/message.js';
+import type { RpcOutcome } from '../core/message.js';
 
 /** The part of the mesh that this needs. */
 export interface Surveyed {
   readonly nodeId: string;
   members(): readonly { readonly nodeId: string }[];
-  ask(nodeId: string, op: string, body: Uint8Array, done: (outcome: AskOutcome) => void): void;
-  answer(op: string, fn: (body: Uint8Array, reply: (ok: boolean, body: Uint8Array) => void) => void): void;
+  request(nodeId: string, op: string, body: Uint8Array, done: (outcome: RpcOutcome) => void): void;
+  handle(op: string, fn: (body: Uint8Array, reply: (ok: boolean, body: Uint8Array) => void) => void): void;
 }
 
 /** What each node said, by its id; null where it did not answer in time, or does not know the question. */
@@ -21,14 +21,14 @@ export function requestAll(
   mesh: Surveyed,
   op: string,
   question: Uint8Array,
-  done: (outcomes: ReadonlyMap<string, AskOutcome>) => void,
+  done: (outcomes: ReadonlyMap<string, RpcOutcome>) => void,
   nodes: readonly string[] = [mesh.nodeId, ...mesh.members().map(({ nodeId }) => nodeId)],
 ): void {
-  const outcomes = new Map<string, AskOutcome>();
+  const outcomes = new Map<string, RpcOutcome>();
   for (const nodeId of nodes) {
-    mesh.ask(nodeId, op, question, (outcome) => {
+    mesh.request(nodeId, op, question, (outcome) => {
       outcomes.set(nodeId, outcome);
-      if (outcomes.size === nodes.length) done(new Map(nodes.map((one) => [one, outcomes.get(one) as AskOutcome])));
+      if (outcomes.size === nodes.length) done(new Map(nodes.map((one) => [one, outcomes.get(one) as RpcOutcome])));
     });
   }
 }
@@ -47,7 +47,7 @@ const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
 /** What an answer says in JSON; null where there is none, or a node says it as this version does not. */
-export function readAnswer(outcome: AskOutcome): unknown {
+export function readAnswer(outcome: RpcOutcome): unknown {
   if (!outcome.ok) return null;
   try {
     return JSON.parse(decoder.decode(outcome.body));
@@ -64,7 +64,7 @@ export class ScatterGather<Question, Answer> {
     private readonly op: string,
     answer: (question: Question, told: (answer: Answer) => void) => void,
   ) {
-    mesh.answer(op, (body, reply) =>
+    mesh.handle(op, (body, reply) =>
       answer(JSON.parse(decoder.decode(body)) as Question, (told) => reply(true, encoder.encode(JSON.stringify(told)))),
     );
   }
@@ -72,7 +72,7 @@ export class ScatterGather<Question, Answer> {
   /** `node`: asks only that one. */
   ask(question: Question, done: (answers: Answers<Answer>) => void, node?: string): void {
     const body = encoder.encode(JSON.stringify(question));
-    const told = (outcomes: ReadonlyMap<string, AskOutcome>): void =>
+    const told = (outcomes: ReadonlyMap<string, RpcOutcome>): void =>
       done(new Map([...outcomes].map(([nodeId, outcome]) => [nodeId, readAnswer(outcome) as Answer | null])));
     requestAll(this.mesh, this.op, body, told, node === undefined ? undefined : [node]);
   }

@@ -53,7 +53,7 @@ export function followPresence(
   changed: (change: PresenceChange) => void,
 ): Promise<FollowedPresence> {
   return new Promise((resolve, reject) => {
-    const problem = validateChannelName(channel) ?? functionProblem('changed', changed);
+    const problem = validateChannelName(channel) ?? validateCallback('changed', changed);
     if (problem !== null) return reject(new MeshError('invalid_argument', problem));
     const close = mesh.followPresence(
       channel,
@@ -79,7 +79,7 @@ export function invokeUserCallback(own: () => void): void {
 }
 
 /** Else the first call would end the program, far from the mistake. */
-export const functionProblem = (name: string, given: unknown): string | null =>
+export const validateCallback = (name: string, given: unknown): string | null =>
   typeof given === 'function' ? null : `${name} must be a function, not ${typeof given}`;
 
 function thereOf({ clients, users, complete, members }: Extract<PresenceOutcome, { ok: true }>): PresenceAnswer {

@@ -20,7 +20,7 @@ export function createClock(): Clock {
       timer.unref();
       return () => clearTimeout(timer);
     },
-    endOfTurn(fn) {
+    defer(fn) {
       if (turn.push(fn) === 1) setImmediate(runTurn);
     },
   };

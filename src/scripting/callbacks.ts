@@ -127,7 +127,7 @@ export class Callbacks {
   }
 
   message(connection: ScriptConnection, data: Uint8Array, binary: boolean): void {
-    const state = connection.notes as ConnectionState;
+    const state = connection.scriptState as ConnectionState;
     if (this.order.free(state)) this.runMessage(state, data, binary);
     else this.order.add(state, { kind: 'message', payload: Buffer.from(data), binary });
   }
@@ -148,7 +148,7 @@ export class Callbacks {
   }
 
   received(connection: ScriptConnection, chunk: Uint8Array): void {
-    const state = connection.notes as ConnectionState;
+    const state = connection.scriptState as ConnectionState;
     state.framing?.append(chunk);
     if (this.order.free(state)) this.runFrames(state);
     else this.order.addBytes(state);
@@ -156,16 +156,16 @@ export class Callbacks {
 
   /** The client has finished sending: when all of it is handled, its connection is closed. */
   ended(connection: ScriptConnection): void {
-    this.order.add(connection.notes as ConnectionState, { kind: 'ended' });
+    this.order.add(connection.scriptState as ConnectionState, { kind: 'ended' });
   }
 
   /** Whether one more of the packets, or of a door's commands, that came together may be handled in this turn. */
   mayGoOn(connection: ScriptConnection): boolean {
-    return this.order.mayGoOn(connection.notes as ConnectionState);
+    return this.order.mayGoOn(connection.scriptState as ConnectionState);
   }
 
   encode(connection: ScriptConnection, data: Uint8Array): Uint8Array | null {
-    return this.presentation.encode(connection.notes as ConnectionState, data);
+    return this.presentation.encode(connection.scriptState as ConnectionState, data);
   }
 
   // ── clients of doors ──
@@ -176,12 +176,12 @@ export class Callbacks {
   }
   /** It is in: `on_disconnect` will be told of its end, also where that has come already. */
   letIn(connection: ScriptConnection): void {
-    (connection.notes as ConnectionState).farewell = 'on_disconnect';
+    (connection.scriptState as ConnectionState).farewell = 'on_disconnect';
   }
 
   /** Calls a function of the script in the connection's turn. */
   ask(connection: ScriptConnection, question: HookCall): void {
-    const state = connection.notes as ConnectionState;
+    const state = connection.scriptState as ConnectionState;
     if (question.concurrent) this.parts.scheduler.later(() => this.runQuestion(state, question));
     else if (this.order.free(state)) this.runQuestion(state, question);
     else this.order.add(state, { kind: 'question', question });
@@ -207,7 +207,7 @@ export class Callbacks {
   }
 
   closed(connection: ScriptConnection, error: string | null): void {
-    const state = connection.notes as ConnectionState | null;
+    const state = connection.scriptState as ConnectionState | null;
     if (state === null || state.closed) return;
     state.end();
     this.parts.host.unfinished?.forget(state);
@@ -249,7 +249,7 @@ export class Callbacks {
   /** Calls one of the functions of lua/context.lua for a connection; it does not wait for the connection's turn. */
   protected context(connection: ScriptConnection, ref: number, args: readonly unknown[], done: ContextDone): void {
     const { vm, scheduler, connections } = this.parts;
-    const state = connection.notes as ConnectionState;
+    const state = connection.scriptState as ConnectionState;
     const after: After = (rest, outcome) => {
       if (outcome === NO_MEMORY) done(NO_MEMORY.error);
       else if (outcome.error !== null) done('its script failed, see the log');

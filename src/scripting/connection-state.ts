@@ -170,14 +170,14 @@ export class Connections {
     while (this.states.has(this.last));
     const state = new ConnectionState(connection, this.last);
     this.states.set(state.handle, state);
-    connection.notes = state;
+    connection.scriptState = state;
     return state;
   }
 
   /** Sends a text to all that get the messages of that channel with their positions. */
   notify(channel: string, text: Uint8Array): void {
     for (const { connection } of this.states.values())
-      if (connection.isOpen && connection.presents(channel)) connection.send(text, false);
+      if (connection.isOpen && connection.usesPublishHook(channel)) connection.send(text, false);
   }
 
   /** Forgets a connection after its last callback. */

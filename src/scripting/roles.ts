@@ -8,7 +8,7 @@ import type { InboundBudget } from '../core/unfinished.js';
 /** What a script needs of a client's connection. */
 export type ScriptConnection = Omit<
   Connection,
-  'contexts' | 'door' | 'deliver' | 'waiting' | 'ageSeconds' | 'maxSubscriptions' | 'maxPatterns'
+  'contexts' | 'door' | 'deliver' | 'bufferedBytes' | 'ageSeconds' | 'maxSubscriptions' | 'maxPatterns'
 >;
 
 /** `length`: values that wait in the topic now; `error`: why this one was refused, in words for the script. */

@@ -109,7 +109,7 @@ export class FakeBackplane implements Backplane {
     for (const [name, subscribers] of this.subscribers) {
       const meant = patternOf(name)?.matches(channel) ?? name === channel;
       for (const subscriber of meant ? subscribers : []) {
-        if (subscriber.take(message)) success++;
+        if (subscriber.onMessage(message)) success++;
         else fail++;
       }
     }

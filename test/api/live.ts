@@ -46,7 +46,7 @@ export function accessOf(options: LiveOptions) {
 
 export async function live(t: Test, options: LiveOptions = {}): Promise<Live> {
   const mesh = new FakeBackplane();
-  const clock = { now: options.now ?? (() => performance.now()), endOfTurn: (fn: () => void) => void setImmediate(fn) };
+  const clock = { now: options.now ?? (() => performance.now()), defer: (fn: () => void) => void setImmediate(fn) };
   const queue = new Queue(
     mesh.nodeId,
     { topicSize: 2000, maxTopics: 100, maxBytes: 1e9, ...options.queue },

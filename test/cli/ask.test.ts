@@ -105,8 +105,8 @@ t.test('subscribe tells of messages that were missed, and takes none for a messa
     subscribe({ api, json: true }, ['gap'], (line) => json.push(line)),
   ];
   while (!(await published('gap', 'Hello')).startsWith('success 2,'));
-  node.mesh.tellGap('gap');
-  node.mesh.tellGap(null);
+  node.mesh.notifyGap('gap');
+  node.mesh.notifyGap(null);
   await Promise.all([...ended.map((one) => t.rejects(one, { code: 3 })), node.close()]);
   t.same(new Set(shown), new Set(['gap\tHello']));
   t.same(told, ['messages of gap were missed', 'messages may have been missed']);

@@ -322,7 +322,7 @@ async function publishFrom(page: Page, channel: string, text: string): Promise<v
 }
 
 async function subscribeTo({ mesh }: RunningNode, channels: readonly string[]): Promise<void> {
-  const subscriber = { id: mesh.newClientId(), take: () => true };
+  const subscriber = { id: mesh.newClientId(), onMessage: () => true };
   await Promise.all(
     channels.map((channel) => new Promise<void>((resolve) => mesh.subscribe(subscriber, channel, () => resolve()))),
   );

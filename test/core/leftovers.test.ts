@@ -54,7 +54,7 @@ t.test('nodes, clients, channels and questions that come and go leave nothing be
       stage.join(0, late, channel, { since: { epoch: '', offset: -5 } });
       if (name === 'c') cluster.crash(stage.site(3), false);
       stage.answer(0, ({ history }, done) => history.call(mesh, channel, {}, done));
-      stage.answer(0, ({ ask }, done) => ask.call(mesh, 'n2', 'unknown', new Uint8Array(0), done));
+      stage.answer(0, ({ request: ask }, done) => ask.call(mesh, 'n2', 'unknown', new Uint8Array(0), done));
       let unfollow = (): void => {};
       stage.answer(0, (_, done) => {
         unfollow = mesh.followPresence(channel, () => {}, done);
@@ -110,7 +110,7 @@ t.test('nodes, clients, channels and questions that come and go leave nothing be
 t.test('of members under ever new names as few are remembered as there are tombstones', async (t) => {
   const flock = new Flock({ ...PROFILES.lan, tombstones: 10 });
   const [a] = flock.addAll(2);
-  const { roles } = a as unknown as { roles: object };
+  const { deps } = a as unknown as { deps: object };
   let names = 0;
   const round = (): Map<string, number> => {
     for (let i = 0; i < 20; i++) {
@@ -120,7 +120,7 @@ t.test('of members under ever new names as few are remembered as there are tombs
       a.merge([{ ...record, state: i % 2 === 0 ? 'dead' : 'left' }]);
     }
     flock.run(30_000);
-    return sizes(a, [roles, ...Object.values(roles)]);
+    return sizes(a, [deps, ...Object.values(deps)]);
   };
   const before = round();
   for (let i = 0; i < 4; i++) round();

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { isPatternName, Pattern, patternName, patternProblem } from '../../src/core/pattern.js';
+import { isPatternName, Pattern, patternName, validatePattern } from '../../src/core/pattern.js';
 import { ChannelTable } from '../../src/core/routing/channels.js';
 import fc from '../property.js';
 
@@ -69,9 +69,9 @@ t.test('a pattern that would take a backtracking matcher forever is no work', as
 t.test('its name is none that a channel can have, and what it is made of is what channels are made of', async (t) => {
   t.ok(isPatternName(patternName('room.*')));
   t.notOk(isPatternName('room.*'), 'a channel may be called so');
-  t.equal(patternProblem('room.*'), null);
-  t.equal(patternProblem('room.1'), null);
-  t.match(patternProblem(''), /^a pattern must not be empty/);
-  t.match(patternProblem('a b'), /^a pattern must not contain white space/);
-  t.match(patternProblem('*'.repeat(1025)), /^a pattern may have at most 1024 bytes/);
+  t.equal(validatePattern('room.*'), null);
+  t.equal(validatePattern('room.1'), null);
+  t.match(validatePattern(''), /^a pattern must not be empty/);
+  t.match(validatePattern('a b'), /^a pattern must not contain white space/);
+  t.match(validatePattern('*'.repeat(1025)), /^a pattern may have at most 1024 bytes/);
 });

@@ -153,7 +153,7 @@ t.test('subscribers of several servers, and ones that are no connections, are se
   const taker = {
     id: 'back end',
     willing: true,
-    take(message: Message): boolean {
+    onMessage(message: Message): boolean {
       if (this.willing) taken.push(message);
       return this.willing;
     },
@@ -233,8 +233,8 @@ t.test('a wide channel is sent to once, on its native topic, until a turn brings
   t.teardown(() => gateway.close());
   let taken = 0;
   for (const { connection } of script.handshakes.all) {
-    const take = connection.take.bind(connection);
-    connection.take = (message: Message): boolean => {
+    const take = connection.onMessage.bind(connection);
+    connection.onMessage = (message: Message): boolean => {
       taken++;
       return take(message);
     };
@@ -258,7 +258,7 @@ for (const size of [NARROW, WIDE]) {
     for (let i = 0; i < 2 * size; i++) clients.push(await Client.open(port));
     const connections = script.handshakes.all.map(({ connection }) => connection);
     for (const [i, connection] of connections.entries()) {
-      if (i >= size) connection.present('news', true);
+      if (i >= size) connection.setPublishHook('news', true);
       audience.join(connection);
     }
     t.same(audience.publish('one'), { success: 2 * size, fail: 0 });
@@ -281,7 +281,7 @@ t.test('a client gets what it missed, however much that is, and is bound again w
   const [{ connection }] = script.handshakes.all;
   clients[0].socket.pause();
   const missed = Array.from({ length: 400 }, () => ({ channel: 'news', data: Buffer.from(CHUNK), binary: false }));
-  connection.catchUp(missed);
+  connection.replay(missed);
   t.same(audience.publish('live'), { success: 1, fail: 0 }, 'live messages come as well');
   clients[0].socket.resume();
   t.equal((await clients[0].received.first(401)).at(-1), 'live');
@@ -292,7 +292,7 @@ t.test('a client gets what it missed, however much that is, and is bound again w
 t.test('who can wait with more messages is told to, and let in by turns', async (t) => {
   const { gateway } = setup();
   const audience = new TestAudience('news', gateway);
-  for (let i = 0; i < 1000; i++) audience.join({ id: String(i), take: () => true } as Subscriber);
+  for (let i = 0; i < 1000; i++) audience.join({ id: String(i), onMessage: () => true } as Subscriber);
   const { outflow } = gateway;
   const turns: string[] = [];
   const source = (name: string) => {

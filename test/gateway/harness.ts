@@ -24,7 +24,7 @@ export class TestClock implements Clock {
     this.timers.add(timer);
     return () => void this.timers.delete(timer);
   }
-  endOfTurn(fn: () => void): void {
+  defer(fn: () => void): void {
     setImmediate(fn);
   }
   /** Moves the time on; timers run in order, with a real event-loop turn after each. */
@@ -212,7 +212,7 @@ export class Client {
 
 export class TestAudience implements ChannelSubscribers {
   readonly subscribers = new Set<Subscriber>();
-  notes: unknown = null;
+  fanoutState: unknown = null;
   constructor(
     readonly channel: string,
     private readonly gateway: Pick<Gateway, 'sockets'>,

@@ -266,14 +266,14 @@ t.test('a TCP client gets what it missed, and positions where it asked for them,
   const { script, port } = await listening(t);
   const socket = await dial(port);
   const [connection] = await script.connections.first(1);
-  connection.present('c', true);
+  connection.setPublishHook('c', true);
   const missed = [7, 8].map((offset) => ({
     channel: 'c',
     data: Buffer.from('x'),
     binary: false,
     position: { epoch: 'a-1', offset },
   }));
-  connection.catchUp(missed);
+  connection.replay(missed);
   t.equal(await read(socket, 12), '<at 7><at 8>');
 });
 
@@ -294,7 +294,7 @@ t.test(
       connection.close();
       await turn();
     }
-    const waiting = [...gateway.connections()].reduce((sum, connection) => sum + connection.waiting, 0);
+    const waiting = [...gateway.connections()].reduce((sum, connection) => sum + connection.bufferedBytes, 0);
     t.ok(waiting <= bound, `${waiting} bytes`);
   },
 );

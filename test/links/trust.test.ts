@@ -2,7 +2,7 @@
 import { Server, ServerCredentials, type ServerDuplexStream } from '@grpc/grpc-js';
 import t, { type Test } from 'tap';
 import { PATHS } from '../../src/links/dial.js';
-import { greetingProblem, newNonce, type ProofStep, prove, provenKey, proves } from '../../src/links/handshake.js';
+import { newNonce, type ProofStep, prove, provenKey, proves, validateGreeting } from '../../src/links/handshake.js';
 import { deriveKeys } from '../../src/links/keys.js';
 import type { LinksOptions } from '../../src/links/links-options.js';
 import { readBatch } from '../../src/wire/batch.js';
@@ -141,13 +141,13 @@ t.test('names that run into each other prove nothing', async (t) => {
 
 t.test('introductions of another version or without substance are refused in words', async (t) => {
   const good = { version: 2, cluster: 'c', nodeId: 'n', nonce: newNonce() };
-  t.equal(greetingProblem(good, 'c'), null);
-  t.match(greetingProblem({ ...good, version: 9 }, 'c')?.told, /speaks version 9 .* expected 2/);
-  t.match(greetingProblem({ ...good, nodeId: '' }, 'c')?.told, /node id/);
-  t.match(greetingProblem({ ...good, nodeId: 'n'.repeat(300) }, 'c')?.told, /node id/);
-  t.match(greetingProblem({ ...good, nonce: Buffer.alloc(3) }, 'c')?.told, /nonce of 3 bytes/);
+  t.equal(validateGreeting(good, 'c'), null);
+  t.match(validateGreeting({ ...good, version: 9 }, 'c')?.told, /speaks version 9 .* expected 2/);
+  t.match(validateGreeting({ ...good, nodeId: '' }, 'c')?.told, /node id/);
+  t.match(validateGreeting({ ...good, nodeId: 'n'.repeat(300) }, 'c')?.told, /node id/);
+  t.match(validateGreeting({ ...good, nonce: Buffer.alloc(3) }, 'c')?.told, /nonce of 3 bytes/);
   t.ok(
-    greetingProblem({ ...good, cluster: 'x'.repeat(5000) }, 'c')!.logged.length < 200,
+    validateGreeting({ ...good, cluster: 'x'.repeat(5000) }, 'c')!.logged.length < 200,
     'no long text goes into a log',
   );
 });

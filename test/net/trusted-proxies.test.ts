@@ -1,5 +1,5 @@
 import t from 'tap';
-import { proxyProblem, TrustedProxies } from '../../src/net/trusted-proxies.js';
+import { TrustedProxies, validateProxy } from '../../src/net/trusted-proxies.js';
 
 const PROXY = { ip: '10.0.0.7', port: 40000 };
 const header = (xForwardedFor: string, forwarded = '') => ({ xForwardedFor, forwarded });
@@ -12,11 +12,11 @@ t.test('addresses and networks of both families are trusted, others not', async 
 });
 
 t.test('what is no address and no network is named', async (t) => {
-  for (const good of ['10.0.0.0/8', '10.0.0.1', '::1', 'fe80::/10', '0.0.0.0/0']) t.equal(proxyProblem(good), null);
-  t.match(proxyProblem('proxy.example'), /"proxy.example" is no address/);
-  t.match(proxyProblem('10.0.0.0/33'), /the part after "\/" must be 0 to 32/);
-  t.match(proxyProblem('10.0.0.0/'), /is no network/);
-  t.match(proxyProblem('10.0.0.0/8/8'), /is no address/);
+  for (const good of ['10.0.0.0/8', '10.0.0.1', '::1', 'fe80::/10', '0.0.0.0/0']) t.equal(validateProxy(good), null);
+  t.match(validateProxy('proxy.example'), /"proxy.example" is no address/);
+  t.match(validateProxy('10.0.0.0/33'), /the part after "\/" must be 0 to 32/);
+  t.match(validateProxy('10.0.0.0/'), /is no network/);
+  t.match(validateProxy('10.0.0.0/8/8'), /is no address/);
 });
 
 t.test('X-Forwarded-For is read from the right, as far as trusted proxies wrote it', async (t) => {

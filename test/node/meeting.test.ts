@@ -70,7 +70,7 @@ t.test('a peer dials in while the seeds are looked up: not ready, and then all o
   t.teardown(() => node.close());
   const peer = await joiningNode('node-2', { cluster: { seeds: [node.addresses.peers] } });
   t.teardown(() => peer.close());
-  await until(() => node.mesh.members().some(({ connected }) => connected) && node.mesh.settled());
+  await until(() => node.mesh.members().some(({ connected }) => connected) && node.mesh.isViewAcked());
   t.same(await readiness(node), { status: 503, reasons: 'seed mesh.test is being looked up' });
   t.equal(names.asked.length, 1, 'nobody is asked twice at once');
   t.same(await roles(node), ['joining', 'joining']);

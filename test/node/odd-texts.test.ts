@@ -7,7 +7,7 @@ import { text as bodyOf } from 'node:stream/consumers';
 import grpc from '@grpc/grpc-js';
 import t from 'tap';
 import { validateChannelName } from '../../src/core/channel.js';
-import { keyProblem } from '../../src/core/history/question.js';
+import { validateKey } from '../../src/core/history/question.js';
 import { nameOf } from '../../src/doors/redis/names.js';
 import { lumeshClient, subscribe as subscribeByGrpc } from '../api/grpc/lumesh-client.js';
 import { Arrivals } from '../arrivals.js';
@@ -129,7 +129,7 @@ t.test('what is published at any door comes out the same, or the publisher hears
       const [c, d, k] = asBytes ? given.map((text) => text?.toWellFormed()) : given;
       const key = way === 'redis' || (way === 'grpc' && k === '') ? undefined : (k ?? undefined);
       const name = way === 'redis' ? nameOf(Buffer.from(c!)) : c!;
-      const problem = validateChannelName(name) ?? keyProblem(key) ?? (d!.isWellFormed() ? null : 'half a character');
+      const problem = validateChannelName(name) ?? validateKey(key) ?? (d!.isWellFormed() ? null : 'half a character');
       const refused = await ins[way](c!, d!, key);
       deepStrictEqual(refused === null, problem === null, `${refused}, ${problem}`);
       if (refused !== null) return refused.length > 10;

@@ -1,6 +1,6 @@
 import t from 'tap';
 import { formatClientId } from '../../src/core/client-id.js';
-import type { AskOutcome, CallOutcome } from '../../src/core/message.js';
+import type { CallOutcome, RpcOutcome } from '../../src/core/message.js';
 import { ClientRouter, type LocalConnections } from '../../src/node/reach.js';
 
 type Answer = (body: Uint8Array, reply: (ok: boolean, body: Uint8Array) => void) => void;
@@ -24,12 +24,12 @@ function nodes(...boots: number[]) {
         return true;
       },
     };
-    const ask = (to: number, op: string, body: Uint8Array, done: (outcome: AskOutcome) => void): void => {
+    const ask = (to: number, op: string, body: Uint8Array, done: (outcome: RpcOutcome) => void): void => {
       const answer = answers.get(`${to} ${op}`);
       if (answer === undefined) done({ ok: false, reason: 'no_such_node', text: '' });
-      else answer(body, (ok, reply) => done({ ok, body: reply } as AskOutcome));
+      else answer(body, (ok, reply) => done({ ok, body: reply } as RpcOutcome));
     };
-    return new ClientRouter({ boot, ask, answer: (op, fn) => void answers.set(`${boot} ${op}`, fn) }, local);
+    return new ClientRouter({ boot, request: ask, handle: (op, fn) => void answers.set(`${boot} ${op}`, fn) }, local);
   });
   return { reaches, said };
 }
@@ -69,9 +69,9 @@ t.test('who is not there is named, with the reason', async (t) => {
 });
 
 t.test('an answer that is no JSON is none', async (t) => {
-  const ask = (_to: number, _op: string, _body: Uint8Array, done: (outcome: AskOutcome) => void): void =>
+  const ask = (_to: number, _op: string, _body: Uint8Array, done: (outcome: RpcOutcome) => void): void =>
     done({ ok: true, body: Buffer.from('{') });
-  const reach = new ClientRouter({ boot: 7, ask, answer() {} }, { send: () => null, call: () => false });
+  const reach = new ClientRouter({ boot: 7, request: ask, handle() {} }, { send: () => null, call: () => false });
   const outcomes: CallOutcome[] = [];
   reach.call(formatClientId(8, 1), 'close', [], (outcome) => void outcomes.push(outcome));
   t.match(outcomes, [{ ok: false, reason: 'unreachable', text: /did not answer: what it said is no JSON/ }]);

@@ -1,5 +1,5 @@
 import t from 'tap';
-import type { AskOutcome } from '../../src/core/message.js';
+import type { RpcOutcome } from '../../src/core/message.js';
 import { ScatterGather } from '../../src/node/survey.js';
 
 type Answerer = (body: Uint8Array, reply: (ok: boolean, body: Uint8Array) => void) => void;
@@ -13,10 +13,10 @@ function mesh() {
     nodeId: 'n1',
     members: () => [{ nodeId: 'n2' }, { nodeId: 'n3' }],
     asked,
-    answer: (_op: string, fn: Answerer) => {
+    handle: (_op: string, fn: Answerer) => {
       answerer = fn;
     },
-    ask: (nodeId: string, _op: string, body: Uint8Array, done: (outcome: AskOutcome) => void) => {
+    request: (nodeId: string, _op: string, body: Uint8Array, done: (outcome: RpcOutcome) => void) => {
       asked.push(nodeId);
       late.push(() => {
         if (nodeId === 'n3') done({ ok: false, reason: 'timeout', text: '' });
@@ -53,7 +53,7 @@ t.test('a survey asks every node, or the one that is named, and says who did not
 t.test('who answers in no JSON has not answered', async (t) => {
   const house = mesh();
   const survey = new ScatterGather<number, number>(house, 'double', (question, told) => told(question * 2));
-  house.answer('double', (_body, reply) => reply(true, Buffer.from('{')));
+  house.handle('double', (_body, reply) => reply(true, Buffer.from('{')));
   const heard: unknown[] = [];
   survey.ask(4, (answers) => heard.push([...answers.values()]));
   house.finish();

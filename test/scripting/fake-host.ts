@@ -18,7 +18,7 @@ export class FakeConnection implements ScriptConnection {
   info = '';
   isOpen = true;
   isEnding = false;
-  notes: unknown = null;
+  scriptState: unknown = null;
   readonly sent: { text: string; bytes: Buffer; binary: boolean }[] = [];
   readonly closes: { code: number | undefined; reason: string | undefined }[] = [];
   pauses = 0;
@@ -49,16 +49,16 @@ export class FakeConnection implements ScriptConnection {
   resume(): void {
     this.resumes++;
   }
-  take(): boolean {
+  onMessage(): boolean {
     return true;
   }
   /** Channels whose positions it follows. */
   readonly follows = new Set<string>();
-  present(): void {}
-  presents(channel: string): boolean {
+  setPublishHook(): void {}
+  usesPublishHook(channel: string): boolean {
     return this.follows.has(channel);
   }
-  catchUp(messages: readonly Message[]): void {
+  replay(messages: readonly Message[]): void {
     for (const { data, binary } of messages) this.send(data, binary);
   }
   get texts(): string[] {

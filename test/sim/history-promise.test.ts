@@ -37,7 +37,7 @@ class Story {
   }
   /** Those that run know each other and nobody else. */
   agree(nodes = this.cluster.nodes): void {
-    const agree = () => nodes.every(({ mesh }) => mesh.members().length === nodes.length - 1 && mesh.settled());
+    const agree = () => nodes.every(({ mesh }) => mesh.members().length === nodes.length - 1 && mesh.isViewAcked());
     this.stage.until('they agree', agree).run(500);
   }
   /** The sequencer and one keeper see nobody but each other until `then` is over. */

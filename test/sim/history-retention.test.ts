@@ -30,14 +30,14 @@ const numbers = (from: number, to: number): string[] => Array.from({ length: to 
 /** Starts a subscribe for a client whose send buffer is full after each page, until the test empties it. */
 function recoverSlowly(stage: KeptStage, since: Position) {
   const state = { hasRoom: true, outcome: null as SubscribeOutcome | null };
-  const catchUp = (messages: readonly Message[]): void => {
+  const replay = (messages: readonly Message[]): void => {
     client.got.push(...messages.map(textOf));
     state.hasRoom = false;
   };
-  const client = { ...stage.client(1), catchUp, hasRoom: () => state.hasRoom };
+  const client = { ...stage.client(1), replay, hasRoom: () => state.hasRoom };
   const done = (outcome: SubscribeOutcome): void => {
     state.outcome = outcome;
-    if (outcome.ok) catchUp(outcome.history!.replay);
+    if (outcome.ok) replay(outcome.history!.replay);
   };
   stage.sim.time.turn(stage.node(1), () => stage.node(1).mesh.subscribe(client, CHANNEL, done, { since }));
   const readAll = (): SubscribeOutcome => {

@@ -32,7 +32,7 @@ export class KeptStage extends Stage {
     super({ history: HISTORY, presence: PRESENCE, ...overrides });
     // Messages are handed to whoever subscribed: there is no book of them.
     this.sim.workload.deliver = (_node, message, { subscribers }) => {
-      const taken = [...subscribers].filter((subscriber) => subscriber.take(message)).length;
+      const taken = [...subscribers].filter((subscriber) => subscriber.onMessage(message)).length;
       return { success: taken, fail: subscribers.size - taken };
     };
   }
@@ -41,7 +41,7 @@ export class KeptStage extends Stage {
   client(index: number, more: Partial<Subscriber> = {}): Subscriber & { readonly got: string[] } {
     const got: string[] = [];
     const take = (message: Message): boolean => got.push(textOf(message)) > 0;
-    return { id: this.node(index).mesh.newClientId(), take, got, ...more };
+    return { id: this.node(index).mesh.newClientId(), onMessage: take, got, ...more };
   }
 
   /** Does something in a turn of that node, which calls `done` with the answer, and waits for it. */

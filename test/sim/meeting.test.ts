@@ -84,7 +84,9 @@ t.test('two pairs whose name showed each only itself become one mesh once it sho
   stage.subscribed(3, 'news');
   t.same(stage.published(0, 'news'), { success: 0, fail: 0, unconfirmed: [] }, 'two meshes');
   names.story = () => standsFor(a, b, c, d);
-  stage.until('they are one', () => cluster.nodes.every(({ mesh }) => mesh.members().length === 3 && mesh.settled()));
+  stage.until('they are one', () =>
+    cluster.nodes.every(({ mesh }) => mesh.members().length === 3 && mesh.isViewAcked()),
+  );
   t.ok(
     ledger.gaps.some(({ node }) => node.nodeId === 'n4'),
     'who missed something is told',
@@ -188,7 +190,7 @@ for (const raised of [false, true]) {
       const old = stage.node(1);
       if (raised) {
         cluster.accuse(stage.site(0), stage.site(1));
-        stage.until('it refutes', () => old.mesh.self().gen > 0 && stage.node(0).mesh.settled());
+        stage.until('it refutes', () => old.mesh.self().gen > 0 && stage.node(0).mesh.isViewAcked());
         stage.ready();
       }
       cluster.stall(stage.site(1), 30_000);

@@ -368,7 +368,7 @@ for (const timersFirst of [true, false]) {
       cluster.start(stopped, [joiner]);
       stage.until(
         'the two joiners have met',
-        () => stage.node(2).mesh.settled() && stage.node(2).mesh.members().length === 1,
+        () => stage.node(2).mesh.isViewAcked() && stage.node(2).mesh.members().length === 1,
       );
       cluster.stall(stopped, 1500);
       stage.run(1300);
@@ -392,7 +392,7 @@ t.test(
     cluster.start(joiner, [stage.site(0)]);
     cluster.start(waiting, [joiner]);
     stage.until('the two joiners have met', () =>
-      [1, 2].every((i) => stage.node(i).mesh.settled() && stage.node(i).mesh.members().length === 1),
+      [1, 2].every((i) => stage.node(i).mesh.isViewAcked() && stage.node(i).mesh.members().length === 1),
     );
     stage.hold(1, 2).hold(0, 2).release(0, 1).release(1, 0);
     stage.until('one of them has found the mesh', () => stage.node(1).mesh.members().length === 2);

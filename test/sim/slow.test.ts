@@ -1,7 +1,7 @@
 /** What is slow all the time, and not broken. */
 import t from 'tap';
 import type { Frame } from '../../src/core/frames.js';
-import type { AskOutcome, PublishResult, SubscribeOutcome } from '../../src/core/message.js';
+import type { PublishResult, RpcOutcome, SubscribeOutcome } from '../../src/core/message.js';
 import { KeptStage } from './kept-stage.js';
 import { Stage } from './stage.js';
 
@@ -37,11 +37,11 @@ t.test('what was answered in time is no failure for a node that stood still mean
   const stage = new KeptStage({ nodes: 2, latency, turns }).ready();
   const { mesh } = stage.node(1);
   stage.join(1, stage.client(1), 'c');
-  mesh.answer('op', (body, reply) => reply(true, body));
-  const ends: { asked?: AskOutcome; subscribed?: SubscribeOutcome; published?: PublishResult } = {};
+  mesh.handle('op', (body, reply) => reply(true, body));
+  const ends: { asked?: RpcOutcome; subscribed?: SubscribeOutcome; published?: PublishResult } = {};
   stage.sim.time.turn(stage.node(0), () => {
     const { mesh } = stage.node(0);
-    mesh.ask('n2', 'op', new Uint8Array(1), (asked) => Object.assign(ends, { asked }));
+    mesh.request('n2', 'op', new Uint8Array(1), (asked) => Object.assign(ends, { asked }));
     mesh.subscribe(stage.client(0), 'd', (subscribed) => Object.assign(ends, { subscribed }));
     mesh.publish('c', new Uint8Array(1), false, (published) => Object.assign(ends, { published }));
   });

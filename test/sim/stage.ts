@@ -89,7 +89,7 @@ export class Stage {
       const digest = cluster.nodes[0]?.mesh.digest();
       return (
         cluster.nodes.length === this.sim.swarm.nodes &&
-        cluster.nodes.every(({ mesh }) => mesh.phase === 'ready' && mesh.digest() === digest && mesh.settled())
+        cluster.nodes.every(({ mesh }) => mesh.phase === 'ready' && mesh.digest() === digest && mesh.isViewAcked())
       );
     });
   }

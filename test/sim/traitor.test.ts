@@ -53,7 +53,7 @@ class Betrayed {
       turns: { longShare: 0, spanMs: 0, timersFirst: false },
       events: {
         delivered: (_node, message, { subscribers }) => {
-          for (const subscriber of subscribers) subscriber.take(message);
+          for (const subscriber of subscribers) subscriber.onMessage(message);
           return { success: subscribers.size, fail: 0 };
         },
         gap: () => {},
@@ -92,7 +92,11 @@ class Betrayed {
   }
 
   private work(node: SimNode): void {
-    const client: Subscriber = { id: node.mesh.newClientId(), take: () => true, presence: { user: 'ann', info: '' } };
+    const client: Subscriber = {
+      id: node.mesh.newClientId(),
+      onMessage: () => true,
+      presence: { user: 'ann', info: '' },
+    };
     this.time.turn(node, () => {
       for (const channel of CHANNELS.slice(0, 3)) {
         node.mesh.subscribe(client, channel, () => {});

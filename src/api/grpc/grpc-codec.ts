@@ -94,7 +94,7 @@ function textOf(reader: ByteReader, known?: StringInterner): string {
 }
 
 /** Text must be UTF-8: clients close a WebSocket that carries anything else. */
-export function payloadProblem({
+export function validatePayload({
   data,
   binary,
 }: {

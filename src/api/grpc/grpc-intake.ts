@@ -16,12 +16,12 @@ export type BeginCall = (stream: ServerHttp2Stream, headers: IncomingHttpHeaders
 class Calls implements Schedulable {
   readonly waiting = new Fifo<() => void>();
 
-  work(): boolean {
+  runSlice(): boolean {
     this.waiting.shift()?.();
     return this.waiting.length > 0;
   }
 
-  rest(): void {}
+  endSlice(): void {}
 }
 
 /** The library gathers a request, and says nothing before it is whole. Refused, a client is told RESOURCE_EXHAUSTED (grpc's PROTOCOL-HTTP2.md). */

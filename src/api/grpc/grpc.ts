@@ -31,7 +31,7 @@ import type { TlsContext } from '../server/server-certificate.js';
 import { withTimeout } from '../server/within.js';
 import { serializeBatch } from './framed-writer.js';
 import { GrpcCall } from './grpc-call.js';
-import { type PublishRequest, payloadProblem } from './grpc-codec.js';
+import { type PublishRequest, validatePayload } from './grpc-codec.js';
 import type { GrpcAdapter } from './grpc-door.js';
 import { type BeginCall, interceptStreams } from './grpc-intake.js';
 import { type Callers, callerOf, HEALTH_PATH, loginInterceptor, statusOf } from './grpc-login.js';
@@ -267,7 +267,7 @@ export class GrpcApi {
   }
 
   private publish(request: PublishRequest, done: Done, metadata: Metadata): void {
-    const problem = payloadProblem(request);
+    const problem = validatePayload(request);
     if (problem !== null) return done(problem, null);
     const { channel, data, binary, key, traceparent } = request;
     const operations = this.shell.operations.of(() => traceparent || metadata.get('traceparent')[0]);
@@ -276,7 +276,7 @@ export class GrpcApi {
   }
 
   private send(request: SendRequest, done: Done): void {
-    const problem = payloadProblem(request);
+    const problem = validatePayload(request);
     if (problem !== null) return done(problem, null);
     const { client_id, data, binary } = request;
     this.shell.operations.send(client_id, data, binary, (error) => done(error, {}));

@@ -11,7 +11,7 @@ import { type Done, invalid, type Operations } from '../operations.js';
 import type { FairScheduler, Schedulable } from '../server/fair-shares.js';
 import { type Framed, FramedWriter } from './framed-writer.js';
 import type { GrpcCall } from './grpc-call.js';
-import { decodePublish, encodeReply, type PublishRequest, payloadProblem, type RequestId } from './grpc-codec.js';
+import { decodePublish, encodeReply, type PublishRequest, type RequestId, validatePayload } from './grpc-codec.js';
 import { statusOf } from './grpc-login.js';
 import type { GrpcFrameDecoder } from './grpc-messages.js';
 
@@ -57,7 +57,7 @@ export class PublishStream implements Schedulable, InboundSource {
     call.stream.on('data', (bytes: Buffer) => {
       messages.push(bytes);
       this.goOn();
-      this.rest();
+      this.endSlice();
     });
     call.stream.on('end', () => {
       this.ended = true;
@@ -66,12 +66,12 @@ export class PublishStream implements Schedulable, InboundSource {
     call.stream.on('close', () => shell.shares.forget(this));
   }
 
-  work(): boolean {
+  runSlice(): boolean {
     for (let taken = 0; taken < AT_ONCE && this.mayTake(); taken++) this.takeNext();
     return this.mayTake();
   }
 
-  rest(): void {
+  endSlice(): void {
     if (this.messages.isReady && !this.call.isOver) this.call.stream.pause();
     else this.call.stream.resume();
     this.shell.shares.keeps(this, this.messages.isReady || this.call.isOver ? 0 : this.messages.keptBytes);
@@ -127,7 +127,7 @@ export class PublishStream implements Schedulable, InboundSource {
     const slot: Slot = { id: request?.id ?? 0, answer: null };
     this.slots.push(slot);
     const done: Done<PublishResult> = (error, result) => this.settle(slot, error, result);
-    const problem = request === null ? invalid('the message is no PublishRequest') : payloadProblem(request);
+    const problem = request === null ? invalid('the message is no PublishRequest') : validatePayload(request);
     const refused = this.shell.refusal() ?? problem;
     if (refused !== null || request === null) return done(refused, NOTHING);
     const { channel, data, binary, key, traceparent } = request;

@@ -1,7 +1,7 @@
 /** `POST /v1/publish`: publishes one text or JSON message, with full field names in the request and the response. */
 import { validateChannelName } from '../../core/channel.js';
 import { formatPosition } from '../../core/history/position.js';
-import { keyProblem } from '../../core/history/question.js';
+import { validateKey } from '../../core/history/question.js';
 import type { PublishResult } from '../../core/message.js';
 import { type Answer, requestOfText } from '../calls.js';
 import { excerpt, type Params } from '../json.js';
@@ -36,7 +36,7 @@ function requestProblem(params: Params): string | null {
   if (channel === undefined) return 'channel is missing; expected a string';
   if (data === undefined) return 'data is missing; expected a string or any other JSON value';
   if (typeof data === 'string' && !data.isWellFormed()) return 'data must not contain an unpaired surrogate';
-  return validateChannelName(channel) ?? keyProblem(idempotencyKey, 'idempotencyKey');
+  return validateChannelName(channel) ?? validateKey(idempotencyKey, 'idempotencyKey');
 }
 
 function resultJson({ success, fail, unconfirmed, position }: PublishResult): string {

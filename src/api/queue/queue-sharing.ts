@@ -37,14 +37,14 @@ interface Settled {
 type Borrowers = ReadonlyMap<string, ReadonlyMap<string, Consumer>>;
 
 /** Returns whom values of which topic are lent to. */
-export function shareQueue(queue: Queue, siblings: QueueSiblings, endOfTurn: (fn: () => void) => void): Borrowers {
-  tellDemand(siblings, queue, endOfTurn);
-  borrowFrom(siblings, queue, endOfTurn);
+export function shareQueue(queue: Queue, siblings: QueueSiblings, defer: (fn: () => void) => void): Borrowers {
+  tellDemand(siblings, queue, defer);
+  borrowFrom(siblings, queue, defer);
   return lendTo(siblings, queue);
 }
 
 /** Tells the others how many values of which topic the consumers of this node would take, whenever that changes. */
-function tellDemand(siblings: QueueSiblings, queue: Queue, endOfTurn: (fn: () => void) => void): void {
+function tellDemand(siblings: QueueSiblings, queue: Queue, defer: (fn: () => void) => void): void {
   /** What each of the others was told last, by topic. */
   let told = new Map<string, ReadonlyMap<string, number>>();
   let comparing = false;
@@ -62,7 +62,7 @@ function tellDemand(siblings: QueueSiblings, queue: Queue, endOfTurn: (fn: () =>
     }
   };
   const compareSoon = () => {
-    if (!comparing) endOfTurn(compare);
+    if (!comparing) defer(compare);
     comparing = true;
   };
   queue.demandChanged = compareSoon;
@@ -70,11 +70,11 @@ function tellDemand(siblings: QueueSiblings, queue: Queue, endOfTurn: (fn: () =>
 }
 
 /** Takes values that others lend for the consumers of this node, and tells them what became of each. */
-function borrowFrom(siblings: QueueSiblings, queue: Queue, endOfTurn: (fn: () => void) => void): void {
+function borrowFrom(siblings: QueueSiblings, queue: Queue, defer: (fn: () => void) => void): void {
   const settling = new Map<string, Map<string, { done: number[]; back: [number, boolean][] }>>();
   const settle = (key: string, topic: string) => {
     if (settling.size === 0) {
-      endOfTurn(() => {
+      defer(() => {
         for (const [to, topics] of settling) {
           for (const [name, which] of topics)
             siblings.tell(to, 'queue.settle', { topic: name, ...which } satisfies Settled);

@@ -60,13 +60,13 @@ export class Queue {
   constructor(
     private readonly nodeId: string,
     private readonly limits: QueueLimits,
-    private readonly clock: Pick<Clock, 'now' | 'endOfTurn'>,
+    private readonly clock: Pick<Clock, 'now' | 'defer'>,
     private readonly tell: { readonly log: Log; readonly meter: Meter },
   ) {}
 
   /** Appends a value; `json` is its JSON text. */
   push(topic: string, clientId: string, json: string): PushOutcome {
-    const problem = topicProblem(topic);
+    const problem = validateTopic(topic);
     if (problem !== null) return { ok: false, error: problem };
     const whose = { topic, client: clientId };
     const { maxTopics, topicSize, maxBytes } = this.limits;
@@ -103,7 +103,7 @@ export class Queue {
     if (!Array.isArray(topics) || topics.length === 0)
       return new MeshError('invalid_argument', 't must be a list of topics');
     for (const name of topics) {
-      const problem = topicProblem(name);
+      const problem = validateTopic(name);
       if (problem !== null) return new MeshError('invalid_argument', problem);
     }
     if (!isWindow(window)) {
@@ -324,7 +324,7 @@ export class Queue {
 
   /** Hands out at the end of the turn, so that what was pushed together is written together. */
   private wake(topic: string): void {
-    if (this.awake.size === 0) this.clock.endOfTurn(() => this.handOut());
+    if (this.awake.size === 0) this.clock.defer(() => this.handOut());
     this.awake.add(topic);
   }
 
@@ -377,7 +377,7 @@ export class Queue {
   }
 }
 
-function topicProblem(topic: unknown): string | null {
+function validateTopic(topic: unknown): string | null {
   if (typeof topic !== 'string' || topic === '') return 'a topic must be a string that is not empty';
   // The metrics would have several of one name.
   if (!topic.isWellFormed()) return 'a topic must not contain half of a surrogate pair';

@@ -11,9 +11,9 @@ import { InboundBudget, type InboundSource } from '../../core/unfinished.js';
 /** A connection that has bytes to handle. */
 export interface Schedulable {
   /** Handles a bounded piece of what has arrived, some microseconds of work; true when there is more. */
-  work(): boolean;
+  runSlice(): boolean;
   /** Its share of this turn is over: what it has to write is written now. */
-  rest(): void;
+  endSlice(): void;
 }
 
 /** One connection's share. */
@@ -85,10 +85,10 @@ export class FairScheduler {
     const start = this.now();
     let more: boolean;
     this.working = busy;
-    do more = busy.work();
+    do more = busy.runSlice();
     while (more && !this.outflow.isFull && this.now() - start < ms);
     this.working = null;
-    busy.rest();
+    busy.endSlice();
     if (more) this.line.add(busy);
     return this.now() - start;
   }

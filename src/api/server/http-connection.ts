@@ -107,7 +107,7 @@ export class HttpConnection implements Schedulable, InboundSource {
       this.unread = this.unread.length === 0 ? bytes : Buffer.concat([this.unread, bytes]);
       this.goOn();
       // While it waits for its turn nothing more is read, or a flood would pile up here and be copied at every read.
-      this.rest();
+      this.endSlice();
       return;
     }
     this.lingered += bytes.length;
@@ -126,7 +126,7 @@ export class HttpConnection implements Schedulable, InboundSource {
 
   private readonly goOn = (): void => {
     if (this.mayRead()) this.shell.shares.wake(this);
-    else this.rest();
+    else this.endSlice();
   };
 
   /** There are bytes, the request before them is answered, and the client takes its answers. */
@@ -134,7 +134,7 @@ export class HttpConnection implements Schedulable, InboundSource {
     return this.state === 'open' && this.unread.length > 0 && !this.received && !this.socket.writableNeedDrain;
   }
 
-  work(): boolean {
+  runSlice(): boolean {
     if (!this.mayRead()) return false;
     if (!this.begun) {
       this.begun = true;
@@ -154,7 +154,7 @@ export class HttpConnection implements Schedulable, InboundSource {
     return this.mayRead();
   }
 
-  rest(): void {
+  endSlice(): void {
     if (this.gone) {
       if (!this.received && this.unread.length === 0) this.release();
       return;
@@ -256,7 +256,7 @@ export class HttpConnection implements Schedulable, InboundSource {
     // A long answer may still be on its way.
     this.deadline = this.shell.now() + this.shell.limits.lingerMs + this.socket.writableLength / MIN_BYTES_PER_MS;
     this.socket.end(() => this.shell.finished(this));
-    this.rest();
+    this.endSlice();
   }
 
   private abandon(): void {

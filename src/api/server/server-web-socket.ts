@@ -178,7 +178,7 @@ export class ServerWebSocket implements Schedulable, InboundSource {
 
   private goOn(): void {
     if (this.mayRead()) this.shares.wake(this);
-    else this.rest();
+    else this.endSlice();
   }
 
   /** There are bytes, nobody asked to wait, and the client takes what it is answered. */
@@ -190,7 +190,7 @@ export class ServerWebSocket implements Schedulable, InboundSource {
     return !this.over && this.socket.writableLength > MAX_UNREAD_ANSWERS_BYTES;
   }
 
-  work(): boolean {
+  runSlice(): boolean {
     if (!this.mayRead()) return false;
     const piece = this.unread.subarray(0, this.pieceBytes);
     this.messages = 0;
@@ -204,7 +204,7 @@ export class ServerWebSocket implements Schedulable, InboundSource {
     return this.mayRead();
   }
 
-  rest(): void {
+  endSlice(): void {
     this.uncork();
     this.regulate();
     this.endWhenHandled();

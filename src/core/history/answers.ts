@@ -32,7 +32,7 @@ export class ReadHandler {
     private readonly streams: StreamStore,
     private readonly succession: Pick<Leadership, 'leadOf' | 'isMine'>,
     private readonly sequencer: Pick<Leader, 'park' | 'remove'>,
-    private readonly copies: Pick<Replicator, 'doubt'>,
+    private readonly copies: Pick<Replicator, 'confirmLeadership'>,
     private readonly keeper: Replica,
     private readonly now: () => number,
     private readonly rulesDiffer: () => boolean,
@@ -58,7 +58,7 @@ export class ReadHandler {
     else if (request.what === 'remove') this.remove(stream, lead, reply);
     else if (isSure || !this.isStrange(stream, lead, request)) reply(this.answer(stream, lead, request));
     else {
-      this.copies.doubt(stream, lead);
+      this.copies.confirmLeadership(stream, lead);
       this.park(stream, request, reply);
     }
   }
@@ -73,7 +73,7 @@ export class ReadHandler {
 
   /** This node knows nothing of that position. Another one may have given it, which went on while this one stood still. */
   private isStrange({ lineage }: Stream, lead: LeaderState, { what, epoch, offset }: ReadRequest): boolean {
-    if (what !== 'after' || epoch === '' || lead.others.length === 0) return false;
+    if (what !== 'after' || epoch === '' || lead.replicaIds.length === 0) return false;
     return positionIn({ lineage, top: lead.committed }, { epoch, offset }) === null;
   }
 
@@ -84,7 +84,7 @@ export class ReadHandler {
     const { lineage, top } = stream;
     const entries = [{ ...NO_DEDUP_KEY, binary: false, data, ageMs: 0, headers: '' }];
     const answer: ReadReply = { outcome: 'ok', lineage, top, first: top + 1, entries };
-    const last = lead.open.last();
+    const last = lead.uncommitted.last();
     if (last === undefined || this.without === 'list-after-keepers') reply(answer);
     else last.join(({ outcome }) => reply(outcome === 'refused' ? REFUSED : answer), true);
   }
@@ -98,7 +98,7 @@ export class ReadHandler {
     const { committed } = lead;
     const { what, limit } = request;
     if (what === 'newest') {
-      const from = Math.max(stream.first, committed - Math.min(limit, stream.size) + 1);
+      const from = Math.max(stream.first, committed - Math.min(limit, stream.maxEntries) + 1);
       return this.found(stream, committed, from, limit);
     }
     const why = what === 'head' ? null : this.problem(stream, committed, request);
@@ -109,7 +109,7 @@ export class ReadHandler {
 
   private found(stream: Stream, top: number, from: number, limit: number): ReadReply {
     const wanted = Math.max(0, Math.min(limit, top - from + 1));
-    const [entries] = chunks(this.keeper.told(stream.log.from(from, wanted, CHUNK_BYTES)));
+    const [entries] = chunks(this.keeper.toWireEntries(stream.log.from(from, wanted, CHUNK_BYTES)));
     return { outcome: 'ok', lineage: stream.lineage, top, first: from, entries };
   }
 

@@ -7,7 +7,7 @@ import { type HistoryQuery, MAX_READ } from './question.js';
 /** Messages that are answered with unless the question says otherwise. */
 const DEFAULT_LIMIT = 100;
 
-export interface ExtractRoles {
+export interface ExtractDeps {
   /** Null: no sequencer answered in time. */
   read(request: ReadRequest, done: (answer: ReadReply | null) => void): void;
   messages(answer: ReadReply): Message[];
@@ -21,7 +21,7 @@ export class PagedRead {
   private readonly newest: boolean;
 
   constructor(
-    private readonly roles: ExtractRoles,
+    private readonly deps: ExtractDeps,
     /** Everything after the position that was asked for, or where the channel stands. */
     private readonly request: ReadRequest,
     private readonly question: HistoryQuery,
@@ -41,7 +41,7 @@ export class PagedRead {
   }
 
   private read(request: ReadRequest): void {
-    this.roles.read(request, (answer) => {
+    this.deps.read(request, (answer) => {
       if (answer === null) return this.done({ ok: false, reason: 'unavailable' });
       const { lineage, top } = answer;
       const isFirstPage = request.what === 'after' && this.found.length === 0;
@@ -52,7 +52,7 @@ export class PagedRead {
       if (own !== null && own.epoch !== request.epoch) return this.read({ ...request, ...own });
       if (outcome !== 'ok')
         return this.done({ ok: true, position, recovered: false, reason: outcome as RecoveryFailure, messages: [] });
-      const messages = this.roles.messages(answer);
+      const messages = this.deps.messages(answer);
       this.add(messages);
       const last = messages.at(-1)?.position;
       if (last !== undefined && last.offset < top && (this.newest || !this.isFull))

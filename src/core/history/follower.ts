@@ -9,7 +9,7 @@ import type { Delivered } from '../ports.js';
 import type { ReadReply } from './answers.js';
 import { containsPosition, type EpochHistory, epochIndex, formatPosition, placeAt, positionAt } from './position.js';
 
-export interface FollowerRoles {
+export interface FollowerDeps {
   /** To the local subscribers of the channel. */
   deliver(message: Message): Delivered;
   /** Local subscribers of the channel. */
@@ -57,7 +57,7 @@ export class StreamReceiver {
 
   constructor(
     readonly name: string,
-    private readonly roles: FollowerRoles,
+    private readonly deps: FollowerDeps,
     private readonly limits: FollowerLimits,
   ) {}
 
@@ -72,11 +72,11 @@ export class StreamReceiver {
       return delivered;
     }
     if (verdict === 'old') {
-      this.roles.count('doubles', 1);
+      this.deps.count('doubles', 1);
       return this.healed?.get(formatPosition(message.position!)) ?? NOTHING;
     }
     this.hold(message);
-    return { success: this.roles.audience(), fail: 0 };
+    return { success: this.deps.audience(), fail: 0 };
   }
 
   private verdict({ epoch, offset }: Position): 'next' | 'old' | 'ahead' {
@@ -107,8 +107,8 @@ export class StreamReceiver {
     this.position = message.position!;
     this.reads = 0;
     this.remember(message);
-    const delivered = this.roles.deliver(message);
-    this.roles.moved();
+    const delivered = this.deps.deliver(message);
+    this.deps.moved();
     return delivered;
   }
 
@@ -128,7 +128,7 @@ export class StreamReceiver {
 
   /** The channel goes on from there (null: from the next message), and not from what came before. */
   private jump(position: Position | null, why: string): void {
-    this.roles.gap(why);
+    this.deps.gap(why);
     this.position = position;
     this.forgetRecent();
   }
@@ -184,10 +184,10 @@ export class StreamReceiver {
     if (this.reading || this.over || this.position === null) return;
     this.reading = true;
     this.reads++;
-    this.roles.read(this.position, (answer) => {
+    this.deps.read(this.position, (answer) => {
       this.reading = false;
       if (this.over) return;
-      if (answer === null) return this.roles.later(AGAIN_MS * 4, () => this.fill());
+      if (answer === null) return this.deps.later(AGAIN_MS * 4, () => this.fill());
       this.apply(answer);
     });
   }
@@ -196,19 +196,19 @@ export class StreamReceiver {
     this.lineage = answer.lineage;
     if (answer.outcome !== 'ok') return this.reset(answer);
     let healed = 0;
-    for (const message of this.roles.messages(answer)) {
+    for (const message of this.deps.messages(answer)) {
       if (this.verdict(message.position!) !== 'next') continue;
       const delivered = this.accept(message);
       this.healed ??= new Map();
       if (this.healed.size < MAX_HEALED) this.healed.set(formatPosition(message.position!), delivered);
       healed++;
     }
-    if (healed > 0) this.roles.count('healed', healed);
+    if (healed > 0) this.deps.count('healed', healed);
     this.drain();
     if (this.position !== null && this.position.offset < answer.top) return this.fill();
     if (this.held.length === 0) return;
     if (this.reads >= MAX_READS) return this.giveUpHeld();
-    this.roles.later(AGAIN_MS, () => this.fill());
+    this.deps.later(AGAIN_MS, () => this.fill());
   }
 
   /** What is held is not of the stream that the sequencer has: it was written on another side of a partition. */
@@ -216,18 +216,18 @@ export class StreamReceiver {
     this.held = [];
     this.heldBytes = 0;
     this.reads = 0;
-    this.roles.gap('messages came that the sequencer does not know');
+    this.deps.gap('messages came that the sequencer does not know');
   }
 
   /** What came after the last message cannot be had: the channel goes on from what is held of it, or from its top. */
   private reset({ lineage, top, outcome }: ReadReply): void {
-    this.roles.count('reset', 1);
+    this.deps.count('reset', 1);
     const position = positionAt(lineage, Math.min(top, this.heldFrom(lineage) - 1));
     this.jump(position, `its history does not reach back to the last message (${outcome})`);
     this.reads = 0;
-    this.roles.moved();
+    this.deps.moved();
     this.drain();
-    if (this.held.length > 0) this.roles.later(AGAIN_MS, () => this.fill());
+    if (this.held.length > 0) this.deps.later(AGAIN_MS, () => this.fill());
     else this.expect(top);
   }
 
@@ -255,7 +255,7 @@ export class StreamReceiver {
 
   /** It should come to that offset by itself, soon. */
   expect(offset: number): void {
-    if (this.isBehind(offset)) this.roles.later(EXPECT_MS, () => this.isBehind(offset) && this.fill());
+    if (this.isBehind(offset)) this.deps.later(EXPECT_MS, () => this.isBehind(offset) && this.fill());
   }
   private isBehind(offset: number): boolean {
     return !this.over && this.position !== null && this.position.offset < offset;
@@ -266,6 +266,6 @@ export class StreamReceiver {
     if (this.position !== null) return this.expect(top);
     this.lineage = lineage;
     this.position = positionAt(lineage, top);
-    this.roles.moved();
+    this.deps.moved();
   }
 }

@@ -3,7 +3,7 @@
 import type { StreamPosition } from '../history-frames.js';
 import type { Peer } from '../peers/peer.js';
 import { channelOfPresenceStream } from '../presence-name.js';
-import { type FollowerLimits, type FollowerRoles, StreamReceiver } from './follower.js';
+import { type FollowerDeps, type FollowerLimits, StreamReceiver } from './follower.js';
 import type { ReplicasOf } from './keeper.js';
 
 /** Holes are looked for in so many channels at once, and in the next ones after a pause. */
@@ -14,7 +14,7 @@ export class StreamReceivers {
   private readonly byName = new Map<string, StreamReceiver>();
 
   constructor(
-    private readonly rolesOf: (channel: string) => FollowerRoles,
+    private readonly rolesOf: (channel: string) => FollowerDeps,
     private readonly limits: FollowerLimits,
     private readonly keepers: ReplicasOf,
     private readonly later: (ms: number, fn: () => void) => void,

@@ -62,8 +62,8 @@ export class InternalStreams {
 
   /** The world outside is to be told from that offset on; 0: of nothing. */
   tellFrom({ stream, lead }: LedStream, due: number): void {
-    if (stream.due === due) return;
-    stream.due = due;
+    if (stream.notifyOffset === due) return;
+    stream.notifyOffset = due;
     this.copies.told(stream, lead);
   }
 
@@ -71,10 +71,11 @@ export class InternalStreams {
   told(name: string, last: Position): void {
     const due = last.offset + 1;
     const stream = this.streams.find(name);
-    if (stream !== undefined && containsPosition(stream, last)) stream.due = laterDue(stream.due, due);
+    if (stream !== undefined && containsPosition(stream, last))
+      stream.notifyOffset = laterDue(stream.notifyOffset, due);
     if (!this.spread) return;
     const led = this.led(name);
     if (led !== null) this.copies.told(led.stream, led.lead);
-    else this.leaderOf(name)?.outbox.sendLoose({ kind: 'told', channel: name, epoch: last.epoch, due });
+    else this.leaderOf(name)?.outbox.sendUnsequenced({ kind: 'told', channel: name, epoch: last.epoch, due });
   }
 }

@@ -114,12 +114,12 @@ export class History extends Workings {
   /** What is kept of a channel: after a position, or the newest. `done` is called once. */
   read(channel: string, question: HistoryQuery, done: (outcome: HistoryOutcome) => void): void {
     if (!this.hasKeepers) return done({ ok: false, reason: 'unavailable' });
-    const roles = {
+    const deps = {
       read: this.reader.read.bind(this.reader),
       messages: (answer: ReadReply) => messagesOf(channel, answer),
     };
     const request = this.after(channel, question.since ?? null);
-    new PagedRead(roles, request, question, this.tuning.historyHeldBytes, done).start();
+    new PagedRead(deps, request, question, this.tuning.historyHeldBytes, done).start();
   }
 
   /** Nothing that was published on the channel until now is kept any more. `done(false)`: not all keepers have said so in time. */
@@ -188,7 +188,7 @@ export class History extends Workings {
     this.followers.check(peer, channel);
   }
   tellHaves(only: Peer | null): Iterator<null> {
-    return this.keeper.tellHaves(only);
+    return this.keeper.reportState(only);
   }
 
   control(peer: Peer, frame: ControlFrame & { readonly kind: 'historyRules' | 'have' }): void {
@@ -233,14 +233,14 @@ export class History extends Workings {
     const { id } = frame;
     this.sequencer.append(peer, frame, ({ outcome, epoch, offset, success, fail, unconfirmed }) => {
       if (peer.session !== session) return;
-      peer.outbox.sendLoose({ kind: 'appended', id, outcome, epoch, offset, success, fail, unconfirmed });
+      peer.outbox.sendUnsequenced({ kind: 'appended', id, outcome, epoch, offset, success, fail, unconfirmed });
     });
   }
 
   private onRead(peer: Peer, { kind: _, id, ...request }: DataFrame & { readonly kind: 'read' }): void {
     const { session } = peer;
     this.answers.read(request, (answer) => {
-      if (peer.session === session) peer.outbox.sendLoose({ kind: 'readAnswer', id, ...answer });
+      if (peer.session === session) peer.outbox.sendUnsequenced({ kind: 'readAnswer', id, ...answer });
     });
   }
 
@@ -268,7 +268,7 @@ export class History extends Workings {
     const held = stream !== undefined && stream.lineage.length > 0 ? stream : null;
     return {
       channel,
-      keepers: this.parts.peers.view.ring.keepers(channel),
+      keepers: this.parts.peers.view.ring.replicas(channel),
       leads: held?.lead?.ready ?? false,
       position: held && positionAt(held.lineage, held.lead?.committed ?? held.top),
       entries: held?.log.length ?? 0,

@@ -58,7 +58,7 @@ export class Replica {
   onStore(peer: Peer, frame: Replicate): void {
     const held = this.streams.find(frame.channel);
     const fits =
-      this.mayTell(peer, frame.channel, held) &&
+      this.isLeader(peer, frame.channel, held) &&
       (frame.lineage.length > 0 ? this.renew(frame, held) : this.extend(frame, held));
     this.answer(peer, frame.id, fits);
   }
@@ -71,12 +71,12 @@ export class Replica {
     if (held !== undefined) this.yieldLead(held);
     if (base > 0 && (held?.top ?? 0) < base) return false;
     const stream = this.streams.get(channel);
-    const before = Math.min(stream.due, base + 1);
-    this.streams.become(stream, lineage, base, from);
+    const before = Math.min(stream.notifyOffset, base + 1);
+    this.streams.resetLog(stream, lineage, base, from);
     this.streams.rule(stream, { size, ttlMs });
     this.streams.store(stream, entries);
     this.streams.remove(stream, removed);
-    stream.due = laterDue(due, before);
+    stream.notifyOffset = laterDue(due, before);
     return true;
   }
 
@@ -102,7 +102,7 @@ export class Replica {
   }
 
   private tell(peer: Peer, { session, first, last, fits }: Run): void {
-    if (peer.session === session) peer.outbox.sendLoose({ kind: 'stored', first, last, fits });
+    if (peer.session === session) peer.outbox.sendUnsequenced({ kind: 'stored', first, last, fits });
   }
 
   flush(): void {
@@ -113,34 +113,34 @@ export class Replica {
   onTold(peer: Peer, { channel, epoch, due }: NotifyOffset): void {
     const stream = this.streams.find(channel);
     if (stream === undefined) return;
-    if (this.mayTell(peer, channel, stream)) {
-      if (stream.lineage.at(-1)?.epoch === epoch) stream.due = due;
+    if (this.isLeader(peer, channel, stream)) {
+      if (stream.lineage.at(-1)?.epoch === epoch) stream.notifyOffset = due;
       return;
     }
     // It was being told when another node took over: that has happened, whoever says so.
-    const have = stream.haves?.get(peer);
-    if (have !== undefined) stream.haves!.set(peer, { ...have, due: laterDue(have.due, due) });
-    if (containsPosition(stream, { epoch, offset: due - 1 })) stream.due = laterDue(stream.due, due);
+    const have = stream.replicaReports?.get(peer);
+    if (have !== undefined) stream.replicaReports!.set(peer, { ...have, due: laterDue(have.due, due) });
+    if (containsPosition(stream, { epoch, offset: due - 1 })) stream.notifyOffset = laterDue(stream.notifyOffset, due);
   }
 
   onForget(peer: Peer, { channel, epoch }: DropReplica): void {
     const stream = this.streams.find(channel);
-    if (!this.mayTell(peer, channel, stream)) return;
+    if (!this.isLeader(peer, channel, stream)) return;
     if (stream !== undefined) {
       this.yieldLead(stream);
       this.streams.drop(stream);
     }
-    peer.outbox.sendLoose({ kind: 'forgot', channel, epoch });
+    peer.outbox.sendUnsequenced({ kind: 'forgot', channel, epoch });
   }
 
   /** Rule H3. Each message asks: who the sequencer is stays with the stream while the ring is the same. */
-  private mayTell(peer: Peer, channel: string, stream: Stream | undefined): boolean {
+  private isLeader(peer: Peer, channel: string, stream: Stream | undefined): boolean {
     if (!this.fence) return true;
     const ring = this.ring();
-    if (stream === undefined) return ring.keepers(channel)[0] === peer.nodeId;
+    if (stream === undefined) return ring.replicas(channel)[0] === peer.nodeId;
     if (stream.ring !== ring) {
       stream.ring = ring;
-      stream.sequencer = ring.keepers(channel)[0];
+      stream.sequencer = ring.replicas(channel)[0];
     }
     return stream.sequencer === peer.nodeId;
   }
@@ -148,9 +148,9 @@ export class Replica {
   /** A new sequencer asks for the longest copy. By now it may be forgotten: then it hears of an empty one. */
   onPull(peer: Peer, { channel }: FetchLog): void {
     const stream = this.streams.find(channel) ?? this.streams.blank(channel);
-    const { lineage, top, size, ttlMs, due, removed } = stream;
+    const { lineage, top, maxEntries: size, ttlMs, notifyOffset: due, purgedOffset: removed } = stream;
     let first = stream.first;
-    for (const entries of chunks(this.told(stream.log.from(first)))) {
+    for (const entries of chunks(this.toWireEntries(stream.log.from(first)))) {
       const frame: FetchLogResponse = {
         kind: 'pulled',
         channel,
@@ -163,13 +163,13 @@ export class Replica {
         due,
         removed,
       };
-      peer.outbox.sendLoose(frame);
+      peer.outbox.sendUnsequenced(frame);
       first += entries.length;
     }
   }
 
   /** As another node is told of them, whose clock is another one. */
-  told(entries: readonly Entry[]): StoredEntry[] {
+  toWireEntries(entries: readonly Entry[]): StoredEntry[] {
     const now = this.clock.now();
     return entries.map(({ key, by, seq, binary, data, at, headers }) => {
       return { key, by, seq, binary, data, ageMs: Math.max(0, Math.round(now - at)), headers };
@@ -180,18 +180,18 @@ export class Replica {
    * Tells the sequencers in this view what this node holds of their streams: all of them, or `only` one. Runs in small steps and
    * yields after each, since there may be many; its end comes before SYNC, so that a sync mark says that all copies are known.
    */
-  *tellHaves(only: Peer | null): Generator<null, void> {
+  *reportState(only: Peer | null): Generator<null, void> {
     const outgoing = new Map<Peer, HaveEntry[]>();
     for (const name of this.streams.names()) {
       yield null;
-      const sequencer = this.ring().keepers(name)[0];
+      const sequencer = this.ring().replicas(name)[0];
       if (sequencer === undefined || sequencer === this.selfId) continue;
       const stream = this.streams.find(name);
       if (stream === undefined || stream.lineage.length === 0) continue;
       this.yieldLead(stream);
       const peer = this.peerOf(sequencer);
       if (!peer?.session || (only !== null && peer !== only)) continue;
-      const { lineage, top, first, due, removed } = stream;
+      const { lineage, top, first, notifyOffset: due, purgedOffset: removed } = stream;
       const entry = { channel: name, lineage, top, first, due, removed };
       const entries = outgoing.get(peer);
       if (entries) entries.push(entry);

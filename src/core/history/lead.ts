@@ -72,12 +72,12 @@ export class LeaderState {
   /** Last offset that all keepers have. */
   committed: number;
   /** The other keepers in the view that was last looked at, and their copies, as far as they have one. */
-  others: readonly string[] = [];
-  copies: readonly ReplicaProgress[] = [];
+  replicaIds: readonly string[] = [];
+  progress: readonly ReplicaProgress[] = [];
   /** Who must forget its copy, and the session in which it was told; null: not told yet. */
-  forgetting: ReadonlyMap<string, Session | null> = NOBODY;
+  pendingDrops: ReadonlyMap<string, Session | null> = NOBODY;
   /** Their offsets are those after `committed`. */
-  readonly open = new Fifo<UncommittedEntry>();
+  readonly uncommitted = new Fifo<UncommittedEntry>();
   removals: readonly PendingPurge[] = NOTHING;
   /** Number of the last publish of each node, by its boot: they come in order. Null until one comes: then it is read from what was taken over. */
   last: Map<number, number> | null = null;
@@ -95,25 +95,34 @@ export class LeaderState {
   }
 
   mustForget(nodeId: string, told: Session | null): void {
-    this.forgetting = new Map(this.forgetting).set(nodeId, told);
+    this.pendingDrops = new Map(this.pendingDrops).set(nodeId, told);
   }
 
   /** All keepers were asked whether they still follow, and none has answered. */
   get isDoubted(): boolean {
-    return this.copies.length > 0 && this.copies.every(({ asked }) => asked !== 0);
+    return this.progress.length > 0 && this.progress.every(({ asked }) => asked !== 0);
   }
 
   /** It has no copy any more. False: it did not have to forget one. */
   forgot(nodeId: string): boolean {
-    if (!this.forgetting.has(nodeId)) return false;
-    const left = [...this.forgetting].filter(([one]) => one !== nodeId);
-    this.forgetting = left.length === 0 ? NOBODY : new Map(left);
+    if (!this.pendingDrops.has(nodeId)) return false;
+    const left = [...this.pendingDrops].filter(([one]) => one !== nodeId);
+    this.pendingDrops = left.length === 0 ? NOBODY : new Map(left);
     return true;
   }
 
   /** Nothing is under way, and all keepers have everything up to `top`. */
   isIdle(top: number): boolean {
-    const { ready, isDirty, delivering, open, forgetting, copies, others, removals } = this;
+    const {
+      ready,
+      isDirty,
+      delivering,
+      uncommitted: open,
+      pendingDrops: forgetting,
+      progress: copies,
+      replicaIds: others,
+      removals,
+    } = this;
     if (!ready || isDirty || delivering || open.length > 0 || forgetting.size > 0 || removals.length > 0) return false;
     return copies.length === others.length && copies.every((copy) => isOpen(copy) && copy.acked === top);
   }

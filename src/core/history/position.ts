@@ -33,7 +33,7 @@ export function parsePosition(text: string): Position | null {
 }
 
 /** Why `text` is no position, in words for the caller's error; null when it is one. */
-export function positionProblem(text: unknown): string | null {
+export function validatePosition(text: unknown): string | null {
   if (typeof text === 'string' && parsePosition(text) !== null) return null;
   const shown = typeof text === 'string' ? JSON.stringify(text.slice(0, 40)) : typeof text;
   return `a position must be a text that a subscribe or a message came with, such as "1k2f9x-3:57", or "-20" for the last 20 messages, or "0" for the beginning, not ${shown}`;

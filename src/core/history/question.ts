@@ -1,7 +1,7 @@
 /** What may be asked of a channel's history, checked once for scripts, the API and the library: positions, keys, how much. */
 import { utf8Length } from '../channel.js';
 import type { Since } from '../message.js';
-import { parsePosition, positionProblem } from './position.js';
+import { parsePosition, validatePosition } from './position.js';
 
 export interface HistoryQuery {
   /** What came after it; left out: the newest messages. */
@@ -18,7 +18,7 @@ export const MAX_READ = 10_000;
 const MAX_KEY_BYTES = 255;
 
 /** What is wrong with an idempotency key that the caller names `name`; null when there is none, or a good one. */
-export function keyProblem(key: unknown, name = 'key'): string | null {
+export function validateKey(key: unknown, name = 'key'): string | null {
   if (key === undefined || key === null) return null;
   if (typeof key !== 'string') return `${name} must be a string, not ${typeof key}`;
   // It would be another one on each node that it is written to.
@@ -36,7 +36,7 @@ export function parseHistoryQuery(asked: {
   const since = asked.since ?? undefined;
   const limit = asked.limit ?? undefined;
   const reverse = asked.reverse ?? false;
-  const wrong = since === undefined ? null : positionProblem(since);
+  const wrong = since === undefined ? null : validatePosition(since);
   if (wrong !== null) return `since: ${wrong}`;
   if (limit !== undefined && !(Number.isInteger(limit) && (limit as number) >= 0 && (limit as number) <= MAX_READ))
     return `limit must be a whole number from 0 to ${MAX_READ}, not ${shown(limit)}`;

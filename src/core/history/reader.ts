@@ -19,7 +19,7 @@ interface PendingRead {
   session: Session | null;
 }
 
-export interface ReaderRoles {
+export interface ReaderDeps {
   readonly selfId: string;
   readonly clock: Clock;
   readonly keepers: ReplicasOf;
@@ -38,7 +38,7 @@ export class Reader {
 
   constructor(
     private readonly answers: ReadHandler,
-    private readonly roles: ReaderRoles,
+    private readonly deps: ReaderDeps,
     /** A question is given up after so long. */
     private readonly patienceMs: number,
   ) {}
@@ -57,11 +57,11 @@ export class Reader {
       same.done.push(done);
       return;
     }
-    const deadline = this.roles.clock.now() + this.patienceMs;
+    const deadline = this.deps.clock.now() + this.patienceMs;
     const question: PendingRead = { request, deadline, done: [done], id: 0, to: null, session: null };
     this.questions.add(question);
     this.fresh.set(key, question);
-    if (this.fresh.size === 1) this.roles.clock.endOfTurn(this.sendFresh);
+    if (this.fresh.size === 1) this.deps.clock.defer(this.sendFresh);
     if (!this.ticking) this.tick();
   }
 
@@ -73,9 +73,9 @@ export class Reader {
 
   private send(question: PendingRead): void {
     if (question.id !== 0 || !this.questions.has(question)) return;
-    const sequencer = this.roles.keepers(question.request.channel)[0];
+    const sequencer = this.deps.keepers(question.request.channel)[0];
     if (sequencer === undefined) return;
-    if (sequencer !== this.roles.selfId) return this.sendTo(question, this.roles.peerOf(sequencer));
+    if (sequencer !== this.deps.selfId) return this.sendTo(question, this.deps.peerOf(sequencer));
     const id = this.number(question, null);
     this.answers.read(question.request, (answer) => this.onReply(id, answer));
   }
@@ -83,7 +83,7 @@ export class Reader {
   private sendTo(question: PendingRead, peer: Peer | undefined): void {
     if (!peer?.session) return;
     const id = this.number(question, peer);
-    peer.outbox.sendLoose({ kind: 'read', id, ...question.request });
+    peer.outbox.sendUnsequenced({ kind: 'read', id, ...question.request });
   }
 
   private number(question: PendingRead, peer: Peer | null): number {
@@ -117,9 +117,9 @@ export class Reader {
     for (const question of this.questions) {
       if (question.id === 0 || (peer !== null && question.to !== peer)) continue;
       const isSame = question.to !== null && question.to.session === question.session;
-      const sequencer = this.roles.keepers(question.request.channel)[0];
+      const sequencer = this.deps.keepers(question.request.channel)[0];
       if (isSame && question.to!.nodeId === sequencer) continue;
-      if (question.to === null && sequencer === this.roles.selfId) continue;
+      if (question.to === null && sequencer === this.deps.selfId) continue;
       this.underWay.delete(question.id);
       question.id = 0;
     }
@@ -128,8 +128,8 @@ export class Reader {
 
   private tick(): void {
     this.ticking = true;
-    this.roles.clock.after(RETRY_MS, () => {
-      const now = this.roles.clock.now();
+    this.deps.clock.after(RETRY_MS, () => {
+      const now = this.deps.clock.now();
       for (const question of [...this.questions]) {
         if (question.deadline <= now) this.end(question, null);
         else this.send(question);

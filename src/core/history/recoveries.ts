@@ -28,10 +28,10 @@ type Done = (outcome: SubscribeOutcome) => void;
 /** The local subscribers (routing/subscribers.ts). */
 export type LocalSubscriptions = Pick<
   SubscriptionRegistry,
-  'subscribe' | 'unsubscribe' | 'isSubscribed' | 'mayHaveMore' | 'attend'
+  'subscribe' | 'unsubscribe' | 'isSubscribed' | 'mayHaveMore' | 'holdInterest'
 >;
 
-export interface RecoveryRoles {
+export interface RecoveryDeps {
   readonly clock: Clock;
   follower(name: string): StreamReceiver | undefined;
   /** What came after that position; null: only where the channel stands. */
@@ -51,7 +51,7 @@ interface Recovery {
   /** Missed messages that have been read but not yet given to the subscriber, and their size. */
   replay: Message[];
   bytes: number;
-  /** The number of messages already passed to `ReplaySubscriber.catchUp`, and the position of the last one. */
+  /** The number of messages already passed to `ReplaySubscriber.replay`, and the position of the last one. */
   streamed: number;
   streamedTo: Position | null;
   /** Cancels the read timeout, or the timer that polls the subscriber's send buffer. */
@@ -72,11 +72,11 @@ export class RecoveryCoordinator {
 
   constructor(
     private readonly seats: LocalSubscriptions,
-    private readonly roles: RecoveryRoles,
+    private readonly deps: RecoveryDeps,
     private readonly limits: Pick<Tuning, 'historyHeld' | 'historyHeldBytes' | 'subscribeTimeoutMs'>,
     private readonly without: SafetyRule | undefined,
   ) {
-    this.queue = new RecoveryLimiter(roles.clock);
+    this.queue = new RecoveryLimiter(deps.clock);
   }
 
   get waiting(): number {
@@ -131,7 +131,7 @@ export class RecoveryCoordinator {
     else this.open.set(name, new Set([recovery]));
     if (this.without === 'read-after-acknowledgement') this.readMore(recovery, since);
     const acknowledged: Done = (outcome) => this.acknowledged(recovery, outcome);
-    const leave = this.seats.attend(subscriber, name, allowDegraded, acknowledged);
+    const leave = this.seats.holdInterest(subscriber, name, allowDegraded, acknowledged);
     if (recovery.over) return leave();
     recovery.leave = leave;
     this.startTimeout(recovery);
@@ -143,7 +143,7 @@ export class RecoveryCoordinator {
 
   private setTimer(recovery: Recovery, ms: number, fn: () => void): void {
     recovery.cancelTimer();
-    recovery.cancelTimer = this.roles.clock.after(ms, fn);
+    recovery.cancelTimer = this.deps.clock.after(ms, fn);
   }
 
   /** Without a position: live from now on, and told where that is. */
@@ -151,7 +151,7 @@ export class RecoveryCoordinator {
     const fresh = !this.seats.isSubscribed(subscriber, name);
     this.seats.subscribe(subscriber, name, allowDegraded, (outcome) => {
       if (!outcome.ok) return done(outcome);
-      this.whereabouts(name, (position) => {
+      this.currentPosition(name, (position) => {
         if (!this.seats.isSubscribed(subscriber, name)) return done({ ok: false, reason: 'closed' });
         if (position === null && !allowDegraded) {
           if (fresh) this.seats.unsubscribe(subscriber, name);
@@ -166,16 +166,16 @@ export class RecoveryCoordinator {
   private again(subscriber: Subscriber, name: string, allowDegraded: boolean, done: Done): void {
     this.seats.subscribe(subscriber, name, allowDegraded, (outcome) => {
       if (!outcome.ok) return done(outcome);
-      const position = this.roles.follower(name)?.position ?? null;
+      const position = this.deps.follower(name)?.position ?? null;
       done({ ...outcome, history: { position, recovered: false, reason: 'subscribed', replay: [] } });
     });
   }
 
-  private whereabouts(name: string, done: (position: Position | null) => void): void {
-    const known = this.roles.follower(name)?.position;
+  private currentPosition(name: string, done: (position: Position | null) => void): void {
+    const known = this.deps.follower(name)?.position;
     if (known) return done(known);
-    this.roles.read(name, null, (answer) => {
-      const follower = this.roles.follower(name);
+    this.deps.read(name, null, (answer) => {
+      const follower = this.deps.follower(name);
       if (answer?.outcome === 'ok') follower?.begin(answer.lineage, answer.top);
       done(follower?.position ?? null);
     });
@@ -186,10 +186,10 @@ export class RecoveryCoordinator {
     if (!outcome.ok) return this.end(recovery, outcome);
     recovery.degraded = outcome.degraded;
     const { name, since, subscriber } = recovery;
-    this.roles.follower(name)!.startRecent();
+    this.deps.follower(name)!.startRecent();
     if (this.without === 'hold-while-reading') this.seats.subscribe(subscriber, name, true, () => {});
     if (this.without !== 'read-after-acknowledgement') return this.readMore(recovery, since);
-    if (recovery.top !== null) this.roles.follower(name)!.begin(recovery.lineage, recovery.top);
+    if (recovery.top !== null) this.deps.follower(name)!.begin(recovery.lineage, recovery.top);
     this.join(recovery);
   }
 
@@ -197,16 +197,16 @@ export class RecoveryCoordinator {
     const { name, subscriber, since } = recovery;
     // Presence streams are consumed by the node itself, and their sequencer decides how much they retain.
     const isPresence = channelOfPresenceStream(name) !== null;
-    this.roles.read(name, after, (answer) => {
+    this.deps.read(name, after, (answer) => {
       if (recovery.over) return;
       if (answer === null) return this.fail(recovery, 'unavailable');
       const own = answer.outcome === 'unknown_epoch' && after.anyEpoch ? positionIn(answer, after) : null;
       if (own !== null) return this.readMore(recovery, own);
       if (answer.outcome !== 'ok') return this.fail(recovery, answer.outcome as RecoveryFailure, answer);
       const isFirstPage = after.offset === since.offset && after.offset >= 0;
-      if (!isPresence && isFirstPage && exceedsSize(answer, this.roles.sizeOf(name)))
+      if (!isPresence && isFirstPage && exceedsSize(answer, this.deps.sizeOf(name)))
         return this.fail(recovery, 'too_old', answer);
-      for (const message of this.roles.messages(name, answer)) {
+      for (const message of this.deps.messages(name, answer)) {
         recovery.replay.push(message);
         recovery.bytes += bytesOf(message);
       }
@@ -214,8 +214,8 @@ export class RecoveryCoordinator {
       const isTooLarge =
         recovery.replay.length > this.limits.historyHeld || recovery.bytes > this.limits.historyHeldBytes;
       if (!isPresence && recovery.replay.length > 0 && (reached < answer.top || isTooLarge)) {
-        this.roles.follower(name)?.begin(answer.lineage, answer.top);
-        if (subscriber.catchUp !== undefined) return this.streamPage(recovery);
+        this.deps.follower(name)?.begin(answer.lineage, answer.top);
+        if (subscriber.replay !== undefined) return this.streamPage(recovery);
         // A caller that asked for the newest messages may select among them, so it needs them in one piece.
         if (subscriber.acceptsPartialReplay && since.offset >= 0) return this.endPartial(recovery);
       }
@@ -224,7 +224,7 @@ export class RecoveryCoordinator {
       if (reached < answer.top || after.offset < 0) return this.readMore(recovery, positionAt(answer.lineage, reached));
       recovery.top = answer.top;
       recovery.lineage = answer.lineage;
-      this.roles.follower(name)?.begin(answer.lineage, answer.top);
+      this.deps.follower(name)?.begin(answer.lineage, answer.top);
       this.join(recovery);
     });
   }
@@ -232,13 +232,13 @@ export class RecoveryCoordinator {
   /** Gives the buffered messages to the subscriber, and reads the next page when its send buffer has room. */
   private streamPage(recovery: Recovery): void {
     const { subscriber, replay } = recovery;
-    const { clock } = this.roles;
+    const { clock } = this.deps;
     const position = replay.at(-1)!.position!;
     recovery.replay = [];
     recovery.bytes = 0;
     recovery.streamed += replay.length;
     recovery.streamedTo = position;
-    subscriber.catchUp!(replay);
+    subscriber.replay!(replay);
     const deadline = clock.now() + STALL_TIMEOUT_MS;
     const resume = (): void => {
       if (recovery.over) return;
@@ -266,7 +266,7 @@ export class RecoveryCoordinator {
   /** When the channel has come to where the reads ended here, too, everything after that is live or was kept since. */
   private join(recovery: Recovery): void {
     const { name, top, replay, subscriber, done, degraded } = recovery;
-    const follower = this.roles.follower(name);
+    const follower = this.deps.follower(name);
     if (top === null || recovery.over || !follower?.recent || !follower.position) return;
     if (follower.position.offset < top) return;
     const kept = follower.recent.filter(({ position }) => position!.offset > top);
@@ -281,8 +281,8 @@ export class RecoveryCoordinator {
     }
     const { position } = follower;
     const all = this.without === 'hold-while-reading' ? replay : [...replay, ...kept];
-    this.seat(recovery, subscriber, name);
-    this.roles.count('recovered');
+    this.goLive(recovery, subscriber, name);
+    this.deps.count('recovered');
     done({
       ok: true,
       degraded,
@@ -293,7 +293,7 @@ export class RecoveryCoordinator {
   /** It is subscribed all the same, from where the channel is. */
   private fail(recovery: Recovery, reason: RecoveryFailure, answer?: ReadReply): void {
     const { name, subscriber, done, degraded } = recovery;
-    const follower = this.roles.follower(name);
+    const follower = this.deps.follower(name);
     if (answer) follower?.begin(answer.lineage, answer.top);
     const position = follower?.position ?? null;
     // Nobody knows where the channel stands: nothing can be promised from here on either. Nor where this node is behind the
@@ -301,25 +301,25 @@ export class RecoveryCoordinator {
     const received = recovery.streamedTo ?? (reason === 'unavailable' ? recovery.since : null);
     if (position === null || (received !== null && isBefore(position, received)))
       return this.end(recovery, { ok: false, reason: 'timeout' });
-    this.seat(recovery, subscriber, name);
-    this.roles.count(reason);
+    this.goLive(recovery, subscriber, name);
+    this.deps.count(reason);
     done({ ok: true, degraded, history: { position, recovered: false, reason, replay: [], ...streamedOf(recovery) } });
   }
 
   /** From here on it gets live messages. Its place is free for that, and the interest goes on. */
-  private seat(recovery: Recovery, subscriber: Subscriber, name: string): void {
-    this.strike(recovery);
+  private goLive(recovery: Recovery, subscriber: Subscriber, name: string): void {
+    this.remove(recovery);
     this.seats.subscribe(subscriber, name, true, () => {});
     recovery.leave();
   }
 
   private end(recovery: Recovery, outcome: SubscribeOutcome): void {
-    this.strike(recovery);
+    this.remove(recovery);
     recovery.leave();
     recovery.done(outcome);
   }
 
-  private strike(recovery: Recovery): void {
+  private remove(recovery: Recovery): void {
     const { subscriber, name } = recovery;
     recovery.over = true;
     recovery.cancelTimer();
@@ -328,7 +328,7 @@ export class RecoveryCoordinator {
     others.delete(recovery);
     if (others.size > 0) return;
     this.open.delete(name);
-    this.roles.follower(name)?.endRecent();
+    this.deps.follower(name)?.endRecent();
   }
 
   private forget(subscriber: Subscriber, name: string): void {

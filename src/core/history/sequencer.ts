@@ -17,7 +17,7 @@ import { positionAt } from './position.js';
 import type { Stream } from './stream.js';
 import type { StreamRule, StreamStore } from './streams.js';
 
-export interface SequencerRoles {
+export interface SequencerDeps {
   readonly selfId: string;
   readonly boot: number;
   readonly meter: Meter;
@@ -72,7 +72,7 @@ export class Leader {
     private readonly streams: StreamStore,
     private readonly copies: Replicator,
     private readonly succession: LeadershipLookup,
-    private readonly roles: SequencerRoles,
+    private readonly deps: SequencerDeps,
     private readonly limits: Pick<Tuning, 'historyQueueBytes'>,
     private readonly without: SafetyRule | undefined,
   ) {}
@@ -101,7 +101,7 @@ export class Leader {
   }
 
   private take(stream: Stream, lead: LeaderState, peer: Peer | null, request: AppendRequest, answer: Answer): void {
-    const by = peer?.record.boot ?? this.roles.boot;
+    const by = peer?.record.boot ?? this.deps.boot;
     const { seq, after, key } = request;
     lead.last ??= stream.log.lastOfEach();
     const known = lead.last.get(by);
@@ -124,7 +124,7 @@ export class Leader {
       this.streams.rule(stream, request);
       return this.add(stream, lead, entry, answer);
     }
-    const open = lead.open.at(offset - lead.committed - 1);
+    const open = lead.uncommitted.at(offset - lead.committed - 1);
     if (open !== undefined) open.join(answer, isSame);
     // The sequencer before had it, and perhaps not all keepers.
     else if (!lead.ready) this.appendLater(stream, peer, request, answer);
@@ -133,7 +133,7 @@ export class Leader {
 
   /** A channel may outlive thousands of processes that published there. Of who is gone that counts which is still kept, as for the next sequencer. */
   private forgetGone(stream: Stream, last: Map<number, number>): void {
-    const members = this.roles.members();
+    const members = this.deps.members();
     if (last.size <= members.length) return;
     const known = new Set([...members.map(({ boot }) => boot), ...stream.log.lastOfEach().keys()]);
     for (const boot of last.keys()) if (!known.has(boot)) last.delete(boot);
@@ -148,16 +148,16 @@ export class Leader {
   }
 
   private isFull(lead: LeaderState): boolean {
-    return lead.open.length >= MAX_OPEN || this.openBytes > this.limits.historyQueueBytes;
+    return lead.uncommitted.length >= MAX_OPEN || this.openBytes > this.limits.historyQueueBytes;
   }
 
   private add(stream: Stream, lead: LeaderState, entry: StoredEntry, answer: Answer): void {
     const offset = this.streams.append(stream, entry);
-    lead.open.push(new UncommittedEntry(offset, entry, answer));
+    lead.uncommitted.push(new UncommittedEntry(offset, entry, answer));
     this.openBytes += openBytesOf(entry);
-    this.roles.meter.count('history_appends_total');
+    this.deps.meter.count('history_appends_total');
     this.copies.appended(stream, lead);
-    if (lead.others.length === 0 || this.without === 'history-replicate-first') this.commit(stream);
+    if (lead.replicaIds.length === 0 || this.without === 'history-replicate-first') this.commit(stream);
   }
 
   /** What the sequencer before had not delivered when it gave the stream up: its publishers ask again, and hear of it. */
@@ -165,7 +165,7 @@ export class Leader {
     lead.committed = Math.max(delivered, stream.first - 1);
     for (const entry of stream.log.from(lead.committed + 1)) {
       const open = new UncommittedEntry(entry.offset, { ...entry, ageMs: 0 }, NOBODY);
-      lead.open.push(open);
+      lead.uncommitted.push(open);
       this.openBytes += openBytesOf(open.entry);
     }
   }
@@ -180,12 +180,12 @@ export class Leader {
     if (all === null || all < lead.begin) return;
     if (!lead.ready) {
       lead.ready = true;
-      this.roles.began(stream);
+      this.deps.began(stream);
     }
-    if (stream.parked !== null && !lead.isDoubted) this.unpark(stream);
+    if (stream.waitingForLeader !== null && !lead.isDoubted) this.unpark(stream);
     lead.delivering = true;
     const before = lead.committed;
-    while (lead.open.length > 0 && lead.committed < all && stream.lead === lead) {
+    while (lead.uncommitted.length > 0 && lead.committed < all && stream.lead === lead) {
       this.deliver(stream, lead);
       // Whoever has heard of it may have published the next one, and where there is no other keeper nobody else brings that on.
       if (lead.committed === all) all = this.known(stream, lead) ?? all;
@@ -199,11 +199,11 @@ export class Leader {
   /** Last offset that all keepers have; null when one has nothing yet, or somebody has what nobody may have. */
   private known(stream: Stream, lead: LeaderState): number | null {
     if (this.without === 'history-replicate-first') return stream.top;
-    return lead.forgetting.size > 0 ? null : this.copies.ackedByAll(stream, lead);
+    return lead.pendingDrops.size > 0 ? null : this.copies.ackedByAll(stream, lead);
   }
 
   private deliver(stream: Stream, lead: LeaderState): void {
-    const open = lead.open.shift()!;
+    const open = lead.uncommitted.shift()!;
     const { offset, entry } = open;
     this.openBytes -= openBytesOf(entry);
     lead.committed = offset;
@@ -213,10 +213,10 @@ export class Leader {
       open.tellPublisher({ outcome: 'accepted', epoch, offset, success, fail, unconfirmed });
     if (open.isShared) open.tellOthers({ ...REFUSED, outcome: 'known', epoch, offset });
     const message = { channel: stream.name, data: entry.data, binary: entry.binary, position, headers: entry.headers };
-    if (stream.hidden && !this.roles.committed(message)) return tell(NOWHERE);
-    const problem = this.roles.route(message, tell);
+    if (stream.hidden && !this.deps.committed(message)) return tell(NOWHERE);
+    const problem = this.deps.route(message, tell);
     // Whoever is interested finds the hole and reads it.
-    if (problem !== null) tell({ success: 0, fail: 1, unconfirmed: [this.roles.selfId] });
+    if (problem !== null) tell({ success: 0, fail: 1, unconfirmed: [this.deps.selfId] });
   }
 
   // ── remove ──
@@ -235,7 +235,7 @@ export class Leader {
   /** Whoever waits for it is told, once no node of the view has any of it. */
   private tellRemoved(stream: Stream, lead: LeaderState): void {
     if (lead.removals.length === 0 || this.known(stream, lead) === null) return;
-    const isOver = ({ upTo }: PendingPurge): boolean => lead.copies.every(({ removed }) => removed >= upTo);
+    const isOver = ({ upTo }: PendingPurge): boolean => lead.progress.every(({ removed }) => removed >= upTo);
     const over = lead.removals.filter(isOver);
     lead.removals = lead.removals.filter((removal) => !over.includes(removal));
     for (const { done } of over) done(true);
@@ -245,7 +245,7 @@ export class Leader {
 
   /** Their publishers try again. */
   refuse(lead: LeaderState): void {
-    for (let open = lead.open.shift(); open !== undefined; open = lead.open.shift()) {
+    for (let open = lead.uncommitted.shift(); open !== undefined; open = lead.uncommitted.shift()) {
       this.openBytes -= openBytesOf(open.entry);
       open.tellPublisher(REFUSED);
       open.tellOthers(REFUSED);
@@ -257,15 +257,15 @@ export class Leader {
 
   /** Runs `then` when there is a lead, or the stream is not this node's any more; `full` when too much waits already. */
   park(stream: Stream, then: () => void, full: () => void): void {
-    stream.parked ??= [];
-    if (stream.parked.length >= MAX_PARKED) return full();
-    stream.parked.push(then);
-    if (stream.parked.length === 1) this.succession.start(stream);
+    stream.waitingForLeader ??= [];
+    if (stream.waitingForLeader.length >= MAX_PARKED) return full();
+    stream.waitingForLeader.push(then);
+    if (stream.waitingForLeader.length === 1) this.succession.start(stream);
   }
 
   unpark(stream: Stream): void {
-    const { parked } = stream;
-    stream.parked = null;
+    const { waitingForLeader: parked } = stream;
+    stream.waitingForLeader = null;
     for (const then of parked ?? []) then();
   }
 }

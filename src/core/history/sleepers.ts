@@ -9,7 +9,7 @@ import type { BlockCursor } from './cursor.js';
 import { LeaderState } from './lead.js';
 import type { Stream } from './stream.js';
 
-export interface SleeperRoles {
+export interface SleeperDeps {
   readonly selfId: string;
   digest(): string;
   /** Of a channel in the present view, its sequencer first. */
@@ -33,18 +33,27 @@ export class IdleStreamPacker {
 
   constructor(
     private readonly cursor: BlockCursor,
-    private readonly roles: SleeperRoles,
+    private readonly deps: SleeperDeps,
   ) {}
 
   /** Nothing is under way on the stream, nor to come. Presence holds on to the objects of its streams. */
-  maySleep({ name, hidden, parked, haves, lineage, lead, seen, top }: Stream): boolean {
+  maySleep({
+    name,
+    hidden,
+    waitingForLeader: parked,
+    replicaReports: haves,
+    lineage,
+    lead,
+    checkedViewDigest: seen,
+    top,
+  }: Stream): boolean {
     if (hidden || parked !== null || lineage.length === 0) return false;
-    const { keepers, selfId, digest } = this.roles;
+    const { keepers, selfId, digest } = this.deps;
     const isLooked = seen === digest();
     if (lead === null) return haves === null && (isLooked || seen === '') && keepers(name)[0] !== selfId;
     if (!isLooked || !lead.isIdle(top)) return false;
     // What the keepers told of their copies is known better by now.
-    for (const peer of haves?.keys() ?? []) if (!lead.others.includes(peer.nodeId)) return false;
+    for (const peer of haves?.keys() ?? []) if (!lead.replicaIds.includes(peer.nodeId)) return false;
     return true;
   }
 
@@ -58,9 +67,9 @@ export class IdleStreamPacker {
     log.save(cursor);
     cursor.writeSigned(Math.floor(stream.touchedAt));
     cursor.writeNumber(stream.top);
-    cursor.writeNumber(stream.size);
+    cursor.writeNumber(stream.maxEntries);
     cursor.writeNumber(stream.ttlMs);
-    cursor.writeNumber(stream.removed);
+    cursor.writeNumber(stream.purgedOffset);
     cursor.writeNumber(lineage.length);
     for (const { epoch, from, loose } of lineage) {
       cursor.writeText(epoch);
@@ -70,7 +79,7 @@ export class IdleStreamPacker {
     if (lead !== null) writeLast(cursor, lead.last);
     // Whoever still knows the object has nothing to do with it.
     stream.lead = null;
-    stream.haves = null;
+    stream.replicaReports = null;
     return place;
   }
 
@@ -88,9 +97,9 @@ export class IdleStreamPacker {
     stream.touchedAt = cursor.readSigned();
     stream.latestAt = stream.touchedAt;
     stream.top = cursor.readNumber();
-    stream.size = cursor.readNumber();
+    stream.maxEntries = cursor.readNumber();
     stream.ttlMs = cursor.readNumber();
-    stream.removed = cursor.readNumber();
+    stream.purgedOffset = cursor.readNumber();
     const lineage: Epoch[] = [];
     for (let left = cursor.readNumber(); left > 0; left--) {
       const epoch = cursor.readText();
@@ -104,22 +113,29 @@ export class IdleStreamPacker {
   }
 
   private resume(stream: Stream, crew: ReplicaSet, last: Map<number, number> | null): void {
-    const { lineage, top, removed } = stream;
+    const { lineage, top, purgedOffset: removed } = stream;
     const lead = new LeaderState(lineage[lineage.length - 1].epoch, top);
     lead.ready = true;
     lead.last = last;
-    lead.others = crew.others;
-    lead.copies = crew.copies.map(({ peer, session }) => ({ peer, session, sent: top, acked: top, removed, asked: 0 }));
+    lead.replicaIds = crew.others;
+    lead.progress = crew.copies.map(({ peer, session }) => ({
+      peer,
+      session,
+      sent: top,
+      acked: top,
+      removed,
+      asked: 0,
+    }));
     stream.lead = lead;
     // Else its sequencer looks again who its keepers are (succession.ts).
-    const isPresent = crew.digest === this.roles.digest() && this.present.get(this.roles.keepers(stream.name)) === crew;
-    if (isPresent && lead.isIdle(top)) stream.seen = crew.digest;
+    const isPresent = crew.digest === this.deps.digest() && this.present.get(this.deps.keepers(stream.name)) === crew;
+    if (isPresent && lead.isIdle(top)) stream.checkedViewDigest = crew.digest;
     if (--crew.sleepers === 0 && !isPresent) this.crews.delete(crew.number);
   }
 
-  private crewOf(name: string, { others, copies }: LeaderState): ReplicaSet {
-    const keepers = this.roles.keepers(name);
-    const digest = this.roles.digest();
+  private crewOf(name: string, { replicaIds: others, progress: copies }: LeaderState): ReplicaSet {
+    const keepers = this.deps.keepers(name);
+    const digest = this.deps.digest();
     let crew = this.present.get(keepers);
     if (crew?.digest !== digest || !crew.copies.every(({ peer, session }) => peer.session === session)) {
       if (crew !== undefined) this.newEra();

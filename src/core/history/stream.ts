@@ -13,7 +13,7 @@ export function laterDue(one: number, other: number): number {
 
 /** What a stream asks of a view's ring (peers/ring.ts). */
 export interface ReplicaPlacement {
-  keepers(channel: string): readonly string[];
+  replicas(channel: string): readonly string[];
 }
 
 export class Stream implements LogRange {
@@ -22,12 +22,12 @@ export class Stream implements LogRange {
   /** Last offset; 0 before the first. */
   top = 0;
   /** The channel's rule: this node's, or that of who publishes and asks. */
-  size = 1000;
+  maxEntries = 1000;
   ttlMs = 3_600_000;
   /** First offset that the world outside was not told of (presence/herald.ts); 0: it is told of nothing. */
-  due = 0;
+  notifyOffset = 0;
   /** Last offset that somebody had removed; 0: none. No copy may keep what is up to there, however it comes back. */
-  removed = 0;
+  purgedOffset = 0;
   /** When it was last written or asked for, and when it last became the latest of all, ms. */
   touchedAt = 0;
   latestAt = 0;
@@ -37,11 +37,11 @@ export class Stream implements LogRange {
   /** This node is its sequencer, and at work (sequencer.ts). */
   lead: LeaderState | null = null;
   /** Digest of the view in which this node last looked whether it is. */
-  seen = '';
+  checkedViewDigest = '';
   /** Copies of others, as they told since their last announcement. */
-  haves: Map<Peer, HaveEntry> | null = null;
+  replicaReports: Map<Peer, HaveEntry> | null = null;
   /** What waits for a lead; null: nothing. */
-  parked: (() => void)[] | null = null;
+  waitingForLeader: (() => void)[] | null = null;
   /** It tells the presence of a channel. Only its sequencer writes there, so that different rules are no harm to its past. */
   readonly hidden: boolean;
 

@@ -10,7 +10,7 @@ import type { Clock, Meter } from '../ports.js';
 import { BlockAllocator } from './blocks.js';
 import { BlockCursor } from './cursor.js';
 import { EntryLog } from './entry-log.js';
-import { IdleStreamPacker, type SleeperRoles } from './sleepers.js';
+import { IdleStreamPacker, type SleeperDeps } from './sleepers.js';
 import { Stream } from './stream.js';
 
 /** What the name of a stream takes in memory, about. */
@@ -37,7 +37,7 @@ export type StreamLimits = Pick<
   'historyBytes' | 'historyMetaTtlMs' | 'historyAwakeMs' | 'historyCompressMs' | 'historyRecent' | 'publishTimeoutMs'
 >;
 
-export interface StreamRoles extends SleeperRoles {
+export interface StreamDeps extends SleeperDeps {
   /** Somebody is subscribed to the channel, on any node. */
   isHeard(channel: string): boolean;
 }
@@ -66,9 +66,9 @@ export class StreamStore {
     private readonly meter: Meter,
     private readonly limits: StreamLimits,
     private readonly ruleOf: (channel: string) => StreamRule | null,
-    private readonly roles: StreamRoles,
+    private readonly deps: StreamDeps,
   ) {
-    this.sleepers = new IdleStreamPacker(this.cursor, roles);
+    this.sleepers = new IdleStreamPacker(this.cursor, deps);
   }
 
   get size(): number {
@@ -92,7 +92,7 @@ export class StreamStore {
 
   find(name: string): Stream | undefined {
     const held = this.byName.get(name);
-    return typeof held === 'number' ? this.wake(name, held) : held;
+    return typeof held === 'number' ? this.unpack(name, held) : held;
   }
   get(name: string): Stream {
     let stream = this.find(name);
@@ -102,7 +102,7 @@ export class StreamStore {
       const rule = this.ruleOf(name);
       if (rule !== null) this.rule(stream, rule);
       this.byName.set(name, stream);
-      this.tire(stream);
+      this.schedulePack(stream);
       this.sweepLater();
     }
     return stream;
@@ -115,19 +115,19 @@ export class StreamStore {
 
   // ── asleep and awake ──
 
-  private wake(name: string, place: number): Stream {
+  private unpack(name: string, place: number): Stream {
     const stream = this.blank(name);
     this.sleepers.wake(stream, place);
     this.byName.set(name, stream);
     // One that was used a moment ago is left to the sweep.
-    if (stream.touchedAt <= this.clock.now() - this.limits.historyAwakeMs) this.tire(stream);
+    if (stream.touchedAt <= this.clock.now() - this.limits.historyAwakeMs) this.schedulePack(stream);
     return stream;
   }
 
   /** It falls asleep as soon as nothing waits for it. */
-  private tire(stream: Stream): void {
+  private schedulePack(stream: Stream): void {
     this.tired.push(stream);
-    if (this.looks === 0) this.clock.endOfTurn(this.laySome);
+    if (this.looks === 0) this.clock.defer(this.laySome);
     this.looks += 2;
   }
 
@@ -135,13 +135,13 @@ export class StreamStore {
     const { tired } = this;
     for (let left = Math.min(this.looks, tired.length); left > 0; left--) {
       const stream = tired.shift()!;
-      if (this.byName.get(stream.name) === stream && !this.lay(stream)) tired.push(stream);
+      if (this.byName.get(stream.name) === stream && !this.pack(stream)) tired.push(stream);
     }
     this.looks = 0;
   };
 
   /** It is looked at again at `latest`, or earlier when something of it is to go. */
-  private lay(stream: Stream, latest = this.clock.now() + this.limits.historyCompressMs): boolean {
+  private pack(stream: Stream, latest = this.clock.now() + this.limits.historyCompressMs): boolean {
     const sleeps = this.sleepers.maySleep(stream);
     if (sleeps) this.byName.set(stream.name, this.sleepers.lay(stream, Math.min(latest, this.nextAt(stream))));
     return sleeps;
@@ -155,7 +155,7 @@ export class StreamStore {
 
   rule(stream: Stream, { size, ttlMs }: StreamRule): void {
     if (size === 0) return;
-    stream.size = size;
+    stream.maxEntries = size;
     stream.ttlMs = ttlMs;
   }
 
@@ -169,7 +169,7 @@ export class StreamStore {
     this.trim(stream, now);
     if (this.bytes > this.limits.historyBytes && !this.evicting) {
       this.evicting = true;
-      this.clock.endOfTurn(() => this.evict());
+      this.clock.defer(() => this.evict());
     }
     return offset;
   }
@@ -187,7 +187,7 @@ export class StreamStore {
   }
 
   /** The copy is another one from here on: of its own entries it keeps those up to `base`. The next entry is `from`. */
-  become(stream: Stream, lineage: readonly Epoch[], base: number, from: number): void {
+  resetLog(stream: Stream, lineage: readonly Epoch[], base: number, from: number): void {
     const { log } = stream;
     const { length } = log;
     if (base > 0) log.cut(base);
@@ -196,7 +196,7 @@ export class StreamStore {
     stream.lineage = lineage;
     stream.top = from - 1;
     // It was said of the entries that are kept, not of others that get their offsets.
-    stream.removed = Math.min(stream.removed, base);
+    stream.purgedOffset = Math.min(stream.purgedOffset, base);
     stream.touchedAt = this.clock.now();
     // Positions before the oldest epoch cannot be told any more.
     while (log.length > 0 && log.first! < lineage[0].from) this.shift(stream);
@@ -208,7 +208,7 @@ export class StreamStore {
    */
   rebase(stream: Stream, root: Epoch, removed: number): void {
     const entries = stream.log.from(removed + 1);
-    this.become(stream, [root], 0, root.from);
+    this.resetLog(stream, [root], 0, root.from);
     for (const entry of entries) stream.log.push(++stream.top, entry, entry.at);
     this.entries += entries.length;
   }
@@ -218,7 +218,7 @@ export class StreamStore {
    * was, since it may come to nothing.
    */
   trim(stream: Stream, now = this.clock.now()): void {
-    const { log, size, ttlMs, top, touchedAt } = stream;
+    const { log, maxEntries: size, ttlMs, top, touchedAt } = stream;
     const last = stream.lead?.committed ?? top;
     if (touchedAt <= now - ttlMs && top <= last) return this.empty(stream);
     while (log.length > 0 && log.first! <= last) {
@@ -236,8 +236,8 @@ export class StreamStore {
 
   /** Nothing up to that offset is kept any more, here or by whoever gets this copy. */
   remove(stream: Stream, upTo: number): void {
-    if (upTo <= stream.removed) return;
-    stream.removed = upTo;
+    if (upTo <= stream.purgedOffset) return;
+    stream.purgedOffset = upTo;
     while (stream.log.length > 0 && stream.log.first! <= upTo) this.shift(stream);
   }
 
@@ -264,7 +264,7 @@ export class StreamStore {
         if (this.bytes <= this.limits.historyBytes) return;
         if (!forget && typeof held === 'number' && this.sleepers.look(held).entries === 0) continue;
         const stream = this.find(name)!;
-        if (stream.lead?.open.length || stream.ttlMs === FOREVER) continue;
+        if (stream.lead?.uncommitted.length || stream.ttlMs === FOREVER) continue;
         if (stream.log.length > 0) {
           this.meter.count('history_evictions_total');
           this.meter.count('drops_total', 1, 'history_bytes');
@@ -280,19 +280,24 @@ export class StreamStore {
     this.empty(stream);
     stream.lineage = [];
     stream.top = 0;
-    stream.due = 0;
-    stream.removed = 0;
-    stream.seen = '';
+    stream.notifyOffset = 0;
+    stream.purgedOffset = 0;
+    stream.checkedViewDigest = '';
     this.dropped(stream);
     // Whoever waited for it may have begun it anew.
-    if (stream.lead !== null || stream.haves !== null || stream.parked !== null) return;
+    if (stream.lead !== null || stream.replicaReports !== null || stream.waitingForLeader !== null) return;
     if (this.byName.get(stream.name) !== stream) return;
     this.byName.delete(stream.name);
   }
 
   /** Nothing is known of it and nobody waits for it. */
   release(stream: Stream): void {
-    if (stream.lineage.length === 0 && stream.haves === null && stream.parked === null && stream.lead === null)
+    if (
+      stream.lineage.length === 0 &&
+      stream.replicaReports === null &&
+      stream.waitingForLeader === null &&
+      stream.lead === null
+    )
       this.drop(stream);
   }
 
@@ -326,14 +331,14 @@ export class StreamStore {
       const stream = this.find(name)!;
       this.trim(stream, now);
       // The metadata TTL applies only to an empty stream, so it never shortens the TTL of the messages.
-      const isEmpty = stream.log.length === 0 && !stream.lead?.open.length;
+      const isEmpty = stream.log.length === 0 && !stream.lead?.uncommitted.length;
       const isOld = isEmpty && stream.touchedAt <= now - historyMetaTtlMs && stream.ttlMs !== FOREVER;
-      if (isOld && !this.roles.isHeard(name)) this.drop(stream);
+      if (isOld && !this.deps.isHeard(name)) this.drop(stream);
       // With the next message it would begin anew, and subscribers who have missed nothing would be told of a gap.
       else if (isOld) stream.touchedAt = now;
       else if (stream.touchedAt <= now - historyAwakeMs) {
         if (slept) left -= stream.log.compress() / LOOK_BYTES;
-        if (!this.lay(stream, slept ? Number.POSITIVE_INFINITY : undefined)) stream.log.rest();
+        if (!this.pack(stream, slept ? Number.POSITIVE_INFINITY : undefined)) stream.log.rest();
       }
     }
   }

@@ -15,7 +15,7 @@ import { continued, isPrefix, type LogRange } from './position.js';
 import { laterDue, type Stream } from './stream.js';
 import type { StreamStore } from './streams.js';
 
-export interface SuccessionRoles {
+export interface SuccessionDeps {
   readonly selfId: string;
   readonly boot: number;
   readonly log: Log;
@@ -91,7 +91,7 @@ export class Leadership {
     private readonly streams: StreamStore,
     private readonly copies: Replicator,
     private readonly desk: LeaderOps,
-    private readonly roles: SuccessionRoles,
+    private readonly deps: SuccessionDeps,
     /** Streams looked at in one turn. */
     private readonly atOnce: number,
     private readonly without: SafetyRule | undefined,
@@ -103,16 +103,16 @@ export class Leadership {
 
   /** This node's lead of the stream in the present view. */
   leadOf(stream: Stream): LeaderState | null {
-    if (stream.seen !== this.roles.digest()) this.look(stream);
+    if (stream.checkedViewDigest !== this.deps.digest()) this.refreshLeadership(stream);
     return stream.lead;
   }
 
   isMine(stream: Stream): boolean {
-    return this.roles.keepers(stream.name)[0] === this.roles.selfId;
+    return this.deps.keepers(stream.name)[0] === this.deps.selfId;
   }
 
-  private look(stream: Stream): void {
-    stream.seen = this.roles.digest();
+  private refreshLeadership(stream: Stream): void {
+    stream.checkedViewDigest = this.deps.digest();
     this.pulls.delete(stream);
     if (!this.isMine(stream)) return this.close(stream);
     const { lead } = stream;
@@ -120,17 +120,17 @@ export class Leadership {
       this.waiting.add(stream);
       return this.start(stream);
     }
-    this.copies.turnTo(stream, lead, this.others(stream));
+    this.copies.setReplicas(stream, lead, this.others(stream));
     this.checkRules(stream, lead);
     this.desk.commit(stream);
   }
 
   /** One list for all streams with the same keepers. */
   private others(stream: Stream): readonly string[] {
-    const keepers = this.roles.keepers(stream.name);
+    const keepers = this.deps.keepers(stream.name);
     let others = this.othersOf.get(keepers);
     if (others === undefined) {
-      others = keepers.filter((nodeId) => nodeId !== this.roles.selfId);
+      others = keepers.filter((nodeId) => nodeId !== this.deps.selfId);
       this.othersOf.set(keepers, others);
     }
     return others;
@@ -140,15 +140,15 @@ export class Leadership {
   start(stream: Stream): void {
     if (!this.waiting.has(stream) || !this.mayStart()) return;
     // Nobody knows of it, and nobody asks for it.
-    if (stream.lineage.length === 0 && stream.haves === null && stream.parked === null) return;
+    if (stream.lineage.length === 0 && stream.replicaReports === null && stream.waitingForLeader === null) return;
     let best: Stream | HaveEntry = stream;
     let from: Peer | null = null;
-    for (const [peer, have] of stream.haves ?? []) {
+    for (const [peer, have] of stream.replicaReports ?? []) {
       if (!isPrefix(best, have) || (isPrefix(have, best) && best.first <= have.first)) continue;
       best = have;
       from = peer;
     }
-    const all = [stream, ...(stream.haves?.values() ?? [])];
+    const all = [stream, ...(stream.replicaReports?.values() ?? [])];
     const divergedTop = all.every((one) => isPrefix(one, best)) ? null : Math.max(...all.map((one) => one.top));
     // If the copies have diverged, `best` is the longest one on this node's branch, and its entries are retained.
     if (divergedTop !== null && (from === null || stream.hidden))
@@ -158,7 +158,7 @@ export class Leadership {
     if (!from.session || this.pulls.size >= MAX_PULLS) return;
     this.waiting.delete(stream);
     this.pulls.set(stream, { peer: from, session: from.session, delivered, divergedTop, first: 0, entries: [] });
-    from.outbox.sendLoose({ kind: 'pull', channel: stream.name });
+    from.outbox.sendUnsequenced({ kind: 'pull', channel: stream.name });
   }
 
   /**
@@ -169,14 +169,14 @@ export class Leadership {
     const { epoch } = best.lineage.at(-1) ?? { epoch: '' };
     const isOf = (boot: number, { lineage }: LogRange): boolean =>
       epoch.startsWith(beginningOf(boot)) && lineage.at(-1)?.epoch === epoch;
-    if (isOf(this.roles.boot, stream)) return stream.top;
-    for (const [peer, have] of stream.haves ?? []) if (isOf(peer.record.boot, have)) return have.top;
+    if (isOf(this.deps.boot, stream)) return stream.top;
+    for (const [peer, have] of stream.replicaReports ?? []) if (isOf(peer.record.boot, have)) return have.top;
     // More may have come since its copies were told of.
     return Number.POSITIVE_INFINITY;
   }
 
   private mayStart(): boolean {
-    return this.without === 'history-barrier' || this.roles.isWhole();
+    return this.without === 'history-barrier' || this.deps.isWhole();
   }
 
   /** The longest copy, or a piece of it. */
@@ -186,8 +186,8 @@ export class Leadership {
     if (!stream || pull?.peer !== peer || pull.session !== peer.session || stream.lead !== null) return;
     if (lineage.length === 0) {
       this.pulls.delete(stream);
-      stream.haves?.delete(peer);
-      if (stream.haves?.size === 0) stream.haves = null;
+      stream.replicaReports?.delete(peer);
+      if (stream.replicaReports?.size === 0) stream.replicaReports = null;
       this.waiting.add(stream);
       return this.start(stream);
     }
@@ -195,13 +195,13 @@ export class Leadership {
     for (const entry of entries) pull.entries.push(entry);
     if (first - 1 + entries.length < top) return;
     this.pulls.delete(stream);
-    const gone = Math.max(stream.removed, removed);
-    this.streams.become(stream, lineage, 0, pull.first);
+    const gone = Math.max(stream.purgedOffset, removed);
+    this.streams.resetLog(stream, lineage, 0, pull.first);
     this.streams.rule(stream, rule);
     this.streams.store(stream, pull.entries);
     this.streams.remove(stream, gone);
     // This node may have told more, of its own shorter copy.
-    stream.due = laterDue(due, stream.due);
+    stream.notifyOffset = laterDue(due, stream.notifyOffset);
     if (pull.divergedTop === null) this.begin(stream, { delivered: pull.delivered });
     else this.begin(stream, { root: 'diverged', top: Math.max(pull.divergedTop, stream.top) });
     this.check();
@@ -210,8 +210,8 @@ export class Leadership {
   /** Goes on under an epoch of its own; with `root`, after that offset, under one whose past cannot be proved. */
   private begin(stream: Stream, { root, top = stream.top, before, delivered }: Beginning): void {
     this.openEpoch(stream, root, top);
-    for (const { due, removed } of stream.haves?.values() ?? []) {
-      stream.due = laterDue(stream.due, due);
+    for (const { due, removed } of stream.replicaReports?.values() ?? []) {
+      stream.notifyOffset = laterDue(stream.notifyOffset, due);
       this.streams.remove(stream, removed);
     }
     const lead = new LeaderState(stream.lineage.at(-1)!.epoch, stream.top);
@@ -220,16 +220,16 @@ export class Leadership {
     stream.lead = lead;
     this.waiting.delete(stream);
     const others = this.others(stream);
-    this.copies.turnTo(stream, lead, others);
+    this.copies.setReplicas(stream, lead, others);
     // Whoever had a copy of what was, and was not yet known to have forgotten it.
-    for (const nodeId of before === undefined ? [] : [...before.forgetting.keys(), ...before.others])
-      if (!others.includes(nodeId)) this.copies.takeBack(stream, lead, nodeId);
+    for (const nodeId of before === undefined ? [] : [...before.pendingDrops.keys(), ...before.replicaIds])
+      if (!others.includes(nodeId)) this.copies.dropReplica(stream, lead, nodeId);
     this.desk.commit(stream);
   }
 
   private openEpoch(stream: Stream, root: ResetReason | undefined, top: number): void {
     const differ = this.isLoose(stream);
-    const { meter, log, boot } = this.roles;
+    const { meter, log, boot } = this.deps;
     const isNew = stream.lineage.length === 0 && root === undefined;
     const reason = root ?? (!isNew && stream.lineage.at(-1)!.loose !== differ ? 'rules' : null);
     const own: Epoch = {
@@ -240,9 +240,9 @@ export class Leadership {
     // After a partition, the entries of one branch stay readable. They move to the root epoch because every older position, even one
     // in the common prefix, is followed by messages of the discarded branch and must not be reported as recovered.
     if (root === 'diverged' && !stream.hidden) {
-      const removed = Math.max(0, ...[...(stream.haves?.values() ?? [])].map((have) => have.removed));
+      const removed = Math.max(0, ...[...(stream.replicaReports?.values() ?? [])].map((have) => have.removed));
       this.streams.rebase(stream, own, removed);
-    } else if (isNew || reason !== null) this.streams.become(stream, [own], 0, top + 1);
+    } else if (isNew || reason !== null) this.streams.resetLog(stream, [own], 0, top + 1);
     else if (this.without !== 'history-own-epoch') stream.lineage = continued(stream.lineage, top, own);
     if (reason !== null) {
       meter.count('history_roots_total', 1, reason);
@@ -261,7 +261,7 @@ export class Leadership {
   }
 
   private isLoose(stream: Stream): boolean {
-    return !stream.hidden && this.roles.rulesDiffer();
+    return !stream.hidden && this.deps.rulesDiffer();
   }
 
   rulesChanged(): void {
@@ -275,7 +275,7 @@ export class Leadership {
   close(stream: Stream): void {
     this.waiting.delete(stream);
     this.pulls.delete(stream);
-    if (stream.lead !== null) this.giveUp(stream, stream.lead);
+    if (stream.lead !== null) this.stepDown(stream, stream.lead);
     this.desk.unpark(stream);
   }
 
@@ -283,11 +283,11 @@ export class Leadership {
    * What not all keepers are known to have was delivered to nobody, and is no part of the past: a node that stood still finds a pile of
    * it, while another one wrote on in its place.
    */
-  private giveUp(stream: Stream, lead: LeaderState): void {
+  private stepDown(stream: Stream, lead: LeaderState): void {
     stream.lead = null;
     this.leading--;
     this.desk.refuse(lead);
-    if (stream.top > lead.committed) this.streams.become(stream, stream.lineage, lead.committed, lead.committed + 1);
+    if (stream.top > lead.committed) this.streams.resetLog(stream, stream.lineage, lead.committed, lead.committed + 1);
   }
 
   // ── what others hold ──
@@ -295,22 +295,22 @@ export class Leadership {
   onHave(peer: Peer, { entries }: ReplicaState): void {
     for (const have of entries) {
       const stream = this.streams.get(have.channel);
-      stream.haves ??= new Map();
-      stream.haves.set(peer, have);
+      stream.replicaReports ??= new Map();
+      stream.replicaReports.set(peer, have);
       const lead = this.leadOf(stream);
-      if (lead !== null) this.judge(stream, lead, peer, have);
+      if (lead !== null) this.reconcileReport(stream, lead, peer, have);
     }
   }
 
   /** A copy turns up while this node leads: it is a part of this one, or it goes on from it, or both sides of a partition wrote. */
-  private judge(stream: Stream, lead: LeaderState, peer: Peer, have: HaveEntry): void {
+  private reconcileReport(stream: Stream, lead: LeaderState, peer: Peer, have: HaveEntry): void {
     if (isPrefix(have, stream)) {
-      stream.due = laterDue(stream.due, have.due);
-      if (have.removed > stream.removed) this.desk.remove(stream, lead, have.removed);
-      if (!lead.others.includes(peer.nodeId)) this.copies.takeBack(stream, lead, peer.nodeId);
+      stream.notifyOffset = laterDue(stream.notifyOffset, have.due);
+      if (have.removed > stream.purgedOffset) this.desk.remove(stream, lead, have.removed);
+      if (!lead.replicaIds.includes(peer.nodeId)) this.copies.dropReplica(stream, lead, peer.nodeId);
       return;
     }
-    this.giveUp(stream, lead);
+    this.stepDown(stream, lead);
     if (!isPrefix(stream, have)) {
       const top = Math.max(stream.top, have.top);
       return this.begin(stream, { root: 'diverged', top, before: lead });
@@ -322,8 +322,8 @@ export class Leadership {
   /** What that peer told before is over: it announces a view anew, or its session is lost. */
   forgetHaves(peer: Peer): void {
     for (const stream of this.streams.awake()) {
-      if (!stream.haves?.delete(peer)) continue;
-      if (stream.haves.size === 0) stream.haves = null;
+      if (!stream.replicaReports?.delete(peer)) continue;
+      if (stream.replicaReports.size === 0) stream.replicaReports = null;
       this.streams.release(stream);
     }
   }
@@ -345,9 +345,9 @@ export class Leadership {
     let left = this.atOnce;
     for (const stream of [...this.waiting]) {
       if (this.pulls.size >= MAX_PULLS) return;
-      if (left-- === 0) return this.roles.later(() => this.check());
-      if (stream.seen === this.roles.digest()) this.start(stream);
-      else this.look(stream);
+      if (left-- === 0) return this.deps.later(() => this.check());
+      if (stream.checkedViewDigest === this.deps.digest()) this.start(stream);
+      else this.refreshLeadership(stream);
     }
   }
 
@@ -377,6 +377,6 @@ export class Leadership {
     }
     if (this.walk === null) return;
     this.walking = true;
-    this.roles.later(() => this.step());
+    this.deps.later(() => this.step());
   }
 }

@@ -13,7 +13,7 @@ import type { SafetyRule } from '../rules.js';
 import { PolicyMismatchDetector } from './agreement.js';
 import { ReadHandler, type ReadReply, type ReadRequest } from './answers.js';
 import { Replicator } from './copies.js';
-import type { FollowerRoles } from './follower.js';
+import type { FollowerDeps } from './follower.js';
 import { StreamReceivers } from './followers.js';
 import { InternalStreams, type InternalStreamWriter } from './hidden.js';
 import { HistoryPolicies } from './history-rules.js';
@@ -73,7 +73,7 @@ class HistoryBase {
     this.rules = new HistoryPolicies(rules);
   }
 
-  readonly keepers: ReplicasOf = (channel) => this.parts.peers.view.ring.keepers(channel);
+  readonly keepers: ReplicasOf = (channel) => this.parts.peers.view.ring.replicas(channel);
 
   readonly peerOf = (nodeId: string): Peer | undefined => this.parts.peers.find(nodeId);
 
@@ -129,7 +129,7 @@ export class Workings extends HistoryBase {
       meter: this.meter,
       keepers: this.keepers,
       digest: () => this.parts.peers.digest,
-      isWhole: () => this.parts.knowsMesh() && this.parts.peers.whole(),
+      isWhole: () => this.parts.knowsMesh() && this.parts.peers.isViewSynced(),
       rulesDiffer: () => this.agreement.differs,
       later: (fn) => this.later(0, fn),
     },
@@ -225,11 +225,11 @@ export class Workings extends HistoryBase {
   private leads({ name: channel, lineage, lead, hidden }: Stream): void {
     if (hidden) this.parts.author.began(channel);
     const head: StreamPosition = { kind: 'head', channel, lineage, top: lead!.committed };
-    for (const peer of this.parts.interested(channel)) if (peer.session !== null) peer.outbox.sendLoose(head);
+    for (const peer of this.parts.interested(channel)) if (peer.session !== null) peer.outbox.sendUnsequenced(head);
     this.followers.onHead(head);
   }
 
-  private followerRoles(channel: string): FollowerRoles {
+  private followerRoles(channel: string): FollowerDeps {
     const { parts: of } = this;
     return {
       deliver: (message) => of.deliver(message),

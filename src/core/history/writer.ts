@@ -13,7 +13,7 @@ import type { AppendResult } from './lead.js';
 import { type PendingPublish, PublishQueue } from './line.js';
 import type { AppendRequest } from './sequencer.js';
 
-export interface WriterRoles {
+export interface WriterDeps {
   readonly selfId: string;
   readonly clock: Clock;
   readonly meter: Meter;
@@ -45,7 +45,7 @@ export class Producer {
   private ticking = false;
 
   constructor(
-    private readonly roles: WriterRoles,
+    private readonly deps: WriterDeps,
     private readonly limits: Pick<Tuning, 'publishTimeoutMs' | 'historyQueue' | 'historyQueueBytes'>,
   ) {}
 
@@ -72,7 +72,7 @@ export class Producer {
       rule,
       key: key ?? '',
       seq: ++this.lastSeq,
-      began: this.roles.clock.now(),
+      began: this.deps.clock.now(),
       done,
       id: 0,
       tries: 0,
@@ -94,8 +94,8 @@ export class Producer {
 
   /** What is not under way, in order; all of it anew when the sequencer or its session is another one. */
   private send(line: PublishQueue): void {
-    const sequencer = this.roles.keepers(line.channel)[0];
-    const peer = sequencer === this.roles.selfId ? null : this.roles.peerOf(sequencer ?? '');
+    const sequencer = this.deps.keepers(line.channel)[0];
+    const peer = sequencer === this.deps.selfId ? null : this.deps.peerOf(sequencer ?? '');
     if (peer === undefined || peer?.session === null) return void this.stuck.add(line);
     if (!line.isOpen || line.to !== peer) {
       for (const item of line.items()) item.id = 0;
@@ -123,8 +123,9 @@ export class Producer {
     const { size, ttlMs } = rule;
     if (peer === null) {
       const answer = (result: AppendResult): void => this.onResult(id, result);
-      this.roles.append({ channel, key, binary, data, seq, after, size, ttlMs, headers }, answer);
-    } else peer.outbox.sendLoose({ kind: 'append', id, channel, key, binary, data, seq, after, size, ttlMs, headers });
+      this.deps.append({ channel, key, binary, data, seq, after, size, ttlMs, headers }, answer);
+    } else
+      peer.outbox.sendUnsequenced({ kind: 'append', id, channel, key, binary, data, seq, after, size, ttlMs, headers });
   }
 
   /** Another view, another session: everything goes to who is the sequencer now. */
@@ -155,13 +156,13 @@ export class Producer {
     }
     if (epoch === '') {
       const problem = `the position of a message on ${line.channel} is unknown: it was retried after newer messages had replaced it in the history; it may have been delivered`;
-      return this.end(item, { success, fail: 1, unconfirmed: [line.to?.nodeId ?? this.roles.selfId], problem });
+      return this.end(item, { success, fail: 1, unconfirmed: [line.to?.nodeId ?? this.deps.selfId], problem });
     }
     const position = { epoch, offset };
     if (outcome === 'accepted') return this.end(item, { success, fail, unconfirmed, position });
     if (tries === 1) return this.end(item, { success, fail, unconfirmed, position, known: true });
     // It came through at an earlier try, and was counted for that one. Who hears two numbers only must see that, too (rule 13).
-    const sequencer = line.to?.nodeId ?? this.roles.selfId;
+    const sequencer = line.to?.nodeId ?? this.deps.selfId;
     this.end(item, { success, fail: Math.max(1, fail), unconfirmed: [sequencer], position });
   }
 
@@ -181,7 +182,7 @@ export class Producer {
     while (this.order.first()?.isOver) this.order.shift();
     this.waiting--;
     this.bytes -= bytesOf(message);
-    if (seq % TIMED === 0) this.roles.meter.observe('history_append_seconds', (this.roles.clock.now() - began) / 1000);
+    if (seq % TIMED === 0) this.deps.meter.observe('history_append_seconds', (this.deps.clock.now() - began) / 1000);
     done?.(result);
   }
 
@@ -207,10 +208,10 @@ export class Producer {
 
   private fail(item: PendingPublish): void {
     const { channel } = item.line;
-    const sequencer = this.roles.keepers(channel)[0] ?? this.roles.selfId;
+    const sequencer = this.deps.keepers(channel)[0] ?? this.deps.selfId;
     item.id = 0;
     this.forgetSent();
-    this.roles.meter.count('history_publishes_failed_total');
+    this.deps.meter.count('history_publishes_failed_total');
     this.end(item, {
       success: 0,
       fail: 1,
@@ -221,8 +222,8 @@ export class Producer {
 
   private tick(): void {
     this.ticking = true;
-    this.roles.clock.after(TICK_MS, () => {
-      this.expire(this.roles.clock.now() - this.limits.publishTimeoutMs);
+    this.deps.clock.after(TICK_MS, () => {
+      this.expire(this.deps.clock.now() - this.limits.publishTimeoutMs);
       for (const line of [...this.stuck]) if (this.stuck.has(line)) this.send(line);
       this.forgetResting();
       this.ticking = this.waiting > 0;

@@ -74,7 +74,7 @@ export class KeyReplicas {
   /** Returns the node IDs of a channel's replicas. Members without the feature are skipped. */
   of(channel: string): readonly string[] {
     const { view } = this.peers;
-    const keepers = view.ring.keepers(channel);
+    const keepers = view.ring.replicas(channel);
     if (keepers.length > 0 && keepers.every(this.canHold)) return keepers;
     const capable = keepers.filter(this.canHold);
     if (capable.length > 0) return capable;
@@ -129,7 +129,7 @@ export class KeyReplicas {
         this.commitRequest.send(nodeId, [entry], ignore);
         continue;
       }
-      if (this.commits.size === 0) this.ports.clock.endOfTurn(() => this.flush());
+      if (this.commits.size === 0) this.ports.clock.defer(() => this.flush());
       const batch = this.commits.get(nodeId) ?? [];
       this.commits.set(nodeId, batch);
       if (batch.push(entry) >= TRANSFER_KEYS) this.flush();

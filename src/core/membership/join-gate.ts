@@ -18,12 +18,12 @@ export interface Met {
     readonly acked: string;
   }[];
   readonly digest: string;
-  settled(): boolean;
+  isViewAcked(): boolean;
 }
 
 export type JoinGateLimits = Pick<Tuning, 'seedsRefusedMs' | 'seedsUnreachableMs' | 'watchMs' | 'beginAlone'>;
 
-export interface JoinGateRoles {
+export interface JoinGateDeps {
   readonly peers: Met;
   readonly seeds: Pick<Seeds, 'count' | 'addresses' | 'problems'>;
   readonly clock: Clock;
@@ -54,7 +54,7 @@ export class JoinGate {
   private askedAgain = false;
 
   constructor(
-    private readonly roles: JoinGateRoles,
+    private readonly deps: JoinGateDeps,
     private readonly limits: JoinGateLimits,
     /** True from the beginning leaves the rule `join-gate` out. */
     public open: boolean,
@@ -62,19 +62,19 @@ export class JoinGate {
 
   start(): void {
     this.started = true;
-    this.tickedAt = this.roles.clock.now();
+    this.tickedAt = this.deps.clock.now();
   }
 
   /** `why` in words, where there is more to say. */
   dialEnded(address: string, end: DialEnd, why: string): void {
-    const isSelf = address === this.roles.selfAddress && NOT_REACHED.has(end);
+    const isSelf = address === this.deps.selfAddress && NOT_REACHED.has(end);
     const before = this.answers.get(address);
     const nobody = isSelf || NOBODY.has(end);
     const since = before !== undefined && NOBODY.has(before.end) ? before.nobodySince : this.waitedMs;
     const answer = isSelf || end === 'self' ? ({ end: 'self', why: '' } as const) : { end, why };
     this.answers.set(address, { ...answer, nobodySince: nobody ? since : Infinity });
     // What no seed stands for any more is of no interest; it may come back.
-    const known = this.roles.seeds.addresses();
+    const known = this.deps.seeds.addresses();
     if (this.answers.size <= known.length) return;
     for (const other of this.answers.keys()) if (!known.includes(other)) this.answers.delete(other);
   }
@@ -85,35 +85,36 @@ export class JoinGate {
    * because it is always busy, `watchMs` of each counts at the next one.
    */
   tick(): void {
-    const now = this.roles.clock.now();
+    const now = this.deps.clock.now();
     const sinceLast = now - this.tickedAt;
     this.tickedAt = now;
     const isLate = sinceLast >= 2 * this.limits.watchMs;
     this.waitedMs += isLate ? this.owedMs : sinceLast;
     this.owedMs = isLate ? this.limits.watchMs : 0;
     if (this.open || this.askedAgain || this.waitedMs < this.patience()) return;
-    const { peers } = this.roles;
-    if (peers.inView.length === 0 || !peers.settled() || this.silent().length > 0 || this.doubts().length > 0) return;
+    const { peers } = this.deps;
+    if (peers.inView.length === 0 || !peers.isViewAcked() || this.silent().length > 0 || this.doubts().length > 0)
+      return;
     this.askedAgain = true;
-    this.roles.askAgain();
+    this.deps.askAgain();
   }
 
   /** Through the gate, or met by somebody who is: what this node holds for the view is then no view of a mesh of its own. */
   knowsMesh(): boolean {
-    return this.open || this.roles.peers.inView.some(({ session }) => session?.peerReady);
+    return this.open || this.deps.peers.inView.some(({ session }) => session?.peerReady);
   }
 
   /** Addresses whose first dial has not come to an end. Those of members are not needed: sessions with them are waited for anyway. */
   private silent(): string[] {
-    return this.roles.seeds.addresses().filter((address) => !this.answers.has(address) && !this.isMember(address));
+    return this.deps.seeds.addresses().filter((address) => !this.answers.has(address) && !this.isMember(address));
   }
   private isMember(address: string): boolean {
-    return this.roles.peers.inView.some(({ record }) => record.address === address);
+    return this.deps.peers.inView.some(({ record }) => record.address === address);
   }
 
   /** How long to wait for somebody who is ready: shorter when all seeds have said for sure who is there, or that nobody is. */
   private patience(): number {
-    const { seeds } = this.roles;
+    const { seeds } = this.deps;
     const sure = seeds
       .addresses()
       .every((address) => ANSWERS.has(this.answers.get(address)?.end ?? 'unreachable') || this.isMember(address));
@@ -122,14 +123,14 @@ export class JoinGate {
 
   /** A dial of that seed may still bring something: nobody has been met yet. */
   needs(address: string): boolean {
-    const { peers, seeds } = this.roles;
+    const { peers, seeds } = this.deps;
     if (peers.inView.length > 0 || !seeds.addresses().includes(address)) return false;
     return this.answers.get(address)?.end !== 'self';
   }
 
   /** Returns the seed addresses that refused the connection, if this node has met no other node. */
   refusedSeeds(): string[] {
-    const { peers, seeds } = this.roles;
+    const { peers, seeds } = this.deps;
     if (peers.inView.length > 0) return [];
     return seeds.addresses().filter((address) => this.answers.get(address)?.end === 'refused');
   }
@@ -146,7 +147,7 @@ export class JoinGate {
   private *obstacles(): Generator<string, void> {
     if (!this.started) return yield 'this node is being built, it has not begun to look for the mesh';
     yield* this.seedReasons();
-    const { peers } = this.roles;
+    const { peers } = this.deps;
     for (const peer of peers.inView) {
       const { nodeId, record } = peer;
       if (peer.session === null) yield this.unreached(nodeId, record.address);
@@ -156,9 +157,9 @@ export class JoinGate {
 
   /** Neither side of a pair has come through to the other so far. */
   private unreached(nodeId: string, address: string): string {
-    const failure = this.roles.failureAt(address);
+    const failure = this.deps.failureAt(address);
     if (failure === null) return `no session with member ${nodeId} at ${address} yet`;
-    const { selfAddress } = this.roles;
+    const { selfAddress } = this.deps;
     return `no session with member ${nodeId}: ${address} does not answer this node (${failure}), and it has not reached this node at ${selfAddress}; one of them must be open to the other (cluster.advertise, firewalls)`;
   }
 
@@ -168,11 +169,11 @@ export class JoinGate {
    * is there already, and then hear each other once more.
    */
   private *seedReasons(): Generator<string, void> {
-    const { inView } = this.roles.peers;
+    const { inView } = this.deps.peers;
     if (inView.length === 0) return yield* this.aloneReasons();
     const silent = this.silent();
     if (silent.length > 0) return yield `no answer from seed ${silent.join(', ')} yet`;
-    if (this.roles.seeds.count === 0 || this.knowsMesh()) return;
+    if (this.deps.seeds.count === 0 || this.knowsMesh()) return;
     const doubts = this.doubts();
     if (doubts.length > 0) return yield* doubts;
     // One of them may have found the mesh since it acknowledged this view, and be unable to say so by now.
@@ -181,7 +182,7 @@ export class JoinGate {
 
   /** A node begins alone without seeds, or when every one of them was asked for a while and nobody was there. */
   private *aloneReasons(): Generator<string, void> {
-    const { seeds } = this.roles;
+    const { seeds } = this.deps;
     if (this.limits.beginAlone === 'never') yield 'no other node was met yet (cluster.bootstrap is never)';
     yield* this.doubts();
     for (const address of seeds.addresses()) {
@@ -196,7 +197,7 @@ export class JoinGate {
 
   /** What says that there may be a mesh that this node cannot see: seeds that refuse it, and names that stand for nothing yet. */
   private doubts(): string[] {
-    const { seeds } = this.roles;
+    const { seeds } = this.deps;
     const doubts: string[] = [];
     for (const address of seeds.addresses()) {
       const answer = this.answers.get(address);

@@ -23,7 +23,7 @@ import { type Ended, Tombstones } from './tombstones.js';
 
 export type MembershipSelf = Pick<MemberRecord, 'nodeId' | 'address' | 'api' | 'version' | 'boot'>;
 
-export interface MembershipRoles {
+export interface MembershipDeps {
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
@@ -69,7 +69,7 @@ export class Membership {
   constructor(
     self: MembershipSelf,
     timings: Timings,
-    private readonly roles: MembershipRoles,
+    private readonly deps: MembershipDeps,
   ) {
     this.me = { ...self, gen: 0, incarnation: 0, state: 'alive', role: 'leaving', accuser: '' };
     this.keep(this.me);
@@ -77,11 +77,11 @@ export class Membership {
       this.changedAt.delete(nodeId),
     );
     this.health = new LocalHealth(timings.probeTimeoutMs / 2);
-    this.suspects = new SuspicionTimers(timings, roles.clock, (nodeId, refused) => this.expired(nodeId, refused));
+    this.suspects = new SuspicionTimers(timings, deps.clock, (nodeId, refused) => this.expired(nodeId, refused));
     const shared = {
-      clock: roles.clock,
-      random: roles.random,
-      send: (nodeId: string, frame: MembershipFrame) => this.roles.send(nodeId, frame),
+      clock: deps.clock,
+      random: deps.random,
+      send: (nodeId: string, frame: MembershipFrame) => this.deps.send(nodeId, frame),
       others: () => this.others(),
     };
     this.spread = new Gossiper(timings, { ...shared, records: () => this.records() });
@@ -151,7 +151,7 @@ export class Membership {
   }
   /** Members that ended within the last `ms`. */
   endedWithin(ms: number, limit: number): Ended[] {
-    return this.tombstones.ended(this.roles.clock.now() - ms, limit);
+    return this.tombstones.ended(this.deps.clock.now() - ms, limit);
   }
   /** Why that member is gone, for people; empty when it is not. */
   whyGone(nodeId: string): string {
@@ -185,7 +185,7 @@ export class Membership {
   received(from: string, frame: MembershipFrame): void {
     if (frame.kind === 'state') {
       this.merge(frame.members);
-      if (!frame.reply) this.roles.send(from, { kind: 'state', reply: true, members: this.records() });
+      if (!frame.reply) this.deps.send(from, { kind: 'state', reply: true, members: this.records() });
       return;
     }
     if (frame.kind !== 'pingNack') {
@@ -199,7 +199,7 @@ export class Membership {
   private correct(from: string, updates: readonly MemberRecord[]): void {
     const isOld = (record: MemberRecord) =>
       record.state === 'suspect' && sameIdentity(record, this.me) && precedence(record, this.me) < 0;
-    if (isLive(this.me) && updates.some(isOld)) this.roles.send(from, { kind: 'gossip', updates: [this.me] });
+    if (isLive(this.me) && updates.some(isOld)) this.deps.send(from, { kind: 'gossip', updates: [this.me] });
   }
 
   /**
@@ -219,7 +219,7 @@ export class Membership {
     this.suspects.reached(nodeId);
     this.prober.linkRestored(nodeId);
     const record = this.table.get(nodeId);
-    if (record?.state === 'suspect') this.roles.send(nodeId, { kind: 'gossip', updates: [record] });
+    if (record?.state === 'suspect') this.deps.send(nodeId, { kind: 'gossip', updates: [record] });
   }
 
   /** The event loop was blocked for at most so long since the last report. */
@@ -244,12 +244,12 @@ export class Membership {
     if (!isLive(this.me)) return;
     this.me = { ...this.me, state: 'left' };
     this.stop();
-    for (const nodeId of this.others()) this.roles.send(nodeId, { kind: 'gossip', updates: [this.me] });
+    for (const nodeId of this.others()) this.deps.send(nodeId, { kind: 'gossip', updates: [this.me] });
   }
 
   /** Addresses to try again now and then, so that partitions heal: of dead members, and seeds that no live member has. */
   candidates(seeds: readonly string[] = []): string[] {
-    this.tombstones.sweep(this.roles.clock.now());
+    this.tombstones.sweep(this.deps.clock.now());
     const alive = new Set([...this.table.values()].map((member) => member.address));
     const dead = this.tombstones.newest(TOLD_TOMBSTONES).filter((member) => member.state === 'dead');
     const addresses = new Set([...seeds, ...dead.map((member) => member.address)]);
@@ -260,7 +260,7 @@ export class Membership {
     const known = this.member(record.nodeId);
     if (known !== undefined && isUnconfirmedDeath(record, known)) {
       this.prober.probeSoon(record.nodeId);
-      if (this.roles.send(record.nodeId, { kind: 'gossip', updates: [record] })) return;
+      if (this.deps.send(record.nodeId, { kind: 'gossip', updates: [record] })) return;
     }
     const order = known === undefined ? 1 : precedence(record, known);
     if (order > 0) this.apply(record, known);
@@ -274,7 +274,7 @@ export class Membership {
     if (precedence(record, this.me) <= 0) return;
     if (sameIdentity(record, this.me) && isLive(record)) {
       this.health.refuted();
-      this.roles.meter.count('refutations_total', 1, 'suspicion');
+      this.deps.meter.count('refutations_total', 1, 'suspicion');
       this.become({ ...this.me, incarnation: serialAdd(record.incarnation) });
     } else this.raise(serialAdd(record.gen));
   }
@@ -285,19 +285,19 @@ export class Membership {
    */
   private hearOfNamesake(record: MemberRecord): void {
     const above = serialAdd(record.gen, RESTART_GENERATION_STEP);
-    if (!this.roles.isReady()) {
+    if (!this.deps.isReady()) {
       if (serialCompare(above, this.me.gen) > 0) this.raise(above);
     } else if (precedence(record, this.me) > 0) {
-      if (isLive(record) && record.address !== this.me.address) this.roles.replaced(record);
+      if (isLive(record) && record.address !== this.me.address) this.deps.replaced(record);
       else this.raise(above);
     }
   }
 
   private raise(gen: number): void {
-    this.roles.log.info('this name is known as dead or from an earlier process; going on under a new generation', {
+    this.deps.log.info('this name is known as dead or from an earlier process; going on under a new generation', {
       gen,
     });
-    this.roles.meter.count('refutations_total', 1, 'death');
+    this.deps.meter.count('refutations_total', 1, 'death');
     this.become({ ...this.me, gen, incarnation: 0 });
   }
 
@@ -341,17 +341,17 @@ export class Membership {
       this.keep(record);
     } else {
       this.table.delete(nodeId);
-      this.tombstones.add(record, this.roles.clock.now(), known !== undefined, why);
-      if (known === undefined && record.state === 'dead') this.roles.heardOfEnd(record);
+      this.tombstones.add(record, this.deps.clock.now(), known !== undefined, why);
+      if (known === undefined && record.state === 'dead') this.deps.heardOfEnd(record);
       this.mark(nodeId);
     }
     if (record.state === 'suspect') {
       this.suspects.open(nodeId, record.accuser, this.table.size);
       if (record.accuser !== this.me.nodeId) this.prober.suspectedElsewhere(nodeId);
-      this.roles.meter.count('suspicions_total');
-      this.roles.log.info('member suspected', { event: 'suspected', member: nodeId, accuser: record.accuser });
+      this.deps.meter.count('suspicions_total');
+      this.deps.log.info('member suspected', { event: 'suspected', member: nodeId, accuser: record.accuser });
     } else if (known?.state === 'suspect' && isLive(record)) {
-      this.roles.log.info('member answered after all', { event: 'cleared', member: nodeId });
+      this.deps.log.info('member answered after all', { event: 'cleared', member: nodeId });
     }
     // The end of somebody never met is no news to anybody.
     if (isLive(record) || known !== undefined) this.spread.add(record);
@@ -384,7 +384,7 @@ export class Membership {
     this.otherNames = null;
     if (this.changing) return;
     this.changing = true;
-    this.roles.clock.endOfTurn(() => this.reportNow());
+    this.deps.clock.defer(() => this.reportNow());
   }
 
   /** Reports what changed in this turn already now: before something is said that must not be older than it. */
@@ -393,7 +393,7 @@ export class Membership {
     this.changing = false;
     const { returned } = this;
     this.returned = new Set();
-    this.roles.changed(returned);
+    this.deps.changed(returned);
   }
 }
 

@@ -8,7 +8,7 @@ import type { LocalHealth } from './health.js';
 import type { Timings } from './profiles.js';
 import { sample, shuffled } from './sample.js';
 
-export interface ProberRoles {
+export interface ProberDeps {
   readonly clock: Clock;
   readonly random: Random;
   /** False when there is no session with that member. */
@@ -69,11 +69,11 @@ export class Prober {
   constructor(
     private readonly timings: Timings,
     private readonly health: LocalHealth,
-    private readonly roles: ProberRoles,
+    private readonly deps: ProberDeps,
   ) {}
 
   start(): void {
-    this.tickAfter(this.roles.random.fraction() * this.timings.probeIntervalMs);
+    this.tickAfter(this.deps.random.fraction() * this.timings.probeIntervalMs);
   }
 
   stop(): void {
@@ -86,13 +86,13 @@ export class Prober {
 
   /** A new member takes a random place in the present round. What was asked of an earlier identity of its name says nothing of it. */
   joined(nodeId: string): void {
-    this.newcomers.set(nodeId, this.roles.clock.now() + GRACE_INTERVALS * this.timings.probeIntervalMs);
+    this.newcomers.set(nodeId, this.deps.clock.now() + GRACE_INTERVALS * this.timings.probeIntervalMs);
     if (this.current?.target === nodeId) {
       this.cancelIndirect();
       this.probes.delete(this.current.seq);
       this.current = null;
     }
-    this.round.splice(Math.floor(this.roles.random.fraction() * (this.round.length + 1)), 0, nodeId);
+    this.round.splice(Math.floor(this.deps.random.fraction() * (this.round.length + 1)), 0, nodeId);
   }
 
   /** What it was asked may have been lost with the link before, and would count as silence: it is asked again. */
@@ -107,28 +107,28 @@ export class Prober {
 
   /** Somebody else suspects it: a few members, chosen by chance, look at once. */
   suspectedElsewhere(nodeId: string): void {
-    if (this.roles.random.fraction() * this.roles.others().length < EXPECTED_WITNESSES) this.urgent.add(nodeId);
+    if (this.deps.random.fraction() * this.deps.others().length < EXPECTED_WITNESSES) this.urgent.add(nodeId);
   }
 
   /** Asks others at once whether they reach that member; only a yes has a consequence. */
   askAround(nodeId: string): void {
     const probe = this.begin(nodeId);
     this.indirect(probe);
-    this.roles.clock.after(this.timings.probeIntervalMs, () => this.probes.delete(probe.seq));
+    this.deps.clock.after(this.timings.probeIntervalMs, () => this.probes.delete(probe.seq));
   }
 
   received(from: string, frame: Ping | PingAck | PingRequest | PingNack): void {
-    if (frame.kind === 'ping' || frame.kind === 'pingAck') this.heard.set(from, this.roles.clock.now());
+    if (frame.kind === 'ping' || frame.kind === 'pingAck') this.heard.set(from, this.deps.clock.now());
     if (frame.kind === 'ping') {
-      this.roles.send(from, { kind: 'pingAck', seq: frame.seq, updates: this.roles.news(from) });
+      this.deps.send(from, { kind: 'pingAck', seq: frame.seq, updates: this.deps.news(from) });
     } else if (frame.kind === 'pingRequest') this.runErrand(from, frame);
     else if (frame.kind === 'pingAck') this.acked(frame.seq);
     else this.nacked(frame.seq);
   }
 
   private tickAfter(ms: number): void {
-    const due = this.roles.clock.now() + ms;
-    this.cancelTick = this.roles.clock.after(ms, () => this.tick(this.roles.clock.now() - due));
+    const due = this.deps.clock.now() + ms;
+    this.cancelTick = this.deps.clock.after(ms, () => this.tick(this.deps.clock.now() - due));
   }
 
   /** Judges the last probe and begins the next. `lateMs`: how far behind its time this call is. */
@@ -146,23 +146,23 @@ export class Prober {
   private judge(probe: Probe, stalled: boolean): void {
     this.cancelIndirect();
     this.probes.delete(probe.seq);
-    if (probe.reached || stalled || !this.roles.isOther(probe.target)) return;
+    if (probe.reached || stalled || !this.deps.isOther(probe.target)) return;
     this.health.unanswered(probe.helpers, probe.nacks);
-    this.roles.unreached(probe.target);
+    this.deps.unreached(probe.target);
   }
 
   private nextTarget(): string | null {
     for (const nodeId of this.urgent) {
       this.urgent.delete(nodeId);
-      if (this.roles.isOther(nodeId)) return nodeId;
+      if (this.deps.isOther(nodeId)) return nodeId;
     }
     if (this.round.length === 0) {
-      this.round = shuffled(this.roles.others(), this.roles.random);
+      this.round = shuffled(this.deps.others(), this.deps.random);
       for (const nodeId of this.newcomers.keys()) this.isNewcomer(nodeId);
-      for (const nodeId of this.heard.keys()) if (!this.roles.isOther(nodeId)) this.heard.delete(nodeId);
+      for (const nodeId of this.heard.keys()) if (!this.deps.isOther(nodeId)) this.heard.delete(nodeId);
     }
     for (let nodeId = this.round.pop(); nodeId !== undefined; nodeId = this.round.pop()) {
-      if (this.roles.isOther(nodeId) && !this.wasHeard(nodeId)) return nodeId;
+      if (this.deps.isOther(nodeId) && !this.wasHeard(nodeId)) return nodeId;
     }
     return null;
   }
@@ -170,7 +170,7 @@ export class Prober {
   /** Only answers to its own probes tell a node that was slow that it no longer is, so that one goes on asking. */
   private wasHeard(nodeId: string): boolean {
     const at = this.heard.get(nodeId) ?? Number.NEGATIVE_INFINITY;
-    return this.health.stretch === 1 && this.roles.clock.now() - at < HEARD * this.timings.probeIntervalMs;
+    return this.health.stretch === 1 && this.deps.clock.now() - at < HEARD * this.timings.probeIntervalMs;
   }
 
   private begin(target: string): Probe {
@@ -186,16 +186,16 @@ export class Prober {
       this.current = null;
       return;
     }
-    this.cancelIndirect = this.roles.clock.after(this.timings.probeTimeoutMs * this.health.stretch, () =>
+    this.cancelIndirect = this.deps.clock.after(this.timings.probeTimeoutMs * this.health.stretch, () =>
       this.indirect(probe),
     );
   }
 
   private indirect(probe: Probe): void {
-    const candidates = this.roles.others().filter((nodeId) => nodeId !== probe.target);
-    for (const helper of sample(candidates, this.timings.indirectProbes, this.roles.random)) {
-      const updates = this.roles.news(helper);
-      if (this.roles.send(helper, { kind: 'pingRequest', seq: probe.seq, target: probe.target, updates }))
+    const candidates = this.deps.others().filter((nodeId) => nodeId !== probe.target);
+    for (const helper of sample(candidates, this.timings.indirectProbes, this.deps.random)) {
+      const updates = this.deps.news(helper);
+      if (this.deps.send(helper, { kind: 'pingRequest', seq: probe.seq, target: probe.target, updates }))
         probe.helpers += 1;
     }
   }
@@ -203,20 +203,20 @@ export class Prober {
   /** Forgets it when its time is over. */
   private isNewcomer(nodeId: string): boolean {
     const until = this.newcomers.get(nodeId);
-    if (until !== undefined && until > this.roles.clock.now()) return true;
+    if (until !== undefined && until > this.deps.clock.now()) return true;
     this.newcomers.delete(nodeId);
     return false;
   }
 
   private ping(target: string, seq: number): boolean {
-    return this.roles.send(target, { kind: 'ping', seq, updates: this.roles.news(target) });
+    return this.deps.send(target, { kind: 'ping', seq, updates: this.deps.news(target) });
   }
 
   private runErrand(asker: string, { seq: askersSeq, target }: PingRequest): void {
-    const nack = (): void => void this.roles.send(asker, { kind: 'pingNack', seq: askersSeq });
+    const nack = (): void => void this.deps.send(asker, { kind: 'pingNack', seq: askersSeq });
     const seq = ++this.seq;
     if (this.errands.size >= MAX_ERRANDS || !this.ping(target, seq)) return nack();
-    const cancelNack = this.roles.clock.after(this.timings.probeTimeoutMs * NACK_AFTER, () => {
+    const cancelNack = this.deps.clock.after(this.timings.probeTimeoutMs * NACK_AFTER, () => {
       this.errands.delete(seq);
       nack();
     });
@@ -228,10 +228,10 @@ export class Prober {
     if (errand !== undefined) {
       errand.cancelNack();
       this.errands.delete(seq);
-      this.roles.send(errand.asker, {
+      this.deps.send(errand.asker, {
         kind: 'pingAck',
         seq: errand.askersSeq,
-        updates: this.roles.news(errand.asker),
+        updates: this.deps.news(errand.asker),
       });
       return;
     }
@@ -240,7 +240,7 @@ export class Prober {
     probe.reached = true;
     if (probe === this.current) this.cancelIndirect();
     this.health.answered();
-    this.roles.reached(probe.target);
+    this.deps.reached(probe.target);
   }
 
   private nacked(seq: number): void {

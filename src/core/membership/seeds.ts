@@ -6,7 +6,7 @@
 import type { Tuning } from '../mesh-options.js';
 import type { Cancel, Clock, Random, Resolution, Resolver } from '../ports.js';
 
-export interface SeedRoles {
+export interface SeedDeps {
   readonly clock: Clock;
   readonly random: Random;
   readonly names: Resolver;
@@ -34,7 +34,7 @@ export class Seeds {
 
   constructor(
     private readonly limits: Pick<Tuning, 'seedsRefusedMs' | 'redialMinMs' | 'redialMaxMs' | 'lookUpMs'>,
-    private readonly roles: SeedRoles,
+    private readonly deps: SeedDeps,
   ) {}
 
   /** `seeds`: host:port each. */
@@ -62,12 +62,12 @@ export class Seeds {
 
   private lookUp(seed: Seed): void {
     this.timers.delete(seed);
-    this.roles.names.resolve(seed.text, (resolution) => {
+    this.deps.names.resolve(seed.text, (resolution) => {
       if (this.stopped) return;
       this.resolved(seed, resolution);
       this.timers.set(
         seed,
-        this.roles.clock.after(this.pauseAfter(seed), () => this.lookUp(seed)),
+        this.deps.clock.after(this.pauseAfter(seed), () => this.lookUp(seed)),
       );
     });
   }
@@ -82,17 +82,17 @@ export class Seeds {
     }
     const before = new Set(this.all);
     this.all = [...new Set(this.seeds.flatMap(({ addresses }) => addresses))];
-    this.roles.found(this.all.filter((address) => !before.has(address)));
+    this.deps.found(this.all.filter((address) => !before.has(address)));
   }
 
   /** Failed look-ups are repeated with growing pauses; with jitter, so that a thousand nodes do not ask a name server at once. */
   private pauseAfter({ failures }: Seed): number {
     const { seedsRefusedMs, redialMinMs, redialMaxMs, lookUpMs } = this.limits;
-    const state = this.roles.state();
+    const state = this.deps.state();
     const usual = state === 'joining' ? Math.min(seedsRefusedMs / 2, redialMaxMs) : redialMaxMs;
     let pause = state === 'together' ? lookUpMs : usual;
     if (failures > 0) pause = Math.min(pause, redialMinMs * 2 ** (failures - 1));
-    return pause * (0.75 + this.roles.random.fraction() / 2);
+    return pause * (0.75 + this.deps.random.fraction() / 2);
   }
 }
 

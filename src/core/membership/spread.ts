@@ -8,7 +8,7 @@ import { GossipQueue, retransmits } from './gossip.js';
 import type { Timings } from './profiles.js';
 import { sample, shuffled } from './sample.js';
 
-export interface SpreadRoles {
+export interface SpreadDeps {
   readonly clock: Clock;
   readonly random: Random;
   send(nodeId: string, frame: MembershipFrame): boolean;
@@ -24,12 +24,12 @@ export class Gossiper {
 
   constructor(
     private readonly timings: Timings,
-    private readonly roles: SpreadRoles,
+    private readonly deps: SpreadDeps,
   ) {}
 
   start(): void {
     this.running = true;
-    this.exchangeAfter(this.timings.stateExchangeMs * this.roles.random.fraction());
+    this.exchangeAfter(this.timings.stateExchangeMs * this.deps.random.fraction());
     this.arm();
   }
 
@@ -47,13 +47,13 @@ export class Gossiper {
 
   /** News to send along with a frame. */
   take(): MemberRecord[] {
-    const limit = retransmits(this.timings.retransmitMultiplier, this.roles.others().length + 1);
+    const limit = retransmits(this.timings.retransmitMultiplier, this.deps.others().length + 1);
     return this.queue.take(this.timings.gossipBytes, limit);
   }
 
   private arm(): void {
     if (!this.running || this.cancelGossip !== null || this.queue.size === 0) return;
-    this.cancelGossip = this.roles.clock.after(this.timings.gossipIntervalMs, () => {
+    this.cancelGossip = this.deps.clock.after(this.timings.gossipIntervalMs, () => {
       this.cancelGossip = null;
       this.gossip();
       this.arm();
@@ -64,23 +64,23 @@ export class Gossiper {
   private gossip(): void {
     let left = this.timings.gossipFanout;
     let updates: readonly MemberRecord[] = [];
-    for (const nodeId of sample(this.roles.others(), 2 * left, this.roles.random)) {
+    for (const nodeId of sample(this.deps.others(), 2 * left, this.deps.random)) {
       if (left === 0) return;
       if (updates.length === 0) updates = this.take();
       if (updates.length === 0) return;
-      if (!this.roles.send(nodeId, { kind: 'gossip', updates })) continue;
+      if (!this.deps.send(nodeId, { kind: 'gossip', updates })) continue;
       left -= 1;
       updates = [];
     }
   }
 
   private exchangeAfter(ms: number): void {
-    this.cancelExchange = this.roles.clock.after(ms, () => {
-      const members = this.roles.records();
-      shuffled(this.roles.others(), this.roles.random).some((nodeId) =>
-        this.roles.send(nodeId, { kind: 'state', reply: false, members }),
+    this.cancelExchange = this.deps.clock.after(ms, () => {
+      const members = this.deps.records();
+      shuffled(this.deps.others(), this.deps.random).some((nodeId) =>
+        this.deps.send(nodeId, { kind: 'state', reply: false, members }),
       );
-      this.exchangeAfter(this.timings.stateExchangeMs * (0.9 + 0.2 * this.roles.random.fraction()));
+      this.exchangeAfter(this.timings.stateExchangeMs * (0.9 + 0.2 * this.deps.random.fraction()));
     });
   }
 }

@@ -39,7 +39,7 @@ export interface IncomingParts {
   needPresence(): Presence;
 }
 
-export interface IncomingRoles {
+export interface IncomingDeps {
   now(): number;
   /** The leave under way. */
   leave(): GracefulLeave | null;
@@ -62,7 +62,7 @@ const ANSWERS: ReadonlySet<DataFrame['kind']> = new Set<DataFrame['kind']>([
 export class FrameDispatcher {
   constructor(
     private readonly to: IncomingParts,
-    private readonly roles: IncomingRoles,
+    private readonly deps: IncomingDeps,
   ) {}
 
   /** Frames after one that ended the session are of a session that is no more. */
@@ -103,7 +103,7 @@ export class FrameDispatcher {
         return to.directory.onLookup(peer, frame);
       case 'lookupAnswer':
         to.lookups.onAnswer(peer, frame);
-        if (this.roles.leave() !== null) to.turn.checkSoon();
+        if (this.deps.leave() !== null) to.turn.checkSoon();
         return;
       case 'leaseUpdate':
         return to.lookups.onLeaseUpdate(peer, frame);
@@ -117,7 +117,7 @@ export class FrameDispatcher {
         to.absences.saidGoodbye(peer.record);
         return to.turn.answerGoodbye(peer);
       case 'goodbyeAck':
-        this.roles.leave()?.onGoodbyeAck(peer, frame);
+        this.deps.leave()?.onGoodbyeAck(peer, frame);
         return to.turn.checkSoon();
       case 'relay':
         return to.relays.onRelay(peer, frame);
@@ -142,7 +142,7 @@ export class FrameDispatcher {
       if (peer.session !== session) return;
       this.dataFrame(peer, frame);
     }
-    if (!peer.outbox.takesData && frames.some(({ kind }) => ANSWERS.has(kind))) peer.outbox.answered(this.roles.now());
+    if (!peer.outbox.takesData && frames.some(({ kind }) => ANSWERS.has(kind))) peer.outbox.answered(this.deps.now());
     this.to.turn.countSoon(peer);
   }
 
@@ -155,23 +155,23 @@ export class FrameDispatcher {
         return to.router.onPublish(peer, frame);
       case 'delivered':
         if (!peer.outbox.delivered(frame.seq, frame.counts)) this.misfit(peer, frame);
-        if (this.roles.leave() !== null) to.turn.checkSoon();
+        if (this.deps.leave() !== null) to.turn.checkSoon();
         return;
       case 'dropped':
         if (!peer.inbox.accepts(frame.seq)) return this.misfit(peer, frame);
         peer.inbox.count(0, 0);
         if (peer.inbox.isRepeated) return;
-        if (frame.channels.length === 0) this.roles.gap(null, peer, 'its queue for this node was full');
-        for (const channel of frame.channels) this.roles.gap(channel, peer, 'its queue for this node was full');
+        if (frame.channels.length === 0) this.deps.gap(null, peer, 'its queue for this node was full');
+        for (const channel of frame.channels) this.deps.gap(channel, peer, 'its queue for this node was full');
         return;
       case 'numbering':
         return this.numbering(peer, frame);
       case 'relay':
         return to.relays.onRelay(peer, frame);
       case 'ask':
-        return to.asks.onAsk(peer, frame);
+        return to.asks.onRequest(peer, frame);
       case 'reply':
-        return to.asks.onReply(frame);
+        return to.asks.onResponse(frame);
       case 'append':
       case 'appended':
       case 'store':
@@ -191,7 +191,7 @@ export class FrameDispatcher {
       case 'recall':
         return to.needPresence().data(peer, frame);
       case 'canary':
-        return peer.outbox.sendLoose({ kind: 'canaryEcho', id: frame.id });
+        return peer.outbox.sendUnsequenced({ kind: 'canaryEcho', id: frame.id });
       case 'canaryEcho':
         return to.canaries.onEcho(peer, frame.id);
       default:
@@ -202,9 +202,9 @@ export class FrameDispatcher {
   /** Where the peer's numbers go on tells whether anything was lost between the sessions (rules 12 and 16). */
   private numbering(peer: Peer, { epoch, first }: SequenceStart): void {
     const start = peer.inbox.numbering(epoch, first);
-    if (start === 'hole') this.roles.gap(null, peer, 'it gave up messages while there was no session');
+    if (start === 'hole') this.deps.gap(null, peer, 'it gave up messages while there was no session');
     if (start === 'new' && peer.session?.bothReady) {
-      this.roles.gap(null, peer, 'both were ready when they met: a partition has healed');
+      this.deps.gap(null, peer, 'both were ready when they met: a partition has healed');
     }
   }
 

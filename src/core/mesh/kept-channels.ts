@@ -14,14 +14,14 @@ import type { MeshComponents } from './parts.js';
 export abstract class KeptChannels {
   protected abstract readonly parts: MeshComponents;
   /** This node may ask and answer for the mesh now. */
-  protected abstract takesPart(): boolean;
+  protected abstract isServing(): boolean;
 
   /**
    * What is kept of a channel with history: the newest messages (100 unless `limit` says otherwise, 10,000 at most), or those
    * after `since`; oldest first, or newest first with `reverse`. `done` is called once.
    */
   history(channel: string, question: HistoryQuery, done: (outcome: HistoryOutcome) => void): void {
-    if (!this.takesPart()) return done({ ok: false, reason: 'not_ready' });
+    if (!this.isServing()) return done({ ok: false, reason: 'not_ready' });
     if (!this.parts.history?.has(channel)) return done({ ok: false, reason: 'no_history' });
     this.parts.history.read(channel, question, done);
   }
@@ -30,7 +30,7 @@ export abstract class KeptChannels {
    * called once: with null, or why that is not known to have happened.
    */
   removeHistory(channel: string, done: (problem: NotAnswered | null) => void): void {
-    if (!this.takesPart()) return done('not_ready');
+    if (!this.isServing()) return done('not_ready');
     if (!this.parts.history?.has(channel)) return done('no_history');
     this.parts.history.remove(channel, (isGone) => done(isGone ? null : 'unavailable'));
   }
@@ -78,7 +78,7 @@ export abstract class KeptChannels {
     return () => {};
   }
   private noPresence(channel: string): 'not_ready' | 'no_presence' | null {
-    return !this.takesPart() ? 'not_ready' : this.hasPresence(channel) ? null : 'no_presence';
+    return !this.isServing() ? 'not_ready' : this.hasPresence(channel) ? null : 'no_presence';
   }
   /**
    * Hands over who came and who went on the channels that this node records; before `start`. Each event once in the whole mesh, and once

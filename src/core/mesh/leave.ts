@@ -60,7 +60,7 @@ export class GracefulLeave {
     this.parts.membership.turnInto('leaving');
     this.wait(
       'all members to know that this node leaves',
-      () => this.parts.peers.settled(),
+      () => this.parts.peers.isViewAcked(),
       () => this.revoke(),
     );
   }
@@ -141,6 +141,6 @@ export class GracefulLeave {
       this.step = null;
       next();
     });
-    this.ports.clock.endOfTurn(() => this.check());
+    this.ports.clock.defer(() => this.check());
   }
 }

@@ -9,11 +9,11 @@ import type { Frame, MemberRecord } from '../frames.js';
 import type { MeshOptions } from '../mesh-options.js';
 import type { ChannelExplanation, DepartedMember, MeshCounts, PeerReport, Phase } from '../mesh-report.js';
 import type {
-  AskOutcome,
   Message,
   PublishOptions,
   PublishResult,
   RecoveryResult,
+  RpcOutcome,
   SubscribeOptions,
   SubscribeOutcome,
 } from '../message.js';
@@ -85,7 +85,7 @@ export class Mesh extends KeptChannels implements LinkEvents {
   // ── life ──
 
   /** Says where the HTTP API listens (host:port, for people and tools), where it was not known yet; before `start`. */
-  apiAt(address: string): void {
+  setApiAddress(address: string): void {
     this.parts.membership.apiAt(address);
   }
 
@@ -133,14 +133,14 @@ export class Mesh extends KeptChannels implements LinkEvents {
   }
 
   /** Calls `fn` when another living process turns out to have this node's name: this one has stopped, and its process is to end. */
-  whenReplaced(fn: () => void): void {
+  onNameTaken(fn: () => void): void {
     this.onReplaced = fn;
   }
   private replaced(by: MemberRecord): void {
     if (this.replacedBy !== null || this.phase !== 'ready') return;
     this.replacedBy = by;
     this.ports.log.error(`the name ${this.nodeId} is taken by another process, at ${by.address}; this one ends`);
-    this.ports.clock.endOfTurn(() => {
+    this.ports.clock.defer(() => {
       this.stop();
       this.onReplaced();
     });
@@ -181,7 +181,7 @@ export class Mesh extends KeptChannels implements LinkEvents {
     { allowDegraded = false, since }: SubscribeOptions = {},
   ): void {
     if (subscriber.isOpen === false) return done({ ok: false, reason: 'closed' });
-    if (!this.takesPart() || this.leaving?.draining) {
+    if (!this.isServing() || this.leaving?.draining) {
       return done({ ok: false, reason: this.phase === 'joining' ? 'not_ready' : 'leaving' });
     }
     const { history, subscribers } = this.parts;
@@ -210,8 +210,8 @@ export class Mesh extends KeptChannels implements LinkEvents {
   }
 
   /** Channels and patterns (under their names) that have subscribers here, and how many each has. */
-  audiences(): Iterable<readonly [name: string, subscribers: number]> {
-    return this.parts.channels.audiences();
+  subscriberCounts(): Iterable<readonly [name: string, subscribers: number]> {
+    return this.parts.channels.subscriberCounts();
   }
   /** On this node, of that channel or pattern; those that the mesh has not acknowledged do not count. */
   subscribersOf(name: string): number {
@@ -223,13 +223,13 @@ export class Mesh extends KeptChannels implements LinkEvents {
 
   /** Whom a message of that channel would be handed to on this node, by the channel itself or by a pattern. */
   subscribersTo(channel: string): ReadonlySet<Subscriber> {
-    return this.parts.subscribers.hearing(channel);
+    return this.parts.subscribers.matching(channel);
   }
 
   /** Tells the subscribers that want to know (`Subscriber.gap`). `isFilled`: from its history, but not for those who hear the channel by a pattern. */
-  tellGap(channel: string | null, isFilled = false): void {
+  notifyGap(channel: string | null, isFilled = false): void {
     const { subscribers } = this.parts;
-    if (channel !== null) for (const one of subscribers.hearing(channel, isFilled)) one.gap?.(channel);
+    if (channel !== null) for (const one of subscribers.matching(channel, isFilled)) one.gap?.(channel);
     else for (const one of subscribers.toldOfGaps((name) => !this.hasHistory(name))) one.gap!(null);
   }
 
@@ -241,7 +241,7 @@ export class Mesh extends KeptChannels implements LinkEvents {
     done: ((result: PublishResult) => void) | null,
     options: PublishOptions = {},
   ): string | null {
-    if (!this.takesPart()) return `not ready: ${this.notReadyReasons().join('; ')}`;
+    if (!this.isServing()) return `not ready: ${this.notReadyReasons().join('; ')}`;
     this.parts.traffic.published(channel);
     const message = { channel, data, binary, headers: options.headers };
     if (options.key === undefined && !this.parts.deduplicator.isBlocked(channel))
@@ -275,22 +275,22 @@ export class Mesh extends KeptChannels implements LinkEvents {
     return history!.publish(message, rule, key, done);
   }
 
-  protected takesPart(): boolean {
+  protected isServing(): boolean {
     return this.parts.gate.open && this.phase !== 'left' && this.replacedBy === null && !this.leaving?.drained;
   }
 
   // ── requests to other nodes ──
 
   /** Asks another node (by id or boot; also itself), answered by its `answer` of that op. `done` is called once, later. */
-  ask(target: string | number, op: string, body: Uint8Array, done: (outcome: AskOutcome) => void): void {
-    if (target === this.nodeId || target === this.boot) return this.parts.asks.askSelf(op, body, done);
+  request(target: string | number, op: string, body: Uint8Array, done: (outcome: RpcOutcome) => void): void {
+    if (target === this.nodeId || target === this.boot) return this.parts.asks.requestSelf(op, body, done);
     const nodeId = typeof target === 'string' ? target : this.parts.membership.memberByBoot(target)?.nodeId;
     const peer = nodeId === undefined ? undefined : this.parts.peers.find(nodeId);
     if (peer === undefined) return this.parts.asks.refuse(done, 'no_such_node', `no node ${target} in this mesh`);
-    this.parts.asks.ask(peer, op, body, done);
+    this.parts.asks.request(peer, op, body, done);
   }
-  answer(op: string, fn: RpcHandler): void {
-    this.parts.asks.answer(op, fn);
+  handle(op: string, fn: RpcHandler): void {
+    this.parts.asks.handle(op, fn);
   }
 
   /** Tells how late the event loop was, in milliseconds: a node that is slow itself suspects others more slowly (Lifeguard). */
@@ -314,7 +314,7 @@ export class Mesh extends KeptChannels implements LinkEvents {
     this.ports.log.warn('messages may have been missed', { event: 'gap', peer: nodeId, channel, why });
     this.ports.meter.count('gaps_total');
     this.reportGap(channel, nodeId, why);
-    this.tellGap(channel, channel !== null && peer !== null && this.hasHistory(channel));
+    this.notifyGap(channel, channel !== null && peer !== null && this.hasHistory(channel));
     if (channel !== null) this.parts.presence?.missed(channel, peer === null);
   }
 
@@ -329,14 +329,14 @@ export class Mesh extends KeptChannels implements LinkEvents {
   digest(): string {
     return this.parts.peers.digest;
   }
-  settled(): boolean {
-    return this.parts.peers.settled();
+  isViewAcked(): boolean {
+    return this.parts.peers.isViewAcked();
   }
   members(): PeerReport[] {
     return membersOf(this.parts);
   }
   /** Members that ended lately, the last one first. */
-  gone(): DepartedMember[] {
+  departedMembers(): DepartedMember[] {
     return departedMembers(this.parts);
   }
   explain(name: string): ChannelExplanation {
@@ -393,7 +393,7 @@ export class Mesh extends KeptChannels implements LinkEvents {
   private check(): void {
     const { peers, subscribers, history } = this.parts;
     if (this.phase === 'joining') this.join();
-    if (peers.settled()) {
+    if (peers.isViewAcked()) {
       // An owner's acknowledgement is looked at when it comes, for its channel only.
       if (this.lookedAt !== peers.changes) subscribers.reevaluateAll();
       this.lookedAt = peers.changes;

@@ -80,7 +80,7 @@ export class PeerLifecycle {
     const { peers, gate, absences, interests, leases, lookups, turn } = this.parts;
     const before = new Map(gone.map(({ member }) => [member, peers.find(member.nodeId)]));
     for (const record of view.members) if (record.nodeId !== peers.selfId) this.adopt(record);
-    peers.turnTo(view, returned);
+    peers.installView(view, returned);
     // Only now: a publish that waits for them decides at once, and must do so in the new view.
     for (const { member, how } of gone) {
       // Who left had stopped publishing before: nothing of it was owed to a node that was not ready by then.
@@ -247,7 +247,7 @@ export class PeerLifecycle {
   lookAfterLanes(): void {
     const limit = this.ports.clock.now() - this.limits.stalledMs;
     for (const peer of this.parts.peers.all()) {
-      if (peer.session !== null) peer.outbox.tellDrops();
+      if (peer.session !== null) peer.outbox.reportDrops();
       const since = peer.outbox.stalledSince ?? Number.POSITIVE_INFINITY;
       if (since > limit && peer.outbox.waiting <= this.limits.queueFrames) continue;
       this.parts.sessions.close(peer, 'the peer takes nothing any more', 'unreachable');

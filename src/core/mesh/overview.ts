@@ -27,7 +27,7 @@ function reportOf(peer: Peer, record: MemberRecord, echo: Echo | null, digest: s
     api: record.api,
     version: record.version,
     connected: session !== null,
-    mayBeOwed: peer.mayBeOwed,
+    mayBeOwed: peer.isRoutable,
     relayedBy: session?.relayedBy ?? null,
     roundTripMs: echo?.roundTripMs ?? null,
     lastCanaryMs: echo === null ? null : now - echo.at,

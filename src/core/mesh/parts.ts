@@ -44,7 +44,7 @@ import { subscribeTimeoutOf } from './subscribe-timeout.js';
 import { FlushScheduler } from './turn.js';
 
 /** What the parts ask of the Mesh that holds them. */
-export interface MeshRoles extends LinkEvents {
+export interface MeshDeps extends LinkEvents {
   readonly boot: number;
   /** Looks at what waits for this node to be settled. */
   check(): void;
@@ -64,7 +64,7 @@ class PartsBase {
   constructor(
     readonly options: MeshOptions,
     readonly ports: Ports,
-    readonly mesh: MeshRoles,
+    readonly mesh: MeshDeps,
   ) {
     const profile = options.tuning?.profile ?? DEFAULTS.profile;
     const { healMs, lookUpMs } = PROFILES[profile];
@@ -77,7 +77,7 @@ class PartsBase {
   }
 
   get without() {
-    return this.options.without;
+    return this.options.disabledRule;
   }
 }
 
@@ -383,7 +383,7 @@ export class MeshComponents extends PartsBase {
 
   /** Rules 3 and 5. */
   private isAcknowledged(channel: ChannelState): boolean {
-    return (this.without === 'settled' || this.peers.settled()) && this.interests.acknowledged(channel);
+    return (this.without === 'settled' || this.peers.isViewAcked()) && this.interests.acknowledged(channel);
   }
 
   private sendTo(nodeId: string, frame: MembershipFrame): boolean {

@@ -42,10 +42,10 @@ export class FlushScheduler {
   countSoon(peer: Peer): void {
     if (peer.due.counts) return;
     peer.due.counts = true;
-    if (this.delivered.push(peer) === 1) this.clock.endOfTurn(this.nextTurn);
+    if (this.delivered.push(peer) === 1) this.clock.defer(this.nextTurn);
   }
 
-  private readonly nextTurn = (): void => this.clock.endOfTurn(this.sendCounts);
+  private readonly nextTurn = (): void => this.clock.defer(this.sendCounts);
   private readonly sendCounts = (): void => {
     const { delivered } = this;
     this.delivered = [];
@@ -75,7 +75,7 @@ export class FlushScheduler {
   private endSoon(): void {
     if (this.ending) return;
     this.ending = true;
-    this.clock.endOfTurn(() => this.end());
+    this.clock.defer(() => this.end());
   }
 
   end(): void {
@@ -119,7 +119,7 @@ export class FlushScheduler {
     if (runs.length > 0) peer.outbox.sendControl({ kind: 'registerAck', runs });
     // While the lane is full, counts go on gathering in one frame.
     const counts = peer.outbox.takesData && !peer.due.counts ? peer.inbox.takeCounts() : null;
-    if (counts !== null) peer.outbox.sendLoose(counts);
+    if (counts !== null) peer.outbox.sendUnsequenced(counts);
     peer.outbox.flush(peer.session!.link, now);
   }
 }

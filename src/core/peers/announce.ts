@@ -67,7 +67,7 @@ export class ViewAnnouncer {
   onAnnounceAck(peer: Peer, { digest, members }: AnnounceAck): void {
     if (this.mergeMembers) this.membership.merge(members);
     this.peers.acked(peer, digest);
-    if (this.peers.settled()) this.settled();
+    if (this.peers.isViewAcked()) this.settled();
   }
 
   onSync(peer: Peer, { digest }: Sync): void {

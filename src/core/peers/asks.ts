@@ -1,7 +1,7 @@
 /** Requests from node to node: one question, one answer, in time or not at all. What `op` and body mean is the asker's. */
 import type { RpcRequest, RpcResponse } from '../frames.js';
 import type { Tuning } from '../mesh-options.js';
-import type { AskOutcome } from '../message.js';
+import type { RpcOutcome } from '../message.js';
 import { timeoutAfterIo } from '../patience.js';
 import type { Clock } from '../ports.js';
 import type { Peer } from './peer.js';
@@ -13,7 +13,7 @@ interface Question {
   readonly peer: Peer;
   readonly bytes: number;
   readonly deadline: number;
-  readonly done: (outcome: AskOutcome) => void;
+  readonly done: (outcome: RpcOutcome) => void;
 }
 
 const decoder = new TextDecoder();
@@ -34,12 +34,12 @@ export class PeerRpc {
     private readonly limits: Pick<Tuning, 'askTimeoutMs' | 'maxAsks' | 'queueBytes'>,
   ) {}
 
-  answer(op: string, fn: RpcHandler): void {
+  handle(op: string, fn: RpcHandler): void {
     this.answerers.set(op, fn);
   }
 
   /** `done` is called once, never within this call. */
-  ask(peer: Peer, op: string, body: Uint8Array, done: (outcome: AskOutcome) => void): void {
+  request(peer: Peer, op: string, body: Uint8Array, done: (outcome: RpcOutcome) => void): void {
     const open = this.openOf.get(peer) ?? { count: 0, bytes: 0 };
     if (peer.session === null) return this.refuse(done, 'unreachable', `no session with ${peer.nodeId}`);
     if (open.count >= this.limits.maxAsks || open.bytes >= this.limits.queueBytes)
@@ -49,13 +49,13 @@ export class PeerRpc {
     this.openOf.set(peer, open);
     const id = ++this.lastId;
     this.questions.set(id, { peer, bytes: body.length, deadline: this.clock.now() + this.limits.askTimeoutMs, done });
-    peer.outbox.sendLoose({ kind: 'ask', id, op, body });
+    peer.outbox.sendUnsequenced({ kind: 'ask', id, op, body });
     if (!this.timing) this.time(this.limits.askTimeoutMs);
   }
 
   /** A question to this very node, answered the same way. */
-  askSelf(op: string, body: Uint8Array, done: (outcome: AskOutcome) => void): void {
-    this.clock.endOfTurn(() =>
+  requestSelf(op: string, body: Uint8Array, done: (outcome: RpcOutcome) => void): void {
+    this.clock.defer(() =>
       this.give(op, body, (ok, answer) =>
         done(ok ? { ok, body: answer } : { ok, reason: 'refused', text: decoder.decode(answer) }),
       ),
@@ -63,18 +63,18 @@ export class PeerRpc {
   }
 
   refuse(
-    done: (outcome: AskOutcome) => void,
+    done: (outcome: RpcOutcome) => void,
     reason: 'no_such_node' | 'unreachable' | 'queue_full',
     text: string,
   ): void {
-    this.clock.endOfTurn(() => done({ ok: false, reason, text }));
+    this.clock.defer(() => done({ ok: false, reason, text }));
   }
 
   /** A peer may ask what no node of this version does: that is refused. A bug in an answer shows where a node asks itself. */
-  onAsk(peer: Peer, { id, op, body }: RpcRequest): void {
+  onRequest(peer: Peer, { id, op, body }: RpcRequest): void {
     const { session } = peer;
     const reply = (ok: boolean, answer: Uint8Array): void => {
-      if (peer.session === session) peer.outbox.sendLoose({ kind: 'reply', id, ok, body: answer });
+      if (peer.session === session) peer.outbox.sendUnsequenced({ kind: 'reply', id, ok, body: answer });
     };
     try {
       this.give(op, body, reply);
@@ -93,7 +93,7 @@ export class PeerRpc {
     });
   }
 
-  onReply({ id, ok, body }: RpcResponse): void {
+  onResponse({ id, ok, body }: RpcResponse): void {
     this.end(id, ok ? { ok, body } : { ok, reason: 'refused', text: decoder.decode(body) });
   }
 
@@ -102,7 +102,7 @@ export class PeerRpc {
     for (const [id, question] of [...this.questions]) if (question.peer === peer) this.end(id, outcome);
   }
 
-  private end(id: number, outcome: AskOutcome): void {
+  private end(id: number, outcome: RpcOutcome): void {
     const question = this.questions.get(id);
     if (question === undefined) return;
     this.questions.delete(id);

@@ -38,7 +38,7 @@ export class Canaries {
     if (peer.session === null) return;
     const id = ++this.lastId;
     this.sent.set(peer, { id, at: this.clock.now() });
-    peer.outbox.sendLoose({ kind: 'canary', id });
+    peer.outbox.sendUnsequenced({ kind: 'canary', id });
   }
 
   /** Null before the first one of the session. */

@@ -6,7 +6,7 @@
 import type { Tuning } from '../mesh-options.js';
 import type { Clock, Random } from '../ports.js';
 
-export interface DialerRoles {
+export interface DialerDeps {
   readonly clock: Clock;
   readonly random: Random;
   /** This address is worth another dial: a member without session, or a seed that is still needed. */
@@ -33,11 +33,11 @@ export class Dialer {
 
   constructor(
     private readonly limits: Pick<Tuning, 'redialMinMs' | 'redialMaxMs' | 'healMs'>,
-    private readonly roles: DialerRoles,
+    private readonly deps: DialerDeps,
   ) {}
 
   start(): void {
-    this.roles.clock.after(this.limits.healMs * (0.5 + this.roles.random.fraction()), () => this.heal());
+    this.deps.clock.after(this.limits.healMs * (0.5 + this.deps.random.fraction()), () => this.heal());
   }
   stop(): void {
     this.stopped = true;
@@ -46,10 +46,10 @@ export class Dialer {
   /** Dials now, or in `delayMs`, and goes on with growing pauses while the address is wanted. */
   want(address: string, delayMs = 0): void {
     const tries = this.triesOf(address);
-    if (tries.scheduled || this.roles.isDialing(address)) return;
+    if (tries.scheduled || this.deps.isDialing(address)) return;
     if (delayMs <= 0) return this.go(address, tries);
     tries.scheduled = true;
-    this.roles.clock.after(delayMs, () => {
+    this.deps.clock.after(delayMs, () => {
       tries.scheduled = false;
       this.go(address, tries);
     });
@@ -71,12 +71,12 @@ export class Dialer {
     tries.failures++;
     tries.why = why;
     if (tries.favours > 0) tries.favours--;
-    if (tries.favours === 0 && !this.roles.wanted(address)) {
+    if (tries.favours === 0 && !this.deps.wanted(address)) {
       this.tries.delete(address);
       return;
     }
     const pause = Math.min(this.limits.redialMaxMs, this.limits.redialMinMs * 2 ** (tries.failures - 1));
-    this.want(address, pause * (0.75 + this.roles.random.fraction() / 2));
+    this.want(address, pause * (0.75 + this.deps.random.fraction() / 2));
   }
 
   /** Why the last dial of that address failed; null when none has. */
@@ -94,20 +94,20 @@ export class Dialer {
   }
 
   private go(address: string, tries: Tries): void {
-    if (this.stopped || this.roles.isDialing(address)) return;
-    if (tries.favours === 0 && !this.roles.wanted(address)) {
+    if (this.stopped || this.deps.isDialing(address)) return;
+    if (tries.favours === 0 && !this.deps.wanted(address)) {
       this.tries.delete(address);
       return;
     }
-    this.roles.dial(address);
+    this.deps.dial(address);
   }
 
   private heal(): void {
     if (this.stopped) return;
-    this.roles.clock.after(this.limits.healMs, () => this.heal());
-    const strays = this.roles.strays();
+    this.deps.clock.after(this.limits.healMs, () => this.heal());
+    const strays = this.deps.strays();
     if (strays.length === 0) return;
-    const address = strays[Math.floor(this.roles.random.fraction() * strays.length)];
+    const address = strays[Math.floor(this.deps.random.fraction() * strays.length)];
     this.tryOnce(address);
   }
 }

@@ -16,7 +16,7 @@ export class JsonRequest<Request, Response> {
     private readonly handler: (request: Request, respond: (response: Response) => void) => void,
   ) {
     this.op = `${feature}.${name}`;
-    asks.answer(this.op, (body, reply) =>
+    asks.handle(this.op, (body, reply) =>
       handler(JSON.parse(decoder.decode(body)), (response) => reply(true, encoder.encode(JSON.stringify(response)))),
     );
   }
@@ -29,7 +29,7 @@ export class JsonRequest<Request, Response> {
     if (nodeId === this.peers.selfId) return this.handler(request, done);
     const peer = this.peers.find(nodeId);
     if (!peer?.supports(this.feature)) return done(null);
-    this.asks.ask(peer, this.op, encoder.encode(JSON.stringify(request)), (outcome) =>
+    this.asks.request(peer, this.op, encoder.encode(JSON.stringify(request)), (outcome) =>
       done(outcome.ok ? JSON.parse(decoder.decode(outcome.body)) : null),
     );
   }

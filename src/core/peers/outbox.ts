@@ -93,7 +93,7 @@ export class Outbox {
     this.control.push(frame);
     this.wake();
   }
-  sendLoose(frame: DataFrame): void {
+  sendUnsequenced(frame: DataFrame): void {
     this.loose.push(frame);
     this.wake();
   }
@@ -101,7 +101,7 @@ export class Outbox {
   /** Takes a publish; false when the bound is reached, and then the peer is told how many were refused. */
   publish(message: Message, pending: PublishTracker | null, row: Counted | null): boolean {
     const size = sizeOf(message);
-    this.tellDrops();
+    this.reportDrops();
     if (this.untold > 0 || !this.hasRoom(size)) {
       this.refuse(message.channel);
       return false;
@@ -129,7 +129,7 @@ export class Outbox {
    * Between what was sent before and after them, once half of the queue is free; until then all others are refused, too. A link that
    * is too slow would else take one for each that it sent, and every one of them would bring a gap.
    */
-  tellDrops(): void {
+  reportDrops(): void {
     if (this.untold === 0 || this.frames * 2 > this.limits.queueFrames || this.bytes * 2 > this.limits.queueBytes)
       return;
     const content = { count: this.untold, channels: this.untoldChannels };
@@ -194,7 +194,7 @@ export class Outbox {
       for (let run = counts[i]; run > 0; run--) this.acknowledge(success, fail);
     }
     this.compact();
-    this.tellDrops();
+    this.reportDrops();
     return true;
   }
 

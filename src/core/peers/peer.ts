@@ -38,7 +38,7 @@ export class Peer {
    * Since it came into the view there was a session with this process, and it was ready or an owner: before that it cannot be
    * ready (rule 12), so nothing is owed to it.
    */
-  readonly met: boolean = false;
+  readonly wasSeenReady: boolean = false;
   /** A session that was lost may still come back and be sent what waits (rule 16). */
   readonly resumable: boolean = false;
   /** The protocol features that both sides listed for the latest session, or null before the first session. */
@@ -63,12 +63,12 @@ export class Peer {
     return this.record.nodeId;
   }
   /** A publish may have to go there: who was not met as a ready one or an owner is not ready, so nobody there waits for one (rule 12). */
-  get mayBeOwed(): boolean {
-    return this.inView && this.met;
+  get isRoutable(): boolean {
+    return this.inView && this.wasSeenReady;
   }
   /** It was never anything but joining: it is not ready, and holds nothing. */
   get isJoining(): boolean {
-    return this.session !== null && !this.met;
+    return this.session !== null && !this.wasSeenReady;
   }
   /** Returns true if this peer may be sent what belongs to `feature` (features.ts). */
   supports(feature: string): boolean {

@@ -28,7 +28,7 @@ export class PeerTable {
     readonly selfId: string,
     public view: View,
   ) {
-    this.turnTo(view);
+    this.installView(view);
   }
 
   get digest(): string {
@@ -68,7 +68,7 @@ export class PeerTable {
    * Takes over a new view whose members all have a Peer already. `returned`: names of those that were held for dead and are
    * not. Their clients stayed with them, so they count as met although there was no session since.
    */
-  turnTo(view: View, returned: ReadonlySet<string> = NOBODY): void {
+  installView(view: View, returned: ReadonlySet<string> = NOBODY): void {
     this.view = view;
     for (const peer of this.byId.values()) writable(peer).inView = false;
     this.inView = view.members
@@ -76,7 +76,7 @@ export class PeerTable {
       .map((member) => this.byId.get(member.nodeId)!);
     for (const peer of this.inView) {
       writable(peer).inView = true;
-      if (returned.has(peer.nodeId) || (peer.session !== null && isOwner(peer))) writable(peer).met = true;
+      if (returned.has(peer.nodeId) || (peer.session !== null && isOwner(peer))) writable(peer).wasSeenReady = true;
     }
     this.touch();
   }
@@ -88,7 +88,7 @@ export class PeerTable {
     peer.features = new Set(features);
     peer.session = session;
     peer.latestSession = number;
-    if (session.peerReady || isOwner(peer)) peer.met = true;
+    if (session.peerReady || isOwner(peer)) peer.wasSeenReady = true;
     peer.resumable = true;
     this.byLink.set(session.link, peer);
     this.touch();
@@ -147,13 +147,13 @@ export class PeerTable {
   }
 
   /** Every member of this view acknowledged it (rule 3). */
-  settled(): boolean {
+  isViewAcked(): boolean {
     this.settledNow ??= this.inView.every((peer) => peer.acked === this.view.digest);
     return this.settledNow;
   }
 
   /** Every member acknowledged this view and has its sync mark, but for those that are joining. */
-  whole(): boolean {
+  isViewSynced(): boolean {
     const { digest } = this;
     this.wholeNow ??= this.inView.every((peer) => peer.isJoining || (peer.acked === digest && peer.synced === digest));
     return this.wholeNow;

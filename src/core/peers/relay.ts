@@ -51,7 +51,7 @@ export class RelayedLinks implements Links {
     const [third, other] = address.slice(VIA.length).split('/').map(decodeURIComponent);
     const link = --this.lastLink;
     const via = this.peers.find(third);
-    this.clock.endOfTurn(() => {
+    this.clock.defer(() => {
       if (!via?.session) return this.events.closed(link, 'unreachable', `no session with ${third}`);
       this.detours.set(link, { link, via, other });
       this.events.opened(link, address, other);
@@ -139,7 +139,7 @@ export class RelayedLinks implements Links {
       this.onRelayEnd(to, { kind: 'relayEnd', from: to.nodeId, to: frame.from });
       to.outbox.sendControl({ kind: 'relayEnd', from: frame.from, to: frame.to });
     } else if (frame.lane === 'control') to.outbox.sendControl(frame);
-    else to.outbox.sendLoose(frame);
+    else to.outbox.sendUnsequenced(frame);
   }
 
   private find(via: Peer, other: string): RelayedLink | undefined {

@@ -37,11 +37,11 @@ export class Ring {
 
   /** Owners in the order in which they should be asked; the same array while every member owns everything. */
   owners(channel: string): readonly string[] {
-    return this.all ? this.ids : this.keepers(channel);
+    return this.all ? this.ids : this.replicas(channel);
   }
 
   /** Keepers of the channel's history, the sequencer first: some of its owners, and in another order for each channel also where all own it. */
-  keepers(channel: string): readonly string[] {
+  replicas(channel: string): readonly string[] {
     this.continuum ??= continuumOf(this.ids);
     const point = pointAfter(this.continuum, hash128(channel).a);
     let list = this.lists.get(point);

@@ -11,7 +11,7 @@ import type { Confirmations } from './confirmations.js';
 import type { PresenceMember } from './entry.js';
 import { addTo, EMPTY_CHECKSUM, takeFrom } from './roster.js';
 
-export interface AttendanceRoles {
+export interface AttendanceDeps {
   readonly log: Log;
   readonly meter: Pick<Meter, 'count'>;
   /** Node id of the sequencer of the channel's hidden stream in this view. */
@@ -73,7 +73,7 @@ export class LocalPresence {
   /** By channel and client ID, the number of subscriptions. A stand-in or a recovery briefly overlaps with the client's own. */
   private readonly holders = new Map<string, Map<string, number>>();
 
-  constructor(private readonly roles: AttendanceRoles) {}
+  constructor(private readonly deps: AttendanceDeps) {}
 
   /** The subscriber is on the channel now. */
   joined(channel: string, subscriber: Placeholder): void {
@@ -110,7 +110,7 @@ export class LocalPresence {
 
   private put(channel: string, client: string, who: PresenceIdentity): void {
     const why = validateIdentity(who);
-    if (why !== null) recordDrop(this.roles, 'presence_too_large', { client, channel, why });
+    if (why !== null) recordDrop(this.deps, 'presence_too_large', { client, channel, why });
     const info = why === null ? who.info : '';
     const user = why === null || validateIdentity({ user: who.user, info }) === null ? who.user : '';
     let here = this.here.get(channel);
@@ -123,7 +123,7 @@ export class LocalPresence {
       if (before.user === user && before.info === info) return;
       here.sum = takeFrom(here.sum, before);
       this.size--;
-    } else this.roles.confirmations.added(channel, client);
+    } else this.deps.confirmations.added(channel, client);
     const member = { client, user, info };
     here.members.set(client, member);
     here.sum = addTo(here.sum, member);
@@ -136,7 +136,7 @@ export class LocalPresence {
     const member = here?.members.get(client);
     if (here === undefined || member === undefined) return;
     here.members.delete(client);
-    this.roles.confirmations.removed(channel, client);
+    this.deps.confirmations.removed(channel, client);
     here.sum = takeFrom(here.sum, member);
     this.size--;
     this.changes(channel, here, client, null);
@@ -148,14 +148,14 @@ export class LocalPresence {
     here.changed.set(client, member);
     this.dirty.add(channel);
     if (this.dirty.size > 1) return;
-    const { clock } = this.roles;
+    const { clock } = this.deps;
     const rest = this.restsUntil - clock.now();
     if (rest > 0) clock.after(rest, this.flush);
-    else clock.endOfTurn(this.flush);
+    else clock.defer(this.flush);
   }
 
   private readonly flush = (): void => {
-    this.restsUntil = this.roles.clock.now() + Math.min(this.dirty.size, MAX_REST_MS);
+    this.restsUntil = this.deps.clock.now() + Math.min(this.dirty.size, MAX_REST_MS);
     for (const channel of this.dirty) this.flushOf(channel);
   };
 
@@ -171,9 +171,9 @@ export class LocalPresence {
     }
     here.changed.clear();
     if (here.members.size === 0) this.here.delete(channel);
-    const sequencer = this.roles.sequencer(channel);
+    const sequencer = this.deps.sequencer(channel);
     if (sequencer !== undefined) this.tell(sequencer, channel, here, rows, gone, false);
-    this.roles.confirmations.sent(channel);
+    this.deps.confirmations.sent(channel);
   }
 
   private tell(
@@ -188,7 +188,7 @@ export class LocalPresence {
       const more = i + FRAME_MEMBERS < rows.length;
       const part = rows.slice(i, i + FRAME_MEMBERS);
       const frame: PresenceUpdate = { kind: 'attend', channel, rows: part, gone: more ? [] : gone, sum, whole, more };
-      this.roles.send(nodeId, frame);
+      this.deps.send(nodeId, frame);
     }
   }
 
@@ -208,13 +208,13 @@ export class LocalPresence {
    */
   *rollTo(nodeIds: readonly string[]): Generator<null, void> {
     for (const channel of [...this.here.keys()]) {
-      this.roles.sequencer(channel);
+      this.deps.sequencer(channel);
       yield null;
     }
     this.flush();
-    const digest = this.roles.digest();
+    const digest = this.deps.digest();
     const ofNode = new Map<string, RollEntry[]>(nodeIds.map((nodeId) => [nodeId, []]));
-    for (const [channel, { sum }] of this.here) ofNode.get(this.roles.sequencer(channel) ?? '')?.push({ channel, sum });
+    for (const [channel, { sum }] of this.here) ofNode.get(this.deps.sequencer(channel) ?? '')?.push({ channel, sum });
     for (const [nodeId, entries] of ofNode) {
       for (let i = 0; i === 0 || i < entries.length; i += FRAME_CHANNELS) {
         const more = i + FRAME_CHANNELS < entries.length;
@@ -225,7 +225,7 @@ export class LocalPresence {
           first: i === 0,
           more,
         };
-        this.roles.send(nodeId, frame);
+        this.deps.send(nodeId, frame);
       }
     }
   }

@@ -56,7 +56,7 @@ export class Corrections {
     const before = this.reported.get(channel);
     if (before !== undefined && !containsPosition(stream, before.position)) this.handOver(channel, before);
     const members = [...roster.all()];
-    for (const { data } of stream.log.from(Math.max(stream.due, stream.first))) {
+    for (const { data } of stream.log.from(Math.max(stream.notifyOffset, stream.first))) {
       const entry = readEntry(data) ?? readCorrection(data);
       if (entry !== null && 'event' in entry)
         members.push({ client: entry.client, user: entry.user, info: entry.info });

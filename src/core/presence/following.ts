@@ -7,7 +7,7 @@ import type { Cancel, Subscriber } from '../ports.js';
 import { presenceStreamOf } from '../presence-name.js';
 import { type PresenceChangeEntry, type PresenceMember, presenceEvent } from './entry.js';
 
-export interface FollowingRoles {
+export interface FollowingDeps {
   readonly clientId: string;
   list(channel: string, done: (outcome: PresenceOutcome) => void): void;
   subscribe(subscriber: Subscriber, name: string, since: Position, done: (outcome: SubscribeOutcome) => void): void;
@@ -28,7 +28,7 @@ export class PresenceWatcher implements Subscriber {
 
   constructor(
     readonly channel: string,
-    private readonly roles: FollowingRoles,
+    private readonly deps: FollowingDeps,
     private readonly changed: (change: PresenceChangeEntry) => void,
     /** Called once, with the first list, or why there is none. */
     private began: ((outcome: PresenceOutcome) => void) | null,
@@ -37,12 +37,12 @@ export class PresenceWatcher implements Subscriber {
   }
 
   get id(): string {
-    return this.roles.clientId;
+    return this.deps.clientId;
   }
 
   private look(): void {
     const look = ++this.looks;
-    this.roles.list(this.channel, (outcome) => {
+    this.deps.list(this.channel, (outcome) => {
       if (this.isOver || look !== this.looks) return;
       if (outcome.ok) return this.follow(outcome);
       if (this.began === null) return this.lookLater();
@@ -52,17 +52,17 @@ export class PresenceWatcher implements Subscriber {
   }
   private lookLater(): void {
     this.waiting();
-    this.waiting = this.roles.after(AGAIN_MS, () => this.look());
+    this.waiting = this.deps.after(AGAIN_MS, () => this.look());
   }
 
   private follow(list: Extract<PresenceOutcome, { ok: true }>): void {
     const look = this.looks;
-    this.roles.subscribe(this, presenceStreamOf(this.channel), list.position, (outcome) => {
+    this.deps.subscribe(this, presenceStreamOf(this.channel), list.position, (outcome) => {
       if (this.isOver || look !== this.looks) return;
       if (!outcome.ok || !outcome.history?.recovered) return this.anew();
       this.compare(list);
       this.live = true;
-      for (const message of outcome.history.replay) this.take(message);
+      for (const message of outcome.history.replay) this.onMessage(message);
     });
   }
 
@@ -84,7 +84,7 @@ export class PresenceWatcher implements Subscriber {
     }
   }
 
-  take(message: Message): boolean {
+  onMessage(message: Message): boolean {
     const event = this.live ? presenceEvent(message) : null;
     if (event === null) return true;
     const { client, user, info } = event;
@@ -99,7 +99,7 @@ export class PresenceWatcher implements Subscriber {
     if (this.isOver) return;
     this.live = false;
     this.looks++;
-    this.roles.unsubscribe(this, presenceStreamOf(this.channel));
+    this.deps.unsubscribe(this, presenceStreamOf(this.channel));
     this.lookLater();
   }
 
@@ -107,6 +107,6 @@ export class PresenceWatcher implements Subscriber {
     this.isOver = true;
     this.live = false;
     this.waiting();
-    this.roles.unsubscribe(this, presenceStreamOf(this.channel));
+    this.deps.unsubscribe(this, presenceStreamOf(this.channel));
   }
 }

@@ -19,11 +19,11 @@ export interface PresenceSink {
   tell(events: readonly PresenceEvent[], done: () => void): void;
 }
 
-export interface HeraldRoles {
+export interface HeraldDeps {
   readonly meter: Pick<Meter, 'count'>;
   readonly streams: Pick<InternalStreams, 'led' | 'tellFrom' | 'told'>;
   readonly corrections: Pick<Corrections, 'opened' | 'delivering'>;
-  endOfTurn(fn: () => void): void;
+  defer(fn: () => void): void;
 }
 
 /** Events that are told at once. */
@@ -38,7 +38,7 @@ export class PresenceNotifier {
   /** Channels with entries that are to be looked at, and the first of them. */
   private readonly fresh = new Map<string, number>();
 
-  constructor(private readonly roles: HeraldRoles) {}
+  constructor(private readonly deps: HeraldDeps) {}
 
   get busy(): number {
     return this.telling.size;
@@ -49,16 +49,16 @@ export class PresenceNotifier {
     const { led, channel } = sheet;
     const { stream } = led;
     const isThere = this.outside.isThere();
-    this.roles.streams.tellFrom(led, isThere ? stream.due || stream.top + 1 : 0);
+    this.deps.streams.tellFrom(led, isThere ? stream.notifyOffset || stream.top + 1 : 0);
     if (!isThere) return;
-    this.roles.corrections.opened(sheet);
-    this.committed(channel, stream.due);
+    this.deps.corrections.opened(sheet);
+    this.committed(channel, stream.notifyOffset);
   }
 
   /** All keepers have another entry. */
   committed(channel: string, offset: number): void {
     if (!this.fresh.has(channel)) this.fresh.set(channel, offset);
-    if (this.fresh.size === 1) this.roles.endOfTurn(this.tellFresh);
+    if (this.fresh.size === 1) this.deps.defer(this.tellFresh);
   }
 
   private readonly tellFresh = (): void => {
@@ -66,18 +66,18 @@ export class PresenceNotifier {
     this.fresh.clear();
     const isThere = this.outside.isThere();
     for (const [channel, offset] of channels) {
-      const led = this.telling.has(channel) ? null : this.roles.streams.led(presenceStreamOf(channel));
+      const led = this.telling.has(channel) ? null : this.deps.streams.led(presenceStreamOf(channel));
       if (led === null) continue;
-      if (!isThere) this.roles.streams.tellFrom(led, 0);
+      if (!isThere) this.deps.streams.tellFrom(led, 0);
       else this.tell(channel, led, offset);
     }
   };
 
   private tell(channel: string, led: LedStream, offset: number): void {
     const { stream, lead } = led;
-    if (stream.due === 0) this.roles.streams.tellFrom(led, offset);
-    const from = Math.max(stream.due, stream.first);
-    if (from > stream.due) this.roles.meter.count('presence_untold_total', from - stream.due);
+    if (stream.notifyOffset === 0) this.deps.streams.tellFrom(led, offset);
+    const from = Math.max(stream.notifyOffset, stream.first);
+    if (from > stream.notifyOffset) this.deps.meter.count('presence_untold_total', from - stream.notifyOffset);
     const entries = stream.log.from(from, Math.min(AT_ONCE, lead.committed - from + 1));
     if (entries.length === 0) return;
     const events = entries.flatMap(({ offset, data }) => {
@@ -90,7 +90,7 @@ export class PresenceNotifier {
     const last = positionAt(stream.lineage, from + entries.length - 1);
     this.telling.add(channel);
     if (events.length === 0) return this.told(channel, last);
-    const delivered = this.roles.corrections.delivering(channel, events, last);
+    const delivered = this.deps.corrections.delivering(channel, events, last);
     this.outside.tell(events, () => {
       delivered();
       this.told(channel, last);
@@ -99,7 +99,7 @@ export class PresenceNotifier {
 
   private told(channel: string, last: Position): void {
     if (!this.telling.delete(channel)) return;
-    this.roles.streams.told(presenceStreamOf(channel), last);
+    this.deps.streams.told(presenceStreamOf(channel), last);
     this.committed(channel, last.offset + 1);
   }
 }

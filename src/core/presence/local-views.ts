@@ -104,7 +104,7 @@ export class LocalViews {
         binary: false,
         position,
       };
-      for (const subscriber of recipients) if (view.subscribers.has(subscriber)) subscriber.take(message);
+      for (const subscriber of recipients) if (view.subscribers.has(subscriber)) subscriber.onMessage(message);
     };
     const listed = new Set(list.members.map(({ client }) => client));
     for (const member of [...members.values()])

@@ -82,7 +82,7 @@ export class Presence implements InternalStreamWriter {
   ) {
     const { peers, streams, asks, seats } = parts;
     this.clock = clock;
-    const endOfTurn = (fn: () => void): void => clock.endOfTurn(fn);
+    const defer = (fn: () => void): void => clock.defer(fn);
     this.confirmations = new Confirmations(clock, (...check) => this.checkRecorded(...check), parts.confirmed);
     this.corrections = new Corrections(clock, {
       isSequencer: (channel) => this.sequencerOf(channel) === peers.selfId,
@@ -120,11 +120,11 @@ export class Presence implements InternalStreamWriter {
       tuning,
       without,
     );
-    this.herald = new PresenceNotifier({ meter, streams, endOfTurn, corrections: this.corrections });
+    this.herald = new PresenceNotifier({ meter, streams, defer, corrections: this.corrections });
   }
 
   private sequencerOf(channel: string): string | undefined {
-    return this.parts.peers.view.ring.keepers(presenceStreamOf(channel))[0];
+    return this.parts.peers.view.ring.replicas(presenceStreamOf(channel))[0];
   }
 
   /** If this node is about to lead the channel's stream, a read waits for that. `then` is called in every case. */
@@ -169,7 +169,7 @@ export class Presence implements InternalStreamWriter {
     const { peers, boot } = this.parts;
     if (nodeId === peers.selfId) return this.take(boot, frame);
     const peer = peers.find(nodeId);
-    if (peer?.session) peer.outbox.sendLoose(frame);
+    if (peer?.session) peer.outbox.sendUnsequenced(frame);
   }
 
   private recall(boot: number, channel: string): void {
@@ -233,13 +233,13 @@ export class Presence implements InternalStreamWriter {
     began: (outcome: PresenceOutcome) => void,
   ): Cancel {
     const { seats, newClientId } = this.parts;
-    const roles = {
+    const deps = {
       ...seats,
       clientId: newClientId(),
       list: (name: string, done: (outcome: PresenceOutcome) => void) => this.list(name, undefined, done),
       after: (ms: number, fn: () => void) => this.clock.after(ms, fn),
     };
-    const following = new PresenceWatcher(channel, roles, changed, began);
+    const following = new PresenceWatcher(channel, deps, changed, began);
     this.followings.add(following);
     return () => {
       following.close();

@@ -16,7 +16,7 @@ import { type MemberUpdate, type NodeDigest, Reports } from './node-sums.js';
 import { EMPTY_CHECKSUM } from './roster.js';
 import { PresenceLog } from './sheet.js';
 
-export interface RecorderRoles {
+export interface RecorderDeps {
   readonly clock: Clock;
   readonly meter: Meter;
   readonly streams: InternalStreams;
@@ -51,7 +51,7 @@ export class PresenceReconciler {
   private budget = Number.POSITIVE_INFINITY;
 
   constructor(
-    private readonly roles: RecorderRoles,
+    private readonly deps: RecorderDeps,
     private readonly limits: RecorderLimits,
     private readonly without: SafetyRule | undefined,
   ) {}
@@ -70,7 +70,7 @@ export class PresenceReconciler {
 
   /** The channel's sheet while this node leads its stream. */
   private sheet(channel: string): PresenceLog | null {
-    const { streams } = this.roles;
+    const { streams } = this.deps;
     const led = streams.led(presenceStreamOf(channel));
     const known = this.sheets.get(channel);
     if (led === null) {
@@ -80,7 +80,7 @@ export class PresenceReconciler {
     if (known?.led.lead === led.lead) return known;
     const sheet = new PresenceLog(channel, led, streams);
     this.keep(sheet);
-    this.roles.opened(sheet);
+    this.deps.opened(sheet);
     sheet.renew();
     return sheet;
   }
@@ -97,7 +97,7 @@ export class PresenceReconciler {
   private take(boot: number, report: NodeDigest, said: MemberUpdate): void {
     if (!this.reports.isPresent(boot, report)) return;
     const sheet = this.sheet(said.channel);
-    if (sheet === null) this.roles.streams.seek(presenceStreamOf(said.channel), () => this.take(boot, report, said));
+    if (sheet === null) this.deps.streams.seek(presenceStreamOf(said.channel), () => this.take(boot, report, said));
     else if (!this.apply(sheet, boot, said)) report.asked.delete(said.channel);
     else if (sheet.roster.sumOf(boot) !== said.sum) this.ask(boot, report, said.channel);
   }
@@ -112,8 +112,8 @@ export class PresenceReconciler {
   private ask(boot: number, { asked }: NodeDigest, channel: string): void {
     if (asked.has(channel)) return;
     asked.add(channel);
-    this.roles.meter.count('presence_recalls_total');
-    this.roles.recall(boot, channel);
+    this.deps.meter.count('presence_recalls_total');
+    this.deps.recall(boot, channel);
   }
 
   /** In a new session, and in each view. */
@@ -138,14 +138,14 @@ export class PresenceReconciler {
   viewChanged(): void {
     for (const channel of this.sheets.keys()) this.lookAt(channel);
     for (const [, { digest, sums }] of this.reports.all()) {
-      if (digest === this.roles.digest()) for (const channel of sums.keys()) this.lookAt(channel);
+      if (digest === this.deps.digest()) for (const channel of sums.keys()) this.lookAt(channel);
     }
   }
 
   private stepSoon(ms: number): void {
     if (this.stepping) return;
     this.stepping = true;
-    this.roles.clock.after(ms, () => {
+    this.deps.clock.after(ms, () => {
       this.stepping = false;
       this.step();
     });
@@ -160,7 +160,7 @@ export class PresenceReconciler {
       this.pending.delete(channel);
       const sheet = this.sheet(channel);
       if (sheet !== null) this.look(sheet);
-      else if (this.isSaid(channel)) this.roles.streams.seek(presenceStreamOf(channel), () => this.lookAt(channel));
+      else if (this.isSaid(channel)) this.deps.streams.seek(presenceStreamOf(channel), () => this.lookAt(channel));
     }
     this.budget = Number.POSITIVE_INFINITY;
     if (this.pending.size > 0) this.stepSoon(0);
@@ -173,7 +173,7 @@ export class PresenceReconciler {
 
   private look(sheet: PresenceLog): void {
     const { channel, roster } = sheet;
-    const { lives, digest } = this.roles;
+    const { lives, digest } = this.deps;
     for (const boot of roster.boots())
       if (!lives(boot) && this.without !== 'presence-of-the-dead' && !this.clear(sheet, boot)) return;
     for (const [boot, report] of this.reports.all()) {
@@ -224,7 +224,7 @@ export class PresenceReconciler {
     if (member === undefined || roster.away.has(client)) return true;
     if (this.limits.presenceGraceMs === 0 || member.user === '') return this.write(sheet, 'leave', member);
     roster.retire(member);
-    this.roles.clock.after(this.limits.presenceGraceMs, () => {
+    this.deps.clock.after(this.limits.presenceGraceMs, () => {
       const now = this.sheet(channel);
       if (now?.roster.away.get(client) === member) this.write(now, 'leave', member);
     });
@@ -233,7 +233,7 @@ export class PresenceReconciler {
 
   private write(sheet: PresenceLog, event: PresenceChangeEntry['event'], member: PresenceMember): boolean {
     this.budget--;
-    this.roles.meter.count('presence_changes_total', 1, event);
+    this.deps.meter.count('presence_changes_total', 1, event);
     if (sheet.write(event, member)) {
       this.keep(sheet);
       return true;
@@ -251,7 +251,7 @@ export class PresenceReconciler {
   // ── requests ──
 
   leads(channel: string): boolean {
-    return this.roles.streams.led(presenceStreamOf(channel)) !== null;
+    return this.deps.streams.led(presenceStreamOf(channel)) !== null;
   }
 
   /** Responds with those clients that are members, once all replicas have their joins. */
@@ -292,7 +292,7 @@ export class PresenceReconciler {
       (readEntry(data)?.clients ?? Number.POSITIVE_INFINITY) <= most + 1
     )
       return true;
-    this.roles.meter.count('presence_withheld_total');
+    this.deps.meter.count('presence_withheld_total');
     return false;
   }
 

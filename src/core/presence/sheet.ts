@@ -92,7 +92,7 @@ export class PresenceLog {
 
   /** Calls `done` when all replicas have what was written so far, or with false if this node stops leading first. */
   whenReplicated(done: (replicated: boolean) => void): void {
-    const last = this.led.lead.open.last();
+    const last = this.led.lead.uncommitted.last();
     if (last === undefined) done(true);
     else last.join(({ outcome }) => done(outcome !== 'refused'), false);
   }
@@ -104,7 +104,7 @@ export class PresenceLog {
   private append(data: Uint8Array): boolean {
     const { stream } = this.led;
     const next = stream.top + 1;
-    const due = stream.due === 0 ? next : Math.max(stream.due, next - MAX_UNTOLD);
+    const due = stream.notifyOffset === 0 ? next : Math.max(stream.notifyOffset, next - MAX_UNTOLD);
     const size = Math.max(KEPT, next + 1 - Math.min(this.floor, due));
     return this.streams.write(this.led, data, { size, ttlMs: this.roster.clients > 0 ? FOREVER : EMPTY_MS });
   }

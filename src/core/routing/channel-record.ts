@@ -48,7 +48,7 @@ export const NO_ROWS: readonly RouteEntry[] = [];
 
 export class LocalSubscribers implements ChannelSubscribers {
   readonly subscribers = new SmallSet<Subscriber>();
-  notes: unknown = null;
+  fanoutState: unknown = null;
   /** By who waits; null while nobody does. Tens of thousands may, where a node is lost and its clients come here. */
   waits: Map<Subscriber, PendingSubscribe[]> | null = null;
   /** Those that hold the interest without getting messages yet (history/recoveries.ts). */

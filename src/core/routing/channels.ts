@@ -27,7 +27,7 @@ export class ChannelTable {
     return channel;
   }
   /** What has subscribers on this node, and how many. */
-  *audiences(): Iterable<readonly [name: string, subscribers: number]> {
+  *subscriberCounts(): Iterable<readonly [name: string, subscribers: number]> {
     for (const { name, audience } of this.byName.values())
       if (audience !== null && channelOfPresenceStream(name) === null) yield [name, audience.subscribers.size];
   }

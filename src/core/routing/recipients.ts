@@ -43,10 +43,10 @@ export function recipients(
   each: (peer: Peer, row: RouteEntry | null, why: RouteReason) => void,
 ): void {
   const matching = patterns.length === 0 ? NO_ROWS : rowsOfPatterns(rows, patterns);
-  for (const row of rows) if (row.peer.mayBeOwed) each(row.peer, row, why);
-  for (const row of matching) if (row.peer.mayBeOwed) each(row.peer, row, 'pattern');
+  for (const row of rows) if (row.peer.isRoutable) each(row.peer, row, why);
+  for (const row of matching) if (row.peer.isRoutable) each(row.peer, row, 'pattern');
   for (const peer of doubtful) {
-    if (!peer.mayBeOwed || hasPeer(rows, peer) || hasPeer(matching, peer)) continue;
+    if (!peer.isRoutable || hasPeer(rows, peer) || hasPeer(matching, peer)) continue;
     each(peer, null, peer.announced === digest ? 'no sync mark' : 'other view');
   }
 }

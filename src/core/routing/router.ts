@@ -107,7 +107,7 @@ export class Router implements Forwarding {
 
   /** It has waited for too long. */
   giveUp({ message, pending }: Queued): void {
-    for (const { nodeId, outbox, mayBeOwed } of this.peers.inView) {
+    for (const { nodeId, outbox, isRoutable: mayBeOwed } of this.peers.inView) {
       if (!mayBeOwed) continue;
       outbox.refuse(message.channel);
       pending?.expect(nodeId);
@@ -148,7 +148,7 @@ export class Router implements Forwarding {
     const others = new Set(this.peers.inView);
     recipients(grounds, patterns, (peer) => others.delete(peer));
     this.watch();
-    for (const peer of others) if (peer.mayBeOwed && peer.session !== null) this.forward(peer, null, message, null);
+    for (const peer of others) if (peer.isRoutable && peer.session !== null) this.forward(peer, null, message, null);
   }
 
   private forward(peer: Peer, row: Counted | null, message: Message, pending: PublishTracker | null): void {

@@ -52,7 +52,7 @@ export class SubscriptionRegistry {
   /** Channels and patterns of each subscriber. */
   private readonly joined = new Map<Subscriber, SmallSet<ChannelState>>();
   /** Those that want to be told of gaps: few beside the clients. */
-  private readonly wary = new Set<Subscriber>();
+  private readonly gapListeners = new Set<Subscriber>();
   /** Those that are not over, by deadline, which is also the order in which they began. */
   private readonly waits = new Set<PendingSubscribe>();
   /** `endWaits` will look at them. */
@@ -141,7 +141,7 @@ export class SubscriptionRegistry {
   }
 
   /** Interest in the channel for a subscriber that gets nothing yet, until the returned function is called; `done` as of a subscribe. */
-  attend(
+  holdInterest(
     subscriber: Placeholder,
     name: string,
     allowDegraded: boolean,
@@ -151,7 +151,7 @@ export class SubscriptionRegistry {
       this.refuse(subscriber, 'too_many_channels', 'node_limit', done);
       return () => {};
     }
-    const guest: Placeholder = { id: '', principal: subscriber.principal ?? subscriber, take: () => false };
+    const guest: Placeholder = { id: '', principal: subscriber.principal ?? subscriber, onMessage: () => false };
     const channel = this.channels.get(name);
     const audience = this.audienceOf(channel);
     audience.guests++;
@@ -173,7 +173,7 @@ export class SubscriptionRegistry {
   }
 
   /** Who would get a message of that channel; `byPattern`: without those who are on the channel itself. */
-  hearing(name: string, byPattern = false): ReadonlySet<Subscriber> {
+  matching(name: string, byPattern = false): ReadonlySet<Subscriber> {
     const all = new Set(byPattern ? null : this.channels.find(name)?.audience?.subscribers);
     for (const { audience } of this.channels.matching(name))
       for (const one of audience?.subscribers ?? []) all.add(one);
@@ -182,7 +182,7 @@ export class SubscriptionRegistry {
 
   /** Who wants to be told of gaps and has such a channel or pattern. */
   toldOfGaps(concerns: (name: string) => boolean): Subscriber[] {
-    return [...this.wary].filter((one) => this.channelsOf(one).some(concerns));
+    return [...this.gapListeners].filter((one) => this.channelsOf(one).some(concerns));
   }
 
   /** Of everybody who is subscribed to anything. */
@@ -215,7 +215,7 @@ export class SubscriptionRegistry {
       this.joined.set(subscriber, channels);
     }
     channels.add(channel);
-    if (subscriber.gap !== undefined) this.wary.add(subscriber);
+    if (subscriber.gap !== undefined) this.gapListeners.add(subscriber);
     this.sockets.joined(audience, subscriber);
     this.registrar.joined(channel, subscriber);
     return audience;
@@ -237,7 +237,7 @@ export class SubscriptionRegistry {
     if (channel === undefined || !mine?.delete(channel)) return false;
     if (mine.size === 0) {
       this.joined.delete(subscriber);
-      this.wary.delete(subscriber);
+      this.gapListeners.delete(subscriber);
     }
     this.remove(subscriber, channel, why);
     return true;

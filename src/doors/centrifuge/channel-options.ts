@@ -1,6 +1,6 @@
 /** Listener options that enable a subscription feature, either for all channels (`true`) or for a list of channel patterns. */
 import type { ServerConfig } from '../../config/schema.js';
-import { Pattern, patternProblem } from '../../core/pattern.js';
+import { Pattern, validatePattern } from '../../core/pattern.js';
 import { MeshError } from '../../errors.js';
 
 const CHANNEL_OPTIONS = ['delta', 'cache_recovery', 'auto_cache_recover', 'force_push_join_leave'] as const;
@@ -21,7 +21,7 @@ function channelMatcher(name: string, value: string): (channel: string) => boole
   // Centrifugo's configuration lists delta types, and "fossil" would otherwise be taken for a channel name.
   if (name === 'delta' && value === 'fossil') return () => true;
   const patterns = value.split(/\s+/).map((text) => {
-    const problem = patternProblem(text);
+    const problem = validatePattern(text);
     if (problem !== null) throw invalid(problem);
     return new Pattern(text);
   });

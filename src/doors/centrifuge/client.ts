@@ -153,7 +153,7 @@ export class Client implements Expirable, TimerEntry {
     while (this.next < this.backlog.length && !this.held && this.ended === null) {
       if (this.inFlight.length > 0 && this.mustWait(this.backlog[this.next])) this.unblock = this.hold();
       else if (this.around.script.mayGoOn(this.socket)) this.carryOut(this.backlog[this.next++]);
-      else this.around.clock.endOfTurn(this.hold());
+      else this.around.clock.defer(this.hold());
     }
     this.running = false;
     if (this.held) return;

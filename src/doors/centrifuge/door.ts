@@ -47,17 +47,17 @@ export class CentrifugeAdapter {
   private readonly eventClients: SseAuthorizer;
 
   /** Throws a MeshError when a key of the options cannot be used. */
-  constructor({ options, access, idleTimeoutSeconds, version, isLoopback }: DoorSettings, roles: AdapterDeps) {
+  constructor({ options, access, idleTimeoutSeconds, version, isLoopback }: DoorSettings, deps: AdapterDeps) {
     // Twice within the idle timeout: who answers is heard of in time.
     const pingSeconds =
       idleTimeoutSeconds > 0 ? Math.min(PING_SECONDS, Math.max(1, Math.floor(idleTimeoutSeconds / 2.2))) : PING_SECONDS;
     const option = (wanted: string): string => String(options.findLast(({ name }) => name === wanted)?.value ?? '');
     const hasProxy = (kind: string): (() => boolean) =>
-      option(`${kind}_proxy`) === '' ? () => false : () => roles.script.defines(`on_${kind}`);
+      option(`${kind}_proxy`) === '' ? () => false : () => deps.script.defines(`on_${kind}`);
     this.parts = {
-      ...roles,
+      ...deps,
       tokens: new Tokens(access),
-      agenda: new TimerWheel(roles.clock),
+      agenda: new TimerWheel(deps.clock),
       pingSeconds,
       hasRefreshProxy: hasProxy('refresh'),
       hasSubRefreshProxy: hasProxy('sub_refresh'),
@@ -70,7 +70,7 @@ export class CentrifugeAdapter {
     const expiry = new Expiry(this.parts, subscriptions);
     const commands = commandsOf(this.parts, subscriptions);
     this.surroundings = {
-      ...roles,
+      ...deps,
       concurrency: concurrencyOf(option('concurrency')),
       subscriptions,
       renewed: (client) => {

@@ -19,11 +19,11 @@ const UNAVAILABLE = 503;
 
 export class Emulation {
   constructor(
-    private readonly mesh: Pick<Mesh, 'ask' | 'answer'>,
+    private readonly mesh: Pick<Mesh, 'request' | 'handle'>,
     /** What the door keeps for a connection of this node. */
     private readonly doorOf: (id: string) => unknown,
   ) {
-    mesh.answer(QUESTION, (body, reply) => reply(this.hear(body), new Uint8Array()));
+    mesh.handle(QUESTION, (body, reply) => reply(this.hear(body), new Uint8Array()));
   }
 
   /** `done` is called once, with an HTTP status. */
@@ -32,7 +32,7 @@ export class Emulation {
     if (said === null) return done(BAD_REQUEST);
     const boot = bootOfClientId(idOf(said.session));
     if (boot === null) return done(NOT_FOUND);
-    this.mesh.ask(boot, QUESTION, Buffer.concat([Buffer.from(`${said.session}\n`), said.data]), (outcome) => {
+    this.mesh.request(boot, QUESTION, Buffer.concat([Buffer.from(`${said.session}\n`), said.data]), (outcome) => {
       if (outcome.ok) done(NO_CONTENT);
       else done(outcome.reason === 'refused' || outcome.reason === 'no_such_node' ? NOT_FOUND : UNAVAILABLE);
     });

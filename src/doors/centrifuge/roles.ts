@@ -16,7 +16,7 @@ type OfLine =
   | 'info'
   | 'write'
   | 'writeMissed'
-  | 'catchUp'
+  | 'replay'
   | 'setView'
   | 'close'
   | 'pause'

@@ -58,7 +58,7 @@ export class SubscribeBuffer implements Placeholder {
     return this.socket.isOpen;
   }
 
-  take(message: Message): boolean {
+  onMessage(message: Message): boolean {
     const bytes = bytesOf(message) + MESSAGE_BYTES;
     if (this.bytes + bytes > MOST_BYTES) {
       recordDrop(this.tell, 'subscribe_backlog', clientFields(this.socket));

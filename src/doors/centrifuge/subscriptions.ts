@@ -109,7 +109,7 @@ export class Subscriptions {
     const [outcome, early] = known.ok && client.standIn ? client.standIn.handOver(channel, known) : [known, []];
     if (outcome.ok) showInfo();
     const after = (): void => {
-      if (early.length > 0) client.socket.catchUp(early);
+      if (early.length > 0) client.socket.replay(early);
       if (!outcome.ok) return;
       hear();
       if (subscription.expireAt > 0) this.parts.plan(client);
@@ -127,7 +127,7 @@ export class Subscriptions {
     const finished = (outcome: SubscribeOutcome): void => {
       if (!isCurrent()) return;
       if (outcome.ok && outcome.history?.recovered) {
-        client.socket.catchUp(outcome.history.replay);
+        client.socket.replay(outcome.history.replay);
         done();
       } else if (subscription.isAsked) this.take(client, channel, UNSUBSCRIBES.insufficientState);
       else client.end(DISCONNECTS.insufficientState);

@@ -4,7 +4,7 @@
  * port of its gRPC API (api/grpc/grpc-port.ts).
  */
 
-export interface DiscoveryRoles {
+export interface DiscoveryDeps {
   readonly version: string;
   readonly nodeId: string;
   /** Members that are alive, this node included. `api`: host:port of its API. */
@@ -12,9 +12,9 @@ export interface DiscoveryRoles {
 }
 
 /** What each path answers, as JSON. */
-export function createDiscovery(roles: DiscoveryRoles): ReadonlyMap<string, () => object> {
+export function createDiscovery(deps: DiscoveryDeps): ReadonlyMap<string, () => object> {
   return new Map<string, () => object>([
-    ['/version', () => ({ apis: ['v1'], version: roles.version, node: roles.nodeId })],
-    ['/v1/nodes', () => ({ nodes: roles.nodes().map(({ nodeId, api }) => ({ id: nodeId, api_server: api })) })],
+    ['/version', () => ({ apis: ['v1'], version: deps.version, node: deps.nodeId })],
+    ['/v1/nodes', () => ({ nodes: deps.nodes().map(({ nodeId, api }) => ({ id: nodeId, api_server: api })) })],
   ]);
 }

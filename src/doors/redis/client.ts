@@ -136,11 +136,11 @@ export class Client implements BufferedConnection, CommandClient, Busy, InboundS
     this.heardAt = now;
     this.reader.push(bytes);
     this.isHungry = false;
-    if (this.isDeferred) return this.rest();
+    if (this.isDeferred) return this.endSlice();
     if (PUBLISH_NAME.test(bytes.toString('latin1', 0, PEEKED_BYTES))) return this.defer();
     this.goOn();
     // While it waits for its turn nothing more is read.
-    this.rest();
+    this.endSlice();
   }
 
   /**
@@ -152,7 +152,7 @@ export class Client implements BufferedConnection, CommandClient, Busy, InboundS
     setImmediate(() => {
       this.isDeferred = false;
       this.goOn();
-      this.rest();
+      this.endSlice();
     });
   }
 
@@ -229,12 +229,12 @@ export class Client implements BufferedConnection, CommandClient, Busy, InboundS
   }
 
   /** Handles what was read, in order, as far as it may run now. */
-  work(): boolean {
+  runSlice(): boolean {
     for (let taken = 0; taken < AT_ONCE; taken++) if (!this.takeNext()) return false;
     return true;
   }
 
-  rest(): void {
+  endSlice(): void {
     if (this.isClosed || this.ends) return;
     if (!this.isHungry) this.readAhead();
     if (this.isHungry) this.socket.resume();

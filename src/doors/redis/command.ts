@@ -5,7 +5,7 @@ import type { PubSubQueries } from './questions.js';
 import type { SubscriptionCounts } from './registry.js';
 import type { Line, Protocol, Reply } from './reply.js';
 import type { RequestBounds } from './request-reader.js';
-import type { Caller, DoorRoles, Role } from './roles.js';
+import type { Caller, DoorDeps, Role } from './roles.js';
 import type { Subscriptions } from './subscriptions.js';
 
 /** The answer of a command that has written its replies by itself. */
@@ -45,7 +45,7 @@ export interface Transaction {
 }
 
 /** The door that a client came by. */
-export interface CommandContext extends DoorRoles {
+export interface CommandContext extends DoorDeps {
   readonly registry: SubscriptionCounts;
   readonly questions: PubSubQueries;
   readonly commands: ReadonlyMap<string, Command>;

@@ -14,7 +14,7 @@ import { OutputBatcher } from './output.js';
 import { PushCache } from './pushes.js';
 import { PubSubQueries } from './questions.js';
 import { SubscriptionCounts } from './registry.js';
-import type { DoorRoles } from './roles.js';
+import type { DoorDeps } from './roles.js';
 
 export interface DoorSettings {
   readonly bind: string;
@@ -53,17 +53,17 @@ export class RedisListener {
 
   constructor(
     private readonly settings: DoorSettings,
-    private readonly roles: DoorRoles,
+    private readonly deps: DoorDeps,
   ) {
     const { maxBodyBytes, maxBackpressureBytes, maxSubscriptions, maxPatterns, isCluster } = settings;
     const registry = new SubscriptionCounts();
     this.shell = {
-      ...roles,
+      ...deps,
       commands: COMMANDS,
       registry,
-      questions: new PubSubQueries(roles.mesh, registry),
+      questions: new PubSubQueries(deps.mesh, registry),
       pushes: new PushCache(),
-      outputs: new OutputBatcher(roles.entrance.outbound),
+      outputs: new OutputBatcher(deps.entrance.outbound),
       clients: this.clients,
       totals: { connections: 0, commands: 0 },
       bounds: {
@@ -79,9 +79,9 @@ export class RedisListener {
     };
     this.server = createServer(SOCKET, (raw) => {
       raw.setKeepAlive(true, KEEP_ALIVE_MS);
-      roles.entrance.accept(raw, (socket, client) => this.accept(socket, client));
+      deps.entrance.accept(raw, (socket, client) => this.accept(socket, client));
     });
-    roles.entrance.outbound.track(() => this.clients.values());
+    deps.entrance.outbound.track(() => this.clients.values());
     this.restSweep = setSharedInterval(SWEEP_MS, () => this.sweep());
   }
 
@@ -103,7 +103,7 @@ export class RedisListener {
       this.server.once('error', failed);
       this.server.listen(port, bind, () => {
         this.server.off('error', failed);
-        this.server.on('error', (error) => this.roles.log.error('the Redis door failed', { reason: error.message }));
+        this.server.on('error', (error) => this.deps.log.error('the Redis door failed', { reason: error.message }));
         this.port = (this.server.address() as AddressInfo).port;
         resolve();
       });
@@ -112,7 +112,7 @@ export class RedisListener {
 
   /** Users have changed: who is subscribed under a login that may no longer read is closed. */
   recheck(): void {
-    const { entrance } = this.roles;
+    const { entrance } = this.deps;
     for (const client of this.clients.values())
       if (client.caller !== null && client.isSubscribed && !entrance.isValid(client.caller, 'read')) client.close();
   }
@@ -159,7 +159,7 @@ export class RedisListener {
 
   /** What it has sent is read, or the connection would stay; and not for ever. */
   private refuse(socket: Socket, from: Endpoint): void {
-    recordDrop(this.roles, 'too_many_connections', { address: from.ip, port: this.port });
+    recordDrop(this.deps, 'too_many_connections', { address: from.ip, port: this.port });
     const late = setTimeout(() => socket.destroy(), FAREWELL_MS).unref();
     socket.on('error', () => undefined).once('close', () => clearTimeout(late));
     socket.resume().end('-ERR max number of clients reached\r\n');

@@ -87,7 +87,7 @@ export class PubSubQueries {
 }
 
 function* channelNames(mesh: Mesh): Iterable<string> {
-  for (const [name] of mesh.audiences()) if (!isPatternName(name)) yield name;
+  for (const [name] of mesh.subscriberCounts()) if (!isPatternName(name)) yield name;
 }
 
 /** So many steps of patterns are taken in one turn, some milliseconds: with one name it may be as many as both are long, multiplied. */

@@ -15,7 +15,7 @@ export interface Caller {
 export type Role = 'read' | 'write';
 
 /** What the door has of the mesh as everybody has it. */
-type OfMesh = 'nodeId' | 'publish' | 'subscribe' | 'unsubscribe' | 'newClientId' | 'audiences' | 'subscribersOf';
+type OfMesh = 'nodeId' | 'publish' | 'subscribe' | 'unsubscribe' | 'newClientId' | 'subscriberCounts' | 'subscribersOf';
 
 export interface Mesh extends Pick<WholeMesh, OfMesh> {
   readonly version: string;
@@ -32,9 +32,9 @@ export interface Mesh extends Pick<WholeMesh, OfMesh> {
 /** A connection that has bytes to handle. */
 export interface Busy {
   /** Handles a bounded piece of them; true when there is more to do now. */
-  work(): boolean;
+  runSlice(): boolean;
   /** Its share of this turn is over. */
-  rest(): void;
+  endSlice(): void;
 }
 
 /** Shares the event loop among all connections of the API. */
@@ -64,7 +64,7 @@ export interface Entrance {
   failed(error: MeshError): void;
 }
 
-export interface DoorRoles {
+export interface DoorDeps {
   readonly mesh: Mesh;
   readonly entrance: Entrance;
   readonly log: Log;

@@ -46,7 +46,7 @@ export class Subscription implements Subscriber {
     this.wants = NOTHING;
   }
 
-  take(message: Message): boolean {
+  onMessage(message: Message): boolean {
     if (this.isConfirmed)
       return this.output.write(this.pushes.encode(this.kind, this.bytes, message, this.output.protocol));
     this.held ??= [];
@@ -63,6 +63,6 @@ export class Subscription implements Subscriber {
     this.isConfirmed = true;
     const { held } = this;
     this.held = null;
-    for (const message of held ?? []) this.take(message);
+    for (const message of held ?? []) this.onMessage(message);
   }
 }

@@ -17,7 +17,7 @@ import { StreamingResponse } from './long-response.js';
 export abstract class StreamConnection extends ClientConnection<WebSocketHandler> implements FramedConnection {
   protected views: ChannelViews | undefined;
   wants: ((message: Message) => boolean) | undefined;
-  readonly unheard = 0;
+  readonly bytesSinceActivity = 0;
   protected readonly response: StreamingResponse;
   private readonly missed = new ReplayCredit();
   /** `asked`: nobody has decided. `joining`: let in, and its answer has not begun. */
@@ -34,7 +34,7 @@ export abstract class StreamConnection extends ClientConnection<WebSocketHandler
     super(id, remoteAddress, shared);
     // Heard of when something was written: half a timeout later there is something again.
     const wrote = (): void => {
-      this.heard = shared.tick;
+      this.lastActivityTick = shared.tick;
     };
     this.response = new StreamingResponse(res, shared.turn, () => this.filler, wrote);
     res.onAborted(() => this.over());
@@ -56,7 +56,7 @@ export abstract class StreamConnection extends ClientConnection<WebSocketHandler
   get protocol(): 'websocket' {
     return 'websocket';
   }
-  get waiting(): number {
+  get bufferedBytes(): number {
     return this.response.waiting;
   }
   get isOpen(): boolean {
@@ -71,10 +71,10 @@ export abstract class StreamConnection extends ClientConnection<WebSocketHandler
     this.wants = this.views?.wants;
   }
 
-  take(message: Message): boolean {
+  onMessage(message: Message): boolean {
     return this.give(message, true);
   }
-  catchUp(messages: readonly Message[]): void {
+  replay(messages: readonly Message[]): void {
     for (const message of messages) this.give(message, false);
   }
   deliver(data: Uint8Array, binary: boolean): SendOutcome {
@@ -82,7 +82,7 @@ export abstract class StreamConnection extends ClientConnection<WebSocketHandler
   }
 
   protected put(piece: Buffer, bounded: boolean): SendOutcome {
-    const { waiting } = this;
+    const { bufferedBytes: waiting } = this;
     if (!bounded) this.missed.gave(piece.length);
     else if (waiting > 0 && waiting + piece.length > this.shared.bound + this.missed.of(waiting)) return this.giveUp();
     this.response.add(piece);
@@ -96,13 +96,13 @@ export abstract class StreamConnection extends ClientConnection<WebSocketHandler
   }
 
   hasRoom(): boolean {
-    return this.waiting <= this.shared.bound;
+    return this.bufferedBytes <= this.shared.bound;
   }
 
   /** How it gets messages is said in its request, and what it missed in its own protocol. */
-  present(): void {}
+  setPublishHook(): void {}
 
-  presents(): boolean {
+  usesPublishHook(): boolean {
     return false;
   }
 
@@ -129,7 +129,7 @@ export abstract class StreamConnection extends ClientConnection<WebSocketHandler
 
   private finish(ending: CloseReason): void {
     if (this.phase !== 'open' || ending === SLOW_CONSUMER) return this.cut();
-    const { waiting } = this;
+    const { bufferedBytes: waiting } = this;
     if (waiting > 0 && !this.shared.backlog.mayKeep(waiting)) return this.cut();
     this.response.add(this.farewell(ending));
     this.response.end();

@@ -62,8 +62,8 @@ export class SseConnection extends StreamConnection {
   }
 
   /** A replay that fills the send buffer starts the response early, because the subscribe cannot finish until the client reads. */
-  override catchUp(messages: readonly Message[]): void {
-    super.catchUp(messages);
+  override replay(messages: readonly Message[]): void {
+    super.replay(messages);
     if (!this.hasRoom()) this.startResponse();
   }
 
@@ -110,7 +110,7 @@ export class SseConnection extends StreamConnection {
 
   /** Nothing was written for half of the idle timeout: proxies must not take the stream for dead. */
   ping(): void {
-    if (this.phase === 'open' && this.waiting === 0) this.response.add(COMMENT);
+    if (this.phase === 'open' && this.bufferedBytes === 0) this.response.add(COMMENT);
   }
 
   protected farewell({ code, reason }: CloseReason): Buffer {

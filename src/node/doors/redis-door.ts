@@ -24,12 +24,12 @@ export function createRedisDoor({ config: { api }, mesh, entrance, log, meter }:
         subscribe: mesh.subscribe.bind(mesh),
         unsubscribe: mesh.unsubscribe.bind(mesh),
         newClientId: mesh.newClientId.bind(mesh),
-        audiences: mesh.audiences.bind(mesh),
+        subscriberCounts: mesh.subscriberCounts.bind(mesh),
         subscribersOf: mesh.subscribersOf.bind(mesh),
         channelCount: () => mesh.counts().channels,
         askAll: (question, done) => askDoors(mesh, question, done),
         onQuestion: (answer) =>
-          mesh.answer(QUESTION, (question, reply) => answer(question, (said) => reply(true, said))),
+          mesh.handle(QUESTION, (question, reply) => answer(question, (said) => reply(true, said))),
       },
     },
   );

@@ -20,7 +20,7 @@ const byName = ([a]: Row, [b]: Row): number => (a < b ? -1 : a > b ? 1 : 0);
 /** Returns what asks all nodes; also makes this node answer. */
 export function listChannels(mesh: Mesh): (query: ChannelQuery, done: (list: ChannelList) => void) => void {
   const survey = new ScatterGather<ChannelQuery, Answer>(mesh, 'channels', (query, told) =>
-    own(mesh.audiences(), query, told),
+    own(mesh.subscriberCounts(), query, told),
   );
   return (query, done) =>
     survey.ask(query, (answers) => {
@@ -48,7 +48,7 @@ export function listChannels(mesh: Mesh): (query: ChannelQuery, done: (list: Cha
 
 /** The first channels of one node after the query's place, of those that it asks for. */
 export function own(
-  audiences: Iterable<Row>,
+  subscriberCounts: Iterable<Row>,
   { prefix, match, after, limit }: ChannelQuery,
   told: (answer: Answer) => void,
 ): void {
@@ -62,5 +62,5 @@ export function own(
     matching++;
     if (name > after) page.offer(row);
   };
-  forEachBatched(audiences, look, () => told({ rows: page.items(), matching, more: page.cut }));
+  forEachBatched(subscriberCounts, look, () => told({ rows: page.items(), matching, more: page.cut }));
 }

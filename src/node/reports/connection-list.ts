@@ -118,7 +118,7 @@ function find(
 }
 
 function reportOf(mesh: Mesh, connection: Connection): ConnectionReport {
-  const { id, user, protocol, remoteAddress, waiting, ageSeconds } = connection;
+  const { id, user, protocol, remoteAddress, bufferedBytes: waiting, ageSeconds } = connection;
   const names = mesh.channelsOf(connection);
   return {
     id,

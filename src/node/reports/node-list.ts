@@ -19,7 +19,7 @@ export function listNodes(mesh: Mesh, self: () => SelfReport): Reports['nodes'] 
     const members = mesh.members();
     survey.ask(null, (answers) => {
       const living = nodeReports(mesh, members, answers);
-      const ends = gone ? mesh.gone().map(endOf) : [];
+      const ends = gone ? mesh.departedMembers().map(endOf) : [];
       done([...living, ...ends].sort((a, b) => (a.nodeId < b.nodeId ? -1 : 1)));
     });
   };

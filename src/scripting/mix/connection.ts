@@ -140,7 +140,7 @@ export function connectionLookups(
         'mix.connection'(L) {
           if (stack.getTop(L) === 0) return mine(protocol)(L);
           const id = stack.checkText(L, 1);
-          const found = host.connection(id)?.notes as ConnectionState | undefined;
+          const found = host.connection(id)?.scriptState as ConnectionState | undefined;
           if (found === undefined || found === null)
             return stack.pushFailure(L, `no connection ${id.slice(0, 32)} on this node`);
           if (!connections.has(found))

@@ -1,7 +1,7 @@
 /** `mix.mesh`: publish, send, and what is kept of a channel. */
 import { NOT_UTF8 as NOT_UTF8_CHANNEL, validateChannelName } from '../../core/channel.js';
 import { formatPosition } from '../../core/history/position.js';
-import { type HistoryQuery, keyProblem, parseHistoryQuery } from '../../core/history/question.js';
+import { type HistoryQuery, parseHistoryQuery, validateKey } from '../../core/history/question.js';
 import type { HistoryOutcome, PublishResult } from '../../core/message.js';
 import type { ConnectionState } from '../connection-state.js';
 import type { ScriptHost } from '../roles.js';
@@ -50,7 +50,7 @@ export function mesh(host: ScriptHost): MakeModule {
         const asked = read(stack, L);
         if (typeof asked === 'string') return stack.pushTextOrNil(L, asked);
         const own = connection();
-        if (own?.id === asked.to) (own.notes as ConnectionState).letIn?.();
+        if (own?.id === asked.to) (own.scriptState as ConnectionState).letIn?.();
         return wait(L, (resume) => {
           host.send(asked.to, asked.payload, asked.binary, (problem) => resume((L) => stack.pushTextOrNil(L, problem)));
         });
@@ -98,7 +98,7 @@ function readPublish(
   if (wrong !== null || stack.isNil(L, 4)) return wrong ?? asked;
   const options = new Options(stack, L, 4, 'mix.mesh.publish').only('key', 'traceparent');
   const key = options.utf8('key');
-  return keyProblem(key) ?? { ...asked, key, traceparent: options.text('traceparent') };
+  return validateKey(key) ?? { ...asked, key, traceparent: options.text('traceparent') };
 }
 
 /** (channel [, { limit =, since =, reverse = }]) */

@@ -1,7 +1,7 @@
 /** The methods of `conn` that subscribe it to channels and to patterns of them, and end that. */
 import { isUtf8 } from 'node:buffer';
 import { NOT_UTF8 } from '../../core/channel.js';
-import { formatPosition, parsePosition, positionProblem } from '../../core/history/position.js';
+import { formatPosition, parsePosition, validatePosition } from '../../core/history/position.js';
 import type { ClientSubscribeOptions, Position, RecoveryResult, SubscribeOutcome } from '../../core/message.js';
 import { CHANNELS, PATTERNS, SUBSCRIBE_ERRORS, type SubscriptionKind } from '../../core/subscribable.js';
 import type { Connections } from '../connection-state.js';
@@ -49,7 +49,7 @@ function wishAt(stack: Stack, L: number, at: number, channels: number): ClientSu
   const since = options.text('since');
   const positions = options.flag('positions') ?? false;
   if (since === undefined) return { positions };
-  const wrong = positionProblem(since);
+  const wrong = validatePosition(since);
   if (wrong !== null) return `since: ${wrong}`;
   return channels === 1
     ? { positions, since: parsePosition(since)! }

@@ -37,7 +37,7 @@ class RoamingSubscriber extends SimSubscriber {
     return this.time.now >= this.busyUntil;
   }
 
-  catchUp(messages: readonly Message[]): void {
+  replay(messages: readonly Message[]): void {
     this.busyUntil = this.time.now + PAGE_READ_MS;
     this.onPage(messages);
   }

@@ -25,10 +25,10 @@ class Visitor extends SimSubscriber {
 
 /** Keeps its subscription through gaps and only applies events, as a Centrifugo client does. */
 class PassiveSubscriber extends SimSubscriber {
-  onMessage: (message: Message) => void = () => {};
+  listener: (message: Message) => void = () => {};
 
-  override take(message?: Message): boolean {
-    if (message !== undefined) this.onMessage(message);
+  override onMessage(message?: Message): boolean {
+    if (message !== undefined) this.listener(message);
     return true;
   }
 }
@@ -197,7 +197,7 @@ export class PresenceLoad {
     if (watcher.subscriber !== null) return;
     const id = `${watcher.name}.${++this.connections}`;
     const subscriber = watcher.passive ? new PassiveSubscriber(id, node, false) : new SimSubscriber(id, node, false);
-    if (subscriber instanceof PassiveSubscriber) subscriber.onMessage = (message) => this.hear(watcher, message);
+    if (subscriber instanceof PassiveSubscriber) subscriber.listener = (message) => this.hear(watcher, message);
     watcher.subscriber = subscriber;
     node.mesh.presence(watcher.channel, {}, (outcome) => {
       if (watcher.subscriber !== subscriber) return;

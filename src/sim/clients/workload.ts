@@ -157,7 +157,8 @@ export class Workload {
     for (const subscriber of subscribers) {
       // The book wants to know by which channel or pattern; a scenario's own subscribers are in no book.
       const booked = subscriber instanceof SimSubscriber;
-      if (booked ? this.ledger.delivered(node, id, audience.channel, subscriber) : subscriber.take(message)) success++;
+      if (booked ? this.ledger.delivered(node, id, audience.channel, subscriber) : subscriber.onMessage(message))
+        success++;
     }
     return { success, fail: subscribers.size - success };
   }

@@ -24,7 +24,7 @@ export function unsettled(cluster: Cluster, ledger: DeliveryModel, workload: Wor
       return `${node.name} has ${members.length + 1} members: ${members.map((peer) => peer.nodeId).join(' ')}`;
     }
     if (mesh.digest() !== digest) return `${node.name} has another digest than ${nodes[0].name}`;
-    if (!mesh.settled()) return `${node.name} is not settled`;
+    if (!mesh.isViewAcked()) return `${node.name} is not settled`;
     for (const peer of members) {
       if (!peer.connected) return `${node.name} has no session with ${peer.nodeId}`;
       if (peer.relayedBy !== null) return `${node.name} still reaches ${peer.nodeId} through ${peer.relayedBy}`;

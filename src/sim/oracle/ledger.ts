@@ -23,7 +23,7 @@ export class SimSubscriber implements Subscriber {
     readonly broken: boolean,
   ) {}
 
-  take(): boolean {
+  onMessage(): boolean {
     return !this.broken;
   }
 }

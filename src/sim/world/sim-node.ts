@@ -86,7 +86,7 @@ export class SimNode implements Host {
     this.endpoint = world.network.listen(site.address, this, site.nodeId);
     this.mesh = new Mesh(this.options(), this.ports(random));
     this.endpoint.attach(this.mesh);
-    this.mesh.whenReplaced(() => world.events.replaced(this));
+    this.mesh.onNameTaken(() => world.events.replaced(this));
     if (world.hooks)
       this.mesh.onPresence({
         isThere: () => true,
@@ -127,7 +127,12 @@ export class SimNode implements Host {
     const { nodeId, address } = this.site;
     const { tuning, without, history, olderNodes } = this.world;
     const features = olderNodes?.includes(nodeId) ? [] : undefined;
-    return { node: { nodeId, address, api: '', version: 'simulated', features }, tuning, without, history };
+    return {
+      node: { nodeId, address, api: '', version: 'simulated', features },
+      tuning,
+      disabledRule: without,
+      history,
+    };
   }
 
   private ports(random: SeededRandom): Ports {

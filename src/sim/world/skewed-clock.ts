@@ -26,7 +26,7 @@ export class SkewedClock implements Clock {
     };
   }
 
-  endOfTurn(fn: () => void): void {
+  defer(fn: () => void): void {
     this.turn.push(fn);
   }
 

@@ -15,7 +15,7 @@ function machine(...keys: string[]) {
   const meter = { count() {}, observe() {} };
   const log = { debug() {}, info() {}, warn() {}, error() {} };
   for (const key of keys) {
-    const clock = { now: () => 0, endOfTurn: (fn: () => void) => void due.push(fn) };
+    const clock = { now: () => 0, defer: (fn: () => void) => void due.push(fn) };
     const queue = new Queue(key, { topicSize: 100, maxTopics: 2, maxBytes: 1e9 }, clock, { log, meter });
     const siblings: QueueSiblings = {
       others: () => [...nodes.keys()].filter((other) => other !== key).map((other) => ({ key: other })),
@@ -26,7 +26,7 @@ function machine(...keys: string[]) {
       },
       onTold: (op, fn) => void nodes.get(key)?.ops.set(op, fn),
     };
-    borrowers.set(key, shareQueue(queue, siblings, clock.endOfTurn));
+    borrowers.set(key, shareQueue(queue, siblings, clock.defer));
     queues.set(key, queue);
   }
   return {

@@ -7,7 +7,7 @@ import { live } from '../live.js';
 /** A queue on a clock of its own; `turn` is the end of an event-loop turn. */
 function local(limits: Partial<QueueLimits> = {}) {
   const due: (() => void)[] = [];
-  const clock = { time: 0, now: () => clock.time, endOfTurn: (fn: () => void) => void due.push(fn) };
+  const clock = { time: 0, now: () => clock.time, defer: (fn: () => void) => void due.push(fn) };
   const drops: string[] = [];
   const meter = { count: (_: string, __?: number, label = '') => void drops.push(label), observe() {} };
   const log = { debug() {}, info() {}, warn() {}, error() {} };

@@ -18,12 +18,12 @@ class Work implements Schedulable {
     private readonly ms: number,
   ) {}
 
-  work(): boolean {
+  runSlice(): boolean {
     this.clock.now += this.ms;
     return ++this.done < this.pieces;
   }
 
-  rest(): void {
+  endSlice(): void {
     this.rests++;
   }
 }

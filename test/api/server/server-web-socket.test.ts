@@ -52,7 +52,7 @@ t.test('nothing more is read from a connection whose turn has not come', async (
     clock.now += 100;
     return false;
   };
-  shares.wake({ work: longWork, rest() {} });
+  shares.wake({ runSlice: longWork, endSlice() {} });
   webSocket.start(Buffer.alloc(0));
   socket.emit('data', frame(0x81, 'x'));
   t.ok(socket.isPaused());

@@ -5,7 +5,7 @@ import type { ChannelSubscribers, Delivered, LocalDelivery, Subscriber } from '.
 export class PlainSubscriber implements Subscriber {
   readonly messages: Message[] = [];
   constructor(readonly id: string) {}
-  take(message: Message): boolean {
+  onMessage(message: Message): boolean {
     this.messages.push(message);
     return true;
   }
@@ -14,7 +14,7 @@ export class PlainSubscriber implements Subscriber {
 export class PlainSockets implements LocalDelivery {
   deliver(audience: ChannelSubscribers, message: Message): Delivered {
     let success = 0;
-    for (const subscriber of audience.subscribers) if (subscriber.take(message)) success++;
+    for (const subscriber of audience.subscribers) if (subscriber.onMessage(message)) success++;
     return { success, fail: audience.subscribers.size - success };
   }
   joined(): void {}

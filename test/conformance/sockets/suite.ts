@@ -23,7 +23,7 @@ export interface Bench {
 
 class LocalChannel implements ChannelSubscribers {
   readonly subscribers = new Set<Subscriber>();
-  notes: unknown = null;
+  fanoutState: unknown = null;
   constructor(
     readonly channel: string,
     private readonly sockets: LocalDelivery,

@@ -16,16 +16,16 @@ const entry = { key: '', by: 0, seq: 0, binary: false, data: new Uint8Array(1), 
 function answering() {
   const time = { now: 0 };
   const state = { mine: true, leads: true, differs: false, listing: new Uint8Array(3) as Uint8Array | null, doubts: 0 };
-  const streams = awakeStreams({ now: () => time.now, after: () => () => {}, endOfTurn: () => {} });
+  const streams = awakeStreams({ now: () => time.now, after: () => () => {}, defer: () => {} });
   const stream = streams.get('c');
   const lineage = [epoch('a-1', 1), epoch('b-1', 4)];
-  streams.become(stream, lineage, 0, 1);
+  streams.resetLog(stream, lineage, 0, 1);
   streams.rule(stream, { size: 100, ttlMs: 1000 });
   for (let i = 0; i < 7; i++) streams.append(stream, entry);
   const lead = new LeaderState('b-1', 6);
   lead.ready = true;
   const last = new UncommittedEntry(7, entry, () => {});
-  lead.open.push(last);
+  lead.uncommitted.push(last);
   stream.lead = lead;
   const parked: { then: () => void; full: () => void }[] = [];
   const removals: ((isGone: boolean) => void)[] = [];
@@ -36,7 +36,7 @@ function answering() {
       park: (_stream, then, full) => void parked.push({ then, full }),
       remove: (_stream, _lead, _upTo, done) => void removals.push(done!),
     },
-    { doubt: () => void state.doubts++ },
+    { confirmLeadership: () => void state.doubts++ },
     { told: (entries: readonly Entry[]) => entries } as unknown as Replica,
     () => time.now,
     () => state.differs,
@@ -93,7 +93,7 @@ t.test('a position that this stream does not go on from is answered with why', a
 
 t.test('before a position is called unknown, the other keepers are asked whether they still follow', async (t) => {
   const { state, stream, parked, read, told } = answering();
-  stream.lead!.others = ['other'];
+  stream.lead!.replicaIds = ['other'];
   t.same([read('after', 'x-1:2'), read('after', 'b-1:7')], ['', '']);
   t.equal(state.doubts, 2);
   for (const { then } of parked) then();
@@ -106,7 +106,7 @@ t.test('who asks for a channel that this node does not lead yet waits, and gives
   const { state, streams, stream, parked, read, told } = answering();
   state.leads = false;
   t.same([read('head'), read('head', '', 1, 'new'), read('head', '', 1, 'full')], ['', '', '']);
-  t.same([stream.size, streams.find('new')!.size, streams.find('new')!.ttlMs], [100, 5, 500]);
+  t.same([stream.maxEntries, streams.find('new')!.maxEntries, streams.find('new')!.ttlMs], [100, 5, 500]);
   state.leads = true;
   parked[0].then();
   parked[2].full();
@@ -126,7 +126,7 @@ t.test('a list of who is there is told when all keepers have the last change, or
   other.read('members');
   other.last.tellPublisher(refused);
   t.equal(other.told(), 'refused');
-  other.stream.lead!.open.shift();
+  other.stream.lead!.uncommitted.shift();
   t.equal(other.read('members'), '8 to 8 of 7');
   state.listing = null;
   t.equal(read('members'), 'refused');

@@ -51,7 +51,7 @@ function copying(...synced: string[]) {
   };
   const lead = (name: string, count: number): { stream: Stream; lead: LeaderState } => {
     const stream = streams.get(name);
-    streams.become(stream, [epoch('e-1')], 0, 1);
+    streams.resetLog(stream, [epoch('e-1')], 0, 1);
     add(stream, count);
     stream.lead = new LeaderState('e-1', count);
     return { stream, lead: stream.lead };
@@ -69,7 +69,7 @@ function copying(...synced: string[]) {
 t.test('a keeper that refuses more than it was sent gets it again, once', async (t) => {
   const { copies, lead: leadOf, peer, told } = copying('a');
   const { stream, lead } = leadOf('c', 5);
-  copies.turnTo(stream, lead, ['a']);
+  copies.setReplicas(stream, lead, ['a']);
   told();
   copies.onStored(peer('a'), { kind: 'stored', first: 1, last: 1e9, fits: false });
   t.same(told(), ['a: c whole after 0, 1 to 5']);
@@ -78,7 +78,7 @@ t.test('a keeper that refuses more than it was sent gets it again, once', async 
 t.test('a keeper gets a whole copy once it has told what it holds, and then what is new', async (t) => {
   const { copies, known, lead: leadOf, add, stored, told, counts } = copying();
   const { stream, lead } = leadOf('c', 5);
-  copies.turnTo(stream, lead, ['a']);
+  copies.setReplicas(stream, lead, ['a']);
   t.same([told(), copies.ackedByAll(stream, lead)], [[], null]);
   known.add('a');
   copies.synced('a');
@@ -106,9 +106,11 @@ t.test('a keeper that holds the beginning gets the rest, one that holds somethin
     const { copies, lead: leadOf, peer, told } = copying('a');
     const { stream, lead } = leadOf('c', 5);
     for (let i = 0; i < gone; i++) stream.log.shift();
-    stream.haves = new Map([[peer('a'), { channel: 'c', lineage: [epoch(name)], top, first: 1, due: 0, removed: 0 }]]);
-    copies.turnTo(stream, lead, ['a']);
-    t.equal(stream.haves, null);
+    stream.replicaReports = new Map([
+      [peer('a'), { channel: 'c', lineage: [epoch(name)], top, first: 1, due: 0, removed: 0 }],
+    ]);
+    copies.setReplicas(stream, lead, ['a']);
+    t.equal(stream.replicaReports, null);
     return told();
   };
   t.same(after(3), ['a: c whole after 3, 4 to 5']);
@@ -122,7 +124,7 @@ t.test('a keeper that holds the beginning gets the rest, one that holds somethin
 t.test('all that counts is what every keeper has; who refuses a part gets a whole copy again', async (t) => {
   const { copies, lead: leadOf, add, stored, told } = copying('a', 'b');
   const { stream, lead } = leadOf('c', 1);
-  copies.turnTo(stream, lead, ['a', 'b']);
+  copies.setReplicas(stream, lead, ['a', 'b']);
   t.same(told(), ['a: c whole after 0, 1 to 1', 'b: c whole after 0, 1 to 1']);
   stored('a');
   t.equal(copies.ackedByAll(stream, lead), 0);
@@ -142,14 +144,14 @@ t.test('all that counts is what every keeper has; who refuses a part gets a whol
 t.test('a keeper still follows when it answers what it was asked, not what it was sent before', async (t) => {
   const { copies, lead: leadOf, add, peer, stored, told } = copying('a', 'b');
   const { stream, lead } = leadOf('c', 1);
-  copies.turnTo(stream, lead, ['a', 'b']);
+  copies.setReplicas(stream, lead, ['a', 'b']);
   for (const nodeId of ['a', 'b']) stored(nodeId);
   add(stream, 1);
   copies.appended(stream, lead);
   copies.flush();
   told();
-  copies.doubt(stream, lead);
-  copies.doubt(stream, lead);
+  copies.confirmLeadership(stream, lead);
+  copies.confirmLeadership(stream, lead);
   t.same(told(), ['a: c more, 3 to 2', 'b: c more, 3 to 2'], 'each is asked once');
   const isDoubted = [2, 3].map((id) => {
     copies.onStored(peer('a'), { kind: 'stored', first: id, last: id, fits: true });
@@ -162,7 +164,7 @@ t.test('so many whole copies are under way to one keeper; each that arrives make
   const { copies, lead: leadOf, stored, told } = copying('a');
   for (const name of ['c', 'd', 'e', 'f', 'g']) {
     const { stream, lead } = leadOf(name, 1);
-    copies.turnTo(stream, lead, ['a']);
+    copies.setReplicas(stream, lead, ['a']);
   }
   const first = (texts: string[]): string[] => texts.map((text) => text.slice(0, 4));
   t.same(first(told()), ['a: c', 'a: d']);
@@ -175,46 +177,46 @@ t.test('so many whole copies are under way to one keeper; each that arrives make
 t.test('who is no keeper any more has to forget, and is asked again until it is known to have', async (t) => {
   const { copies, nodes, lead: leadOf, peer, stored, told, counts } = copying('a', 'b');
   const { stream, lead } = leadOf('c', 1);
-  copies.turnTo(stream, lead, ['a']);
+  copies.setReplicas(stream, lead, ['a']);
   stored('a');
   told();
-  copies.turnTo(stream, lead, ['b']);
+  copies.setReplicas(stream, lead, ['b']);
   t.same(told(), ['a: forget', 'b: c whole after 0, 1 to 1']);
-  t.same([...lead.forgetting.keys()], ['a']);
+  t.same([...lead.pendingDrops.keys()], ['a']);
   const have = { channel: 'c', lineage: [epoch('e-1')], top: 1, first: 1, due: 0, removed: 0 };
-  stream.haves = new Map([[peer('a'), have]]);
+  stream.replicaReports = new Map([[peer('a'), have]]);
   copies.onForgot(stream, lead, peer('a'));
-  t.same([lead.forgetting.size, stream.haves, counts()[0]], [0, null, 2]);
+  t.same([lead.pendingDrops.size, stream.replicaReports, counts()[0]], [0, null, 2]);
   copies.onForgot(stream, lead, peer('a'));
   t.equal(counts()[0], 2);
-  copies.takeBack(stream, lead, 'a');
+  copies.dropReplica(stream, lead, 'a');
   t.same(told(), ['a: forget']);
   nodes.get('a')!.session = {};
-  stream.haves = new Map([[peer('a'), have]]);
+  stream.replicaReports = new Map([[peer('a'), have]]);
   copies.synced('a');
   t.same(told(), ['a: forget'], 'it still holds one');
   const other = leadOf('d', 1);
-  copies.turnTo(other.stream, other.lead, ['a']);
-  t.same([told(), lead.forgetting.size], [['a: d whole after 0, 1 to 1'], 1], 'it is told once in a session');
-  stream.haves = null;
+  copies.setReplicas(other.stream, other.lead, ['a']);
+  t.same([told(), lead.pendingDrops.size], [['a: d whole after 0, 1 to 1'], 1], 'it is told once in a session');
+  stream.replicaReports = null;
   copies.synced('a');
-  t.equal(lead.forgetting.size, 0, 'it told of none');
-  copies.takeBack(stream, lead, 'a');
+  t.equal(lead.pendingDrops.size, 0, 'it told of none');
+  copies.dropReplica(stream, lead, 'a');
   nodes.get('a')!.inView = false;
-  copies.turnTo(stream, lead, ['b']);
-  t.equal(lead.forgetting.size, 0, 'it is gone');
-  copies.takeBack(stream, lead, 'a');
-  t.same([told(), lead.forgetting.size], [['a: forget'], 0]);
+  copies.setReplicas(stream, lead, ['b']);
+  t.equal(lead.pendingDrops.size, 0, 'it is gone');
+  copies.dropReplica(stream, lead, 'a');
+  t.same([told(), lead.pendingDrops.size], [['a: forget'], 0]);
   nodes.get('a')!.inView = true;
-  stream.haves = new Map([[peer('a'), have]]);
-  copies.turnTo(stream, lead, ['b']);
+  stream.replicaReports = new Map([[peer('a'), have]]);
+  copies.setReplicas(stream, lead, ['b']);
   t.same(told(), ['a: forget'], 'it told of a copy');
 });
 
 t.test('what was under way when a session ended is sent anew', async (t) => {
   const { copies, nodes, lead: leadOf, peer, stored, told } = copying('a');
   const { stream, lead } = leadOf('c', 2);
-  copies.turnTo(stream, lead, ['a']);
+  copies.setReplicas(stream, lead, ['a']);
   stored('a');
   told();
   nodes.get('a')!.session = null;
@@ -229,7 +231,7 @@ t.test('a long copy comes in pieces, and who is so far behind that some is gone 
   const { copies, nodes, lead: leadOf, add, stored, told } = copying('a', 'b');
   const { stream, lead } = leadOf('c', 0);
   add(stream, 3, 2_000_000);
-  copies.turnTo(stream, lead, ['a', 'b']);
+  copies.setReplicas(stream, lead, ['a', 'b']);
   const pieces = (nodeId: string): string[] =>
     ['whole after 0, 1 to 1', 'more, 2 to 2', 'more, 3 to 3'].map((piece) => `${nodeId}: c ${piece}`);
   t.same(told(), [...pieces('a'), ...pieces('b')]);

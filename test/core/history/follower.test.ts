@@ -1,7 +1,7 @@
 /** One node's place in a channel with history: what is next, what it had, and what waits behind a hole. The simulator has the rest. */
 import t from 'tap';
 import type { ReadReply } from '../../../src/core/history/answers.js';
-import { type FollowerRoles, StreamReceiver } from '../../../src/core/history/follower.js';
+import { type FollowerDeps, StreamReceiver } from '../../../src/core/history/follower.js';
 import { StreamReceivers } from '../../../src/core/history/followers.js';
 import type { Message, Position } from '../../../src/core/message.js';
 import type { Peer } from '../../../src/core/peers/peer.js';
@@ -16,7 +16,7 @@ const message = (offset: number, bytes = 1): Message => ({
   data: new Uint8Array(bytes),
   position: { epoch: 'a-1', offset },
 });
-const ROLES: FollowerRoles = {
+const ROLES: FollowerDeps = {
   deliver: () => ({ success: 1, fail: 0 }),
   audience: () => 7,
   read: () => {},

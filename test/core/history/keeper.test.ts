@@ -11,7 +11,7 @@ import { awakeStreams, entry, epoch } from './kept.js';
 /** A keeper of the streams of `a`; channels that begin with `b` are the node `b`'s. */
 function keeping() {
   let now = 1000;
-  const clock = { now: () => now, after: () => () => {}, endOfTurn: () => {} };
+  const clock = { now: () => now, after: () => () => {}, defer: () => {} };
   const streams = awakeStreams(clock);
   const sent: { to: string; frame: Frame }[] = [];
   const nodes = new Map(
@@ -24,7 +24,7 @@ function keeping() {
   const yielded: string[] = [];
   let flushes = 0;
   const ring = {
-    keepers: (channel: string) => [channel.startsWith('mine') ? 'me' : channel.startsWith('b') ? 'b' : 'a', 'me'],
+    replicas: (channel: string) => [channel.startsWith('mine') ? 'me' : channel.startsWith('b') ? 'b' : 'a', 'me'],
   };
   const keeper = new Replica(
     streams,
@@ -77,7 +77,7 @@ t.test('a copy begins with its lineage and goes on where it ends; what does not 
   t.same(answers(), ['a: 1 to 1 false']);
   t.equal(store('a', 3, { lineage: [epoch('e-1')] }), '1 to 3');
   t.equal(store('a', 2, { from: 4, size: 40 }), '1 to 5');
-  t.equal(streams.find('c')!.size, 40, 'the rule of who published last');
+  t.equal(streams.find('c')!.maxEntries, 40, 'the rule of who published last');
   t.equal(store('a', 2, { from: 7 }), '1 to 5');
   t.equal(store('a', 2, { from: 6, epoch: 'x-1' }), '1 to 5');
   t.equal(store('b', 2, { from: 6 }), '1 to 5', 'it is not the sequencer');
@@ -140,12 +140,12 @@ t.test('each sequencer is told of its streams here, in frames of 500', async (t)
   const { keeper, streams, nodes, peerOf, sent, yielded, store } = keeping();
   for (let i = 0; i < 501; i++) store('a', 1, { channel: `c${i}`, lineage: [epoch('e-1')] });
   store('b', 1, { channel: 'b', lineage: [epoch('e-1')], due: 1 });
-  streams.become(streams.get('mine'), [epoch('e-1')], 0, 1);
+  streams.resetLog(streams.get('mine'), [epoch('e-1')], 0, 1);
   streams.get('blank');
   yielded.length = 0;
   const tell = (only: Peer | null): string[] => {
     sent.length = 0;
-    for (const _ of keeper.tellHaves(only));
+    for (const _ of keeper.reportState(only));
     return sent.map(({ to, frame }) => `${to} ${(frame as ReplicaState).entries.length}`);
   };
   t.same(tell(null), ['a 500', 'a 1', 'b 1']);
@@ -160,11 +160,11 @@ t.test('a copy that is renewed keeps how far the world was told of what it had a
   const { streams, store, answers } = keeping();
   store('a', 5, { lineage: [epoch('e-1')], size: 40, ttlMs: 500, due: 3 });
   const stream = streams.find('c')!;
-  t.same([stream.due, stream.size, stream.ttlMs], [3, 40, 500]);
+  t.same([stream.notifyOffset, stream.maxEntries, stream.ttlMs], [3, 40, 500]);
   t.equal(store('a', 1, { lineage: [epoch('e-1'), epoch('f-1', 6)], from: 6, base: 5, due: 2 }), '1 to 6');
-  t.equal(stream.due, 3, 'what one of the two was told of has happened');
+  t.equal(stream.notifyOffset, 3, 'what one of the two was told of has happened');
   store('a', 1, { lineage: [epoch('e-1'), epoch('f-1', 6)], from: 2, base: 1, due: 1 });
-  t.equal(stream.due, 2, 'but not for what is another entry now');
+  t.equal(stream.notifyOffset, 2, 'but not for what is another entry now');
   t.equal(store('a', 0, { lineage: [epoch('e-1')], from: 4, base: 3 }), '1 to 2', 'it has less than that');
   t.equal(store('a', 0, { channel: 'd', lineage: [epoch('e-1')], from: 2, base: 1 }), 'nothing');
   t.same(answers(), ['a: 1 to 3 true', 'a: 4 to 5 false']);
@@ -177,7 +177,7 @@ t.test('how far the world outside was told goes to whoever leads the stream by n
     streams,
     { leadOf: ({ lead }) => lead, isMine: () => true },
     { write: () => true, park: () => {} },
-    { told: ({ due }) => void copied.push(due) },
+    { told: ({ notifyOffset: due }) => void copied.push(due) },
     () => peerOf('a'),
     true,
   );
@@ -185,7 +185,7 @@ t.test('how far the world outside was told goes to whoever leads the stream by n
   const stream = streams.find('c')!;
   const told = (by: string, due: number, name = 'e-1'): number => {
     keeper.onTold(peerOf(by)!, { kind: 'told', channel: 'c', epoch: name, due });
-    return stream.due;
+    return stream.notifyOffset;
   };
   t.same([told('a', 4), told('a', 5, 'x-1'), told('a', 3)], [4, 4, 3], 'its sequencer knows best');
   t.same(
@@ -194,18 +194,18 @@ t.test('how far the world outside was told goes to whoever leads the stream by n
     'another one says what it told',
   );
   const have = { channel: 'c', lineage: [epoch('e-1')], top: 9, first: 1, due: 3, removed: 0 };
-  stream.haves = new Map([[peerOf('b')!, have]]);
+  stream.replicaReports = new Map([[peerOf('b')!, have]]);
   told('b', 9);
-  t.equal(stream.haves.get(peerOf('b')!)!.due, 9, 'of entries that only it has');
+  t.equal(stream.replicaReports.get(peerOf('b')!)!.due, 9, 'of entries that only it has');
   keeper.onTold(peerOf('b')!, { kind: 'told', channel: 'unknown', epoch: 'e-1', due: 1 });
   t.equal(streams.find('unknown'), undefined);
 
   sent.length = 0;
   hidden.told('c', { epoch: 'e-1', offset: 5 });
-  t.equal(stream.due, 6);
+  t.equal(stream.notifyOffset, 6);
   t.same(sent, [{ to: 'a', frame: { kind: 'told', channel: 'c', epoch: 'e-1', due: 6 } }]);
   hidden.told('c', { epoch: 'x-1', offset: 7 });
-  t.equal(stream.due, 6, 'it was another stream');
+  t.equal(stream.notifyOffset, 6, 'it was another stream');
   const lead = new LeaderState('e-1', 5);
   lead.ready = true;
   stream.lead = lead;
@@ -215,7 +215,7 @@ t.test('how far the world outside was told goes to whoever leads the stream by n
   hidden.tellFrom(led, 6);
   t.same(copied, [6], 'nothing has changed');
   hidden.tellFrom(led, 0);
-  t.same([copied, stream.due, sent], [[6, 0], 0, []]);
+  t.same([copied, stream.notifyOffset, sent], [[6, 0], 0, []]);
 });
 
 t.test('what was removed is kept by no copy, until another stream has its offsets', async (t) => {

@@ -17,11 +17,11 @@ export const entry = (more: Partial<StoredEntry> = {}): StoredEntry => ({
   ...more,
 });
 
-const STILL: Clock = { now: () => 0, after: () => () => {}, endOfTurn: () => {} };
+const STILL: Clock = { now: () => 0, after: () => () => {}, defer: () => {} };
 
 /** Streams without bounds and rules, none of which falls asleep: no turn ends. */
 export function awakeStreams(clock = STILL): StreamStore {
   const limits = { ...DEFAULTS, historyBytes: 1e9, historyMetaTtlMs: 1e9, historyAwakeMs: 1e9, historyRecent: 0 };
-  const roles = { selfId: 'me', digest: () => '', keepers: () => ['me'], isHeard: () => false };
-  return new StreamStore(clock, { count: () => {}, observe: () => {} }, limits, () => null, roles);
+  const deps = { selfId: 'me', digest: () => '', keepers: () => ['me'], isHeard: () => false };
+  return new StreamStore(clock, { count: () => {}, observe: () => {} }, limits, () => null, deps);
 }

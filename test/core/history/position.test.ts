@@ -6,7 +6,7 @@ import {
   isPrefix,
   parsePosition,
   positionIn,
-  positionProblem,
+  validatePosition,
 } from '../../../src/core/history/position.js';
 import { epoch } from './kept.js';
 
@@ -27,9 +27,9 @@ t.test('a position is read as it was written, and anything else is refused in wo
   t.same(parsePosition('-20'), { epoch: '', offset: -20 });
   for (const text of ['', '1', '-0', '-100000', 'a:1', 'a-1:', 'a-1:x', ' a-1:1'])
     t.equal(parsePosition(text), null, text);
-  t.equal(positionProblem('a-1:5'), null);
-  t.match(positionProblem(5), /, not number$/);
-  t.match(positionProblem('x'.repeat(100)), /, not "x{40}"$/);
+  t.equal(validatePosition('a-1:5'), null);
+  t.match(validatePosition(5), /, not number$/);
+  t.match(validatePosition('x'.repeat(100)), /, not "x{40}"$/);
 });
 
 const TWO = { lineage: [epoch('a-1', 1), epoch('b-1', 41)], top: 60 };

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { keyProblem, parseHistoryQuery } from '../../../src/core/history/question.js';
+import { parseHistoryQuery, validateKey } from '../../../src/core/history/question.js';
 
 t.test('a question takes a position, a number of messages and an order; what is null is left out', async (t) => {
   t.same(parseHistoryQuery({}), { reverse: false });
@@ -22,9 +22,9 @@ t.test('a question that cannot be answered is told what is wrong with it', async
 });
 
 t.test('an idempotency key has 1 to 255 bytes, or there is none', async (t) => {
-  for (const key of [undefined, null, 'k', 'k'.repeat(255)]) t.equal(keyProblem(key), null);
-  t.equal(keyProblem(''), 'key must have 1 to 255 bytes, not 0');
-  t.equal(keyProblem('é'.repeat(128), 'id'), 'id must have 1 to 255 bytes, not 256');
-  t.equal(keyProblem('\ud800é'), 'key must not contain half of a surrogate pair');
-  t.equal(keyProblem(5), 'key must be a string, not number');
+  for (const key of [undefined, null, 'k', 'k'.repeat(255)]) t.equal(validateKey(key), null);
+  t.equal(validateKey(''), 'key must have 1 to 255 bytes, not 0');
+  t.equal(validateKey('é'.repeat(128), 'id'), 'id must have 1 to 255 bytes, not 256');
+  t.equal(validateKey('\ud800é'), 'key must not contain half of a surrogate pair');
+  t.equal(validateKey(5), 'key must be a string, not number');
 });

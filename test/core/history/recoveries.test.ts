@@ -49,7 +49,7 @@ function returning(limits = { historyHeld: 5, historyHeldBytes: 1000 }) {
       unsubscribe: (subscriber) => seated.delete(subscriber),
       isSubscribed: (subscriber) => seated.has(subscriber),
       mayHaveMore: () => true,
-      attend: (_subscriber, _name, _degraded, done) => {
+      holdInterest: (_subscriber, _name, _degraded, done) => {
         attending.push(done);
         return () => void left++;
       },
@@ -66,7 +66,7 @@ function returning(limits = { historyHeld: 5, historyHeldBytes: 1000 }) {
     undefined,
   );
   const outcomes: SubscribeOutcome[] = [];
-  const subscriber = { id: '1', take: () => true };
+  const subscriber = { id: '1', onMessage: () => true };
   const come = (since: Since | null, degraded = false): void =>
     recoveries.subscribe(subscriber, 'c', since, degraded, (outcome) => outcomes.push(outcome));
   const know = (outcome: SubscribeOutcome = { ok: true, degraded: false }): void => attending.shift()!(outcome);
@@ -241,7 +241,7 @@ t.test('all that recover are told when the node ends, and one when its subscribe
   const { recoveries, come, know, answer, questions, told } = returning();
   come(at(3));
   know();
-  t.notOk(recoveries.cancel({ id: '2', take: () => true }, 'c'));
+  t.notOk(recoveries.cancel({ id: '2', onMessage: () => true }, 'c'));
   recoveries.stop();
   t.same(told(), ['closed']);
   answer(4, 1, 4);
@@ -272,7 +272,7 @@ t.test('a position under another epoch of the same history will do where the sub
 t.test('who reads slowly comes back to one channel after the other, others to all at once', async (t) => {
   const begun = (more: Partial<Subscriber>): number => {
     const { recoveries, attending } = returning();
-    const subscriber = { id: '1', take: () => true, ...more };
+    const subscriber = { id: '1', onMessage: () => true, ...more };
     for (const name of ['c', 'd', 'e']) recoveries.subscribe(subscriber, name, at(3), false, () => {});
     return attending.length;
   };

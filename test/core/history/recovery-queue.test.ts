@@ -11,7 +11,7 @@ function returning(hasRoom: () => boolean = () => true) {
       return () => {};
     },
   });
-  const subscriber = { id: '1', take: () => true, hasRoom };
+  const subscriber = { id: '1', onMessage: () => true, hasRoom };
   const begun: string[] = [];
   const cancelled: string[] = [];
   for (let i = 0; i < 10; i++) {
@@ -49,7 +49,7 @@ t.test('no other begins while the subscriber has much to read; it is looked at a
 t.test('what waits can be taken back, one channel or everything', async (t) => {
   const { queue, subscriber, begun, cancelled } = returning();
   t.notOk(queue.cancel(subscriber, '3'), 'it has begun');
-  t.notOk(queue.cancel({ id: '2', take: () => true }, '8'), 'somebody else');
+  t.notOk(queue.cancel({ id: '2', onMessage: () => true }, '8'), 'somebody else');
   t.ok(queue.cancel(subscriber, '8'));
   t.same(cancelled, ['8']);
   queue.left(subscriber);

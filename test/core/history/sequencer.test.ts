@@ -65,9 +65,9 @@ function leading(historyQueueBytes = 1e9) {
     sequencer.append(peer, request, answer);
   };
   const lead = (): void => {
-    streams.become(stream, [epoch('e-1')], 0, 1);
+    streams.resetLog(stream, [epoch('e-1')], 0, 1);
     took.lead = new LeaderState('e-1', 0);
-    took.lead.others = ['other'];
+    took.lead.replicaIds = ['other'];
     stream.lead = took.lead;
   };
   const have = (offset: number | null): string[] => {
@@ -205,13 +205,13 @@ t.test('an entry stays until all keepers have it, and then as long as the last p
   t.equal(stream.first, 2, 'the fourth takes nothing of their place yet');
   append(5, { size: 9 });
   append(6);
-  t.equal(stream.size, 100);
+  t.equal(stream.maxEntries, 100);
 });
 
 t.test('what is published while an entry is delivered is delivered behind it', async (t) => {
   const { all, took, append, lead, have } = leading();
   lead();
-  took.lead!.others = [];
+  took.lead!.replicaIds = [];
   all.have = 9;
   all.during = () => {
     all.during = () => {};
@@ -239,7 +239,7 @@ t.test('what a sequencer writes of its own accord waits for the keepers as well,
   const write = (bytes: number): boolean =>
     sequencer.write(stream, took.lead!, new Uint8Array(bytes), { size: 7, ttlMs: 5000 });
   t.same([write(3), write(60), write(1)], [true, true, false]);
-  t.same([stream.size, stream.ttlMs], [7, 5000]);
+  t.same([stream.maxEntries, stream.ttlMs], [7, 5000]);
   t.match(stream.log.from(1), [
     { key: '', by: 0, seq: 0, binary: false },
     { by: 0, seq: 0 },
@@ -268,7 +268,7 @@ t.test('what is removed is gone when all keepers say so; what is under way, and 
   lead();
   const { lead: led } = took;
   const copy = { removed: 0 } as ReplicaProgress;
-  led!.copies = [copy];
+  led!.progress = [copy];
   const removed: boolean[] = [];
   const remove = (): void => sequencer.remove(stream, led!, led!.committed, (isGone) => removed.push(isGone));
   for (const seq of [1, 2, 3]) append(seq);

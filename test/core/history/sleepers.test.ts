@@ -20,7 +20,7 @@ function world() {
       timers.push(fn);
       return () => {};
     },
-    endOfTurn: (fn: () => void) => void ends.push(fn),
+    defer: (fn: () => void) => void ends.push(fn),
   };
   const view = { digest: 'first' };
   const streams = new StreamStore(
@@ -55,16 +55,16 @@ t.test('a copy sleeps at the end of the turn, and wakes with its entries and its
 
 function sleepsAndWakes(t: Test, past: number): void {
   const { streams, write, endTurn } = world();
-  streams.become(streams.get('other'), [epoch('e1-é', past + 1, true)], 0, past + 1);
+  streams.resetLog(streams.get('other'), [epoch('e1-é', past + 1, true)], 0, past + 1);
   const before = write('other', ['one', 'two', 'three', 'four']);
-  before.removed = past + 1;
+  before.purgedOffset = past + 1;
   endTurn();
   t.strictSame(streams.awake(), []);
   t.ok(streams.holdsAny);
   const stream = streams.find('other')!;
   t.not(stream, before);
   t.strictSame(texts(stream), ['two', 'three', 'four']);
-  const { lineage, top, first, removed, size, ttlMs } = stream;
+  const { lineage, top, first, purgedOffset: removed, maxEntries: size, ttlMs } = stream;
   t.strictSame(
     { lineage, top, first, removed, size, ttlMs },
     {
@@ -127,25 +127,25 @@ t.test(
     const lead = new LeaderState('e1-é', 0);
     Object.assign(led, { lead, seen: view.digest });
     Object.assign(lead, { ready: true, committed: 1, others: ['b'], last: new Map([[7, 1]]) });
-    lead.copies = [{ peer, session: peer.session!, sent: 1, acked: 0, removed: 0, asked: 0 }];
+    lead.progress = [{ peer, session: peer.session!, sent: 1, acked: 0, removed: 0, asked: 0 }];
     endTurn();
     t.equal(streams.find('mine'), led, 'a keeper has not acknowledged');
-    lead.copies[0].acked = 1;
+    lead.progress[0].acked = 1;
     const sleep = (): LeaderState => {
       streams.get('other');
       endTurn();
-      const { lead, seen } = streams.find('mine')!;
+      const { lead, checkedViewDigest: seen } = streams.find('mine')!;
       t.not(lead, led.lead);
       t.equal(seen, 'first');
       return lead!;
     };
-    const { copies, committed, last, others, epoch } = sleep();
+    const { progress: copies, committed, last, replicaIds: others, epoch } = sleep();
     t.strictSame({ committed, others, epoch }, { committed: 1, others: ['b'], epoch: 'e1-é' });
     t.strictSame(last, new Map([[7, 1]]));
     t.equal(copies[0].peer, peer);
     endTurn();
     view.digest = 'second';
-    t.equal(streams.find('mine')!.seen, '');
+    t.equal(streams.find('mine')!.checkedViewDigest, '');
   },
 );
 
@@ -153,7 +153,7 @@ t.test('a lead is idle when nothing is under way, and all keepers have everythin
   const session = {} as Session;
   const copy = { peer: { session } as Peer, session, sent: 3, acked: 3, removed: 0, asked: 0 };
   const idle = (more: Partial<LeaderState>): boolean =>
-    Object.assign(new LeaderState('e-1', 3), { ready: true, others: ['a'], copies: [copy], ...more }).isIdle(3);
+    Object.assign(new LeaderState('e-1', 3), { ready: true, replicaIds: ['a'], progress: [copy], ...more }).isIdle(3);
   t.ok(idle({}));
   const open = new Fifo<UncommittedEntry>();
   open.push({} as UncommittedEntry);
@@ -161,12 +161,12 @@ t.test('a lead is idle when nothing is under way, and all keepers have everythin
     { ready: false },
     { isDirty: true },
     { delivering: true },
-    { open },
-    { forgetting: new Map([['b', null]]) },
+    { uncommitted: open },
+    { pendingDrops: new Map([['b', null]]) },
     { removals: [{ upTo: 3, done: () => {} }] },
-    { copies: [] },
-    { copies: [{ ...copy, acked: 2 }] },
-    { copies: [{ ...copy, session: {} as Session }] },
+    { progress: [] },
+    { progress: [{ ...copy, acked: 2 }] },
+    { progress: [{ ...copy, session: {} as Session }] },
   ];
   t.same(busy.map(idle), Array(9).fill(false));
 });

@@ -17,7 +17,7 @@ function keeping(some: Partial<StreamLimits> = {}) {
   const streams = new StreamStore(clock, meter, { ...limits, ...some }, () => RULE, ROLES);
   const add = (name: string, count: number, bytes = 1, ageMs = 0): void => {
     const stream = streams.get(name);
-    if (stream.lineage.length === 0) streams.become(stream, [epoch('a-1')], 0, 1);
+    if (stream.lineage.length === 0) streams.resetLog(stream, [epoch('a-1')], 0, 1);
     for (let i = 0; i < count; i++)
       streams.append(stream, {
         key: '',
@@ -118,12 +118,12 @@ t.test('a copy that becomes another one keeps what both have, but nothing from b
   add('c', 8);
   const stream = streams.get('c');
   const from = (first: number) => [epoch('b-1', first)];
-  streams.become(stream, from(1), 6, 7);
+  streams.resetLog(stream, from(1), 6, 7);
   t.equal(kept('c'), '1 to 6');
   t.equal(streams.entries, 6);
-  streams.become(stream, from(3), 6, 7);
+  streams.resetLog(stream, from(3), 6, 7);
   t.equal(kept('c'), '3 to 6');
-  streams.become(stream, from(1), 0, 20);
+  streams.resetLog(stream, from(1), 0, 20);
   t.equal(kept('c'), '20 to 19');
   t.equal(streams.entries, 0);
   streams.release(stream);

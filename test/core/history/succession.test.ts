@@ -90,7 +90,7 @@ function taking(atOnce = 100) {
   /** This node holds a copy itself. */
   const hold = (count: number, name = 'e-1'): Stream => {
     const stream = streams.get('c');
-    streams.become(stream, [epoch(name)], 0, 1);
+    streams.resetLog(stream, [epoch(name)], 0, 1);
     streams.store(stream, Array(count).fill(entry));
     return stream;
   };
@@ -229,7 +229,7 @@ t.test('whoever leads no more drops what not all keepers had, and streams are lo
   const stream = hold(5);
   succession.leadOf(stream);
   streams.store(stream, [entry, entry]);
-  for (const name of ['x', 'y', 'z']) streams.become(streams.get(name), [epoch('e-1')], 0, 1);
+  for (const name of ['x', 'y', 'z']) streams.resetLog(streams.get(name), [epoch('e-1')], 0, 1);
   view.digest = 'next';
   view.mine = false;
   did.length = 0;
@@ -238,7 +238,7 @@ t.test('whoever leads no more drops what not all keepers had, and streams are lo
   t.equal(is(), 'waits 1 to 5: e-1@1 z-1@6');
   succession.check();
   t.equal(is(), 'waits 1 to 5: e-1@1 z-1@6');
-  const seen = (): number => streams.awake().filter((one) => one.seen === 'next').length;
+  const seen = (): number => streams.awake().filter((one) => one.checkedViewDigest === 'next').length;
   t.same([seen(), later.length], [2, 1]);
   later.shift()!();
   t.same([seen(), later.length], [4, 1]);
@@ -266,7 +266,7 @@ t.test(
     const { succession, view, refused, did, hold, is } = taking();
     const stream = hold(5);
     const lead = succession.leadOf(stream)!;
-    lead.others = ['a', 'b'];
+    lead.replicaIds = ['a', 'b'];
     did.length = 0;
     Object.assign(view, { digest: 'next', differ: true });
     succession.leadOf(stream);
@@ -280,7 +280,7 @@ t.test('a channel that nobody knows begins when somebody asks for it', async (t)
   const stream = streams.get('c');
   succession.leadOf(stream);
   t.equal(is(), 'waits 1 to 0: ');
-  stream.parked = [() => {}];
+  stream.waitingForLeader = [() => {}];
   succession.start(stream);
   t.equal(is(), 'leads 1 to 0: z-1@1');
   t.same(counted, [], 'it takes over nothing');

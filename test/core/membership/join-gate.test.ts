@@ -15,14 +15,14 @@ interface MetPeer {
 /** The gate of a node at `me:1` with these seeds. `pass` lets time go by in steps; `peers` are those that it has met. */
 function gateOf(addresses: string[], limits: Partial<JoinGateLimits> = {}) {
   let now = 0;
-  const peers = { inView: [] as MetPeer[], digest: 'd', settled: () => true };
+  const peers = { inView: [] as MetPeer[], digest: 'd', isViewAcked: () => true };
   const problems: string[] = [];
   const did: string[] = [];
   const gate = new JoinGate(
     {
       peers,
       seeds: { count: addresses.length, addresses: () => addresses, problems: () => problems },
-      clock: { now: () => now, after: () => () => {}, endOfTurn: () => {} },
+      clock: { now: () => now, after: () => () => {}, defer: () => {} },
       selfAddress: 'me:1',
       failureAt: (address) => (address === 'dead:1' ? 'refused' : null),
       askAgain: () => void did.push(`asked again at ${now}`),
@@ -145,10 +145,10 @@ t.test('where all are joining they wait for a mesh that one may find, and ask ea
     t.same(gate.reasons(), ['everybody met so far is joining as well']);
     pass(ms - 250);
     t.same(did, []);
-    peers.settled = () => false;
+    peers.isViewAcked = () => false;
     pass(250);
     t.same(did, [], 'not while somebody has yet to answer');
-    peers.settled = () => true;
+    peers.isViewAcked = () => true;
     pass(1000);
     t.same(did, [`asked again at ${ms + 250}`], 'once');
     t.ok(gate.mayOpen());

@@ -277,7 +277,7 @@ t.test('while members have different rules of history, messages are delivered an
   const other = cluster.addSite();
   cluster.start(other, [stage.site(0)]);
   world.history = history;
-  stage.until('three are ready', () => cluster.nodes.every(({ mesh }) => mesh.phase === 'ready' && mesh.settled()));
+  stage.until('three are ready', () => cluster.nodes.every(({ mesh }) => mesh.phase === 'ready' && mesh.isViewAcked()));
   stage.run(500).say(1, 'h', 'meanwhile');
   t.same(first.got, ['before', 'meanwhile']);
   const back = () => {
@@ -444,7 +444,7 @@ for (const place of [0, 1]) {
       cluster.reset(away, site);
     }
     const members = (count: number) => (): boolean =>
-      sites.every(({ node }) => node!.mesh.members().length === count && node!.mesh.settled());
+      sites.every(({ node }) => node!.mesh.members().length === count && node!.mesh.isViewAcked());
     stage.until('it is held for dead', members(1));
     t.equal(remove(stage, sites[0].index, 'h'), null);
     t.match(away.node!.mesh.explainHistory('h'), { entries: 2 }, 'it knows nothing of that');

@@ -169,7 +169,7 @@ t.test(
 t.test('a back end that is still subscribed when its node has left goes without breaking anything', async (t) => {
   const stage = new Stage({ nodes: 2 }).ready();
   const leaving = stage.node(1);
-  const backEnd = { id: 'back end', take: () => true };
+  const backEnd = { id: 'back end', onMessage: () => true };
   let left = false;
   stage.sim.time.turn(leaving, () => {
     for (const name of ['served until the end', patternName('served.*')])

@@ -19,7 +19,7 @@ t.test('a node that joins takes neither publishes nor subscribers, and says why'
 t.test('who is ready is known to all as an owner, and knows where each has its HTTP API', async (t) => {
   const stage = new KeptStage({ nodes: 1 }).ready();
   const { cluster } = stage.sim;
-  stage.node(0).mesh.apiAt('n1:80');
+  stage.node(0).mesh.setApiAddress('n1:80');
   const { mesh } = cluster.start(cluster.addSite(), [stage.site(0)]);
   stage.until('it has joined', () => mesh.phase === 'ready');
   t.match(mesh.members(), [{ api: 'n1:80' }]);
@@ -75,13 +75,13 @@ t.test('a subscribe waits until all know the view of its node, and not a moment 
   stage.hold(2, 0);
   const { cluster } = stage.sim;
   cluster.start(cluster.addSite(), [stage.site(1)]);
-  stage.until('there is a new view', () => !stage.node(0).mesh.settled()).run(500);
+  stage.until('there is a new view', () => !stage.node(0).mesh.isViewAcked()).run(500);
   const outcomes: SubscribeOutcome[] = [];
   const { mesh } = stage.node(0);
   stage.sim.time.turn(stage.node(0), () => mesh.subscribe(stage.client(0), channel, (one) => outcomes.push(one)));
   stage.run(500);
   t.same(outcomes, []);
-  stage.release(2, 0).until('all know it', () => mesh.settled());
+  stage.release(2, 0).until('all know it', () => mesh.isViewAcked());
   t.same(outcomes, [{ ok: true, degraded: false }]);
 });
 

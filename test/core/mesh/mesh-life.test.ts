@@ -1,6 +1,6 @@
 /** What a mesh says of itself and of others, from its first moment to its last. */
 import t from 'tap';
-import type { AskOutcome, SubscribeOutcome } from '../../../src/core/message.js';
+import type { RpcOutcome, SubscribeOutcome } from '../../../src/core/message.js';
 import { patternName } from '../../../src/core/pattern.js';
 import { bytes, KeptStage } from '../../sim/kept-stage.js';
 
@@ -31,11 +31,11 @@ t.test('a node knows of each other one where it is, how it is, and what waits fo
 t.test('members that ended are told of, the last one first, and why each is gone', async (t) => {
   const stage = new KeptStage({ nodes: 4 }).ready();
   const { cluster } = stage.sim;
-  t.same(stage.node(0).mesh.gone(), []);
+  t.same(stage.node(0).mesh.departedMembers(), []);
   cluster.crash(stage.site(2), true);
   stage.until('it is dead', () => stage.node(0).mesh.members().length === 2).run(1000);
   stage.left(3).run(500);
-  const gone = stage.node(0).mesh.gone();
+  const gone = stage.node(0).mesh.departedMembers();
   t.same(
     gone.map(({ member }) => `${member.nodeId} ${member.state}`),
     ['n4 left', 'n3 dead'],
@@ -49,12 +49,12 @@ t.test('a node is asked by its name or its boot, also by itself, and says what i
   const stage = new KeptStage({ nodes: 2 }).ready();
   const other = stage.node(1).mesh;
   for (const { mesh } of stage.sim.cluster.nodes)
-    mesh.answer('who', (_, reply) => {
+    mesh.handle('who', (_, reply) => {
       reply(true, bytes(mesh.nodeId));
       reply(true, bytes('twice'));
     });
   const ask = (target: string | number, op = 'who'): string => {
-    const outcome = stage.answer<AskOutcome>(0, (mesh, done) => mesh.ask(target, op, bytes(''), done));
+    const outcome = stage.answer<RpcOutcome>(0, (mesh, done) => mesh.request(target, op, bytes(''), done));
     return outcome.ok ? new TextDecoder().decode(outcome.body) : `${outcome.reason}: ${outcome.text}`;
   };
   const { mesh } = stage.node(0);
@@ -77,7 +77,7 @@ t.test('a node knows who would hear of a channel here', async (t) => {
   const { mesh } = stage.node(0);
   for (const name of ['chat', patternName('ch*'), 'h', 'chat']) stage.join(0, stage.client(0), name);
   t.same(
-    [...mesh.audiences()],
+    [...mesh.subscriberCounts()],
     [
       ['chat', 2],
       [patternName('ch*'), 1],
@@ -144,7 +144,7 @@ t.test('a node whose name a living process has taken ends, and says where that o
   const stage = new KeptStage({ nodes: 2 }).ready();
   const { mesh, endpoint } = stage.node(0);
   let ends = 0;
-  mesh.whenReplaced(() => ends++);
+  mesh.onNameTaken(() => ends++);
   const other = { ...mesh.self(), boot: 5, gen: 5000, address: 'other:1' };
   stage.sim.time.turn(stage.node(0), () => {
     for (const gen of [5000, 5001])
@@ -270,6 +270,6 @@ t.test(
     stage.run(2000);
     t.equal(digests().length, 1);
     t.not(digests()[0], before);
-    for (const { mesh } of cluster.nodes) t.same([mesh.members().length, mesh.gone()], [2, []]);
+    for (const { mesh } of cluster.nodes) t.same([mesh.members().length, mesh.departedMembers()], [2, []]);
   },
 );

@@ -201,8 +201,8 @@ t.test('a peer that takes nothing for too long is closed, and so is one for whic
   const { neighbours, find, lane, run, now } = among('a', 'b');
   lane.takes = false;
   const [a, b] = [find('a'), find('b')];
-  const queue = (): void => b.outbox.sendLoose({ kind: 'canary', id: 1 });
-  a.outbox.sendLoose({ kind: 'canary', id: 1 });
+  const queue = (): void => b.outbox.sendUnsequenced({ kind: 'canary', id: 1 });
+  a.outbox.sendUnsequenced({ kind: 'canary', id: 1 });
   a.outbox.flush(1, now());
   for (let i = 0; i < 3; i++) queue();
   run(1999);
@@ -270,7 +270,7 @@ t.test(
     for (const peer of peers.inView) peers.acked(peer, peers.digest);
     neighbours.askAgain();
     t.equal(announced(run(0)), 1);
-    t.notOk(peers.settled(), 'all are to answer once more');
+    t.notOk(peers.isViewAcked(), 'all are to answer once more');
   },
 );
 

@@ -11,7 +11,7 @@ function turning() {
   let ends: (() => void)[] = [];
   const acks: number[] = [];
   const turn = new FlushScheduler(
-    { now: () => 0, after: () => () => {}, endOfTurn: (fn) => void ends.push(fn) },
+    { now: () => 0, after: () => () => {}, defer: (fn) => void ends.push(fn) },
     { reportNow: say('view') },
     { acknowledge: say('acks of views') },
     { takeAcks: () => acks.splice(0) },

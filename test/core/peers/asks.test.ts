@@ -1,7 +1,7 @@
 /** Questions from node to node: how many may wait, for how long, and who still gets an answer. */
 import t from 'tap';
 import type { Frame, RpcRequest } from '../../../src/core/frames.js';
-import type { AskOutcome } from '../../../src/core/message.js';
+import type { RpcOutcome } from '../../../src/core/message.js';
 import { PeerRpc } from '../../../src/core/peers/asks.js';
 import type { Peer } from '../../../src/core/peers/peer.js';
 import { testClock } from '../test-clock.js';
@@ -21,7 +21,7 @@ function asking(limits = { maxAsks: 2, queueBytes: 100 }) {
     }) as unknown as Peer;
   const ended: string[] = [];
   const ask = (to: Peer, name: string, bytes = 0): void =>
-    asks.ask(to, 'op', new Uint8Array(bytes), (outcome: AskOutcome) =>
+    asks.request(to, 'op', new Uint8Array(bytes), (outcome: RpcOutcome) =>
       ended.push(`${name}: ${outcome.ok ? 'answered' : outcome.reason}`),
     );
   const run = (ms: number): string[] => {
@@ -37,7 +37,7 @@ t.test('so many questions may wait for one peer; an answer makes room for the ne
   for (const name of ['a', 'b', 'c']) ask(one, name);
   ask(other, 'd');
   t.same(run(0), ['c: queue_full']);
-  asks.onReply({ kind: 'reply', id: sent[0].id, ok: true, body: nothing });
+  asks.onResponse({ kind: 'reply', id: sent[0].id, ok: true, body: nothing });
   ask(one, 'e');
   t.same(run(1999), ['a: answered']);
   t.same(run(1), ['b: timeout', 'd: timeout', 'e: timeout']);
@@ -51,7 +51,7 @@ t.test('one question may be as large as it likes, and several no larger together
   ask(one, 'c', 0);
   ask(peer('other'), 'd', 1000);
   t.same(run(0), ['c: queue_full']);
-  asks.onReply({ kind: 'reply', id: sent[1].id, ok: true, body: nothing });
+  asks.onResponse({ kind: 'reply', id: sent[1].id, ok: true, body: nothing });
   ask(one, 'e', 1);
   ask(one, 'f', 1);
   t.same(run(0), ['b: answered', 'f: queue_full']);
@@ -74,7 +74,7 @@ t.test('who asks again whenever the time is over keeps one timer, not one more e
   let asked = 0;
   const ask = (to: Peer): void => {
     asked++;
-    asks.ask(to, 'op', nothing, () => ask(to));
+    asks.request(to, 'op', nothing, () => ask(to));
   };
   ask(peer('one'));
   run(1000);
@@ -88,8 +88,8 @@ t.test('an answer is sent once, and only in the session in which it was asked fo
   const { asks, peer, sent } = asking();
   const one = peer('one');
   const replies: ((ok: boolean, body: Uint8Array) => void)[] = [];
-  asks.answer('op', (_, reply) => void replies.push(reply));
-  for (const id of [7, 8]) asks.onAsk(one, { kind: 'ask', id, op: 'op', body: nothing });
+  asks.handle('op', (_, reply) => void replies.push(reply));
+  for (const id of [7, 8]) asks.onRequest(one, { kind: 'ask', id, op: 'op', body: nothing });
   for (const ok of [true, false]) replies[0](ok, nothing);
   t.match(sent, [{ kind: 'reply', id: 7, ok: true }]);
   (one as { session: unknown }).session = {};

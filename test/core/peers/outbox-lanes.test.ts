@@ -50,7 +50,7 @@ t.test(
     const { outbox, publish, woken, batches } = laned();
     publish();
     t.equal(woken(), 1);
-    outbox.sendLoose(loose(1));
+    outbox.sendUnsequenced(loose(1));
     t.equal(woken(), 1);
     outbox.sendControl(control(1));
     t.equal(woken(), 1);
@@ -227,7 +227,7 @@ t.test(
     const { outbox, sent, publish } = laned();
     publish();
     outbox.sendControl(control(1));
-    outbox.sendLoose(loose(1));
+    outbox.sendUnsequenced(loose(1));
     outbox.sessionLost();
     t.equal(outbox.waiting, 0);
     t.equal(outbox.frames, 1);

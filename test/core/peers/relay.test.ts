@@ -33,7 +33,7 @@ function relaying(queueFrames = 10) {
       send: (link) => did.push(`sent on ${link}`) > 0,
     },
     { selfId: 'me', find: (nodeId: string) => peers.get(nodeId) } as unknown as PeerTable,
-    { now: () => 0, after: () => () => {}, endOfTurn: (fn) => void ends.push(fn) },
+    { now: () => 0, after: () => () => {}, defer: (fn) => void ends.push(fn) },
     { queueFrames },
     {
       opened: (link, dialed, remote) => void did.push(`${link} opened by ${dialed} to ${remote}`),

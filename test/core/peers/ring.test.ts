@@ -18,7 +18,7 @@ t.test('up to replicateAllUpTo members every member owns every channel', async (
 
 t.test('where every member owns every channel, each keeps some, and is the first of its share', async (t) => {
   const ring = new Ring(ids(5), shape);
-  const keepers = channels.map((channel) => ring.keepers(channel));
+  const keepers = channels.map((channel) => ring.replicas(channel));
   t.ok(keepers.every((three) => new Set(three).size === 3));
   const leads = ids(5).map((id) => keepers.filter(([first]) => first === id).length);
   t.ok(Math.min(...leads) > channels.length / 10, `they lead ${leads}`);

@@ -300,7 +300,7 @@ t.test(
 t.test('Sessions: a peer supports only the features that both sides listed', async (t) => {
   const [current, released, unseen] = [record('current', 2), record('released', 3), record('unseen', 4)];
   const { peers, hears } = among(current, released, unseen);
-  peers.turnTo(new View([record('here', 1), current, released, unseen], { replicateAllUpTo: 8, replicas: 3 }));
+  peers.installView(new View([record('here', 1), current, released, unseen], { replicateAllUpTo: 8, replicas: 3 }));
   hears(1, current, { features: ['shared', 'remote-only'] });
   hears(2, released, { features: [] });
   t.strictSame([...peers.find('current')!.features!], ['shared']);
@@ -320,7 +320,7 @@ t.test('Sessions: frames queued between sessions are discarded if the new sessio
     hears(1, other, { features: ['shared'] });
     sessions.closed(1, 'reset', 'connection reset');
     const { outbox } = peers.find('other')!;
-    outbox.sendLoose({ kind: 'canary', id: 1 });
+    outbox.sendUnsequenced({ kind: 'canary', id: 1 });
     hears(-1, other, { features, session: 100 });
     outbox.flush(-1, 0);
     t.strictSame(

@@ -11,7 +11,7 @@ const SHAPE = { replicateAllUpTo: 8, replicas: 3 };
 const [me, a, b] = ['me', 'a', 'b'].map((nodeId) => record(nodeId));
 
 t.test(
-  'two views are one when their members, roles and generations are, whatever the order and the suspicions',
+  'two views are one when their members, deps and generations are, whatever the order and the suspicions',
   async (t) => {
     const { digest } = new View([me, a, b], SHAPE);
     t.match(digest, /^[0-9a-f]{16}$/);
@@ -82,9 +82,9 @@ t.test(
     const view = new View([me, a, record('new', { role: 'leaving' })], SHAPE);
     const peers = new PeerTable('me', new View([me], SHAPE));
     for (const one of [a, record('new', { role: 'leaving' })]) peers.add(new Peer(one, {} as Outbox, 0));
-    peers.turnTo(view);
+    peers.installView(view);
     const [first, joining] = peers.inView;
-    const is = (): boolean[] => [peers.settled(), peers.whole()];
+    const is = (): boolean[] => [peers.isViewAcked(), peers.isViewSynced()];
     const begin = (peer: Peer, link: number): void =>
       peers.sessionBegins(peer, { link, relayedBy: null, peerReady: false, bothReady: false }, link);
     const { digest } = view;

@@ -13,7 +13,7 @@ t.test('one who comes is told of at once, a storm in frames for many', async (t)
   const timers: { at: number; fn: () => void }[] = [];
   const clock = {
     now: () => now,
-    endOfTurn: (fn: () => void) => void ends.push(fn),
+    defer: (fn: () => void) => void ends.push(fn),
     after: (ms: number, fn: () => void) => {
       timers.push({ at: now + ms, fn });
       return () => {};
@@ -72,7 +72,7 @@ t.test(
       sequencer: (channel) => (channel === 'elsewhere' ? 'n2' : 'n1'),
       send: (nodeId, frame) => void (nodeId === 'n1' && frames.push(frame)),
       digest: () => 'view',
-      clock: { now: () => 0, endOfTurn: () => {}, after: () => () => {} },
+      clock: { now: () => 0, defer: () => {}, after: () => () => {} },
     });
     const join = (channel: string, id: string): void =>
       attendance.joined(channel, { id, presence: { user: id, info: '' } } as Subscriber);
@@ -126,7 +126,7 @@ t.test(
         );
       },
       digest: () => '',
-      clock: { now: () => 0, endOfTurn: () => {}, after: () => () => {} },
+      clock: { now: () => 0, defer: () => {}, after: () => () => {} },
     });
     const client = { id: '1', presence: { user: 'ann', info: '' } } as Subscriber;
     const flushed = (): string[] => {

@@ -19,7 +19,7 @@ function channel(answers = true) {
   };
   const heard: string[] = [];
   const began: PresenceOutcome[] = [];
-  const roles = {
+  const deps = {
     clientId: '9',
     list(_channel: string, done: (outcome: PresenceOutcome) => void) {
       played.lists++;
@@ -43,13 +43,13 @@ function channel(answers = true) {
   };
   const following = new PresenceWatcher(
     'c',
-    roles,
+    deps,
     ({ event, client, info }) => heard.push(`${event} ${client}${info}`),
     (outcome) => began.push(outcome),
   );
   const says = (event: PresenceChangeEntry['event'], one: PresenceMember): void => {
     const data = writeChange({ event, ...one, clients: 2, users: 1 });
-    following.take({ channel: 'presence c', data, binary: false, position: { epoch: 'a-1', offset: 9 } });
+    following.onMessage({ channel: 'presence c', data, binary: false, position: { epoch: 'a-1', offset: 9 } });
   };
   /** What waits for a moment happens. */
   const later = (): void => {

@@ -24,14 +24,14 @@ function telling() {
     streams: {
       led: () => led,
       tellFrom: (_, due) => {
-        stream.due = due;
+        stream.notifyOffset = due;
       },
       told: (_, { offset }) => {
-        stream.due = offset + 1;
+        stream.notifyOffset = offset + 1;
       },
     },
     corrections: { opened: () => {}, delivering: () => () => {} },
-    endOfTurn: (fn) => void ends.push(fn),
+    defer: (fn) => void ends.push(fn),
   });
   const write = (client: string): void => {
     const data = writeChange({ event: 'join', client, user: '', info: '', clients: 1, users: 1 });
@@ -61,14 +61,14 @@ function telling() {
 
 t.test('the world outside hears of what happens while somebody listens there, and of nothing before', async (t) => {
   const { herald, stream, sheet, counted, turn, world, heard } = telling();
-  stream.due = 1;
+  stream.notifyOffset = 1;
   herald.opened(sheet);
   turn('1', '2');
-  t.equal(stream.due, 0, 'the keepers keep nothing for it');
+  t.equal(stream.notifyOffset, 0, 'the keepers keep nothing for it');
   world.listens = true;
   turn('3', '4');
   turn('5');
-  t.equal(stream.due, 6);
+  t.equal(stream.notifyOffset, 6);
   world.listens = false;
   turn('6');
   world.listens = true;
@@ -82,7 +82,7 @@ t.test('a sequencer goes on telling where the one before ended, a hundred at onc
   world.listens = true;
   for (let i = 1; i <= 255; i++) write(`${i}`);
   for (let i = 0; i < 4; i++) stream.log.shift();
-  stream.due = 3;
+  stream.notifyOffset = 3;
   herald.opened(sheet);
   turn();
   t.same(sizes, [100, 100, 51]);
@@ -92,7 +92,7 @@ t.test('a sequencer goes on telling where the one before ended, a hundred at onc
   other.world.listens = true;
   other.write('before');
   other.herald.opened(other.sheet);
-  t.equal(other.stream.due, 2, 'keepers know that what follows is to be told');
+  t.equal(other.stream.notifyOffset, 2, 'keepers know that what follows is to be told');
   other.turn('after');
   t.same(other.heard, ['after']);
 });

@@ -39,7 +39,7 @@ function recording(limits: Partial<RecorderLimits> = {}) {
     let one = leads.get(name);
     if (one === undefined) {
       const stream = streams.get(name);
-      streams.become(stream, [epoch('e')], 0, 1);
+      streams.resetLog(stream, [epoch('e')], 0, 1);
       one = { stream, lead: new LeaderState('e', 0) };
       leads.set(name, one);
     }

@@ -27,7 +27,7 @@ function stream() {
   const takeOver = (): PresenceLog => {
     const name = `e-${++epochs}`;
     const lineage = continued(stream.lineage, stream.top, epoch(name, stream.top + 1));
-    streams.become(stream, lineage, stream.top, stream.top + 1);
+    streams.resetLog(stream, lineage, stream.top, stream.top + 1);
     const lead = new LeaderState(name, stream.top);
     stream.lead = lead;
     const sheet = new PresenceLog('c', { stream, lead }, { write });
@@ -74,7 +74,7 @@ t.test('a list follows 16 entries and two for each member; what it makes needles
   sheet.write('join', member(1));
   const churn = (upTo: number): number => {
     while (one.top < upTo) sheet.write(sheet.roster.clients === 1 ? 'join' : 'leave', member(2));
-    return one.size;
+    return one.maxEntries;
   };
   t.same([churn(5), churn(16), churn(18)], [16, 16, 18], 'all since the beginning, and 16 at least');
   t.same(lists(), []);
@@ -86,7 +86,7 @@ t.test('a list follows 16 entries and two for each member; what it makes needles
   sheet.committed(20);
   t.equal(churn(37), 18);
   t.same(lists(), ['20: 1']);
-  one.due = 10;
+  one.notifyOffset = 10;
   t.equal(churn(38), 30, 'the world outside was not told of the others');
   t.same(lists(), ['20: 1', '39: 1']);
   sheet.write('leave', member(1));
@@ -110,7 +110,7 @@ t.test('a long list is written in pieces, and counts when its author has finishe
   room.left = 9;
   sheet.committed(306);
   sheet.write('leave', member(1));
-  t.equal(one.size, 16);
+  t.equal(one.maxEntries, 16);
   t.same([...takeOver().roster.all()].length, 299);
 });
 

@@ -9,7 +9,7 @@ import { SubscriptionRegistry } from '../../../src/core/routing/subscribers.js';
 import fc from '../../property.js';
 import { testClock } from '../test-clock.js';
 
-const one = (maxSubscriptions?: number): Subscriber => ({ id: '1', maxSubscriptions, take: () => true });
+const one = (maxSubscriptions?: number): Subscriber => ({ id: '1', maxSubscriptions, onMessage: () => true });
 
 const limits = { subscribeTimeoutMs: 5000, subscriptionBytes: 9700, maxPatterns: 2 };
 
@@ -96,7 +96,7 @@ t.test(
   (t) => {
     const { all, known, counted, subscribe } = subscribers();
     const outcomes: SubscribeOutcome[] = [];
-    const attend = (channel: string) => all.attend(one(), channel, false, (outcome) => outcomes.push(outcome));
+    const attend = (channel: string) => all.holdInterest(one(), channel, false, (outcome) => outcomes.push(outcome));
     const subscriber = one(2);
     subscribe(subscriber, 'a');
     known.recovering = 1;
@@ -151,7 +151,7 @@ t.test('a subscribe that waits ends when its subscriber leaves, when the mesh kn
   t.notOk(all.unsubscribe(a, 'c'));
   t.same(outcomes, [[{ ok: false, reason: 'closed' }], [], []]);
   const guests: SubscribeOutcome[] = [];
-  const leave = all.attend(one(), 'c', false, (outcome) => guests.push(outcome));
+  const leave = all.holdInterest(one(), 'c', false, (outcome) => guests.push(outcome));
   t.equal(all.waiting, 3);
   leave();
   t.same([guests, all.waiting], [[{ ok: false, reason: 'closed' }], 2]);
@@ -235,9 +235,9 @@ t.test(
     subscribe(a);
     subscribe(b);
     t.same(heard(), ['c wanted', 'socket a on c', 'c has a', 'socket b on c', 'c has b']);
-    const first = all.attend(one(), 'c', false, () => {});
+    const first = all.holdInterest(one(), 'c', false, () => {});
     for (let i = 0; i < 2; i++) first();
-    const leave = all.attend(one(), 'c', false, () => {});
+    const leave = all.holdInterest(one(), 'c', false, () => {});
     all.unsubscribe(a, 'c');
     all.unsubscribe(b, 'c');
     t.same(heard(), ['c has 1', 'c lost 1', 'c has 1', 'socket a off c', 'c lost a', 'socket b off c', 'c lost b']);
@@ -256,7 +256,7 @@ t.test(
     const [news, all1] = ['news.*', '*.1'].map(patternName);
     const deliver = (channel: string) =>
       all.deliver(channels.find(channel), { channel, binary: false, data: new Uint8Array() });
-    const hear = (channel: string): string => [...all.hearing(channel)].map(({ id }) => id).join('');
+    const hear = (channel: string): string => [...all.matching(channel)].map(({ id }) => id).join('');
     subscribe(a, 'news.1');
     t.same(
       [deliver('news.1'), deliver('news.2')],

@@ -42,7 +42,7 @@ const command = fc.oneof(
 /** Waits for `on_disconnect`, which is the last callback of a connection, and returns the channels that still have subscribers. */
 async function leftBehind(): Promise<string[]> {
   await until(() => backend.requests.some(({ kind }) => kind === 'connect_end'));
-  return [...node.mesh.audiences()].filter(([, subscribers]) => subscribers > 0).map(([name]) => name);
+  return [...node.mesh.subscriberCounts()].filter(([, subscribers]) => subscribers > 0).map(([name]) => name);
 }
 
 t.test('Closing: a WebSocket that closes at any suspension point leaves no subscriber', async (t) => {
@@ -107,7 +107,7 @@ t.test('Closing: presence lists none of the closed clients', async (t) => {
 
 t.test('Mesh: a closed subscriber of any protocol is refused', async (t) => {
   for (const channel of ['a', 'kept.a']) {
-    const subscriber = { id: node.mesh.newClientId(), isOpen: false, take: () => false };
+    const subscriber = { id: node.mesh.newClientId(), isOpen: false, onMessage: () => false };
     const outcome = await new Promise((resolve) => node.mesh.subscribe(subscriber, channel, resolve));
     t.strictSame([outcome, node.mesh.channelsOf(subscriber)], [{ ok: false, reason: 'closed' }, []]);
   }

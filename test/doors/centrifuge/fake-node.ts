@@ -36,13 +36,13 @@ export class FakeSocket implements Socket {
   writeMissed(data: Uint8Array): void {
     this.write(data);
   }
-  take({ channel, data }: Message): boolean {
+  onMessage({ channel, data }: Message): boolean {
     this.frames.push(Buffer.from(JSON.stringify({ push: { channel, pub: { data: String(data) } } })));
     return true;
   }
   setView(): void {}
-  catchUp(messages: readonly Message[]): void {
-    for (const message of messages) this.take(message);
+  replay(messages: readonly Message[]): void {
+    for (const message of messages) this.onMessage(message);
   }
   close(code: number, reason: string): void {
     this.end ??= { code, reason };
@@ -71,7 +71,7 @@ export class FakeNode {
   readonly published: string[] = [];
   readonly ends: (string | null)[] = [];
   /** Who is on which channel. The first subscribe to `slow` is answered when `answer` is called. */
-  private readonly audiences = new Map<string, Set<Subscriber>>();
+  private readonly subscriberCounts = new Map<string, Set<Subscriber>>();
   private readonly waiting = new Map<Subscriber, (outcome: SubscribeOutcome) => void>();
   readonly door: CentrifugeAdapter;
   /** Answers each question for the history of `slow`. */
@@ -132,8 +132,8 @@ export class FakeNode {
   }
 
   on(channel: string): Set<Subscriber> {
-    const audience = this.audiences.get(channel) ?? new Set();
-    this.audiences.set(channel, audience);
+    const audience = this.subscriberCounts.get(channel) ?? new Set();
+    this.subscriberCounts.set(channel, audience);
     return audience;
   }
 
@@ -141,7 +141,7 @@ export class FakeNode {
   publish(text: string, channel = 'slow', position?: Position): number {
     const message: Message = { channel, data: Buffer.from(text), binary: false, position };
     const wanting = [...this.on(channel)].filter((subscriber) => subscriber.wants?.(message) !== false);
-    return wanting.filter((subscriber) => subscriber.take(message)).length;
+    return wanting.filter((subscriber) => subscriber.onMessage(message)).length;
   }
 
   answer(outcome = JOINED): void {
@@ -191,7 +191,7 @@ export class FakeNode {
       defines: (name) => name in callbacks,
       mayGoOn: () => {
         if (this.inTurn === 0) {
-          this.clock.endOfTurn(() => {
+          this.clock.defer(() => {
             this.inTurn = 0;
           });
         }

@@ -7,7 +7,7 @@ import grpc from '@grpc/grpc-js';
 import { loadSync } from '@grpc/proto-loader';
 import t from 'tap';
 import { MethodDispatcher } from '../../../src/doors/centrifuge/server-api/calls.js';
-import type { ServerRoles } from '../../../src/doors/centrifuge/server-api/roles.js';
+import type { ServerDeps } from '../../../src/doors/centrifuge/server-api/roles.js';
 import { goBuild } from '../../go.js';
 import { missing } from '../../missing.js';
 import { startMesh } from '../../node/cluster.js';
@@ -178,7 +178,7 @@ t.test('several at once: a batch, and the lines of older clients', async (t) => 
 });
 
 t.test('many at once leave others their turn', async (t) => {
-  const mesh = { nodes: (done) => done([]) } as Pick<ServerRoles, 'nodes'> as ServerRoles;
+  const mesh = { nodes: (done) => done([]) } as Pick<ServerDeps, 'nodes'> as ServerDeps;
   const calls = Array.from({ length: 5000 }, () => ({ method: 'info', read: () => ({}) }));
   for (const parallel of [false, true]) {
     let turns = 0;

@@ -63,7 +63,7 @@ t.test(
     await until(() => subscribers.has('a'));
     client.socket.write('UNSUBSCRIBE\r\nSUBSCRIBE b\r\n');
     await until(() => subscribers.has('b'));
-    t.equal(subscribers.get('b')?.take({ channel: 'b', data: Buffer.from('early'), binary: false }), true);
+    t.equal(subscribers.get('b')?.onMessage({ channel: 'b', data: Buffer.from('early'), binary: false }), true);
     confirmAll();
     await client.expect(
       reply('subscribe', 'a', 1) +
@@ -80,7 +80,7 @@ t.test('Redis listener: a queued SUBSCRIBE that is refused delivers nothing and 
   const { client, subscribers, confirmAll } = await start(t, { refusal });
   client.socket.write('SUBSCRIBE a\r\nSUBSCRIBE b\r\n');
   await until(() => subscribers.has('b'));
-  subscribers.get('b')?.take({ channel: 'b', data: Buffer.from('secret'), binary: false });
+  subscribers.get('b')?.onMessage({ channel: 'b', data: Buffer.from('secret'), binary: false });
   confirmAll();
   await client.expect(`${reply('subscribe', 'a', 1)}-ERR too many calls\r\n`);
   t.strictSame([...subscribers.keys()], ['a']);

@@ -60,7 +60,7 @@ async function listening(t: import('tap').Test, config: Partial<ServerConfig> = 
     answered += outcomes.length;
     asked.forEach(([connection, , done], i) => {
       const outcome = outcomes[i];
-      if (outcome.ok) connection.catchUp(outcome.history?.replay ?? []);
+      if (outcome.ok) connection.replay(outcome.history?.replay ?? []);
       done(outcome);
     });
     return {
@@ -99,9 +99,9 @@ t.test(
       await reader.until('data: {}\n\n'),
       'id: a-1:6,-,-\ndata: missed\n\nid: a-1:7,-,-\ndata: two\ndata: lines\n\nevent: ready\nid: a-1:7,a-1:3,-\nretry: 750\ndata: {}\n\n',
     );
-    t.equal(connection.take(message('b', 'live', 4)), true);
-    t.equal(connection.take(message('plain', 'x')), true);
-    t.equal(connection.take({ ...message('b', 'x', 5), binary: true }), false);
+    t.equal(connection.onMessage(message('b', 'live', 4)), true);
+    t.equal(connection.onMessage(message('plain', 'x')), true);
+    t.equal(connection.onMessage({ ...message('b', 'x', 5), binary: true }), false);
     t.equal(connection.send(Buffer.from('to one'), false), 'sent');
     const refused = 'event: refused\nid: a-1:7,a-1:5,-\ndata: {"channel":"b","reason":"binary"}\n\n';
     t.equal(
@@ -125,7 +125,7 @@ t.test(
       await one.reader.until('data: {}\n\n'),
       'event: reset\nid: a-1:9\ndata: {"channel":"a","reason":"too_old"}\n\nevent: ready\nid: a-1:9\nretry: 750\ndata: {}\n\n',
     );
-    one.connection.take(message('a', 'x', 10));
+    one.connection.onMessage(message('a', 'x', 10));
     t.equal(await one.reader.until('\n\n'), 'id: a-1:10\ndata: <x>\n\n', 'as the script makes it');
     const early = await open('channel=a', [began({ position: at(0), recovered: true })], { 'last-event-id': '-20' });
     t.match(await early.reader.until('retry'), 'id: a-1:0\n', 'no place that moves');
@@ -187,7 +187,7 @@ t.test(
 
     const replay = Array.from({ length: 400 }, (_, i) => message('a', long, i + 1));
     const back = await open('channel=a', [began({ recovered: true, replay })], { 'last-event-id': '0' });
-    t.equal(back.connection.take(message('a', 'live', 401)), true);
+    t.equal(back.connection.onMessage(message('a', 'live', 401)), true);
     const all = await back.reader.until('data: live\n\n');
     t.equal(all.split(long).length, 401);
   },
@@ -210,10 +210,10 @@ t.test('a client that goes while something is about to be sent to it disturbs no
   const { reader: other, connection: stays } = await open('channel=a', [began()]);
   await new Promise(setImmediate);
   // The server hears of it in this turn, before what is sent leaves at its end.
-  connection.take(message('a', 'late'));
+  connection.onMessage(message('a', 'late'));
   reader.response.socket.resetAndDestroy();
   while (gateway.count() === 2) await turn();
-  stays.take(message('a', 'next'));
+  stays.onMessage(message('a', 'next'));
   t.match(await other.until('next\n\n'), /data: next/);
 });
 

@@ -154,7 +154,7 @@ t.test('a million channels are listed in steps, and patterns are none of them', 
 
 t.test('a question that this version does not ask is refused, and the node that was asked goes on', async (t) => {
   const ask = (op: string, body: string) =>
-    new Promise((resolve) => nodes[1].mesh.ask(nodes[0].mesh.nodeId, op, Buffer.from(body), resolve));
+    new Promise((resolve) => nodes[1].mesh.request(nodes[0].mesh.nodeId, op, Buffer.from(body), resolve));
   const { id } = await join(0, null, []);
   const newer = JSON.stringify({ id, name: 'dance', args: [] });
   for (const [op, body] of [

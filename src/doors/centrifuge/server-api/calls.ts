@@ -4,7 +4,7 @@ import { forEachBatched } from '../../../in-steps.js';
 import { badRequest, ERRORS, type ErrorCode, notAvailable } from '../codes.js';
 import { type Fields, Malformed, type Shape } from '../wire/frames.js';
 import { AT_ONCE, type Done, type Request, SERVER_METHODS, unsupportedField } from './methods.js';
-import type { ServerRoles } from './roles.js';
+import type { ServerDeps } from './roles.js';
 
 /** Why the caller may not do what needs that role; null when it may. Each call is asked about, and counted. */
 export type May = (role: 'read' | 'write') => MeshError | null;
@@ -18,7 +18,7 @@ export interface Call {
 export type Outcome = readonly [error: ErrorCode | null, result: Fields];
 
 export class MethodDispatcher {
-  constructor(private readonly mesh: ServerRoles) {}
+  constructor(private readonly mesh: ServerDeps) {}
 
   run({ method, read }: Call, may: May, done: Done): void {
     const called = Object.hasOwn(SERVER_METHODS, method) ? SERVER_METHODS[method] : undefined;

@@ -3,9 +3,9 @@
  * (https://centrifugal.dev/docs/server/server_api); what a mesh has no word for is refused, never passed over.
  */
 import { validateChannelName } from '../../../core/channel.js';
-import { keyProblem } from '../../../core/history/question.js';
+import { validateKey } from '../../../core/history/question.js';
 import type { PublishResult } from '../../../core/message.js';
-import { patternProblem } from '../../../core/pattern.js';
+import { validatePattern } from '../../../core/pattern.js';
 import { forEachBatched } from '../../../in-steps.js';
 import { isBase64 } from '../../../wire/texts.js';
 import { badRequest, DISCONNECTS, ERRORS, type ErrorCode, endOf, notAvailable } from '../codes.js';
@@ -16,7 +16,7 @@ import type { Fields, Shape } from '../wire/frames.js';
 import { tagsOf } from '../wire/headers.js';
 import { Payload } from '../wire/payload.js';
 import type { ControlCommand } from './orders.js';
-import type { ServerRoles } from './roles.js';
+import type { ServerDeps } from './roles.js';
 
 /** Exactly one of the two. */
 export type Done = (error: ErrorCode | null, result: Fields) => void;
@@ -24,7 +24,7 @@ export type Done = (error: ErrorCode | null, result: Fields) => void;
 export interface ServerMethod {
   readonly role: 'read' | 'write';
   readonly shape: Shape;
-  run(mesh: ServerRoles, request: Request, done: Done): void;
+  run(mesh: ServerDeps, request: Request, done: Done): void;
 }
 
 /** A request with the fields that its shape has; others are left out there. */
@@ -134,19 +134,19 @@ export const SERVER_METHODS: Readonly<Record<string, ServerMethod>> = {
 
 /** What is to be published; or why it cannot be. */
 function payloadOf({ data, b64data, idempotency_key }: Request): Payload | ErrorCode {
-  const key = idempotency_key === '' ? null : keyProblem(idempotency_key, 'idempotency_key');
+  const key = idempotency_key === '' ? null : validateKey(idempotency_key, 'idempotency_key');
   if (key !== null) return badRequest(key);
   if (b64data !== '') return isBase64(b64data) ? Payload.ofBase64(b64data) : badRequest('b64data');
   return data ?? badRequest('data is needed');
 }
 
-function publish(mesh: ServerRoles, request: Request, done: Done): void {
+function publish(mesh: ServerDeps, request: Request, done: Done): void {
   const payload = payloadOf(request);
   if (payload instanceof Payload) publishTo(mesh, request.channel, payload, request, done);
   else done(payload, {});
 }
 
-function publishTo(mesh: ServerRoles, channel: string, payload: Payload, request: Request, done: Done): void {
+function publishTo(mesh: ServerDeps, channel: string, payload: Payload, request: Request, done: Done): void {
   const problem = validateChannelName(channel);
   if (problem !== null) return done(badRequest(problem), {});
   const counted = ({ position, problem }: PublishResult): void => {
@@ -166,7 +166,7 @@ function publishTo(mesh: ServerRoles, channel: string, payload: Payload, request
 export const AT_ONCE = 500;
 
 /** Each channel has a response of its own. */
-function broadcast(mesh: ServerRoles, request: Request, done: Done): void {
+function broadcast(mesh: ServerDeps, request: Request, done: Done): void {
   const payload = payloadOf(request);
   if (!(payload instanceof Payload)) return done(payload, {});
   const { channels } = request;
@@ -185,7 +185,7 @@ export const shown = ({ code, message }: ErrorCode): Fields => ({ code, message 
 
 // ── connections of a user ──
 
-function order(mesh: ServerRoles, asked: ControlCommand, session: string, done: Done): void {
+function order(mesh: ServerDeps, asked: ControlCommand, session: string, done: Done): void {
   const { user, client } = asked;
   // Clients without a user can be named by their id.
   if (user === '' && client === '') return done(badRequest('user or client is needed'), {});
@@ -196,7 +196,7 @@ function order(mesh: ServerRoles, asked: ControlCommand, session: string, done: 
   });
 }
 
-function subscribe(mesh: ServerRoles, request: Request, done: Done): void {
+function subscribe(mesh: ServerDeps, request: Request, done: Done): void {
   const { user, client, session, channel, info, b64info, data, b64data, expire_at } = request;
   const problem = validateChannelName(channel);
   if (problem !== null) return done(badRequest(problem), {});
@@ -211,7 +211,7 @@ function subscribe(mesh: ServerRoles, request: Request, done: Done): void {
   order(mesh, { act: 'subscribe', user, client, channel, grant }, session, done);
 }
 
-function disconnect(mesh: ServerRoles, request: Request, done: Done): void {
+function disconnect(mesh: ServerDeps, request: Request, done: Done): void {
   const { user, client, session, whitelist: spared } = request;
   const wish = parsedOf(request.disconnect) as { code?: unknown; reason?: unknown } | null;
   const code = wish?.code || DISCONNECTS.forceNoReconnect.code;
@@ -227,9 +227,9 @@ const parsedOf = (payload: Payload | null): unknown => (payload === null ? null 
 
 // ── looking ──
 
-function channels(mesh: ServerRoles, { pattern }: Request, done: Done): void {
+function channels(mesh: ServerDeps, { pattern }: Request, done: Done): void {
   const problem =
-    pattern === '' ? null : /[?[{\\]/.test(pattern) ? 'only * stands for others' : patternProblem(pattern);
+    pattern === '' ? null : /[?[{\\]/.test(pattern) ? 'only * stands for others' : validatePattern(pattern);
   if (problem !== null) return done(badRequest(`pattern: ${problem}`), {});
   mesh.channels(pattern, MAX_CHANNELS, ({ channels: found, next }) => {
     if (next !== null) {
@@ -241,7 +241,7 @@ function channels(mesh: ServerRoles, { pattern }: Request, done: Done): void {
   });
 }
 
-function info(mesh: ServerRoles, _: Request, done: Done): void {
+function info(mesh: ServerDeps, _: Request, done: Done): void {
   mesh.nodes((nodes) => {
     const living = nodes.filter(({ connections }) => connections !== null);
     done(null, {

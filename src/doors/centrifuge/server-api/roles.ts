@@ -19,7 +19,7 @@ interface ChannelPage {
   readonly next: string | null;
 }
 
-export interface ServerRoles
+export interface ServerDeps
   extends Pick<Mesh, 'hasPresence' | 'hasHistory' | 'membersLacking' | 'presence' | 'history' | 'removeHistory'> {
   /** `data` belongs to the mesh from here on. Returns why it cannot be accepted now, null when it was; then `done` is called once. */
   publish(
