@@ -7,7 +7,7 @@
  * The aim is under 6 us for both together. The baseline has it easier: it makes JavaScript's own objects, we make Lua's.
  */
 import { Environments } from '../dist/src/scripting/environment.js';
-import { json } from '../dist/src/scripting/mix/json.js';
+import { json } from '../dist/src/scripting/lua-api/json.js';
 import { Vm } from '../dist/src/scripting/vm/vm.js';
 import { format, median, quick, report } from './lib/compare.mjs';
 

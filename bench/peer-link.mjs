@@ -33,7 +33,7 @@ const silent = { debug() {}, info() {}, warn: console.error, error: console.erro
 const unmeasured = { count() {}, observe() {} };
 
 async function ours(dialTo, hear) {
-  const { createLinks } = await import('../dist/src/links/links.js');
+  const { createLinks } = await import('../dist/src/peer-transport/transport.js');
   const links = await createLinks({ ...LINKS, nodeId: `node-${process.pid}` }, silent, unmeasured);
   const data = Buffer.alloc(PAYLOAD, 120);
   let sent = 0;
@@ -75,10 +75,10 @@ async function ours(dialTo, hear) {
 
 /** Two whole meshes, without clients: what a subscriber costs is measured elsewhere. */
 async function mesh(dialTo, hear) {
-  const { createLinks } = await import('../dist/src/links/links.js');
+  const { createLinks } = await import('../dist/src/peer-transport/transport.js');
   const { Mesh } = await import('../dist/src/core/mesh/mesh.js');
-  const { createClock, createRandom } = await import('../dist/src/ops/clock.js');
-  const { createResolver: createNames } = await import('../dist/src/links/name-lookup.js');
+  const { createClock, createRandom } = await import('../dist/src/runtime/clock.js');
+  const { createResolver: createNames } = await import('../dist/src/peer-transport/resolver.js');
   const nodeId = `node-${process.pid}`;
   const links = await createLinks({ ...LINKS, nodeId }, silent, unmeasured);
   const sockets = { deliver: (audience) => ({ success: audience.subscribers.size, fail: 0 }), joined() {}, left() {} };

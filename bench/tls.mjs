@@ -3,7 +3,7 @@ import { fileURLToPath } from 'node:url';
 import { beside } from './lib/beside.mjs';
 import { fanOut } from './lib/scenarios.mjs';
 
-const file = (name) => fileURLToPath(new URL(`../test/links/tls/${name}`, import.meta.url));
+const file = (name) => fileURLToPath(new URL(`../test/peer-transport/tls/${name}`, import.meta.url));
 const tls = { cert: file('node-a.crt'), key: file('node-a.key') };
 
 console.log('M: two nodes, publisher on 1, 500 subscribers on 2 over TLS, 64 bytes, 512 messages under way');

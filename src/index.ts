@@ -7,18 +7,17 @@
  *   await node.close();
  */
 
-import { largestPayload } from './config/broken-rules.js';
+import { largestPayload } from './config/cross-validation.js';
 import { loadConfig } from './config/load.js';
 import type { Settings } from './config/renamed.js';
 import { watchConfig } from './config/watch.js';
-import { validateChannelName } from './core/channel.js';
+import { validateChannelName } from './core/channel-name.js';
+import { parseHistoryQuery, validateKey } from './core/history/client/query.js';
 import { formatPosition, parsePosition, validatePosition } from './core/history/position.js';
-import { parseHistoryQuery, validateKey } from './core/history/question.js';
 import type { Message, PublishResult as Outcome, RecoveryResult, SubscribeOutcome } from './core/message.js';
-import { validateIdentity } from './core/presence/attendance.js';
-import { CHANNELS, PATTERNS, type SubscriptionKind } from './core/subscribable.js';
+import { validateIdentity } from './core/presence/local-presence.js';
+import { CHANNELS, PATTERNS, type SubscriptionKind } from './core/subscription-kind.js';
 import { MeshError } from './errors.js';
-import type { Addresses, NodeEvent, NodeOptions, RunningNode } from './node/running-node.js';
 import {
   type FollowedPresence,
   followPresence,
@@ -27,15 +26,16 @@ import {
   type PresenceChange,
   presence,
   validateCallback,
-} from './node/who-is-there.js';
-import { createNodeFrom } from './node.js';
+} from './library/presence.js';
+import { createNodeFrom } from './node/index.js';
+import type { Addresses, NodeEvent, NodeOptions, RunningNode } from './node/running-node.js';
 
-export { ConfigError, type Problem } from './config/problems.js';
+export { ConfigError, type Problem } from './config/errors.js';
 export type { Settings } from './config/renamed.js';
 export type { Config } from './config/schema.js';
 export { MeshError } from './errors.js';
+export type { FollowedPresence, PresenceAnswer, PresenceChange } from './library/presence.js';
 export { type Addresses, type NodeEvent, StartError } from './node/running-node.js';
-export type { FollowedPresence, PresenceAnswer, PresenceChange } from './node/who-is-there.js';
 
 /** What a subscriber gets. */
 export interface Received {

@@ -1,6 +1,6 @@
 /** The command line's entry: listens for signals before anything else is loaded, runs the command, and turns its end into an exit code. */
 import { constants } from 'node:os';
-import { limitIdleGc } from './cli/collector.js';
+import { limitIdleGc } from './cli/gc-tuning.js';
 import { listenForSignals } from './cli/signals.js';
 
 // Debian 12 has 18, whose first words would be about a function that it lacks.

@@ -166,7 +166,7 @@ t.test('no file imports itself by way of others', async (t) => {
   for (const path of imports.keys()) walk(path, []);
 });
 
-/** What a file takes from others by name, as `src/net/port.ts listenOn`; `src/net/port.ts *` where it takes a whole module. */
+/** What a file takes from others by name, as `src/net/listen.ts listenOn`; `src/net/listen.ts *` where it takes a whole module. */
 function taken({ path, tree }: Source): string[] {
   const found: string[] = [];
   const take = (module: ts.Node, names: readonly string[]): void => {
@@ -240,7 +240,7 @@ t.test('in the core, imports run one way: mesh, routing, peers, membership, word
     for (const target of targetsOf(source).filter((path) => partOf(path) === 'core')) {
       const other = folderOf(target);
       const allowed = other === folder || other === 'words' || CORE_FOLDERS[folder]?.includes(other);
-      if (!allowed) t.fail(`${source.path} imports ${target}: ask for a role, and let parts.ts connect the two`);
+      if (!allowed) t.fail(`${source.path} imports ${target}: ask for a role, and let components.ts connect the two`);
     }
   }
 });
@@ -288,13 +288,15 @@ function withoutComments({ text }: Source): string {
 }
 
 t.test('whatever is counted as given up says what happened and what to do', async (t) => {
-  const reasons = src.find(({ path }) => path === 'src/core/drops.ts')?.text ?? '';
+  const reasons = src.find(({ path }) => path === 'src/core/drop-reasons.ts')?.text ?? '';
   for (const { path, text } of src) {
     for (const [, reason] of text.matchAll(
       /(?:drops_total', 1, |\.drop\(|drop: |refused\(|gaveUp\(|giveUp\([\w.]+, )'(\w+)'/g,
     )) {
       if (!reasons.includes(`  ${reason}: {`))
-        t.fail(`${path} counts ${reason}: give it a row in core/drops.ts, and the same one in docs/operations.md`);
+        t.fail(
+          `${path} counts ${reason}: give it a row in core/drop-reasons.ts, and the same one in docs/operations.md`,
+        );
     }
   }
 });

@@ -1,9 +1,9 @@
 /** A mesh in virtual time: the very Mesh of a real node, with links in memory that take exactly as long as they are told to. */
 
-import { quietSwarm } from '../../dist/src/sim/plan/quiet.js';
+import { quietSwarm } from '../../dist/src/sim/scenario/baseline.js';
 import { Trace } from '../../dist/src/sim/trace.js';
 import { Cluster } from '../../dist/src/sim/world/cluster.js';
-import { NameService } from '../../dist/src/sim/world/name-service.js';
+import { NameService } from '../../dist/src/sim/world/dns.js';
 import { Network } from '../../dist/src/sim/world/network.js';
 import { SeededRandom } from '../../dist/src/sim/world/random.js';
 import { VirtualTime } from '../../dist/src/sim/world/time.js';

@@ -2,7 +2,7 @@
 
 import { schema } from '../../dist/src/config/schema.js';
 import { createGateway } from '../../dist/src/gateway/gateway.js';
-import { createClock, createRandom } from '../../dist/src/ops/clock.js';
+import { createClock, createRandom } from '../../dist/src/runtime/clock.js';
 import { createScript } from '../../dist/src/scripting/script.js';
 
 let id = 0;

@@ -1,6 +1,6 @@
 /** The gateway alone, with the same protocol as bare.mjs and one channel: what delivery itself costs. Uses the built code. */
 import { createGateway } from '../../dist/src/gateway/gateway.js';
-import { createClock, createRandom } from '../../dist/src/ops/clock.js';
+import { createClock, createRandom } from '../../dist/src/runtime/clock.js';
 
 const audience = { channel: 'c', subscribers: new Set(), fanoutState: null };
 let id = 0;

@@ -2,11 +2,11 @@
  * The access policy of one client listener: token keys, channel rules and the publish rate limit. The Centrifugo listener calls it
  * directly, and the other listeners call it through lua/access.lua.
  */
-import { nearest } from '../config/problems.js';
+import { nearest } from '../config/errors.js';
 import type { Log, Meter } from '../core/ports.js';
 import { MeshError } from '../errors.js';
-import { RemoteKeySet } from '../tokens/key-set.js';
-import { RejectionLog } from '../tokens/rejection-log.js';
+import { RemoteKeySet } from '../jwt/jwks.js';
+import { RejectionLog } from '../jwt/rejection-log.js';
 import { ChannelRules } from './channel-rules.js';
 import { invalidOption, KEY_OPTIONS, type ListenerOptions, RULE_OPTIONS } from './listener-options.js';
 import { TokenVerifier } from './token-verifier.js';

@@ -1,10 +1,10 @@
 /** Verifies client tokens with the keys, issuer and audience that a listener's options specify. */
 import { decodeProtectedHeader } from 'jose';
-import { nearest } from '../config/problems.js';
-import { parseBigIntJson, stringifyBigIntJson } from '../core/exact-json.js';
-import type { RemoteKeySet } from '../tokens/key-set.js';
-import { type FoundKeys, importKey, Rejected, type VerificationKey } from '../tokens/usable-key.js';
-import { type TokenOptions, verifyWith } from '../tokens/verify.js';
+import { nearest } from '../config/errors.js';
+import { parseBigIntJson, stringifyBigIntJson } from '../core/util/bigint-json.js';
+import type { RemoteKeySet } from '../jwt/jwks.js';
+import { type FoundKeys, importKey, Rejected, type VerificationKey } from '../jwt/verification-key.js';
+import { type TokenOptions, verifyWith } from '../jwt/verify.js';
 import {
   CLAIM_OPTIONS,
   invalidOption,

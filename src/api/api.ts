@@ -3,28 +3,28 @@
  * roles and limits. node/build.ts creates it, hands it the mesh as a Backplane, and the scripts its Queue.
  */
 import type { AccessConfig, ApiConfig } from '../config/schema.js';
-import { recordDrop } from '../core/drops.js';
+import { recordDrop } from '../core/drop-reasons.js';
 import type { OutputThrottle } from '../core/ports.js';
-import type { InboundBudget } from '../core/unfinished.js';
+import { FairScheduler } from '../flow-control/fair-scheduler.js';
+import type { InboundBudget } from '../flow-control/inbound-budget.js';
 import type { SharedBudget } from '../flow-control/outbound-budget.js';
-import { RequestGuard, type Transport } from './access/access-gate.js';
-import { ClientAddressResolver } from './access/clients.js';
-import { type AdapterHost, type AdapterListener, entranceOf } from './entrance.js';
-import { GrpcApi } from './grpc/grpc.js';
-import type { TakeConnection } from './grpc/grpc-port.js';
+import { type AdapterHost, type AdapterListener, entranceOf } from './adapter-host.js';
+import { ClientAddressResolver } from './auth/client-address.js';
+import { RequestGuard, type Transport } from './auth/request-guard.js';
+import type { Backplane } from './backplane.js';
+import type { TakeConnection } from './grpc/listener.js';
+import { GrpcApi } from './grpc/server.js';
+import { type HttpAdapter, routeDoor } from './http/adapter.js';
 import { type Discovery, serveDiscovery } from './http/discovery.js';
-import { parseErrorResponse, routeCalls, serveBy } from './http/http-calls.js';
-import { type HttpAdapter, routeDoor } from './http/http-door.js';
-import { type Asset, routePages, serveOther } from './http/pages.js';
+import { parseErrorResponse, routeCalls, serveBy } from './http/handlers.js';
 import { createRoutes } from './http/routes.js';
+import { type Asset, routePages, serveOther } from './http/system-routes.js';
+import type { ConnectionLimits } from './http-server/connection.js';
+import { HttpListener } from './http-server/listener.js';
 import { Operations } from './operations.js';
 import type { Queue } from './queue/queue.js';
-import type { Backplane } from './roles.js';
-import { FairScheduler } from './server/fair-shares.js';
-import type { ConnectionLimits } from './server/http-connection.js';
-import { HttpListener } from './server/http-listener.js';
-import { TlsContext } from './server/server-certificate.js';
-import { WebSocketApi } from './websocket/websocket.js';
+import { TlsContext } from './tls-context.js';
+import { WebSocketApi } from './websocket/server.js';
 
 export interface ApiOptions {
   readonly api: ApiConfig;

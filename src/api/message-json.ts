@@ -1,9 +1,9 @@
 /** Messages, positions and histories as the API writes them in JSON. */
 import { formatPosition } from '../core/history/position.js';
 import type { HistoryOutcome, Message, PresenceOutcome } from '../core/message.js';
-import { infoOf, type PresenceChangeEntry, type PresenceMember } from '../core/presence/entry.js';
-import type { Beginnings } from './back-end.js';
-import { SUCCESS } from './json.js';
+import { infoOf, type PresenceChangeEntry, type PresenceMember } from '../core/presence/entry-codec.js';
+import { SUCCESS } from './envelope.js';
+import type { Beginnings } from './subscriber-session.js';
 
 /** `"t":…,"d":…`, and the position on a channel with history. */
 function bodyJson({ data, binary, position }: Message): string {

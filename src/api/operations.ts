@@ -1,17 +1,15 @@
 /**
  * Everything that a back end can ask of the mesh, each checked once: HTTP, WebSocket and gRPC only turn their bytes into these
  * calls and the outcomes into their envelopes, so limits and errors are the same over all of them. Queue consumption lives in
- * queue.ts and subscribing in back-end.ts, because they belong to one connection.
+ * queue.ts and subscribing in subscriber-session.ts, because they belong to one connection.
  */
-import { validateChannelName } from '../core/channel.js';
+import { validateChannelName } from '../core/channel-name.js';
 import { bootOfClientId } from '../core/client-id.js';
-import { parseHistoryQuery, validateKey } from '../core/history/question.js';
+import { parseHistoryQuery, validateKey } from '../core/history/client/query.js';
 import type { CallOutcome, HistoryOutcome, PresenceOutcome, PublishResult, TraceStep } from '../core/message.js';
-import { validateLimit } from '../core/presence/attendance.js';
-import { CHANNELS, PATTERNS, type SubscriptionKind } from '../core/subscribable.js';
+import { validateLimit } from '../core/presence/local-presence.js';
+import { CHANNELS, PATTERNS, type SubscriptionKind } from '../core/subscription-kind.js';
 import { MeshError } from '../errors.js';
-import { excerpt, type Params } from './json.js';
-import { channelQuery, connectionFilter, connectionQuery, limitOf } from './listing.js';
 import {
   type Backplane,
   type ChannelList,
@@ -27,7 +25,9 @@ import {
   type QueueReport,
   type ScriptReport,
   type TrafficReport,
-} from './roles.js';
+} from './backplane.js';
+import { excerpt, type Params } from './envelope.js';
+import { channelQuery, connectionFilter, connectionQuery, limitOf } from './list-query.js';
 
 type Kept = Extract<HistoryOutcome, { ok: true }>;
 type There = Extract<PresenceOutcome, { ok: true }>;

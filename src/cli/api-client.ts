@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs';
 import { Agent, type Dispatcher, fetch } from 'undici';
 import { readVariable } from '../config/variables.js';
-import { escapeControlChars } from '../ops/visible.js';
+import { escapeControlChars } from '../observability/escape-control-chars.js';
 import { CommandError, EXIT } from './exit.js';
 
 /** How the other side of TLS is looked at. */

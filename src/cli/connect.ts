@@ -3,10 +3,10 @@
 import { createInterface } from 'node:readline';
 import type { WebSocket } from 'ws';
 import { redactUrls } from '../config/redact.js';
-import { escapeControlChars } from '../ops/visible.js';
+import { escapeControlChars } from '../observability/escape-control-chars.js';
 import { causeOf, hintOf, type TrustOptions } from './api-client.js';
-import { runWebSocketSession } from './conversation.js';
 import { CommandError, EXIT } from './exit.js';
+import { runWebSocketSession } from './websocket-client.js';
 
 export interface ConnectOptions extends TrustOptions {
   /** Messages as they are, whatever they do to a terminal. */

@@ -3,10 +3,10 @@ import { type ChildProcess, fork } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { loadConfig } from '../config/load.js';
 import type { Config } from '../config/schema.js';
-import { packagePath } from '../shipped.js';
+import { packagePath } from '../runtime/package-path.js';
 import { CommandError, EXIT } from './exit.js';
-import type { Report } from './process-words.js';
 import { onSignals } from './signals.js';
+import type { Report } from './supervisor/ipc-messages.js';
 
 type Print = (text: string) => void;
 

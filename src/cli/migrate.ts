@@ -7,13 +7,13 @@ import { randomBytes } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, relative, resolve } from 'node:path';
 import { Document, isAlias, isMap, isNode, isScalar, LineCounter, parseDocument } from 'yaml';
+import { ConfigError } from '../config/errors.js';
 import { loadConfig } from '../config/load.js';
-import { ConfigError } from '../config/problems.js';
 import type { Config } from '../config/schema.js';
 import { convertCentrifugoConfig, isCentrifugoConfig, isOldCentrifugoConfig } from './centrifugo-config.js';
-import { comment } from './comments.js';
 import { type Around, isSingle, KEYS, today } from './connmix-keys.js';
 import { CommandError, EXIT } from './exit.js';
+import { comment } from './yaml-comments.js';
 
 type Print = (text: string) => void;
 

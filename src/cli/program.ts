@@ -1,16 +1,16 @@
 /** The command line: its commands, their options, and how their failures are shown (docs/operations.md). */
 import { Command, CommanderError, InvalidArgumentError, Option } from 'commander';
-import { configurationDoc } from '../config/doc.js';
-import { ConfigError } from '../config/problems.js';
+import { ConfigError } from '../config/errors.js';
+import { configurationDoc } from '../config/generate-docs.js';
 import { redactUrls } from '../config/redact.js';
 import { readVariable } from '../config/variables.js';
 import { InvariantError } from '../errors.js';
-import { version } from '../ops/version.js';
+import { version } from '../runtime/version.js';
+import { checkConfig, hashPassword, printConfig } from './config-command.js';
 import { configFile, fileArgument } from './config-file.js';
-import { checkConfig, hashPassword, printConfig } from './configure.js';
 import { demo } from './demo.js';
 import { CommandError, EXIT } from './exit.js';
-import { readSecret } from './secret.js';
+import { readSecret } from './read-password.js';
 
 const print = (text: string) => void process.stdout.write(`${text}\n`);
 
@@ -22,8 +22,8 @@ const A_DAY = 86_400;
 const OF_A_RUN = ['seeds', 'from', 'seed', 'nodes', 'profile', 'patterns', 'history', 'presence', 'without'];
 
 // What a command needs is imported when it runs: a node starts without what its clients need, and these without the node.
-const ask = () => import('./ask.js');
-const lists = () => import('./lists.js');
+const ask = () => import('./api-commands.js');
+const lists = () => import('./list-commands.js');
 
 /** Runs one command line and returns its exit code. */
 export async function run(args: readonly string[]): Promise<number> {

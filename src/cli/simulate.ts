@@ -1,5 +1,5 @@
 /** `lumesh sim`: the simulator as a tool. */
-import { runRules } from '../sim/rule-proofs.js';
+import { runRules } from '../sim/rule-necessity.js';
 import { runSim, type SimOptions } from '../sim/run-seeds.js';
 import { CommandError, EXIT } from './exit.js';
 

@@ -3,9 +3,9 @@ import { type Loaded, loadConfig, type Origins } from '../config/load.js';
 import { watchConfig } from '../config/watch.js';
 import { type RunningNode, StartError } from '../node/running-node.js';
 import { CommandError, EXIT } from './exit.js';
-import { type Report, SHARING } from './process-words.js';
-import { SupervisedNode } from './sibling.js';
 import { onHangup, onSignals, requestShutdown } from './signals.js';
+import { type Report, SHARING } from './supervisor/ipc-messages.js';
+import { SupervisedNode } from './supervisor/worker-ipc.js';
 
 export interface StartOptions {
   readonly config?: string;
@@ -28,7 +28,7 @@ export async function start(options: StartOptions): Promise<void> {
     endNow: () => sharing === undefined && process.exit(EXIT.refused),
   });
   process.on('disconnect', requestShutdown);
-  const { createNodeFrom } = await import('../node.js');
+  const { createNodeFrom } = await import('../node/index.js');
   try {
     const siblings = sharing === undefined ? undefined : new SupervisedNode();
     const node = await createNodeFrom(loaded, {

@@ -1,9 +1,9 @@
 /** `lumesh subscribe`: prints what is published on channels, as it comes. */
-import { escapeControlChars } from '../ops/visible.js';
+import { escapeControlChars } from '../observability/escape-control-chars.js';
 import { address, login, patience, readSaid, unreachable } from './api-client.js';
-import { type AskOptions, textOf } from './ask.js';
-import { runWebSocketSession } from './conversation.js';
+import { type AskOptions, textOf } from './api-commands.js';
 import { CommandError, EXIT } from './exit.js';
+import { runWebSocketSession } from './websocket-client.js';
 
 type Print = (text: string) => void;
 

@@ -1,5 +1,5 @@
 /** Tables for people: columns as wide as they need to be, numbers under each other. */
-import { escapeControlChars } from '../ops/visible.js';
+import { escapeControlChars } from '../observability/escape-control-chars.js';
 
 /** A number with its unit, or that there is none. */
 const NUMBER = /^(\d[\d.]*( [A-Za-z%]+)?|[?-]|)$/;

@@ -1,8 +1,8 @@
 /** `lumesh top`: the mesh as it goes, in a terminal: rates of each node, the busiest channels, the slowest links. */
 
-import type { LinkReport, NodeReport, TrafficReport } from '../node/reports/reports.js';
+import type { LinkReport, NodeReport, TrafficReport } from '../node/admin/reports.js';
 import { call } from './api-client.js';
-import type { AskOptions } from './ask.js';
+import type { AskOptions } from './api-commands.js';
 import { watchOnScreen } from './screen.js';
 import { table } from './table.js';
 

@@ -1,8 +1,8 @@
 /** Maps the names of `LUMESH_*` environment variables to the paths of settings. */
 import type { z } from 'zod';
-import { nearest } from './problems.js';
+import { nearest } from './errors.js';
+import { documentedNames, isArray, isObject, schemaAt, schemaKey, unwrap } from './introspection.js';
 import { schema } from './schema.js';
-import { documentedNames, isArray, isObject, schemaAt, schemaKey, unwrap } from './settings.js';
 
 export const PREFIX = 'LUMESH_';
 

@@ -3,8 +3,8 @@
  * metadata, so a new setting needs no code here. A value that cannot be converted is left for the schema to refuse.
  */
 import type { z } from 'zod';
+import { isArray, isEnum, isObject, isRequiredSecret, metaOf, schemaKey, unwrap } from './introspection.js';
 import { parseBoolean, parseNumber } from './scalars.js';
-import { isArray, isEnum, isObject, isRequiredSecret, metaOf, schemaKey, unwrap } from './settings.js';
 import { NumberLiteral, parseYaml } from './yaml.js';
 
 export type Tree = Record<string, unknown>;

@@ -1,7 +1,7 @@
 /**
  * Every setting of a node: type, default, bounds, unit and doc, in the shape of the YAML file. The one place where a setting
  * is declared; `lumesh config print`, docs/configuration.md and the error texts are made from it. Rules that look at more
- * than one setting are in broken-rules.ts, reading the sources in load.ts.
+ * than one setting are in cross-validation.ts, reading the sources in load.ts.
  */
 import * as z from 'zod';
 import { access, api } from './api-schema.js';

@@ -1,8 +1,8 @@
 /** Fills each setting from the file that its `…File` companion names. */
 import { existsSync, readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
+import { isObject, schemaAt } from './introspection.js';
 import type { Tree } from './normalize.js';
-import { isObject, schemaAt } from './settings.js';
 import { decodeSecret } from './text-file.js';
 
 export interface SecretFileContext {

@@ -1,8 +1,8 @@
 /** Loads a configuration again whenever a file changes that was read for it, secrets and certificates included. */
-import { setSharedInterval } from '../regularly.js';
-import { FilePoller } from './file-changes.js';
+import { setSharedInterval } from '../runtime/timers.js';
+import { ConfigError } from './errors.js';
+import { FilePoller } from './file-poller.js';
 import { type Loaded, loadConfig, type Origins } from './load.js';
-import { ConfigError } from './problems.js';
 
 const LOOK_MS = 1000;
 

@@ -1,6 +1,6 @@
 /**
  * What happens to a mesh that its operator wants to know afterwards. Names and words only: a line of the log that carries one of
- * them as its field `event` is kept by the node besides being written (node/reports/recent-events.ts), for `/v1/events` and the console.
+ * them as its field `event` is kept by the node besides being written (node/admin/event-log.ts), for `/v1/events` and the console.
  */
 export const EVENTS = {
   ready: 'The node is ready: it takes clients.',

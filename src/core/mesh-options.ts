@@ -2,7 +2,7 @@
  * Everything about a Mesh that can be chosen: who the node is, and its numbers. Each number has its unit in its name and
  * says what raising and lowering it costs; DEFAULTS are the values a node runs with unless told otherwise.
  */
-import type { SafetyRule } from './rules.js';
+import type { SafetyRule } from './safety-rules.js';
 
 /** Who the node is. */
 export interface NodeIdentity {
@@ -19,7 +19,7 @@ export interface NodeIdentity {
 
 /** The numbers of the mesh. */
 export interface Tuning {
-  /** Timings of failure detection (membership/profiles.ts): local finds a silent host in 3 s, lan in 10 s, wan tolerates slow links. */
+  /** Timings of failure detection (membership/timing-profiles.ts): local finds a silent host in 3 s, lan in 10 s, wan tolerates slow links. */
   readonly profile: 'local' | 'lan' | 'wan';
   /** Up to so many members, each owns every channel. Higher: more memory and traffic per node; lower: look-ups on cold channels. Same on all nodes. */
   readonly replicateAllUpTo: number;
@@ -113,9 +113,9 @@ export interface Tuning {
   readonly historyRecent: number;
   /** Positions of a channel without messages are remembered so long. Higher: memory for channels that nobody uses. */
   readonly historyMetaTtlMs: number;
-  /** A stream that is used again within that time stays awake (history/sleepers.ts). Higher: more memory, less work for channels that are used now and then. */
+  /** A stream that is used again within that time stays awake (history/storage/idle-streams.ts). Higher: more memory, less work for channels that are used now and then. */
   readonly historyAwakeMs: number;
-  /** One that has slept for so long is compressed (history/compress.ts). Higher: the same. */
+  /** One that has slept for so long is compressed (history/storage/compress.ts). Higher: the same. */
   readonly historyCompressMs: number;
   /** Publishes on channels with history that may wait for their sequencer at the publishing node, and their bytes. */
   readonly historyQueue: number;

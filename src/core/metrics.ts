@@ -1,5 +1,5 @@
 /**
- * Every number that a node counts, with its help text and unit: names only, no library. ops/prometheus.ts turns the table into
+ * Every number that a node counts, with its help text and unit: names only, no library. observability/prometheus.ts turns the table into
  * Prometheus metrics with the prefix `lumesh_`; whoever counts something adds its row here.
  */
 
@@ -12,7 +12,7 @@ export interface MetricRow {
   readonly buckets?: readonly number[];
 }
 
-/** Gauges are read when asked for (ops/prometheus.ts `gauge`), counters and histograms are fed through the Meter port. */
+/** Gauges are read when asked for (observability/prometheus.ts `gauge`), counters and histograms are fed through the Meter port. */
 export const METRICS = {
   connections: { type: 'gauge', help: 'Open client connections.', label: 'protocol' },
   subscriptions: { type: 'gauge', help: 'Subscriptions of local subscribers, to channels and to patterns.' },

@@ -5,7 +5,7 @@
  * A pattern is kept, registered and subscribed to like a channel, under a name that no channel can have: a space and the
  * pattern. So a channel that is called `room.*` is something else.
  */
-import { validateChannelName } from './channel.js';
+import { validateChannelName } from './channel-name.js';
 
 const MARK = ' ';
 

@@ -4,7 +4,7 @@
  * Nothing else in core/ may reach outside.
  */
 import type { EventName } from './events.js';
-import type { Frame } from './frames.js';
+import type { Frame } from './frames/index.js';
 import type { Message } from './message.js';
 import type { CounterName, HistogramName } from './metrics.js';
 
@@ -49,7 +49,7 @@ export interface Links {
 /** Why a link ended. `refused`: nobody listens there (the process is gone); `denied`: wrong cluster name, secret or certificate. */
 export type LinkEnd = 'refused' | 'denied' | 'unreachable' | 'reset' | 'ended';
 
-/** How a dial ended: its link did, or the handshake over it (peers/session.ts). */
+/** How a dial ended: its link did, or the handshake over it (peers/session-manager.ts). */
 export type DialEnd = LinkEnd | 'open' | 'self' | 'redirect' | 'accused' | 'rejected';
 
 /** What the links tell the core. Never called from within a call of Links. */
@@ -114,7 +114,7 @@ export interface ReplaySubscriber extends Subscriber {
   readonly acceptsPartialReplay?: boolean;
 }
 
-/** The local subscribers of one channel. Made and kept by core/routing/subscribers.ts. */
+/** The local subscribers of one channel. Made and kept by core/routing/subscription-registry.ts. */
 export interface ChannelSubscribers {
   readonly channel: string;
   readonly subscribers: Iterable<Subscriber> & { readonly size: number };

@@ -1,9 +1,9 @@
 /** What a client's connection is whatever its transport: whose it is, what its server allows, and whether this node ends it. */
 import type { AdapterSession, ContextStore, SendOutcome } from '../core/connection.js';
 import type { PresenceIdentity } from '../core/ports.js';
-import { type CloseReason, requestedClose, SLOW_CONSUMER } from './close.js';
-import type { ServerScript } from './roles.js';
-import type { ListenerContext } from './server-share.js';
+import { type CloseReason, requestedClose, SLOW_CONSUMER } from './close-reasons.js';
+import type { ServerScript } from './handlers.js';
+import type { ListenerContext } from './listener-context.js';
 
 export abstract class ClientConnection<Script extends ServerScript> {
   scriptState: unknown = null;

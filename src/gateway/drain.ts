@@ -1,6 +1,6 @@
 /** Closing many clients over some time, so that they don't come back to the other nodes all at once. */
 import type { Clock, Random } from '../core/ports.js';
-import { type CloseReason, RESTART } from './close.js';
+import { type CloseReason, RESTART } from './close-reasons.js';
 
 export interface Closable {
   end(ending: CloseReason): void;

@@ -3,18 +3,18 @@
 import type { ServerConfig } from '../config/schema.js';
 import type { Connection } from '../core/connection.js';
 import type { Clock, LocalDelivery, Log, Meter, OutputThrottle, Random, Subscriber } from '../core/ports.js';
-import { InboundBudget } from '../core/unfinished.js';
+import { InboundBudget } from '../flow-control/inbound-budget.js';
 import { type BufferedConnection, OutboundBudget } from '../flow-control/outbound-budget.js';
 import { TrustedProxies } from '../net/trusted-proxies.js';
-import { WriteBatcher } from './deferred.js';
-import { Fanout } from './delivery.js';
 import { type Closable, closeGradually } from './drain.js';
-import { ReadThrottle } from './intake.js';
-import type { Subscribe, TcpHandler, WebSocketHandler } from './roles.js';
-import { TcpListener } from './socket-server.js';
+import { Fanout } from './fanout.js';
+import type { Subscribe, TcpHandler, WebSocketHandler } from './handlers.js';
+import { ReadThrottle } from './read-throttle.js';
+import { TcpListener } from './tcp/listener.js';
 import { allowHeads } from './uws.js';
-import type { WebSocketConnection } from './websocket-connection.js';
-import { WebSocketListener } from './websocket-server.js';
+import type { WebSocketConnection } from './websocket/connection.js';
+import { WebSocketListener } from './websocket/listener.js';
+import { WriteBatcher } from './write-batcher.js';
 
 export interface GatewayOptions {
   readonly clock: Clock;

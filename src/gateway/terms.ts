@@ -1,5 +1,5 @@
 /** What few clients have: channels whose messages the script words for them, and room for what they missed. */
-import { ReplayCredit } from '../core/allowance.js';
+import { ReplayCredit } from '../flow-control/replay-credit.js';
 
 export class DeliveryOptions {
   readonly missed = new ReplayCredit();

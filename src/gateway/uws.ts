@@ -19,7 +19,7 @@ const HEAD_VARIABLE = 'UWS_HTTP_MAX_HEADERS_SIZE';
 
 /** Lets requests have heads of that size. False when the library is loaded already and takes less. */
 export function allowHeads(headBytes: number): boolean {
-  // The event ID of a reconnecting SSE client has a second allowance of the same size (sse/event-request.ts).
+  // The event ID of a reconnecting SSE client has a second allowance of the same size (sse/request.ts).
   const bytes = 2 * headBytes;
   const allowed = Number(process.env[HEAD_VARIABLE] ?? 4096);
   if (allowed >= bytes) return true;

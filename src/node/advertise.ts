@@ -1,7 +1,7 @@
 /** Under which address others reach what this node has bound. */
 import { isIPv4, isIPv6 } from 'node:net';
-import { isLoopback } from '../config/broken-rules.js';
-import { ownAddresses } from '../net/port.js';
+import { isLoopback } from '../config/cross-validation.js';
+import { ownAddresses } from '../net/listen.js';
 
 /** host:port that peers dial: as configured, else the bound address, else this machine's first address of the bound family. */
 export function advertised(cluster: { readonly advertise: string; readonly bind: string }, port: number): string {

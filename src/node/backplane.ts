@@ -1,7 +1,7 @@
 /** What the API may do: the Backplane role, made of the mesh and of what is asked of all nodes (reports.ts). */
-import type { Backplane, Reports } from '../api/roles.js';
+import type { Backplane, Reports } from '../api/backplane.js';
 import type { Mesh } from '../core/mesh/mesh.js';
-import type { ClientRouter } from './reach.js';
+import type { ClientRouter } from './client-router.js';
 
 /** What others offer as it is. */
 type Given = Reports & Pick<Backplane, 'log' | 'meter' | 'version' | 'notReadyReasons' | 'metrics'>;

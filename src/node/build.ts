@@ -1,49 +1,49 @@
 /**
  * Makes every part of a node and connects it to the roles that it asks for, from the inside out: links, mesh, scripts, API. Nothing is
- * joined yet, and no client is let in. Other protocols are put in by doors.ts.
+ * joined yet, and no client is let in. Other protocols are put in by index.ts.
  */
 import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
+import { createDiscovery } from '../adapters/connmix/discovery.js';
 import { type Api, createApi } from '../api/api.js';
 import { Queue } from '../api/queue/queue.js';
-import { shareQueue } from '../api/queue/queue-sharing.js';
+import { shareQueue } from '../api/queue/worker-sharing.js';
 import type { Loaded } from '../config/load.js';
 import type { Config } from '../config/schema.js';
-import { consoleAsset } from '../console/page.js';
+import { consoleAsset } from '../console/static-files.js';
 import { Mesh } from '../core/mesh/mesh.js';
 import type { Clock } from '../core/ports.js';
-import { InboundBudget } from '../core/unfinished.js';
-import { createDiscovery } from '../doors/connmix/discovery.js';
+import { InboundBudget } from '../flow-control/inbound-budget.js';
 import { createGateway, type Gateway } from '../gateway/gateway.js';
-import { createLinks, type GrpcTransport } from '../links/links.js';
-import { createResolver } from '../links/name-lookup.js';
-import { createClock, createRandom } from '../ops/clock.js';
-import { createLog, type NodeLog } from '../ops/log.js';
-import { createMetrics, type Metrics } from '../ops/prometheus.js';
-import { version } from '../ops/version.js';
-import { setSharedInterval } from '../regularly.js';
+import { createLog, type NodeLog } from '../observability/log.js';
+import { createMetrics, type Metrics } from '../observability/prometheus.js';
+import { createResolver } from '../peer-transport/resolver.js';
+import { createLinks, type GrpcTransport } from '../peer-transport/transport.js';
+import { createClock, createRandom } from '../runtime/clock.js';
+import { setSharedInterval } from '../runtime/timers.js';
+import { version } from '../runtime/version.js';
 import type { Script } from '../scripting/script.js';
+import { createApiDoors, createHttpDoors } from './adapters/index.js';
+import { EventLog } from './admin/event-log.js';
+import type { SelfReport } from './admin/node-list.js';
+import { createReports } from './admin/reports.js';
 import { advertised, hasMoved, isHidden, lacksIPv6, reachable } from './advertise.js';
 import { createBackplane } from './backplane.js';
-import { createApiDoors, createHttpDoors } from './doors/doors.js';
-import { collectStats, logStall, type OwnFigures } from './figures.js';
+import { CertificateMonitor } from './certificate-monitor.js';
+import type { CleanupStack } from './cleanup-stack.js';
+import { ClientRouter } from './client-router.js';
 import { guardImplicitListener } from './implicit-listener.js';
 import { createLocalConnections } from './local-connections.js';
-import { aggregateWorkers } from './machine.js';
-import { type MemoryLimits, memoryBounds, memoryFor } from './memory.js';
+import { type MemoryLimits, memoryBounds, memoryFor } from './memory-limits.js';
 import { meshSettings } from './mesh-settings.js';
 import { createPortOpener, type PortOpener } from './optional-ports.js';
-import { ClientRouter } from './reach.js';
-import type { SelfReport } from './reports/node-list.js';
-import { EventLog } from './reports/recent-events.js';
-import { createReports } from './reports/reports.js';
 import type { NodeOptions } from './running-node.js';
 import { createScriptHost, subscribeClient } from './script-host.js';
 import { loadScripts } from './scripts.js';
-import { CertificateMonitor } from './shown-certificates.js';
-import { createSubscribing, type SubscriptionDispatch } from './subscribing.js';
-import type { CleanupStack } from './takedown.js';
-import { traced, tracedScripts } from './traced.js';
+import { collectStats, logStall, type OwnFigures } from './stats.js';
+import { createSubscribing, type SubscriptionDispatch } from './subscription-dispatch.js';
+import { traced, tracedScripts } from './tracing.js';
+import { aggregateWorkers } from './workers/backplane.js';
 
 /** The mesh and what carries it. */
 interface MeshParts {

@@ -1,16 +1,16 @@
 /** Looks at a script before there is a node: whether it loads, and which names of the function library it uses that are not there. */
 import { dirname } from 'node:path';
 import type { ClientsConfig } from '../config/clients-schema.js';
+import type { Problem } from '../config/errors.js';
 import type { Loaded } from '../config/load.js';
-import type { Problem } from '../config/problems.js';
 import type { LuaConfig, ServerConfig } from '../config/schema.js';
 import { MeshError } from '../errors.js';
+import { packagePath } from '../runtime/package-path.js';
+import { usedNames } from '../scripting/api-usage-scanner.js';
 import { callbacksOf } from '../scripting/callback-names.js';
-import type { ScriptHost } from '../scripting/roles.js';
+import type { ScriptHost } from '../scripting/host.js';
 import { createScript } from '../scripting/script.js';
 import { ScriptFiles } from '../scripting/script-files.js';
-import { usedNames } from '../scripting/used-names.js';
-import { packagePath } from '../shipped.js';
 import { entryFile } from './scripts.js';
 
 export interface ScriptCheck {

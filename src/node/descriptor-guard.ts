@@ -1,5 +1,5 @@
 /** What a node does about file descriptors: says at the start when there may be too few, and lives on when they run out. */
-import { DescriptorWatch, descriptorLimit } from '../ops/descriptors.js';
+import { DescriptorWatch, descriptorLimit } from '../runtime/file-descriptors.js';
 import type { NodeParts } from './build.js';
 
 /** Returns how to end it. */

@@ -7,8 +7,8 @@ import { readFileSync } from 'node:fs';
 import { type ScriptUsage, withoutComments } from '../access/enforcement.js';
 import { KEY_OPTIONS } from '../access/listener-options.js';
 import type { Loaded } from '../config/load.js';
+import { packagePath } from '../runtime/package-path.js';
 import type { Script } from '../scripting/script.js';
-import { packagePath } from '../shipped.js';
 
 /**
  * Fingerprints of the scripts as they are released. Comparing with the installed files would not work, because users edit those in

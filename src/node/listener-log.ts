@@ -1,7 +1,7 @@
 /** Logs the address and access mode of each client listener, and warns about one that undermines the others. */
 import { isIPv6 } from 'node:net';
 import { booleanOption, KEY_OPTIONS } from '../access/listener-options.js';
-import { isLoopback } from '../config/broken-rules.js';
+import { isLoopback } from '../config/cross-validation.js';
 import type { ServerConfig } from '../config/schema.js';
 import type { Log } from '../core/ports.js';
 import type { Script } from '../scripting/script.js';

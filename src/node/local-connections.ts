@@ -1,10 +1,10 @@
 /** The connections of this node as other nodes and the API reach them: send to one, or call something on one. */
-import type { ConnectionCall } from '../api/roles.js';
+import type { ConnectionCall } from '../api/backplane.js';
 import type { Connection, SendOutcome } from '../core/connection.js';
 import type { CallOutcome } from '../core/message.js';
-import { CHANNELS, PATTERNS, SUBSCRIBE_ERRORS, type SubscriptionKind } from '../core/subscribable.js';
-import type { LocalConnections } from './reach.js';
-import type { SubscriptionDispatch } from './subscribing.js';
+import { CHANNELS, PATTERNS, SUBSCRIBE_ERRORS, type SubscriptionKind } from '../core/subscription-kind.js';
+import type { LocalConnections } from './client-router.js';
+import type { SubscriptionDispatch } from './subscription-dispatch.js';
 
 const WHY_NOT: Readonly<Record<Exclude<SendOutcome, 'sent'>, string>> = {
   dropped: 'it is over its outbound bound and the message was dropped',

@@ -1,7 +1,7 @@
-/** The settings of the mesh, by the core's names. Both say their defaults, and test/config/live.test.ts compares them. */
+/** The settings of the mesh, by the core's names. Both say their defaults, and test/config/hot-reload.test.ts compares them. */
 import type { Config } from '../config/schema.js';
 import type { MeshOptions } from '../core/mesh-options.js';
-import { type MemoryLimits, subscriptionBytes } from './memory.js';
+import { type MemoryLimits, subscriptionBytes } from './memory-limits.js';
 
 export function meshSettings(
   config: Config,

@@ -1,7 +1,7 @@
 /** Ports that a node opens although nobody asked for them. If one is in use, the node starts without it. */
 import type { Loaded } from '../config/load.js';
 import type { Log } from '../core/ports.js';
-import { isPortInUse } from '../net/port.js';
+import { isPortInUse } from '../net/listen.js';
 
 /** Each optional port, by its setting, with the action that removes the warning. */
 const OPTIONAL_PORTS: Readonly<Record<string, { readonly name: string; readonly off: string }>> = {

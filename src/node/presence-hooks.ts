@@ -1,9 +1,10 @@
 /** Who hears outside the mesh that somebody came to a channel or went: the first script that has `on_presence`, and all webhooks. */
-import { parseBigIntJson } from '../core/exact-json.js';
-import { infoOf, type PresenceEvent } from '../core/presence/entry.js';
-import type { PresenceSink } from '../core/presence/herald.js';
+
+import { infoOf, type PresenceEvent } from '../core/presence/entry-codec.js';
+import type { PresenceSink } from '../core/presence/notifier.js';
+import { parseBigIntJson } from '../core/util/bigint-json.js';
 import type { NodeParts } from './build.js';
-import type { CleanupStack } from './takedown.js';
+import type { CleanupStack } from './cleanup-stack.js';
 import { Webhook } from './webhook.js';
 
 export function createPresenceSink(

@@ -1,5 +1,5 @@
 /** What a running node does when its configuration has changed. */
-import { applyReloadable, differences, settingsNeedingRestart } from '../config/live.js';
+import { applyReloadable, differences, settingsNeedingRestart } from '../config/hot-reload.js';
 import type { Config } from '../config/schema.js';
 import { reloadAccess } from './access-reload.js';
 import type { NodeParts } from './build.js';

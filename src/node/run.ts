@@ -2,20 +2,20 @@
  * A node's life after it was built: joins the mesh, opens the clients' ports once it is ready, and closes when it is told to or when
  * its name was taken.
  */
-import { channelOfPresenceStream } from '../core/presence-name.js';
+import { channelOfPresenceStream } from '../core/presence-stream-name.js';
 import { MeshError } from '../errors.js';
+import type { ClientDoorParts } from './adapters/deps.js';
+import { listenForClients } from './adapters/index.js';
 import { reachable } from './advertise.js';
 import type { NodeParts } from './build.js';
+import type { CleanupStack } from './cleanup-stack.js';
 import { guardDescriptors } from './descriptor-guard.js';
-import type { ClientDoorParts } from './doors/door-parts.js';
-import { listenForClients } from './doors/doors.js';
 import { registerGauges } from './gauges.js';
-import { leave } from './leaving.js';
 import { logListeners, type OpenListener } from './listener-log.js';
 import { createPresenceSink } from './presence-hooks.js';
 import { applyConfig } from './reload.js';
 import { type Addresses, type RunningNode, StartError } from './running-node.js';
-import type { CleanupStack } from './takedown.js';
+import { leave } from './shutdown.js';
 
 /** Begins to join, and gives the node's owner what to hold it by. */
 export function run(parts: NodeParts, takedown: CleanupStack): RunningNode {

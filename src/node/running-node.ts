@@ -3,9 +3,9 @@ import type { Loaded } from '../config/load.js';
 import type { EventName } from '../core/events.js';
 import type { Mesh } from '../core/mesh/mesh.js';
 import type { Resolver } from '../core/ports.js';
-import type { NodeLog } from '../ops/log.js';
-import type { ClientRouter } from './reach.js';
-import type { WorkerGroup } from './siblings.js';
+import type { NodeLog } from '../observability/log.js';
+import type { ClientRouter } from './client-router.js';
+import type { WorkerGroup } from './workers/worker-group.js';
 
 /** Without an API, its addresses are empty. */
 export interface Addresses {

@@ -1,9 +1,9 @@
 /** What scripts may do to the world outside their VM: the ScriptHost role, made of the mesh, the gateway and the queue. */
 import type { Mesh } from '../core/mesh/mesh.js';
 import type { ClientSubscribeOptions, SubscribeOutcome } from '../core/message.js';
-import type { ScriptConnection, ScriptHost } from '../scripting/roles.js';
-import type { ClientRouter } from './reach.js';
-import type { SubscriptionDispatch } from './subscribing.js';
+import type { ScriptConnection, ScriptHost } from '../scripting/host.js';
+import type { ClientRouter } from './client-router.js';
+import type { SubscriptionDispatch } from './subscription-dispatch.js';
 
 /** What others offer as it is. */
 type Given = Pick<ScriptHost, 'log' | 'meter' | 'unfinished' | 'publish' | 'connection' | 'queuePush'>;

@@ -2,10 +2,10 @@
 import { existsSync } from 'node:fs';
 import { isAbsolute, resolve } from 'node:path';
 import type { Config, ServerConfig } from '../config/schema.js';
-import type { ScriptHost } from '../scripting/roles.js';
+import { packagePath } from '../runtime/package-path.js';
+import type { ScriptHost } from '../scripting/host.js';
 import { createScript, type Script } from '../scripting/script.js';
-import { packagePath } from '../shipped.js';
-import type { CleanupStack } from './takedown.js';
+import type { CleanupStack } from './cleanup-stack.js';
 
 /** In the order of `servers`. A script that is missing or does not parse ends the start with a MeshError. */
 export async function loadScripts(

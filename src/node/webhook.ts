@@ -1,12 +1,12 @@
 /**
  * One webhook of presence: events are posted in the order in which they came, one request at a time, signed, and tried again ever more
  * slowly. What a node that ends has not delivered is told by the next sequencer of the channel, under the same ids
- * (core/presence/herald.ts).
+ * (core/presence/notifier.ts).
  */
 import { createHmac, randomUUID } from 'node:crypto';
 import type { WebhookConfig } from '../config/presence-schema.js';
-import { stringifyBigIntJson } from '../core/exact-json.js';
 import type { Log, Meter } from '../core/ports.js';
+import { stringifyBigIntJson } from '../core/util/bigint-json.js';
 import { connectionErrorText, HttpConnections, takeBasicCredentials } from '../net/http-connections.js';
 
 interface Waiting {

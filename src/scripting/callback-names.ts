@@ -1,5 +1,5 @@
 /** Which functions of a script its server calls, by protocol, and which only look as if it did. */
-import { nearest } from '../config/problems.js';
+import { nearest } from '../config/errors.js';
 import type { ServerConfig } from '../config/schema.js';
 
 type Protocol = ServerConfig['protocol'];

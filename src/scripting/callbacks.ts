@@ -4,19 +4,19 @@
  */
 import type { HandshakeRequest } from '../core/connection.js';
 import type { Message } from '../core/message.js';
-import { CallbackQueue } from './callback-order.js';
+import { CallbackQueue } from './callback-queue.js';
 import type { ConnectionState, Connections, QueuedEvent } from './connection-state.js';
-import { type HookCall, HookResultReader, pushQuestion } from './door-question.js';
 import { Framing } from './framing.js';
-import { OutboundHooks } from './presentation.js';
+import { type HandshakeDecision, pushUpgrade, REFUSED_BY_ERROR, readVerdict } from './handshake.js';
+import { type HookCall, HookResultReader, pushQuestion } from './hook-call.js';
+import type { ScriptConnection, ScriptHost } from './host.js';
+import { OutboundHooks } from './outbound-hooks.js';
 import type { Reloader } from './reloader.js';
-import type { ScriptConnection, ScriptHost } from './roles.js';
 import type { Outcome, Scheduler, Thread } from './scheduler.js';
 import type { ScriptErrors } from './script-errors.js';
 import type { ScriptOptions } from './script-options.js';
 import { CALLBACK_NAMES, type EntryName } from './script-version.js';
-import { tookNothing } from './socket.js';
-import { type HandshakeDecision, pushUpgrade, REFUSED_BY_ERROR, readVerdict } from './upgrade.js';
+import { tookNothing } from './tcp-buffer.js';
 import { REGISTRY } from './vm/stack.js';
 import { pushJson } from './vm/values.js';
 import type { Vm } from './vm/vm.js';
@@ -38,7 +38,7 @@ export interface CallbackParts {
 
 export type ContextDone = (problem: string | null) => void;
 
-/** Fits WebSocketScript and SocketScript of gateway/roles.ts. */
+/** Fits WebSocketScript and SocketScript of gateway/handlers.ts. */
 export class Callbacks {
   private readonly order: CallbackQueue;
   private readonly presentation: OutboundHooks;

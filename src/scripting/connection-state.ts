@@ -1,9 +1,9 @@
 /** What scripting keeps for one connection: its Lua object, what waits for its turn, and who waits for its context. */
 
-import type { InboundSource } from '../core/unfinished.js';
-import type { HookCall } from './door-question.js';
+import type { InboundSource } from '../flow-control/inbound-budget.js';
 import type { Framing } from './framing.js';
-import type { ScriptConnection } from './roles.js';
+import type { HookCall } from './hook-call.js';
+import type { ScriptConnection } from './host.js';
 import { REGISTRY, ScriptError, type Stack } from './vm/stack.js';
 
 /** Something that happened while a callback of the same connection was under way. */
@@ -19,7 +19,7 @@ export type QueuedEvent =
 export class ConnectionState implements InboundSource {
   /** A callback of this connection runs or waits. */
   busy = false;
-  /** `next` of callback-order.ts is at work. */
+  /** `next` of callback-queue.ts is at work. */
   draining = false;
   paused = false;
   closed = false;
@@ -35,7 +35,7 @@ export class ConnectionState implements InboundSource {
   framing: Framing | null = null;
   /** There are packets left in `framing` that the pace did not allow. */
   more = false;
-  /** For pace.ts: whether it waits in the line; the turn of its last callback, how many it started in that, and how many it may. */
+  /** For callback-throttle.ts: whether it waits in the line; the turn of its last callback, how many it started in that, and how many it may. */
   inLine = false;
   turn = 0;
   used = 0;

@@ -2,9 +2,9 @@
  * The host functions behind lua/context.lua: a callback waits for a key of its connection's context, and is woken when the key
  * is set.
  */
-import { setLongTimeout } from '../regularly.js';
+import { setLongTimeout } from '../runtime/timers.js';
 import type { Connections } from './connection-state.js';
-import type { HostFunction, ModuleHost } from './mix/module.js';
+import type { HostFunction, ModuleHost } from './lua-api/module.js';
 import type { Stack } from './vm/stack.js';
 
 /** The host functions that lua/context.lua gets. */

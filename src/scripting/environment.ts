@@ -3,8 +3,8 @@
  * (mix/). Nothing in one is shared with another, so that a new version starts clean.
  */
 
-import { pushGuards } from './guard.js';
-import type { MixModule } from './mix/module.js';
+import type { MixModule } from './lua-api/module.js';
+import { pushGuards } from './sandbox.js';
 import { luaFile } from './vm/files.js';
 import type { Vm } from './vm/vm.js';
 

@@ -3,10 +3,10 @@
  * of its own beside the running one; only when that went well it takes over. Callbacks that wait finish in the old one.
  */
 import { sep } from 'node:path';
-import { FilePoller, type Stamps } from '../config/file-changes.js';
+import { FilePoller, type Stamps } from '../config/file-poller.js';
 import type { Log } from '../core/ports.js';
 import { neverCalled } from './callback-names.js';
-import type { Timers } from './mix/timer.js';
+import type { Timers } from './lua-api/timer.js';
 import type { ScriptAccess } from './script-access.js';
 import { ScriptFiles } from './script-files.js';
 import type { ScriptInfo, ScriptOptions } from './script-options.js';

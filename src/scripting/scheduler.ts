@@ -4,8 +4,8 @@
  * running one waits or has ended; only `protocol_encode` runs inside of another callback.
  */
 
-import { JsonEncoder } from './mix/json-encode.js';
-import type { PushResults, Resume } from './mix/module.js';
+import { JsonEncoder } from './lua-api/json-encode.js';
+import type { PushResults, Resume } from './lua-api/module.js';
 import { withDialect } from './vm/dialect.js';
 import { LUA_TYPE, ScriptError } from './vm/stack.js';
 import type { Vm } from './vm/vm.js';

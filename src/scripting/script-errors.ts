@@ -1,7 +1,7 @@
 /** What went wrong in the scripts of one server: counted, logged, and the latest kept with their tracebacks for people. */
 import type { Log, Meter } from '../core/ports.js';
-import { setBounded } from '../core/remember.js';
-import { TokenBucket } from '../core/token-bucket.js';
+import { setBounded } from '../core/util/bounded-map.js';
+import { TokenBucket } from '../core/util/token-bucket.js';
 
 /**
  * Errors that are logged at once, and then per second; more are counted only, and the next line is about those. A client that has found

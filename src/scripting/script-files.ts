@@ -5,8 +5,8 @@
 import { createHash } from 'node:crypto';
 import { readFileSync, realpathSync } from 'node:fs';
 import { basename, dirname, join, sep } from 'node:path';
-import { isEmpty, stampOf } from '../config/file-changes.js';
-import { packagePath } from '../shipped.js';
+import { isEmpty, stampOf } from '../config/file-poller.js';
+import { packagePath } from '../runtime/package-path.js';
 
 /** lua/ of the repository or package. */
 const SHIPPED = packagePath('lua');

@@ -1,7 +1,7 @@
 /** What one configured server tells its script: a server's and the `lua` settings together (config/schema.ts has types, defaults and docs). */
 import type { ClientsConfig } from '../config/clients-schema.js';
 import type { LuaConfig, ServerConfig } from '../config/schema.js';
-import type { PaceLimits } from './pace.js';
+import type { PaceLimits } from './callback-throttle.js';
 import type { RecentError } from './script-errors.js';
 
 export type ScriptOptions = Pick<ServerConfig, 'protocol' | 'bind' | 'entry' | 'options' | 'maxPayloadBytes'> &

@@ -4,7 +4,7 @@
  */
 
 import type { Environments } from './environment.js';
-import type { HostFunction } from './mix/module.js';
+import type { HostFunction } from './lua-api/module.js';
 import type { Scheduler } from './scheduler.js';
 import type { ReadScript, ScriptFiles } from './script-files.js';
 import { IDLE_BACKSLASH, withoutIdleBackslashes } from './vm/dialect.js';

@@ -1,9 +1,9 @@
 /** `lumesh sim`: runs seeds, and tells the story of the first one that breaks a promise. */
-import { RULE_NAMES, RULES, type SafetyRule } from '../core/rules.js';
-import { PROFILES, type Profile } from './plan/fault-plan.js';
-import { drawSwarm, type SwarmChoice } from './plan/swarm.js';
+import { RULE_NAMES, RULES, type SafetyRule } from '../core/safety-rules.js';
+import { formatFailure } from './failure-report.js';
+import { PROFILES, type Profile } from './scenario/fault-plan.js';
+import { drawSwarm, type SwarmChoice } from './scenario/swarm.js';
 import { type Outcome, Simulation } from './simulation.js';
-import { formatFailure } from './transcript.js';
 
 export interface SimOptions {
   /** How many seeds, one after the other. */

@@ -3,27 +3,27 @@
  * and is judged. Everything it does follows from the seed.
  */
 
-import { PROFILES } from '../core/membership/profiles.js';
+import { PROFILES } from '../core/membership/timing-profiles.js';
 import { DEFAULTS, type HistoryRule } from '../core/mesh-options.js';
-import type { SafetyRule } from '../core/rules.js';
+import type { SafetyRule } from '../core/safety-rules.js';
 import { InvariantError } from '../errors.js';
-import { HistoryLoad } from './clients/history-load.js';
-import { PresenceLoad } from './clients/presence-load.js';
-import { Workload } from './clients/workload.js';
-import { Bounds } from './oracle/bounds.js';
 import { unsettled } from './oracle/convergence.js';
-import { HistoryWatch } from './oracle/history-watch.js';
-import { DeliveryChecker } from './oracle/judge.js';
-import { LeaseWatch } from './oracle/lease-watch.js';
-import { DeliveryModel, type Violation } from './oracle/ledger.js';
-import { PresenceWatch } from './oracle/presence-watch.js';
-import { RowWatch } from './oracle/row-watch.js';
-import { ViewWatch } from './oracle/view-watch.js';
-import type { Swarm } from './plan/swarm.js';
+import { DeliveryChecker } from './oracle/delivery-checker.js';
+import { DeliveryModel, type Violation } from './oracle/delivery-model.js';
+import { RowWatch } from './oracle/directory-checker.js';
+import { HistoryWatch } from './oracle/history-checker.js';
+import { LeaseWatch } from './oracle/lease-checker.js';
+import { Bounds } from './oracle/limit-checker.js';
+import { PresenceWatch } from './oracle/presence-checker.js';
+import { ViewWatch } from './oracle/view-history.js';
+import type { Swarm } from './scenario/swarm.js';
 import { Trace } from './trace.js';
+import { HistoryLoad } from './workloads/history-load.js';
+import { PresenceLoad } from './workloads/presence-load.js';
+import { Workload } from './workloads/workload.js';
 import { Cluster } from './world/cluster.js';
+import { NameService } from './world/dns.js';
 import { Nemesis, SLOWEST_MS } from './world/faults.js';
-import { NameService } from './world/name-service.js';
 import { Network } from './world/network.js';
 import { SeededRandom } from './world/random.js';
 import type { SimNode, World } from './world/sim-node.js';

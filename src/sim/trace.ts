@@ -2,7 +2,7 @@
  * What happened in a run: always as a hash, so that two runs of one seed can be compared, and as lines of text when the run
  * is repeated to be read. Lines carry the channel that they are about, so that a transcript can leave the others out.
  */
-import type { Frame } from '../core/frames.js';
+import type { Frame } from '../core/frames/index.js';
 
 export interface TraceLine {
   readonly at: number;

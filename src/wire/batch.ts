@@ -3,10 +3,10 @@
  * can take them; readBatch takes a peer's batch apart and refuses whatever is not of that lane.
  */
 
-import { BUSY, busySize, decodeFast, encodeFast, hasFastCodec } from './busy.js';
-import { ByteReader, MalformedBatch, UnknownEnumValue, varintLength, writeVarint } from './bytes.js';
-import { KIND_OF, KINDS, laneOfNumber, type WireFrame, type WireLane } from './kinds.js';
-import type { ChannelInterner } from './name-table.js';
+import { BUSY, busySize, decodeFast, encodeFast, hasFastCodec } from './fast-codec.js';
+import { KIND_OF, KINDS, laneOfNumber, type WireFrame, type WireLane } from './frame-registry.js';
+import { ByteReader, MalformedBatch, UnknownEnumValue, varintLength, writeVarint } from './protobuf.js';
+import type { ChannelInterner } from './string-interner.js';
 
 /** Tag of `Batch.frames`. */
 const FRAMES = 0x0a;

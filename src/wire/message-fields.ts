@@ -1,6 +1,6 @@
-/** Fields of messages → bytes, for the frames that are written by hand (busy.ts, busy-history.ts). Numbers are those of proto/peer.proto. */
-import { utf8Length } from '../core/channel.js';
-import { varintLength, writeText, writeVarint } from './bytes.js';
+/** Fields of messages → bytes, for the frames that are written by hand (fast-codec.ts, fast-codec-history.ts). Numbers are those of proto/peer.proto. */
+import { utf8Length } from '../core/channel-name.js';
+import { varintLength, writeText, writeVarint } from './protobuf.js';
 
 /** Tags of fields: number * 8 + wire type. */
 export const VARINT_1 = 0x08;

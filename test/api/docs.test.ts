@@ -1,10 +1,10 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import t from 'tap';
-import { API_METHODS } from '../../src/api/calls.js';
-import { METHODS } from '../../src/api/websocket/api-connection.js';
+import { API_METHODS } from '../../src/api/methods.js';
+import { METHODS } from '../../src/api/websocket/connection.js';
+import { settings } from '../../src/config/introspection.js';
 import { documentedPath } from '../../src/config/renamed.js';
-import { settings } from '../../src/config/settings.js';
-import { DROPS } from '../../src/core/drops.js';
+import { DROPS } from '../../src/core/drop-reasons.js';
 import { EVENTS } from '../../src/core/events.js';
 import { METRICS } from '../../src/core/metrics.js';
 import { ERRORS } from '../../src/errors.js';

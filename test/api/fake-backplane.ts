@@ -17,9 +17,9 @@ import type {
   QueueReport,
   ScriptReport,
   TrafficReport,
-} from '../../src/api/roles.js';
+} from '../../src/api/backplane.js';
+import type { HistoryQuery } from '../../src/core/history/client/query.js';
 import { formatPosition } from '../../src/core/history/position.js';
-import type { HistoryQuery } from '../../src/core/history/question.js';
 import type {
   CallOutcome,
   HistoryOutcome,

@@ -1,8 +1,8 @@
 import t from 'tap';
-import { ANONYMOUS } from '../../src/api/access/access.js';
-import { RequestGuard } from '../../src/api/access/access-gate.js';
-import { ClientAddressResolver } from '../../src/api/access/clients.js';
-import { oneSecond, RateLimit } from '../../src/api/access/rate-limit.js';
+import { ANONYMOUS } from '../../src/api/auth/authenticator.js';
+import { ClientAddressResolver } from '../../src/api/auth/client-address.js';
+import { oneSecond, RateLimit } from '../../src/api/auth/rate-limit.js';
+import { RequestGuard } from '../../src/api/auth/request-guard.js';
 import { schema } from '../../src/config/schema.js';
 import { FakeBackplane } from './fake-backplane.js';
 import { accessOf, live } from './live.js';

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { connect } from 'node:http2';
 import t, { type Test } from 'tap';
 import type { RunningNode } from '../../src/node/running-node.js';
-import { Raw, words } from '../doors/redis/raw.js';
+import { Raw, words } from '../adapters/redis/raw.js';
 import { Client, startNode } from '../node/cluster.js';
 import { until } from '../until.js';
 

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import t, { type Test } from 'tap';
 import { WebSocketServer } from 'ws';
-import { verifyScrypt } from '../../src/api/access/password.js';
+import { verifyScrypt } from '../../src/api/auth/password.js';
 import { run } from '../../src/cli/program.js';
 import { claimPort } from '../ports.js';
 import { MAIN } from '../program.js';
@@ -215,7 +215,7 @@ t.test('a certificate is believed when its authority is named, or when any will 
   t.match(await runHere(t, ...ask, '--cacert', join(folder, 'none')), { code: 2, err: /--cacert .* cannot be read/ });
   const plain = ask.map((word) => word.replace('https', 'http'));
   t.match(await runHere(t, ...plain), { code: 3, err: /does it want https/ });
-  const signed = (end: string) => readFileSync(new URL(`../links/tls/node-a.${end}`, import.meta.url));
+  const signed = (end: string) => readFileSync(new URL(`../peer-transport/tls/node-a.${end}`, import.meta.url));
   server.setSecureContext({ cert: signed('crt'), key: signed('key') });
   t.match(
     await runHere(t, ...ask),

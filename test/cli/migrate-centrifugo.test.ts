@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { parse } from 'yaml';
 import { migrate } from '../../src/cli/migrate.js';
-import { connect, next, sign, urlOf } from '../doors/centrifuge/servers.js';
+import { connect, next, sign, urlOf } from '../adapters/centrifuge/servers.js';
 import { startMesh } from '../node/cluster.js';
 
 async function convert(t: Test, config: object) {

@@ -3,8 +3,8 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import t, { type Test } from 'tap';
-import { channel, members } from '../../src/cli/ask.js';
-import { channels, connections, events } from '../../src/cli/lists.js';
+import { channel, members } from '../../src/cli/api-commands.js';
+import { channels, connections, events } from '../../src/cli/list-commands.js';
 import { top } from '../../src/cli/top.js';
 
 /** A member as builds before 0.1.0 report it, without `gone`, `reasons` and `figures`. */

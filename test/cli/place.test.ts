@@ -1,7 +1,7 @@
 /** What the supervisor of `--workers` holds of a node that gives no sign of life; workers.test.ts has the processes. */
 import type { ChildProcess } from 'node:child_process';
 import t from 'tap';
-import { WorkerSlot } from '../../src/cli/supervisor/place.js';
+import { WorkerSlot } from '../../src/cli/supervisor/worker-slot.js';
 
 t.test('a node that is silent is not ready, and after a minute it is held to stand still for good', async (t) => {
   const place = new WorkerSlot(2, 'w.2');

@@ -1,9 +1,9 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
+import { ConfigError } from '../../src/config/errors.js';
+import { settings } from '../../src/config/introspection.js';
 import { loadConfig, type Origins } from '../../src/config/load.js';
-import { ConfigError } from '../../src/config/problems.js';
-import { settings } from '../../src/config/settings.js';
 
 const folder = t.testdir({});
 

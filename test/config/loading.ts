@@ -1,8 +1,8 @@
 /** Loads configurations from text, for the tests of this folder. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { ConfigError } from '../../src/config/errors.js';
 import { loadConfig, type Origins } from '../../src/config/load.js';
-import { ConfigError } from '../../src/config/problems.js';
 
 /** A file's content with the other sources, or only a file's content. */
 export type Input = string | Buffer | (Origins & { readonly yaml?: string });

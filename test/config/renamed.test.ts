@@ -1,5 +1,5 @@
 import t from 'tap';
-import { printConfig } from '../../src/cli/configure.js';
+import { printConfig } from '../../src/cli/config-command.js';
 import { DOCUMENTED_NAMES, documentedPath, type Settings } from '../../src/config/renamed.js';
 import { loaderIn } from './loading.js';
 

@@ -2,7 +2,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import { pathOfVariable } from '../../src/config/environment.js';
-import { settings } from '../../src/config/settings.js';
+import { settings } from '../../src/config/introspection.js';
 import { type Input, loaderIn } from './loading.js';
 
 const folder = t.testdir({});

@@ -10,7 +10,7 @@ import t from 'tap';
 import type { RunningNode } from '../../src/node/running-node.js';
 import { Client, post, quietLog, startMesh } from '../node/cluster.js';
 import { claimPort } from '../ports.js';
-import { hasRedis, RedisServer } from '../scripting/mix/redis-server.js';
+import { hasRedis, RedisServer } from '../scripting/lua-api/redis-server.js';
 import { until } from '../until.js';
 
 const scripts = fileURLToPath(new URL('./lua/', import.meta.url));

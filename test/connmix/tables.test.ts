@@ -12,7 +12,7 @@ import t from 'tap';
 import { KEYS } from '../../src/cli/connmix-keys.js';
 import { Client, post, quietLog, startMesh } from '../node/cluster.js';
 import { claimPort } from '../ports.js';
-import { hasRedis, RedisServer } from '../scripting/mix/redis-server.js';
+import { hasRedis, RedisServer } from '../scripting/lua-api/redis-server.js';
 
 const entry = fileURLToPath(new URL('./lua/run.lua', import.meta.url));
 const redis = new RedisServer(await claimPort());

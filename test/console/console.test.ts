@@ -4,7 +4,7 @@
  */
 import type { Browser, Page } from 'playwright-core';
 import t, { type Test } from 'tap';
-import { consoleAsset } from '../../src/console/page.js';
+import { consoleAsset } from '../../src/console/static-files.js';
 import type { RunningNode } from '../../src/node/running-node.js';
 import { accessOf, live } from '../api/live.js';
 import { type Running, run } from '../cli/running.js';

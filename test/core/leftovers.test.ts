@@ -1,6 +1,6 @@
 /** What comes and goes leaves nothing behind: a node that runs for months must not keep something of each client, channel and peer. */
 import t from 'tap';
-import { PROFILES } from '../../src/core/membership/profiles.js';
+import { PROFILES } from '../../src/core/membership/timing-profiles.js';
 import { patternName } from '../../src/core/pattern.js';
 import { KeptStage } from '../sim/kept-stage.js';
 import { Flock } from './membership/flock.js';

@@ -1,6 +1,6 @@
 import t from 'tap';
 import { isPatternName, Pattern, patternName, validatePattern } from '../../src/core/pattern.js';
-import { ChannelTable } from '../../src/core/routing/channels.js';
+import { ChannelTable } from '../../src/core/routing/channel-table.js';
 import fc from '../property.js';
 
 t.test('a star stands for any run of characters, also for none, and nothing else is special', async (t) => {

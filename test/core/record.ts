@@ -1,4 +1,4 @@
-import type { MemberRecord } from '../../src/core/frames.js';
+import type { MemberRecord } from '../../src/core/frames/index.js';
 
 /** A member that lives and owns its part, with what a test says of it. */
 export const record = (nodeId: string, more: Partial<MemberRecord> = {}): MemberRecord => ({

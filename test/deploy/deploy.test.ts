@@ -9,9 +9,9 @@ import { fileURLToPath } from 'node:url';
 import t from 'tap';
 import { parse, parseAllDocuments } from 'yaml';
 import { loadConfig } from '../../src/config/load.js';
-import { DROPS } from '../../src/core/drops.js';
+import { DROPS } from '../../src/core/drop-reasons.js';
 import { METRICS, type MetricRow } from '../../src/core/metrics.js';
-import { createMetrics } from '../../src/ops/prometheus.js';
+import { createMetrics } from '../../src/observability/prometheus.js';
 import { missing } from '../missing.js';
 
 const file = (path: string) => readFileSync(new URL(`../../deploy/${path}`, import.meta.url), 'utf8');
@@ -159,7 +159,7 @@ t.test('the Kubernetes manifests fit together and start nodes with a valid confi
   t.equal(config.access.users[0].password, 'b');
   const { terminationGracePeriodSeconds, enableServiceLinks } = set.spec.template.spec;
   const { acceptWhileDrainingSeconds, drainSeconds, lua } = config;
-  // Each of the five steps that a node waits for on its way out has 5 s at most (core/mesh/leave.ts), and clients have 3 to close.
+  // Each of the five steps that a node waits for on its way out has 5 s at most (core/mesh/graceful-leave.ts), and clients have 3 to close.
   t.ok(terminationGracePeriodSeconds > acceptWhileDrainingSeconds + drainSeconds + lua.farewellSeconds + 5 * 5 + 3);
   t.equal(enableServiceLinks, false);
 });

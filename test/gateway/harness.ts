@@ -8,7 +8,7 @@ import type { Connection, ContextStore, HandshakeRequest } from '../../src/core/
 import type { Message } from '../../src/core/message.js';
 import type { ChannelSubscribers, Clock, Log, LogFields, Meter, Subscriber } from '../../src/core/ports.js';
 import { createGateway, type Gateway } from '../../src/gateway/gateway.js';
-import type { HandshakeVerdict, Subscribe, WebSocketHandler } from '../../src/gateway/roles.js';
+import type { HandshakeVerdict, Subscribe, WebSocketHandler } from '../../src/gateway/handlers.js';
 import { Arrivals } from '../arrivals.js';
 
 /** Real turns, but timers run only when the test moves the time. */

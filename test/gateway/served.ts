@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import type { ServerConfig } from '../../src/config/schema.js';
 import { schema } from '../../src/config/schema.js';
 import { createGateway, type Gateway } from '../../src/gateway/gateway.js';
-import { createClock, createRandom } from '../../src/ops/clock.js';
+import { createClock, createRandom } from '../../src/runtime/clock.js';
 import { createScript } from '../../src/scripting/script.js';
 import { FakeHost } from '../scripting/fake-host.js';
 import { CONFIG } from './harness.js';

@@ -8,7 +8,7 @@ import t, { type Test } from 'tap';
 import { WebSocket } from 'ws';
 import type { ServerConfig } from '../../src/config/schema.js';
 import type { Message } from '../../src/core/message.js';
-import type { WebSocketConnection } from '../../src/gateway/websocket-connection.js';
+import type { WebSocketConnection } from '../../src/gateway/websocket/connection.js';
 import { sendBrokenRecord } from '../broken-tls.js';
 import { CONFIG, NO_CONTEXTS, setup, TestAudience, turn } from './harness.js';
 

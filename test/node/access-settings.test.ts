@@ -4,7 +4,7 @@ import { SignJWT } from 'jose';
 import t, { type Test } from 'tap';
 import { loadConfig } from '../../src/config/load.js';
 import { fingerprint, RELEASED_SCRIPTS } from '../../src/node/implicit-listener.js';
-import { createNodeFrom } from '../../src/node.js';
+import { createNodeFrom } from '../../src/node/index.js';
 import { until } from '../until.js';
 import { Client, luaFolder, quietLog } from './cluster.js';
 

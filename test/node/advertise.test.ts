@@ -1,6 +1,6 @@
 import { networkInterfaces } from 'node:os';
 import t from 'tap';
-import { ownAddresses } from '../../src/net/port.js';
+import { ownAddresses } from '../../src/net/listen.js';
 import { advertised, hasMoved, isHidden, lacksIPv6, reachable } from '../../src/node/advertise.js';
 
 t.test('what is configured is told, IPv6 in its shortest form; brackets around IPv4 go', async (t) => {

@@ -2,8 +2,8 @@
 import { connect as connectTcp } from 'node:net';
 import { SignJWT } from 'jose';
 import t, { type Test } from 'tap';
+import { SECRET } from '../adapters/centrifuge/servers.js';
 import { Arrivals } from '../arrivals.js';
-import { SECRET } from '../doors/centrifuge/servers.js';
 import { Client, luaFolder, startNode } from './cluster.js';
 
 type Action = 'subscribe' | 'publish';

@@ -4,9 +4,9 @@ import { type ClientOptions, WebSocket } from 'ws';
 import { type DeepPartial, loadConfig } from '../../src/config/load.js';
 import type { Config } from '../../src/config/schema.js';
 import type { Resolver } from '../../src/core/ports.js';
+import { createNodeFrom } from '../../src/node/index.js';
 import type { RunningNode } from '../../src/node/running-node.js';
-import { createNodeFrom } from '../../src/node.js';
-import type { NodeLog } from '../../src/ops/log.js';
+import type { NodeLog } from '../../src/observability/log.js';
 import { Arrivals } from '../arrivals.js';
 
 export const luaFolder = fileURLToPath(new URL('../../lua/', import.meta.url));

@@ -1,6 +1,6 @@
 /** Channels with history, over every door of one running mesh of three nodes: positions out, and back in on another node. */
 import t from 'tap';
-import { channel, history } from '../../src/cli/ask.js';
+import { channel, history } from '../../src/cli/api-commands.js';
 import { subscribe } from '../../src/cli/subscribe.js';
 import { lumeshClient, subscribe as subscribeByGrpc } from '../api/grpc/lumesh-client.js';
 import { until } from '../until.js';

@@ -6,13 +6,13 @@ import type { AddressInfo } from 'node:net';
 import { text as bodyOf } from 'node:stream/consumers';
 import grpc from '@grpc/grpc-js';
 import t from 'tap';
-import { validateChannelName } from '../../src/core/channel.js';
-import { validateKey } from '../../src/core/history/question.js';
-import { nameOf } from '../../src/doors/redis/names.js';
+import { nameOf } from '../../src/adapters/redis/channel-escaping.js';
+import { validateChannelName } from '../../src/core/channel-name.js';
+import { validateKey } from '../../src/core/history/client/query.js';
+import { scripted } from '../adapters/centrifuge/servers.js';
+import { Raw, words } from '../adapters/redis/raw.js';
 import { lumeshClient, subscribe as subscribeByGrpc } from '../api/grpc/lumesh-client.js';
 import { Arrivals } from '../arrivals.js';
-import { scripted } from '../doors/centrifuge/servers.js';
-import { Raw, words } from '../doors/redis/raw.js';
 import fc from '../property.js';
 import { until } from '../until.js';
 import { Client, post, quietLog, startMesh } from './cluster.js';
@@ -139,7 +139,7 @@ t.test('what is published at any door comes out the same, or the publisher hears
       count++;
       for (const arrivals of Object.values(heard)) deepStrictEqual((await arrivals.first(count))[count - 1], [name, d]);
       const message = words('pmessage', '*', way === 'redis' ? latin1(c!) : '', latin1(d!));
-      // Redis' patterns never match the empty name; other names may be escapes there (names.test.ts).
+      // Redis' patterns never match the empty name; other names may be escapes there (channel-escaping.test.ts).
       if (way === 'redis' && c !== '') await until(() => farRedis.text.endsWith(message));
       return true;
     }),

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import t, { type Test } from 'tap';
 import { loadConfig } from '../../src/config/load.js';
-import { createNodeFrom } from '../../src/node.js';
+import { createNodeFrom } from '../../src/node/index.js';
 import { claimPort } from '../ports.js';
 import { quietLog, startNode } from './cluster.js';
 

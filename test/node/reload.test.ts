@@ -7,12 +7,12 @@ import { fileURLToPath } from 'node:url';
 import t from 'tap';
 import { type DeepPartial, loadConfig } from '../../src/config/load.js';
 import type { Config } from '../../src/config/schema.js';
-import { CertificateMonitor } from '../../src/node/shown-certificates.js';
+import { CertificateMonitor } from '../../src/node/certificate-monitor.js';
 import { post, quietLog, startNode } from './cluster.js';
 
 const MESSAGE = { c: 'c', d: 'x' };
 const users = [{ username: 'a', password: 'b' }];
-const peerFile = (name: string) => fileURLToPath(new URL(`../links/tls/${name}`, import.meta.url));
+const peerFile = (name: string) => fileURLToPath(new URL(`../peer-transport/tls/${name}`, import.meta.url));
 
 /** A running node without clients' ports, what it logs, and how to change its configuration. */
 async function running(t: import('tap').Test, settings: DeepPartial<Config>) {

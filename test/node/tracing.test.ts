@@ -11,7 +11,7 @@ import {
   SimpleSpanProcessor,
 } from '@opentelemetry/sdk-trace-base';
 import t from 'tap';
-import { callerOf, PublishSpan } from '../../src/ops/spans.js';
+import { callerOf, PublishSpan } from '../../src/observability/tracing.js';
 import { lumeshClient, publishStream } from '../api/grpc/lumesh-client.js';
 import { Client, luaFolder, startMesh, startNode } from './cluster.js';
 

@@ -1,6 +1,6 @@
 /** Callbacks of a websocket server: what they get, what connections do, who waits for what. */
 import t from 'tap';
-import { InboundBudget } from '../../src/core/unfinished.js';
+import { InboundBudget } from '../../src/flow-control/inbound-budget.js';
 import { until } from '../until.js';
 import { FakeHost } from './fake-host.js';
 import { lab, REQUEST, RUN_ENTRY } from './lab.js';

@@ -12,7 +12,7 @@ import { schema } from '../../src/config/schema.js';
 import { claimPort } from '../ports.js';
 import { FakeHost } from './fake-host.js';
 import { lab } from './lab.js';
-import { hasRedis, RedisServer } from './mix/redis-server.js';
+import { hasRedis, RedisServer } from './lua-api/redis-server.js';
 
 /** Messages are Lua code; the answer lists what it returned. Callbacks of both kinds of server; each uses its own. */
 const ENTRY = `

@@ -1,5 +1,5 @@
 /** A ScriptHost that remembers what a script did, with connections that remember what they were sent. */
-import type { HistoryQuery } from '../../src/core/history/question.js';
+import type { HistoryQuery } from '../../src/core/history/client/query.js';
 import type {
   ClientSubscribeOptions,
   HistoryOutcome,
@@ -9,8 +9,8 @@ import type {
   PublishResult,
   SubscribeOutcome,
 } from '../../src/core/message.js';
-import type { InboundBudget } from '../../src/core/unfinished.js';
-import type { ScriptConnection, ScriptHost } from '../../src/scripting/roles.js';
+import type { InboundBudget } from '../../src/flow-control/inbound-budget.js';
+import type { ScriptConnection, ScriptHost } from '../../src/scripting/host.js';
 
 export class FakeConnection implements ScriptConnection {
   readonly remoteAddress = '127.0.0.1:40000';

@@ -1,9 +1,9 @@
 /** Scripted simulations of what a history retains and replays: shutdown, TTL, size, large replays and partitions. */
 import t from 'tap';
-import type { HistoryQuery } from '../../src/core/history/question.js';
+import type { HistoryQuery } from '../../src/core/history/client/query.js';
 import type { HistoryOutcome, Message, Position, PublishResult, SubscribeOutcome } from '../../src/core/message.js';
-import { drawHistory } from '../../src/sim/plan/history-swarm.js';
-import type { Swarm } from '../../src/sim/plan/swarm.js';
+import { drawHistory } from '../../src/sim/scenario/history-swarm.js';
+import type { Swarm } from '../../src/sim/scenario/swarm.js';
 import { bytes, KeptStage, textOf } from './kept-stage.js';
 
 const CHANNEL = 'h-room';

@@ -1,8 +1,8 @@
 /** Channels with history and with presence under faults: a few seeds of each kind. */
 import t from 'tap';
-import { quietSwarm } from '../../src/sim/plan/quiet.js';
-import { drawSwarm, type SwarmChoice } from '../../src/sim/plan/swarm.js';
 import { flagsOf, runSeed } from '../../src/sim/run-seeds.js';
+import { quietSwarm } from '../../src/sim/scenario/baseline.js';
+import { drawSwarm, type SwarmChoice } from '../../src/sim/scenario/swarm.js';
 import { Simulation } from '../../src/sim/simulation.js';
 
 /** First so many seeds, and those that once failed. */

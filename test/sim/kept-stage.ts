@@ -1,7 +1,7 @@
 /** A stage whose channels `h*` have a history and `p*` presence, for clients that a test makes itself. */
 import type { Message, SubscribeOptions, SubscribeOutcome } from '../../src/core/message.js';
 import type { Subscriber } from '../../src/core/ports.js';
-import type { Swarm } from '../../src/sim/plan/swarm.js';
+import type { Swarm } from '../../src/sim/scenario/swarm.js';
 import { Stage } from './stage.js';
 
 const NEVER_MS = 1e12;

@@ -1,7 +1,7 @@
 /** Stories of nodes that lose each other, or never knew each other, and meet: nothing is missed in silence, and one mesh comes of it. */
 import t from 'tap';
 import type { Resolution } from '../../src/core/ports.js';
-import { quietSwarm } from '../../src/sim/plan/quiet.js';
+import { quietSwarm } from '../../src/sim/scenario/baseline.js';
 import type { Site } from '../../src/sim/world/sim-node.js';
 import { Stage } from './stage.js';
 

@@ -5,10 +5,10 @@
  */
 import t from 'tap';
 import { patternName } from '../../src/core/pattern.js';
-import type { SafetyRule } from '../../src/core/rules.js';
-import type { Profile } from '../../src/sim/plan/fault-plan.js';
-import type { Swarm } from '../../src/sim/plan/swarm.js';
+import type { SafetyRule } from '../../src/core/safety-rules.js';
 import { flagsOf, runSeed } from '../../src/sim/run-seeds.js';
+import type { Profile } from '../../src/sim/scenario/fault-plan.js';
+import type { Swarm } from '../../src/sim/scenario/swarm.js';
 import { needed } from './needed.js';
 import { Stage } from './stage.js';
 

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { RULE_NAMES } from '../../src/core/rules.js';
+import { RULE_NAMES } from '../../src/core/safety-rules.js';
 import { runSim } from '../../src/sim/run-seeds.js';
 
 function lines(): { print: (text: string) => void; text: () => string } {

@@ -1,8 +1,8 @@
 /** Stories with a name: a mesh, one trouble, and what must come of it. Each ends like a seed: whole again, nothing lost in silence. */
 import t from 'tap';
 import type { PublishResult } from '../../src/core/message.js';
-import { quietSwarm } from '../../src/sim/plan/quiet.js';
-import type { HistoryShape, Load } from '../../src/sim/plan/shapes.js';
+import { quietSwarm } from '../../src/sim/scenario/baseline.js';
+import type { HistoryShape, Load } from '../../src/sim/scenario/workload-types.js';
 import { Stage } from './stage.js';
 
 /** Look-ups and leases with few nodes: one owner per channel. */

@@ -1,8 +1,8 @@
 /** A few seeds of each kind, and every seed that ever failed. `npm run test:long` tries thousands. */
 import t from 'tap';
-import type { Profile } from '../../src/sim/plan/fault-plan.js';
-import { drawSwarm, type SwarmChoice } from '../../src/sim/plan/swarm.js';
 import { flagsOf, runSeed } from '../../src/sim/run-seeds.js';
+import type { Profile } from '../../src/sim/scenario/fault-plan.js';
+import { drawSwarm, type SwarmChoice } from '../../src/sim/scenario/swarm.js';
 import { Simulation } from '../../src/sim/simulation.js';
 
 /** So many seeds from the second on (the first has a mesh that takes as long as all others), and those that once failed. */

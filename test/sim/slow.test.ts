@@ -1,6 +1,6 @@
 /** What is slow all the time, and not broken. */
 import t from 'tap';
-import type { Frame } from '../../src/core/frames.js';
+import type { Frame } from '../../src/core/frames/index.js';
 import type { PublishResult, RpcOutcome, SubscribeOutcome } from '../../src/core/message.js';
 import { KeptStage } from './kept-stage.js';
 import { Stage } from './stage.js';

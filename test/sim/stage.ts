@@ -1,10 +1,10 @@
 /** A simulated mesh in which nothing happens but what a test does to it; everything is judged as in a seeded run. */
-import type { Frame, FrameKind } from '../../src/core/frames.js';
+import type { Frame, FrameKind } from '../../src/core/frames/index.js';
 import type { PublishResult, SubscribeOutcome } from '../../src/core/message.js';
-import type { SafetyRule } from '../../src/core/rules.js';
-import type { Publication, Subscription } from '../../src/sim/oracle/ledger.js';
-import { quietSwarm } from '../../src/sim/plan/quiet.js';
-import type { Swarm } from '../../src/sim/plan/swarm.js';
+import type { SafetyRule } from '../../src/core/safety-rules.js';
+import type { Publication, Subscription } from '../../src/sim/oracle/delivery-model.js';
+import { quietSwarm } from '../../src/sim/scenario/baseline.js';
+import type { Swarm } from '../../src/sim/scenario/swarm.js';
 import { Simulation } from '../../src/sim/simulation.js';
 import type { SimNode, Site } from '../../src/sim/world/sim-node.js';
 

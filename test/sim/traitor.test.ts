@@ -1,10 +1,10 @@
 /** A member has the secret, and says what no node would: well-formed frames whose names are those of the mesh, and whose numbers are wrong. */
 import t from 'tap';
-import type { Frame } from '../../src/core/frames.js';
+import type { Frame } from '../../src/core/frames/index.js';
 import type { Lane, Subscriber } from '../../src/core/ports.js';
 import { Trace } from '../../src/sim/trace.js';
 import { Cluster } from '../../src/sim/world/cluster.js';
-import { NameService } from '../../src/sim/world/name-service.js';
+import { NameService } from '../../src/sim/world/dns.js';
 import { Network } from '../../src/sim/world/network.js';
 import { SeededRandom } from '../../src/sim/world/random.js';
 import type { SimNode, World } from '../../src/sim/world/sim-node.js';

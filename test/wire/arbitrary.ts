@@ -1,7 +1,7 @@
 /** Random frames of every kind, made from proto/peer.proto itself, so that a new kind is tested without a word here. */
 import { loadSync } from '@grpc/proto-loader';
-import type { Frame } from '../../src/core/frames.js';
-import { KIND_OF, PROTO_FILE, type WireLane } from '../../src/wire/kinds.js';
+import type { Frame } from '../../src/core/frames/index.js';
+import { KIND_OF, PROTO_FILE, type WireLane } from '../../src/wire/frame-registry.js';
 import fc from '../property.js';
 
 interface Field {

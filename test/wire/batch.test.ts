@@ -1,11 +1,11 @@
 import type { MessageTypeDefinition } from '@grpc/proto-loader';
 import t from 'tap';
-import type { Frame } from '../../src/core/frames.js';
-import { presenceStreamOf } from '../../src/core/presence-name.js';
+import type { Frame } from '../../src/core/frames/index.js';
+import { presenceStreamOf } from '../../src/core/presence-stream-name.js';
 import { BatchWriter, readBatch } from '../../src/wire/batch.js';
-import { MalformedBatch } from '../../src/wire/bytes.js';
-import type { WireLane } from '../../src/wire/kinds.js';
-import { ChannelInterner } from '../../src/wire/name-table.js';
+import type { WireLane } from '../../src/wire/frame-registry.js';
+import { MalformedBatch } from '../../src/wire/protobuf.js';
+import { ChannelInterner } from '../../src/wire/string-interner.js';
 import fc from '../property.js';
 import { definitions, ofLane } from './arbitrary.js';
 

@@ -1,19 +1,20 @@
 /**
- * One PublishStream: takes requests by turns with others (server/fair-shares.ts) and as long as their answers find a way out, answers each
+ * One PublishStream: takes requests by turns with others (flow-control/fair-scheduler.ts) and as long as their answers find a way out, answers each
  * once, in order. What waits is not read: HTTP/2 then lets the client send one window, 64 KB, and no more.
  */
-import { Fifo } from '../../core/fifo.js';
+
 import type { PublishResult } from '../../core/message.js';
-import type { InboundSource } from '../../core/unfinished.js';
+import { Fifo } from '../../core/util/fifo.js';
 import { MeshError } from '../../errors.js';
-import type { ByteReader } from '../../wire/bytes.js';
+import type { FairScheduler, Schedulable } from '../../flow-control/fair-scheduler.js';
+import type { InboundSource } from '../../flow-control/inbound-budget.js';
+import type { ByteReader } from '../../wire/protobuf.js';
 import { type Done, invalid, type Operations } from '../operations.js';
-import type { FairScheduler, Schedulable } from '../server/fair-shares.js';
+import { statusOf } from './auth-interceptor.js';
+import { decodePublish, encodeReply, type PublishRequest, type RequestId, validatePayload } from './codec.js';
+import type { GrpcFrameDecoder } from './frame-decoder.js';
 import { type Framed, FramedWriter } from './framed-writer.js';
-import type { GrpcCall } from './grpc-call.js';
-import { decodePublish, encodeReply, type PublishRequest, type RequestId, validatePayload } from './grpc-codec.js';
-import { statusOf } from './grpc-login.js';
-import type { GrpcFrameDecoder } from './grpc-messages.js';
+import type { GrpcCall } from './raw-call.js';
 
 /** Requests that may wait for their counts, and answers for the client to read them; beyond it reading stops. */
 const MAX_UNDER_WAY = 8192;

@@ -1,7 +1,7 @@
 /** What clients that speak HTTP/1.1 find on the port of gRPC: a few pages to read, and where everything else is. */
 import { MeshError } from '../../errors.js';
-import type { RequestGuard } from '../access/access-gate.js';
-import { serveBy } from './http-calls.js';
+import type { RequestGuard } from '../auth/request-guard.js';
+import { serveBy } from './handlers.js';
 import { createRoutes, type Serve } from './routes.js';
 
 /** By path, what is answered as JSON. */

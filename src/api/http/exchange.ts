@@ -5,11 +5,11 @@
 import { isUtf8 } from 'node:buffer';
 import { MeshError } from '../../errors.js';
 import { matchesOrigin } from '../../net/origins.js';
-import { textOfHead } from '../../wire/texts.js';
-import type { LoginDone, Principal, Role } from '../access/access.js';
-import type { RequestGuard } from '../access/access-gate.js';
-import { errorEnvelope } from '../json.js';
-import type { Reply, Request } from '../server/request.js';
+import { textOfHead } from '../../wire/text-encoding.js';
+import type { LoginDone, Principal, Role } from '../auth/authenticator.js';
+import type { RequestGuard } from '../auth/request-guard.js';
+import { errorEnvelope } from '../envelope.js';
+import type { Reply, Request } from '../http-server/request.js';
 
 export class Exchange {
   /** Where the caller is counted and its host pattern looked at. */

@@ -1,10 +1,10 @@
 /** `POST /v1/publish`: publishes one text or JSON message, with full field names in the request and the response. */
-import { validateChannelName } from '../../core/channel.js';
+import { validateChannelName } from '../../core/channel-name.js';
+import { validateKey } from '../../core/history/client/query.js';
 import { formatPosition } from '../../core/history/position.js';
-import { validateKey } from '../../core/history/question.js';
 import type { PublishResult } from '../../core/message.js';
-import { type Answer, requestOfText } from '../calls.js';
-import { excerpt, type Params } from '../json.js';
+import { excerpt, type Params } from '../envelope.js';
+import { type Answer, requestOfText } from '../methods.js';
 import { invalid, type Operations } from '../operations.js';
 
 export const PUBLISH_PATH = '/v1/publish';

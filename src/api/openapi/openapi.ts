@@ -1,7 +1,7 @@
 /** The OpenAPI 3.1 description of the HTTP API, made from the list of calls, their schemas and the error table. */
 import { ERRORS } from '../../errors.js';
-import { API_METHODS, type Call } from '../calls.js';
 import { PUBLISH_PATH } from '../http/publish-route.js';
+import { API_METHODS, type Call } from '../methods.js';
 import { CHANNEL } from './json-schema.js';
 import {
   ERROR_ENVELOPE,
@@ -13,7 +13,7 @@ import {
   REQUESTS,
   RESULTS,
   resultEnvelope,
-} from './openapi-schemas.js';
+} from './method-schemas.js';
 
 const SUMMARIES: Readonly<Record<string, string>> = {
   'mesh.publish': 'Publish to a channel, in the CONNMIX request format.',

@@ -6,11 +6,11 @@
  */
 
 import type { LuaConfig } from '../../config/schema.js';
-import { recordDrop } from '../../core/drops.js';
-import { Fifo } from '../../core/fifo.js';
+import { recordDrop } from '../../core/drop-reasons.js';
 import type { Clock, Log, LogFields, Meter } from '../../core/ports.js';
+import { Fifo } from '../../core/util/fifo.js';
 import { MeshError } from '../../errors.js';
-import { excerpt } from '../json.js';
+import { excerpt } from '../envelope.js';
 import {
   acknowledged,
   type Consumer,
@@ -27,7 +27,7 @@ import {
   trimUnsent,
   type Value,
   write,
-} from './queue-consumer.js';
+} from './consumer.js';
 
 export type QueueLimits = LuaConfig['queue'];
 

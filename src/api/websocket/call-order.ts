@@ -6,7 +6,7 @@
  * - a send for the changes and publishes before it, so that a client which is told "subscribed" is;
  * - a change for the publishes before it.
  */
-import { Fifo } from '../../core/fifo.js';
+import { Fifo } from '../../core/util/fifo.js';
 
 export type Effect = 'publish' | 'send' | 'change';
 

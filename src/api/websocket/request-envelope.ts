@@ -1,7 +1,7 @@
 /** What is around a request of the WebSocket API, `{"m":method,"p":{parameters},"i":id}`: its id and its parameters. */
-import { withLongIntegersAsText } from '../../core/exact-json.js';
+import { withLongIntegersAsText } from '../../core/util/bigint-json.js';
 import { MeshError } from '../../errors.js';
-import { mayBeRounded, type Params, parseObject } from '../json.js';
+import { mayBeRounded, type Params, parseObject } from '../envelope.js';
 import { invalid } from '../operations.js';
 
 const NO_PARAMS: Params = {};

@@ -1,7 +1,7 @@
 /** What differs between the nodes of a machine: names, ports of their own, and whom they join. */
 import type { Config } from '../../config/schema.js';
 import type { Addresses } from '../../node/running-node.js';
-import type { WorkerSlot } from './place.js';
+import type { WorkerSlot } from './worker-slot.js';
 
 /**
  * Settings for the next process of a place, as flags. The first node has the configuration's own ports for peers and gRPC; those that

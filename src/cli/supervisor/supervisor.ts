@@ -6,15 +6,15 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import type { Config } from '../../config/schema.js';
 import { MeshError } from '../../errors.js';
-import { openSharedPort, type SharedPort } from '../../node/shared-port.js';
-import { createLog, type NodeLog } from '../../ops/log.js';
-import { packagePath } from '../../shipped.js';
+import { openSharedPort, type SharedPort } from '../../node/workers/shared-port.js';
+import { createLog, type NodeLog } from '../../observability/log.js';
+import { packagePath } from '../../runtime/package-path.js';
 import { CommandError, EXIT } from '../exit.js';
-import { type Report, SHARING, type WorkerMessage } from '../process-words.js';
 import { onHangup, onSignals, requestShutdown } from '../signals.js';
 import { MAX_CRASHES } from './backoff.js';
 import { flagsOf } from './flags.js';
-import { WorkerSlot } from './place.js';
+import { type Report, SHARING, type WorkerMessage } from './ipc-messages.js';
+import { WorkerSlot } from './worker-slot.js';
 
 const MAIN = packagePath('dist/main.js');
 /** How often it is looked who has fallen silent. */

@@ -8,13 +8,13 @@ import { connections } from './connections.js';
 import { byId, draw, element } from './dom.js';
 import { drops } from './drops.js';
 import { events } from './events.js';
+import { time } from './format.js';
 import { live } from './live.js';
 import { lua } from './lua.js';
-import { EVERY_MS, look, mesh } from './mesh.js';
 import { nodes } from './nodes.js';
 import { overview } from './overview.js';
 import { queues } from './queues.js';
-import { time } from './words.js';
+import { EVERY_MS, look, mesh } from './store.js';
 
 /** Each fills its own part of the page at every look; the third argument is true when somebody has just come to it. */
 const PAGES = { overview, nodes, channels, connections, queues, lua, drops, events, live };

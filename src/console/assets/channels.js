@@ -1,8 +1,8 @@
 /** All channels of the mesh, a page at a time; and one of them, explained. */
 import { call, withQuery } from './api.js';
 import { card, draw, element, table } from './dom.js';
-import { mesh } from './mesh.js';
-import { count, plural, time } from './words.js';
+import { count, plural, time } from './format.js';
+import { mesh } from './store.js';
 
 const PAGE = 100;
 /** What was searched for, and the beginnings of the pages before this one. */

@@ -1,6 +1,6 @@
 /** One number of the mesh over the last minutes, stacked by node, with its scale. */
 import { drawing, element } from './dom.js';
-import { mesh, shadeOf } from './mesh.js';
+import { mesh, shadeOf } from './store.js';
 
 const [WIDTH, HEIGHT] = [300, 56];
 const MOST_MINUTES = 5;

@@ -1,7 +1,7 @@
 /** The clients of the whole mesh: found by user, channel, address and node, and closed. */
 import { call, withQuery } from './api.js';
 import { card, draw, element, table } from './dom.js';
-import { age, bytes, count, plural } from './words.js';
+import { age, bytes, count, plural } from './format.js';
 
 const PAGE = 100;
 const FIELDS = [

@@ -88,7 +88,7 @@ export function table(columns, rows, empty = 'Nothing.') {
   );
 }
 
-/** How a table gives way on small screens (parts.css). */
+/** How a table gives way on small screens (components.css). */
 const widthOf = (columns) => (columns <= 3 ? 'few' : columns > 10 ? 'many' : null);
 
 const textual = (cell) => (typeof cell === 'number' ? String(cell) : cell);

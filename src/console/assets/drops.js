@@ -1,8 +1,8 @@
 /** What the mesh dropped, why, and what to do about it. */
 import { page } from './api.js';
 import { card, draw, element, prose, table } from './dom.js';
-import { mesh } from './mesh.js';
-import { count } from './words.js';
+import { count } from './format.js';
+import { mesh } from './store.js';
 
 let reasons = null;
 

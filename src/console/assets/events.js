@@ -1,7 +1,7 @@
 /** What happened lately in the whole mesh. */
 import { call } from './api.js';
 import { card, dot, draw, element, prose } from './dom.js';
-import { time } from './words.js';
+import { time } from './format.js';
 
 const MOST = 500;
 const TONES = { info: 'off', warn: 'warn', error: 'bad' };

@@ -1,7 +1,7 @@
 /** Listening to channels over the WebSocket API, and publishing. It goes on while other pages are looked at, and when the node is back. */
 import { call } from './api.js';
 import { byId, card, element } from './dom.js';
-import { count, plural } from './words.js';
+import { count, plural } from './format.js';
 
 /** Messages kept on the page; older ones are forgotten. */
 const KEPT = 200;

@@ -1,7 +1,7 @@
 /** The Lua scripts of all nodes: which version runs where, how they do, and what went wrong in them. */
 import { call } from './api.js';
 import { card, dot, draw, element, table } from './dom.js';
-import { age, bytes, count, plural, time } from './words.js';
+import { age, bytes, count, plural, time } from './format.js';
 
 export async function lua(root) {
   const scripts = await call('/v1/scripts');

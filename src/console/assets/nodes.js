@@ -1,8 +1,8 @@
 /** The members of the mesh: what each does and takes, and the links of this node to them. */
 import { call } from './api.js';
 import { card, dot, draw, element, table } from './dom.js';
-import { mesh, shadeOf, stateOf, toneOf } from './mesh.js';
-import { age, bytes, count, duration, rate } from './words.js';
+import { age, bytes, count, duration, rate } from './format.js';
+import { mesh, shadeOf, stateOf, toneOf } from './store.js';
 
 export async function nodes(root) {
   const links = await call('/v1/links');

@@ -3,10 +3,10 @@ import { call } from './api.js';
 import { chart } from './chart.js';
 import { card, draw, element, prose, table } from './dom.js';
 import { eventRows } from './events.js';
-import { mesh, stateOf, toneOf } from './mesh.js';
+import { age, count, plural, rate } from './format.js';
 import { nodeTable } from './nodes.js';
+import { mesh, stateOf, toneOf } from './store.js';
 import { pairsOf, topology } from './topology.js';
-import { age, count, plural, rate } from './words.js';
 
 /** What is to be looked at; events about members are told by their states and links, which say how it is now. */
 const LATELY_MS = 600_000;

@@ -1,7 +1,7 @@
 /** What scripts pushed for back ends (mix.queue), and whether anybody takes it. */
 import { call } from './api.js';
 import { card, draw, element, table } from './dom.js';
-import { age, count } from './words.js';
+import { age, count } from './format.js';
 
 const OLD_SECONDS = 30;
 

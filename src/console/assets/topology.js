@@ -1,7 +1,7 @@
 /** The mesh drawn: who reaches whom, and how fast. */
 import { drawing, element } from './dom.js';
-import { mesh, stateOf, toneOf } from './mesh.js';
-import { duration, plural } from './words.js';
+import { duration, plural } from './format.js';
+import { mesh, stateOf, toneOf } from './store.js';
 
 const [WIDTH, HEIGHT] = [440, 290];
 /** With more nodes than this only links that are slow or broken are drawn. */

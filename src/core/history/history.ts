@@ -1,21 +1,22 @@
 /**
- * The history of channels on one node, as mesh.ts and parts.ts hold it: what its parts (workings.ts) are told of views, sessions and
+ * The history of channels on one node, as mesh.ts and components.ts hold it: what its parts (workings.ts) are told of views, sessions and
  * frames. docs/history.md has the rules; a node without rules and without a peer that has some has no History at all.
  *
  *   publish:   writer → sequencer → copies → (all keepers have it) → router → follower → subscribers
  *   subscribe: recoveries → (the mesh knows) → reader → answers → replay, then live
  *   view:      keeper tells what it holds → sequencer takes over → copies → head → followers
  */
-import type { ControlFrame, DataFrame } from '../frames.js';
-import type { HistoryDataFrame } from '../history-frames.js';
+
+import type { HistoryDataFrame } from '../frames/history.js';
+import type { ControlFrame, DataFrame } from '../frames/index.js';
 import type { HistoryRule } from '../mesh-options.js';
 import type { HistoryOutcome, Message, Position, PublishResult, Since, SubscribeOutcome } from '../message.js';
 import type { Peer } from '../peers/peer.js';
 import type { Delivered, Subscriber } from '../ports.js';
-import type { ReadReply } from './answers.js';
-import { PagedRead } from './extract.js';
+import { PagedRead } from './client/extract.js';
+import type { HistoryQuery } from './client/query.js';
 import { positionAt } from './position.js';
-import type { HistoryQuery } from './question.js';
+import type { ReadReply } from './replication/read-handler.js';
 import { messagesOf, Workings } from './workings.js';
 
 export interface HistoryCounts {

@@ -3,7 +3,7 @@
  * author, so two copies that end in one epoch are prefixes of each other; that is all that comparing them needs.
  */
 
-import type { Epoch } from '../history-frames.js';
+import type { Epoch } from '../frames/history.js';
 import type { Position } from '../message.js';
 
 export type EpochHistory = readonly Epoch[];

@@ -1,31 +1,31 @@
 /**
- * The parts of the history of one node and what each is given: a list to read from top to bottom, as core/mesh/parts.ts is for the node.
+ * The parts of the history of one node and what each is given: a list to read from top to bottom, as core/mesh/components.ts is for the node.
  * What they are told of the world is history.ts.
  */
 
-import type { StreamPosition } from '../history-frames.js';
+import type { StreamPosition } from '../frames/history.js';
 import type { HistoryRule, Tuning } from '../mesh-options.js';
 import type { Message, Position, PublishResult } from '../message.js';
 import type { Peer } from '../peers/peer.js';
-import type { PeerTable } from '../peers/peers.js';
+import type { PeerTable } from '../peers/peer-table.js';
 import type { Delivered, Ports } from '../ports.js';
-import type { SafetyRule } from '../rules.js';
-import { PolicyMismatchDetector } from './agreement.js';
-import { ReadHandler, type ReadReply, type ReadRequest } from './answers.js';
-import { Replicator } from './copies.js';
-import type { FollowerDeps } from './follower.js';
-import { StreamReceivers } from './followers.js';
-import { InternalStreams, type InternalStreamWriter } from './hidden.js';
-import { HistoryPolicies } from './history-rules.js';
-import { Replica, type ReplicasOf } from './keeper.js';
+import type { SafetyRule } from '../safety-rules.js';
+import { StreamReceivers } from './client/followers.js';
+import { Producer } from './client/producer.js';
+import { Reader } from './client/reader.js';
+import type { FollowerDeps } from './client/receiver.js';
+import { type LocalSubscriptions, RecoveryCoordinator } from './client/recovery.js';
+import { InternalStreams, type InternalStreamWriter } from './internal-streams.js';
+import { HistoryPolicies } from './policy.js';
+import { PolicyMismatchDetector } from './policy-check.js';
 import { positionAt } from './position.js';
-import { Reader } from './reader.js';
-import { type LocalSubscriptions, RecoveryCoordinator } from './recoveries.js';
-import { Leader } from './sequencer.js';
-import type { Stream } from './stream.js';
-import { StreamStore } from './streams.js';
-import { Leadership } from './succession.js';
-import { Producer } from './writer.js';
+import { Leader } from './replication/leader.js';
+import { Leadership } from './replication/leadership.js';
+import { ReadHandler, type ReadReply, type ReadRequest } from './replication/read-handler.js';
+import { Replica, type ReplicasOf } from './replication/replica.js';
+import { Replicator } from './replication/replicator.js';
+import type { Stream } from './storage/stream.js';
+import { StreamStore } from './storage/stream-store.js';
 
 /** What the history asks of the rest of the node. */
 export interface HistoryDeps {

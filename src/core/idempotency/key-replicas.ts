@@ -4,11 +4,11 @@
  */
 import { IDEMPOTENCY } from '../features.js';
 import type { Tuning } from '../mesh-options.js';
-import { timeoutAfterIo } from '../patience.js';
-import type { PeerRpc } from '../peers/asks.js';
 import { JsonRequest } from '../peers/json-requests.js';
-import type { PeerTable } from '../peers/peers.js';
+import type { PeerTable } from '../peers/peer-table.js';
+import type { PeerRpc } from '../peers/rpc.js';
 import type { Cancel, Ports } from '../ports.js';
+import { timeoutAfterIo } from '../util/timeout.js';
 import { type Claimant, KeyStore, type StoredKey, type UsedKey, type Verdict } from './key-store.js';
 
 /** One attempt to reserve keys of one channel. */

@@ -1,60 +1,86 @@
 /**
- * News about members that waits to be passed on: the newest record per name, each sent a logarithmic number of times, the
- * least often sent first, and never more bytes in a frame than fit (SWIM section 4.1). Bounded: one entry per name.
+ * Spreads news about members: along with probes, to a few random members per interval while there is news, and by exchanging
+ * the whole table with one random member now and then, which heals whatever got lost. At rest it sends nothing but that.
  */
-import { utf8Length } from '../channel.js';
-import type { MemberRecord } from '../frames.js';
+import type { MemberRecord, MembershipFrame } from '../frames/index.js';
+import type { Cancel, Clock, Random } from '../ports.js';
+import { sample, shuffled } from '../util/random.js';
+import { GossipQueue, retransmits } from './broadcast-queue.js';
+import type { Timings } from './timing-profiles.js';
 
-interface News {
-  readonly record: MemberRecord;
-  readonly bytes: number;
-  /** Times it was sent so far. */
-  sent: number;
+export interface SpreadDeps {
+  readonly clock: Clock;
+  readonly random: Random;
+  send(nodeId: string, frame: MembershipFrame): boolean;
+  others(): readonly string[];
+  records(): readonly MemberRecord[];
 }
 
-/** Bytes of a record's numbers, tags and lengths on the wire, at most. */
-const RECORD_OVERHEAD = 48;
+export class Gossiper {
+  private readonly queue = new GossipQueue();
+  private cancelGossip: Cancel | null = null;
+  private cancelExchange: Cancel = () => {};
+  private running = false;
 
-export class GossipQueue {
-  /** In the order in which they came; `take` keeps those sent least often in front. */
-  private news = new Map<string, News>();
+  constructor(
+    private readonly timings: Timings,
+    private readonly deps: SpreadDeps,
+  ) {}
 
-  get size(): number {
-    return this.news.size;
+  start(): void {
+    this.running = true;
+    this.exchangeAfter(this.timings.stateExchangeMs * this.deps.random.fraction());
+    this.arm();
   }
 
-  /** Newer news of a name replaces the older. */
+  stop(): void {
+    this.running = false;
+    this.cancelGossip?.();
+    this.cancelGossip = null;
+    this.cancelExchange();
+  }
+
   add(record: MemberRecord): void {
-    this.news.delete(record.nodeId);
-    this.news.set(record.nodeId, { record, bytes: recordBytes(record), sent: 0 });
+    this.queue.add(record);
+    this.arm();
   }
 
-  /**
-   * What to send along with a frame now: at most `maxBytes` (but at least one entry), preferring what was sent least often and
-   * is newest. Each entry taken counts as sent once, and is forgotten after `limit` times.
-   */
-  take(maxBytes: number, limit: number): MemberRecord[] {
-    if (this.news.size === 0) return [];
-    const order = [...this.news.values()].reverse().sort((a, b) => a.sent - b.sent);
-    const taken: MemberRecord[] = [];
-    let room = maxBytes;
-    for (const entry of order) {
-      if (entry.bytes > room && taken.length > 0) continue;
-      room -= entry.bytes;
-      taken.push(entry.record);
-      entry.sent += 1;
-      if (entry.sent >= limit) this.news.delete(entry.record.nodeId);
+  /** News to send along with a frame. */
+  take(): MemberRecord[] {
+    const limit = retransmits(this.timings.retransmitMultiplier, this.deps.others().length + 1);
+    return this.queue.take(this.timings.gossipBytes, limit);
+  }
+
+  private arm(): void {
+    if (!this.running || this.cancelGossip !== null || this.queue.size === 0) return;
+    this.cancelGossip = this.deps.clock.after(this.timings.gossipIntervalMs, () => {
+      this.cancelGossip = null;
+      this.gossip();
+      this.arm();
+    });
+  }
+
+  /** A member without a session costs no transmission: the next one gets its frame. */
+  private gossip(): void {
+    let left = this.timings.gossipFanout;
+    let updates: readonly MemberRecord[] = [];
+    for (const nodeId of sample(this.deps.others(), 2 * left, this.deps.random)) {
+      if (left === 0) return;
+      if (updates.length === 0) updates = this.take();
+      if (updates.length === 0) return;
+      if (!this.deps.send(nodeId, { kind: 'gossip', updates })) continue;
+      left -= 1;
+      updates = [];
     }
-    return taken;
   }
-}
 
-/** How often each piece of news is sent in a mesh of so many members. */
-export function retransmits(multiplier: number, members: number): number {
-  return Math.ceil(multiplier * Math.log10(members + 1));
-}
-
-function recordBytes(record: MemberRecord): number {
-  const { nodeId, address, api, version, accuser } = record;
-  return RECORD_OVERHEAD + utf8Length(nodeId) + utf8Length(address) + utf8Length(api) + version.length + accuser.length;
+  private exchangeAfter(ms: number): void {
+    this.cancelExchange = this.deps.clock.after(ms, () => {
+      const members = this.deps.records();
+      shuffled(this.deps.others(), this.deps.random).some((nodeId) =>
+        this.deps.send(nodeId, { kind: 'state', reply: false, members }),
+      );
+      this.exchangeAfter(this.timings.stateExchangeMs * (0.9 + 0.2 * this.deps.random.fraction()));
+    });
+  }
 }

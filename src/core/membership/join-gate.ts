@@ -7,7 +7,7 @@ import type { Tuning } from '../mesh-options.js';
 import type { Clock, DialEnd } from '../ports.js';
 import type { Seeds } from './seeds.js';
 
-/** The members that a joining node has met (peers/peers.ts). */
+/** The members that a joining node has met (peers/peer-table.ts). */
 export interface Met {
   readonly inView: readonly {
     readonly nodeId: string;

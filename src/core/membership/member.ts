@@ -2,7 +2,7 @@
  * One member's record: who it is, and which of two records about the same name is the newer truth. The whole precedence of
  * alive, suspect, dead, left, incarnation and generation is the one function `precedence`; membership.ts applies it.
  */
-import type { Identity, MemberRecord } from '../frames.js';
+import type { Identity, MemberRecord } from '../frames/index.js';
 
 /**
  * Positive when `a` overrides `b`, negative when `b` overrides `a`, 0 when they say the same. A total order of the records

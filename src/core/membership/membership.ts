@@ -3,9 +3,10 @@
  * view that follows from it is peers/views.ts. SWIM with Lifeguard; docs/routing.md "Identity and view" and rules 11, 12 and
  * 18. Which record wins is member.ts; sessions and announcements are the mesh's.
  */
-import type { Identity, MemberRecord, MembershipFrame } from '../frames.js';
+import type { Identity, MemberRecord, MembershipFrame } from '../frames/index.js';
 import type { Clock, LinkEnd, Log, Meter, Random } from '../ports.js';
-import { LocalHealth } from './health.js';
+import { Gossiper } from './gossip.js';
+import { LocalHealth } from './local-health.js';
 import {
   isLive,
   isUnconfirmedDeath,
@@ -16,9 +17,8 @@ import {
   serialCompare,
 } from './member.js';
 import { Prober } from './prober.js';
-import type { Timings } from './profiles.js';
-import { Gossiper } from './spread.js';
 import { SuspicionTimers } from './suspects.js';
+import type { Timings } from './timing-profiles.js';
 import { type Ended, Tombstones } from './tombstones.js';
 
 export type MembershipSelf = Pick<MemberRecord, 'nodeId' | 'address' | 'api' | 'version' | 'boot'>;

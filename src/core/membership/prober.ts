@@ -2,11 +2,11 @@
  * SWIM's failure detector: probes one member per interval, directly over the control stream, then through others, and says
  * whether it was reached. Also answers and relays the probes of others. What follows from a verdict is membership.ts.
  */
-import type { MemberRecord, MembershipFrame, Ping, PingAck, PingNack, PingRequest } from '../frames.js';
+import type { MemberRecord, MembershipFrame, Ping, PingAck, PingNack, PingRequest } from '../frames/index.js';
 import type { Cancel, Clock, Random } from '../ports.js';
-import type { LocalHealth } from './health.js';
-import type { Timings } from './profiles.js';
-import { sample, shuffled } from './sample.js';
+import { sample, shuffled } from '../util/random.js';
+import type { LocalHealth } from './local-health.js';
+import type { Timings } from './timing-profiles.js';
 
 export interface ProberDeps {
   readonly clock: Clock;

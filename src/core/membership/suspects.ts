@@ -1,7 +1,7 @@
 /** The members under suspicion, each with its clock: who accuses them, and when they are dead. The judging is suspicion.ts. */
 import type { Cancel, Clock } from '../ports.js';
-import type { Timings } from './profiles.js';
 import { Suspicion } from './suspicion.js';
+import type { Timings } from './timing-profiles.js';
 
 interface Case {
   readonly suspicion: Suspicion;

@@ -3,7 +3,7 @@
  * (Lifeguard, section IV-B): alone, a node doubts itself; confirmed by others, it does not. A judge: pass the time, get the
  * moment. membership.ts keeps one per suspected member and sets the timer.
  */
-import type { Timings } from './profiles.js';
+import type { Timings } from './timing-profiles.js';
 
 export class Suspicion {
   private readonly accusers = new Set<string>();

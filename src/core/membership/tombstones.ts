@@ -3,7 +3,7 @@
  * gets in (docs/routing.md rule 11), its address is tried again now and then, and the others are told of it. Bounded in number
  * and age, oldest first out.
  */
-import type { MemberRecord } from '../frames.js';
+import type { MemberRecord } from '../frames/index.js';
 
 /** A member's end: when this node learned of it, and why it was given up. */
 export interface Ended {

@@ -2,14 +2,15 @@
  * What a Mesh knows of channels beside who is subscribed to them: their history, and who is there (docs/history.md). mesh.ts has the rest;
  * publishing and subscribing are the same for all channels.
  */
+
+import type { HistoryQuery } from '../history/client/query.js';
 import type { HistoryCounts, StreamReport } from '../history/history.js';
-import type { HistoryQuery } from '../history/question.js';
 import type { HistoryOutcome, NotAnswered, Position, PresenceOutcome } from '../message.js';
 import type { Cancel, PresenceIdentity, Subscriber } from '../ports.js';
-import type { PresenceChangeEntry } from '../presence/entry.js';
-import type { PresenceSink } from '../presence/herald.js';
+import type { PresenceChangeEntry } from '../presence/entry-codec.js';
+import type { PresenceSink } from '../presence/notifier.js';
 import type { PresenceCounts } from '../presence/presence.js';
-import type { MeshComponents } from './parts.js';
+import type { MeshComponents } from './components.js';
 
 export abstract class KeptChannels {
   protected abstract readonly parts: MeshComponents;

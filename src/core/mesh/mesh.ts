@@ -1,13 +1,13 @@
 /**
- * One node of the mesh, as the process (src/node/) and the simulator hold it. Its parts are listed in parts.ts. The way of a
- * publish is router.ts, of a subscribe subscribers.ts and interest.ts, of a member membership.ts.
+ * One node of the mesh, as the process (src/node/) and the simulator hold it. Its parts are listed in components.ts. The way of a
+ * publish is router.ts, of a subscribe subscription-registry.ts and interest.ts, of a member membership.ts.
  */
 
 import { ClientIds } from '../client-id.js';
 import { IDEMPOTENCY } from '../features.js';
-import type { Frame, MemberRecord } from '../frames.js';
+import type { Frame, MemberRecord } from '../frames/index.js';
 import type { MeshOptions } from '../mesh-options.js';
-import type { ChannelExplanation, DepartedMember, MeshCounts, PeerReport, Phase } from '../mesh-report.js';
+import type { ChannelExplanation, DepartedMember, MeshCounts, PeerReport, Phase } from '../mesh-status.js';
 import type {
   Message,
   PublishOptions,
@@ -17,16 +17,16 @@ import type {
   SubscribeOptions,
   SubscribeOutcome,
 } from '../message.js';
-import type { RpcHandler } from '../peers/asks.js';
 import type { Peer } from '../peers/peer.js';
+import type { RpcHandler } from '../peers/rpc.js';
 import type { Lane, LinkEnd, LinkEvents, LinkId, Ports, Subscriber } from '../ports.js';
+import type { ChannelTraffic } from '../routing/channel-stats.js';
 import { explain } from '../routing/explain.js';
-import type { ChannelTraffic } from '../routing/traffic.js';
+import { MeshComponents } from './components.js';
+import { GracefulLeave } from './graceful-leave.js';
 import { KeptChannels } from './kept-channels.js';
-import { GracefulLeave } from './leave.js';
-import { countsOf, departedMembers, membersOf } from './overview.js';
-import { MeshComponents } from './parts.js';
-import { NotReadyLogger } from './reminder.js';
+import { NotReadyLogger } from './not-ready-logger.js';
+import { countsOf, departedMembers, membersOf } from './status.js';
 
 const NO_HISTORY: RecoveryResult = { position: null, recovered: false, reason: 'no_history', replay: [] };
 

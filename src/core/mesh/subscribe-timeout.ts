@@ -1,5 +1,5 @@
 /** Derives the subscribe timeout from the timings of failure detection. */
-import { PROFILES, type ProfileName } from '../membership/profiles.js';
+import { PROFILES, type ProfileName } from '../membership/timing-profiles.js';
 
 /** The probe intervals that can pass between the last sign of life from a member and the first suspicion of it. */
 const UNSUSPECTED_INTERVALS = 12;

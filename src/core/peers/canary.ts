@@ -2,7 +2,7 @@
 
 import type { Cancel, Clock } from '../ports.js';
 import type { Peer } from './peer.js';
-import type { PeerTable } from './peers.js';
+import type { PeerTable } from './peer-table.js';
 
 /** The last canary of a session that came back. */
 export interface Echo {

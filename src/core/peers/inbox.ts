@@ -1,5 +1,5 @@
 /** What came from one peer over the data lane: the numbering of its publishes, and the counts that it waits for (rules 13, 16). */
-import type { PublishAck } from '../frames.js';
+import type { PublishAck } from '../frames/index.js';
 
 export class Inbox {
   /** Numbering that the peer uses, 0 before the first session, and the last number that arrived. */

@@ -1,6 +1,7 @@
 /** Requests between nodes whose bodies are JSON and that belong to one protocol feature (features.ts). */
-import type { PeerRpc } from './asks.js';
-import type { PeerTable } from './peers.js';
+
+import type { PeerTable } from './peer-table.js';
+import type { PeerRpc } from './rpc.js';
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();

@@ -3,11 +3,11 @@
  * until the peer acknowledged them, so that a session that comes back can go on where it stopped (rules 14 and 16).
  * Everything of one event-loop turn leaves as one batch per lane.
  */
-import type { ControlFrame, DataFrame, Dropped, Frame, NumberedFrame } from '../frames.js';
+import type { ControlFrame, DataFrame, Dropped, Frame, NumberedFrame } from '../frames/index.js';
 import type { Tuning } from '../mesh-options.js';
 import { bytesOf, type Message, type Position } from '../message.js';
 import type { LinkId, Links } from '../ports.js';
-import type { PublishTracker } from './publish-counts.js';
+import type { PublishTracker } from './publish-tracker.js';
 
 /** Where a subscriber count is remembered: a row of the directory, or of a lease. */
 export interface Counted {

@@ -1,8 +1,8 @@
 /**
  * Our side of one other node: its session, what its announcements said, and the two queues. Everybody reads it; only
- * peers.ts writes on it, because what follows from all peers together is computed there.
+ * peer-table.ts writes on it, because what follows from all peers together is computed there.
  */
-import type { Identity, MemberRecord } from '../frames.js';
+import type { Identity, MemberRecord } from '../frames/index.js';
 import type { LinkId } from '../ports.js';
 import { Inbox } from './inbox.js';
 import type { Outbox } from './outbox.js';
@@ -18,7 +18,7 @@ export interface Session {
   readonly bothReady: boolean;
 }
 
-/** What is to be done for a peer at the end of the turn; only turn.ts writes it. */
+/** What is to be done for a peer at the end of the turn; only flush-scheduler.ts writes it. */
 export interface PendingFlush {
   /** It waits in the list of peers with something to flush. */
   awake: boolean;
@@ -32,7 +32,7 @@ export class Peer {
   /** In the present view. A member that just left is not, while its session may still be open. */
   readonly inView: boolean = false;
   readonly session: Session | null = null;
-  /** Number of the latest session (frames.ts Hello.session), open or lost: only later ones may begin. */
+  /** Number of the latest session (frames/index.ts Hello.session), open or lost: only later ones may begin. */
   readonly latestSession: number = 0;
   /**
    * Since it came into the view there was a session with this process, and it was ready or an owner: before that it cannot be

@@ -1,6 +1,6 @@
 /** A publish whose way is written down, with times: whom it asked, where it was sent, and when each node had delivered it. */
 import type { PublishResult, TraceStep } from '../message.js';
-import { PublishTracker } from './publish-counts.js';
+import { PublishTracker } from './publish-tracker.js';
 
 export class TracingPublishTracker extends PublishTracker {
   private readonly began: number;

@@ -1,14 +1,14 @@
 /**
  * Links through a third node (rule 15): when two members cannot reach each other while another one reaches both, their
- * session runs through that one. To session.ts such a link looks like any other; its frames travel as RELAY frames in the
+ * session runs through that one. To session-manager.ts such a link looks like any other; its frames travel as RELAY frames in the
  * sessions with the third node, which passes them on and keeps nothing.
  */
-import { utf8Length } from '../channel.js';
-import type { Frame, Relay, RelayEnd } from '../frames.js';
+import { utf8Length } from '../channel-name.js';
+import type { Frame, Relay, RelayEnd } from '../frames/index.js';
 import type { Tuning } from '../mesh-options.js';
 import type { Clock, Lane, LinkEvents, LinkId, Links } from '../ports.js';
 import type { Peer } from './peer.js';
-import type { PeerTable } from './peers.js';
+import type { PeerTable } from './peer-table.js';
 
 /** A link to `other` through `via`. */
 interface RelayedLink {

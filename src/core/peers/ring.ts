@@ -3,8 +3,8 @@
  * distinct successors of the channel on a consistent hash ring. A Ring never changes; a new view makes a new one.
  */
 
-import { type Continuum, continuumOf } from './continuum.js';
 import { hash128 } from './hash128.js';
+import { type Continuum, continuumOf } from './ring-points.js';
 
 /** The same on all nodes: it is part of the view's digest. */
 export interface RingShape {

@@ -2,7 +2,7 @@
  * A view: all members known not to be dead or left, at one moment, with its digest (docs/routing.md "Identity and view") and its
  * ring. Never changes; two views with the same digest have the same members, roles and owners.
  */
-import type { MemberRecord } from '../frames.js';
+import type { MemberRecord } from '../frames/index.js';
 import { byNodeId, isLive, sameIdentity } from '../membership/member.js';
 import { type Hash, hash128 } from './hash128.js';
 import { Ring, type RingShape } from './ring.js';

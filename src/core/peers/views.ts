@@ -1,5 +1,5 @@
 /** The present view: made anew from the members' records when those have changed, and compared with the one before. */
-import type { MemberRecord } from '../frames.js';
+import type { MemberRecord } from '../frames/index.js';
 import type { Membership } from '../membership/membership.js';
 import type { Log } from '../ports.js';
 import type { RingShape } from './ring.js';

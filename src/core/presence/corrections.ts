@@ -7,8 +7,8 @@
 import { containsPosition, positionAt } from '../history/position.js';
 import type { Position } from '../message.js';
 import type { Clock } from '../ports.js';
-import { type PresenceEvent, type PresenceMember, readCorrection, readEntry } from './entry.js';
-import type { PresenceLog } from './sheet.js';
+import { type PresenceEvent, type PresenceMember, readCorrection, readEntry } from './entry-codec.js';
+import type { PresenceLog } from './presence-log.js';
 
 export interface CorrectionRequest {
   readonly channel: string;

@@ -4,8 +4,8 @@
  */
 import type { Message, PresenceOutcome } from '../message.js';
 import type { Clock, Subscriber } from '../ports.js';
-import { channelOfPresenceStream } from '../presence-name.js';
-import { type PresenceChangeEntry, type PresenceMember, presenceEvent, writeChange } from './entry.js';
+import { channelOfPresenceStream } from '../presence-stream-name.js';
+import { type PresenceChangeEntry, type PresenceMember, presenceEvent, writeChange } from './entry-codec.js';
 
 export interface ViewSource {
   list(channel: string, done: (outcome: PresenceOutcome) => void): void;
@@ -24,7 +24,7 @@ interface View {
 
 const RETRY_MS = 1000;
 
-/** All methods take the name of the presence stream (presence-name.ts). */
+/** All methods take the name of the presence stream (presence-stream-name.ts). */
 export class LocalViews {
   private readonly views = new Map<string, View>();
 

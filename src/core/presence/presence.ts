@@ -1,30 +1,30 @@
 /**
- * Who is on a channel, as mesh.ts and parts.ts hold it (docs/history.md "Presence"). A client comes and goes at its node:
+ * Who is on a channel, as mesh.ts and components.ts hold it (docs/history.md "Presence"). A client comes and goes at its node:
  *
  *   attendance → (to the channel's sequencer) → recorder → sheet → (all keepers have it) → herald, and who follows the hidden stream
  */
 import { PRESENCE_SYNC } from '../features.js';
-import type { DataFrame } from '../frames.js';
-import type { InternalStreams, InternalStreamWriter } from '../history/hidden.js';
+import type { DataFrame } from '../frames/index.js';
+import type { PresenceFrame } from '../frames/presence.js';
+import type { InternalStreams, InternalStreamWriter } from '../history/internal-streams.js';
 import type { Tuning } from '../mesh-options.js';
 import type { Message, Position, PresenceOutcome, SubscribeOutcome } from '../message.js';
-import type { PeerRpc } from '../peers/asks.js';
 import { JsonRequest } from '../peers/json-requests.js';
 import type { Peer } from '../peers/peer.js';
-import type { PeerTable } from '../peers/peers.js';
+import type { PeerTable } from '../peers/peer-table.js';
+import type { PeerRpc } from '../peers/rpc.js';
 import type { Cancel, Ports, PresenceIdentity, Subscriber } from '../ports.js';
-import type { PresenceFrame } from '../presence-frames.js';
-import { channelOfPresenceStream, presenceStreamOf } from '../presence-name.js';
-import type { Placeholder } from '../routing/subscribers.js';
-import type { SafetyRule } from '../rules.js';
-import { LocalPresence } from './attendance.js';
+import { channelOfPresenceStream, presenceStreamOf } from '../presence-stream-name.js';
+import type { Placeholder } from '../routing/subscription-registry.js';
+import type { SafetyRule } from '../safety-rules.js';
 import { Confirmations } from './confirmations.js';
 import { type CorrectionRequest, type CorrectionResponse, Corrections } from './corrections.js';
-import { type PresenceChangeEntry, readEntry } from './entry.js';
-import { PresenceWatcher } from './following.js';
-import { PresenceNotifier } from './herald.js';
+import { type PresenceChangeEntry, readEntry } from './entry-codec.js';
+import { LocalPresence } from './local-presence.js';
 import { LocalViews } from './local-views.js';
-import { PresenceReconciler } from './recorder.js';
+import { PresenceNotifier } from './notifier.js';
+import { PresenceReconciler } from './reconciler.js';
+import { PresenceWatcher } from './watcher.js';
 
 export interface PresenceCounts {
   /** Clients of this node on channels with presence. */
@@ -51,7 +51,7 @@ export interface PresenceParts {
   members(name: string, limit: number, done: (position: Position, listing: Uint8Array) => void, none: () => void): void;
 }
 
-/** The local subscribers (routing/subscribers.ts), and those that come with a position (history/recoveries.ts). */
+/** The local subscribers (routing/subscription-registry.ts), and those that come with a position (history/client/recovery.ts). */
 export interface Seats {
   channelsOf(subscriber: Subscriber): string[];
   isSubscribed(subscriber: Subscriber, name: string): boolean;
@@ -202,7 +202,7 @@ export class Presence implements InternalStreamWriter {
     );
   }
 
-  /** What is over the bounds (attendance.ts `whoProblem`) is refused and counted. */
+  /** What is over the bounds (local-presence.ts `whoProblem`) is refused and counted. */
   set(subscriber: Subscriber, who: PresenceIdentity | null, channel?: string): void {
     const { seats, has } = this.parts;
     const mine = channel === undefined ? seats.channelsOf(subscriber) : [channel];

@@ -3,18 +3,18 @@
  * there may be a million, so by and by, and those that the next session brings again stay.
  */
 
-import type { Lookup, Register } from '../frames.js';
+import type { Lookup, Register } from '../frames/index.js';
 import type { Tuning } from '../mesh-options.js';
 import type { Peer } from '../peers/peer.js';
-import type { PeerTable } from '../peers/peers.js';
+import type { PeerTable } from '../peers/peer-table.js';
 import type { Clock } from '../ports.js';
-import type { SafetyRule } from '../rules.js';
-import { type ChannelState, NO_ROWS, type RouteEntry } from './channel-record.js';
-import type { ChannelTable } from './channels.js';
-import type { LeaseGrants } from './leases.js';
+import type { SafetyRule } from '../safety-rules.js';
+import { type ChannelState, NO_ROWS, type RouteEntry } from './channel-state.js';
+import type { ChannelTable } from './channel-table.js';
+import type { LeaseGrants } from './lease-grants.js';
 import type { Owners } from './owners.js';
 
-/** Of one peer: the channels of its rows, and what is to be acknowledged to it, as in frames.ts RegisterAck. */
+/** Of one peer: the channels of its rows, and what is to be acknowledged to it, as in frames/index.ts RegisterAck. */
 interface Registered {
   readonly channels: Set<ChannelState>;
   runs: number[];

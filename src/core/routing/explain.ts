@@ -1,8 +1,8 @@
-/** What this node tells people about where a publish would go; shapes are mesh-report.ts. */
+/** What this node tells people about where a publish would go; shapes are mesh-status.ts. */
 
-import type { ChannelExplanation, Route, RouteReason } from '../mesh-report.js';
-import type { PeerTable } from '../peers/peers.js';
-import { type ChannelState, NO_ROWS, type RouteEntry } from './channel-record.js';
+import type { ChannelExplanation, Route, RouteReason } from '../mesh-status.js';
+import type { PeerTable } from '../peers/peer-table.js';
+import { type ChannelState, NO_ROWS, type RouteEntry } from './channel-state.js';
 import { planAsOwner, planFromLookup, recipients } from './recipients.js';
 
 /** `patterns`: those that the channel matches; `leased`: rows of the channel's lease, when there is a valid one. */

@@ -4,15 +4,15 @@
  * the latest one counts.
  */
 
-import { Fifo } from '../fifo.js';
 import type { Tuning } from '../mesh-options.js';
 import type { Peer } from '../peers/peer.js';
-import type { PeerTable } from '../peers/peers.js';
+import type { PeerTable } from '../peers/peer-table.js';
 import type { Clock } from '../ports.js';
-import type { SafetyRule } from '../rules.js';
-import type { ChannelState, Registration } from './channel-record.js';
-import type { ChannelTable } from './channels.js';
-import type { LeaseGrants } from './leases.js';
+import type { SafetyRule } from '../safety-rules.js';
+import { Fifo } from '../util/fifo.js';
+import type { ChannelState, Registration } from './channel-state.js';
+import type { ChannelTable } from './channel-table.js';
+import type { LeaseGrants } from './lease-grants.js';
 import type { Owners } from './owners.js';
 import { Registrations } from './registrations.js';
 

@@ -1,18 +1,18 @@
 /**
  * A publisher that does not own the channel: asks an owner who is interested, keeps the publishes in order while it waits,
  * and keeps the answer for a while when the channel is busy (rules 7, 8, 9 and 17). The owner's side is directory.ts for the
- * answer and leases.ts for who holds one.
+ * answer and lease-grants.ts for who holds one.
  */
 
-import type { LeaseRevoke, LeaseUpdate, LookupAnswer } from '../frames.js';
+import type { LeaseRevoke, LeaseUpdate, LookupAnswer } from '../frames/index.js';
 import type { Tuning } from '../mesh-options.js';
-import { timeoutAfterIo } from '../patience.js';
 import type { Peer, Session } from '../peers/peer.js';
-import type { PeerTable } from '../peers/peers.js';
+import type { PeerTable } from '../peers/peer-table.js';
 import type { Ports } from '../ports.js';
-import type { SafetyRule } from '../rules.js';
-import type { ChannelState, HeldLease, LookupState, Queued, RouteEntry, Waiting } from './channel-record.js';
-import type { ChannelTable } from './channels.js';
+import type { SafetyRule } from '../safety-rules.js';
+import { timeoutAfterIo } from '../util/timeout.js';
+import type { ChannelState, HeldLease, LookupState, Queued, RouteEntry, Waiting } from './channel-state.js';
+import type { ChannelTable } from './channel-table.js';
 import type { Owners } from './owners.js';
 
 /** One question to one owner. The answer is good for the publishes that had begun when it left: the first `covers` since the channel's record was made. */

@@ -1,7 +1,7 @@
 /** Which nodes answer for a channel in the present view (docs/routing.md "The ring"), kept with the channel's record. */
-import type { PeerTable } from '../peers/peers.js';
+import type { PeerTable } from '../peers/peer-table.js';
 import type { View } from '../peers/view.js';
-import type { ChannelState } from './channel-record.js';
+import type { ChannelState } from './channel-state.js';
 
 export class Owners {
   private view: View | null = null;

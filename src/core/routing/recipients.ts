@@ -3,11 +3,11 @@
  * to a member; it is skipped only on a proof that it has no interest.
  */
 
-import type { RouteReason } from '../mesh-report.js';
+import type { RouteReason } from '../mesh-status.js';
 import type { Peer } from '../peers/peer.js';
-import type { PeerTable } from '../peers/peers.js';
-import type { SafetyRule } from '../rules.js';
-import { type ChannelState, NO_ROWS, type RouteEntry } from './channel-record.js';
+import type { PeerTable } from '../peers/peer-table.js';
+import type { SafetyRule } from '../safety-rules.js';
+import { type ChannelState, NO_ROWS, type RouteEntry } from './channel-state.js';
 
 /** What a route rests on: nodes known to be interested, and members about which nothing is proved. */
 export interface RoutePlan {

@@ -3,7 +3,7 @@
  * holds the first one, and an acknowledgement a run of them.
  */
 import type { Peer } from '../peers/peer.js';
-import type { ChannelState, Registration } from './channel-record.js';
+import type { ChannelState, Registration } from './channel-state.js';
 
 /** Registrations of one REGISTER frame. */
 const FRAME_ENTRIES = 1000;
@@ -42,7 +42,7 @@ export class Registrations {
     this.peer.outbox.sendControl({ kind: 'register', first, channels, off });
   }
 
-  /** `runs`: as in frames.ts RegisterAck. Calls `acked` for each that was not acknowledged before. */
+  /** `runs`: as in frames/index.ts RegisterAck. Calls `acked` for each that was not acknowledged before. */
   acknowledge(runs: readonly number[], acked: (told: Registration) => void): void {
     const { waiting, first } = this;
     for (let i = 0; i < runs.length; i += 2) {

@@ -3,25 +3,25 @@
  * A message from a peer is delivered here and goes no further. Rules 1, 6, 7, 13, 14 and 17.
  */
 
-import { recordDrop } from '../drops.js';
-import type { Publish } from '../frames.js';
+import { recordDrop } from '../drop-reasons.js';
+import type { Publish } from '../frames/index.js';
 import type { Tuning } from '../mesh-options.js';
 import type { Message, PublishResult, TraceStep } from '../message.js';
-import { timeoutAfterIo } from '../patience.js';
 import type { Counted } from '../peers/outbox.js';
 import type { Peer } from '../peers/peer.js';
-import type { PeerTable } from '../peers/peers.js';
-import { PublishTracker } from '../peers/publish-counts.js';
+import type { PeerTable } from '../peers/peer-table.js';
 import { TracingPublishTracker } from '../peers/publish-trace.js';
+import { PublishTracker } from '../peers/publish-tracker.js';
 import type { Cancel, Ports } from '../ports.js';
-import type { SafetyRule } from '../rules.js';
-import { TokenBucket } from '../token-bucket.js';
-import type { ChannelState, Queued, RouteEntry } from './channel-record.js';
-import type { ChannelTable } from './channels.js';
+import type { SafetyRule } from '../safety-rules.js';
+import { timeoutAfterIo } from '../util/timeout.js';
+import { TokenBucket } from '../util/token-bucket.js';
+import type { ChannelState, Queued, RouteEntry } from './channel-state.js';
+import type { ChannelTable } from './channel-table.js';
 import type { Forwarding, Lookups } from './lookup.js';
 import type { Owners } from './owners.js';
 import { planAsOwner, planFlood, planFromLookup, type RoutePlan, recipients } from './recipients.js';
-import type { SubscriptionRegistry } from './subscribers.js';
+import type { SubscriptionRegistry } from './subscription-registry.js';
 
 /** How often publishes are looked at for being over their time, as a share of that time. */
 const EXPIRY_STEPS = 20;
@@ -71,7 +71,7 @@ export class Router implements Forwarding {
     return null;
   }
 
-  /** One came in here and takes another way: to its sequencer (history/writer.ts). */
+  /** One came in here and takes another way: to its sequencer (history/client/producer.ts). */
   entered(): void {
     this.published++;
     this.watch();
@@ -173,7 +173,7 @@ export class Router implements Forwarding {
     peer.inbox.count(success, fail);
   }
 
-  // ── counts: summed by publish-counts.ts as the peers' acknowledgements come in (outbox.ts), or given up here ──
+  // ── counts: summed by publish-tracker.ts as the peers' acknowledgements come in (outbox.ts), or given up here ──
 
   private countsFor(done: (result: PublishResult) => void, steps: TraceStep[] | undefined): PublishTracker {
     if (steps !== undefined) return new TracingPublishTracker(done, steps, () => this.ports.clock.now());

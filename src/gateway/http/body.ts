@@ -1,6 +1,6 @@
 /** The body of a request: in one piece, or read over. */
 import type { HttpRequest, HttpResponse } from 'uWebSockets.js';
-import { InboundBudget, type InboundSource, PIECE_BYTES } from '../../core/unfinished.js';
+import { InboundBudget, type InboundSource, PIECE_BYTES } from '../../flow-control/inbound-budget.js';
 
 /** So much is read of what nobody wants: who still sends, and finds the connection closed, never reads the answer. */
 const MAX_UNWANTED_BYTES = 67_108_864;

@@ -4,15 +4,15 @@
  * gets what it missed.
  */
 import type { HttpResponse, TemplatedApp } from 'uWebSockets.js';
-import { ReplayCredit } from '../../core/allowance.js';
 import type { ChannelView, FramedConnection, SendOutcome } from '../../core/connection.js';
 import type { Message } from '../../core/message.js';
+import { ReplayCredit } from '../../flow-control/replay-credit.js';
 import { ChannelViews } from '../channel-views.js';
 import { ClientConnection } from '../client-connection.js';
-import { type CloseReason, SLOW_CONSUMER } from '../close.js';
-import type { WebSocketHandler } from '../roles.js';
-import type { ListenerContext } from '../server-share.js';
-import { StreamingResponse } from './long-response.js';
+import { type CloseReason, SLOW_CONSUMER } from '../close-reasons.js';
+import type { WebSocketHandler } from '../handlers.js';
+import type { ListenerContext } from '../listener-context.js';
+import { StreamingResponse } from './streaming-response.js';
 
 export abstract class StreamConnection extends ClientConnection<WebSocketHandler> implements FramedConnection {
   protected views: ChannelViews | undefined;

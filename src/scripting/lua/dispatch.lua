@@ -96,7 +96,7 @@ local function publication(channel, data, binary, position)
   return env.on_publish(channel, { type = binary and "binary" or "text", data = data, position = position })
 end
 
--- A function of a door's own callbacks (question.ts), by its name.
+-- A function of a door's own callbacks (client/query.ts), by its name.
 local function question(name, first, second)
   local request = second or first
   if type(request) == "table" and request.headers then setmetatable(request.headers, any_case) end

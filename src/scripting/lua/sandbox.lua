@@ -1,5 +1,5 @@
 -- The global table that scripts get: standard functions without those that reach the host, hide from the CPU limit or cannot be
--- interrupted. Run once per VM with host functions (guard.ts) and the chunk of strings.lua; returns a function that makes a fresh
+-- interrupted. Run once per VM with host functions (sandbox.ts) and the chunk of strings.lua; returns a function that makes a fresh
 -- environment for a version of the scripts, and one that makes the methods of strings those of a version.
 local host, make_strings = ...
 local tick, at, stopping, quick, WAIT = host.tick, host.at, host.stopping, host.quick, host.wait_token

@@ -7,7 +7,7 @@
  * And what an error says of the dialect, where a script was written for the other one.
  */
 import type { LuaConfig } from '../../config/schema.js';
-import { QUIET } from '../used-names.js';
+import { QUIET } from '../api-usage-scanner.js';
 
 export type Dialect = LuaConfig['dialect'];
 

@@ -1,6 +1,6 @@
 /** The Lua and WebAssembly of scripting/, as files: lua/ (the prelude of every VM) and wasm/ (built from the text beside it). */
 import { readFileSync } from 'node:fs';
-import { packagePath } from '../../shipped.js';
+import { packagePath } from '../../runtime/package-path.js';
 
 const texts = new Map<string, Buffer>();
 const modules = new Map<string, Promise<WebAssembly.Module>>();

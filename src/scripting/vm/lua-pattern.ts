@@ -1,6 +1,6 @@
 /**
  * Lua 5.4's pattern matching (the manual's section 6.4.1) with a budget: `step` is called every so often and may throw. The VM's own
- * matcher is used wherever a pattern cannot take long on its subject (guard.ts decides); it cannot be interrupted, and a
+ * matcher is used wherever a pattern cannot take long on its subject (sandbox.ts decides); it cannot be interrupted, and a
  * pattern such as "a*a*a*a*b" takes years on a page of text. Works on bytes; error texts are Lua's.
  */
 import { ScriptError } from './stack.js';

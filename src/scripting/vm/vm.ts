@@ -3,8 +3,8 @@
  * or the mesh. Scripts never see its own global table; environment.ts builds one for each version of them.
  */
 import type { Log } from '../../core/ports.js';
-import type { HostFunction } from '../mix/module.js';
-import { CpuLimit } from './cpu.js';
+import type { HostFunction } from '../lua-api/module.js';
+import { CpuLimit } from './cpu-limit.js';
 import type { Dialect } from './dialect.js';
 import { luaFile } from './files.js';
 import { REGISTRY, ScriptError, Stack } from './stack.js';

@@ -4,10 +4,10 @@
  */
 
 import { isPatternName } from '../../core/pattern.js';
-import type { Workload } from '../clients/workload.js';
+import type { Workload } from '../workloads/workload.js';
 import type { Cluster } from '../world/cluster.js';
 import type { SimNode } from '../world/sim-node.js';
-import { covers, type DeliveryModel } from './ledger.js';
+import { covers, type DeliveryModel } from './delivery-model.js';
 
 /** Why the mesh is not whole yet; null when it is. */
 export function unsettled(cluster: Cluster, ledger: DeliveryModel, workload: Workload): string | null {

@@ -1,5 +1,5 @@
 /** The simulated mesh as a whole: which processes run, and everything that can be done to them from outside. */
-import type { Frame, MemberRecord } from '../../core/frames.js';
+import type { Frame, MemberRecord } from '../../core/frames/index.js';
 import type { Lane } from '../../core/ports.js';
 import type { Listening } from './network.js';
 import type { SeededRandom } from './random.js';

@@ -1,8 +1,8 @@
 /** The network as one process sees it: the Links port, in memory. */
-import type { Frame } from '../../core/frames.js';
+import type { Frame } from '../../core/frames/index.js';
 import type { Lane, LinkEnd, LinkEvents, LinkId, Links } from '../../core/ports.js';
+import type { End, SimAddress, SimLink } from './link.js';
 import type { Host } from './time.js';
-import type { End, SimAddress, SimLink } from './wire.js';
 
 /** The network, as one that dials sees it (network.ts). */
 export interface Dialing {

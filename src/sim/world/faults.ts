@@ -1,8 +1,8 @@
 /** What goes wrong: each kind of fault comes by chance at its own pace, until the faults stop. */
 import type { Lane } from '../../core/ports.js';
-import type { Workload } from '../clients/workload.js';
-import type { Faults } from '../plan/fault-plan.js';
-import type { Swarm } from '../plan/swarm.js';
+import type { Faults } from '../scenario/fault-plan.js';
+import type { Swarm } from '../scenario/swarm.js';
+import type { Workload } from '../workloads/workload.js';
 import type { Cluster } from './cluster.js';
 import { SeededRandom } from './random.js';
 import type { Site } from './sim-node.js';

@@ -4,9 +4,9 @@
  */
 import type { Lane, LinkId } from '../../core/ports.js';
 import { type Dialing, Endpoint } from './endpoint.js';
+import { type Routes, type SimAddress, SimLink } from './link.js';
 import type { SeededRandom } from './random.js';
 import type { Host, VirtualTime } from './time.js';
-import { type Routes, type SimAddress, SimLink } from './wire.js';
 
 /** A place, and the process that listens there now. */
 export interface Listening extends SimAddress {

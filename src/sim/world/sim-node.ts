@@ -1,15 +1,15 @@
 /** One process of the simulated mesh: a real Mesh of the core, with simulated ports around it. */
-import type { Frame } from '../../core/frames.js';
+import type { Frame } from '../../core/frames/index.js';
 import { Mesh } from '../../core/mesh/mesh.js';
 import type { HistoryRule, MeshOptions, Tuning } from '../../core/mesh-options.js';
 import type { Message } from '../../core/message.js';
 import type { ChannelSubscribers, Delivered, Log, Meter, Ports } from '../../core/ports.js';
-import type { PresenceEvent } from '../../core/presence/entry.js';
-import type { SafetyRule } from '../../core/rules.js';
-import type { TurnShape } from '../plan/swarm.js';
+import type { PresenceEvent } from '../../core/presence/entry-codec.js';
+import type { SafetyRule } from '../../core/safety-rules.js';
+import type { TurnShape } from '../scenario/swarm.js';
 import type { Trace } from '../trace.js';
+import type { NameService } from './dns.js';
 import type { Endpoint } from './endpoint.js';
-import type { NameService } from './name-service.js';
 import type { Network } from './network.js';
 import { SeededRandom } from './random.js';
 import { SkewedClock } from './skewed-clock.js';

@@ -1,6 +1,6 @@
 import t from 'tap';
+import type { Consumer } from '../../../src/api/queue/consumer.js';
 import { Queue, type QueueLimits } from '../../../src/api/queue/queue.js';
-import type { Consumer } from '../../../src/api/queue/queue-consumer.js';
 import fc from '../../property.js';
 import { live } from '../live.js';
 

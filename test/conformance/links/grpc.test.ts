@@ -1,6 +1,6 @@
 import t from 'tap';
-import type { GrpcTransport } from '../../../src/links/links.js';
-import { freeAddress, startLinks, until, waking } from '../../links/world.js';
+import type { GrpcTransport } from '../../../src/peer-transport/transport.js';
+import { freeAddress, startLinks, until, waking } from '../../peer-transport/world.js';
 import { linksConformance, type Side } from './suite.js';
 
 linksConformance(t, 'gRPC', async () => {

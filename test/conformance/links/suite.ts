@@ -3,7 +3,7 @@
  * simulator's network in memory. A world is a network with nodes on it; `until` lets it run, in real or in virtual time.
  */
 import type { Test } from 'tap';
-import type { Frame } from '../../../src/core/frames.js';
+import type { Frame } from '../../../src/core/frames/index.js';
 import type { Lane, LinkEnd, LinkEvents, LinkId, Links } from '../../../src/core/ports.js';
 
 export interface Side {

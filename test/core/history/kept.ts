@@ -1,6 +1,7 @@
 /** What a node keeps of channels, for tests of each part that has to do with it. */
-import { StreamStore } from '../../../src/core/history/streams.js';
-import type { Epoch, StoredEntry } from '../../../src/core/history-frames.js';
+
+import type { Epoch, StoredEntry } from '../../../src/core/frames/history.js';
+import { StreamStore } from '../../../src/core/history/storage/stream-store.js';
 import { DEFAULTS } from '../../../src/core/mesh-options.js';
 import type { Clock } from '../../../src/core/ports.js';
 

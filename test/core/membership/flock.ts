@@ -1,7 +1,7 @@
 /** Memberships joined by an in-memory network without sessions: frames arrive after a latency, unless a fault says otherwise. */
-import type { Identity, MembershipFrame } from '../../../src/core/frames.js';
+import type { Identity, MembershipFrame } from '../../../src/core/frames/index.js';
 import { Membership } from '../../../src/core/membership/membership.js';
-import { PROFILES, type Timings } from '../../../src/core/membership/profiles.js';
+import { PROFILES, type Timings } from '../../../src/core/membership/timing-profiles.js';
 import type { View, ViewChange } from '../../../src/core/peers/view.js';
 import { ViewTracker } from '../../../src/core/peers/views.js';
 import { SeededRandom } from '../../../src/sim/world/random.js';

@@ -1,5 +1,5 @@
 import t from 'tap';
-import type { MemberRecord } from '../../../src/core/frames.js';
+import type { MemberRecord } from '../../../src/core/frames/index.js';
 import { isLive, precedence } from '../../../src/core/membership/member.js';
 import fc from '../../property.js';
 import { record as recordOf } from '../record.js';

@@ -1,12 +1,12 @@
 import t from 'tap';
-import type { MemberRecord, MembershipFrame } from '../../../src/core/frames.js';
-import { GossipQueue, retransmits } from '../../../src/core/membership/gossip.js';
-import { LocalHealth } from '../../../src/core/membership/health.js';
-import { PROFILES } from '../../../src/core/membership/profiles.js';
-import { sample, shuffled } from '../../../src/core/membership/sample.js';
-import { Gossiper } from '../../../src/core/membership/spread.js';
+import type { MemberRecord, MembershipFrame } from '../../../src/core/frames/index.js';
+import { GossipQueue, retransmits } from '../../../src/core/membership/broadcast-queue.js';
+import { Gossiper } from '../../../src/core/membership/gossip.js';
+import { LocalHealth } from '../../../src/core/membership/local-health.js';
 import { Suspicion } from '../../../src/core/membership/suspicion.js';
+import { PROFILES } from '../../../src/core/membership/timing-profiles.js';
 import { Tombstones } from '../../../src/core/membership/tombstones.js';
+import { sample, shuffled } from '../../../src/core/util/random.js';
 import { SeededRandom } from '../../../src/sim/world/random.js';
 import { record as recordOf } from '../record.js';
 import { testClock } from '../test-clock.js';

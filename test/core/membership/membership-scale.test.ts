@@ -1,5 +1,5 @@
 import t from 'tap';
-import { PROFILES } from '../../../src/core/membership/profiles.js';
+import { PROFILES } from '../../../src/core/membership/timing-profiles.js';
 import { View } from '../../../src/core/peers/view.js';
 import { record } from '../record.js';
 import { Flock, name } from './flock.js';

@@ -1,6 +1,6 @@
 import t from 'tap';
-import type { MemberRecord } from '../../../src/core/frames.js';
-import { PROFILES } from '../../../src/core/membership/profiles.js';
+import type { MemberRecord } from '../../../src/core/frames/index.js';
+import { PROFILES } from '../../../src/core/membership/timing-profiles.js';
 import { Flock, name } from './flock.js';
 
 const names = (members: readonly MemberRecord[]): string[] => members.map((member) => member.nodeId);

@@ -1,9 +1,9 @@
 /** Probes, one step at a time. What a mesh makes of them: membership.test.ts. */
 import t from 'tap';
-import type { MembershipFrame } from '../../../src/core/frames.js';
-import { LocalHealth } from '../../../src/core/membership/health.js';
+import type { MembershipFrame } from '../../../src/core/frames/index.js';
+import { LocalHealth } from '../../../src/core/membership/local-health.js';
 import { Prober } from '../../../src/core/membership/prober.js';
-import { PROFILES } from '../../../src/core/membership/profiles.js';
+import { PROFILES } from '../../../src/core/membership/timing-profiles.js';
 import { testClock } from '../test-clock.js';
 
 /** A node that probes `names` every second from 500 ms on; `linked` are those that it has a session with. */

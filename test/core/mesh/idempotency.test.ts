@@ -1,6 +1,6 @@
 import t from 'tap';
 import type { PublishOptions, PublishResult } from '../../../src/core/message.js';
-import type { Swarm } from '../../../src/sim/plan/swarm.js';
+import type { Swarm } from '../../../src/sim/scenario/swarm.js';
 import { SeededRandom } from '../../../src/sim/world/random.js';
 import { bytes, KeptStage } from '../../sim/kept-stage.js';
 

@@ -1,9 +1,9 @@
 /** What any node can say of channels with history or presence, whoever keeps them. */
 import t from 'tap';
-import { HistoryPolicies } from '../../../src/core/history/history-rules.js';
+import { HistoryPolicies } from '../../../src/core/history/policy.js';
 import type { HistoryOutcome, PresenceOutcome, PublishResult, SubscribeOutcome } from '../../../src/core/message.js';
-import type { PresenceChangeEntry } from '../../../src/core/presence/entry.js';
-import { presenceStreamOf } from '../../../src/core/presence-name.js';
+import type { PresenceChangeEntry } from '../../../src/core/presence/entry-codec.js';
+import { presenceStreamOf } from '../../../src/core/presence-stream-name.js';
 import type { World } from '../../../src/sim/world/sim-node.js';
 import { bytes, KeptStage, textOf } from '../../sim/kept-stage.js';
 

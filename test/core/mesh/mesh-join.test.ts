@@ -1,7 +1,7 @@
 /** How a node joins, and what it takes to be ready. What the gate weighs: membership/join-gate.test.ts; stories: test/sim/meeting.test.ts. */
 import t from 'tap';
 import type { SubscribeOutcome } from '../../../src/core/message.js';
-import { quietSwarm } from '../../../src/sim/plan/quiet.js';
+import { quietSwarm } from '../../../src/sim/scenario/baseline.js';
 import { bytes, KeptStage } from '../../sim/kept-stage.js';
 
 t.test('a node that joins takes neither publishes nor subscribers, and says why', async (t) => {

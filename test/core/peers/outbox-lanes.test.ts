@@ -1,9 +1,9 @@
 /** What an outbox hands to its link, and when; what it counts and answers: outbox.test.ts. */
 import t from 'tap';
-import type { ControlFrame, DataFrame, Frame } from '../../../src/core/frames.js';
+import type { ControlFrame, DataFrame, Frame } from '../../../src/core/frames/index.js';
 import type { PublishResult } from '../../../src/core/message.js';
 import { Outbox } from '../../../src/core/peers/outbox.js';
-import { PublishTracker } from '../../../src/core/peers/publish-counts.js';
+import { PublishTracker } from '../../../src/core/peers/publish-tracker.js';
 
 const control = (id: number): ControlFrame => ({ kind: 'leaseAck', id });
 const loose = (id: number): DataFrame => ({ kind: 'canary', id });

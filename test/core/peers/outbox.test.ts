@@ -1,9 +1,9 @@
 import t from 'tap';
-import type { DataFrame, Frame } from '../../../src/core/frames.js';
+import type { DataFrame, Frame } from '../../../src/core/frames/index.js';
 import type { PublishResult } from '../../../src/core/message.js';
 import { Inbox } from '../../../src/core/peers/inbox.js';
 import { Outbox } from '../../../src/core/peers/outbox.js';
-import { PublishTracker } from '../../../src/core/peers/publish-counts.js';
+import { PublishTracker } from '../../../src/core/peers/publish-tracker.js';
 import type { Lane } from '../../../src/core/ports.js';
 
 const LIMITS = { queueFrames: 5, queueBytes: 100_000 };

@@ -1,8 +1,8 @@
 /** Links through a third node: as an end of them, and as that node. */
 import t from 'tap';
-import type { Frame, Publish, Relay } from '../../../src/core/frames.js';
+import type { Frame, Publish, Relay } from '../../../src/core/frames/index.js';
 import type { Peer } from '../../../src/core/peers/peer.js';
-import type { PeerTable } from '../../../src/core/peers/peers.js';
+import type { PeerTable } from '../../../src/core/peers/peer-table.js';
 import { RelayedLinks, viaAddress } from '../../../src/core/peers/relay.js';
 import type { Lane } from '../../../src/core/ports.js';
 

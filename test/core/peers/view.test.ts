@@ -1,8 +1,8 @@
 import t from 'tap';
-import type { MemberRecord } from '../../../src/core/frames.js';
+import type { MemberRecord } from '../../../src/core/frames/index.js';
 import type { Outbox } from '../../../src/core/peers/outbox.js';
 import { Peer } from '../../../src/core/peers/peer.js';
-import { PeerTable } from '../../../src/core/peers/peers.js';
+import { PeerTable } from '../../../src/core/peers/peer-table.js';
 import { compareViews, View } from '../../../src/core/peers/view.js';
 import { ViewTracker } from '../../../src/core/peers/views.js';
 import { record } from '../record.js';

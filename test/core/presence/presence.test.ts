@@ -1,7 +1,7 @@
 /** Who is on a channel, as one node knows it and tells it to others. */
 import t from 'tap';
 import type { PresenceOutcome } from '../../../src/core/message.js';
-import type { PresenceEvent } from '../../../src/core/presence/entry.js';
+import type { PresenceEvent } from '../../../src/core/presence/entry-codec.js';
 import { KeptStage } from '../../sim/kept-stage.js';
 
 const listed = (stage: KeptStage, node: number, channel: string): string => {

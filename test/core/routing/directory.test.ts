@@ -1,9 +1,9 @@
 /** What an owner knows of who is interested, and what it answers. */
 import t from 'tap';
-import type { Frame, LookupAnswer } from '../../../src/core/frames.js';
+import type { Frame, LookupAnswer } from '../../../src/core/frames/index.js';
 import type { Peer } from '../../../src/core/peers/peer.js';
-import type { PeerTable } from '../../../src/core/peers/peers.js';
-import { ChannelTable } from '../../../src/core/routing/channels.js';
+import type { PeerTable } from '../../../src/core/peers/peer-table.js';
+import { ChannelTable } from '../../../src/core/routing/channel-table.js';
 import { Directory } from '../../../src/core/routing/directory.js';
 import type { Owners } from '../../../src/core/routing/owners.js';
 

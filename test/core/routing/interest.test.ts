@@ -1,14 +1,14 @@
 /** What a node tells the owners of its channels, and when it says that this was all (rule 2). The judge looks at each sync mark. */
 import t from 'tap';
-import type { Frame } from '../../../src/core/frames.js';
+import type { Frame } from '../../../src/core/frames/index.js';
 import { patternName } from '../../../src/core/pattern.js';
 import type { Peer } from '../../../src/core/peers/peer.js';
-import type { PeerTable } from '../../../src/core/peers/peers.js';
-import type { ChannelState } from '../../../src/core/routing/channel-record.js';
-import { ChannelTable } from '../../../src/core/routing/channels.js';
+import type { PeerTable } from '../../../src/core/peers/peer-table.js';
+import type { ChannelState } from '../../../src/core/routing/channel-state.js';
+import { ChannelTable } from '../../../src/core/routing/channel-table.js';
 import { Interests } from '../../../src/core/routing/interest.js';
 import type { Owners } from '../../../src/core/routing/owners.js';
-import { quietSwarm } from '../../../src/sim/plan/quiet.js';
+import { quietSwarm } from '../../../src/sim/scenario/baseline.js';
 import { Stage } from '../../sim/stage.js';
 import { testClock } from '../test-clock.js';
 

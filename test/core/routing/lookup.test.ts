@@ -1,10 +1,10 @@
 /** A publisher that asks owners, one step at a time. What comes of it in a mesh: mesh-lookup.test.ts, and the simulator. */
 import t from 'tap';
-import type { Frame, LookupAnswer } from '../../../src/core/frames.js';
+import type { Frame, LookupAnswer } from '../../../src/core/frames/index.js';
 import type { Peer } from '../../../src/core/peers/peer.js';
-import type { PeerTable } from '../../../src/core/peers/peers.js';
-import { PublishTracker } from '../../../src/core/peers/publish-counts.js';
-import { ChannelTable } from '../../../src/core/routing/channels.js';
+import type { PeerTable } from '../../../src/core/peers/peer-table.js';
+import { PublishTracker } from '../../../src/core/peers/publish-tracker.js';
+import { ChannelTable } from '../../../src/core/routing/channel-table.js';
 import { Lookups } from '../../../src/core/routing/lookup.js';
 import type { Owners } from '../../../src/core/routing/owners.js';
 import { testClock } from '../test-clock.js';

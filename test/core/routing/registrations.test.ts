@@ -1,7 +1,7 @@
 import t from 'tap';
-import type { Frame } from '../../../src/core/frames.js';
+import type { Frame } from '../../../src/core/frames/index.js';
 import type { Peer } from '../../../src/core/peers/peer.js';
-import { ChannelState, type Registration } from '../../../src/core/routing/channel-record.js';
+import { ChannelState, type Registration } from '../../../src/core/routing/channel-state.js';
 import { Registrations } from '../../../src/core/routing/registrations.js';
 
 /** What one peer is told, as `first: channels`, with a minus before those that end. */

@@ -2,9 +2,9 @@
 import t from 'tap';
 import type { Message, PublishResult, TraceStep } from '../../../src/core/message.js';
 import type { Peer } from '../../../src/core/peers/peer.js';
-import type { PeerTable } from '../../../src/core/peers/peers.js';
-import type { PublishTracker } from '../../../src/core/peers/publish-counts.js';
-import { ChannelTable } from '../../../src/core/routing/channels.js';
+import type { PeerTable } from '../../../src/core/peers/peer-table.js';
+import type { PublishTracker } from '../../../src/core/peers/publish-tracker.js';
+import { ChannelTable } from '../../../src/core/routing/channel-table.js';
 import { Router } from '../../../src/core/routing/router.js';
 import { testClock } from '../test-clock.js';
 

@@ -1,7 +1,7 @@
 /** The matcher with a budget gives what Lua's own gives, for any pattern and subject. */
 
 import t from 'tap';
-import { pushGuards } from '../../../src/scripting/guard.js';
+import { pushGuards } from '../../../src/scripting/sandbox.js';
 import { luaFile } from '../../../src/scripting/vm/files.js';
 import { indexOf } from '../../../src/scripting/vm/lua-pattern.js';
 import { Vm } from '../../../src/scripting/vm/vm.js';

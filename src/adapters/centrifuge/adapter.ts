@@ -1,0 +1,171 @@
+/**
+ * A server of protocol `centrifuge`: Centrifugo's clients talk to the mesh. The gateway owns the sockets and hands over what came; the
+ * script of the server decides (docs/centrifugo.md).
+ */
+import type { ClientAccess } from '../../access/client-access.js';
+import type { ServerConfig } from '../../config/schema.js';
+import type { Message } from '../../core/message.js';
+import { MeshError } from '../../errors.js';
+import { readChannelOptions } from './channel-options.js';
+import { Client, type ClientDeps } from './client.js';
+import { DISCONNECTS, ERRORS, UNSUBSCRIBES } from './codes.js';
+import { Commands } from './commands.js';
+import { ConnectHandler } from './connect.js';
+import type { AdapterContext } from './context.js';
+import type { AdapterDeps, Socket } from './deps.js';
+import { Expiry } from './expiry.js';
+import { RefreshHandler } from './refresh.js';
+import { SseAuthorizer } from './sse-auth.js';
+import { Subscriptions } from './subscriptions.js';
+import { TimerWheel } from './timer-wheel.js';
+import { Tokens } from './tokens.js';
+import type { ProtocolCodec } from './wire/codec.js';
+import type { Method } from './wire/frames.js';
+import { ONE_WAY, type Request, transportOf } from './wire/transports.js';
+
+/** As Centrifugo has it. Clients wait ten seconds longer before they look for another server. */
+const PING_SECONDS = 25;
+const MAX_CONCURRENCY = 1024;
+
+type Verdict = {
+  readonly accept: true;
+  readonly protocol?: string;
+  readonly idiom: ProtocolCodec;
+  readonly first?: Uint8Array;
+};
+
+export interface DoorSettings extends Pick<ServerConfig, 'options' | 'idleTimeoutSeconds'> {
+  readonly access: ClientAccess;
+  readonly version: string;
+  /** Only this machine can connect: who may subscribe need not be said. */
+  readonly isLoopback: boolean;
+}
+
+export class CentrifugeAdapter {
+  private readonly parts: AdapterContext;
+  private readonly surroundings: ClientDeps;
+  private readonly eventClients: SseAuthorizer;
+
+  /** Throws a MeshError when a key of the options cannot be used. */
+  constructor({ options, access, idleTimeoutSeconds, version, isLoopback }: DoorSettings, deps: AdapterDeps) {
+    // Twice within the idle timeout: who answers is heard of in time.
+    const pingSeconds =
+      idleTimeoutSeconds > 0 ? Math.min(PING_SECONDS, Math.max(1, Math.floor(idleTimeoutSeconds / 2.2))) : PING_SECONDS;
+    const option = (wanted: string): string => String(options.findLast(({ name }) => name === wanted)?.value ?? '');
+    const hasProxy = (kind: string): (() => boolean) =>
+      option(`${kind}_proxy`) === '' ? () => false : () => deps.script.defines(`on_${kind}`);
+    this.parts = {
+      ...deps,
+      tokens: new Tokens(access),
+      agenda: new TimerWheel(deps.clock),
+      pingSeconds,
+      hasRefreshProxy: hasProxy('refresh'),
+      hasSubRefreshProxy: hasProxy('sub_refresh'),
+      version,
+      open: isLoopback,
+      plan: (client) => expiry.plan(client),
+    };
+    this.eventClients = new SseAuthorizer(this.parts);
+    const subscriptions = new Subscriptions(this.parts, readChannelOptions(options));
+    const expiry = new Expiry(this.parts, subscriptions);
+    const commands = commandsOf(this.parts, subscriptions);
+    this.surroundings = {
+      ...deps,
+      concurrency: concurrencyOf(option('concurrency')),
+      subscriptions,
+      renewed: (client) => {
+        expiry.plan(client);
+        client.write({ push: { refresh: subscriptions.termOf(client) } });
+      },
+      tick: (client, second) => expiry.tick(client, second),
+      // Each method has the request that its shape says.
+      carryOut: (client, { id, method, request }) => commands[method](client, id, request as never),
+    };
+  }
+
+  handshake(socket: Socket, request: Request, done: (verdict: Verdict) => void): void {
+    const { format, protocol, first, emulated = false } = transportOf(request);
+    this.parts.script.begin(socket);
+    const client = new Client(socket, format, request.headers, this.surroundings);
+    client.transport = transportName(request);
+    if (emulated) client.session = `${socket.id}.${this.secret()}`;
+    socket.door = client;
+    this.parts.plan(client);
+    done({ accept: true, protocol, idiom: format, first });
+  }
+
+  /** For `GET /sse`: the gateway does the rest. */
+  events(...asked: Parameters<SseAuthorizer['begin']>): void {
+    this.eventClients.begin(...asked);
+  }
+
+  /** A message for subscribers that want to know its channel and position. */
+  publication(message: Message): Message | null {
+    return ONE_WAY.published(message);
+  }
+
+  private secret(): string {
+    const { random } = this.parts;
+    return Array.from({ length: 4 }, () => random.uint32().toString(36)).join('');
+  }
+
+  /** Subscribers of a channel missed messages that cannot be had any more: they subscribe again, or connect again, and are told so. */
+  missed(channel: string, subscribers: Iterable<object>): void {
+    for (const socket of [...subscribers]) {
+      const client = 'door' in socket ? socket.door : null;
+      if (!(client instanceof Client)) continue;
+      if (client.subscriptions.get(channel)?.isAsked === false) client.end(DISCONNECTS.insufficientState);
+      else this.surroundings.subscriptions.take(client, channel, UNSUBSCRIBES.insufficientState);
+    }
+  }
+
+  message(socket: Socket, data: Uint8Array): void {
+    (socket.door as Client).receive(data);
+  }
+
+  closed(socket: Socket, error: string | null): void {
+    if (socket.door instanceof Client) socket.door.closed(error);
+    else this.parts.script.closed(socket, error);
+  }
+
+  stop(): void {
+    this.parts.agenda.stop();
+  }
+}
+
+/** Returns the last segment of the path, which is Centrifugo's name for the transport. */
+function transportName({ requestUri }: Request): string {
+  const [path] = requestUri.split('?', 1);
+  return path.slice(path.lastIndexOf('/') + 1);
+}
+
+/** As in Centrifugo, 0 and 1 both mean one command at a time. */
+function concurrencyOf(text: string): number {
+  const count = Number(text);
+  if (Number.isInteger(count) && count >= 0 && count <= MAX_CONCURRENCY) return Math.max(1, count);
+  throw new MeshError('invalid_argument', `option concurrency: expected an integer from 0 to ${MAX_CONCURRENCY}`);
+}
+
+type CommandTable = Readonly<Record<Method, (client: Client, id: number, request: never) => void>>;
+
+function commandsOf(parts: AdapterContext, subscriptions: Subscriptions): CommandTable {
+  const connecting = new ConnectHandler(parts, subscriptions);
+  const commands = new Commands(parts, subscriptions);
+  const renewal = new RefreshHandler(parts, subscriptions);
+  const none = (client: Client, id: number): void => client.fail(id, ERRORS.notAvailable);
+  return {
+    connect: (...command) => connecting.begin(...command),
+    subscribe: (...command) => commands.subscribe(...command),
+    unsubscribe: (...command) => commands.unsubscribe(...command),
+    publish: (...command) => commands.publish(...command),
+    presence: (...command) => commands.presence(...command),
+    presence_stats: (...command) => commands.presenceStats(...command),
+    history: (...command) => commands.history(...command),
+    rpc: (...command) => commands.rpc(...command),
+    send: (...command) => commands.send(...command),
+    refresh: (...command) => renewal.connection(...command),
+    sub_refresh: (...command) => renewal.subscription(...command),
+    // What the protocol has, and no server serves.
+    ping: none,
+  };
+}

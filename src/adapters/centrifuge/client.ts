@@ -1,0 +1,296 @@
+/**
+ * One client: reads its commands and has them carried out one after the other. While a callback of the script decides, the next ones
+ * wait, and the socket is not read; what only waits for the mesh holds nobody up.
+ */
+import { clientFields, recordDrop } from '../../core/drop-reasons.js';
+import type { SubscribeOutcome } from '../../core/message.js';
+import type { Clock, Log, Meter } from '../../core/ports.js';
+import { DISCONNECTS, type DisconnectCode, type ErrorCode, endOf, endOfError, errorOf } from './codes.js';
+import type { Headers, Script, Socket } from './deps.js';
+import { type Grant, PLAIN } from './grant.js';
+import { type Asked, callHook, type Deny, disconnects, type HookResult } from './hook-result.js';
+import type { SubscribeBuffer } from './subscribe-buffer.js';
+import type { CommitSubscribe, Expirable, SubscribeParams, Subscription } from './subscription.js';
+import type { TimerEntry } from './timer-wheel.js';
+import type { ProtocolCodec } from './wire/codec.js';
+import { type Command, type Fields, Malformed, type Method } from './wire/frames.js';
+import type { Payload } from './wire/payload.js';
+
+/** A client that sends by requests of its own may have so many bytes waiting behind a slow command. */
+const WAITING_BYTES = 1_048_576;
+
+/** What others hear of: who sent it and went has still said it. */
+const HEARD_BY_OTHERS: ReadonlySet<Method | null> = new Set<Method>(['publish', 'rpc', 'send']);
+
+/** The callbacks of the commands that may overlap if the `concurrency` option is above 1. */
+const CONCURRENT_CALLBACKS: ReadonlySet<string> = new Set(['on_subscribe', 'on_publish', 'on_rpc']);
+const NO_CHANNELS: readonly string[] = [];
+
+/** `new`: has not asked to connect; `refused`: was told no, and has nothing more to say. */
+export type Phase = 'new' | 'connecting' | 'in' | 'refused' | 'gone';
+
+/** Whom a client turns to. */
+export interface ClientDeps {
+  readonly clock: Clock;
+  readonly log: Log;
+  readonly meter: Meter;
+  readonly script: Script;
+  /** Maximum number of commands of one client that wait for the script at the same time. */
+  readonly concurrency: number;
+  carryOut(client: Client, command: Command<Method> & { readonly method: Method }): void;
+  /** Its connection ends at another time than before, and it did not ask for that. */
+  renewed(client: Client): void;
+  /** Something of it is due. */
+  tick(client: Client, second: number): void;
+  /** Subscriptions that the client did not ask for, and their ends. */
+  readonly subscriptions: {
+    add(client: Client, channel: string, done: (outcome: SubscribeOutcome) => void, wish: SubscribeParams): void;
+    take(client: Client, channel: string, end?: DisconnectCode): boolean;
+    takeAll(client: Client): void;
+  };
+}
+
+export class Client implements Expirable, TimerEntry {
+  phase: Phase = 'new';
+  info: Payload | null = null;
+  expireAt = 0;
+  refreshes = false;
+  /** Null: it came without a token. */
+  tokenUser: string | null = null;
+  /** The channels that the current connection token subscribes the client to. */
+  tokenChannels = NO_CHANNELS;
+  /** Centrifugo's name for the transport, such as `websocket` or `uni_sse`. */
+  transport = '';
+  readonly subscriptions = new Map<string, Subscription>();
+  /** Is on channels for it until it is answered. */
+  standIn: SubscribeBuffer | null = null;
+  /** One of `subscriptions` has an end, or had. */
+  hasExpiring = false;
+  /** What the server subscribed it to while it was connecting: it enters with the answer to that. */
+  readonly first = new Map<string, CommitSubscribe>();
+  /** Second of the next ping. */
+  nextPing = 0;
+  due = 0;
+  /** By which it names itself in requests of its own, and nobody else can; empty where it has a WebSocket, or only listens. */
+  session = '';
+  /** It has said something since the last ping. */
+  answers = true;
+  /** Bytes of frames that wait behind others, where the gateway cannot hold them. */
+  private waitingBytes = 0;
+  private backlog: readonly Command[] = [];
+  private next = 0;
+  private held = false;
+  /** The channel of each concurrent command in progress. An RPC has the empty string. */
+  private inFlight = NO_CHANNELS;
+  /** Resumes the backlog after it has stopped for a concurrent command. */
+  private unblock: (() => void) | null = null;
+  private running = false;
+  private paused = false;
+  /** How this door ended it, for the script. */
+  private ended: DisconnectCode | null = null;
+  /** Tells the script of its end, when all that came before is handled. */
+  private farewell: (() => void) | null = null;
+
+  constructor(
+    readonly socket: Socket,
+    readonly format: ProtocolCodec,
+    /** Headers of the upgrade request; emptied when the client is in. */
+    public headers: Headers,
+    private readonly around: ClientDeps,
+  ) {}
+
+  /** Kept with the connection, by which the API finds all of a user's. */
+  get user(): string {
+    return this.socket.user;
+  }
+  set user(user: string) {
+    this.socket.user = user;
+  }
+
+  /** Whom its further tokens must be for: as the first one, though the script may have given the client another name since. */
+  get holder(): string {
+    return this.tokenUser ?? this.user;
+  }
+
+  /** What callbacks are told of who asks. */
+  get identity(): { readonly user: string; readonly remote_addr: string } {
+    return { user: this.user, remote_addr: this.socket.remoteAddress };
+  }
+
+  /** Its socket is closed, or is being closed. */
+  get isOver(): boolean {
+    return this.phase === 'gone' || this.ended !== null;
+  }
+
+  // ── commands ──
+
+  receive(frame: Uint8Array): void {
+    if (this.isOver) return;
+    try {
+      const commands = this.format.read(frame);
+      if (commands.length === 0) return this.refuse('empty frame');
+      this.backlog = this.next < this.backlog.length ? [...this.backlog.slice(this.next), ...commands] : commands;
+      this.next = 0;
+    } catch (error) {
+      if (!(error instanceof Malformed)) throw error;
+      return this.refuse(error.text);
+    }
+    this.run();
+  }
+
+  /** A frame that came by a request of its own: the gateway cannot keep it from coming. */
+  hear(frame: Uint8Array): void {
+    this.answers = true;
+    this.waitingBytes = this.next < this.backlog.length ? this.waitingBytes + frame.length : 0;
+    if (this.waitingBytes <= WAITING_BYTES) return this.receive(frame);
+    recordDrop(this.around, 'unanswered', clientFields(this.socket));
+    this.end(DISCONNECTS.tooManyRequests);
+  }
+
+  private run(): void {
+    if (this.held || this.running) return;
+    this.running = true;
+    while (this.next < this.backlog.length && !this.held && this.ended === null) {
+      if (this.inFlight.length > 0 && this.mustWait(this.backlog[this.next])) this.unblock = this.hold();
+      else if (this.around.script.mayGoOn(this.socket)) this.carryOut(this.backlog[this.next++]);
+      else this.around.clock.defer(this.hold());
+    }
+    this.running = false;
+    if (this.held) return;
+    if (this.inFlight.length === 0) {
+      this.farewell?.();
+      this.farewell = null;
+    }
+    if (!this.paused) return;
+    this.paused = false;
+    this.socket.resume();
+  }
+
+  /** Commands for the same channel never overlap, so an unsubscribe or a publish cannot overtake an earlier command. */
+  private mustWait({ method, request }: Command): boolean {
+    if (method === null) return false;
+    if (this.inFlight.length >= this.around.concurrency) return true;
+    const { channel = '' } = request as { readonly channel?: string };
+    return channel !== '' && this.inFlight.includes(channel);
+  }
+
+  private carryOut(command: Command): void {
+    const { id, method } = command;
+    if (method === null && this.phase === 'new') return this.refuse('empty command before connect');
+    // The answer to a ping: that it came is all there is to it. And what was sent along with a connect that failed is void.
+    if (method === null || this.phase === 'refused') return;
+    if (method !== 'connect' && this.phase !== 'in' && this.phase !== 'gone')
+      return this.refuse(`${method} before connect`);
+    if (id === 0 && method !== 'send') return this.refuse(`${method} without an id`);
+    this.around.carryOut(this, { ...command, method });
+  }
+
+  /** No further command begins until the returned function is called, once. */
+  hold(): () => void {
+    this.held = true;
+    if (!this.paused) this.socket.pause();
+    this.paused = true;
+    return () => {
+      this.held = false;
+      this.run();
+    };
+  }
+
+  /** Like `hold`, but lets other commands start up to the `concurrency` limit. */
+  occupy(channel = ''): () => void {
+    if (this.around.concurrency === 1) return this.hold();
+    this.inFlight = [...this.inFlight, channel];
+    return () => {
+      this.inFlight = this.inFlight.toSpliced(this.inFlight.indexOf(channel), 1);
+      const unblock = this.unblock;
+      this.unblock = null;
+      if (unblock === null) this.run();
+      else unblock();
+    };
+  }
+
+  /** The script's word; null where it has no such callback. `done` is called once, perhaps at once. */
+  ask(callback: string, asked: Asked, done: (ruling: HookResult | null) => void): void {
+    const concurrent = this.inFlight.length > 0 && CONCURRENT_CALLBACKS.has(callback);
+    callHook(this.around.script, this.socket, callback, concurrent ? { ...asked, concurrent } : asked, done);
+  }
+
+  // ── answers ──
+
+  /** `missed`: it holds messages that the client had missed, which may be more than may wait for it otherwise. */
+  write(fields: Fields, missed = false): void {
+    const { socket, format } = this;
+    if (!socket.isOpen) return;
+    if (missed) socket.writeMissed(format.write(fields), format.binary);
+    else socket.write(format.write(fields), format.binary);
+  }
+
+  reply(id: number, method: Method, result: Fields, missed = false): void {
+    this.write({ id, [method]: result }, missed);
+  }
+
+  fail(id: number, error: ErrorCode): void {
+    if (!this.format.speaks) return this.end(endOfError(error));
+    const { code, message, temporary } = error;
+    this.write({ id, error: { code, message, temporary } });
+  }
+
+  deny(id: number, { code, reason, kind }: Deny): void {
+    if (disconnects({ code, kind })) return this.end(endOf(code, reason));
+    const error = errorOf(code, reason);
+    this.fail(id, kind === undefined ? error : { ...error, temporary: kind === 'temporary' || undefined });
+  }
+
+  /** For frames that no client of the protocol sends. */
+  refuse(why: string): void {
+    recordDrop(this.around, 'protocol_error', { ...clientFields(this.socket), why });
+    this.end({ ...DISCONNECTS.badRequest, reason: `${DISCONNECTS.badRequest.reason}: ${why}` });
+  }
+
+  end(end: DisconnectCode): void {
+    if (this.ended !== null) return;
+    this.ended = end;
+    this.socket.close(end.code, end.reason);
+  }
+
+  /** The socket is gone. */
+  closed(error: string | null): void {
+    const own = this.ended === null ? null : `${this.ended.code} ${this.ended.reason}`;
+    const farewell = (): void => {
+      this.subscriptions.clear();
+      this.around.script.closed(this.socket, error ?? own);
+    };
+    const isHeard = this.phase === 'in' && this.ended === null;
+    const rest = isHeard ? this.backlog.slice(this.next).filter(({ method }) => HEARD_BY_OTHERS.has(method)) : [];
+    this.phase = 'gone';
+    for (const channel of this.subscriptions.keys()) this.standIn?.leave(channel);
+    this.first.clear();
+    this.backlog = rest;
+    this.next = 0;
+    if (rest.length === 0 && this.inFlight.length === 0) return farewell();
+    this.farewell = farewell;
+    this.run();
+  }
+
+  tick(second: number): void {
+    this.around.tick(this, second);
+  }
+
+  // ── for scripts and the API, which subscribe any connection ──
+
+  subscribe(channel: string, done: (outcome: SubscribeOutcome) => void, grant: Grant = PLAIN): void {
+    this.around.subscriptions.add(this, channel, done, { grant });
+  }
+  unsubscribe(channel: string): boolean {
+    return this.around.subscriptions.take(this, channel);
+  }
+  /** Seconds since 1970; 0: it may stay for ever. */
+  renew(expireAt: number): void {
+    if (this.phase !== 'in') return;
+    this.expireAt = expireAt;
+    this.around.renewed(this);
+  }
+  unsubscribeAll(): void {
+    this.around.subscriptions.takeAll(this);
+  }
+}

@@ -1,0 +1,210 @@
+/** The commands of a client that is in, one function each; what is not here is in connect.ts. docs/centrifugo.md lists them. */
+import { validateChannelName } from '../../core/channel-name.js';
+import type { PublishOptions, PublishResult } from '../../core/message.js';
+import { authorizeSubscribe, publishError } from './authorize.js';
+import type { Client } from './client.js';
+import { badRequest, DISCONNECTS, ERRORS, type ErrorCode } from './codes.js';
+import type { AdapterContext } from './context.js';
+import type { Mesh } from './deps.js';
+import { type Grant, hasExpired } from './grant.js';
+import { readHistory } from './history.js';
+import type { Allow } from './hook-result.js';
+import { readPresence, readPresenceStats } from './presence.js';
+import { Subscription } from './subscription.js';
+import type { Subscriptions } from './subscriptions.js';
+import { type Fields, type Method, REJECT_UNRECOVERED, type Requests, type SubscribeRequest } from './wire/frames.js';
+import { infoOf, membersOf, tagsOf } from './wire/headers.js';
+import type { Payload } from './wire/payload.js';
+import { sinceOf } from './wire/publication.js';
+
+/** Whether a client has room is asked again after so long. */
+const ROOM_MS = 20;
+
+export class Commands {
+  constructor(
+    private readonly parts: AdapterContext,
+    private readonly subscriptions: Subscriptions,
+  ) {}
+
+  // ── subscribe ──
+
+  subscribe(client: Client, id: number, request: SubscribeRequest): void {
+    if (request.channel === '') return client.refuse('subscribe without a channel');
+    const problem = subscribeProblem(client, request);
+    if (problem !== null) return client.fail(id, problem);
+    const go = client.occupy(request.channel);
+    authorizeSubscribe(this.parts, client, request, (grant) => {
+      if ('yes' in grant) client.deny(id, grant);
+      else if (hasExpired(grant.expireAt, this.parts.unixTime())) client.fail(id, ERRORS.expired);
+      // The server may have subscribed the client while the script was deciding.
+      else if (client.subscriptions.has(request.channel)) client.fail(id, ERRORS.alreadySubscribed);
+      else if (client.phase === 'in') this.join(client, id, request, grant);
+      go();
+    });
+  }
+
+  private join(client: Client, id: number, request: SubscribeRequest, grant: Grant): void {
+    const { channel, token, recover, join_leave: presence } = request;
+    const subscription = new Subscription(channel, true);
+    subscription.refreshes =
+      token !== '' && this.parts.tokens.verifiesSubscriptions && !this.parts.hasSubRefreshProxy();
+    const since = recover ? sinceOf(request) : undefined;
+    this.subscriptions.join(client, subscription, { grant, since, presence, request }, (enter) => {
+      const { joined, after } = enter();
+      if ('error' in joined) return client.fail(id, joined.error);
+      if (joined.result.recovered === false && request.flag & REJECT_UNRECOVERED) {
+        this.subscriptions.leave(client, channel);
+        return client.fail(id, ERRORS.unrecoverablePosition);
+      }
+      client.reply(id, 'subscribe', joined.result, joined.result.publications !== undefined);
+      after();
+    });
+  }
+
+  unsubscribe(client: Client, id: number, { channel }: Requests['unsubscribe']): void {
+    if (channel === '') return client.refuse('unsubscribe without a channel');
+    this.subscriptions.leave(client, channel);
+    client.reply(id, 'unsubscribe', {});
+  }
+
+  // ── publish ──
+
+  publish(client: Client, id: number, { channel, data, type }: Requests['publish']): void {
+    if (channel === '') return client.refuse('publish without a channel');
+    const problem = type !== 0 ? ERRORS.notAvailable : data === null ? badRequest('no data') : channelError(channel);
+    if (problem !== null || data === null) return client.fail(id, problem ?? ERRORS.badRequest);
+    const denied = publishError(this.parts, client, channel);
+    if (denied !== null) return client.fail(id, denied);
+    const go = client.occupy(channel);
+    const asked = { ...client.identity, channel, data: data.data, subscribed: client.subscriptions.has(channel) };
+    client.ask('on_publish', { args: [asked] }, (ruling) => {
+      if (ruling === null) client.fail(id, ERRORS.permissionDenied);
+      else if (!ruling.yes) client.deny(id, ruling);
+      else {
+        const options = publishOptions(client, channel, ruling);
+        if (options === null) client.fail(id, INVALID_TAGS);
+        else this.publishAs(client, id, channel, ruling.data('data') ?? data, options);
+      }
+      go();
+    });
+  }
+
+  /** Where messages are kept the answer says that this one is; elsewhere nobody need wait for its counts. */
+  private publishAs(
+    client: Client,
+    id: number,
+    channel: string,
+    { data, binary }: Payload,
+    options: PublishOptions,
+  ): void {
+    const { mesh } = this.parts;
+    const answer = (problem: string | undefined): void => {
+      if (problem === undefined) client.reply(id, 'publish', {});
+      else client.fail(id, ERRORS.internal);
+    };
+    const isKept = mesh.hasHistory(channel);
+    const done = isKept ? ({ problem }: PublishResult) => answer(problem) : null;
+    const refused = mesh.publish(channel, data, binary, done, options);
+    if (refused !== null || !isKept) answer(refused ?? undefined);
+  }
+
+  // ── what is kept ──
+
+  presence(client: Client, id: number, request: Requests['presence']): void {
+    this.look(client, id, 'presence', request, readPresence);
+  }
+  presenceStats(client: Client, id: number, request: Requests['presence_stats']): void {
+    this.look(client, id, 'presence_stats', request, readPresenceStats);
+  }
+  history(client: Client, id: number, request: Requests['history']): void {
+    this.look(client, id, 'history', request, readHistory);
+  }
+
+  /**
+   * Who is on the channel may read what is kept of it. That may be much, and waits beyond the bound: so the next command waits until this one is
+   * answered, and nothing is read for a client that has not taken what it was sent before.
+   */
+  private look<Request extends { readonly channel: string }>(
+    client: Client,
+    id: number,
+    method: Method,
+    request: Request,
+    read: (mesh: Mesh, request: Request, done: (error: ErrorCode | null, result: Fields) => void) => void,
+  ): void {
+    if (request.channel === '') return client.refuse(`${method} without a channel`);
+    const go = client.hold();
+    const done = (error: ErrorCode | null, result: Fields): void => {
+      if (error !== null) client.fail(id, error);
+      else client.reply(id, method, result, true);
+      go();
+    };
+    const begin = (): void => {
+      const { mesh, clock } = this.parts;
+      if (client.socket.hasRoom?.() === false) clock.after(ROOM_MS, begin);
+      else if (client.subscriptions.has(request.channel)) read(mesh, request, done);
+      else done(ERRORS.permissionDenied, {});
+    };
+    begin();
+  }
+
+  // ── calls of the script ──
+
+  rpc(client: Client, id: number, { method, data }: Requests['rpc']): void {
+    const go = client.occupy();
+    const asked = { ...client.identity, method, data: data?.data };
+    client.ask('on_rpc', { args: [asked], whole: true }, (ruling) => {
+      if (ruling === null) client.fail(id, ERRORS.notAvailable);
+      else if (!ruling.yes) client.deny(id, ruling);
+      else client.reply(id, 'rpc', { data: ruling.payload ?? undefined });
+      go();
+    });
+  }
+
+  /** `send` has no answer, so where the script has no `on_message` the connection is ended. */
+  send(client: Client, _id: number, { data }: Requests['send']): void {
+    const go = client.hold();
+    client.ask('on_message', { args: [data?.data ?? ''] }, (ruling) => {
+      if (ruling === null) client.end(DISCONNECTS.notAvailable);
+      go();
+    });
+  }
+}
+
+const INVALID_TAGS: ErrorCode = {
+  ...ERRORS.internal,
+  message: 'on_publish returned tags that are not a table of strings',
+};
+
+/** Reads the options that `on_publish` returned. Returns null if its tags are invalid. */
+function publishOptions(client: Client, channel: string, yes: Allow): PublishOptions | null {
+  const info = infoOf(client, channel);
+  const tags = readTags(yes.text('tags'));
+  if (tags === null) return null;
+  return {
+    headers: tags === '' ? info : `${info.slice(0, -1)}${membersOf(tags)}}`,
+    key: yes.text('idempotency_key') || undefined,
+    skipHistory: yes.flag('skip_history'),
+  };
+}
+
+/** Converts a JSON object of strings to message headers. Returns null for any other JSON. */
+function readTags(json: string | null): string | null {
+  if (json === null) return '';
+  try {
+    const tags = JSON.parse(json);
+    const isValid = !Array.isArray(tags) && typeof tags === 'object';
+    return isValid && Object.values(tags).every((tag) => typeof tag === 'string') ? tagsOf(tags) : null;
+  } catch {
+    return null;
+  }
+}
+
+function channelError(channel: string): ErrorCode | null {
+  const problem = validateChannelName(channel);
+  return problem === null ? null : badRequest(problem);
+}
+
+function subscribeProblem(client: Client, { channel, type }: SubscribeRequest): ErrorCode | null {
+  if (type !== 0) return ERRORS.notAvailable;
+  return client.subscriptions.has(channel) ? ERRORS.alreadySubscribed : channelError(channel);
+}

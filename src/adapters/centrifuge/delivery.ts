@@ -1,0 +1,75 @@
+/** Decides what one subscription receives: its tags filter, delta encoding, recovery mode, and join and leave events. */
+import type { ChannelView } from '../../core/connection.js';
+import type { Message, RecoveryResult, Since } from '../../core/message.js';
+import type { ChannelOptions } from './channel-options.js';
+import { badRequest, ERRORS, type ErrorCode, notAvailable } from './codes.js';
+import type { Mesh } from './deps.js';
+import { overrideProblem } from './override.js';
+import type { SubscribeParams } from './subscription.js';
+import { compileTagsFilter, type TagsFilter } from './tags-filter.js';
+import type { ProtocolCodec } from './wire/codec.js';
+import { DeltaEncoder } from './wire/delta.js';
+import type { Fields } from './wire/frames.js';
+import { standingOf } from './wire/publication.js';
+
+/** Cache recovery searches this many publications for the newest one that passes the tags filter, as Centrifugo does by default. */
+const CACHE_SEARCH_LIMIT = 300;
+
+export interface Delivery {
+  /** The position from which to replay history. */
+  readonly since: Since | undefined;
+  readonly joinLeave: boolean;
+  /** Null if the subscription receives the same frames as all others in its format. */
+  readonly view: ChannelView | null;
+  /** Returns the fields of the subscribe result that describe the position and the recovered publications. */
+  result(history: RecoveryResult | undefined): Fields;
+}
+
+/** Returns an error if the request or the grant asks for something that cannot be honored. */
+export function planDelivery(
+  mesh: Pick<Mesh, 'hasHistory' | 'hasPresence'>,
+  options: ChannelOptions,
+  format: ProtocolCodec,
+  channel: string,
+  { grant: { override }, since: asked, presence, request }: SubscribeParams,
+): Delivery | ErrorCode {
+  if (request !== undefined && request.type !== 0) return ERRORS.notAvailable;
+  const problem = overrideProblem(mesh, channel, override);
+  if (problem !== null) return notAvailable(problem);
+  const filter = request?.tf ? compileTagsFilter(request.tf) : null;
+  if (typeof filter === 'string') return badRequest(filter);
+  const wantsDelta = request?.delta === 'fossil';
+  if (wantsDelta && filter !== null) return badRequest('delta cannot be combined with a tags filter');
+  // Delta is negotiated: without `delta` in the result, the client expects full payloads.
+  const delta = wantsDelta && options.delta(channel) ? new DeltaEncoder(format) : null;
+
+  const recovers = override?.force_recovery !== false || request?.recoverable === true;
+  const automatic = options.auto_cache_recover(channel);
+  const cacheMode = (automatic || (asked !== undefined && options.cache_recovery(channel))) && mesh.hasHistory(channel);
+  const newest = { epoch: '', offset: filter === null ? -1 : -CACHE_SEARCH_LIMIT };
+  const since = !recovers ? undefined : cacheMode ? newest : asked;
+  return {
+    since,
+    joinLeave: presence === true || (override?.force_push_join_leave ?? options.force_push_join_leave(channel)),
+    view: delta ?? (filter === null ? null : filteredView(filter, format)),
+    result(history) {
+      let kept = history && filter !== null ? { ...history, replay: history.replay.filter(filter) } : history;
+      if (kept && since === newest) kept = recoverFromCache(kept, asked);
+      const fields = standingOf(kept, since !== undefined, delta ? (message) => delta.encode(message) : undefined);
+      return { ...fields, ...(recovers ? {} : { recoverable: undefined }), ...(delta ? { delta: true } : {}) };
+    },
+  };
+}
+
+function filteredView(filter: TagsFilter, format: ProtocolCodec): ChannelView {
+  return { wants: filter, published: (message: Message) => (filter(message) ? format.published(message) : null) };
+}
+
+/** Keeps only the newest publication, or none if the client is already at the current position. */
+function recoverFromCache(history: RecoveryResult, asked: Since | undefined): RecoveryResult {
+  const { position } = history;
+  const isCurrent =
+    asked !== undefined && asked.offset > 0 && asked.offset === position?.offset && asked.epoch === position.epoch;
+  const replay = isCurrent ? [] : history.replay.slice(-1);
+  return { ...history, replay, recovered: isCurrent || replay.length > 0 };
+}

@@ -1,0 +1,64 @@
+/**
+ * Clients that hear by an HTTP answer speak by requests of their own, which a load balancer may bring to any node. Each names a session:
+ * the id of the connection, which tells its node, and a secret that only this client was told.
+ */
+
+import { isUtf8 } from 'node:buffer';
+import { bootOfClientId } from '../../core/client-id.js';
+import type { Mesh } from '../../core/mesh/mesh.js';
+import { depthProblem } from '../../core/util/bigint-json.js';
+import { Client } from './client.js';
+import type { Said } from './wire/frames.js';
+import { readSaid } from './wire/protobuf.js';
+
+const QUESTION = 'centrifuge said';
+const NO_CONTENT = 204;
+const BAD_REQUEST = 400;
+const NOT_FOUND = 404;
+const UNAVAILABLE = 503;
+
+export class Emulation {
+  constructor(
+    private readonly mesh: Pick<Mesh, 'request' | 'handle'>,
+    /** What the door keeps for a connection of this node. */
+    private readonly doorOf: (id: string) => unknown,
+  ) {
+    mesh.handle(QUESTION, (body, reply) => reply(this.hear(body), new Uint8Array()));
+  }
+
+  /** `done` is called once, with an HTTP status. */
+  said(body: Uint8Array, contentType: string, done: (status: number) => void): void {
+    const said = contentType === 'application/octet-stream' ? readSaid(body) : readJsonSaid(body);
+    if (said === null) return done(BAD_REQUEST);
+    const boot = bootOfClientId(idOf(said.session));
+    if (boot === null) return done(NOT_FOUND);
+    this.mesh.request(boot, QUESTION, Buffer.concat([Buffer.from(`${said.session}\n`), said.data]), (outcome) => {
+      if (outcome.ok) done(NO_CONTENT);
+      else done(outcome.reason === 'refused' || outcome.reason === 'no_such_node' ? NOT_FOUND : UNAVAILABLE);
+    });
+  }
+
+  /** False: the client is not here any more, or is another one. */
+  private hear(body: Uint8Array): boolean {
+    const end = body.indexOf(0x0a);
+    const session = Buffer.from(body.subarray(0, end)).toString();
+    const client = this.doorOf(idOf(session));
+    if (!(client instanceof Client) || client.session !== session) return false;
+    client.hear(body.subarray(end + 1));
+    return true;
+  }
+}
+
+const idOf = (session: string): string => session.split('.', 1)[0];
+
+function readJsonSaid(body: Uint8Array): Said | null {
+  if (!isUtf8(body)) return null;
+  const text = Buffer.from(body).toString();
+  if (depthProblem(text) !== null) return null;
+  try {
+    const { session, data } = JSON.parse(text);
+    return typeof session === 'string' && typeof data === 'string' ? { session, data: Buffer.from(data) } : null;
+  } catch {
+    return null;
+  }
+}

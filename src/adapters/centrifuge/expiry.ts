@@ -1,0 +1,85 @@
+/** What happens to a client by time alone: pings, and the ends of its connection and subscriptions where they are not renewed. */
+import type { Client } from './client.js';
+import { DISCONNECTS, UNSUBSCRIBES } from './codes.js';
+import type { AdapterContext } from './context.js';
+import { setInfo } from './refresh.js';
+import type { Expirable } from './subscription.js';
+import type { Subscriptions } from './subscriptions.js';
+
+/** How long after the end a new token, or the script's answer, may still come. */
+const GRACE_SECONDS = 25;
+/** A client that has not sent its connect within this is closed. */
+const STALE_SECONDS = 10;
+
+export class Expiry {
+  constructor(
+    private readonly parts: AdapterContext,
+    private readonly subscriptions: Subscriptions,
+  ) {}
+
+  /** Lists a client for the first thing that is due. */
+  plan(client: Client): void {
+    const { agenda } = this.parts;
+    if (client.phase !== 'in') return agenda.list(client, agenda.now + STALE_SECONDS);
+    let first = client.nextPing - agenda.now;
+    for (const term of termsOf(client)) first = Math.min(first, this.secondsLeft(term));
+    agenda.list(client, agenda.now + first);
+  }
+
+  private secondsLeft({ expireAt, refreshes }: Expirable): number {
+    return Math.ceil(expireAt + (refreshes ? GRACE_SECONDS : 0) - this.parts.unixTime());
+  }
+
+  tick(client: Client, second: number): void {
+    if (client.isOver) return;
+    if (client.phase !== 'in') return client.end(DISCONNECTS.stale);
+    if (second >= client.nextPing) {
+      // The gateway hears for itself who has a WebSocket.
+      if (client.session !== '' && !client.answers) return client.end(DISCONNECTS.noPong);
+      client.answers = false;
+      client.write({});
+      client.nextPing = second + this.parts.pingSeconds;
+    }
+    for (const term of termsOf(client)) {
+      if (this.secondsLeft(term) > 0) continue;
+      if (term === client) this.endConnection(client);
+      else this.endSubscription(client, (term as { channel: string } & Expirable).channel, term);
+    }
+    this.plan(client);
+  }
+
+  private endConnection(client: Client): void {
+    if (client.refreshes) return client.end(DISCONNECTS.expired);
+    this.renew(client, client, 'on_refresh', {}, () => client.end(DISCONNECTS.expired));
+  }
+
+  private endSubscription(client: Client, channel: string, subscription: Expirable): void {
+    const end = (): void => {
+      if (client.subscriptions.get(channel) === subscription)
+        this.subscriptions.take(client, channel, UNSUBSCRIBES.expired);
+    };
+    if (subscription.refreshes) end();
+    else this.renew(client, subscription, 'on_sub_refresh', { channel }, end);
+  }
+
+  /** Asks the script, which gets the time that a client would have. */
+  private renew(client: Client, term: Expirable, callback: string, request: object, otherwise: () => void): void {
+    term.refreshes = true;
+    client.ask(callback, { args: [{ ...request, ...client.identity }] }, (ruling) => {
+      if (client.phase !== 'in') return;
+      term.refreshes = false;
+      const until = ruling?.yes ? ruling.number('expire_at') : null;
+      if (until === null || (until !== 0 && until <= this.parts.unixTime())) return otherwise();
+      term.expireAt = until;
+      setInfo(this.parts.mesh, client, term, ruling?.yes ? ruling.data('info') : null);
+      this.plan(client);
+    });
+  }
+}
+
+/** The connection and those of its subscriptions that end by themselves. */
+function termsOf(client: Client): Expirable[] {
+  const terms: Expirable[] = client.expireAt > 0 ? [client] : [];
+  if (client.hasExpiring) for (const one of client.subscriptions.values()) if (one.expireAt > 0) terms.push(one);
+  return terms;
+}

@@ -1,0 +1,69 @@
+/** What a token or a callback says of a subscription, or of a connection. */
+import { stringifyBigIntJson } from '../../core/util/bigint-json.js';
+import { type Override, readOverride } from './override.js';
+import { Payload } from './wire/payload.js';
+
+export interface Grant {
+  /** Shown to others. */
+  readonly info: Payload | null;
+  /** Told to the client itself. */
+  readonly data: Payload | null;
+  /** Seconds since 1970; 0: never. */
+  readonly expireAt: number;
+  readonly override?: Override;
+}
+
+export type Claims = Readonly<Record<string, unknown>>;
+
+/** A grant on its way to another node. */
+export interface WrittenGrant {
+  /** JSON, as it was written; empty: nothing. */
+  readonly info: string;
+  readonly data: string;
+  readonly b64info: string;
+  readonly b64data: string;
+  readonly expire_at: number;
+  readonly override?: Override;
+}
+
+/** Nothing more than that it may. */
+export const PLAIN: Grant = { info: null, data: null, expireAt: 0 };
+
+/** In the words of a token: `expire_at` goes before `exp`, which is when the token itself is over; `b64info` is for bytes. */
+export function grantOf(claims: Claims): Grant {
+  const until = typeof claims.expire_at === 'number' ? claims.expire_at : claims.exp;
+  return {
+    info: payloadOf(textOf(claims.info), claims.b64info),
+    data: payloadOf(textOf(claims.data), claims.b64data),
+    expireAt: typeof until === 'number' ? Math.max(0, until) : 0,
+    override: readOverride(claims.override),
+  };
+}
+
+export function readGrant({ info, b64info, data, b64data, expire_at: expireAt, override }: WrittenGrant): Grant {
+  return { info: payloadOf(info, b64info), data: payloadOf(data, b64data), expireAt, override };
+}
+
+/** Channels as a list of names, or by name with more about each. */
+export function grantsOf(channels: unknown): ReadonlyMap<string, Grant> {
+  if (Array.isArray(channels)) return new Map(channels.map((channel) => [String(channel), PLAIN]));
+  if (!isObject(channels)) return new Map();
+  return new Map(Object.entries(channels).map(([channel, more]) => [channel, isObject(more) ? grantOf(more) : PLAIN]));
+}
+
+/** The `meta` claim as JSON text, because a Lua table would lose nulls and the digits of large integers. */
+export const metaOf = (claims: Claims | undefined): string | undefined => textOf(claims?.meta) || undefined;
+
+/** Whether an expiry time has passed. Zero means no expiry. */
+export const hasExpired = (expireAt: number, now: number): boolean => expireAt > 0 && expireAt <= now;
+
+const textOf = (value: unknown): string => (value === undefined || value === null ? '' : stringifyBigIntJson(value));
+
+function payloadOf(json: string, base64: unknown): Payload | null {
+  if (typeof base64 === 'string' && base64 !== '') return Payload.ofBase64(base64);
+  return json === '' || json === 'null' ? null : Payload.ofText(json);
+}
+
+function isObject(value: unknown): value is Claims {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
+}

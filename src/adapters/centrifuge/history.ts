@@ -1,0 +1,75 @@
+/**
+ * What is kept of a channel, as clients and back ends of Centrifugo ask for it: page by page, from the oldest message on or, in reverse,
+ * from the newest. What is not kept any more is passed over: the offsets tell.
+ */
+import { validateChannelName } from '../../core/channel-name.js';
+import { type HistoryQuery, MAX_READ } from '../../core/history/client/query.js';
+import type { HistoryOutcome, Message, NotAnswered } from '../../core/message.js';
+import { badRequest, ERRORS, type ErrorCode, notAvailable } from './codes.js';
+import type { Fields, Requests } from './wire/frames.js';
+import { publicationOf, sinceOf } from './wire/publication.js';
+
+interface Mesh {
+  history(channel: string, question: HistoryQuery, done: (outcome: HistoryOutcome) => void): void;
+}
+
+type Asked = Pick<Requests['history'], 'since' | 'reverse'> & { readonly limit: number };
+
+/** `done` is called once, with exactly one of the two. */
+export function readHistory(
+  mesh: Mesh,
+  { channel, limit, since, reverse }: Requests['history'],
+  done: (error: ErrorCode | null, result: Fields) => void,
+): void {
+  const bad = (why: string): void => done(badRequest(why), {});
+  const problem = validateChannelName(channel);
+  if (problem !== null) return bad(problem);
+  if (limit < -1 || limit > MAX_READ) return bad(`limit must be from -1 (all) to ${MAX_READ}`);
+  const asked: Asked = { limit: limit === -1 ? MAX_READ : limit, since, reverse };
+  const answer = (outcome: HistoryOutcome): void => {
+    if (!outcome.ok) return done(outcome.reason === 'no_history' ? NONE_KEPT : ERRORS.internal, {});
+    if (!outcome.recovered) return done(ERRORS.unrecoverablePosition, {});
+    done(null, { publications: pageOf(outcome.messages, asked).map(publicationOf), ...outcome.position });
+  };
+  const question = questionFor(asked);
+  const whole = (): void => mesh.history(channel, { limit: MAX_READ }, answer);
+  if (question === null) return whole();
+  mesh.history(channel, question, (outcome) => {
+    if (outcome.ok && outcome.reason === 'too_old') whole();
+    else answer(outcome);
+  });
+}
+
+/** All that is kept of a channel goes; where its messages stand does not. */
+export function removeHistory(
+  mesh: { removeHistory(channel: string, done: (problem: NotAnswered | null) => void): void },
+  { channel }: { readonly channel: string },
+  done: (error: ErrorCode | null, result: Fields) => void,
+): void {
+  const problem = validateChannelName(channel);
+  if (problem !== null) return done(badRequest(problem), {});
+  mesh.removeHistory(channel, (why) =>
+    done(why === null ? null : why === 'no_history' ? NONE_KEPT : ERRORS.internal, {}),
+  );
+}
+
+/** Asks for that page alone; null where the page can only be found in all that is kept. */
+function questionFor({ limit, since, reverse }: Asked): HistoryQuery | null {
+  if (limit === 0 || (since === null && reverse)) return { limit };
+  if (since === null) return { since: { epoch: '', offset: 0 }, limit };
+  if (since.epoch === '') return null;
+  if (!reverse) return { since: sinceOf(since), limit };
+  const first = Math.max(0, since.offset - 1 - limit);
+  return { since: sinceOf({ ...since, offset: first }), limit: Math.max(0, since.offset - 1 - first) };
+}
+
+/** `messages`: oldest first. */
+function pageOf(messages: readonly Message[], { limit, since, reverse }: Asked): readonly Message[] {
+  const offsetOf = ({ position }: Message): number => position?.offset ?? 0;
+  const border = since?.offset ?? (reverse ? Number.POSITIVE_INFINITY : 0);
+  if (!reverse) return messages.filter((message) => offsetOf(message) > border).slice(0, limit);
+  const before = messages.filter((message) => offsetOf(message) < border);
+  return before.reverse().slice(0, limit);
+}
+
+const NONE_KEPT = notAvailable('the channel has no history');

@@ -1,0 +1,78 @@
+/**
+ * Who is on a channel, as the protocol has it. The mesh keeps one text with each client; ours holds what the connection and what the
+ * subscription is to be shown with. What others keep there is shown as the connection's.
+ */
+
+import { validateChannelName } from '../../core/channel-name.js';
+import type { Message, PresenceOutcome } from '../../core/message.js';
+import { type PresenceChangeEntry, type PresenceMember, presenceEvent } from '../../core/presence/entry-codec.js';
+import { parseBigIntJson, stringifyBigIntJson } from '../../core/util/bigint-json.js';
+import { badRequest, ERRORS, type ErrorCode } from './codes.js';
+import type { Mesh } from './deps.js';
+import type { Fields } from './wire/frames.js';
+import { writeJson } from './wire/json.js';
+import { Payload } from './wire/payload.js';
+
+type PresenceMesh = Pick<Mesh, 'hasPresence' | 'presence'>;
+
+/** Encodes a client's presence info. If the text is too long, the mesh omits it and reports `presence_too_large`. */
+export function infoText(connection: Payload | null, subscription: Payload | null): string {
+  if (connection === null && subscription === null) return '';
+  return writeJson({ conn_info: connection ?? undefined, chan_info: subscription ?? undefined });
+}
+
+function clientInfo({ client, user, info }: PresenceMember): Fields {
+  return { user, client, ...(info === '' ? {} : infosOf(info)) };
+}
+
+function infosOf(text: string): Fields {
+  const whole = { conn_info: Payload.ofText(text) };
+  try {
+    const infos: unknown = parseBigIntJson(text);
+    if (typeof infos !== 'object' || infos === null || Array.isArray(infos)) return whole;
+    const entries = Object.entries(infos);
+    if (!entries.every(([name]) => name === 'conn_info' || name === 'chan_info')) return whole;
+    return Object.fromEntries(entries.map(([name, info]) => [name, Payload.ofText(stringifyBigIntJson(info))]));
+  } catch {
+    return whole;
+  }
+}
+
+/** A push for who hears of a channel's presence; null: nothing that the protocol tells. */
+export function presencePush(message: Message): Fields | null {
+  const event = presenceEvent(message);
+  if (event === null || event.event === 'update') return null;
+  const { channel, event: name }: { channel: string; event: PresenceChangeEntry['event'] } = event;
+  return { push: { channel, [name]: { info: clientInfo(event) } } };
+}
+
+type Done = (error: ErrorCode | null, result: Fields) => void;
+
+/** `done` is called once, with exactly one of the two. */
+export function readPresence(mesh: PresenceMesh, { channel }: { readonly channel: string }, done: Done): void {
+  ask(mesh, channel, undefined, done, ({ members }) => ({
+    presence: Object.fromEntries(members.map((member) => [member.client, clientInfo(member)])),
+  }));
+}
+
+export function readPresenceStats(mesh: PresenceMesh, { channel }: { readonly channel: string }, done: Done): void {
+  ask(mesh, channel, 0, done, ({ clients, users }) => ({ num_clients: clients, num_users: users }));
+}
+
+type Found = Extract<PresenceOutcome, { ok: true }>;
+
+function ask(
+  mesh: PresenceMesh,
+  channel: string,
+  limit: number | undefined,
+  done: Done,
+  show: (found: Found) => Fields,
+): void {
+  const problem = validateChannelName(channel);
+  if (problem !== null) return done(badRequest(problem), {});
+  if (!mesh.hasPresence(channel)) return done(ERRORS.notAvailable, {});
+  mesh.presence(channel, limit === undefined ? {} : { limit }, (outcome) => {
+    if (outcome.ok) done(null, show(outcome));
+    else done(ERRORS.internal, {});
+  });
+}

@@ -1,0 +1,120 @@
+/** A client brings a new token before the end of its connection or of a subscription. */
+import { Rejected } from '../../jwt/verification-key.js';
+import type { Client } from './client.js';
+import { DISCONNECTS, ERRORS } from './codes.js';
+import type { AdapterContext } from './context.js';
+import type { Mesh } from './deps.js';
+import { type Grant, metaOf } from './grant.js';
+import { type Deny, no } from './hook-result.js';
+import { infoText } from './presence.js';
+import { type Expirable, Subscription } from './subscription.js';
+import type { Subscriptions } from './subscriptions.js';
+import type { ConnectClaims } from './tokens.js';
+import type { Requests } from './wire/frames.js';
+import type { Payload } from './wire/payload.js';
+
+export class RefreshHandler {
+  constructor(
+    private readonly parts: AdapterContext,
+    private readonly subscriptions: Subscriptions,
+  ) {}
+
+  connection(client: Client, id: number, { token }: Requests['refresh']): void {
+    if (token === '') return client.refuse('refresh without a token');
+    if (this.parts.tokens.none) return client.fail(id, ERRORS.notAvailable);
+    if (this.parts.hasRefreshProxy()) return client.refuse('the server refreshes this connection');
+    this.renew(client, id, 'refresh', client, this.parts.tokens.connect(token, client.socket, client.holder), {
+      token,
+    });
+  }
+
+  subscription(client: Client, id: number, { channel, token }: Requests['sub_refresh']): void {
+    if (channel === '' || token === '') return client.refuse('sub_refresh without a channel or token');
+    if (!this.parts.tokens.verifiesSubscriptions) return client.fail(id, ERRORS.notAvailable);
+    const subscription = client.subscriptions.get(channel);
+    if (subscription === undefined) return client.fail(id, ERRORS.permissionDenied);
+    if (this.parts.hasSubRefreshProxy()) return client.refuse('the server refreshes this subscription');
+    const granted = this.parts.tokens.subscribe(token, channel, client.holder, client.socket);
+    this.renew(client, id, 'sub_refresh', subscription, granted, { channel, token });
+  }
+
+  private renew(
+    client: Client,
+    id: number,
+    method: 'refresh' | 'sub_refresh',
+    term: Expirable,
+    granted: Promise<Grant | ConnectClaims | Rejected>,
+    request: object,
+  ): void {
+    const go = client.hold();
+    const denied = (why: Deny): void => {
+      client.deny(id, why);
+      go();
+    };
+    granted.then((grant) => {
+      if (client.phase !== 'in') return go();
+      if (grant instanceof Rejected) {
+        if (grant.why !== 'expired') return denied(rejection(grant));
+        // Any other error is final for the client, though its next token may be good: it comes back, or tries again.
+        if (method === 'refresh') return denied(no(DISCONNECTS.expired));
+        client.fail(id, { ...ERRORS.tokenExpired, temporary: true });
+        return go();
+      }
+      const claims = method === 'refresh' ? (grant as ConnectClaims) : null;
+      if (claims !== null && channelsDiffer(client, claims)) return denied(no(DISCONNECTS.insufficientState));
+      const asked = { ...client.identity, ...request, claims: claims?.all, meta: metaOf(claims?.all) };
+      client.ask(`on_${method}`, { args: [asked] }, (ruling) => {
+        if (ruling !== null && !ruling.yes) return denied(ruling);
+        const until = ruling?.number('expire_at') ?? grant.expireAt;
+        if (until !== 0 && until <= this.parts.unixTime()) return denied(no(ERRORS.expired));
+        term.expireAt = until;
+        if (term !== client) client.hasExpiring = true;
+        term.refreshes = true;
+        setInfo(this.parts.mesh, client, term, ruling?.data('info') ?? grant.info);
+        if (claims !== null) this.applyChannels(client, claims);
+        const who = method === 'refresh' ? { client: client.socket.id, version: this.parts.version } : {};
+        client.reply(id, method, { ...who, ...this.subscriptions.termOf(term) });
+        if (client.phase === 'in') this.parts.plan(client);
+        go();
+      });
+    });
+  }
+
+  /** Applies the new `info` and `expire_at` of the subscriptions that come from the connection token. */
+  private applyChannels(client: Client, { subs }: ConnectClaims): void {
+    for (const channel of client.tokenChannels) {
+      const subscription = client.subscriptions.get(channel);
+      const grant = subs.get(channel);
+      if (subscription === undefined || subscription.isAsked || grant === undefined) continue;
+      subscription.expireAt = grant.expireAt;
+      if (grant.expireAt > 0) client.hasExpiring = true;
+      setInfo(this.parts.mesh, client, subscription, grant.info);
+    }
+    client.tokenChannels = [...subs.keys()];
+  }
+}
+
+/** Whether a new connection token adds a channel, or drops one that the previous token subscribed the client to. */
+function channelsDiffer({ subscriptions, tokenChannels }: Client, { subs }: ConnectClaims): boolean {
+  if ([...subs.keys()].some((channel) => !subscriptions.has(channel))) return true;
+  return tokenChannels.some((channel) => !subs.has(channel) && subscriptions.get(channel)?.isAsked === false);
+}
+
+/** Replaces the info of a connection or subscription and updates presence. Null keeps the current info. */
+export function setInfo(mesh: Mesh, client: Client, term: Expirable, info: Payload | null): void {
+  if (info === null) return;
+  term.info = info;
+  if (term === client) client.socket.info = infoText(info, null);
+  for (const { channel, info } of term instanceof Subscription ? [term] : client.subscriptions.values()) {
+    if (mesh.hasPresence(channel))
+      mesh.setPresence(client.socket, { user: client.user, info: infoText(client.info, info) }, channel);
+  }
+}
+
+/** What a client is told whose token was not taken. */
+export function rejection({ why, error }: Rejected): Deny {
+  if (why === 'expired') return no(ERRORS.tokenExpired);
+  return why === 'unavailable'
+    ? no(ERRORS.internal)
+    : no(DISCONNECTS.invalidToken, `${DISCONNECTS.invalidToken.reason}: ${error}`);
+}

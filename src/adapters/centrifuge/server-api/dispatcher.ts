@@ -1,0 +1,60 @@
+/** Calls of Centrifugo's server API, whichever format they came in: who may, what is wrong with one, and several one after the other. */
+import type { MeshError } from '../../../errors.js';
+import { forEachBatched } from '../../../runtime/for-each-batched.js';
+import { badRequest, ERRORS, type ErrorCode, notAvailable } from '../codes.js';
+import { type Fields, Malformed, type Shape } from '../wire/frames.js';
+import type { ServerDeps } from './deps.js';
+import { AT_ONCE, type Done, type Request, SERVER_METHODS, unsupportedField } from './methods.js';
+
+/** Why the caller may not do what needs that role; null when it may. Each call is asked about, and counted. */
+export type May = (role: 'read' | 'write') => MeshError | null;
+
+export interface Call {
+  readonly method: string;
+  /** Its request, with the fields of the method's shape; throws Malformed. */
+  read(shape: Shape): object;
+}
+
+export type Outcome = readonly [error: ErrorCode | null, result: Fields];
+
+export class MethodDispatcher {
+  constructor(private readonly mesh: ServerDeps) {}
+
+  run({ method, read }: Call, may: May, done: Done): void {
+    const called = Object.hasOwn(SERVER_METHODS, method) ? SERVER_METHODS[method] : undefined;
+    if (called === undefined) return done(ERRORS.methodNotFound, {});
+    const refused = may(called.role);
+    if (refused !== null) return done(refusalOf(refused), {});
+    let request: Request;
+    try {
+      request = read(called.shape) as Request;
+    } catch (error) {
+      if (!(error instanceof Malformed)) throw error;
+      return done(badRequest(error.text), {});
+    }
+    const unsupported = unsupportedField(request);
+    if (unsupported !== null) return done(notAvailable(unsupported), {});
+    called.run(this.mesh, request, done);
+  }
+
+  /** One after the other, unless `parallel`: what comes after a subscribe may rely on it. */
+  runAll(calls: readonly Call[], parallel: boolean, may: May, done: (outcomes: readonly Outcome[]) => void): void {
+    const outcomes: Outcome[] = [];
+    let open = calls.length;
+    if (open === 0) return done([]);
+    const run = (at: number): void =>
+      this.run(calls[at], may, (error, result) => {
+        outcomes[at] = [error, result];
+        if (--open === 0) return done(outcomes);
+        if (parallel) return;
+        // Not within this call: a long batch whose calls end at once would pile up.
+        const soon = (at + 1) % AT_ONCE === 0 ? setImmediate : queueMicrotask;
+        soon(() => run(at + 1));
+      });
+    if (parallel) forEachBatched(calls.keys(), run, undefined, AT_ONCE);
+    else run(0);
+  }
+}
+
+const refusalOf = ({ kind, message }: MeshError): ErrorCode =>
+  kind === 'overloaded' ? { ...ERRORS.tooManyRequests, message } : { ...ERRORS.permissionDenied, message };

@@ -1,0 +1,46 @@
+/** Centrifugo's server API over gRPC (proto/centrifugo-api.proto): the same methods, with their messages in protobuf. */
+import type { ServiceDefinition } from '@grpc/grpc-js';
+import { loadSync } from '@grpc/proto-loader';
+import { packagePath } from '../../../runtime/package-path.js';
+import { plain, readMessage } from '../wire/protobuf.js';
+import type { Call, May, MethodDispatcher, Outcome } from './dispatcher.js';
+import { SERVER_METHODS, shown } from './methods.js';
+
+const definitions = loadSync(packagePath('proto/centrifugo-api.proto'), {
+  keepCase: true,
+  longs: Number,
+  defaults: true,
+});
+
+type Raw = Readonly<Record<string, unknown>>;
+
+interface Batch {
+  readonly commands: readonly Raw[];
+  readonly parallel: boolean;
+}
+
+export class ServerGrpc {
+  readonly service = definitions['centrifugal.centrifugo.api.CentrifugoApi'] as ServiceDefinition;
+
+  constructor(private readonly calls: MethodDispatcher) {}
+
+  call(name: string, request: object, may: May, answer: (response: object) => void): void {
+    if (name === 'Batch') return this.batch(request as Batch, may, answer);
+    const method = name.replace(/\B[A-Z]/g, '_$&').toLowerCase();
+    this.calls.run(callOf(method, request as Raw), may, (error, result) =>
+      answer(error === null ? { result: plain(result) } : { error: shown(error) }),
+    );
+  }
+
+  private batch({ commands, parallel }: Batch, may: May, answer: (response: object) => void): void {
+    const calls = commands.map((command) => {
+      const method = Object.keys(SERVER_METHODS).find((name) => command[name] !== null) ?? '';
+      return callOf(method, command[method] as Raw);
+    });
+    const replyOf = ([error, result]: Outcome, i: number): object =>
+      error === null ? { [calls[i].method]: plain(result) } : { error: shown(error) };
+    this.calls.runAll(calls, parallel, may, (outcomes) => answer({ replies: outcomes.map(replyOf) }));
+  }
+}
+
+const callOf = (method: string, raw: Raw): Call => ({ method, read: (shape) => readMessage(shape, raw) });

@@ -1,0 +1,108 @@
+/**
+ * Centrifugo's server API on the API port: its back ends change their URL and key. A request is one method (`/api/publish`), several in
+ * a batch, or lines of `{"method":…,"params":…}` as its older clients send them. Answers have status 200 and `result` or `error`.
+ * A body that cannot be decoded gets status 400, and none of its commands run.
+ */
+import { depthProblem } from '../../../core/util/bigint-json.js';
+import { badRequest, type ErrorCode } from '../codes.js';
+import { type Fields, Malformed } from '../wire/frames.js';
+import { readFields, writeJson } from '../wire/json.js';
+import { itemTexts, memberText } from '../wire/raw-json.js';
+import type { Call, May, MethodDispatcher } from './dispatcher.js';
+import type { ServerGrpc } from './grpc.js';
+import { SERVER_METHODS, shown } from './methods.js';
+
+/** Calls of one batch. */
+const MAX_BATCH = 10_000;
+/** What Centrifugo has besides. Its clients are told in its words that it is not here. */
+const NOT_SERVED = ['rpc'];
+
+export class ServerApi {
+  readonly paths: readonly string[] = [
+    '/api',
+    '/api/batch',
+    ...[...Object.keys(SERVER_METHODS), ...NOT_SERVED].map(pathOf),
+  ];
+
+  constructor(
+    private readonly calls: MethodDispatcher,
+    readonly grpc: ServerGrpc,
+  ) {}
+
+  /** The key that callers of this API send instead of a name and a password. */
+  keyOf(header: (name: string) => string): string {
+    return header('x-api-key');
+  }
+
+  serve(path: string, body: string, may: May, answer: (json: string, status?: number) => void): void {
+    try {
+      if (path === '/api') return this.lines(body, may, answer);
+      if (path === '/api/batch') return this.batch(body, may, answer);
+      const method = path.slice(pathOf('').length);
+      this.calls.run(callOf(method, body.trim() || '{}'), may, (error, result) => answer(envelope(error, result)));
+    } catch (error) {
+      if (!(error instanceof Malformed)) throw error;
+      // A malformed request counts against the rate limit like any other.
+      may('read');
+      answer(envelope(badRequest(error.text), {}), 400);
+    }
+  }
+
+  private lines(body: string, may: May, answer: (json: string) => void): void {
+    const calls = body.split('\n').flatMap((line): Call[] => {
+      if (line.trim() === '') return [];
+      const { method, params } = parsed(line);
+      if (typeof method !== 'string') throw new Malformed('method must be a string');
+      return [callOf(method, params === undefined ? '{}' : memberText(line, ['params']))];
+    });
+    if (calls.length === 0) throw new Malformed('no command');
+    this.calls.runAll(calls, false, may, (outcomes) =>
+      answer(outcomes.map(([error, result]) => envelope(error, result)).join('\n')),
+    );
+  }
+
+  private batch(body: string, may: May, answer: (json: string) => void): void {
+    const { commands = null, parallel = null } = parsed(body);
+    if (parallel !== null && typeof parallel !== 'boolean') throw new Malformed('parallel must be true or false');
+    if (commands === null) return answer('{}');
+    if (!Array.isArray(commands) || commands.length > MAX_BATCH)
+      throw new Malformed(`commands must be a list of at most ${MAX_BATCH}`);
+    const calls = itemTexts(memberText(body, ['commands'])).map((text): Call => {
+      const command = parsed(text);
+      // Other fields are skipped, as in Centrifugo. A command without a known method gets error 104.
+      const method = Object.keys(SERVER_METHODS).find((name) => (command[name] ?? null) !== null);
+      return method === undefined ? callOf('', '{}') : callOf(method, memberText(text, [method]));
+    });
+    this.calls.runAll(calls, parallel === true, may, (outcomes) => {
+      const replies = outcomes.map(
+        ([error, result], i): Fields => (error === null ? { [calls[i].method]: result } : { error: shown(error) }),
+      );
+      answer(writeJson({ replies }));
+    });
+  }
+}
+
+const pathOf = (method: string): string => `/api/${method}`;
+
+/** Decodes the request immediately, so that a malformed command fails its whole batch before any command runs. */
+function callOf(method: string, json: string): Call {
+  const shape = Object.hasOwn(SERVER_METHODS, method) ? SERVER_METHODS[method].shape : {};
+  const request = readFields(shape, parsed(json), json, []);
+  return { method, read: () => request };
+}
+
+function parsed(json: string): Readonly<Record<string, unknown>> {
+  const tooDeep = depthProblem(json);
+  if (tooDeep !== null) throw new Malformed(tooDeep);
+  let value: unknown;
+  try {
+    value = JSON.parse(json);
+  } catch {
+    throw new Malformed('not JSON');
+  }
+  if (typeof value !== 'object' || value === null || Array.isArray(value)) throw new Malformed('not a JSON object');
+  return value as Readonly<Record<string, unknown>>;
+}
+
+const envelope = (error: ErrorCode | null, result: Fields): string =>
+  writeJson(error === null ? { result } : { error: shown(error) });

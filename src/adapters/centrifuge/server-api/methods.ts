@@ -1,0 +1,259 @@
+/**
+ * The methods of Centrifugo's server API, one function each. Requests and results are those of its definition
+ * (https://centrifugal.dev/docs/server/server_api); what a mesh has no word for is refused, never passed over.
+ */
+import { validateChannelName } from '../../../core/channel-name.js';
+import { validateKey } from '../../../core/history/client/query.js';
+import type { PublishResult } from '../../../core/message.js';
+import { validatePattern } from '../../../core/pattern.js';
+import { forEachBatched } from '../../../runtime/for-each-batched.js';
+import { isBase64 } from '../../../wire/text-encoding.js';
+import { badRequest, DISCONNECTS, ERRORS, type ErrorCode, endOf, notAvailable } from '../codes.js';
+import { readHistory, removeHistory } from '../history.js';
+import { overrideProblem, readOverride } from '../override.js';
+import { readPresence, readPresenceStats } from '../presence.js';
+import type { Fields, Shape } from '../wire/frames.js';
+import { tagsOf } from '../wire/headers.js';
+import { Payload } from '../wire/payload.js';
+import type { ControlCommand } from './control-commands.js';
+import type { ServerDeps } from './deps.js';
+
+/** Exactly one of the two. */
+export type Done = (error: ErrorCode | null, result: Fields) => void;
+
+export interface ServerMethod {
+  readonly role: 'read' | 'write';
+  readonly shape: Shape;
+  run(mesh: ServerDeps, request: Request, done: Done): void;
+}
+
+/** A request with the fields that its shape has; others are left out there. */
+export interface Request {
+  readonly channel: string;
+  readonly channels: readonly string[];
+  readonly user: string;
+  readonly client: string;
+  readonly session: string;
+  readonly data: Payload | null;
+  readonly b64data: string;
+  readonly info: Payload | null;
+  readonly b64info: string;
+  readonly idempotency_key: string;
+  readonly skip_history: boolean;
+  readonly tags: Readonly<Record<string, string>>;
+  readonly version: number;
+  readonly expire_at: number;
+  readonly expired: boolean;
+  readonly whitelist: readonly string[];
+  readonly disconnect: Payload | null;
+  readonly limit: number;
+  readonly since: { readonly offset: number; readonly epoch: string } | null;
+  readonly reverse: boolean;
+  readonly recover_since: object | null;
+  readonly pattern: string;
+  readonly override: object | null;
+  readonly version_epoch: string;
+  readonly label_filter: object | null;
+  readonly all_users: boolean;
+}
+
+/** Fields of Centrifugo's API that are not implemented. A request that sets one is refused with error 108. */
+const UNSUPPORTED = ['version', 'version_epoch', 'recover_since', 'label_filter', 'all_users'] as const;
+
+export function unsupportedField(request: Request): string | null {
+  return UNSUPPORTED.find((name) => request[name]) ?? null;
+}
+
+const TARGET: Shape = { user: 'text', client: 'text', session: 'text', label_filter: 'object', all_users: 'flag' };
+const PUBLICATION: Shape = {
+  data: 'payload',
+  b64data: 'text',
+  skip_history: 'flag',
+  tags: 'texts',
+  idempotency_key: 'text',
+  // Subscribers that negotiated delta encoding receive deltas whether or not the publisher sets this flag.
+  delta: 'flag',
+  version: 'number',
+  version_epoch: 'text',
+};
+/** Channels that one answer lists. */
+const MAX_CHANNELS = 10_000;
+
+export const SERVER_METHODS: Readonly<Record<string, ServerMethod>> = {
+  publish: { role: 'write', shape: { channel: 'text', ...PUBLICATION }, run: publish },
+  broadcast: { role: 'write', shape: { channels: 'list', ...PUBLICATION }, run: broadcast },
+  subscribe: {
+    role: 'write',
+    shape: {
+      ...TARGET,
+      channel: 'text',
+      info: 'payload',
+      b64info: 'text',
+      data: 'payload',
+      b64data: 'text',
+      expire_at: 'number',
+      recover_since: 'position',
+      override: 'object',
+    },
+    run: subscribe,
+  },
+  unsubscribe: {
+    role: 'write',
+    shape: { ...TARGET, channel: 'text' },
+    run(mesh, { channel, user, client, session }, done) {
+      const problem = channel === '' ? null : validateChannelName(channel);
+      if (problem !== null) return done(badRequest(problem), {});
+      order(mesh, { act: 'unsubscribe', channel, user, client }, session, done);
+    },
+  },
+  disconnect: { role: 'write', shape: { ...TARGET, whitelist: 'list', disconnect: 'payload' }, run: disconnect },
+  refresh: {
+    role: 'write',
+    shape: { ...TARGET, expired: 'flag', expire_at: 'number', info: 'payload' },
+    run(mesh, { expired, expire_at, info, user, client, session }, done) {
+      if (info !== null && info.json !== 'null') return done(notAvailable('info'), {});
+      const act = expired
+        ? ({ act: 'disconnect', end: DISCONNECTS.expired, spared: [] } as const)
+        : ({ act: 'refresh', expireAt: expire_at } as const);
+      order(mesh, { ...act, user, client }, session, done);
+    },
+  },
+  history: {
+    role: 'read',
+    shape: { channel: 'text', limit: 'number', since: 'position', reverse: 'flag' },
+    run: readHistory,
+  },
+  history_remove: { role: 'write', shape: { channel: 'text' }, run: removeHistory },
+  presence: { role: 'read', shape: { channel: 'text' }, run: readPresence },
+  presence_stats: { role: 'read', shape: { channel: 'text' }, run: readPresenceStats },
+  channels: { role: 'read', shape: { pattern: 'text' }, run: channels },
+  info: { role: 'read', shape: {}, run: info },
+};
+
+// ── publish ──
+
+/** What is to be published; or why it cannot be. */
+function payloadOf({ data, b64data, idempotency_key }: Request): Payload | ErrorCode {
+  const key = idempotency_key === '' ? null : validateKey(idempotency_key, 'idempotency_key');
+  if (key !== null) return badRequest(key);
+  if (b64data !== '') return isBase64(b64data) ? Payload.ofBase64(b64data) : badRequest('b64data');
+  return data ?? badRequest('data is needed');
+}
+
+function publish(mesh: ServerDeps, request: Request, done: Done): void {
+  const payload = payloadOf(request);
+  if (payload instanceof Payload) publishTo(mesh, request.channel, payload, request, done);
+  else done(payload, {});
+}
+
+function publishTo(mesh: ServerDeps, channel: string, payload: Payload, request: Request, done: Done): void {
+  const problem = validateChannelName(channel);
+  if (problem !== null) return done(badRequest(problem), {});
+  const counted = ({ position, problem }: PublishResult): void => {
+    if (problem !== undefined) done({ ...ERRORS.internal, message: problem }, {});
+    else done(null, position === undefined ? {} : { ...position });
+  };
+  const options = {
+    key: request.idempotency_key || undefined,
+    headers: tagsOf(request.tags),
+    skipHistory: request.skip_history,
+  };
+  const refused = mesh.publish(channel, payload.data, payload.binary, counted, options);
+  if (refused !== null) done({ ...ERRORS.internal, message: refused }, {});
+}
+
+/** Channels that a broadcast publishes to, or calls of a batch, in one turn of the event loop: thousands would hold up the node. */
+export const AT_ONCE = 500;
+
+/** Each channel has a response of its own. */
+function broadcast(mesh: ServerDeps, request: Request, done: Done): void {
+  const payload = payloadOf(request);
+  if (!(payload instanceof Payload)) return done(payload, {});
+  const { channels } = request;
+  if (channels.length === 0) return done(badRequest('channels are needed'), {});
+  const responses: Fields[] = [];
+  let open = channels.length;
+  const publishOne = ([i, channel]: readonly [number, string]): void =>
+    publishTo(mesh, channel, payload, request, (error, result) => {
+      responses[i] = error === null ? { result } : { error: shown(error) };
+      if (--open === 0) done(null, { responses });
+    });
+  forEachBatched(channels.entries(), publishOne, undefined, AT_ONCE);
+}
+
+export const shown = ({ code, message }: ErrorCode): Fields => ({ code, message });
+
+// ── connections of a user ──
+
+function order(mesh: ServerDeps, asked: ControlCommand, session: string, done: Done): void {
+  const { user, client } = asked;
+  // Clients without a user can be named by their id.
+  if (user === '' && client === '') return done(badRequest('user or client is needed'), {});
+  if (session !== '') return done(notAvailable('session; name the client'), {});
+  mesh.order({ ...asked, user, client }, (problem) => {
+    if (problem === null) done(null, {});
+    else done({ ...ERRORS.internal, message: problem }, {});
+  });
+}
+
+function subscribe(mesh: ServerDeps, request: Request, done: Done): void {
+  const { user, client, session, channel, info, b64info, data, b64data, expire_at } = request;
+  const problem = validateChannelName(channel);
+  if (problem !== null) return done(badRequest(problem), {});
+  const override = readOverride(request.override);
+  if (override?.invalid !== undefined) return done(badRequest(override.invalid), {});
+  const conflict = overrideProblem(mesh, channel, override);
+  if (conflict !== null) return done(notAvailable(conflict), {});
+  const outdated = override === undefined ? [] : mesh.membersLacking('centrifuge-override');
+  if (outdated.length > 0) return done(notAvailable(`override requires upgrading ${outdated.join(', ')}`), {});
+  if (!isBase64(b64info) || !isBase64(b64data)) return done(badRequest('b64info and b64data'), {});
+  const grant = { info: info?.json ?? '', b64info, data: data?.json ?? '', b64data, expire_at, override };
+  order(mesh, { act: 'subscribe', user, client, channel, grant }, session, done);
+}
+
+function disconnect(mesh: ServerDeps, request: Request, done: Done): void {
+  const { user, client, session, whitelist: spared } = request;
+  const wish = parsedOf(request.disconnect) as { code?: unknown; reason?: unknown } | null;
+  const code = wish?.code || DISCONNECTS.forceNoReconnect.code;
+  const reason = wish?.reason || null;
+  const isCode = typeof code === 'number' && Number.isInteger(code) && code >= 3000 && code <= 4999;
+  if (!isCode || (reason !== null && typeof reason !== 'string')) {
+    return done(badRequest('disconnect must have a code from 3000 to 4999 and a reason'), {});
+  }
+  order(mesh, { act: 'disconnect', user, client, end: endOf(code, reason), spared }, session, done);
+}
+
+const parsedOf = (payload: Payload | null): unknown => (payload === null ? null : JSON.parse(payload.json));
+
+// ── looking ──
+
+function channels(mesh: ServerDeps, { pattern }: Request, done: Done): void {
+  const problem =
+    pattern === '' ? null : /[?[{\\]/.test(pattern) ? 'only * stands for others' : validatePattern(pattern);
+  if (problem !== null) return done(badRequest(`pattern: ${problem}`), {});
+  mesh.channels(pattern, MAX_CHANNELS, ({ channels: found, next }) => {
+    if (next !== null) {
+      const text = `more than ${MAX_CHANNELS} channels; name a pattern, or read GET /v1/channels page by page`;
+      return done({ ...ERRORS.limitExceeded, message: text }, {});
+    }
+    const entries = found.map(({ channel, subscribers }) => [channel, { num_clients: subscribers }] as const);
+    done(null, { channels: Object.fromEntries(entries) });
+  });
+}
+
+function info(mesh: ServerDeps, _: Request, done: Done): void {
+  mesh.nodes((nodes) => {
+    const living = nodes.filter(({ connections }) => connections !== null);
+    done(null, {
+      nodes: living.map(({ nodeId, version, connections, channels, subscriptions, figures }) => ({
+        uid: nodeId,
+        name: nodeId,
+        version: `lumesh ${version}`,
+        num_clients: connections ?? 0,
+        num_channels: channels ?? 0,
+        num_subs: subscriptions ?? 0,
+        uptime: Math.floor(figures?.seconds ?? 0),
+      })),
+    });
+  });
+}

@@ -1,0 +1,233 @@
+/**
+ * Takes clients on channels and off them, in the mesh and in their own eyes: whoever did not ask for it is told by a push. Scripts and
+ * the API, which subscribe any connection, come through here as well.
+ */
+import { validateChannelName } from '../../core/channel-name.js';
+import type { Position, Since, SubscribeOutcome } from '../../core/message.js';
+import type { PresenceIdentity } from '../../core/ports.js';
+import { presenceStreamOf } from '../../core/presence-stream-name.js';
+import type { ChannelOptions } from './channel-options.js';
+import type { Client } from './client.js';
+import { DISCONNECTS, type DisconnectCode, ERRORS, type ErrorCode, UNSUBSCRIBES } from './codes.js';
+import type { AdapterContext } from './context.js';
+import { type Delivery, planDelivery } from './delivery.js';
+import type { Grant } from './grant.js';
+import { infoText, presencePush } from './presence.js';
+import { SubscribeBuffer } from './subscribe-buffer.js';
+import {
+  type CommitSubscribe,
+  type Expirable,
+  type Joined,
+  type Refused,
+  type SubscribeParams,
+  Subscription,
+} from './subscription.js';
+import type { Fields } from './wire/frames.js';
+
+const PROBLEMS: Readonly<Record<Refused, ErrorCode>> = {
+  // The client tries these again by itself.
+  timeout: ERRORS.internal,
+  not_ready: ERRORS.internal,
+  leaving: ERRORS.internal,
+  limit: ERRORS.limitExceeded,
+  pattern_limit: ERRORS.limitExceeded,
+  node_limit: ERRORS.limitExceeded,
+  closed: ERRORS.internal,
+};
+
+export class Subscriptions {
+  constructor(
+    private readonly parts: AdapterContext,
+    private readonly options: ChannelOptions,
+  ) {}
+
+  /** Asks the mesh. `known` is called once, perhaps at once, also where the client has left the channel meanwhile. */
+  join(
+    client: Client,
+    subscription: Subscription,
+    wish: SubscribeParams,
+    known: (enter: CommitSubscribe, outcome: SubscribeOutcome) => void,
+  ): void {
+    const { channel } = subscription;
+    const { grant } = wish;
+    const delivery = planDelivery(this.parts.mesh, this.options, client.format, channel, wish);
+    if ('code' in delivery) {
+      // The protocol has no error reply for one channel of a connect command.
+      const { code } = delivery.code === ERRORS.badRequest.code ? DISCONNECTS.badRequest : DISCONNECTS.notAvailable;
+      if (client.phase === 'connecting') client.end({ code, reason: delivery.message });
+      const joined = { error: delivery, reason: 'closed' } as const;
+      return known(() => ({ joined, after: NOTHING }), { ok: false, reason: 'closed' });
+    }
+    client.subscriptions.set(channel, subscription);
+    subscription.info = grant.info;
+    subscription.expireAt = grant.expireAt;
+    if (grant.expireAt > 0) client.hasExpiring = true;
+    const { mesh } = this.parts;
+    const begin = (hear: () => void): void => {
+      client.standIn ??= new SubscribeBuffer(client.socket, mesh, this.parts, channelPresenceOf(client));
+      client.standIn.subscribe(channel, delivery.since, (outcome) =>
+        known(() => this.enter(client, subscription, grant, delivery, outcome, hear), outcome),
+      );
+    };
+    if (!delivery.joinLeave || !mesh.hasPresence(channel)) return begin(NOTHING);
+    mesh.presence(channel, { limit: 0 }, (outcome) => {
+      const hasLeft = client.isOver || client.subscriptions.get(channel) !== subscription;
+      if (hasLeft) known(() => LEFT, JOINED);
+      else begin(() => this.hearPresence(client, subscription, outcome.ok ? outcome.position : undefined));
+    });
+  }
+
+  private enter(
+    client: Client,
+    subscription: Subscription,
+    grant: Grant,
+    delivery: Delivery,
+    known: SubscribeOutcome,
+    hear: () => void,
+  ): ReturnType<CommitSubscribe> {
+    const { mesh } = this.parts;
+    const { channel } = subscription;
+    // Left while the mesh was being asked. The stand-in may be there for a later subscription.
+    if (client.subscriptions.get(channel) !== subscription) return LEFT;
+    const { info } = grant;
+    client.socket.setView(channel, delivery.view);
+    const showInfo = (): void => {
+      if (info !== null && mesh.hasPresence(channel))
+        mesh.setPresence(client.socket, { user: client.user, info: infoText(client.info, info) }, channel);
+    };
+    if (known.ok && known.history?.partial) {
+      const since = known.history.position!;
+      const after = (): void => {
+        if (subscription.expireAt > 0) this.parts.plan(client);
+        this.replayRest(client, subscription, since, () => {
+          showInfo();
+          hear();
+        });
+      };
+      return { joined: this.joined(client, subscription, grant, delivery, known), after };
+    }
+    const [outcome, early] = known.ok && client.standIn ? client.standIn.handOver(channel, known) : [known, []];
+    if (outcome.ok) showInfo();
+    const after = (): void => {
+      if (early.length > 0) client.socket.replay(early);
+      if (!outcome.ok) return;
+      hear();
+      if (subscription.expireAt > 0) this.parts.plan(client);
+    };
+    return { joined: this.joined(client, subscription, grant, delivery, outcome), after };
+  }
+
+  /**
+   * The subscribe reply carries only the first page of a large replay. This sends the rest as publication pushes, as fast as the client
+   * reads them. If the rest is no longer available, the client is told to subscribe or connect again.
+   */
+  private replayRest(client: Client, subscription: Subscription, since: Position, done: () => void): void {
+    const { channel } = subscription;
+    const isCurrent = (): boolean => client.socket.isOpen && client.subscriptions.get(channel) === subscription;
+    const finished = (outcome: SubscribeOutcome): void => {
+      if (!isCurrent()) return;
+      if (outcome.ok && outcome.history?.recovered) {
+        client.socket.replay(outcome.history.replay);
+        done();
+      } else if (subscription.isAsked) this.take(client, channel, UNSUBSCRIBES.insufficientState);
+      else client.end(DISCONNECTS.insufficientState);
+    };
+    if (isCurrent()) this.parts.mesh.subscribe(client.socket, channel, finished, { since });
+  }
+
+  private joined(
+    client: Client,
+    subscription: Subscription,
+    grant: Grant,
+    delivery: Delivery,
+    outcome: SubscribeOutcome,
+  ): Joined {
+    const { channel } = subscription;
+    if (outcome.ok) {
+      const standing = delivery.result(outcome.history);
+      return { result: { ...this.termOf(subscription), ...standing, data: grant.data ?? undefined } };
+    }
+    client.subscriptions.delete(channel);
+    client.socket.setView(channel, null);
+    return { error: PROBLEMS[outcome.reason], reason: outcome.reason };
+  }
+
+  /** Tells the client who comes and goes, beginning with itself, but after its answer: clients ignore what comes earlier. */
+  private hearPresence(client: Client, subscription: Subscription, since: Since | undefined): void {
+    const { channel } = subscription;
+    if (client.subscriptions.get(channel) !== subscription) return;
+    subscription.hearsPresence = true;
+    const answered = (outcome: SubscribeOutcome): void => {
+      for (const message of (outcome.ok && outcome.history?.replay) || []) {
+        const push = presencePush(message);
+        if (push !== null) client.write(push, true);
+      }
+    };
+    this.parts.mesh.subscribe(client.socket, presenceStreamOf(channel), answered, { since });
+  }
+
+  /** What a client is told of an end: nothing, where it need not do anything. */
+  termOf({ expireAt, refreshes }: Expirable): Fields {
+    if (expireAt === 0 || !refreshes) return {};
+    return { expires: true, ttl: Math.max(1, Math.ceil(expireAt - this.parts.unixTime())) };
+  }
+
+  /** Because the client wants to. */
+  leave(client: Client, channel: string): void {
+    const { mesh } = this.parts;
+    if (client.subscriptions.get(channel)?.hearsPresence) mesh.unsubscribe(client.socket, presenceStreamOf(channel));
+    client.subscriptions.delete(channel);
+    client.standIn?.leave(channel);
+    mesh.unsubscribe(client.socket, channel);
+    client.socket.setView(channel, null);
+  }
+
+  // ── not asked for by the client ──
+
+  /** What it is subscribed to while it connects is told in the answer to that. */
+  add(client: Client, channel: string, done: (outcome: SubscribeOutcome) => void, wish: SubscribeParams): void {
+    if (client.subscriptions.has(channel)) return done(JOINED);
+    // A client of this protocol cannot be told of the channels behind a pattern.
+    if (validateChannelName(channel) !== null) return done({ ok: false, reason: 'pattern_limit' });
+    this.join(client, new Subscription(channel, false), wish, (enter, outcome) => {
+      if (outcome.ok && client.phase !== 'in') {
+        client.first.set(channel, enter);
+        return done(JOINED);
+      }
+      const { joined, after } = enter();
+      if ('error' in joined) return done({ ok: false, reason: joined.reason });
+      // A subscribe push cannot carry publications, so those from automatic cache recovery follow it.
+      const { publications = [], ...subscribe } = joined.result;
+      client.write({ push: { channel, subscribe } });
+      for (const pub of publications as readonly Fields[]) client.write({ push: { channel, pub } }, true);
+      after();
+      done(JOINED);
+    });
+  }
+
+  /** The code says whether the client is to subscribe again. False when it was not on the channel. */
+  take(client: Client, channel: string, { code, reason }: DisconnectCode = UNSUBSCRIBES.server): boolean {
+    if (!client.subscriptions.has(channel)) return false;
+    this.leave(client, channel);
+    client.first.delete(channel);
+    if (client.phase === 'in') client.write({ push: { channel, unsubscribe: { code, reason } } });
+    return true;
+  }
+
+  takeAll(client: Client): void {
+    for (const channel of [...client.subscriptions.keys()]) this.take(client, channel);
+  }
+}
+
+/** Returns how the client is shown on channels whose subscription has its own info. */
+function channelPresenceOf(client: Client): (channel: string) => PresenceIdentity | undefined {
+  return (channel) => {
+    const info = client.subscriptions.get(channel)?.info;
+    return info ? { user: client.user, info: infoText(client.info, info) } : undefined;
+  };
+}
+
+const JOINED: SubscribeOutcome = { ok: true, degraded: false };
+const NOTHING = (): void => {};
+/** It was on the channel, and is no longer. */
+const LEFT: ReturnType<CommitSubscribe> = { joined: { result: {} }, after: NOTHING };

@@ -1,0 +1,93 @@
+/**
+ * Interprets the claims of Centrifugo's connection and subscription tokens (https://centrifugal.dev/docs/server/authentication). The
+ * listener's ClientAccess verifies the tokens and holds the channel rules.
+ */
+import type { ChannelAction, ClientAccess } from '../../access/client-access.js';
+import { booleanOption } from '../../access/listener-options.js';
+import type { VerifiedToken } from '../../access/token-verifier.js';
+import { Rejected } from '../../jwt/verification-key.js';
+import type { Socket } from './deps.js';
+import { type Claims, type Grant, grantOf, grantsOf } from './grant.js';
+
+const OTHER_USER = 'the token is for another user';
+
+export interface ConnectClaims extends Grant {
+  readonly user: string;
+  /** Channels to subscribe the client to. */
+  readonly subs: ReadonlyMap<string, Grant>;
+  readonly all: Claims;
+}
+
+export class Tokens {
+  /** No key is configured, so no client needs a token. A reload cannot change this. */
+  readonly none: boolean;
+  /** Clients without a token may connect anonymously. */
+  readonly optional: boolean;
+  private readonly allowsAnonymous: Readonly<Record<ChannelAction, boolean>>;
+
+  /** Throws a MeshError that names the first unusable option. */
+  constructor(readonly access: ClientAccess) {
+    const flag = (name: string): boolean | undefined => booleanOption(access.options, name);
+    this.none = !access.policy.tokens.enabled;
+    this.optional = flag('allow_anonymous_connect_without_token') ?? false;
+    const allows = (action: ChannelAction): boolean =>
+      flag(`allow_${action}_for_anonymous`) ??
+      (this.none || this.optional || Boolean(access.options.get(`${action}_proxy`)?.value));
+    this.allowsAnonymous = { subscribe: allows('subscribe'), publish: allows('publish') };
+  }
+
+  get verifiesSubscriptions(): boolean {
+    return this.access.policy.tokens.verifiesSubscriptions;
+  }
+
+  /** Applies the channel rules and the restriction on anonymous users. Returns null if neither decides. */
+  allows(action: ChannelAction, channel: string, user: string): boolean | null {
+    return user === '' && !this.allowsAnonymous[action] ? false : this.access.allows(action, channel, user);
+  }
+
+  reportMissing(socket: Socket): Rejected {
+    this.access.rejections.record(Rejected.MISSING, socket.remoteAddress);
+    return Rejected.MISSING;
+  }
+
+  /** Returns the claims of a connection token. On a refresh, `currentUser` is the user that the token must name. */
+  connect(token: string, socket: Socket, currentUser?: string): Promise<ConnectClaims | Rejected> {
+    const { tokens } = this.access.policy;
+    return this.read(tokens.verifyConnection(token), socket, ({ user, claims }) => {
+      if (tokens.userClaim === 'sub' && typeof (claims.sub ?? '') !== 'string')
+        return new Rejected('sub must be a string');
+      if (currentUser !== undefined && user !== currentUser) return new Rejected(OTHER_USER, 'foreign');
+      const subs = new Map([...grantsOf(claims.channels), ...grantsOf(claims.subs)]);
+      return { ...grantOf(claims), user, subs, all: claims };
+    });
+  }
+
+  /** Returns what a subscription token grants. It must name this channel and user, and this connection if it names one. */
+  subscribe(token: string, channel: string, currentUser: string, socket: Socket): Promise<Grant | Rejected> {
+    return this.read(this.access.policy.tokens.verifySubscription(token), socket, ({ user, claims }) => {
+      if (claims.channel !== channel) return new Rejected('the token is for another channel', 'foreign');
+      if (user !== currentUser) return new Rejected(OTHER_USER, 'foreign');
+      if ((claims.client ?? '') !== '' && claims.client !== socket.id)
+        return new Rejected('the token is for another connection', 'foreign');
+      return grantOf(claims);
+    });
+  }
+
+  private async read<T>(
+    verifying: Promise<VerifiedToken | Rejected>,
+    socket: Socket,
+    interpret: (verified: VerifiedToken) => T | Rejected,
+  ): Promise<T | Rejected> {
+    const { remoteAddress } = socket;
+    const verified = await verifying;
+    let result: T | Rejected;
+    try {
+      result = verified instanceof Rejected ? verified : interpret(verified);
+    } catch (error) {
+      // A signed token can still contain user-supplied data that is nested too deeply to serialize.
+      result = new Rejected(`its claims cannot be read: ${(error as Error).message}`);
+    }
+    if (result instanceof Rejected) this.access.rejections.record(result, remoteAddress);
+    return result;
+  }
+}

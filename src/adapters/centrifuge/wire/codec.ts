@@ -1,0 +1,159 @@
+/**
+ * One format of the protocol on the wire, shared by all connections that use it: reads commands, writes replies, and words for the
+ * gateway what does not pass through this door (messages of channels, messages to one client, ends). A message is encoded once for
+ * all who get it in the same format.
+ */
+import type { Message } from '../../../core/message.js';
+import { channelOfPresenceStream } from '../../../core/presence-stream-name.js';
+import { DISCONNECTS, type DisconnectCode } from '../codes.js';
+import { presencePush } from '../presence.js';
+import type { Command, Fields } from './frames.js';
+import { membersOf } from './headers.js';
+import { readJson, writeJson } from './json.js';
+import { jsonOf, Payload } from './payload.js';
+import { readProtobuf, writeProtobuf } from './protobuf.js';
+import { publicationOf } from './publication.js';
+
+interface Frame {
+  readonly data: Uint8Array;
+  readonly binary: boolean;
+}
+
+/** As the gateway has it: `error` is null where the script or the API asked for the end. */
+interface Ending extends DisconnectCode {
+  readonly error: string | null;
+}
+
+export abstract class ProtocolCodec {
+  abstract readonly name: string;
+  /** Whether frames are binary. */
+  abstract readonly binary: boolean;
+  /** Of an HTTP answer that consists of such frames. */
+  abstract readonly contentType: string;
+  /** Its clients send commands. */
+  readonly speaks: boolean = true;
+  private last: Message | null = null;
+  private lastWorded: Message | null = null;
+
+  /** Throws Malformed. */
+  abstract read(frame: Uint8Array): Command[];
+  abstract write(fields: Fields): Uint8Array;
+  protected abstract publication(message: Message): Uint8Array;
+
+  published(message: Message): Message | null {
+    if (message !== this.last) {
+      const data =
+        channelOfPresenceStream(message.channel) === null ? this.publication(message) : this.presence(message);
+      this.lastWorded = data === null ? null : { ...message, data, binary: this.binary };
+      this.last = message;
+    }
+    return this.lastWorded;
+  }
+
+  private presence(message: Message): Uint8Array | null {
+    const push = presencePush(message);
+    return push === null ? null : this.write(push);
+  }
+
+  sent(data: Uint8Array, binary: boolean): Frame {
+    return { data: this.write({ push: { message: { data: new Payload(data, binary) } } }), binary: this.binary };
+  }
+
+  ending(ending: Ending): Ending {
+    if (ending.error !== null) return { ...ending, ...OWN_ENDS.get(ending.code) };
+    if (ending.code !== 1000) return ending;
+    const { code, reason } = DISCONNECTS.forceNoReconnect;
+    return { ...ending, code, reason: ending.reason || reason };
+  }
+
+  // ── where there is no WebSocket that pings and closes ──
+
+  get filler(): Uint8Array {
+    return this.write({});
+  }
+  farewell({ code, reason }: DisconnectCode): Uint8Array {
+    return this.write({ push: { disconnect: { code, reason } } });
+  }
+}
+
+/** The gateway's codes (gateway/close-reasons.ts); a message that is too large stays 1009, which clients know. */
+const OWN_ENDS: ReadonlyMap<number, DisconnectCode> = new Map<number, DisconnectCode>([
+  [1001, DISCONNECTS.noPong],
+  [1008, DISCONNECTS.tooManyRequests],
+  [1012, DISCONNECTS.shutdown],
+  [1013, DISCONNECTS.slow],
+]);
+
+export class JsonFormat extends ProtocolCodec {
+  readonly binary = false;
+
+  /** `before` and `after` part frames where the transport does not. */
+  constructor(
+    readonly name = 'json',
+    readonly contentType = 'application/json',
+    private readonly before = '',
+    private readonly after = '',
+  ) {
+    super();
+  }
+
+  read(frame: Uint8Array): Command[] {
+    return readJson(frame);
+  }
+
+  write(fields: Fields): Uint8Array {
+    return this.framed(writeJson(fields));
+  }
+  private framed(text: string): Uint8Array {
+    return Buffer.from(this.before + text + this.after);
+  }
+
+  /** By hand, because there are many. */
+  protected publication({ channel, data, binary, position, headers }: Message): Uint8Array {
+    const offset = position === undefined ? '' : `,"offset":${position.offset}`;
+    const pub = `{"data":${jsonOf(data, binary)}${membersOf(headers)}${offset}}`;
+    return this.framed(this.pushed(`{"channel":${JSON.stringify(channel)},"pub":${pub}}`));
+  }
+  protected pushed(push: string): string {
+    return `{"push":${push}}`;
+  }
+}
+
+/** For clients that only listen: what they say is how they connect, and what they hear are pushes, which stand for themselves. */
+export class UnidirectionalCodec extends JsonFormat {
+  override readonly speaks = false;
+
+  override read(frame: Uint8Array): Command[] {
+    const text = Buffer.from(frame.buffer, frame.byteOffset, frame.length).toString().trim();
+    return readJson(Buffer.from(`{"id":1,"connect":${text.replace(/[\r\n]/g, ' ') || '{}'}}`));
+  }
+
+  override write({ connect, push }: Fields): Uint8Array {
+    return super.write(connect === undefined ? ((push as Fields) ?? {}) : { connect });
+  }
+
+  protected override pushed(push: string): string {
+    return push;
+  }
+}
+
+export class ProtobufFormat extends ProtocolCodec {
+  readonly binary = true;
+  readonly contentType = 'application/octet-stream';
+
+  constructor(readonly name = 'protobuf') {
+    super();
+  }
+
+  read(frame: Uint8Array): Command[] {
+    return readProtobuf(frame);
+  }
+
+  write(fields: Fields): Uint8Array {
+    return writeProtobuf(fields);
+  }
+
+  protected publication(message: Message): Uint8Array {
+    return this.write({ push: { channel: message.channel, pub: publicationOf(message) } });
+  }
+}

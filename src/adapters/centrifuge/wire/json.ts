@@ -1,0 +1,150 @@
+/**
+ * The protocol in JSON: one command or reply per line, several lines in a frame. What people send stays as they wrote it: a number of
+ * twenty digits is not for us to round, so payloads are cut out of the text and never parsed into values.
+ */
+import { isUtf8 } from 'node:buffer';
+import { depthProblem } from '../../../core/util/bigint-json.js';
+import {
+  type Command,
+  checkRequest,
+  type Fields,
+  type Kind,
+  Malformed,
+  METHODS,
+  type Method,
+  PONG,
+  type Requests,
+  SHAPES,
+  type Shape,
+  type Value,
+} from './frames.js';
+import { Payload } from './payload.js';
+import { memberText, memberTexts } from './raw-json.js';
+
+/** The commands of a frame; throws Malformed. */
+export function readJson(frame: Uint8Array): Command[] {
+  const text = Buffer.from(frame.buffer, frame.byteOffset, frame.length).toString();
+  // Over a WebSocket that was looked at already, unless the frame is binary.
+  if (text.includes('\ufffd') && !isUtf8(frame)) throw new Malformed('not UTF-8');
+  const commands: Command[] = [];
+  for (const line of text.split('\n')) if (line.trim() !== '') commands.push(readLine(line));
+  return commands;
+}
+
+type Raw = Readonly<Record<string, unknown>>;
+
+function readLine(line: string): Command {
+  const tooDeep = depthProblem(line);
+  if (tooDeep !== null) throw new Malformed(tooDeep);
+  let raw: unknown;
+  try {
+    raw = JSON.parse(line);
+  } catch {
+    throw new Malformed('not JSON');
+  }
+  if (!isObject(raw)) throw new Malformed('a command must be an object');
+  const id = raw.id ?? 0;
+  if (!isCount(id) || id > 0xffffffff) throw new Malformed('id must be a number from 1 to 4294967295');
+  const method = METHODS.find((name) => raw[name] !== undefined && raw[name] !== null);
+  if (method === undefined) {
+    if (id === 0) return PONG;
+    throw new Malformed('a command without a request');
+  }
+  return { id, method, request: readRequest(method, raw[method], line) };
+}
+
+function readRequest(method: Method, raw: unknown, line: string): Requests[Method] {
+  if (!isObject(raw)) throw new Malformed(`${method} must be an object`);
+  checkRequest(method, raw);
+  return readFields(SHAPES[method], raw, line, [method]) as unknown as Requests[Method];
+}
+
+/** `path` is where `raw` stands in the request, `text` the JSON that it was parsed from, `passed` how many names lead to that. Throws Malformed. */
+export function readFields(
+  shape: Shape,
+  raw: Raw,
+  text: string,
+  path: readonly string[],
+  passed = 0,
+): Record<string, unknown> {
+  const fields: Record<string, unknown> = {};
+  for (const [name, kind] of Object.entries(shape))
+    fields[name] = readField(kind, raw[name], text, [...path, name], passed);
+  return fields;
+}
+
+function readField(kind: Kind, value: unknown, text: string, path: readonly string[], passed: number): unknown {
+  const absent = value === undefined || value === null;
+  switch (kind) {
+    case 'payload':
+      return value === undefined ? null : Payload.ofText(memberText(text, path.slice(passed)));
+    case 'text':
+      return absent ? '' : expect(typeof value === 'string', value, path, 'a string');
+    case 'number':
+      return absent ? 0 : expect(Number.isSafeInteger(value), value, path, 'a whole number');
+    case 'count':
+      return absent ? 0 : expect(isCount(value), value, path, 'a whole number from 0 on');
+    case 'flag':
+      return absent ? false : expect(typeof value === 'boolean', value, path, 'true or false');
+    case 'list':
+      if (absent) return [];
+      return expect(Array.isArray(value) && value.every(isText), value, path, 'a list of strings');
+    case 'object':
+      return absent ? null : expect(isObject(value), value, path, 'an object');
+    case 'position':
+      if (absent) return null;
+      if (!isObject(value)) throw wrong(path, 'an object');
+      return readFields({ offset: 'count', epoch: 'text' }, value, text, path);
+    default:
+      return absent ? {} : readMap(kind, value, text, path);
+  }
+}
+
+function readMap(kind: 'texts' | 'subs', value: unknown, text: string, path: readonly string[]): unknown {
+  if (!isObject(value)) throw wrong(path, 'an object');
+  const texts = kind === 'subs' ? memberTexts(memberText(text, path)) : null;
+  const entries = Object.entries(value).map(([name, item]) => {
+    if (kind === 'texts') return [name, expect(typeof item === 'string', item, [...path, name], 'a string')] as const;
+    if (!isObject(item)) throw wrong([...path, name], 'an object');
+    checkRequest('subscribe', item);
+    const within = [...path, name];
+    return [name, readFields(SHAPES.subscribe, item, texts?.get(name) ?? '', within, within.length)] as const;
+  });
+  return Object.fromEntries(entries);
+}
+
+function expect<T>(right: boolean, value: T, path: readonly string[], what: string): T {
+  if (!right) throw wrong(path, what);
+  return value;
+}
+
+function wrong(path: readonly string[], what: string): Malformed {
+  return new Malformed(`${path.join('.').slice(0, 60)} must be ${what}`);
+}
+
+function isObject(value: unknown): value is Raw {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
+}
+
+const isText = (value: unknown): boolean => typeof value === 'string';
+
+function isCount(value: unknown): value is number {
+  return Number.isSafeInteger(value) && (value as number) >= 0;
+}
+
+/** A reply or push as one line, without its end. */
+export function writeJson(fields: Fields): string {
+  let text = '{';
+  for (const [name, value] of Object.entries(fields)) {
+    if (value === undefined) continue;
+    text += `${text === '{' ? '' : ','}${JSON.stringify(name)}:${writeValue(value)}`;
+  }
+  return `${text}}`;
+}
+
+function writeValue(value: Exclude<Value, undefined>): string {
+  if (value instanceof Payload) return value.json;
+  if (typeof value !== 'object') return JSON.stringify(value);
+  if (Array.isArray(value)) return `[${value.map(writeValue).join(',')}]`;
+  return writeJson(value as Fields);
+}

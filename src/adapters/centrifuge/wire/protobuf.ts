@@ -1,0 +1,110 @@
+/** The protocol in protobuf: each command or reply behind its length, several in a frame. The messages are in proto/centrifuge.proto. */
+import { isUtf8 } from 'node:buffer';
+import { loadSync, type MessageTypeDefinition } from '@grpc/proto-loader';
+import { packagePath } from '../../../runtime/package-path.js';
+import { ByteReader, varintLength, writeVarint } from '../../../wire/protobuf.js';
+import { readStrictly } from '../../../wire/text-encoding.js';
+import {
+  type Command,
+  checkRequest,
+  type Fields,
+  Malformed,
+  METHODS,
+  type Method,
+  PONG,
+  type Requests,
+  type Said,
+  SHAPES,
+  type Shape,
+  type Value,
+} from './frames.js';
+import { Payload } from './payload.js';
+
+const definitions = loadSync(packagePath('proto/centrifuge.proto'), { keepCase: true, longs: Number, defaults: true });
+const codecOf = (name: string) => definitions[`lumesh.centrifuge.${name}`] as MessageTypeDefinition<object, object>;
+const COMMAND = codecOf('Command');
+const REPLY = codecOf('Reply');
+const SAID = codecOf('Said');
+
+type Raw = Readonly<Record<string, unknown>>;
+
+/** The commands of a frame, which is copied; throws Malformed. */
+export function readProtobuf(frame: Uint8Array): Command[] {
+  const reader = new ByteReader(Buffer.from(frame));
+  const commands: Command[] = [];
+  try {
+    while (reader.at < reader.end) {
+      const { buffer, byteOffset, length } = reader.view();
+      const raw = readStrictly(COMMAND.deserialize, Buffer.from(buffer, byteOffset, length));
+      commands.push(commandOf(raw as Raw));
+    }
+  } catch (error) {
+    if (error instanceof Malformed) throw error;
+    throw new Malformed(`not protobuf: ${(error as Error).message}`);
+  }
+  return commands;
+}
+
+function commandOf(raw: Raw): Command {
+  const id = raw.id as number;
+  const method = METHODS.find((name) => raw[name] !== null);
+  if (method !== undefined) return { id, method, request: requestOf(method, raw[method] as Raw) };
+  if (id === 0) return PONG;
+  throw new Malformed('a command without a request');
+}
+
+function requestOf(method: Method, raw: Raw): Requests[Method] {
+  checkRequest(method, raw);
+  return readMessage(SHAPES[method], raw) as unknown as Requests[Method];
+}
+
+/** Fields that were not sent have their empty values already. */
+export function readMessage(shape: Shape, raw: Raw): Record<string, unknown> {
+  const request: Record<string, unknown> = {};
+  for (const [name, kind] of Object.entries(shape)) {
+    const value = raw[name];
+    if (kind === 'payload') request[name] = payloadOf(value as Buffer | object | null);
+    else if (kind === 'subs') {
+      const subs = Object.entries(value as Readonly<Record<string, Raw>>);
+      request[name] = Object.fromEntries(subs.map(([channel, sub]) => [channel, requestOf('subscribe', sub)]));
+    } else request[name] = value;
+  }
+  return request;
+}
+
+/** Whether it is text is not said: what can be text is. A message stands for its JSON. */
+function payloadOf(data: Buffer | object | null): Payload | null {
+  if (data === null) return null;
+  if (!Buffer.isBuffer(data)) return Payload.ofText(JSON.stringify(data));
+  return data.length === 0 ? null : new Payload(data, !isUtf8(data));
+}
+
+/** What a client without a WebSocket says; null for what is none of it. */
+export function readSaid(body: Uint8Array): Said | null {
+  try {
+    return SAID.deserialize(Buffer.from(body)) as Said;
+  } catch {
+    return null;
+  }
+}
+
+/** A reply behind its length. */
+export function writeProtobuf(fields: Fields): Uint8Array {
+  return withLength(REPLY.serialize(plain(fields) as object));
+}
+
+function withLength(message: Buffer): Uint8Array {
+  const head = varintLength(message.length);
+  const frame = Buffer.allocUnsafe(head + message.length);
+  writeVarint(frame, 0, message.length);
+  message.copy(frame, head);
+  return frame;
+}
+
+/** As the codecs write it. */
+export function plain(value: Value): unknown {
+  if (value instanceof Payload) return value.data;
+  if (typeof value !== 'object') return value;
+  if (Array.isArray(value)) return value.map(plain);
+  return Object.fromEntries(Object.entries(value).map(([name, inner]) => [name, plain(inner)]));
+}

@@ -1,0 +1,123 @@
+/**
+ * Redis' channels are any bytes, lumesh' are text without white space and control characters. What is outside our rules is
+ * escaped, one to one, so that any name goes round and ordinary names are the same on both sides:
+ *
+ * - a byte that cannot be in a name (white space, control characters, what is no UTF-8) is `%` and two capital hex digits: `a b` is `a%20b`;
+ * - a `%` that would look like such an escape is itself one: `a%20b` is `a%2520b`. All other `%` stay;
+ * - the empty name is `%-`.
+ */
+const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
+const EMPTY = '%-';
+/** An escape, as this file writes them: of a byte that needs one. */
+const ESCAPE = /%([01][0-9A-F]|2[05]|7F|[89A-F][0-9A-F])/;
+const ESCAPES = new RegExp(ESCAPE, 'g');
+const PERCENT = 0x25;
+
+/** The mesh's name of a channel of Redis. It may be too long: `channelProblem` says so. */
+export function nameOf(bytes: Buffer): string {
+  if (bytes.length === 0) return EMPTY;
+  if (areOrdinary(bytes)) return bytes.toString('latin1');
+  const text = asText(bytes);
+  if (text !== null && !text.includes('%') && isPlain(text)) return text;
+  return escapeBytes(bytes);
+}
+
+/** Visible ASCII without `%`: by far the most names, and the same on both sides. */
+export const isOrdinary = (unit: number): boolean => unit > 0x20 && unit < 0x7f && unit !== PERCENT;
+
+function areOrdinary(bytes: Buffer): boolean {
+  for (let at = 0; at < bytes.length; at++) if (!isOrdinary(bytes[at])) return false;
+  return true;
+}
+
+/** A message's channel is asked for by each of its subscribers. */
+let lastName = '';
+let lastBytes: Buffer = Buffer.alloc(0);
+
+/** The bytes of the mesh's name, for clients of Redis: only lent. A name that this file would not have written is itself. */
+export function bytesOf(name: string): Buffer {
+  if (name !== lastName) {
+    lastBytes = readName(name);
+    lastName = name;
+  }
+  return lastBytes;
+}
+
+/** The same bytes as latin1 text. */
+export function latin1Of(name: string): string {
+  for (let at = 0; at < name.length; at++)
+    if (!isOrdinary(name.charCodeAt(at))) return bytesOf(name).toString('latin1');
+  return name;
+}
+
+function readName(name: string): Buffer {
+  if (!name.includes('%')) return Buffer.from(name);
+  const bytes = name === EMPTY ? Buffer.alloc(0) : unescapeName(name);
+  return nameOf(bytes) === name ? bytes : Buffer.from(name);
+}
+
+function asText(bytes: Uint8Array): string | null {
+  try {
+    return decoder.decode(bytes);
+  } catch {
+    return null;
+  }
+}
+
+// biome-ignore lint/suspicious/noControlCharactersInRegex: control characters are what this looks for
+const OUTSIDE = /[\s\u0000-\u001f\u007f-\u009f]/u;
+
+/** Nothing in it is outside what a channel's name may hold (core/channel-name.ts). */
+export function isPlain(text: string): boolean {
+  return !OUTSIDE.test(text);
+}
+
+function escapeBytes(bytes: Buffer): string {
+  let name = '';
+  for (let at = 0; at < bytes.length; ) {
+    const length = characterAt(bytes, at);
+    const piece = bytes.subarray(at, at + Math.max(1, length));
+    const text = length === 0 ? null : piece.toString();
+    if (text === null || !isPlain(text)) for (const byte of piece) name += escaped(byte);
+    else if (text === '%' && looksEscaped(bytes, at)) name += escaped(PERCENT);
+    else name += text;
+    at += piece.length;
+  }
+  return name;
+}
+
+/** True where the `%` at `at`, left as it is, would be read as an escape, or the whole as the empty name. */
+function looksEscaped(bytes: Buffer, at: number): boolean {
+  if (at === 0 && bytes.length === 2 && bytes[1] === 0x2d) return true;
+  return ESCAPE.test(bytes.toString('latin1', at, at + 3));
+}
+
+function escaped(byte: number): string {
+  return `%${byte.toString(16).toUpperCase().padStart(2, '0')}`;
+}
+
+function unescapeName(name: string): Buffer {
+  const pieces: Buffer[] = [];
+  let at = 0;
+  for (const match of name.matchAll(ESCAPES)) {
+    pieces.push(Buffer.from(name.slice(at, match.index)), Buffer.from([Number.parseInt(match[1], 16)]));
+    at = match.index + match[0].length;
+  }
+  pieces.push(Buffer.from(name.slice(at)));
+  return Buffer.concat(pieces);
+}
+
+/** Bytes of the UTF-8 character that begins at `at` (RFC 3629, table of section 4); 0 when none does. */
+export function characterAt(bytes: Uint8Array, at: number): number {
+  const first = bytes[at];
+  if (first < 0x80) return 1;
+  const length =
+    first >= 0xc2 && first < 0xe0 ? 2 : first >= 0xe0 && first < 0xf0 ? 3 : first >= 0xf0 && first < 0xf5 ? 4 : 0;
+  if (length === 0 || at + length > bytes.length) return 0;
+  const second = bytes[at + 1];
+  const lowest = first === 0xe0 ? 0xa0 : first === 0xf0 ? 0x90 : 0x80;
+  const highest = first === 0xed ? 0x9f : first === 0xf4 ? 0x8f : 0xbf;
+  if (second < lowest || second > highest) return 0;
+  for (let i = 2; i < length; i++) if ((bytes[at + i] & 0xc0) !== 0x80) return 0;
+  return length;
+}

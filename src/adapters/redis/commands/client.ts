@@ -1,0 +1,179 @@
+/** CLIENT: what a client says of itself and asks of its connection. */
+import { endpointText } from '../../../net/address.js';
+import type { Role } from '../deps.js';
+import { failure, type Line, OK, type Reply, Verbatim } from '../resp/encoder.js';
+import { type Answer, type Command, type CommandClient, SAID } from './types.js';
+
+type Run = (client: CommandClient, args: readonly string[], answer: Answer) => void;
+
+const MAX_NAME = 256;
+const ANY = Number.POSITIVE_INFINITY;
+
+/** What is wrong with a connection's name. */
+export function nameProblem(name: string): Line | null {
+  if (name.length > MAX_NAME) return failure(`ERR Client names may have at most ${MAX_NAME} characters.`);
+  return /^[!-~]*$/.test(name)
+    ? null
+    : failure('ERR Client names cannot contain spaces, newlines or special characters.');
+}
+
+/** What it does, and how many words may follow: at least, at most. */
+const SUBCOMMANDS: Readonly<Record<string, readonly [Run, number, number]>> = {
+  id: [(client, _, answer) => answer(client.id), 0, 0],
+  getname: [(client, _, answer) => answer(client.name === '' ? null : client.name), 0, 0],
+  setname: [rename, 1, 1],
+  /** Which library it is: clients tell, nobody has to know. */
+  setinfo: [
+    (_, [attribute], answer) =>
+      answer(/^lib-(name|ver)$/i.test(attribute) ? OK : failure(`ERR Unrecognized option '${attribute}'`)),
+    2,
+    2,
+  ],
+  info: [(client, _, answer) => answer(new Verbatim(`${described(client)}\n`)), 0, 0],
+  list: [(client, args, answer) => answer(list(client, args)), 0, ANY],
+  kill: [(client, args, answer) => answer(kill(client, args)), 1, ANY],
+  reply: [(client, [mode], answer) => reply(client, mode.toLowerCase(), answer), 1, 1],
+  'no-evict': [(_, [state], answer) => answer(onOff(state)), 1, 1],
+  'no-touch': [(_, [state], answer) => answer(onOff(state)), 1, 1],
+  /** There are no keys, so none ever changes; some libraries (rueidis) connect with this alone. */
+  tracking: [(_, [state], answer) => answer(onOff(state)), 1, ANY],
+  help: [(_, _args, answer) => answer(Object.keys(SUBCOMMANDS).map((name) => name.toUpperCase())), 0, 0],
+};
+
+function run(client: CommandClient, [, subcommand, ...args]: Buffer[], answer: Answer): void {
+  const name = subcommand.toString().toLowerCase();
+  if (!Object.hasOwn(SUBCOMMANDS, name))
+    return answer(failure(`ERR unknown subcommand '${name.slice(0, 128)}'. Try CLIENT HELP.`));
+  const [act, least, most] = SUBCOMMANDS[name];
+  if (args.length < least || args.length > most)
+    return answer(failure(`ERR wrong number of arguments for 'client|${name}' command`));
+  act(client, args.map(String), answer);
+}
+
+function rename(client: CommandClient, [name]: readonly string[], answer: Answer): void {
+  const problem = nameProblem(name);
+  if (problem === null) client.name = name;
+  answer(problem ?? OK);
+}
+
+function onOff(state: string): Reply {
+  return /^(on|off)$/i.test(state) ? OK : failure('ERR syntax error');
+}
+
+function reply(client: CommandClient, mode: string, answer: Answer): void {
+  if (mode === 'on') {
+    client.replies = 'on';
+    return answer(OK);
+  }
+  if (mode !== 'off' && mode !== 'skip') return answer(failure('ERR syntax error'));
+  // While replies are off, skipping one more changes nothing.
+  if (client.replies !== 'off') client.replies = mode;
+  answer(SAID);
+}
+
+/** A line as in Redis' CLIENT LIST. */
+function described(client: CommandClient): string {
+  const { subscriptions, since } = client;
+  const fields = {
+    id: client.id,
+    addr: client.address,
+    name: client.name,
+    age: Math.floor((performance.now() - since) / 1000),
+    flags: client.isSubscribed ? 'P' : 'N',
+    db: 0,
+    sub: subscriptions.count('channel'),
+    psub: subscriptions.count('pattern'),
+    ssub: subscriptions.count('shard'),
+    multi: -1,
+    cmd: client.lastCommand,
+    user: client.caller?.name || 'default',
+    resp: client.protocol,
+  };
+  return Object.entries(fields)
+    .map(([key, value]) => `${key}=${value}`)
+    .join(' ');
+}
+
+/** What concerns other clients needs a role; null: the client has it. */
+function refusal({ shell, caller, ip }: CommandClient, role: Role): Line | null {
+  const refused = shell.entrance.refusal(caller ?? { name: '' }, ip, role);
+  return refused === null ? null : failure(`NOPERM ${refused.message}`);
+}
+
+/** Of this node's door. */
+function list(client: CommandClient, args: readonly string[]): Reply {
+  const refused = refusal(client, 'read');
+  if (refused !== null) return refused;
+  const chosen = filtered(client, args);
+  return typeof chosen === 'string'
+    ? failure(chosen)
+    : new Verbatim(chosen.map((one) => `${described(one)}\n`).join(''));
+}
+
+/** `CLIENT KILL ip:port`, or with filters; those it answers by how many were closed. */
+function kill(client: CommandClient, args: readonly string[]): Reply {
+  const refused = refusal(client, 'write');
+  if (refused !== null) return refused;
+  if (args.length === 1) {
+    const named = [...client.shell.clients.values()].find(({ address }) => address === args[0]);
+    if (named === undefined) return failure('ERR No such client');
+    end(named, client);
+    return OK;
+  }
+  const skipsItself = !/(^| )skipme no( |$)/i.test(args.join(' '));
+  const chosen = filtered(client, args);
+  if (typeof chosen === 'string') return failure(chosen);
+  const killed = chosen.filter((one) => one !== client || !skipsItself);
+  for (const one of killed) end(one, client);
+  return killed.length;
+}
+
+/** Who kills itself hears the answer first. */
+function end(killed: CommandClient, by: CommandClient): void {
+  if (killed === by) killed.endsAfterAnswer();
+  else killed.close();
+}
+
+type Filter = (client: CommandClient) => boolean;
+
+/** What Redis calls a client's type. Replicas and masters are none of ours. */
+const TYPES = new Map<string, Filter>([
+  ['normal', (client) => !client.isSubscribed],
+  ['pubsub', (client) => client.isSubscribed],
+  ['master', () => false],
+  ['replica', () => false],
+  ['slave', () => false],
+]);
+
+/** By what a client is chosen; an error's text for a value that means nothing. */
+const FILTERS: Readonly<Record<string, (value: string) => Filter | string>> = {
+  id: (value) => {
+    const ids = new Set(value.split(' '));
+    return ({ id }) => ids.has(String(id));
+  },
+  addr: (value) => (client) => client.address === value,
+  laddr: (value) => (client) => endpointText(client.reached) === value,
+  user: (value) => (client) => (client.caller?.name || 'default') === value,
+  type: (value) => TYPES.get(value.toLowerCase()) ?? `ERR Unknown client type '${value.slice(0, 128)}'`,
+  maxage: (value) => (client) => performance.now() - client.since >= Number(value) * 1000,
+  skipme: (value) => (/^(yes|no)$/i.test(value) ? () => true : 'ERR syntax error'),
+};
+
+/** The clients that all filters name; an error's text where a filter is none. */
+function filtered(client: CommandClient, args: readonly string[]): CommandClient[] | string {
+  let chosen = [...client.shell.clients.values()];
+  for (let i = 0; i < args.length; ) {
+    const filter = args[i].toLowerCase();
+    if (!Object.hasOwn(FILTERS, filter) || i + 1 >= args.length) return 'ERR syntax error';
+    // LIST ID takes several.
+    const end = filter === 'id' ? args.findIndex((word, at) => at > i && !/^[0-9]+$/.test(word)) : i + 2;
+    const value = args.slice(i + 1, end < 0 ? args.length : end).join(' ');
+    const fits = FILTERS[filter](value);
+    if (typeof fits === 'string') return fits;
+    chosen = chosen.filter(fits);
+    i = end < 0 ? args.length : end;
+  }
+  return chosen;
+}
+
+export const CLIENT: readonly Command[] = [{ name: 'client', arity: -2, role: null, run }];

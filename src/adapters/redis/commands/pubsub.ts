@@ -1,0 +1,172 @@
+/** Publishing and subscribing, and PUBSUB's questions about it. */
+import { isUtf8 } from 'node:buffer';
+import { validateChannelName } from '../../../core/channel-name.js';
+import type { PublishResult } from '../../../core/message.js';
+import { forEachBatched } from '../../../runtime/for-each-batched.js';
+import { bytesOf, nameOf } from '../channel-escaping.js';
+import type { Kind } from '../push-cache.js';
+import { failure, Push, type Reply } from '../resp/encoder.js';
+import { AT_ONCE } from '../subscriptions.js';
+import { type Answer, type Command, type CommandClient, SAID } from './types.js';
+
+/** Kinds that are counted together in the answers to SUBSCRIBE and its kin. */
+const COUNTED: Readonly<Record<Kind, readonly Kind[]>> = {
+  channel: ['channel', 'pattern'],
+  pattern: ['channel', 'pattern'],
+  shard: ['shard'],
+};
+
+function publish(client: CommandClient, request: Buffer[], answer: Answer): void {
+  publishOne(client, request[1], request[2], (problem, receivers) =>
+    answer(problem === null ? receivers : failure(problem)),
+  );
+}
+
+/** `done` hears an error, or the number of receivers in the whole mesh. */
+function publishOne(
+  client: CommandClient,
+  channel: Buffer,
+  data: Buffer,
+  done: (problem: string | null, receivers: number) => void,
+): void {
+  const name = nameOf(channel);
+  // A message of a history that is not known to be kept has a problem, too: 0 would say that nobody listens.
+  const counted = ({ success, problem }: PublishResult): void =>
+    done(problem === undefined ? null : `ERR ${problem}`, success);
+  const refused =
+    validateChannelName(name) ?? client.shell.mesh.publish(name, Buffer.from(data), !isUtf8(data), counted);
+  if (refused !== null) done(`ERR ${refused}`, 0);
+}
+
+/** The one script that Laravel broadcasts with: the same payload to each channel. */
+const LARAVEL = /^for i = 2, #ARGV do redis\.call\((['"])publish\1, ARGV\[i\], ARGV\[1\]\) end$/;
+
+function evaluate(client: CommandClient, [, script, keys, payload, ...channels]: Buffer[], answer: Answer): void {
+  if (
+    !LARAVEL.test(script.toString().trim().replace(/\s+/g, ' ')) ||
+    keys.toString() !== '0' ||
+    payload === undefined
+  ) {
+    return answer(
+      failure(
+        'ERR lumesh is a message bus, not a store, and runs no scripts but the one that Laravel broadcasts with: see docs/redis.md',
+      ),
+    );
+  }
+  let waiting = channels.length;
+  let problem: string | null = null;
+  if (waiting === 0) return answer(null);
+  const published = (wrong: string | null): void => {
+    problem ??= wrong;
+    waiting--;
+    if (waiting === 0) answer(problem === null ? null : failure(problem));
+  };
+  const publishTo = (channel: Buffer): void => publishOne(client, channel, payload, published);
+  forEachBatched(channels, publishTo, undefined, AT_ONCE);
+}
+
+/** Confirms each in the order in which they were named, when the whole mesh knows of it. */
+function subscribe(kind: Kind, verb: string, client: CommandClient, [, ...names]: Buffer[], answer: Answer): void {
+  const { subscriptions } = client;
+  const ended: (string | null | undefined)[] = names.map(() => undefined);
+  let told = 0;
+  const tell = (): void => {
+    for (; told < names.length && ended[told] !== undefined; told++) {
+      const name = names[told];
+      // One that is named twice is asked for once: the second has ended as the first did.
+      const problem = ended[told] ?? (subscriptions.has(kind, name) ? null : 'as said');
+      if (problem !== null)
+        client.say(failure(`ERR cannot subscribe to '${name.toString().slice(0, 128)}': ${problem}`));
+      else
+        subscriptions.confirm(kind, name, () =>
+          client.say(new Push([verb, name, subscriptions.count(...COUNTED[kind])])),
+        );
+    }
+    if (told === names.length) answer(SAID);
+  };
+  const askOne = ([i, name]: readonly [number, Buffer]): void =>
+    subscriptions.subscribe(kind, name, (problem) => {
+      ended[i] = problem;
+      tell();
+    });
+  forEachBatched(names.entries(), askOne, undefined, AT_ONCE);
+}
+
+function unsubscribe(kind: Kind, verb: string, client: CommandClient, [, ...names]: Buffer[], answer: Answer): void {
+  const named = names.length > 0 ? names : client.subscriptions.list(kind).map(({ bytes }) => bytes);
+  const say = (name: Buffer | null): void =>
+    client.say(new Push([verb, name, client.subscriptions.count(...COUNTED[kind])]));
+  if (named.length === 0) say(null);
+  const endOne = (name: Buffer): void => {
+    client.subscriptions.unsubscribe(kind, name);
+    say(name);
+  };
+  forEachBatched(named, endOne, () => answer(SAID), AT_ONCE);
+}
+
+function ask(client: CommandClient, [, subcommand, ...args]: Buffer[], answer: Answer): void {
+  const { questions } = client.shell;
+  const done = (error: string | null, reply: () => Reply): void =>
+    answer(error === null ? reply() : failure(`ERR ${error}`));
+  const name = subcommand.toString().toLowerCase();
+  const isShard = name.startsWith('shard');
+  if ((name === 'channels' || name === 'shardchannels') && args.length <= 1) {
+    return questions.channels(isShard, args[0] ?? null, (error, names) => done(error, () => names.map(bytesOf)));
+  }
+  if (name === 'numsub' || name === 'shardnumsub') {
+    if (args.length === 0) return answer([]);
+    return questions.subscribers(isShard, args.map(nameOf), (error, counts) =>
+      done(error, () => args.flatMap((channel, i) => [channel, counts[i]])),
+    );
+  }
+  if (name === 'numpat' && args.length === 0) return questions.patterns((error, count) => done(error, () => count));
+  if (name === 'help') return answer(HELP);
+  answer(failure(`ERR unknown subcommand or wrong number of arguments for '${name.slice(0, 128)}'. Try PUBSUB HELP.`));
+}
+
+const HELP = [
+  'PUBSUB <subcommand> [<arg> ...]. Subcommands, each about the whole mesh:',
+  'CHANNELS [<pattern>]: channels with a subscriber, those of any other door included.',
+  'NUMPAT: how many patterns clients of Redis are subscribed to.',
+  'NUMSUB [<channel> ...]: how many subscribers each channel has.',
+  'SHARDCHANNELS [<pattern>], SHARDNUMSUB [<channel> ...]: the same of shard channels.',
+];
+
+const common = { isForSubscribed: true, role: 'read' } as const;
+export const PUBSUB: readonly Command[] = [
+  { name: 'publish', arity: 3, role: 'write', isSideBySide: true, run: publish },
+  { name: 'spublish', arity: 3, role: 'write', isSideBySide: true, keys: 'first', run: publish },
+  { name: 'eval', arity: -3, role: 'write', run: evaluate },
+  {
+    name: 'subscribe',
+    arity: -2,
+    ...common,
+    subscribes: 'channel',
+    run: (...call) => subscribe('channel', 'subscribe', ...call),
+  },
+  {
+    name: 'psubscribe',
+    arity: -2,
+    ...common,
+    subscribes: 'pattern',
+    run: (...call) => subscribe('pattern', 'psubscribe', ...call),
+  },
+  {
+    name: 'ssubscribe',
+    arity: -2,
+    ...common,
+    subscribes: 'shard',
+    keys: 'all',
+    run: (...call) => subscribe('shard', 'ssubscribe', ...call),
+  },
+  { name: 'unsubscribe', arity: -1, ...common, run: (...call) => unsubscribe('channel', 'unsubscribe', ...call) },
+  { name: 'punsubscribe', arity: -1, ...common, run: (...call) => unsubscribe('pattern', 'punsubscribe', ...call) },
+  {
+    name: 'sunsubscribe',
+    arity: -1,
+    ...common,
+    keys: 'all',
+    run: (...call) => unsubscribe('shard', 'sunsubscribe', ...call),
+  },
+  { name: 'pubsub', arity: -2, role: 'read', run: ask },
+];

@@ -1,0 +1,160 @@
+/** What clients ask of the server itself: PING, ECHO, SELECT, TIME, INFO, CONFIG GET, COMMAND. */
+
+import { Glob } from '../glob.js';
+import { failure, Line, OK, type Reply, Verbatim } from '../resp/encoder.js';
+import { modeOf, REDIS_VERSION } from './auth.js';
+import type { Answer, Command, CommandClient } from './types.js';
+
+const PONG = new Line('+', 'PONG');
+
+function ping(client: CommandClient, [, text, ...more]: Buffer[], answer: Answer): void {
+  if (more.length > 0) return answer(failure("ERR wrong number of arguments for 'ping' command"));
+  // Where only pushes may come, Redis answers in their form.
+  if (client.protocol === 2 && client.isSubscribed) return answer(['pong', text ?? '']);
+  answer(text ?? PONG);
+}
+
+const DATABASES = 16;
+
+/** Channels are shared by all databases, as in Redis, so SELECT only validates its argument. */
+function select(_: CommandClient, [, database]: Buffer[], answer: Answer): void {
+  const text = database.toString();
+  if (!/^(0|-?[1-9][0-9]{0,18})$/.test(text)) return answer(failure('ERR value is not an integer or out of range'));
+  const index = Number(text);
+  answer(index >= 0 && index < DATABASES ? OK : failure('ERR DB index is out of range'));
+}
+
+function time(_client: CommandClient, _request: Buffer[], answer: Answer): void {
+  // Not performance.timeOrigin and what has passed since: a machine that was suspended, or whose clock was set, would be off for ever.
+  const now = Date.now();
+  answer([String(Math.floor(now / 1000)), String((now % 1000) * 1000)]);
+}
+
+function information(client: CommandClient, [, ...wanted]: Buffer[], answer: Answer): void {
+  const { mesh, clients, registry, totals } = client.shell;
+  const sections: Readonly<Record<string, Readonly<Record<string, string | number>>>> = {
+    Server: {
+      redis_version: REDIS_VERSION,
+      redis_mode: modeOf(client),
+      lumesh_version: mesh.version,
+      lumesh_node: mesh.nodeId,
+      process_id: process.pid,
+      uptime_in_seconds: Math.floor(process.uptime()),
+    },
+    Clients: { connected_clients: clients.size, pubsub_clients: subscribed(clients) },
+    // Clients that come back (ioredis) wait for a server that loads its data before they subscribe again.
+    Persistence: { loading: mesh.isJoining() ? 1 : 0, async_loading: 0 },
+    Stats: {
+      total_connections_received: totals.connections,
+      total_commands_processed: totals.commands,
+      pubsub_channels: mesh.channelCount(),
+      pubsub_patterns: registry.patterns.size,
+      pubsubshard_channels: registry.shards.size,
+    },
+    Replication: { role: 'master', connected_slaves: 0 },
+    Cluster: { cluster_enabled: client.shell.isCluster ? 1 : 0 },
+  };
+  const names = wanted.map((name) => name.toString().toLowerCase());
+  const all = names.length === 0 || names.some((name) => ['all', 'default', 'everything'].includes(name));
+  const text = Object.entries(sections)
+    .filter(([title]) => all || names.includes(title.toLowerCase()))
+    .map(
+      ([title, rows]) =>
+        `# ${title}\r\n${Object.entries(rows)
+          .map(([key, value]) => `${key}:${value}\r\n`)
+          .join('')}`,
+    );
+  answer(new Verbatim(text.join('\r\n')));
+}
+
+function subscribed(clients: ReadonlyMap<number, CommandClient>): number {
+  let count = 0;
+  for (const client of clients.values()) if (client.isSubscribed) count++;
+  return count;
+}
+
+/** Settings that programs look at; what they say is so here. */
+function settings(client: CommandClient): Readonly<Record<string, string>> {
+  const { bounds, maxBackpressureBytes } = client.shell;
+  return {
+    appendonly: 'no',
+    'client-output-buffer-limit': `normal ${maxBackpressureBytes} 0 0 slave 0 0 0 pubsub ${maxBackpressureBytes} 0 0`,
+    // As many as Redis has: StackExchange.Redis lets nobody select one beyond.
+    databases: String(DATABASES),
+    maxmemory: '0',
+    'notify-keyspace-events': '',
+    'proto-max-bulk-len': String(bounds.maxBulk),
+    save: '',
+    'slowlog-max-len': '0',
+    timeout: '0',
+  };
+}
+
+function configuration(client: CommandClient, [, subcommand, ...patterns]: Buffer[], answer: Answer): void {
+  if (subcommand.toString().toLowerCase() !== 'get' || patterns.length === 0)
+    return answer(failure('ERR only CONFIG GET is served: the settings of a node are in its configuration file'));
+  const globs = patterns.map((pattern) => new Glob(Buffer.from(pattern.toString().toLowerCase())));
+  const rows = Object.entries(settings(client)).filter(([name]) =>
+    globs.some((glob) => glob.matches(Buffer.from(name))),
+  );
+  answer(new Map(rows));
+}
+
+/** What a Redis answers that keeps no log of slow commands: monitors (Datadog) take an error for a server that is ill. */
+function slowLog(_client: CommandClient, [, subcommand]: Buffer[], answer: Answer): void {
+  const answers = new Map<string, Reply>([
+    ['get', []],
+    ['len', 0],
+    ['reset', OK],
+  ]);
+  answer(
+    answers.get(subcommand.toString().toLowerCase()) ??
+      failure('ERR unknown subcommand: SLOWLOG has GET, LEN and RESET'),
+  );
+}
+
+function commands(client: CommandClient, [, subcommand, ...args]: Buffer[], answer: Answer): void {
+  const served = client.shell.commands;
+  const all = [...served.values()];
+  switch (subcommand?.toString().toLowerCase()) {
+    case undefined:
+      return answer(all.map(rowOf));
+    case 'count':
+      return answer(all.length);
+    case 'list':
+      return answer(all.map(({ name }) => name));
+    case 'docs':
+      return answer(new Map());
+    case 'info': {
+      const named = args.length === 0 ? all.map(({ name }) => name) : args.map((name) => name.toString().toLowerCase());
+      return answer(
+        named.map((name) => {
+          const command = served.get(name);
+          return command === undefined ? null : rowOf(command);
+        }),
+      );
+    }
+    default:
+      answer(failure('ERR unknown subcommand: COMMAND has COUNT, DOCS, INFO and LIST'));
+  }
+}
+
+/** Name, arity, flags; first and last key, and the step between them. */
+function rowOf({ name, arity, isForStrangers, keys }: Command): Reply {
+  // Clients of a cluster (redis-py) choose a node for these by the channel.
+  const flags = [/publish|subscribe|pubsub/.test(name) ? 'pubsub' : '', isForStrangers ? 'no_auth' : '', 'fast'];
+  const places = keys === undefined ? [0, 0, 0] : [1, keys === 'all' ? -1 : 1, 1];
+  const said = flags.filter((flag) => flag !== '').map((flag) => new Line('+', flag));
+  return [name, arity, said, ...places, [], [], [], []];
+}
+
+export const SERVER: readonly Command[] = [
+  { name: 'ping', arity: -1, role: null, isForSubscribed: true, run: ping },
+  { name: 'echo', arity: 2, role: null, run: (_, [, text], answer) => answer(text) },
+  { name: 'select', arity: 2, role: null, run: select },
+  { name: 'time', arity: 1, role: null, run: time },
+  { name: 'info', arity: -1, role: null, run: information },
+  { name: 'config', arity: -2, role: 'read', run: configuration },
+  { name: 'slowlog', arity: -2, role: null, run: slowLog },
+  { name: 'command', arity: -1, role: null, run: commands },
+];

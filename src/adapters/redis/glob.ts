@@ -1,0 +1,119 @@
+/**
+ * Redis' patterns over bytes: `*`, `?`, `[abc]`, `[^a]`, `[a-z]` and `\x`. The mesh knows `*` only, so a pattern is subscribed to
+ * as a coarser one, and the door asks this file which of the messages that come the pattern really means.
+ */
+import { characterAt, isOrdinary, isPlain } from './channel-escaping.js';
+
+/** Steps of a pattern: a byte, a set of bytes (a bit for each: a pattern may have thousands of sets), any one byte, any run. */
+type Step = number | Uint8Array | 'one' | 'run';
+
+/** Characters of the coarse pattern; a longer one ends with `*` there. */
+const MAX_COARSE = 200;
+/** More steps than the longest channel takes, with a run before each: what follows changes nothing. */
+const MOST_STEPS = 2050;
+const BACKSLASH = 92;
+const STAR = 42;
+
+export class Glob {
+  /** A pattern of the mesh that matches the names (channel-escaping.ts) of all channels that this one means, and maybe of others. */
+  readonly coarse: string;
+  private readonly steps: readonly Step[];
+
+  constructor(pattern: Uint8Array) {
+    this.steps = stepsOf(pattern);
+    this.coarse = coarseOf(this.steps);
+  }
+
+  /** Goes back to the last `*` only: no pattern takes longer than its length times that of the channel. */
+  matches(channel: Uint8Array): boolean {
+    const { steps } = this;
+    // In Redis no wildcard matches the empty name, not even `*`.
+    if (channel.length === 0) return steps.length === 0;
+    let step = 0;
+    let at = 0;
+    let run = -1;
+    let runAt = 0;
+    while (at < channel.length) {
+      if (steps[step] === 'run') {
+        run = ++step;
+        runAt = at;
+      } else if (step < steps.length && takes(steps[step], channel[at])) {
+        step++;
+        at++;
+      } else if (run >= 0) {
+        step = run;
+        at = ++runAt;
+      } else return false;
+    }
+    while (steps[step] === 'run') step++;
+    return step === steps.length;
+  }
+}
+
+function takes(step: Step, byte: number): boolean {
+  return step === byte || step === 'one' || (typeof step === 'object' && (step[byte >> 3] & (1 << (byte & 7))) !== 0);
+}
+
+function stepsOf(pattern: Uint8Array): Step[] {
+  const steps: Step[] = [];
+  for (let at = 0; at < pattern.length && steps.length < MOST_STEPS; at++) {
+    const char = String.fromCharCode(pattern[at]);
+    if (char === '*') {
+      if (steps.at(-1) !== 'run') steps.push('run');
+    } else if (char === '?') steps.push('one');
+    else if (char === '[') at = readSet(pattern, at + 1, steps);
+    else {
+      if (char === '\\' && at + 1 < pattern.length) at++;
+      steps.push(pattern[at]);
+    }
+  }
+  return steps;
+}
+
+/** Reads `abc]`, `^a-z]` … as Redis does: an unclosed set ends with the pattern. Returns where its last byte is. */
+function readSet(pattern: Uint8Array, start: number, steps: Step[]): number {
+  const set = new Uint8Array(32);
+  const add = (byte: number): void => {
+    set[byte >> 3] |= 1 << (byte & 7);
+  };
+  const not = pattern[start] === 94;
+  let at = not ? start + 1 : start;
+  for (; at < pattern.length && pattern[at] !== 93; at++) {
+    if (pattern[at] === BACKSLASH && at + 1 < pattern.length) add(pattern[++at]);
+    else if (pattern[at + 1] === 45 && at + 2 < pattern.length) {
+      const [low, high] = [pattern[at], pattern[at + 2]].sort((a, b) => a - b);
+      for (let byte = low; byte <= high; byte++) add(byte);
+      at += 2;
+    } else add(pattern[at]);
+  }
+  if (not) for (let i = 0; i < set.length; i++) set[i] ^= 255;
+  steps.push(set);
+  return at;
+}
+
+/** Keeps what is written the same way in every name that holds it: whole characters that channel-escaping.ts never escapes. */
+function coarseOf(steps: readonly Step[]): string {
+  if (steps.length === 0) return '%-';
+  let coarse = '';
+  for (let at = 0; at < steps.length; ) {
+    const [text, length] = literalAt(steps, at);
+    if (text !== '*') coarse += text;
+    else if (!coarse.endsWith('*')) coarse += '*';
+    at += length;
+    if (coarse.length >= MAX_COARSE && at < steps.length) return coarse.endsWith('*') ? coarse : `${coarse}*`;
+  }
+  return coarse;
+}
+
+/** The character that begins at a step, `*` where none stands for itself there, and how many steps that is. */
+function literalAt(steps: readonly Step[], at: number): readonly [text: string, steps: number] {
+  const first = steps[at];
+  if (typeof first === 'number' && first !== STAR && isOrdinary(first)) return [String.fromCharCode(first), 1];
+  const bytes: number[] = [];
+  for (let step = first; typeof step === 'number' && bytes.length < 4; step = steps[at + bytes.length])
+    bytes.push(step);
+  const length = bytes.length === 0 ? 0 : characterAt(Uint8Array.from(bytes), 0);
+  const text = Buffer.from(bytes.slice(0, length)).toString();
+  // One byte that is not ordinary is escaped in names.
+  return length > 1 && isPlain(text) ? [text, length] : ['*', Math.max(1, length)];
+}

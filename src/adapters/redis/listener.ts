@@ -1,0 +1,179 @@
+/**
+ * The Redis door of a node: its port, and who is connected to it. A program that uses Redis for PUBLISH and SUBSCRIBE points its
+ * URL here and has a mesh. docs/redis.md says command by command what is served.
+ */
+import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
+import { recordDrop } from '../../core/drop-reasons.js';
+import { MeshError } from '../../errors.js';
+import { type Endpoint, endpointText } from '../../net/address.js';
+import { KEEP_ALIVE_MS, portError } from '../../net/listen.js';
+import { setSharedInterval } from '../../runtime/timers.js';
+import { Client, type ClientShell } from './client.js';
+import { COMMANDS } from './commands/index.js';
+import type { DoorDeps } from './deps.js';
+import { OutputBatcher } from './output-buffer.js';
+import { PubSubQueries } from './pubsub-queries.js';
+import { PushCache } from './push-cache.js';
+import { SubscriptionCounts } from './subscription-counts.js';
+
+export interface DoorSettings {
+  readonly bind: string;
+  readonly port: number;
+  /** Bytes of a request. */
+  readonly maxBodyBytes: number;
+  readonly maxConnections: number;
+  readonly maxBackpressureBytes: number;
+  readonly maxSubscriptions: number;
+  readonly maxPatterns: number;
+  readonly isCluster: boolean;
+  /** A request whose rest has not come for so long ends its connection; so does a stranger's silence. */
+  readonly patienceMs: number;
+}
+
+/** Arguments that any request may have; more only where a client may subscribe to so many channels at once. Each takes some hundred bytes, also an empty one. */
+const ARGUMENTS = 1024;
+/** The default `proto-max-bulk-len` of Redis, which treats a longer argument as a protocol error. */
+const REDIS_MAX_BULK = 512 * 1024 * 1024;
+const SWEEP_MS = 1000;
+const LOOK_MS = 20;
+/** How long a client that was refused may take to go. */
+const FAREWELL_MS = 5000;
+
+/** Who shuts its side still gets the answers to what it sent. */
+const SOCKET = { noDelay: true, allowHalfOpen: true };
+
+export class RedisListener {
+  readonly transport = 'redis';
+  port = 0;
+  private readonly server: Server;
+  private readonly clients = new Map<number, Client>();
+  private readonly shell: ClientShell;
+  private readonly restSweep: () => void;
+  private lastId = 0;
+
+  constructor(
+    private readonly settings: DoorSettings,
+    private readonly deps: DoorDeps,
+  ) {
+    const { maxBodyBytes, maxBackpressureBytes, maxSubscriptions, maxPatterns, isCluster } = settings;
+    const registry = new SubscriptionCounts();
+    this.shell = {
+      ...deps,
+      commands: COMMANDS,
+      registry,
+      questions: new PubSubQueries(deps.mesh, registry),
+      pushes: new PushCache(),
+      outputs: new OutputBatcher(deps.entrance.outbound),
+      clients: this.clients,
+      totals: { connections: 0, commands: 0 },
+      bounds: {
+        maxArguments: Math.max(ARGUMENTS, maxSubscriptions + 1),
+        maxBulk: maxBodyBytes,
+        maxRequest: maxBodyBytes,
+        maxDiscardedBulk: REDIS_MAX_BULK,
+      },
+      maxBackpressureBytes,
+      maxSubscriptions,
+      maxPatterns,
+      isCluster,
+    };
+    this.server = createServer(SOCKET, (raw) => {
+      raw.setKeepAlive(true, KEEP_ALIVE_MS);
+      deps.entrance.accept(raw, (socket, client) => this.accept(socket, client));
+    });
+    deps.entrance.outbound.track(() => this.clients.values());
+    this.restSweep = setSharedInterval(SWEEP_MS, () => this.sweep());
+  }
+
+  /** Open connections. */
+  get connections(): number {
+    return this.clients.size;
+  }
+
+  /** Opens the port; a MeshError says why it could not. */
+  listen(): Promise<void> {
+    const { bind, port } = this.settings;
+    return new Promise((resolve, reject) => {
+      const failed = (error: NodeJS.ErrnoException): void => {
+        portError(bind, port, error.code).then(
+          ({ message }) => reject(new MeshError('invalid_argument', `api.redisPort: ${message}`)),
+          reject,
+        );
+      };
+      this.server.once('error', failed);
+      this.server.listen(port, bind, () => {
+        this.server.off('error', failed);
+        this.server.on('error', (error) => this.deps.log.error('the Redis door failed', { reason: error.message }));
+        this.port = (this.server.address() as AddressInfo).port;
+        resolve();
+      });
+    });
+  }
+
+  /** Users have changed: who is subscribed under a login that may no longer read is closed. */
+  recheck(): void {
+    const { entrance } = this.deps;
+    for (const client of this.clients.values())
+      if (client.caller !== null && client.isSubscribed && !entrance.isValid(client.caller, 'read')) client.close();
+  }
+
+  /** Takes no more connections. Returns the clients, for whoever ends them one after the other: they come back elsewhere. */
+  stopListening(): readonly Client[] {
+    this.server.close();
+    return [...this.clients.values()];
+  }
+
+  /** Ends those that are still there, and gives them `graceMs` to read what is for them. */
+  async close(graceMs: number): Promise<void> {
+    this.restSweep();
+    this.server.close();
+    for (const client of this.clients.values()) client.end();
+    const deadline = performance.now() + graceMs;
+    while (this.clients.size > 0 && performance.now() < deadline)
+      await new Promise((look) => setTimeout(look, LOOK_MS));
+    for (const client of this.clients.values()) {
+      if (client.unread > 0) client.gaveUp('slow_back_end');
+      client.close();
+    }
+  }
+
+  private accept(socket: Socket, from: Endpoint): void {
+    // It was on its way when the port was closed.
+    if (!this.server.listening) return void socket.destroy();
+    if (this.clients.size >= this.settings.maxConnections) return this.refuse(socket, from);
+    const client = new Client(++this.lastId, endpointText(from), from.ip, this.shell, socket);
+    client.heardAt = performance.now();
+    this.clients.set(client.id, client);
+    this.shell.totals.connections++;
+    socket.on('data', (bytes) => client.received(bytes, performance.now()));
+    // 'close' follows.
+    socket.on('error', () => undefined);
+    socket.on('end', () => client.inputOver());
+    socket.on('close', () => {
+      client.gone();
+      this.clients.delete(client.id);
+    });
+    // A trusted proxy's first words may have left it paused.
+    socket.resume();
+  }
+
+  /** What it has sent is read, or the connection would stay; and not for ever. */
+  private refuse(socket: Socket, from: Endpoint): void {
+    recordDrop(this.deps, 'too_many_connections', { address: from.ip, port: this.port });
+    const late = setTimeout(() => socket.destroy(), FAREWELL_MS).unref();
+    socket.on('error', () => undefined).once('close', () => clearTimeout(late));
+    socket.resume().end('-ERR max number of clients reached\r\n');
+  }
+
+  private sweep(): void {
+    const now = performance.now();
+    const longAgo = now - this.settings.patienceMs;
+    for (const client of this.clients.values()) {
+      if (client.cutAt < now) client.close();
+      else if (client.heardAt < longAgo && client.isAwaited) {
+        client.gaveUp('silent_back_end');
+        client.close();
+      }
+    }
+  }
+}

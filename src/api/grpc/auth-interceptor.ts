@@ -1,0 +1,80 @@
+/** Logins of gRPC calls: the metadata `authorization`, looked at before a call reaches its method; and errors as status codes. */
+import grpc, {
+  type Metadata,
+  type ServerInterceptingCallInterface,
+  type ServerInterceptor,
+  type StatusObject,
+} from '@grpc/grpc-js';
+import { ERRORS, type MeshError } from '../../errors.js';
+import { remoteEndpoint } from '../../net/address.js';
+import { ANONYMOUS, type Principal } from '../auth/authenticator.js';
+import type { RequestGuard } from '../auth/request-guard.js';
+import { tooLarge } from '../http/exchange.js';
+
+export interface Known {
+  readonly caller: Principal;
+  readonly address: string;
+}
+
+/** Who makes a call, by the call's own metadata object. */
+export type Callers = WeakMap<Metadata, Known>;
+
+export const HEALTH_PATH = '/grpc.health.v1.Health/';
+const REFLECTION_PATH = '/grpc.reflection.';
+const NOBODY: Known = { caller: ANONYMOUS, address: '' };
+
+export function callerOf(callers: Callers, metadata: Metadata): Known {
+  return callers.get(metadata) ?? NOBODY;
+}
+
+/** `beforeHealth` runs before a health request is answered, so that it tells of now. */
+export function loginInterceptor(gate: RequestGuard, callers: Callers, beforeHealth: () => void): ServerInterceptor {
+  return (method, call) => {
+    const isHealth = method.path.startsWith(HEALTH_PATH);
+    if (isHealth) beforeHealth();
+    sayWhatIsTooLarge(call, gate);
+    return new grpc.ServerInterceptingCall(call, {
+      start(next) {
+        next({
+          onReceiveMetadata(metadata, go) {
+            const address = gate.clients.of(remoteEndpoint(call.getConnectionInfo()), () => ({
+              xForwardedFor: metadata.get('x-forwarded-for').join(', '),
+              forwarded: metadata.get('forwarded').join(', '),
+            }));
+            if (isHealth && gate.access.metricsOpen) return go(metadata);
+            const authorization = String(metadata.get('authorization')[0] ?? '');
+            gate.access.login(authorization, address, (error, caller) => {
+              const reads = isHealth || method.path.startsWith(REFLECTION_PATH);
+              const refused = error ?? (reads ? gate.access.refusal(caller, 'read') : null);
+              if (refused !== null) {
+                gate.failed(refused);
+                return call.sendStatus(statusOf(refused));
+              }
+              callers.set(metadata, { caller, address });
+              go(metadata);
+            });
+          },
+        });
+      },
+    });
+  };
+}
+
+/** The library refuses by itself what is larger than it may be, and in its own words: here it says what others are told. */
+function sayWhatIsTooLarge(call: ServerInterceptingCallInterface, gate: RequestGuard): void {
+  const send = call.sendStatus.bind(call);
+  call.sendStatus = (status) => {
+    if (status.code !== grpc.status.RESOURCE_EXHAUSTED || status.metadata) return send(status);
+    const error = tooLarge(gate.limits.maxBodyBytes);
+    gate.failed(error);
+    send(statusOf(error));
+  };
+}
+
+/** An error of the table as gRPC says it. */
+export function statusOf(error: MeshError): StatusObject {
+  const metadata = new grpc.Metadata();
+  metadata.set('lumesh-code', String(error.code));
+  if (error.retryAfter !== undefined) metadata.set('retry-after', String(error.retryAfter));
+  return { code: grpc.status[ERRORS[error.kind].grpc], details: error.message, metadata };
+}

@@ -1,0 +1,209 @@
+/**
+ * The messages of the two gRPC streams ↔ bytes, by hand with wire/protobuf.ts, because they are many; field numbers are those of
+ * proto/lumesh.proto, and a test compares each with the library's codec. Unary calls go through the library.
+ */
+import { isUtf8 } from 'node:buffer';
+import { formatPosition } from '../../core/history/position.js';
+import type { Message, PublishResult } from '../../core/message.js';
+import type { MeshError } from '../../errors.js';
+import { bytesSize, numberSize, putNumber } from '../../wire/message-fields.js';
+import { ByteReader, MalformedBatch, varintLength, writeText, writeVarint } from '../../wire/protobuf.js';
+import { StringInterner } from '../../wire/string-interner.js';
+import { invalid } from '../operations.js';
+import type { SubscribeResult } from '../subscriber-session.js';
+import type { Framed } from './framed-writer.js';
+
+/** Echoed. Where it does not fit a number, it is the varint as it came. */
+export type RequestId = number | Uint8Array;
+
+export interface PublishRequest {
+  readonly channel: string;
+  readonly data: Uint8Array;
+  readonly binary: boolean;
+  readonly id: RequestId;
+  /** Idempotency key; undefined where there is none. */
+  readonly key: string | undefined;
+  /** The caller's span; undefined where it is not traced. */
+  readonly traceparent: string | undefined;
+}
+
+const NO_BYTES = new Uint8Array(0);
+/** Bytes of a varint that fits a number: of seven bits each. */
+const NUMBER_BYTES = 7;
+/** Channels that were published to. */
+const channels = new StringInterner(() => null);
+/** Tags: field number * 8 + wire type (0 varint, 2 with a length). */
+const CHANNEL = 0x0a;
+const DATA = 0x12;
+const BINARY = 0x18;
+const ID = 0x20;
+const PATTERN = 0x22;
+const SUCCESS = 0x08;
+const FAIL = 0x10;
+const UNCONFIRMED = 0x1a;
+const ERROR = 0x2a;
+const KEY = 0x2a;
+const TRACEPARENT = 0x32;
+const POSITION = 0x2a;
+const BEGAN = 0x32;
+const GAP = 0x38;
+const REPLY_POSITION = 0x32;
+const RECOVERED = 0x10;
+const REASON = 0x1a;
+
+/** Throws MalformedBatch for what is no PublishRequest. The payload is a view of the reader's bytes. */
+export function decodePublish(reader: ByteReader): PublishRequest {
+  let channel = '';
+  let data: Uint8Array = NO_BYTES;
+  let binary = false;
+  let id: RequestId = 0;
+  let key: string | undefined;
+  let traceparent: string | undefined;
+  while (reader.at < reader.end) {
+    const tag = reader.varint();
+    if (tag === CHANNEL) channel = textOf(reader, channels);
+    else if (tag === DATA) data = reader.view();
+    else if (tag === BINARY) binary = reader.varint() !== 0;
+    else if (tag === KEY) key = textOf(reader) || undefined;
+    else if (tag === ID) id = idOf(reader);
+    else if (tag === TRACEPARENT) traceparent = reader.text() || undefined;
+    else reader.skip(tag);
+  }
+  return { channel, data, binary, id, key, traceparent };
+}
+
+function idOf(reader: ByteReader): RequestId {
+  const { at, bytes } = reader;
+  let end = at + 1;
+  while (end < reader.end && bytes[end - 1] >= 0x80) end++;
+  if (end - at <= NUMBER_BYTES) return reader.varint();
+  // Ten bytes hold 64 bits; a longer number is none.
+  if (end - at > 10 || bytes[end - 1] >= 0x80) throw new MalformedBatch('an id has more than 64 bits');
+  reader.at = end;
+  return bytes.subarray(at, end);
+}
+
+/** `known`: where it is one that comes again and again. */
+function textOf(reader: ByteReader, known?: StringInterner): string {
+  const { at, bytes } = reader;
+  const text = known === undefined ? reader.text() : known.next(reader);
+  // Only what is no text, and U+FFFD itself, is read as that.
+  if (text.includes('\ufffd') && !isUtf8(new ByteReader(bytes, at).view()))
+    throw new MalformedBatch('a text is not UTF-8');
+  return text;
+}
+
+/** Text must be UTF-8: clients close a WebSocket that carries anything else. */
+export function validatePayload({
+  data,
+  binary,
+}: {
+  readonly data: Uint8Array;
+  readonly binary: boolean;
+}): MeshError | null {
+  if (binary || isUtf8(data)) return null;
+  return invalid('the data of a text message must be UTF-8; send other bytes as binary');
+}
+
+/** A PublishReply that tells of counts alone, as most do: a buffer for each would cost more than all the rest of it. */
+class CountsReply implements Framed {
+  readonly length: number;
+  private readonly position: string;
+
+  constructor(
+    private readonly id: RequestId,
+    private readonly result: PublishResult,
+  ) {
+    this.position = result.position === undefined ? '' : formatPosition(result.position);
+    this.length = countsSize(result) + idSize(id) + bytesSize(this.position.length);
+  }
+
+  copy(target: Buffer, at: number): void {
+    putPosition(target, putId(target, putCounts(target, at, this.result), this.id), this.position);
+  }
+}
+
+/** A PublishReply; `error` null for a result. */
+export function encodeReply(id: RequestId, error: MeshError | null, result: PublishResult): Framed {
+  if (error === null && result.unconfirmed.length === 0) return new CountsReply(id, result);
+  const parts: Uint8Array[] = [];
+  const head = Buffer.allocUnsafe(countsSize(result));
+  if (error === null) {
+    putCounts(head, 0, result);
+    parts.push(head);
+  }
+  for (const node of result.unconfirmed) parts.push(field(UNCONFIRMED, Buffer.from(node)));
+  const tail = Buffer.allocUnsafe(idSize(id));
+  putId(tail, 0, id);
+  parts.push(tail);
+  if (error !== null) parts.push(field(ERROR, encodeError(error)));
+  if (result.position !== undefined) parts.push(field(REPLY_POSITION, Buffer.from(formatPosition(result.position))));
+  return Buffer.concat(parts);
+}
+
+/** A Message for a subscribed back end; `pattern`: by which it came, null when by its channel. */
+export function encodeMessage({ channel, data, binary, position }: Message, pattern: string | null): Buffer {
+  const parts = [field(CHANNEL, Buffer.from(channel))];
+  if (data.length > 0) parts.push(field(DATA, data));
+  if (binary) parts.push(Buffer.from([BINARY, 1]));
+  if (pattern !== null) parts.push(field(PATTERN, Buffer.from(pattern)));
+  if (position !== undefined) parts.push(field(POSITION, Buffer.from(formatPosition(position))));
+  return Buffer.concat(parts);
+}
+
+/** A Message that says what became of a position that was asked for. */
+export function encodeBeginning(channel: string, { position, recovered, reason }: SubscribeResult): Buffer {
+  const parts: Buffer[] = [];
+  if (position !== null) parts.push(field(CHANNEL, Buffer.from(formatPosition(position))));
+  if (recovered) parts.push(Buffer.from([RECOVERED, 1]));
+  if (reason !== null) parts.push(field(REASON, Buffer.from(reason)));
+  return Buffer.concat([field(CHANNEL, Buffer.from(channel)), field(BEGAN, Buffer.concat(parts))]);
+}
+
+/** A Message that says that others of the channel are lost; null: perhaps, of any. */
+export function encodeGap(channel: string | null, pattern: string | null): Buffer {
+  const texts = [field(CHANNEL, Buffer.from(channel ?? '')), field(PATTERN, Buffer.from(pattern ?? ''))];
+  return Buffer.concat([...texts, Buffer.from([GAP, 1])]);
+}
+
+function encodeError(error: MeshError): Buffer {
+  const parts = [number(SUCCESS, error.code), field(DATA, Buffer.from(error.message))];
+  if (error.retryAfter !== undefined) parts.push(number(BINARY, Math.ceil(error.retryAfter * 1000)));
+  return Buffer.concat(parts);
+}
+
+const countsSize = ({ success, fail }: PublishResult): number => numberSize(success) + numberSize(fail);
+const idSize = (id: RequestId): number => (typeof id === 'number' ? numberSize(id) : 1 + id.length);
+
+function putCounts(bytes: Buffer, at: number, { success, fail }: PublishResult): number {
+  return putNumber(bytes, putNumber(bytes, at, SUCCESS, success), FAIL, fail);
+}
+
+/** A position is ASCII, and shorter than 128 bytes. */
+function putPosition(bytes: Buffer, at: number, position: string): number {
+  if (position === '') return at;
+  bytes[at] = REPLY_POSITION;
+  bytes[at + 1] = position.length;
+  return writeText(bytes, at + 2, position, position.length);
+}
+
+function putId(bytes: Buffer, at: number, id: RequestId): number {
+  if (typeof id === 'number') return putNumber(bytes, at, ID, id);
+  bytes[at] = ID;
+  for (let i = 0; i < id.length; i++) bytes[at + 1 + i] = id[i];
+  return at + 1 + id.length;
+}
+
+function number(tag: number, value: number): Buffer {
+  const bytes = Buffer.alloc(1 + varintLength(value));
+  bytes[0] = tag;
+  writeVarint(bytes, 1, value);
+  return bytes;
+}
+
+function field(tag: number, content: Uint8Array): Buffer {
+  const bytes = Buffer.allocUnsafe(1 + varintLength(content.length) + content.length);
+  bytes[0] = tag;
+  bytes.set(content, writeVarint(bytes, 1, content.length));
+  return bytes;
+}

@@ -1,0 +1,68 @@
+/** One streaming call of gRPC on its HTTP/2 stream: headers, messages out, the status at its end (grpc's PROTOCOL-HTTP2.md). */
+import type { IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2';
+import grpc, { type StatusObject } from '@grpc/grpc-js';
+import { ENCODINGS } from './frame-decoder.js';
+import type { Batch } from './framed-writer.js';
+
+const OK: StatusObject = { code: grpc.status.OK, details: '', metadata: new grpc.Metadata() };
+const UNIT_MS: Readonly<Record<string, number>> = { H: 3_600_000, M: 60_000, S: 1000, m: 1, u: 1e-3, n: 1e-6 };
+/** What a timer can wait for. */
+const LONGEST_MS = 2 ** 31 - 1;
+
+/** How long the client waits for the call, ms; undefined where it does not say, or says it wrong. */
+function patienceOf(headers: IncomingHttpHeaders): number | undefined {
+  const [, amount, unit] = /^(\d{1,8})([HMSmun])$/.exec(String(headers['grpc-timeout'])) ?? [];
+  return unit === undefined ? undefined : Number(amount) * UNIT_MS[unit];
+}
+
+/** A client that waits for a month looks at the clock itself: the library would count 31 bits of that, and end the call at once. */
+export function forgetLongDeadline(headers: IncomingHttpHeaders): void {
+  if ((patienceOf(headers) ?? 0) > LONGEST_MS) delete headers['grpc-timeout'];
+}
+
+export class GrpcCall {
+  private isEnding = false;
+
+  constructor(
+    readonly stream: ServerHttp2Stream,
+    headers: IncomingHttpHeaders,
+  ) {
+    stream.respond(
+      {
+        ':status': 200,
+        'content-type': 'application/grpc+proto',
+        'grpc-encoding': 'identity',
+        'grpc-accept-encoding': ENCODINGS,
+      },
+      { waitForTrailers: true },
+    );
+    const patience = patienceOf(headers);
+    if (patience === undefined) return;
+    const late = { code: grpc.status.DEADLINE_EXCEEDED, details: 'Deadline exceeded', metadata: new grpc.Metadata() };
+    const timer = setTimeout(() => this.end(late), patience);
+    stream.once('close', () => clearTimeout(timer));
+  }
+
+  /** Nothing more is written. */
+  get isOver(): boolean {
+    return this.isEnding || this.stream.closed;
+  }
+
+  /** `written` is called when there is room for more. */
+  write(batch: Batch, written: () => void): void {
+    if (!this.isOver) this.stream.write(batch.whole(), written);
+  }
+
+  end(status: StatusObject = OK): void {
+    if (this.isOver) return;
+    this.isEnding = true;
+    const { code, details, metadata } = status;
+    const trailers = { ...metadata.toHttp2Headers(), 'grpc-status': code, 'grpc-message': encodeURI(details) };
+    this.stream.once('wantTrailers', () => {
+      this.stream.sendTrailers(trailers);
+      // What the client still sends is not waited for; closed at once, the trailers would not leave.
+      setImmediate(() => this.stream.close());
+    });
+    this.stream.end();
+  }
+}

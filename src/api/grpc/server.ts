@@ -1,0 +1,409 @@
+/**
+ * The gRPC side of the API (proto/lumesh.proto): the same operations, with gRPC's status codes. The standard health service and
+ * server reflection run beside it, so that generic clients and probes work.
+ */
+import type { Http2Session, IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2';
+import grpc, {
+  type Metadata,
+  type ServerUnaryCall,
+  type ServerWritableStream,
+  type sendUnaryData,
+} from '@grpc/grpc-js';
+import { loadSync } from '@grpc/proto-loader';
+import { HealthImplementation, protoPath as healthProto } from 'grpc-health-check';
+import type { ApiConfig } from '../../config/schema.js';
+import { recordDrop } from '../../core/drop-reasons.js';
+import { formatPosition } from '../../core/history/position.js';
+import type { Position, PublishResult } from '../../core/message.js';
+import type { LogFields } from '../../core/ports.js';
+import { MeshError } from '../../errors.js';
+import type { FairScheduler } from '../../flow-control/fair-scheduler.js';
+import type { SharedBudget } from '../../flow-control/outbound-budget.js';
+import { remoteEndpoint } from '../../net/address.js';
+import { packagePath } from '../../runtime/package-path.js';
+import { setSharedInterval } from '../../runtime/timers.js';
+import { withTimeout } from '../../runtime/with-timeout.js';
+import { readStrictly } from '../../wire/text-encoding.js';
+import type { Principal } from '../auth/authenticator.js';
+import { leaving, type RequestGuard } from '../auth/request-guard.js';
+import type { Backplane } from '../backplane.js';
+import { invalid, type Operations } from '../operations.js';
+import type { TlsContext } from '../tls-context.js';
+import type { GrpcAdapter } from './adapter.js';
+import { type Callers, callerOf, HEALTH_PATH, loginInterceptor, statusOf } from './auth-interceptor.js';
+import { type PublishRequest, validatePayload } from './codec.js';
+import { GrpcFrameDecoder } from './frame-decoder.js';
+import { serializeBatch } from './framed-writer.js';
+import { GrpcPort, type TakeConnection } from './listener.js';
+import { type FollowPresenceRequest, GrpcPresence } from './presence-stream.js';
+import { PublishStream } from './publish-stream.js';
+import { GrpcCall } from './raw-call.js';
+import { reflectionOf } from './reflection.js';
+import { type QueueingCall, StreamBuffers } from './stream-buffers.js';
+import { type BeginCall, interceptStreams } from './stream-dispatcher.js';
+import { GrpcSubscription, type SubscribeRequest } from './subscribe-stream.js';
+
+export interface GrpcShell {
+  readonly gate: RequestGuard;
+  readonly operations: Operations;
+  readonly backplane: Backplane;
+  readonly limits: ApiConfig;
+  readonly shares: FairScheduler;
+  readonly outbound: SharedBudget;
+  readonly certificate: TlsContext;
+  /** Takes who speaks HTTP/1.1 to the port. */
+  readonly http1: TakeConnection;
+  readonly doors: readonly GrpcAdapter[];
+}
+
+/** Bytes that are no request. Not null: the library takes that for a client that sent nothing, and answers UNIMPLEMENTED itself. */
+const NONE = 'none';
+/** A request as the library reads it. */
+type Read<T> = T | typeof NONE;
+type Unary = (call: ServerUnaryCall<Read<unknown>, unknown>, answer: sendUnaryData<unknown>) => void;
+type Done = (error: MeshError | null, response: object | null) => void;
+
+/** The server side of a stream that follows something. */
+interface Follower<Q> extends QueueingCall {
+  begin(request: Q): void;
+  close(error: MeshError): void;
+}
+
+interface SendRequest {
+  readonly client_id: string;
+  readonly data: Buffer;
+  readonly binary: boolean;
+}
+interface HistoryRequest {
+  readonly channel: string;
+  readonly limit: number;
+  readonly since: string;
+  readonly reverse: boolean;
+}
+
+interface PresenceRequest {
+  readonly channel: string;
+  readonly limit: number;
+  readonly counts_only: boolean;
+}
+
+/** keepCase: reflection shows the names as they are here. */
+const DEFINITION = loadSync([packagePath('proto/lumesh.proto'), healthProto], {
+  longs: Number,
+  defaults: true,
+  keepCase: true,
+});
+const SERVICE = 'lumesh.v1.Lumesh';
+const FOLLOWING_PATHS: readonly string[] = [`/${SERVICE}/Subscribe`, `/${SERVICE}/FollowPresence`];
+const HEALTH_LOOK_MS = 500;
+const MAX_STREAMS_PER_CONNECTION = 1000;
+
+export class GrpcApi {
+  private readonly server: grpc.Server;
+  private readonly entrance: GrpcPort;
+  /** Connections. */
+  private readonly sessions: ReadonlySet<Http2Session>;
+  private readonly callers: Callers = new WeakMap();
+  private readonly health = new HealthImplementation({ '': 'NOT_SERVING', [SERVICE]: 'NOT_SERVING' });
+  private isServing = false;
+  private readonly restHealth: () => void;
+  private open = 0;
+  private encodePresence: (event: object) => Buffer = () => Buffer.alloc(0);
+  /** Open streams that only this side writes to, and how to end each. */
+  private readonly subscribed = new Map<ServerWritableStream<unknown, unknown>, (error: MeshError) => void>();
+  private readonly publishing = new Set<PublishStream>();
+  private readonly buffers: StreamBuffers;
+
+  constructor(private readonly shell: GrpcShell) {
+    const { limits, gate } = shell;
+    this.server = new grpc.Server({
+      'grpc.max_receive_message_length': limits.maxBodyBytes,
+      'grpc.max_concurrent_streams': MAX_STREAMS_PER_CONNECTION,
+      'grpc.keepalive_time_ms': limits.grpcKeepAliveSeconds * 1000,
+      'grpc.keepalive_timeout_ms': limits.grpcKeepAliveTimeoutSeconds * 1000,
+      interceptors: [loginInterceptor(gate, this.callers, () => this.showHealth())],
+    });
+    this.buffers = new StreamBuffers(shell.outbound);
+    const notePath = this.addServices();
+    const beforeCall: BeginCall = (stream, headers) => {
+      const path = headers[':path'] ?? '';
+      notePath(path);
+      if (FOLLOWING_PATHS.includes(path)) this.buffers.opened(stream, headers);
+    };
+    // TLS, where there is any, ends at the port.
+    const connections = this.server.createConnectionInjector(grpc.ServerCredentials.createInsecure());
+    const publishStream: BeginCall = (stream, headers) => this.publishStream(stream, headers);
+    this.sessions = interceptStreams(
+      this.server,
+      shell.shares,
+      new Map([[`/${SERVICE}/PublishStream`, publishStream]]),
+      beforeCall,
+    );
+    this.entrance = new GrpcPort({
+      bind: limits.bind,
+      port: limits.grpcPort,
+      certificate: shell.certificate,
+      clients: gate.clients,
+      maxConnections: limits.maxConnections,
+      refused: (address) => recordDrop(shell.backplane, 'connection_limit', { address, limit: 'api.maxConnections' }),
+      http1: shell.http1,
+      http2: (socket) => connections.injectConnection(socket),
+    });
+    this.restHealth = setSharedInterval(HEALTH_LOOK_MS, () => this.showHealth());
+  }
+
+  /** Streams that are open. */
+  get streams(): number {
+    return this.open;
+  }
+
+  /** 0 before it listens, and where another process of this machine serves gRPC. */
+  get port(): number {
+    return this.entrance.port;
+  }
+
+  /** `shared`: another process of this machine may have the port already, and serves gRPC for this one, too (`--workers`). */
+  async listen(shared: boolean): Promise<void> {
+    try {
+      await this.entrance.listen();
+    } catch (error) {
+      const text = `api.grpcPort: ${(error as Error).message}`;
+      if (!shared) throw new MeshError('invalid_argument', text);
+      this.shell.backplane.log.info('another process serves gRPC', { reason: text });
+    }
+  }
+
+  /** Users have changed: streams whose login may no longer read end. */
+  recheck(): void {
+    for (const [call, close] of this.subscribed) {
+      const refused = this.shell.gate.access.refusal(callerOf(this.callers, call.metadata).caller, 'read');
+      if (refused !== null) close(refused);
+    }
+  }
+
+  /** Says NOT_SERVING and asks clients to connect elsewhere. Streams end when they have said what they have to; calls are answered until `close`. */
+  drain(): void {
+    this.showHealth();
+    for (const end of [...this.subscribed.values()]) end(leaving());
+    for (const stream of this.publishing) stream.close(leaving());
+    // Not by the library: it would cut them off after a while, and not wait for them at the end.
+    for (const session of this.sessions) session.close();
+  }
+
+  /** Gives what is under way `graceMs`, and cuts the rest. */
+  async close(graceMs: number): Promise<void> {
+    this.drain();
+    this.restHealth();
+    this.entrance.close();
+    const ends = [...this.sessions].map((session) => new Promise<void>((ended) => session.once('close', ended)));
+    await withTimeout(graceMs, (done) => void Promise.all(ends).then(done));
+    this.server.forceShutdown();
+  }
+
+  /** Whoever watches is written to with each `setStatus`, and might not read for months. */
+  private showHealth(): void {
+    const ready = this.shell.gate.notReadyReasons().length === 0;
+    if (ready === this.isServing) return;
+    this.isServing = ready;
+    const status = ready ? 'SERVING' : 'NOT_SERVING';
+    this.health.setStatus('', status);
+    this.health.setStatus(SERVICE, status);
+  }
+
+  /** Returns what must hear the path of each call first. */
+  private addServices(): (path: string) => void {
+    const methods = { ...(DEFINITION[SERVICE] as grpc.ServiceDefinition) };
+    for (const [name, method] of Object.entries(methods)) methods[name] = lenient(method);
+    this.encodePresence = methods.FollowPresence.responseSerialize;
+    for (const name of ['Subscribe', 'FollowPresence'])
+      methods[name] = { ...methods[name], responseSerialize: serializeBatch };
+    this.server.addService(methods, {
+      publish: this.unary<PublishRequest>('write', 'PublishRequest', this.publish.bind(this)),
+      send: this.unary<SendRequest>('write', 'SendRequest', this.send.bind(this)),
+      subscribe: (call: ServerWritableStream<Read<SubscribeRequest>, unknown>) => this.subscribe(call),
+      history: this.unary<HistoryRequest>('read', 'HistoryRequest', this.history.bind(this)),
+      presence: this.unary<PresenceRequest>('read', 'PresenceRequest', this.presence.bind(this)),
+      followPresence: (call: ServerWritableStream<Read<FollowPresenceRequest>, unknown>) => this.followPresence(call),
+    });
+    for (const door of this.shell.doors) this.addDoor(door);
+    this.health.addToServer(this.server);
+    return reflectionOf(this.server, DEFINITION, [SERVICE, HEALTH_PATH.split('/')[1]]);
+  }
+
+  private addDoor(door: GrpcAdapter): void {
+    const methods = Object.keys(door.service).map((name) => {
+      const serve: Unary = (call, answer) => {
+        if (call.request === NONE) return this.refuse(answer, invalid('the message is none of its type'));
+        try {
+          const may = (role: 'read' | 'write') => this.refusal(call, role);
+          door.call(name, call.request as object, may, (response) => answer(null, response));
+        } catch (error) {
+          this.refuse(answer, this.shell.gate.bug(error));
+        }
+      };
+      return [name, serve] as const;
+    });
+    const service = Object.entries(door.service).map(([name, method]) => [name, lenient(method)] as const);
+    this.server.addService(Object.fromEntries(service), Object.fromEntries(methods));
+  }
+
+  /** A method with one request and one response: `serve` gets what may be served. */
+  private unary<Q>(
+    role: 'read' | 'write',
+    type: string,
+    serve: (request: Q, done: Done, metadata: Metadata) => void,
+  ): Unary {
+    return (call, answer) => {
+      const { request, metadata } = call;
+      const done: Done = (error, response) => {
+        if (error !== null) this.refuse(answer, error);
+        else answer(null, response);
+      };
+      const refused = this.refusal(call, role);
+      if (refused !== null) done(refused, null);
+      else if (request === NONE) done(invalid(`the message is no ${type}`), null);
+      else serve(request as Q, done, metadata);
+    };
+  }
+
+  private publish(request: PublishRequest, done: Done, metadata: Metadata): void {
+    const problem = validatePayload(request);
+    if (problem !== null) return done(problem, null);
+    const { channel, data, binary, key, traceparent } = request;
+    const operations = this.shell.operations.of(() => traceparent || metadata.get('traceparent')[0]);
+    const counted = (error: MeshError | null, result: PublishResult): void => done(error, withText(result));
+    operations.publish(channel, data, binary, true, counted, key || undefined);
+  }
+
+  private send(request: SendRequest, done: Done): void {
+    const problem = validatePayload(request);
+    if (problem !== null) return done(problem, null);
+    const { client_id, data, binary } = request;
+    this.shell.operations.send(client_id, data, binary, (error) => done(error, {}));
+  }
+
+  private publishStream(stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {
+    const { gate } = this.shell;
+    this.open++;
+    stream.once('close', () => this.open--);
+    const call = new GrpcCall(stream, headers);
+    const address = gate.clients.of(remoteEndpoint(stream.session?.socket ?? {}), () => ({
+      xForwardedFor: String(headers['x-forwarded-for'] ?? ''),
+      forwarded: String(headers.forwarded ?? ''),
+    }));
+    gate.access.login(headers.authorization ?? '', address, (error, caller) => {
+      const denied = error ?? gate.access.refusal(caller, 'write') ?? (gate.draining ? leaving() : null);
+      if (denied === null) return this.readPublishes(call, headers, caller, address);
+      gate.failed(denied);
+      call.end(statusOf(denied));
+    });
+  }
+
+  private readPublishes(call: GrpcCall, headers: IncomingHttpHeaders, caller: Principal, address: string): void {
+    const { limits, operations, gate, shares } = this.shell;
+    const rate = gate.connectionRate();
+    const messages = new GrpcFrameDecoder(limits.maxBodyBytes, String(headers['grpc-encoding'] ?? 'identity'));
+    const publishes = new PublishStream(call, messages, {
+      operations,
+      shares,
+      refusal: () => gate.refusal('grpc', caller, address, 'write', rate),
+      failed: (error) => gate.failed(error),
+    });
+    this.publishing.add(publishes);
+    call.stream.once('close', () => this.publishing.delete(publishes));
+  }
+
+  /** A stream that only this side writes to: it ends with its login (`recheck`) and with the node. */
+  private follow<Q>(
+    call: ServerWritableStream<Read<Q>, unknown>,
+    type: string,
+    open: (ended: (error: MeshError | null) => void, whose: LogFields) => Follower<Q>,
+  ): void {
+    const { request } = call;
+    const { gate } = this.shell;
+    const unread = request === NONE ? invalid(`the message is no ${type}`) : null;
+    const refused = unread ?? this.refusal(call, 'read') ?? (gate.draining ? leaving() : null);
+    const end = (error: MeshError): void => {
+      gate.failed(error);
+      call.emit('error', statusOf(error));
+    };
+    if (refused !== null || request === NONE) return end(refused as MeshError);
+    this.countStream(call);
+    const { caller, address } = callerOf(this.callers, call.metadata);
+    const ended = (error: MeshError | null): void => {
+      this.subscribed.delete(call);
+      if (error !== null) end(error);
+    };
+    const follower = open(ended, { client: address, user: caller.name, transport: 'grpc' });
+    this.subscribed.set(call, (error) => follower.close(error));
+    this.buffers.attach(call.metadata, follower);
+    follower.begin(request);
+  }
+
+  private subscribe(call: ServerWritableStream<Read<SubscribeRequest>, unknown>): void {
+    this.follow(call, 'SubscribeRequest', (ended, whose) => new GrpcSubscription(call, this.shell, ended, whose));
+  }
+
+  private followPresence(call: ServerWritableStream<Read<FollowPresenceRequest>, unknown>): void {
+    const { backplane, limits, outbound } = this.shell;
+    const shell = { backplane, limits, outbound, encode: this.encodePresence };
+    this.follow(call, 'FollowPresenceRequest', (ended, whose) => new GrpcPresence(call, shell, ended, whose));
+  }
+
+  private history({ channel, limit, since, reverse }: HistoryRequest, done: Done): void {
+    const asked = { limit: limit || undefined, since: since || undefined, reverse };
+    this.shell.operations.history(channel, asked, (error, kept) =>
+      done(error, kept && { ...withText(kept), messages: kept.messages.map(withText) }),
+    );
+  }
+
+  private presence({ channel, limit, counts_only }: PresenceRequest, done: Done): void {
+    const asked = { limit: counts_only ? 0 : limit || undefined };
+    this.shell.operations.presence(channel, asked, (error, there) => done(error, there && withText(there)));
+  }
+
+  /** Role and rate limits of one request. */
+  private refusal(
+    call: grpc.ServerUnaryCall<unknown, unknown> | ServerWritableStream<unknown, unknown>,
+    role: 'read' | 'write',
+  ) {
+    const { caller, address } = callerOf(this.callers, call.metadata);
+    return this.shell.gate.refusal('grpc', caller, address, role);
+  }
+
+  private refuse(answer: sendUnaryData<unknown>, error: MeshError): void {
+    this.shell.gate.failed(error);
+    answer(statusOf(error));
+  }
+
+  private countStream(call: ServerWritableStream<unknown, unknown>): void {
+    this.open++;
+    let closed = false;
+    const close = (): void => {
+      if (!closed) this.open--;
+      closed = true;
+    };
+    call.once('cancelled', close);
+    call.once('finish', close);
+  }
+}
+
+/** As the library writes it: the position is text there. */
+function withText<T extends { readonly position?: Position }>({ position, ...rest }: T): object {
+  return position === undefined ? rest : { ...rest, position: formatPosition(position) };
+}
+
+/** Makes a method read bytes that are no message of its type, or have texts that are not UTF-8, as NONE, so that they are answered with the contract's error. */
+function lenient(method: grpc.MethodDefinition<unknown, unknown>): grpc.MethodDefinition<unknown, unknown> {
+  return { ...method, requestDeserialize: orNone(method.requestDeserialize) };
+}
+
+function orNone<T>(read: (bytes: Buffer) => T): (bytes: Buffer) => Read<T> {
+  return (bytes) => {
+    try {
+      return readStrictly(read, bytes);
+    } catch {
+      return NONE;
+    }
+  };
+}

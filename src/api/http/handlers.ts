@@ -1,0 +1,143 @@
+/**
+ * The HTTP side of the API port: the calls of methods.ts under their paths, every answer an envelope. Pages that are no calls
+ * (metrics, health, OpenAPI, console) are in system-routes.ts; how requests come and go on a connection is in server/.
+ */
+import { depthProblem } from '../../core/util/bigint-json.js';
+import { MeshError } from '../../errors.js';
+import type { Principal } from '../auth/authenticator.js';
+import type { RequestGuard } from '../auth/request-guard.js';
+import { resultEnvelope } from '../envelope.js';
+import type { Request as HttpRequest, Reply } from '../http-server/request.js';
+import type { ParseError } from '../http-server/request-parser.js';
+import { API_METHODS, type Call, type Request, requestOfText } from '../methods.js';
+import { invalid, type Operations } from '../operations.js';
+import { Exchange, errorReply } from './exchange.js';
+import { PUBLISH_PATH, publishBody } from './publish-route.js';
+import type { Routes, Serve } from './routes.js';
+
+export interface HttpShell {
+  readonly gate: RequestGuard;
+  readonly operations: Operations;
+  readonly maxBodyBytes: number;
+}
+
+export function routeCalls(routes: Routes, shell: HttpShell): void {
+  routes.add(PUBLISH_PATH, 'POST', (exchange) => publish(shell, exchange));
+  for (const call of API_METHODS) {
+    if (call.http === null) continue;
+    const { verb, path } = call.http;
+    const serve: Serve = verb === 'POST' ? (exchange) => post(shell, call, exchange) : get(shell, call, path);
+    routes.add(path, verb, serve);
+  }
+}
+
+/** Serves each request by its path, and says what is wrong with those that have none. */
+export function serveBy(routes: Routes, gate: RequestGuard, other: Serve): (request: HttpRequest) => void {
+  return (request) => {
+    const exchange = new Exchange(gate, request);
+    if (exchange.isOver) return;
+    const { method, path } = request;
+    const found = path === '*' ? ['GET', 'POST'] : routes.find(path, method);
+    if (typeof found === 'function') found(exchange);
+    else if (found.length === 0) other(exchange);
+    else sendAllowedMethods(exchange, found);
+  };
+}
+
+/** Answers a request with a method that its path has not: with those that it has. */
+export function sendAllowedMethods(exchange: Exchange, methods: readonly string[]): void {
+  const { method, path } = exchange.request;
+  if (method === 'OPTIONS') return exchange.answer(options(methods));
+  const text = `${method} is not a method of ${path.slice(0, 200)}; use ${methods.join(' or ')}`;
+  exchange.refuse(new MeshError('no_such_method', text), 405, { allow: allowed(methods) });
+}
+
+/** The answer to what is no request, or did not come in time. */
+export function parseErrorResponse(gate: RequestGuard, fault: ParseError | null): Reply {
+  const text = fault?.text ?? 'the request did not arrive in time (api.http.requestTimeoutSeconds)';
+  const status = fault === null ? 408 : { syntax: 400, limit: 431, version: 505, memory: 429 }[fault.kind];
+  const kind = status === 429 ? 'overloaded' : status === 431 ? 'too_large' : 'invalid_argument';
+  const error = new MeshError(kind, text, status === 429 ? 1 : undefined);
+  gate.failed(error);
+  return errorReply(error, status);
+}
+
+function post(shell: HttpShell, call: Call, exchange: Exchange): void {
+  const identify = (known: (caller: Principal) => void): void => exchange.admit(call.role, known);
+  exchange.receive(shell.maxBodyBytes, identify, (_, text) => runText(shell, call, exchange, text));
+}
+
+function publish(shell: HttpShell, exchange: Exchange): void {
+  const identify = (known: (caller: Principal) => void): void => exchange.admit('write', known);
+  exchange.receive(shell.maxBodyBytes, identify, (_, body) => {
+    try {
+      const operations = shell.operations.of(() => exchange.request.header('traceparent'));
+      publishBody(operations, body, (error, json) => (error === null ? exchange.json(json) : exchange.refuse(error)));
+    } catch (error) {
+      exchange.refuse(shell.gate.bug(error));
+    }
+  });
+}
+
+function runText(shell: HttpShell, call: Call, exchange: Exchange, text: string): void {
+  const request = requestOfText(text);
+  if (request === null) exchange.refuse(invalid(depthProblem(text) ?? 'the body must be a JSON object'));
+  else run(shell, call, exchange, request);
+}
+
+function get(shell: HttpShell, call: Call, path: string): Serve {
+  const [before, after] = path.split('*');
+  const query = Object.entries(call.http?.query ?? {});
+  return (exchange) =>
+    exchange.admit(call.role, () => {
+      const own = exchange.request.path;
+      const tail = after === undefined ? '' : own.slice(before.length, own.length - after.length);
+      const sent = new URLSearchParams(query.length === 0 ? '' : exchange.request.query);
+      const named = decoded(tail);
+      const params: Record<string, unknown> = { c: named };
+      for (const [name, type] of query) params[name] = typed(sent.get(name), type);
+      if (named === null) exchange.refuse(invalid('the path is not URL-encoded UTF-8'));
+      else run(shell, call, exchange, { params, exact: () => params });
+    });
+}
+
+function run(shell: HttpShell, call: Call, exchange: Exchange, request: Request): void {
+  try {
+    const operations = shell.operations.of(() => exchange.request.header('traceparent'));
+    call.run(operations, request, (error, json) => {
+      if (error !== null) exchange.refuse(error);
+      else exchange.json(resultEnvelope(json, null));
+    });
+  } catch (error) {
+    exchange.refuse(shell.gate.bug(error));
+  }
+}
+
+/** A parameter of a URL as its JSON would be; text that is none of its type stays text, for the call to refuse. */
+function typed(text: string | null, type: 'string' | 'integer' | 'boolean'): unknown {
+  if (type === 'integer' && text !== null && /^[0-9]{1,15}$/.test(text)) return Number(text);
+  if (type === 'boolean' && (text === 'true' || text === 'false')) return text === 'true';
+  return text;
+}
+
+/** What a browser asks before it lets a page of another origin call; pages of the same origin never ask. */
+function options(methods: readonly string[]): Reply {
+  const headers = {
+    'access-control-allow-methods': methods.join(', '),
+    'access-control-allow-headers': 'authorization, content-type, traceparent',
+    'access-control-max-age': '600',
+    allow: allowed(methods),
+  };
+  return { status: 204, type: '', body: '', headers };
+}
+
+const allowed = (methods: readonly string[]): string =>
+  methods.includes('GET') ? [...methods, 'HEAD', 'OPTIONS'].join(', ') : [...methods, 'OPTIONS'].join(', ');
+
+function decoded(text: string): string | null {
+  try {
+    return decodeURIComponent(text);
+  } catch {
+    return null;
+  }
+}

@@ -1,0 +1,63 @@
+/** What the API port serves beside the calls: metrics, health, the OpenAPI document, the console, and "no such path". */
+import { MeshError } from '../../errors.js';
+import type { RequestGuard } from '../auth/request-guard.js';
+import type { Backplane } from '../backplane.js';
+import { openApi } from '../openapi/openapi.js';
+import { WEBSOCKET_PATH } from '../websocket/server.js';
+import type { Exchange } from './exchange.js';
+import { sendAllowedMethods } from './handlers.js';
+import type { Routes, Serve } from './routes.js';
+
+/** A file of the console by its URL path ("/" is its page); null when there is none. */
+export type Asset = (path: string) => { readonly type: string; readonly body: string | Uint8Array } | null;
+
+const METRICS_TYPE = 'text/plain; version=0.0.4; charset=utf-8';
+
+export function routePages(routes: Routes, gate: RequestGuard, backplane: Backplane): void {
+  const document = JSON.stringify(openApi(backplane.version));
+  const open = (path: string, serve: Serve): void =>
+    routes.add(path, 'GET', (exchange) => {
+      if (gate.access.metricsOpen) serve(exchange);
+      else exchange.admit('read', () => serve(exchange));
+    });
+  open('/healthz', (exchange) => exchange.json('{"alive":true}'));
+  open('/readyz', (exchange) => {
+    const reasons = gate.notReadyReasons();
+    const ready = reasons.length === 0;
+    const body = JSON.stringify({ ready, reasons });
+    exchange.answer({ status: ready ? 200 : 503, type: 'application/json', body });
+  });
+  open('/metrics', (exchange) => {
+    backplane.metrics().then(
+      (body) => exchange.answer({ status: 200, type: METRICS_TYPE, body }),
+      (error) => exchange.refuse(gate.bug(error)),
+    );
+  });
+  const versions = JSON.stringify({ apis: ['v1'], version: backplane.version, node: backplane.nodeId });
+  routes.add('/version', 'GET', (exchange) => exchange.admit('read', () => exchange.json(versions)));
+  routes.add('/openapi.json', 'GET', (exchange) => exchange.admit('read', () => exchange.json(document)));
+}
+
+/** The console's files, and what is found nowhere. */
+export function serveOther(asset: Asset): Serve {
+  return (exchange) => {
+    const { path, method, wantsWebSocket } = exchange.request;
+    const name = path.slice(0, 200);
+    if (wantsWebSocket) {
+      const text = `no WebSocket at ${name}; the WebSocket API is at ${WEBSOCKET_PATH}`;
+      return exchange.refuse(new MeshError('no_such_method', text));
+    }
+    const page = asset(path);
+    if (page === null) return exchange.refuse(new MeshError('no_such_method', `no such path: ${name}`));
+    if (method === 'GET' || method === 'HEAD') servePage(exchange, page);
+    else sendAllowedMethods(exchange, ['GET']);
+  };
+}
+
+function servePage(exchange: Exchange, page: NonNullable<ReturnType<Asset>>): void {
+  exchange.admit('read', () => {
+    // The page can publish: no other site may put it into a frame of its own.
+    const headers = { 'x-content-type-options': 'nosniff', 'x-frame-options': 'DENY', 'cache-control': 'no-cache' };
+    exchange.answer({ status: 200, type: page.type, body: page.body, headers });
+  });
+}

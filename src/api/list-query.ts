@@ -1,0 +1,111 @@
+/**
+ * Reads what lists are asked for: which page, and of what. What is left out or empty asks for everything.
+ */
+import { validateChannelName } from '../core/channel-name.js';
+import { validatePattern } from '../core/pattern.js';
+import type { ChannelQuery, ConnectionFilter, ConnectionQuery } from './backplane.js';
+import { excerpt, type Params } from './envelope.js';
+
+/** Items of a page, unless `limit` says otherwise; and the most that it may say. */
+export const PAGE = 100;
+export const LARGEST_PAGE = 1000;
+const LONGEST_TEXT = 1024;
+
+/** What was read, or what is wrong with it. */
+export type Read<Query> = Query | string;
+
+export function channelQuery(params: Params): Read<ChannelQuery> {
+  const read = new Reader(params);
+  const query = {
+    prefix: read.text('prefix'),
+    match: read.pattern('match'),
+    after: read.text('after'),
+    limit: read.limit(),
+  };
+  return read.problem ?? query;
+}
+
+export function limitOf(params: Params): Read<number> {
+  const read = new Reader(params);
+  const limit = read.limit();
+  return read.problem ?? limit;
+}
+
+export function connectionQuery(params: Params): Read<ConnectionQuery> {
+  const read = new Reader(params);
+  const query = { ...filterOf(read), after: read.id('after'), limit: read.limit() };
+  return read.problem ?? query;
+}
+
+const CLOSING = ['c', 'node', 'user', 'channel', 'address', 'code', 'reason'];
+
+/**
+ * For closing: somebody must be meant, and a node alone means everybody there. Unlike elsewhere an unknown name is refused: with `chanel`
+ * passed over, all connections of a user would be closed, and not those on one channel.
+ */
+export function connectionFilter(params: Params): Read<ConnectionFilter> {
+  const unknown = Object.keys(params).find((name) => !CLOSING.includes(name));
+  if (unknown !== undefined) return `${excerpt(unknown)} is unknown; known: ${CLOSING.join(', ')}`;
+  const read = new Reader(params);
+  const filter = filterOf(read);
+  if (read.problem !== null) return read.problem;
+  const { id, user, channel, address } = filter;
+  return id + user + channel + address === '' ? 'say whom to close: c, user, channel or address' : filter;
+}
+
+function filterOf(read: Reader): ConnectionFilter {
+  return {
+    id: read.id('c'),
+    node: read.text('node'),
+    user: read.text('user'),
+    channel: read.channel('channel'),
+    address: read.pattern('address'),
+  };
+}
+
+/** Reads parameter by parameter and keeps the first problem. */
+class Reader {
+  problem: string | null = null;
+
+  constructor(private readonly params: Params) {}
+
+  text(name: string): string {
+    const value = this.params[name] ?? '';
+    if (typeof value === 'string' && value.length <= LONGEST_TEXT) return value;
+    const wrong = typeof value === 'string' ? `${value.length} characters` : excerpt(value);
+    return this.fail(`${name} must be text of at most ${LONGEST_TEXT} characters, not ${wrong}`);
+  }
+
+  channel(name: string): string {
+    const value = this.text(name);
+    return this.checked(name, value, validateChannelName);
+  }
+
+  pattern(name: string): string {
+    return this.checked(name, this.text(name), validatePattern);
+  }
+
+  id(name: string): string {
+    const value = this.params[name] ?? '';
+    const text = typeof value === 'number' ? String(value) : value;
+    if (typeof text === 'string' && /^[0-9]{0,20}$/.test(text)) return text;
+    return this.fail(`${name} must be a client id, a decimal number, not ${excerpt(value)}`);
+  }
+
+  limit(): number {
+    const value = this.params.limit ?? PAGE;
+    if (Number.isInteger(value) && (value as number) >= 1 && (value as number) <= LARGEST_PAGE) return value as number;
+    this.fail(`limit must be a whole number from 1 to ${LARGEST_PAGE}, not ${excerpt(value)}`);
+    return PAGE;
+  }
+
+  private checked(name: string, value: string, problem: (value: string) => string | null): string {
+    const wrong = value === '' ? null : problem(value);
+    return wrong === null ? value : this.fail(`${name}: ${wrong}`);
+  }
+
+  private fail(text: string): string {
+    this.problem ??= text;
+    return '';
+  }
+}

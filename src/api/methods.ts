@@ -1,0 +1,234 @@
+/**
+ * The calls of docs/api.md in their JSON form: method name, HTTP path, the role a user needs, and how parameters become an
+ * operation and its outcome JSON. handlers.ts, server.ts and openapi.ts all read this one list.
+ */
+
+import type { PublishResult } from '../core/message.js';
+import { withLongIntegersAsText } from '../core/util/bigint-json.js';
+import type { MeshError } from '../errors.js';
+import { isBase64 } from '../wire/text-encoding.js';
+import { excerpt, mayBeRounded, type Params, parseObject, SUCCESS } from './envelope.js';
+import { historyJson, presenceJson } from './message-json.js';
+import { invalid, type Operations } from './operations.js';
+import type { Effect } from './websocket/call-order.js';
+
+/** What a call was sent with. `text` is the JSON object that holds the parameters; see `exactClientId`. */
+export interface Request {
+  readonly params: Params;
+  /** The parameters again, with integers beyond 2^53 as strings. */
+  exact(): Params;
+  /** Over WebSocket: the caller's span, as HTTP and gRPC have it in a header. */
+  traceparent?(): unknown;
+}
+
+/** `json` is the result as JSON text; meaningless when there is an error. */
+export type Answer = (error: MeshError | null, json: string) => void;
+
+type Outcome = (error: MeshError | null, outcome: unknown) => void;
+/** Parameters that a GET may have, and what each is. */
+type Query = Readonly<Record<string, 'string' | 'integer' | 'boolean'>>;
+
+export interface Call {
+  readonly method: string;
+  readonly role: 'read' | 'write';
+  /** What has to be in order with the other calls of a connection; left out for what only looks. */
+  readonly effect?: Effect;
+  /** Null for what only the WebSocket API has. A `*` is the parameter `c`, URL-decoded. */
+  readonly http: {
+    readonly verb: 'GET' | 'POST';
+    readonly path: string;
+    readonly query?: Query;
+  } | null;
+  run(operations: Operations, request: Request, answer: Answer): void;
+}
+
+/** What subscribers get of a trace that says nothing else. */
+const TRACED = '{"lumesh":"trace"}';
+/** The answer where the counts are not awaited. */
+const ACCEPTED = '{"s":0,"f":0,"a":false}';
+
+/** The two are the same but for what `c` names. */
+function publishing(operation: 'publish' | 'broadcast'): Call['run'] {
+  return (operations, { params }, answer) => {
+    const data = payload(params);
+    const wait = params.a ?? true;
+    if (typeof data === 'string') return answer(invalid(data), '');
+    if (typeof wait !== 'boolean') return answer(invalid('a must be true (wait for the counts) or false'), '');
+    const done = (error: MeshError | null, result: PublishResult): void =>
+      answer(error, wait ? countsJson(result) : ACCEPTED);
+    const binary = params.t === 'binary';
+    if (operation === 'broadcast') operations.broadcast(params.c, data, binary, wait, done);
+    else operations.publish(params.c, data, binary, wait, done, params.k);
+  };
+}
+
+const LIMIT = { limit: 'integer' } as const;
+
+/** A call that only looks, and answers with the outcome as it is. */
+function report(
+  method: string,
+  path: string,
+  ask: (operations: Operations, request: Request, done: Outcome) => void,
+  query?: Query,
+): Call {
+  return {
+    method,
+    role: 'read',
+    http: { verb: 'GET', path, query },
+    run: (operations, request, answer) => ask(operations, request, asJson(answer)),
+  };
+}
+
+export const API_METHODS: readonly Call[] = [
+  {
+    method: 'mesh.publish',
+    role: 'write',
+    effect: 'publish',
+    http: { verb: 'POST', path: '/v1/mesh/publish' },
+    run: publishing('publish'),
+  },
+  {
+    method: 'mesh.send',
+    role: 'write',
+    effect: 'send',
+    http: { verb: 'POST', path: '/v1/mesh/send' },
+    run(operations, request, answer) {
+      const data = payload(request.params);
+      if (typeof data === 'string') return answer(invalid(data), '');
+      operations.send(clientId(request), data, request.params.t === 'binary', (error) => answer(error, SUCCESS));
+    },
+  },
+  {
+    method: 'conn.call',
+    role: 'write',
+    effect: 'change',
+    http: { verb: 'POST', path: '/v1/conn/call' },
+    run(operations, request, answer) {
+      const { f, a } = request.params;
+      operations.call(clientId(request), f, a, (error) => answer(error, SUCCESS));
+    },
+  },
+  {
+    method: 'mesh.broadcast',
+    role: 'write',
+    effect: 'publish',
+    http: { verb: 'POST', path: '/v1/mesh/broadcast' },
+    run: publishing('broadcast'),
+  },
+  {
+    method: 'mesh.trace',
+    role: 'write',
+    effect: 'publish',
+    http: { verb: 'POST', path: '/v1/mesh/trace' },
+    run(operations, { params }, answer) {
+      const data = payload({ ...params, d: params.d ?? TRACED, t: 'text' });
+      if (typeof data === 'string') return answer(invalid(data), '');
+      operations.trace(params.c, data, (error, { result, steps }) =>
+        answer(error, `${countsJson(result).slice(0, -1)},"way":${JSON.stringify(steps)}}`),
+      );
+    },
+  },
+  report('nodes', '/v1/nodes', (operations, { params }, done) => operations.nodes(params, done), { gone: 'boolean' }),
+  report('channel', '/v1/channels/*', (operations, { params }, done) => operations.channel(params.c, done)),
+  {
+    method: 'history',
+    role: 'read',
+    http: {
+      verb: 'GET',
+      path: '/v1/channels/*/history',
+      query: { limit: 'integer', since: 'string', reverse: 'boolean' },
+    },
+    run(operations, { params }, answer) {
+      operations.history(params.c, params, (error, kept) => answer(error, kept === null ? '' : historyJson(kept)));
+    },
+  },
+  {
+    method: 'presence',
+    role: 'read',
+    http: { verb: 'GET', path: '/v1/channels/*/presence', query: { limit: 'integer' } },
+    run(operations, { params }, answer) {
+      operations.presence(params.c, params, (error, there) => answer(error, there === null ? '' : presenceJson(there)));
+    },
+  },
+  report('links', '/v1/links', (operations, _, done) => operations.links(done)),
+  report('traffic', '/v1/traffic', (operations, { params }, done) => operations.traffic(params, done), LIMIT),
+  report('scripts', '/v1/scripts', (operations, _, done) => operations.scripts(done)),
+  report('queues', '/v1/queues', (operations, _, done) => operations.queues(done)),
+  report('events', '/v1/events', (operations, { params }, done) => operations.events(params, done), LIMIT),
+  report('channels', '/v1/channels', (operations, { params }, done) => operations.channels(params, done), {
+    prefix: 'string',
+    match: 'string',
+    after: 'string',
+    ...LIMIT,
+  }),
+  report(
+    'connections',
+    '/v1/connections',
+    (operations, request, done) => operations.connections(request.exact(), done),
+    {
+      c: 'string',
+      node: 'string',
+      user: 'string',
+      channel: 'string',
+      address: 'string',
+      after: 'string',
+      ...LIMIT,
+    },
+  ),
+  {
+    method: 'connections.close',
+    role: 'write',
+    effect: 'change',
+    http: { verb: 'POST', path: '/v1/connections/close' },
+    run(operations, request, answer) {
+      operations.closeConnections(request.exact(), asJson(answer));
+    },
+  },
+  report('version', '/v1/version', (operations, _, done) => done(null, operations.version())),
+];
+
+/** Answers with the outcome as it is. */
+function asJson(answer: Answer): Outcome {
+  return (error, outcome) => answer(error, JSON.stringify(outcome));
+}
+
+/** The payload of `d` and `t` as bytes, or what is wrong with it. */
+function payload(params: Params): Buffer | string {
+  const { d, t } = params;
+  if (d === undefined) return 'd is missing: the data, a string';
+  if (typeof d !== 'string')
+    return `d must be a string, not ${d === null ? 'null' : typeof d}: JSON goes into it as text`;
+  // CONNMIX' clients write "no type" in any of these ways.
+  if (t === undefined || t === null || t === '' || t === 'text') {
+    const bytes = Buffer.from(d);
+    // A lone surrogate has no UTF-8 form; Buffer.from would quietly deliver U+FFFD instead.
+    if (bytes.length !== d.length && /\p{Surrogate}/u.test(d)) return 'd must not contain half of a surrogate pair';
+    return bytes;
+  }
+  if (t !== 'binary') return `t must be "text" or "binary", not ${excerpt(t)}`;
+  if (!isBase64(d)) return 'd must be base64 when t is "binary"';
+  return Buffer.from(d, 'base64');
+}
+
+/** Client ids may come as strings or as numbers; beyond 2^53 their digits are read from the text itself. */
+function clientId(request: Request): unknown {
+  const { c } = request.params;
+  if (typeof c !== 'number') return c;
+  return mayBeRounded(c) ? request.exact().c : String(c);
+}
+
+/** The counts of a publish as JSON. */
+export function countsJson(result: PublishResult): string {
+  const both = `{"s":${result.success},"f":${result.fail}`;
+  const { unconfirmed, position } = result;
+  const nodes = unconfirmed.length === 0 ? '' : `,"u":${JSON.stringify(unconfirmed)}`;
+  const at = position === undefined ? '' : `,"o":${position.offset},"ep":${JSON.stringify(position.epoch)}`;
+  return `${both}${nodes}${at}}`;
+}
+
+/** A request whose parameters are the whole JSON text (HTTP). */
+export function requestOfText(text: string): Request | null {
+  const params = parseObject(text);
+  if (params === null) return null;
+  return { params, exact: () => parseObject(withLongIntegersAsText(text)) ?? params };
+}

@@ -1,0 +1,398 @@
+/** One connection of the WebSocket API: reads requests, writes answers and events, and gives back what it held when it closes. */
+
+import { isUtf8 } from 'node:buffer';
+import type { ApiConfig } from '../../config/schema.js';
+import { recordDrop } from '../../core/drop-reasons.js';
+import type { Message, PublishResult } from '../../core/message.js';
+import { CHANNELS, PATTERNS, type SubscriptionKind } from '../../core/subscription-kind.js';
+import { depthProblem } from '../../core/util/bigint-json.js';
+import type { TokenBucket } from '../../core/util/token-bucket.js';
+import { MeshError } from '../../errors.js';
+import type { FairScheduler } from '../../flow-control/fair-scheduler.js';
+import type { BufferedConnection, SharedBudget } from '../../flow-control/outbound-budget.js';
+import { ReplayCredit } from '../../flow-control/replay-credit.js';
+import type { Principal, Role } from '../auth/authenticator.js';
+import { leaving, type RequestGuard } from '../auth/request-guard.js';
+import type { Backplane } from '../backplane.js';
+import { errorEnvelope, excerpt, type Params, parseObject, resultEnvelope, SUCCESS } from '../envelope.js';
+import { tooLarge } from '../http/exchange.js';
+import type { ServerWebSocket } from '../http-server/websocket.js';
+import { eventJson, gapJson, subscribedJson } from '../message-json.js';
+import { type Answer, API_METHODS, countsJson, type Request } from '../methods.js';
+import { invalid, type Operations } from '../operations.js';
+import type { Consumer } from '../queue/consumer.js';
+import type { Queue } from '../queue/queue.js';
+import { type MessageSink, SubscriberSession } from '../subscriber-session.js';
+import { CallOrder, type Effect } from './call-order.js';
+import { encodePublishResponse } from './counts-answer.js';
+import { PresenceWatches } from './presence-watches.js';
+import { readQuickPublish } from './publish-fast-path.js';
+import { exactParams, idOfRefused, paramsOf, requestId } from './request-envelope.js';
+
+/** What all connections of the WebSocket API share. */
+export interface WebSocketShell {
+  readonly gate: RequestGuard;
+  readonly operations: Operations;
+  readonly backplane: Backplane;
+  readonly queue: Queue;
+  readonly limits: ApiConfig;
+  readonly shares: FairScheduler;
+  readonly outbound: SharedBudget;
+  now(): number;
+}
+
+/** Requests of one connection that may wait for their outcome at the same time. */
+const MAX_UNDER_WAY = 65_536;
+/** Calls that may wait for the ones before them to take effect; beyond it nothing more is read until half of them have begun. */
+const MAX_OUT_OF_TURN = 1024;
+const DRAINING = 1012;
+const SLOW = 1013;
+const NOT_ALLOWED = 1008;
+
+type Run = (connection: ApiConnection, request: Request, answer: Answer) => void;
+
+interface Method {
+  readonly role: Role;
+  readonly effect?: Effect;
+  readonly run: Run;
+}
+
+/** Every method of the WebSocket API: those of the list, and those that belong to one connection. */
+export const METHODS = new Map<string, Method>();
+for (const call of API_METHODS) {
+  METHODS.set(call.method, {
+    role: call.role,
+    effect: call.effect,
+    run: ({ shell }, request, answer) => call.run(shell.operations.of(request.traceparent), request, answer),
+  });
+}
+const reads = (method: string, run: Run) => METHODS.set(method, { role: 'read', run });
+reads('queue.pop', (connection, { params }, answer) => connection.pop(params, answer));
+reads('queue.ack', (connection, { params }, answer) => connection.acknowledge(params.q, answer));
+reads('queue.unpop', (connection, _, answer) => connection.unpop(answer));
+const changes = (method: string, run: Run) => METHODS.set(method, { role: 'read', effect: 'change', run });
+changes('mesh.subscribe', (connection, { params: { c, since } }, answer) =>
+  connection.subscribe(CHANNELS, c, answer, since),
+);
+changes('mesh.psubscribe', (connection, { params }, answer) => connection.subscribe(PATTERNS, params.p, answer));
+changes('presence.follow', (connection, { params }, answer) => connection.presence().follow(params.c, answer));
+changes('presence.unfollow', (connection, { params }, answer) => connection.presence().unfollow(params.c, answer));
+changes('mesh.unsubscribe', (connection, { params }, answer) => connection.unsubscribe(CHANNELS, params.c, answer));
+changes('mesh.punsubscribe', (connection, { params }, answer) => connection.unsubscribe(PATTERNS, params.p, answer));
+
+export class ApiConnection implements BufferedConnection, Consumer, MessageSink {
+  private socket: ServerWebSocket | null = null;
+  private readonly bucket: TokenBucket | null;
+  private readonly late: string[] = [];
+  private lateBytes = 0;
+  private slow = false;
+  private isCutOff = false;
+  private readonly missed = new ReplayCredit();
+  private readonly writeLate = (): void => {
+    for (const text of this.late) this.socket?.send(text, false);
+    this.late.length = 0;
+    this.lateBytes = 0;
+  };
+  /** True while a message is handled: the socket is corked then, so writing at once costs nothing extra. */
+  private corked = false;
+  private readonly order = new CallOrder();
+  private held = false;
+  private leaving = false;
+  private underWay = 0;
+  private backEnd: SubscriberSession | null = null;
+  private follows: PresenceWatches | null = null;
+  /** It has asked for events: of the queue, or of channels. */
+  private receives = false;
+
+  constructor(
+    readonly shell: WebSocketShell,
+    private readonly caller: Principal,
+    private readonly address: string,
+    private readonly flushLater: (connection: ApiConnection) => void,
+  ) {
+    this.bucket = shell.gate.connectionRate();
+  }
+
+  opened(socket: ServerWebSocket): void {
+    this.socket = socket;
+  }
+
+  received(bytes: Buffer, isBinary: boolean): void {
+    // What came for it earlier in this turn is older than what it is sent now.
+    if (this.late.length > 0) this.writeLate();
+    this.corked = true;
+    try {
+      const max = this.shell.limits.maxBodyBytes;
+      if (bytes.length > max) this.refuse(tooLarge(max), idOfRefused(bytes.toString()));
+      else if (isBinary && !isUtf8(bytes)) this.refuse(invalid('a message must be JSON in UTF-8'), null);
+      else this.handle(bytes);
+    } catch (error) {
+      this.refuse(this.shell.gate.bug(error), null);
+    } finally {
+      this.corked = false;
+    }
+  }
+
+  private handle(bytes: Buffer): void {
+    const publish = readQuickPublish(bytes);
+    if (publish === null) return this.handleText(bytes.toString());
+    const { channel, data, id } = publish;
+    const refused = this.refusal('write');
+    if (refused !== null) return this.refuse(refused, jsonOf(id));
+    this.underWay++;
+    if (this.order.begin('publish')) this.publish(channel, data, id);
+    else this.inTurn('publish', () => this.publish(channel, data, id));
+  }
+
+  private publish(channel: string, data: Uint8Array, id: number | null): void {
+    this.shell.operations.publish(channel, data, false, true, (error, result) => {
+      this.underWay--;
+      if (error !== null) this.refuse(error, jsonOf(id));
+      else if (id !== null && this.corked && this.socket !== null && isPlain(result)) {
+        this.socket.send(encodePublishResponse(result.success, result.fail, id), false);
+      } else this.write(resultEnvelope(countsJson(result), jsonOf(id)));
+      this.order.done('publish');
+      this.answered();
+    });
+  }
+
+  /** It waits until what was sent before it has taken effect; many that wait stop the reading. */
+  private inTurn(effect: Effect, run: () => void): void {
+    this.order.later(effect, run);
+    if (this.order.length < MAX_OUT_OF_TURN || this.held) return;
+    this.held = true;
+    this.socket?.hold(true);
+  }
+
+  /** One call less is under way. */
+  private answered(): void {
+    if (this.held && this.order.length < MAX_OUT_OF_TURN / 2) {
+      this.held = false;
+      this.socket?.hold(false);
+    }
+    if (this.leaving && this.underWay === 0) this.end(DRAINING, 'draining');
+  }
+
+  private handleText(text: string): void {
+    if (text === 'ping') return this.write('pong');
+    const envelope = parseObject(text);
+    if (envelope === null)
+      return this.refuse(invalid(depthProblem(text) ?? 'a message must be a JSON object, or the text ping'), null);
+    const id = requestId(envelope, text);
+    if (id instanceof MeshError) return this.refuse(id, null);
+    const { m, p } = envelope;
+    const method = typeof m === 'string' ? METHODS.get(m) : undefined;
+    if (method === undefined) {
+      const text = m === undefined ? 'm must name a method' : `no such method: ${excerpt(m)}`;
+      return this.refuse(new MeshError('no_such_method', text), id);
+    }
+    const params = paramsOf(m, p);
+    if (typeof params !== 'object' || Array.isArray(params)) return this.refuse(invalid('p must be an object'), id);
+    const refused = this.refusal(method.role);
+    if (refused !== null) return this.refuse(refused, id);
+    this.underWay++;
+    const traceparent = () => envelope.traceparent;
+    const run = () => this.run(method, { params: params as Params, exact: () => exactParams(text), traceparent }, id);
+    if (method.effect === undefined || this.order.begin(method.effect)) run();
+    else this.inTurn(method.effect, run);
+  }
+
+  private run({ effect, role, run }: Method, request: Request, id: string | null): void {
+    const answer: Answer = (error, json) => {
+      this.underWay--;
+      if (error !== null) this.refuse(error, id);
+      else this.write(resultEnvelope(json, id));
+      if (effect !== undefined) this.order.done(effect);
+      this.answered();
+    };
+    // Who has gone meanwhile has nothing to hear, and must not be subscribed.
+    if (this.socket === null && role === 'read') return answer(null, '');
+    try {
+      run(this, request, answer);
+    } catch (error) {
+      answer(this.shell.gate.bug(error), '');
+    }
+  }
+
+  private refusal(role: Role): MeshError | null {
+    const refused = this.shell.gate.refusal('websocket', this.caller, this.address, role, this.bucket);
+    if (refused !== null) return refused;
+    if (this.leaving) return leaving();
+    if (this.underWay >= MAX_UNDER_WAY) return new MeshError('overloaded', `${MAX_UNDER_WAY} calls wait already`, 1);
+    return null;
+  }
+
+  private refuse(error: MeshError, id: string | null): void {
+    this.shell.gate.failed(error);
+    this.write(errorEnvelope(error, id));
+  }
+
+  /** Writes at once where that is cheap, else with everything else of this turn. */
+  private write(text: string): void {
+    if (this.socket === null) return;
+    if (this.corked) return this.socket.send(text, false);
+    this.lateBytes += text.length;
+    if (this.late.push(text) === 1) this.flushLater(this);
+  }
+
+  /** Writes what came after its message was handled. */
+  flush(): void {
+    this.socket?.cork(this.writeLate);
+  }
+
+  /** Users have changed. A login that is gone ends the connection; so does a lost role where events would go on coming. */
+  recheck(): void {
+    const refused = this.shell.gate.access.refusal(this.caller, 'read');
+    if (refused === null || (refused.kind === 'forbidden' && !this.receives)) return;
+    this.shell.gate.failed(refused);
+    this.end(NOT_ALLOWED, refused.message);
+  }
+
+  /** The node goes: what is under way is answered, then it ends. Nobody else has this queue: its consumers stay until all clients `areGone`. */
+  drain(areGone: boolean): void {
+    this.leaving = areGone || !this.shell.queue.consumes(this);
+    if (this.leaving && this.underWay === 0) this.end(DRAINING, 'draining');
+  }
+
+  end(code: number, reason: string): void {
+    this.flush();
+    this.socket?.end(code, reason);
+  }
+
+  /** What would be written to it from here on is for others, or did not arrive. */
+  closing(): void {
+    this.shell.queue.cancel(this);
+    this.backEnd?.unsubscribeAll();
+    this.follows?.close();
+  }
+
+  closed(): void {
+    this.socket = null;
+    this.late.length = 0;
+    this.closing();
+    this.shell.queue.gone(this);
+  }
+
+  drained(): void {
+    this.shell.queue.drained(this);
+  }
+
+  // ── queue ──
+  pop({ t, k }: Params, answer: Answer): void {
+    this.receives = true;
+    answer(this.shell.queue.consume(this, t, k), SUCCESS);
+  }
+
+  acknowledge(numbers: unknown, answer: Answer): void {
+    answer(this.shell.queue.acknowledge(this, numbers), SUCCESS);
+  }
+
+  unpop(answer: Answer): void {
+    const done = this.shell.queue.cancel(this);
+    answer(done ? null : new MeshError('cancel_failed', 'this connection does not consume'), SUCCESS);
+  }
+
+  buffered(): number {
+    return this.socket?.getBufferedAmount() ?? 0;
+  }
+
+  /** Consumer: called by the queue at the end of a turn. */
+  writeEvents(events: readonly string[]): void {
+    this.socket?.cork(() => {
+      for (const event of events) this.socket?.send(event, false);
+    });
+  }
+
+  // ── channels and patterns ──
+  subscribe(what: SubscriptionKind, texts: unknown, answer: Answer, since?: unknown): void {
+    this.receives = true;
+    this.subscriber().subscribe(what, texts, (error, began) => answer(error, subscribedJson(began)), since);
+  }
+
+  unsubscribe(what: SubscriptionKind, texts: unknown, answer: Answer): void {
+    answer(this.subscriber().unsubscribe(what, texts), SUCCESS);
+  }
+
+  private subscriber(): SubscriberSession {
+    this.backEnd ??= new SubscriberSession(this.shell.backplane, this, this.shell.limits.maxPatterns);
+    return this.backEnd;
+  }
+
+  presence(): PresenceWatches {
+    this.receives = true;
+    this.follows ??= new PresenceWatches(this.shell.backplane, (event) => this.tell(event));
+    return this.follows;
+  }
+
+  /** An event that is no message. */
+  private tell(event: string): void {
+    if (this.hasRoom()) this.write(event);
+    else if (!this.slow) this.tooSlow();
+  }
+
+  gaveUp(reason: string): void {
+    const { caller, address, shell } = this;
+    recordDrop(shell.backplane, reason, { client: address, user: caller.name, transport: 'websocket' });
+  }
+
+  /** It does not read what is for it. */
+  foundSlow(): void {
+    if (!this.slow) this.gaveUp('slow_back_end');
+    this.slow = true;
+  }
+
+  /** BufferedConnection. Events of the current tick are not counted, because subscribers share them until they are written. */
+  get kept(): number {
+    return this.isCutOff ? 0 : this.buffered();
+  }
+
+  /** BufferedConnection */
+  cutOff(): void {
+    if (!this.slow) this.gaveUp('waiting_bytes');
+    this.slow = true;
+    this.isCutOff = true;
+    this.late.length = 0;
+    this.socket?.cut();
+  }
+
+  /** Closes the connection, but not within the delivery that found it slow. */
+  private tooSlow(): void {
+    this.foundSlow();
+    setImmediate(() => this.end(SLOW, 'slow consumer'));
+  }
+
+  /** Outlet */
+  take(message: Message, pattern: string | null, missed: boolean): boolean {
+    if (this.socket === null || this.slow) return false;
+    const { waiting } = this;
+    if (!missed && waiting > this.shell.limits.maxBackpressureBytes + this.missed.of(waiting)) {
+      this.tooSlow();
+      return false;
+    }
+    const event = eventJson(message, pattern);
+    this.write(event);
+    if (missed) this.missed.gave(event.length);
+    return true;
+  }
+
+  /** Outlet */
+  gap(channel: string | null, pattern: string | null): void {
+    this.tell(gapJson(channel, pattern));
+  }
+
+  /** Outlet */
+  hasRoom(): boolean {
+    return this.waiting <= this.shell.limits.maxBackpressureBytes;
+  }
+
+  /** Bytes for the back end to read. */
+  private get waiting(): number {
+    return this.buffered() + this.lateBytes;
+  }
+}
+
+/** Counts and nothing else. */
+const isPlain = ({ unconfirmed, position }: PublishResult): boolean =>
+  unconfirmed.length === 0 && position === undefined;
+
+const jsonOf = (id: number | null): string | null => (id === null ? null : `${id}`);

@@ -1,0 +1,68 @@
+/** The channels whose presence one connection of the WebSocket API follows: the list is the answer, each change after it an event. */
+import { validateChannelName } from '../../core/channel-name.js';
+import type { Cancel } from '../../core/ports.js';
+import { MeshError } from '../../errors.js';
+import type { Backplane } from '../backplane.js';
+import { SUCCESS } from '../envelope.js';
+import { changeJson, presenceJson } from '../message-json.js';
+import type { Answer } from '../methods.js';
+import { invalid, notThere } from '../operations.js';
+
+const MOST = 1000;
+
+interface Follow {
+  cancel: Cancel;
+  /** Null once it was called. */
+  answer: Answer | null;
+}
+
+export class PresenceWatches {
+  private readonly follows = new Map<string, Follow>();
+
+  constructor(
+    private readonly backplane: Pick<Backplane, 'followPresence'>,
+    private readonly write: (event: string) => void,
+  ) {}
+
+  follow(channel: unknown, answer: Answer): void {
+    const problem = validateChannelName(channel);
+    if (problem !== null) return answer(invalid(problem), '');
+    const name = channel as string;
+    if (this.follows.size >= MOST && !this.follows.has(name))
+      return answer(new MeshError('overloaded', `the presence of at most ${MOST} channels on one connection`), '');
+    this.end(name);
+    const follow: Follow = { cancel: () => {}, answer };
+    this.follows.set(name, follow);
+    follow.cancel = this.backplane.followPresence(
+      name,
+      (change) => this.write(changeJson(name, change)),
+      (outcome) => {
+        follow.answer = null;
+        if (outcome.ok) return answer(null, presenceJson(outcome));
+        this.follows.delete(name);
+        answer(notThere(name, outcome.reason), '');
+      },
+    );
+  }
+
+  /** What it does not follow is passed over. */
+  unfollow(channel: unknown, answer: Answer): void {
+    const problem = validateChannelName(channel);
+    if (problem !== null) return answer(invalid(problem), '');
+    this.end(channel as string);
+    answer(null, SUCCESS);
+  }
+
+  /** One that has no list yet is answered all the same: later calls of the connection wait for that. */
+  private end(name: string): void {
+    const follow = this.follows.get(name);
+    if (follow === undefined) return;
+    this.follows.delete(name);
+    follow.cancel();
+    follow.answer?.(new MeshError('not_ready', `the presence of ${name} was no longer followed`), '');
+  }
+
+  close(): void {
+    for (const name of this.follows.keys()) this.end(name);
+  }
+}

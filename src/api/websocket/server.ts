@@ -1,0 +1,135 @@
+/**
+ * The WebSocket API (`/ws/v1`): the same calls as over HTTP, many at a time on one connection, and what only a connection can
+ * have: consuming the queue and subscribing to channels. connection.ts is one connection's calls,
+ * http-server/websocket.ts its frames; this file is the handshake and what they share.
+ */
+import { recordDrop } from '../../core/drop-reasons.js';
+import { MeshError } from '../../errors.js';
+import { withTimeout } from '../../runtime/with-timeout.js';
+import type { Principal } from '../auth/authenticator.js';
+import { leaving } from '../auth/request-guard.js';
+import type { Exchange } from '../http/exchange.js';
+import type { Routes } from '../http/routes.js';
+import { acceptOf, ServerWebSocket } from '../http-server/websocket.js';
+import { invalid } from '../operations.js';
+import { ApiConnection, type WebSocketShell } from './connection.js';
+
+export const WEBSOCKET_PATH = '/ws/v1';
+const UPGRADE_REQUIRED = 426;
+/** Sixteen bytes in base64 (RFC 6455, 4.1). */
+const KEY = /^[+/0-9A-Za-z]{22}==$/;
+
+export class WebSocketApi {
+  private readonly open = new Map<ApiConnection, ServerWebSocket>();
+  /** Connections with answers that came after their message was handled; written together at the end of the turn. */
+  private waiting: ApiConnection[] = [];
+
+  /** Called when the last connection is gone. */
+  private emptied = (): void => {};
+
+  constructor(private readonly shell: WebSocketShell) {
+    shell.outbound.track(() => this.open.keys());
+  }
+
+  get connections(): number {
+    return this.open.size;
+  }
+
+  route(routes: Routes): void {
+    for (const method of ['GET', 'POST']) routes.add(WEBSOCKET_PATH, method, (exchange) => this.handshake(exchange));
+  }
+
+  /** The clock goes on. */
+  tick(now: number): void {
+    for (const webSocket of this.open.values()) webSocket.tick(now);
+  }
+
+  /** Users have changed. */
+  recheck(): void {
+    for (const connection of [...this.open.keys()]) connection.recheck();
+  }
+
+  /** Asks every back end to go to another node, once it has been answered what it asked; consumers of the queue when clients are gone. */
+  drain(areGone: boolean): void {
+    for (const connection of [...this.open.keys()]) connection.drain(areGone);
+  }
+
+  /** Ends all: what they have asked is answered first, if that takes no longer than `graceMs`. */
+  async close(graceMs: number): Promise<void> {
+    this.drain(true);
+    if (this.open.size > 0) {
+      await withTimeout(graceMs, (done) => {
+        this.emptied = done;
+      });
+    }
+    for (const webSocket of this.open.values()) webSocket.cut();
+  }
+
+  private handshake(exchange: Exchange): void {
+    const { request } = exchange;
+    if (!request.wantsWebSocket || request.method !== 'GET' || request.head.minor === 0) {
+      const text = `${WEBSOCKET_PATH} is the WebSocket API and wants an upgrade: connect with ws:// or wss://`;
+      const headers = { upgrade: 'websocket', connection: 'upgrade' };
+      return exchange.refuse(new MeshError('no_such_method', text), UPGRADE_REQUIRED, headers);
+    }
+    if (request.header('sec-websocket-version') !== '13') {
+      const headers = { 'sec-websocket-version': '13' };
+      return exchange.refuse(invalid('WebSocket version 13 is spoken here (RFC 6455)'), UPGRADE_REQUIRED, headers);
+    }
+    if (!KEY.test(request.header('sec-websocket-key'))) {
+      return exchange.refuse(invalid('sec-websocket-key must be 16 bytes in base64 (RFC 6455, 4.1)'));
+    }
+    exchange.login((caller) => this.accept(exchange, caller));
+  }
+
+  private accept(exchange: Exchange, caller: Principal): void {
+    const { gate, limits, shares, now, backplane } = this.shell;
+    if (gate.draining) return exchange.refuse(leaving());
+    if (this.open.size >= limits.maxConnections) {
+      recordDrop(backplane, 'connection_limit', { address: exchange.address, limit: 'api.maxConnections' });
+      const text = `this node takes ${limits.maxConnections} connections (api.maxConnections)`;
+      return exchange.refuse(new MeshError('overloaded', text, 1));
+    }
+    const { request } = exchange;
+    const taken = request.handOver();
+    if (taken === null) return;
+    const { socket, unread } = taken;
+    const accept = acceptOf(request.header('sec-websocket-key'));
+    socket.write(
+      `HTTP/1.1 101 Switching Protocols\r\nupgrade: websocket\r\nconnection: upgrade\r\nsec-websocket-accept: ${accept}\r\n\r\n`,
+    );
+    const connection = new ApiConnection(this.shell, caller, exchange.address, (late) => this.flushLater(late));
+    const bounds = {
+      // A message over the limit gets its error as long as it is not absurd; beyond that the connection ends.
+      maxPayloadBytes: limits.maxBodyBytes * 2,
+      // A subscriber over the bound is closed with a word (connection.ts); beyond twice the bound it is cut.
+      maxBackpressureBytes: limits.maxBackpressureBytes * 2,
+      idleMs: limits.idleTimeoutSeconds * 1000,
+    };
+    const webSocket = new ServerWebSocket(socket, bounds, shares, now, {
+      message: (bytes, isBinary) => connection.received(bytes, isBinary),
+      drained: () => connection.drained(),
+      buffered: (bytes) => this.shell.outbound.gave(bytes),
+      tooSlow: () => connection.foundSlow(),
+      silent: () => connection.gaveUp('silent_back_end'),
+      closing: () => connection.closing(),
+      closed: () => {
+        this.open.delete(connection);
+        connection.closed();
+        if (this.open.size === 0) this.emptied();
+      },
+    });
+    this.open.set(connection, webSocket);
+    connection.opened(webSocket);
+    webSocket.start(unread);
+  }
+
+  private flushLater(connection: ApiConnection): void {
+    if (this.waiting.push(connection) > 1) return;
+    setImmediate(() => {
+      const due = this.waiting;
+      this.waiting = [];
+      for (const late of due) late.flush();
+    });
+  }
+}

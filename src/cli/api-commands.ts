@@ -1,0 +1,185 @@
+/** The client commands that are one call to a running node: publish, trace, send, history, members, channel, presence. */
+
+import { isUtf8 } from 'node:buffer';
+import type { Readable } from 'node:stream';
+import { buffer } from 'node:stream/consumers';
+import type { PresenceAnswer } from '../library/presence.js';
+import type { ChannelReport, NodeReport } from '../node/admin/reports.js';
+import { escapeControlChars } from '../observability/escape-control-chars.js';
+import { type ClientOptions, call } from './api-client.js';
+import { CommandError, EXIT } from './exit.js';
+import { spell, table } from './table.js';
+
+type Print = (text: string) => void;
+
+export interface AskOptions extends ClientOptions {
+  /** For machines: what the node answered, one JSON text on each line. */
+  readonly json?: boolean;
+}
+
+export async function publish(options: AskOptions, channel: string, text: string, print: Print): Promise<void> {
+  const payload = await payloadOf(text);
+  const result = await call<{ s: number; f: number; u?: string[] }>(options, '/v1/mesh/publish', {
+    c: channel,
+    ...payload,
+  });
+  if (options.json) return print(JSON.stringify(result));
+  print(`success ${result.s}, fail ${result.f}${result.u ? `, not confirmed by ${result.u.join(', ')}` : ''}`);
+}
+
+interface Traced {
+  readonly s: number;
+  readonly f: number;
+  readonly way: readonly { ms: number; what: string; node: string | null; success: number; fail: number }[];
+}
+
+/** One message and its way, a line for each step. */
+export async function trace(options: AskOptions, channel: string, print: Print): Promise<void> {
+  const traced = await call<Traced>(options, '/v1/mesh/trace', { c: channel });
+  if (options.json) return print(JSON.stringify(traced));
+  for (const { ms, what, node, success, fail } of traced.way) {
+    const words: Readonly<Record<string, string>> = {
+      asked: 'asks an owner who is interested',
+      answered: 'the owner has answered',
+      sent: `is sent to ${node}`,
+      delivered: `${node} has delivered it: ${success}${fail > 0 ? `, could not: ${fail}` : ''}`,
+      silent: `${node} did not confirm`,
+    };
+    print(`${ms.toFixed(2).padStart(9)} ms  ${words[what] ?? what}`);
+  }
+  print(`success ${traced.s}, fail ${traced.f}`);
+}
+
+export async function send(options: AskOptions, clientId: string, text: string, print: Print): Promise<void> {
+  const result = await call(options, '/v1/mesh/send', { c: clientId, ...(await payloadOf(text)) });
+  print(options.json ? JSON.stringify(result) : 'sent');
+}
+
+/** `-` stands for what comes on standard input, to its last byte; what is no text is sent as a binary message. */
+export async function payloadOf(text: string, input: Readable = process.stdin): Promise<{ d: string; t?: 'binary' }> {
+  if (text !== '-') return { d: text };
+  const bytes = await buffer(input);
+  return isUtf8(bytes) ? { d: bytes.toString() } : { d: bytes.toString('base64'), t: 'binary' };
+}
+
+/** Binary data as base64; text so that it does nothing to a terminal, unless it is wanted `raw`. */
+export function textOf({ t, d }: Record<string, unknown>, { raw }: { readonly raw?: boolean }): string {
+  const text = t === 'binary' ? `base64:${d}` : String(d);
+  return raw ? text : escapeControlChars(text);
+}
+
+export interface HistoryOptions extends AskOptions {
+  readonly raw?: boolean;
+  readonly since?: string;
+  readonly limit: number;
+  readonly reverse?: boolean;
+}
+
+interface HistoryAnswer {
+  readonly position: string;
+  readonly recovered: boolean;
+  readonly reason?: string;
+  readonly messages: readonly Record<string, unknown>[];
+}
+
+/** Prints what is kept of a channel, `position<TAB>data`. */
+export async function history(options: HistoryOptions, name: string, print: Print): Promise<void> {
+  const { since, limit, reverse = false } = options;
+  const query = new URLSearchParams({
+    limit: `${limit}`,
+    reverse: `${reverse}`,
+    ...(since === undefined ? {} : { since }),
+  });
+  const kept = await call<HistoryAnswer>(options, `/v1/channels/${encodeURIComponent(name)}/history?${query}`);
+  if (options.json) return print(JSON.stringify(kept));
+  if (!kept.recovered) {
+    const text = `not everything since ${since} is there (${kept.reason}); the channel stands at ${kept.position}`;
+    throw new CommandError(EXIT.refused, text);
+  }
+  for (const message of kept.messages) print(`${message.position}\t${textOf(message, options)}`);
+}
+
+export async function members(options: AskOptions, print: Print): Promise<void> {
+  const all = await call<readonly NodeReport[]>(options, '/v1/nodes?gone=true');
+  if (options.json) return print(JSON.stringify(all));
+  // Older nodes omit fields that were added later, such as `gone`.
+  const nodes = all.filter(({ gone }) => !gone);
+  const head = [
+    'NODE',
+    'STATE',
+    'PEERS',
+    'API',
+    'CONNECTIONS',
+    'CHANNELS',
+    'ROUND TRIP',
+    'LAST CANARY',
+    'QUEUE',
+    'DROPPED',
+    'VIEW',
+  ];
+  const rows = nodes.map((node) => [
+    node.self ? `${node.nodeId} (asked)` : node.nodeId,
+    !node.role || node.role === 'full' || node.role === node.state ? node.state : `${node.state}, ${node.role}`,
+    node.address,
+    node.api ?? '-',
+    String(node.connections ?? '?'),
+    String(node.channels ?? '?'),
+    milliseconds(node.link?.roundTripMs),
+    node.link?.lastCanaryMs == null ? '-' : `${spell(Math.round(node.link.lastCanaryMs / 1000))} ago`,
+    node.link?.queueBytes === undefined ? '-' : `${node.link.queueBytes} B`,
+    String(node.link?.dropped ?? '-'),
+    node.link?.digest?.slice(0, 8) ?? '-',
+  ]);
+  print(table(head, rows));
+  for (const { nodeId, reasons } of nodes) for (const why of reasons ?? []) print(`${nodeId} is not ready: ${why}`);
+  for (const { nodeId, state, gone } of all)
+    if (gone) print(`${nodeId} is gone (${state}, ${spell(gone.seconds)} ago): ${escapeControlChars(gone.why)}`);
+}
+
+export async function channel(options: AskOptions, name: string, print: Print): Promise<void> {
+  const report = await call<ChannelReport>(options, `/v1/channels/${encodeURIComponent(name)}`);
+  if (options.json) return print(JSON.stringify(report));
+  const nodes = new Set([...Object.keys(report.subscribers), ...report.owners, ...report.route.map((to) => to.nodeId)]);
+  const rows = [...nodes]
+    .sort()
+    .map((node) => [
+      node,
+      String(Object.hasOwn(report.subscribers, node) ? (report.subscribers[node] ?? '?') : 0),
+      report.owners.includes(node) ? 'yes' : '',
+      report.route.find((to) => to.nodeId === node)?.why ?? 'not sent to',
+    ]);
+  print(table(['NODE', 'SUBSCRIBERS', 'OWNER', 'A PUBLISH NOW'], rows));
+  if (report.patterns?.length)
+    print(`Subscribers of these patterns get it as well: ${escapeControlChars(report.patterns.join(' '))}`);
+  if (report.history) {
+    const keepers = report.history.keepers.map(({ nodeId, messages }) => `${nodeId} (${messages ?? '?'} messages)`);
+    print(`Its history stands at ${report.history.position ?? 'the beginning'}, kept by ${keepers.join(', ')}`);
+  }
+  if (!report.lookup) return;
+  const { answeredBy } = report.lookup;
+  print(
+    `A publish at the asked node first asks ${report.owners.join(', then ')}; ${answeredBy ?? 'none'} answered now.`,
+  );
+}
+
+export async function presence(
+  options: AskOptions & { readonly limit?: number },
+  name: string,
+  print: Print,
+): Promise<void> {
+  const path = `/v1/channels/${encodeURIComponent(name)}/presence?limit=${options.limit ?? 1000}`;
+  const there = await call<PresenceAnswer>(options, path);
+  if (options.json) return print(JSON.stringify(there));
+  const rows = there.members.map(({ client, user, info }) => [
+    client,
+    escapeControlChars(user || '-'),
+    info === null ? '' : escapeControlChars(JSON.stringify(info)),
+  ]);
+  if (rows.length > 0) print(table(['CLIENT', 'USER', 'INFO'], rows));
+  const shown = there.complete ? '' : `, of which ${rows.length} are shown`;
+  print(`${there.clients} clients, ${there.users} users${shown}`);
+}
+
+function milliseconds(value: number | null | undefined): string {
+  return value === null || value === undefined ? '-' : `${value.toFixed(1)} ms`;
+}

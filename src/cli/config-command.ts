@@ -1,0 +1,122 @@
+/** `lumesh config`: shows every setting, checks a file, hashes a password. */
+import { randomBytes, scryptSync } from 'node:crypto';
+import { Document, isMap, isScalar } from 'yaml';
+import { ConfigError } from '../config/errors.js';
+import { settings } from '../config/introspection.js';
+import { type Loaded, loadConfig, type Origins } from '../config/load.js';
+import { isSecretName, redactUrls } from '../config/redact.js';
+import { documentedPath } from '../config/renamed.js';
+import type { Config } from '../config/schema.js';
+import { memoryBounds, memoryFor } from '../node/memory-limits.js';
+import { CommandError, EXIT } from './exit.js';
+import { comment } from './yaml-comments.js';
+
+type Print = (text: string) => void;
+
+const SECRET = '(secret)';
+
+/** Prints every setting as a file has it, which may be the beginning of one, with doc, unit, bounds and source above; or as JSON. */
+export function printConfig(origins: Origins, json: boolean, print: Print): void {
+  const loaded = loadConfig(origins);
+  const rows = [...shown(loaded)];
+  const documented = rows.map((row) => ({ ...row, path: documentedPath(row.path) }));
+  if (json) return print(JSON.stringify(documented));
+  const document = new Document(loaded.config, { aliasDuplicateObjects: false });
+  for (const { path, value } of rows) {
+    const parts = path.split('.');
+    // Secrets are left out rather than masked, so that a copy of this output never uses the mask as a secret.
+    if (value === SECRET) document.deleteIn(parts);
+    else if (typeof value === 'string') document.setIn(parts, value);
+    if (documentedPath(path) !== path) renameKey(document, parts, documentedPath(path).replace(/^.*\./, ''));
+  }
+  const secrets = documented.filter(({ value }) => value === SECRET).map(({ path }) => path);
+  comment(document.contents, '', new Map(documented.map((row) => [row.path, notesOf(row)])));
+  print(document.toString({ lineWidth: 0 }).trimEnd());
+  if (secrets.length > 0) print(`\n# Set as well, and not shown: ${secrets.join(', ')}`);
+}
+
+function renameKey(document: Document, path: readonly string[], name: string): void {
+  const group = document.getIn(path.slice(0, -1));
+  for (const { key } of isMap(group) ? group.items : [])
+    if (isScalar(key) && key.value === path.at(-1)) key.value = name;
+}
+
+function notesOf({ doc, expected, unit, live, source, here }: Shown): string {
+  const notes = [expected, unit, live ? 'live' : ''].filter(Boolean).join(', ');
+  const lines = [doc, `${notes} [${source}]`];
+  return [...lines, ...(here === undefined ? [] : [`on this machine, without --workers: ${here}`])].join('\n');
+}
+
+interface Shown {
+  readonly path: string;
+  readonly value: unknown;
+  /** What the node makes of it here, where the configuration leaves it to the node. */
+  readonly here?: number;
+  readonly source: string;
+  readonly expected: string;
+  readonly unit?: string;
+  readonly doc: string;
+  readonly live?: boolean;
+}
+
+/** Each setting once; those of list items once per item. */
+function* shown({ config, sources, secretPaths }: Loaded): Generator<Shown> {
+  const bounds: Readonly<Record<string, number>> = { ...memoryBounds(config, memoryFor(1)) };
+  for (const { path, expected, unit, doc, live, secret, shownAs } of settings()) {
+    for (const full of expand(path.split('.'), config, [])) {
+      const value = valueAt(full, config);
+      const dotted = full.join('.');
+      const hasLogin = [value].flat().some((item) => typeof item === 'string' && redactUrls(item) !== item);
+      const isSecret = secret || hasLogin || isSecretOption(full, config, secretPaths);
+      yield {
+        path: dotted,
+        here: value === 0 ? bounds[dotted] : undefined,
+        value: value && isSecret ? SECRET : (shownAs?.[String(value)] ?? value),
+        source: sources.get(dotted) ?? 'default',
+        expected,
+        unit,
+        doc,
+        live,
+      };
+    }
+  }
+}
+
+/** A script option is secret if it is read from a file, or if its name or its variable's name suggests a secret. */
+function isSecretOption(path: readonly string[], config: unknown, secretPaths: ReadonlySet<string>): boolean {
+  if (path.at(-1) !== 'value') return false;
+  const { name, valueFile } = valueAt(path.slice(0, -1), config) as Config['servers'][number]['options'][number];
+  return Boolean(valueFile) || isSecretName(name) || secretPaths.has(path.join('.'));
+}
+
+function valueAt(path: readonly string[], config: unknown): unknown {
+  return path.reduce<unknown>((at, key) => (at as Record<string, unknown>)?.[key], config);
+}
+
+/** `servers.0.port` → one path per server that there is. */
+function expand(parts: readonly string[], at: unknown, done: readonly string[]): string[][] {
+  if (parts.length === 0) return [[...done]];
+  const [part, ...rest] = parts;
+  if (part === '0' && Array.isArray(at)) return at.flatMap((item, i) => expand(rest, item, [...done, String(i)]));
+  return expand(rest, (at as Record<string, unknown>)?.[part], [...done, part]);
+}
+
+/** Checks the settings and loads the scripts as `start` would. Throws ConfigError with every problem. */
+export async function checkConfig(origins: Origins, print: Print, warn: Print): Promise<void> {
+  const loaded = loadConfig(origins);
+  const { checkScripts } = await import('../node/check-script.js');
+  const { problems, warnings } = await checkScripts(loaded);
+  for (const warning of warnings) warn(`warning: ${warning}`);
+  if (problems.length > 0) throw new ConfigError(problems, loaded.files);
+  print(`${origins.file} is fine`);
+}
+
+/** A password's hash for `access.users[].passwordHash`: `scrypt$N$r$p$salt$hash`, salt and hash in base64 (RFC 7914). */
+export function hashPassword(password: string): string {
+  // Rather a variable of a shell that is not set than the wish to let everybody in.
+  if (password === '') throw new CommandError(EXIT.usage, 'the password is empty');
+  const [n, r, p] = [16384, 8, 1];
+  const salt = randomBytes(16);
+  const hash = scryptSync(password, salt, 32, { N: n, r, p });
+  return `scrypt$${n}$${r}$${p}$${salt.toString('base64')}$${hash.toString('base64')}`;
+}

@@ -1,0 +1,93 @@
+/**
+ * Which settings of a changed configuration a running node takes over, and which need a restart: by the schema's own word on each
+ * setting (`live`).
+ */
+import type { z } from 'zod';
+import { type ConfigViolation, crossValidate } from './cross-validation.js';
+import type { SettingDoc } from './fields.js';
+import { isArray, isObject, unwrap } from './introspection.js';
+import { documentedPath } from './renamed.js';
+import { type Config, schema } from './schema.js';
+
+/**
+ * Writes the live settings of `after` into `running`, where the parts of a node read them. A group (`access`, `cluster` …) that
+ * would break a rule together with what waits for a restart stays as it was; the broken rules are returned.
+ */
+export function applyReloadable(running: Config, after: Config): ConfigViolation[] {
+  const refused: ConfigViolation[] = [];
+  for (const [group, type] of Object.entries(schema.shape)) {
+    const tried = structuredClone(running);
+    take(type, group, tried, after);
+    const broken = crossValidate(tried);
+    if (broken.length === 0) take(type, group, running, after);
+    refused.push(...broken);
+  }
+  return refused;
+}
+
+/** What items of a list are known by, whatever their order: Redis servers, webhooks. */
+const KNOWN_BY = ['name', 'url'];
+
+function take(type: z.ZodType, key: string, into: Tree, from: Tree): void {
+  if (isLive(type)) {
+    into[key] = from[key];
+    return;
+  }
+  const node = unwrap(type);
+  if (isObject(node)) takeAll(node, into[key] as Tree, from[key] as Tree);
+  else if (isArray(node)) {
+    const item = unwrap(node.element as z.ZodType);
+    if (!isObject(item)) return;
+    const id = KNOWN_BY.find((one) => one in item.shape);
+    if (id === undefined) return;
+    for (const own of into[key] as Tree[]) {
+      const same = (from[key] as Tree[]).find((other) => other[id] === own[id]);
+      if (same !== undefined) takeAll(item, own, same);
+    }
+  }
+}
+
+function takeAll(group: z.ZodObject, into: Tree, from: Tree): void {
+  for (const [key, child] of Object.entries(group.shape)) take(child as z.ZodType, key, into, from);
+}
+
+/** Paths of the settings that differ and are not taken over while running, such as `lua.cpuLimitMs`; of a longer or shorter list, the list's. */
+export function settingsNeedingRestart(before: Config, after: Config): string[] {
+  const found: string[] = [];
+  compare(schema, '', before, after, found, (type) => !isLive(type));
+  return found;
+}
+
+/** Paths of all settings that differ. */
+export function differences(before: Config, after: Config): string[] {
+  const found: string[] = [];
+  compare(schema, '', before, after, found, () => true);
+  return found;
+}
+
+type Which = (type: z.ZodType) => boolean;
+
+function compare(type: z.ZodType, path: string, before: unknown, after: unknown, into: string[], which: Which): void {
+  if (!which(type)) return;
+  const node = unwrap(type);
+  if (isObject(node)) {
+    for (const [key, child] of Object.entries(node.shape)) {
+      const at = path === '' ? key : `${path}.${key}`;
+      compare(child as z.ZodType, at, (before as Tree)[key], (after as Tree)[key], into, which);
+    }
+  } else if (isArray(node) && isObject(unwrap(node.element as z.ZodType)) && sameLength(before, after)) {
+    for (const [i, item] of (before as unknown[]).entries()) {
+      compare(node.element as z.ZodType, `${path}.${i}`, item, (after as unknown[])[i], into, which);
+    }
+  } else if (JSON.stringify(before) !== JSON.stringify(after)) into.push(documentedPath(path));
+}
+
+type Tree = Record<string, unknown>;
+
+function isLive(type: z.ZodType): boolean {
+  return (type.meta() as Partial<SettingDoc> | undefined)?.live === true;
+}
+
+function sameLength(before: unknown, after: unknown): boolean {
+  return (before as unknown[]).length === (after as unknown[]).length;
+}

@@ -1,0 +1,39 @@
+/**
+ * What the API port has for browsers: the client library of pages (`/centrifuge.js`, docs/centrifugo.md), and the console, a static
+ * page at "/" with its parts under "/console/". Plain files beside this one, read once; they load nothing from anywhere else and talk to
+ * the API of the node that served them, like any back end.
+ */
+import { readdirSync, readFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import { dirname, join } from 'node:path';
+import { DROPS } from '../core/drop-reasons.js';
+import { packagePath } from '../runtime/package-path.js';
+
+export interface ConsoleAsset {
+  readonly type: string;
+  readonly body: Uint8Array;
+}
+
+const FOLDER = packagePath('src/console/assets');
+const TYPES = { html: 'text/html', css: 'text/css', js: 'text/javascript', svg: 'image/svg+xml' } as const;
+const PARTS = readdirSync(FOLDER).filter((name) => name !== 'index.html');
+
+/** Centrifugo's client for a script tag, as its package has it. */
+const CLIENT = join(dirname(createRequire(import.meta.url).resolve('centrifuge')), '../dist/centrifuge.js');
+
+const assets: ReadonlyMap<string, ConsoleAsset> = new Map([
+  ['/', read('index.html')],
+  ['/centrifuge.js', { type: 'text/javascript; charset=utf-8', body: readFileSync(CLIENT) }],
+  ...PARTS.map((name) => [`/console/${name}`, read(name)] as const),
+  ['/console/drops.json', { type: 'application/json', body: Buffer.from(JSON.stringify(DROPS)) }],
+]);
+
+function read(name: string): ConsoleAsset {
+  const type = TYPES[name.split('.')[1] as keyof typeof TYPES];
+  return { type: `${type}; charset=utf-8`, body: readFileSync(join(FOLDER, name)) };
+}
+
+/** The file of the console at a URL path; null when there is none. */
+export function consoleAsset(path: string): ConsoleAsset | null {
+  return assets.get(path) ?? null;
+}

@@ -1,0 +1,248 @@
+/**
+ * Publishes on channels with history. Each message goes to the sequencer, in order, and again when the sequencer is lost or
+ * refuses, until all keepers have it or the time is over. A publish has a key or a number, so that what came through twice counts once.
+ */
+
+import type { Appended } from '../../frames/history.js';
+import type { HistoryRule, Tuning } from '../../mesh-options.js';
+import { bytesOf, type Message, type PublishResult } from '../../message.js';
+import type { Peer } from '../../peers/peer.js';
+import type { Clock, Meter } from '../../ports.js';
+import { Fifo } from '../../util/fifo.js';
+import type { AppendRequest } from '../replication/leader.js';
+import type { AppendResult } from '../replication/leader-state.js';
+import type { ReplicasOf } from '../replication/replica.js';
+import { type PendingPublish, PublishQueue } from './publish-queue.js';
+
+export interface WriterDeps {
+  readonly selfId: string;
+  readonly clock: Clock;
+  readonly meter: Meter;
+  readonly keepers: ReplicasOf;
+  peerOf(nodeId: string): Peer | undefined;
+  /** This node is the sequencer. */
+  append(request: AppendRequest, answer: (result: AppendResult) => void): void;
+}
+
+const TICK_MS = 25;
+/** One in so many publishes is timed for the histogram. */
+const TIMED = 16;
+
+export class Producer {
+  waiting = 0;
+  private bytes = 0;
+  /** Channels with publishes that have no answer, or had some since the last tick. */
+  private readonly lines = new Map<string, PublishQueue>();
+  /** Of them, those with publishes that are not under way. */
+  private readonly stuck = new Set<PublishQueue>();
+  /** And those that had none at some time since the last tick. */
+  private resting: PublishQueue[] = [];
+  /** Those that were sent, by the number of the try, from `firstId` on; some were sent again since, or have their answer. */
+  private readonly sent = new Fifo<PendingPublish>();
+  private firstId = 1;
+  /** All that wait, oldest first; some have their answer by now. */
+  private readonly order = new Fifo<PendingPublish>();
+  private lastSeq = 0;
+  private ticking = false;
+
+  constructor(
+    private readonly deps: WriterDeps,
+    private readonly limits: Pick<Tuning, 'publishTimeoutMs' | 'historyQueue' | 'historyQueueBytes'>,
+  ) {}
+
+  /** Null when accepted, then `done` is called once, later or before this returns; else why not. */
+  publish(
+    message: Message,
+    rule: HistoryRule,
+    key: string | undefined,
+    done: ((result: PublishResult) => void) | null,
+  ): string | null {
+    const { historyQueue, historyQueueBytes } = this.limits;
+    const { channel } = message;
+    const bytes = bytesOf(message);
+    if (this.waiting >= historyQueue || this.bytes + bytes > historyQueueBytes)
+      return `overloaded: ${this.waiting} publishes wait for the sequencers of their channels`;
+    let line = this.lines.get(channel);
+    if (line === undefined) {
+      line = new PublishQueue(channel);
+      this.lines.set(channel, line);
+    }
+    const item: PendingPublish = {
+      line,
+      message,
+      rule,
+      key: key ?? '',
+      seq: ++this.lastSeq,
+      began: this.deps.clock.now(),
+      done,
+      id: 0,
+      tries: 0,
+      before: null,
+      next: null,
+      isOver: false,
+    };
+    line.add(item);
+    this.order.push(item);
+    this.waiting++;
+    this.bytes += bytes;
+    if (!this.ticking) this.tick();
+    if (line.isOpen) this.sendItems(line);
+    else if (!line.refused) this.send(line);
+    return null;
+  }
+
+  // ── sending ──
+
+  /** What is not under way, in order; all of it anew when the sequencer or its session is another one. */
+  private send(line: PublishQueue): void {
+    const sequencer = this.deps.keepers(line.channel)[0];
+    const peer = sequencer === this.deps.selfId ? null : this.deps.peerOf(sequencer ?? '');
+    if (peer === undefined || peer?.session === null) return void this.stuck.add(line);
+    if (!line.isOpen || line.to !== peer) {
+      for (const item of line.items()) item.id = 0;
+      this.forgetSent();
+      line.turnTo(peer, peer?.session ?? null);
+    }
+    this.sendItems(line);
+  }
+
+  private sendItems(line: PublishQueue): void {
+    for (let item = line.take(); item !== null; item = line.take()) this.sendItem(item, line.to);
+    if (line.refused) this.stuck.add(line);
+    else if (this.stuck.size > 0) this.stuck.delete(line);
+  }
+
+  private sendItem(item: PendingPublish, peer: Peer | null): void {
+    const { key, seq, before, rule } = item;
+    const { channel, binary, data, headers = '' } = item.message;
+    const id = this.firstId + this.sent.length;
+    item.id = id;
+    item.tries++;
+    this.sent.push(item);
+    // The one before it may have been answered since it was published.
+    const after = before?.seq ?? 0;
+    const { size, ttlMs } = rule;
+    if (peer === null) {
+      const answer = (result: AppendResult): void => this.onResult(id, result);
+      this.deps.append({ channel, key, binary, data, seq, after, size, ttlMs, headers }, answer);
+    } else
+      peer.outbox.sendUnsequenced({ kind: 'append', id, channel, key, binary, data, seq, after, size, ttlMs, headers });
+  }
+
+  /** Another view, another session: everything goes to who is the sequencer now. */
+  retry(): void {
+    for (const line of [...this.lines.values()]) {
+      if (this.lines.get(line.channel) !== line) continue;
+      if (line.isEmpty) this.lines.delete(line.channel);
+      else this.send(line);
+    }
+  }
+
+  // ── answers ──
+
+  onAppended(peer: Peer, answer: Appended): void {
+    if (this.sent.at(answer.id - this.firstId)?.line.to === peer) this.onResult(answer.id, answer);
+  }
+
+  private onResult(id: number, { outcome, epoch, offset, success, fail, unconfirmed }: AppendResult): void {
+    const item = this.sent.at(id - this.firstId);
+    if (item?.id !== id) return;
+    item.id = 0;
+    this.forgetSent();
+    const { line, tries } = item;
+    if (outcome === 'refused') {
+      line.refused = true;
+      this.stuck.add(line);
+      return;
+    }
+    if (epoch === '') {
+      const problem = `the position of a message on ${line.channel} is unknown: it was retried after newer messages had replaced it in the history; it may have been delivered`;
+      return this.end(item, { success, fail: 1, unconfirmed: [line.to?.nodeId ?? this.deps.selfId], problem });
+    }
+    const position = { epoch, offset };
+    if (outcome === 'accepted') return this.end(item, { success, fail, unconfirmed, position });
+    if (tries === 1) return this.end(item, { success, fail, unconfirmed, position, known: true });
+    // It came through at an earlier try, and was counted for that one. Who hears two numbers only must see that, too (rule 13).
+    const sequencer = line.to?.nodeId ?? this.deps.selfId;
+    this.end(item, { success, fail: Math.max(1, fail), unconfirmed: [sequencer], position });
+  }
+
+  /** Nobody waits for the answers to the first ones. */
+  private forgetSent(): void {
+    for (let item = this.sent.first(); item !== undefined && item.id !== this.firstId; item = this.sent.first()) {
+      this.sent.shift();
+      this.firstId++;
+    }
+  }
+
+  private end(item: PendingPublish, result: PublishResult): void {
+    const { line, message, began, seq, done } = item;
+    line.remove(item);
+    if (line.isEmpty) this.rest(line);
+    // What has its answer would else be moved about by the collector until the next tick.
+    while (this.order.first()?.isOver) this.order.shift();
+    this.waiting--;
+    this.bytes -= bytesOf(message);
+    if (seq % TIMED === 0) this.deps.meter.observe('history_append_seconds', (this.deps.clock.now() - began) / 1000);
+    done?.(result);
+  }
+
+  /** All publishes of the channel have their answers: the next one often follows soon. */
+  private rest(line: PublishQueue): void {
+    if (this.stuck.delete(line) || !line.isOpen) this.lines.delete(line.channel);
+    else if (!line.isResting) {
+      line.isResting = true;
+      this.resting.push(line);
+    }
+  }
+
+  private forgetResting(): void {
+    const { resting } = this;
+    this.resting = [];
+    for (const line of resting) {
+      line.isResting = false;
+      if (line.isEmpty && this.lines.get(line.channel) === line) this.lines.delete(line.channel);
+    }
+  }
+
+  // ── giving up ──
+
+  private fail(item: PendingPublish): void {
+    const { channel } = item.line;
+    const sequencer = this.deps.keepers(channel)[0] ?? this.deps.selfId;
+    item.id = 0;
+    this.forgetSent();
+    this.deps.meter.count('history_publishes_failed_total');
+    this.end(item, {
+      success: 0,
+      fail: 1,
+      unconfirmed: [sequencer],
+      problem: `not all keepers of ${channel} have acknowledged it in time (its sequencer is ${sequencer}); it may still come, and to publish it again with the same key is safe`,
+    });
+  }
+
+  private tick(): void {
+    this.ticking = true;
+    this.deps.clock.after(TICK_MS, () => {
+      this.expire(this.deps.clock.now() - this.limits.publishTimeoutMs);
+      for (const line of [...this.stuck]) if (this.stuck.has(line)) this.send(line);
+      this.forgetResting();
+      this.ticking = this.waiting > 0;
+      if (this.ticking) this.tick();
+    });
+  }
+
+  /** Gives up what was published until then. */
+  private expire(until: number): void {
+    for (let item = this.order.first(); item !== undefined; item = this.order.first()) {
+      if (!item.isOver && item.began > until) return;
+      this.order.shift();
+      if (!item.isOver) this.fail(item);
+    }
+  }
+
+  /** The node ends: whoever waits is told so. */
+  stop(): void {
+    this.expire(Number.POSITIVE_INFINITY);
+  }
+}

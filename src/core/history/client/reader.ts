@@ -1,0 +1,145 @@
+/**
+ * Reads a channel from its sequencer, whichever node that is by now, and tries again until there is an answer or the time is
+ * over. Equal questions within a turn are asked once.
+ */
+
+import type { ReadAnswer } from '../../frames/history.js';
+import type { Peer, Session } from '../../peers/peer.js';
+import type { Clock } from '../../ports.js';
+import type { ReadHandler, ReadReply, ReadRequest } from '../replication/read-handler.js';
+import type { ReplicasOf } from '../replication/replica.js';
+
+interface PendingRead {
+  readonly request: ReadRequest;
+  readonly deadline: number;
+  readonly done: ((answer: ReadReply | null) => void)[];
+  /** 0: it is not under way. */
+  id: number;
+  to: Peer | null;
+  session: Session | null;
+}
+
+export interface ReaderDeps {
+  readonly selfId: string;
+  readonly clock: Clock;
+  readonly keepers: ReplicasOf;
+  peerOf(nodeId: string): Peer | undefined;
+}
+
+const RETRY_MS = 30;
+
+export class Reader {
+  private readonly questions = new Set<PendingRead>();
+  private readonly underWay = new Map<number, PendingRead>();
+  /** Of this turn. */
+  private fresh = new Map<string, PendingRead>();
+  private lastId = 0;
+  private ticking = false;
+
+  constructor(
+    private readonly answers: ReadHandler,
+    private readonly deps: ReaderDeps,
+    /** A question is given up after so long. */
+    private readonly patienceMs: number,
+  ) {}
+
+  get waiting(): number {
+    return this.questions.size;
+  }
+
+  /** `done` gets the answer, later; null when none came in time. */
+  read(request: ReadRequest, done: (answer: ReadReply | null) => void): void {
+    const { channel, what, epoch, offset, limit } = request;
+    const key = `${what} ${epoch} ${offset} ${limit} ${channel}`;
+    const same = this.fresh.get(key);
+    // One that was sent early may have its answer already.
+    if (same !== undefined && this.questions.has(same)) {
+      same.done.push(done);
+      return;
+    }
+    const deadline = this.deps.clock.now() + this.patienceMs;
+    const question: PendingRead = { request, deadline, done: [done], id: 0, to: null, session: null };
+    this.questions.add(question);
+    this.fresh.set(key, question);
+    if (this.fresh.size === 1) this.deps.clock.defer(this.sendFresh);
+    if (!this.ticking) this.tick();
+  }
+
+  private readonly sendFresh = (): void => {
+    const { fresh } = this;
+    this.fresh = new Map();
+    for (const question of fresh.values()) this.send(question);
+  };
+
+  private send(question: PendingRead): void {
+    if (question.id !== 0 || !this.questions.has(question)) return;
+    const sequencer = this.deps.keepers(question.request.channel)[0];
+    if (sequencer === undefined) return;
+    if (sequencer !== this.deps.selfId) return this.sendTo(question, this.deps.peerOf(sequencer));
+    const id = this.number(question, null);
+    this.answers.read(question.request, (answer) => this.onReply(id, answer));
+  }
+
+  private sendTo(question: PendingRead, peer: Peer | undefined): void {
+    if (!peer?.session) return;
+    const id = this.number(question, peer);
+    peer.outbox.sendUnsequenced({ kind: 'read', id, ...question.request });
+  }
+
+  private number(question: PendingRead, peer: Peer | null): number {
+    question.id = ++this.lastId;
+    question.to = peer;
+    question.session = peer?.session ?? null;
+    this.underWay.set(question.id, question);
+    return question.id;
+  }
+
+  onAnswer(peer: Peer, { kind: _, id, ...answer }: ReadAnswer): void {
+    if (this.underWay.get(id)?.session === peer.session) this.onReply(id, answer);
+  }
+
+  private onReply(id: number, answer: ReadReply): void {
+    const question = this.underWay.get(id);
+    if (question === undefined) return;
+    this.underWay.delete(id);
+    question.id = 0;
+    // Not its sequencer any more, or not yet: the next tick asks again.
+    if (answer.outcome !== 'refused') this.end(question, answer);
+  }
+
+  private end(question: PendingRead, answer: ReadReply | null): void {
+    this.underWay.delete(question.id);
+    if (this.questions.delete(question)) for (const done of question.done) done(answer);
+  }
+
+  /** Whoever was asked may not be the sequencer any more, or cannot be reached. */
+  retry(peer: Peer | null): void {
+    for (const question of this.questions) {
+      if (question.id === 0 || (peer !== null && question.to !== peer)) continue;
+      const isSame = question.to !== null && question.to.session === question.session;
+      const sequencer = this.deps.keepers(question.request.channel)[0];
+      if (isSame && question.to!.nodeId === sequencer) continue;
+      if (question.to === null && sequencer === this.deps.selfId) continue;
+      this.underWay.delete(question.id);
+      question.id = 0;
+    }
+    for (const question of [...this.questions]) this.send(question);
+  }
+
+  private tick(): void {
+    this.ticking = true;
+    this.deps.clock.after(RETRY_MS, () => {
+      const now = this.deps.clock.now();
+      for (const question of [...this.questions]) {
+        if (question.deadline <= now) this.end(question, null);
+        else this.send(question);
+      }
+      this.ticking = this.questions.size > 0;
+      if (this.ticking) this.tick();
+    });
+  }
+
+  stop(): void {
+    for (const question of [...this.questions]) this.end(question, null);
+  }
+}

@@ -1,0 +1,367 @@
+/**
+ * Subscribers that come back with a position, and get what they missed, once and in order (docs/history.md "Recover"): the mesh knows of
+ * the subscriber first; then what came after its position is read; live messages are held back for it until it has that.
+ */
+import type { Tuning } from '../../mesh-options.js';
+import {
+  bytesOf,
+  type Message,
+  type Position,
+  type RecoveryFailure,
+  type Since,
+  type SubscribeOutcome,
+} from '../../message.js';
+import type { Cancel, Clock, ReplaySubscriber, Subscriber } from '../../ports.js';
+import { channelOfPresenceStream } from '../../presence-stream-name.js';
+import type { SubscriptionRegistry } from '../../routing/subscription-registry.js';
+import type { SafetyRule } from '../../safety-rules.js';
+import { type EpochHistory, positionAt, positionIn } from '../position.js';
+import { exceedsSize, type ReadReply } from '../replication/read-handler.js';
+import type { StreamReceiver } from './receiver.js';
+import { RecoveryLimiter, ROOM_MS } from './recovery-limiter.js';
+
+/** A streamed replay is abandoned when the subscriber's send buffer stays full for this long. */
+const STALL_TIMEOUT_MS = 60_000;
+
+type Done = (outcome: SubscribeOutcome) => void;
+
+/** The local subscribers (routing/subscription-registry.ts). */
+export type LocalSubscriptions = Pick<
+  SubscriptionRegistry,
+  'subscribe' | 'unsubscribe' | 'isSubscribed' | 'mayHaveMore' | 'holdInterest'
+>;
+
+export interface RecoveryDeps {
+  readonly clock: Clock;
+  follower(name: string): StreamReceiver | undefined;
+  /** What came after that position; null: only where the channel stands. */
+  read(name: string, after: Position | null, done: (answer: ReadReply | null) => void): void;
+  /** Returns the `size` of the channel's history rule. */
+  sizeOf(name: string): number;
+  messages(name: string, answer: ReadReply): Message[];
+  count(outcome: 'recovered' | RecoveryFailure): void;
+}
+
+interface Recovery {
+  readonly subscriber: ReplaySubscriber;
+  readonly name: string;
+  readonly since: Since;
+  readonly done: Done;
+  degraded: boolean;
+  /** Missed messages that have been read but not yet given to the subscriber, and their size. */
+  replay: Message[];
+  bytes: number;
+  /** The number of messages already passed to `ReplaySubscriber.replay`, and the position of the last one. */
+  streamed: number;
+  streamedTo: Position | null;
+  /** Cancels the read timeout, or the timer that polls the subscriber's send buffer. */
+  cancelTimer: Cancel;
+  /** The last offset that the reads reached; null while they go on. */
+  top: number | null;
+  lineage: EpochHistory;
+  /** Ends the interest that it holds. */
+  leave: Cancel;
+  over: boolean;
+}
+
+export class RecoveryCoordinator {
+  private readonly open = new Map<string, Set<Recovery>>();
+  /** Channels of each subscriber that it recovers on, or waits to. */
+  private readonly names = new Map<Subscriber, Set<string>>();
+  private readonly queue: RecoveryLimiter;
+
+  constructor(
+    private readonly seats: LocalSubscriptions,
+    private readonly deps: RecoveryDeps,
+    private readonly limits: Pick<Tuning, 'historyHeld' | 'historyHeldBytes' | 'subscribeTimeoutMs'>,
+    private readonly without: SafetyRule | undefined,
+  ) {
+    this.queue = new RecoveryLimiter(deps.clock);
+  }
+
+  get waiting(): number {
+    let sum = this.queue.length;
+    for (const some of this.open.values()) sum += some.size;
+    return sum;
+  }
+
+  /** Subscribes; `done` says where the channel stands, or what became of the position. */
+  subscribe(subscriber: Subscriber, name: string, since: Since | null, allowDegraded: boolean, done: Done): void {
+    this.cancel(subscriber, name);
+    if (since === null) return this.plain(subscriber, name, allowDegraded, done);
+    if (this.seats.isSubscribed(subscriber, name)) return this.again(subscriber, name, allowDegraded, done);
+    if (!this.seats.mayHaveMore(subscriber, done)) return;
+    const names = this.names.get(subscriber);
+    if (names) names.add(name);
+    else this.names.set(subscriber, new Set([name]));
+    if (subscriber.hasRoom === undefined) return this.begin(subscriber, name, since, allowDegraded, done);
+    const ended: Done = (outcome) => {
+      done(outcome);
+      this.queue.left(subscriber);
+    };
+    this.queue.enter(subscriber, {
+      name,
+      begin: () => this.begin(subscriber, name, since, allowDegraded, ended),
+      cancel: () => {
+        this.forget(subscriber, name);
+        done({ ok: false, reason: 'closed' });
+      },
+    });
+  }
+
+  private begin(subscriber: Subscriber, name: string, since: Since, allowDegraded: boolean, done: Done): void {
+    const recovery: Recovery = {
+      subscriber,
+      name,
+      since,
+      done,
+      degraded: false,
+      replay: [],
+      bytes: 0,
+      streamed: 0,
+      streamedTo: null,
+      cancelTimer: () => {},
+      top: null,
+      lineage: [],
+      leave: () => {},
+      over: false,
+    };
+    const alike = this.open.get(name);
+    if (alike) alike.add(recovery);
+    else this.open.set(name, new Set([recovery]));
+    if (this.without === 'read-after-acknowledgement') this.readMore(recovery, since);
+    const acknowledged: Done = (outcome) => this.acknowledged(recovery, outcome);
+    const leave = this.seats.holdInterest(subscriber, name, allowDegraded, acknowledged);
+    if (recovery.over) return leave();
+    recovery.leave = leave;
+    this.startTimeout(recovery);
+  }
+
+  private startTimeout(recovery: Recovery): void {
+    this.setTimer(recovery, 2 * this.limits.subscribeTimeoutMs, () => this.fail(recovery, 'unavailable'));
+  }
+
+  private setTimer(recovery: Recovery, ms: number, fn: () => void): void {
+    recovery.cancelTimer();
+    recovery.cancelTimer = this.deps.clock.after(ms, fn);
+  }
+
+  /** Without a position: live from now on, and told where that is. */
+  private plain(subscriber: Subscriber, name: string, allowDegraded: boolean, done: Done): void {
+    const fresh = !this.seats.isSubscribed(subscriber, name);
+    this.seats.subscribe(subscriber, name, allowDegraded, (outcome) => {
+      if (!outcome.ok) return done(outcome);
+      this.currentPosition(name, (position) => {
+        if (!this.seats.isSubscribed(subscriber, name)) return done({ ok: false, reason: 'closed' });
+        if (position === null && !allowDegraded) {
+          if (fresh) this.seats.unsubscribe(subscriber, name);
+          return done({ ok: false, reason: 'timeout' });
+        }
+        const degraded = outcome.degraded || position === null;
+        done({ ok: true, degraded, history: { position, recovered: null, reason: null, replay: [] } });
+      });
+    });
+  }
+
+  private again(subscriber: Subscriber, name: string, allowDegraded: boolean, done: Done): void {
+    this.seats.subscribe(subscriber, name, allowDegraded, (outcome) => {
+      if (!outcome.ok) return done(outcome);
+      const position = this.deps.follower(name)?.position ?? null;
+      done({ ...outcome, history: { position, recovered: false, reason: 'subscribed', replay: [] } });
+    });
+  }
+
+  private currentPosition(name: string, done: (position: Position | null) => void): void {
+    const known = this.deps.follower(name)?.position;
+    if (known) return done(known);
+    this.deps.read(name, null, (answer) => {
+      const follower = this.deps.follower(name);
+      if (answer?.outcome === 'ok') follower?.begin(answer.lineage, answer.top);
+      done(follower?.position ?? null);
+    });
+  }
+
+  private acknowledged(recovery: Recovery, outcome: SubscribeOutcome): void {
+    if (recovery.over) return;
+    if (!outcome.ok) return this.end(recovery, outcome);
+    recovery.degraded = outcome.degraded;
+    const { name, since, subscriber } = recovery;
+    this.deps.follower(name)!.startRecent();
+    if (this.without === 'hold-while-reading') this.seats.subscribe(subscriber, name, true, () => {});
+    if (this.without !== 'read-after-acknowledgement') return this.readMore(recovery, since);
+    if (recovery.top !== null) this.deps.follower(name)!.begin(recovery.lineage, recovery.top);
+    this.join(recovery);
+  }
+
+  private readMore(recovery: Recovery, after: Since): void {
+    const { name, subscriber, since } = recovery;
+    // Presence streams are consumed by the node itself, and their sequencer decides how much they retain.
+    const isPresence = channelOfPresenceStream(name) !== null;
+    this.deps.read(name, after, (answer) => {
+      if (recovery.over) return;
+      if (answer === null) return this.fail(recovery, 'unavailable');
+      const own = answer.outcome === 'unknown_epoch' && after.anyEpoch ? positionIn(answer, after) : null;
+      if (own !== null) return this.readMore(recovery, own);
+      if (answer.outcome !== 'ok') return this.fail(recovery, answer.outcome as RecoveryFailure, answer);
+      const isFirstPage = after.offset === since.offset && after.offset >= 0;
+      if (!isPresence && isFirstPage && exceedsSize(answer, this.deps.sizeOf(name)))
+        return this.fail(recovery, 'too_old', answer);
+      for (const message of this.deps.messages(name, answer)) {
+        recovery.replay.push(message);
+        recovery.bytes += bytesOf(message);
+      }
+      const reached = answer.first - 1 + answer.entries.length;
+      const isTooLarge =
+        recovery.replay.length > this.limits.historyHeld || recovery.bytes > this.limits.historyHeldBytes;
+      if (!isPresence && recovery.replay.length > 0 && (reached < answer.top || isTooLarge)) {
+        this.deps.follower(name)?.begin(answer.lineage, answer.top);
+        if (subscriber.replay !== undefined) return this.streamPage(recovery);
+        // A caller that asked for the newest messages may select among them, so it needs them in one piece.
+        if (subscriber.acceptsPartialReplay && since.offset >= 0) return this.endPartial(recovery);
+      }
+      if (isTooLarge) return this.fail(recovery, 'held_too_much', answer);
+      // The newest messages are told to anybody; whether more than those can be promised, a read from where they end says.
+      if (reached < answer.top || after.offset < 0) return this.readMore(recovery, positionAt(answer.lineage, reached));
+      recovery.top = answer.top;
+      recovery.lineage = answer.lineage;
+      this.deps.follower(name)?.begin(answer.lineage, answer.top);
+      this.join(recovery);
+    });
+  }
+
+  /** Gives the buffered messages to the subscriber, and reads the next page when its send buffer has room. */
+  private streamPage(recovery: Recovery): void {
+    const { subscriber, replay } = recovery;
+    const { clock } = this.deps;
+    const position = replay.at(-1)!.position!;
+    recovery.replay = [];
+    recovery.bytes = 0;
+    recovery.streamed += replay.length;
+    recovery.streamedTo = position;
+    subscriber.replay!(replay);
+    const deadline = clock.now() + STALL_TIMEOUT_MS;
+    const resume = (): void => {
+      if (recovery.over) return;
+      if (subscriber.hasRoom?.() !== false) {
+        this.startTimeout(recovery);
+        this.readMore(recovery, position);
+      } else if (clock.now() < deadline) this.setTimer(recovery, ROOM_MS, resume);
+      else this.fail(recovery, 'held_too_much');
+    };
+    resume();
+  }
+
+  /** Answers with the first page and does not subscribe. The caller subscribes again from the end of that page. */
+  private endPartial(recovery: Recovery): void {
+    const { replay, degraded } = recovery;
+    const history = { position: replay.at(-1)!.position!, recovered: true, reason: null, replay, partial: true };
+    this.end(recovery, { ok: true, degraded, history });
+  }
+
+  /** The channel has moved here: whoever waited for that joins. */
+  moved(name: string): void {
+    for (const recovery of [...(this.open.get(name) ?? [])]) this.join(recovery);
+  }
+
+  /** When the channel has come to where the reads ended here, too, everything after that is live or was kept since. */
+  private join(recovery: Recovery): void {
+    const { name, top, replay, subscriber, done, degraded } = recovery;
+    const follower = this.deps.follower(name);
+    if (top === null || recovery.over || !follower?.recent || !follower.position) return;
+    if (follower.position.offset < top) return;
+    const kept = follower.recent.filter(({ position }) => position!.offset > top);
+    const next = kept[0]?.position?.offset;
+    const isSame = follower.goesOnFrom(positionAt(recovery.lineage, top));
+    const isWhole = isSame && (follower.position.offset === top || next === top + 1);
+    if (!isWhole) {
+      // The channel began anew, here or where it was read: one of the two has yet to hear of that.
+      if (!isSame) follower.fill();
+      recovery.top = null;
+      return this.readMore(recovery, replay.at(-1)?.position ?? recovery.streamedTo ?? recovery.since);
+    }
+    const { position } = follower;
+    const all = this.without === 'hold-while-reading' ? replay : [...replay, ...kept];
+    this.goLive(recovery, subscriber, name);
+    this.deps.count('recovered');
+    done({
+      ok: true,
+      degraded,
+      history: { position, recovered: true, reason: null, replay: all, ...streamedOf(recovery) },
+    });
+  }
+
+  /** It is subscribed all the same, from where the channel is. */
+  private fail(recovery: Recovery, reason: RecoveryFailure, answer?: ReadReply): void {
+    const { name, subscriber, done, degraded } = recovery;
+    const follower = this.deps.follower(name);
+    if (answer) follower?.begin(answer.lineage, answer.top);
+    const position = follower?.position ?? null;
+    // Nobody knows where the channel stands: nothing can be promised from here on either. Nor where this node is behind the
+    // subscriber, which would get again what it has.
+    const received = recovery.streamedTo ?? (reason === 'unavailable' ? recovery.since : null);
+    if (position === null || (received !== null && isBefore(position, received)))
+      return this.end(recovery, { ok: false, reason: 'timeout' });
+    this.goLive(recovery, subscriber, name);
+    this.deps.count(reason);
+    done({ ok: true, degraded, history: { position, recovered: false, reason, replay: [], ...streamedOf(recovery) } });
+  }
+
+  /** From here on it gets live messages. Its place is free for that, and the interest goes on. */
+  private goLive(recovery: Recovery, subscriber: Subscriber, name: string): void {
+    this.remove(recovery);
+    this.seats.subscribe(subscriber, name, true, () => {});
+    recovery.leave();
+  }
+
+  private end(recovery: Recovery, outcome: SubscribeOutcome): void {
+    this.remove(recovery);
+    recovery.leave();
+    recovery.done(outcome);
+  }
+
+  private remove(recovery: Recovery): void {
+    const { subscriber, name } = recovery;
+    recovery.over = true;
+    recovery.cancelTimer();
+    this.forget(subscriber, name);
+    const others = this.open.get(name)!;
+    others.delete(recovery);
+    if (others.size > 0) return;
+    this.open.delete(name);
+    this.deps.follower(name)?.endRecent();
+  }
+
+  private forget(subscriber: Subscriber, name: string): void {
+    const names = this.names.get(subscriber)!;
+    names.delete(name);
+    if (names.size === 0) this.names.delete(subscriber);
+  }
+
+  /** The subscriber leaves before it has recovered. */
+  cancel(subscriber: Subscriber, name: string): boolean {
+    if (!this.channelsOf(subscriber).has(name)) return false;
+    if (this.queue.cancel(subscriber, name)) return true;
+    for (const recovery of this.open.get(name) ?? []) {
+      if (recovery.subscriber !== subscriber) continue;
+      this.end(recovery, { ok: false, reason: 'closed' });
+      return true;
+    }
+    return false;
+  }
+
+  channelsOf(subscriber: Subscriber): ReadonlySet<string> {
+    return this.names.get(subscriber) ?? NO_NAMES;
+  }
+
+  stop(): void {
+    this.queue.stop();
+    for (const some of [...this.open.values()])
+      for (const one of [...some]) this.end(one, { ok: false, reason: 'closed' });
+  }
+}
+
+const NO_NAMES: ReadonlySet<string> = new Set();
+
+const streamedOf = ({ streamed }: Recovery): { streamed?: number } => (streamed > 0 ? { streamed } : {});
+
+const isBefore = (one: Position, other: Position): boolean => one.epoch === other.epoch && one.offset < other.offset;

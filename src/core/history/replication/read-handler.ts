@@ -1,0 +1,132 @@
+/** What a sequencer answers to a node that reads a stream: only entries that all keepers have, and only what it can prove. */
+import type { Read, ReadAnswer } from '../../frames/history.js';
+import type { SafetyRule } from '../../safety-rules.js';
+import { endOf, epochIndex, positionIn } from '../position.js';
+import { NO_DEDUP_KEY } from '../storage/log.js';
+import type { Stream } from '../storage/stream.js';
+import type { StreamStore } from '../storage/stream-store.js';
+import type { Leader } from './leader.js';
+import type { LeaderState } from './leader-state.js';
+import type { Leadership } from './leadership.js';
+import { CHUNK_BYTES, chunks, type Replica } from './replica.js';
+import type { Replicator } from './replicator.js';
+
+export type ReadRequest = Omit<Read, 'kind' | 'id'>;
+export type ReadReply = Omit<ReadAnswer, 'kind' | 'id'>;
+
+const REFUSED: ReadReply = { outcome: 'refused', lineage: [], top: 0, first: 1, entries: [] };
+
+/**
+ * Whether a reply starts before the newest `size` messages. A sequencer briefly retains more than `size` messages for publish retries
+ * and for nodes that repair a gap, but clients must not see them.
+ */
+export function exceedsSize({ outcome, first, top }: ReadReply, size: number): boolean {
+  return outcome === 'ok' && top - first >= size;
+}
+
+/** Who is on a channel, as the sequencer of its hidden stream knows (presence/reconciler.ts): at most so many, as an entry; null: not now. */
+export type MembersOf = (name: string, limit: number) => Uint8Array | null;
+
+export class ReadHandler {
+  constructor(
+    private readonly streams: StreamStore,
+    private readonly succession: Pick<Leadership, 'leadOf' | 'isMine'>,
+    private readonly sequencer: Pick<Leader, 'park' | 'remove'>,
+    private readonly copies: Pick<Replicator, 'confirmLeadership'>,
+    private readonly keeper: Replica,
+    private readonly now: () => number,
+    private readonly rulesDiffer: () => boolean,
+    private readonly membersOf: MembersOf,
+    private readonly without: SafetyRule | undefined,
+  ) {}
+
+  /** `reply` is called once: now, or when this node may speak for the stream. `isSure`: it has waited for that. */
+  read(request: ReadRequest, reply: (answer: ReadReply) => void, isSure = false): void {
+    const stream = this.streams.get(request.channel);
+    const lead = this.succession.leadOf(stream);
+    if (!this.succession.isMine(stream)) {
+      this.streams.release(stream);
+      return reply(REFUSED);
+    }
+    if (lead === null || !lead.ready) {
+      if (stream.lineage.length === 0) this.streams.rule(stream, request);
+      return this.park(stream, request, reply);
+    }
+    stream.touchedAt = this.now();
+    this.streams.trim(stream);
+    if (request.what === 'members') this.members(stream, lead, request.limit, reply);
+    else if (request.what === 'remove') this.remove(stream, lead, reply);
+    else if (isSure || !this.isStrange(stream, lead, request)) reply(this.answer(stream, lead, request));
+    else {
+      this.copies.confirmLeadership(stream, lead);
+      this.park(stream, request, reply);
+    }
+  }
+
+  private park(stream: Stream, request: ReadRequest, reply: (answer: ReadReply) => void): void {
+    this.sequencer.park(
+      stream,
+      () => this.read(request, reply, true),
+      () => reply(REFUSED),
+    );
+  }
+
+  /** This node knows nothing of that position. Another one may have given it, which went on while this one stood still. */
+  private isStrange({ lineage }: Stream, lead: LeaderState, { what, epoch, offset }: ReadRequest): boolean {
+    if (what !== 'after' || epoch === '' || lead.replicaIds.length === 0) return false;
+    return positionIn({ lineage, top: lead.committed }, { epoch, offset }) === null;
+  }
+
+  /** The list as it is after the last entry, once all keepers have that one: no later sequencer can know of another list there. */
+  private members(stream: Stream, lead: LeaderState, limit: number, reply: (answer: ReadReply) => void): void {
+    const data = this.membersOf(stream.name, limit);
+    if (data === null) return reply(REFUSED);
+    const { lineage, top } = stream;
+    const entries = [{ ...NO_DEDUP_KEY, binary: false, data, ageMs: 0, headers: '' }];
+    const answer: ReadReply = { outcome: 'ok', lineage, top, first: top + 1, entries };
+    const last = lead.uncommitted.last();
+    if (last === undefined || this.without === 'list-after-keepers') reply(answer);
+    else last.join(({ outcome }) => reply(outcome === 'refused' ? REFUSED : answer), true);
+  }
+
+  private remove(stream: Stream, lead: LeaderState, reply: (answer: ReadReply) => void): void {
+    const top = lead.committed;
+    this.sequencer.remove(stream, lead, top, (isGone) => reply(isGone ? this.found(stream, top, top + 1, 0) : REFUSED));
+  }
+
+  private answer(stream: Stream, lead: LeaderState, request: ReadRequest): ReadReply {
+    const { committed } = lead;
+    const { what, limit } = request;
+    if (what === 'newest') {
+      const from = Math.max(stream.first, committed - Math.min(limit, stream.maxEntries) + 1);
+      return this.found(stream, committed, from, limit);
+    }
+    const why = what === 'head' ? null : this.problem(stream, committed, request);
+    if (why !== null)
+      return { outcome: why, lineage: stream.lineage, top: committed, first: committed + 1, entries: [] };
+    return this.found(stream, committed, what === 'head' ? committed + 1 : request.offset + 1, limit);
+  }
+
+  private found(stream: Stream, top: number, from: number, limit: number): ReadReply {
+    const wanted = Math.max(0, Math.min(limit, top - from + 1));
+    const [entries] = chunks(this.keeper.toWireEntries(stream.log.from(from, wanted, CHUNK_BYTES)));
+    return { outcome: 'ok', lineage: stream.lineage, top, first: from, entries };
+  }
+
+  /** Why it cannot be told what came after that position; null when it can. */
+  private problem(
+    stream: Stream,
+    top: number,
+    { epoch, offset }: ReadRequest,
+  ): Exclude<ReadReply['outcome'], 'ok' | 'refused'> | null {
+    const { lineage } = stream;
+    if (!stream.hidden && this.rulesDiffer()) return 'rules_differ';
+    const at = epoch === '' && offset === 0 ? 0 : epochIndex(lineage, epoch);
+    if (at < 0) return 'unknown_epoch';
+    if (lineage.slice(at).some(({ loose }) => loose)) return 'rules_differ';
+    if (epoch === '') return lineage[0].from === 1 && stream.first === 1 ? null : 'too_old';
+    if (offset > endOf({ lineage, top }, at)) return at === lineage.length - 1 ? 'future' : 'unknown_epoch';
+    if (offset < lineage[at].from - 1) return 'unknown_epoch';
+    return offset + 1 < stream.first ? 'too_old' : null;
+  }
+}

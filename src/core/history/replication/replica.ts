@@ -1,0 +1,230 @@
+/**
+ * A node that keeps the streams of other sequencers: it stores what they send, tells them what it holds, and forgets when it is
+ * told to. H3: it takes orders only from the node that it holds for the sequencer itself.
+ */
+
+import type {
+  DropReplica,
+  FetchLog,
+  FetchLogResponse,
+  HaveEntry,
+  NotifyOffset,
+  ReplicaState,
+  Replicate,
+  StoredEntry,
+} from '../../frames/history.js';
+import { bytesOf } from '../../message.js';
+import type { Peer, Session } from '../../peers/peer.js';
+import type { Clock } from '../../ports.js';
+import { containsPosition } from '../position.js';
+import type { Entry } from '../storage/log.js';
+import { laterDue, type ReplicaPlacement, type Stream } from '../storage/stream.js';
+import type { StreamStore } from '../storage/stream-store.js';
+
+/** Who keeps a channel's history in the present view: the sequencer first. */
+export type ReplicasOf = (channel: string) => readonly string[];
+
+/** Bytes of payload in one frame, from which on the rest goes into another one. */
+export const CHUNK_BYTES = 524_288;
+/** Entries of one HAVE frame. */
+const HAVES = 500;
+
+/** Store frames that are answered together. */
+interface Run {
+  readonly session: Session | null;
+  readonly first: number;
+  last: number;
+  readonly fits: boolean;
+}
+
+export class Replica {
+  private readonly answers = new Map<Peer, Run>();
+
+  constructor(
+    private readonly streams: StreamStore,
+    /** Of the present view. */
+    private readonly ring: () => ReplicaPlacement,
+    private readonly clock: Clock,
+    private readonly selfId: string,
+    private readonly peerOf: (nodeId: string) => Peer | undefined,
+    /** False leaves H3 out. */
+    private readonly fence: boolean,
+    /** This node must not go on as the sequencer of that stream, where it did. */
+    private readonly yieldLead: (stream: Stream) => void,
+    /** `flush` is to be called at the end of the turn. */
+    private readonly flushSoon: () => void,
+  ) {}
+
+  onStore(peer: Peer, frame: Replicate): void {
+    const held = this.streams.find(frame.channel);
+    const fits =
+      this.isLeader(peer, frame.channel, held) &&
+      (frame.lineage.length > 0 ? this.renew(frame, held) : this.extend(frame, held));
+    this.answer(peer, frame.id, fits);
+  }
+
+  /** The copy becomes another one, or there is one from now on. */
+  private renew(
+    { channel, from, entries, lineage, base, size, ttlMs, due, removed }: Replicate,
+    held: Stream | undefined,
+  ): boolean {
+    if (held !== undefined) this.yieldLead(held);
+    if (base > 0 && (held?.top ?? 0) < base) return false;
+    const stream = this.streams.get(channel);
+    const before = Math.min(stream.notifyOffset, base + 1);
+    this.streams.resetLog(stream, lineage, base, from);
+    this.streams.rule(stream, { size, ttlMs });
+    this.streams.store(stream, entries);
+    this.streams.remove(stream, removed);
+    stream.notifyOffset = laterDue(due, before);
+    return true;
+  }
+
+  private extend(frame: Replicate, stream: Stream | undefined): boolean {
+    if (stream === undefined || stream.lineage.at(-1)?.epoch !== frame.epoch || stream.top !== frame.from - 1)
+      return false;
+    this.streams.rule(stream, frame);
+    this.streams.store(stream, frame.entries);
+    this.streams.remove(stream, frame.removed);
+    return true;
+  }
+
+  /** All of a turn are answered with one frame, unless some fit and others do not. */
+  private answer(peer: Peer, id: number, fits: boolean): void {
+    const run = this.answers.get(peer);
+    if (run?.session === peer.session && run.last === id - 1 && run.fits === fits) {
+      run.last = id;
+      return;
+    }
+    if (run !== undefined) this.tell(peer, run);
+    this.answers.set(peer, { session: peer.session, first: id, last: id, fits });
+    if (this.answers.size === 1) this.flushSoon();
+  }
+
+  private tell(peer: Peer, { session, first, last, fits }: Run): void {
+    if (peer.session === session) peer.outbox.sendUnsequenced({ kind: 'stored', first, last, fits });
+  }
+
+  flush(): void {
+    for (const [peer, run] of this.answers) this.tell(peer, run);
+    this.answers.clear();
+  }
+
+  onTold(peer: Peer, { channel, epoch, due }: NotifyOffset): void {
+    const stream = this.streams.find(channel);
+    if (stream === undefined) return;
+    if (this.isLeader(peer, channel, stream)) {
+      if (stream.lineage.at(-1)?.epoch === epoch) stream.notifyOffset = due;
+      return;
+    }
+    // It was being told when another node took over: that has happened, whoever says so.
+    const have = stream.replicaReports?.get(peer);
+    if (have !== undefined) stream.replicaReports!.set(peer, { ...have, due: laterDue(have.due, due) });
+    if (containsPosition(stream, { epoch, offset: due - 1 })) stream.notifyOffset = laterDue(stream.notifyOffset, due);
+  }
+
+  onForget(peer: Peer, { channel, epoch }: DropReplica): void {
+    const stream = this.streams.find(channel);
+    if (!this.isLeader(peer, channel, stream)) return;
+    if (stream !== undefined) {
+      this.yieldLead(stream);
+      this.streams.drop(stream);
+    }
+    peer.outbox.sendUnsequenced({ kind: 'forgot', channel, epoch });
+  }
+
+  /** Rule H3. Each message asks: who the sequencer is stays with the stream while the ring is the same. */
+  private isLeader(peer: Peer, channel: string, stream: Stream | undefined): boolean {
+    if (!this.fence) return true;
+    const ring = this.ring();
+    if (stream === undefined) return ring.replicas(channel)[0] === peer.nodeId;
+    if (stream.ring !== ring) {
+      stream.ring = ring;
+      stream.sequencer = ring.replicas(channel)[0];
+    }
+    return stream.sequencer === peer.nodeId;
+  }
+
+  /** A new sequencer asks for the longest copy. By now it may be forgotten: then it hears of an empty one. */
+  onPull(peer: Peer, { channel }: FetchLog): void {
+    const stream = this.streams.find(channel) ?? this.streams.blank(channel);
+    const { lineage, top, maxEntries: size, ttlMs, notifyOffset: due, purgedOffset: removed } = stream;
+    let first = stream.first;
+    for (const entries of chunks(this.toWireEntries(stream.log.from(first)))) {
+      const frame: FetchLogResponse = {
+        kind: 'pulled',
+        channel,
+        lineage,
+        top,
+        first,
+        entries,
+        size,
+        ttlMs,
+        due,
+        removed,
+      };
+      peer.outbox.sendUnsequenced(frame);
+      first += entries.length;
+    }
+  }
+
+  /** As another node is told of them, whose clock is another one. */
+  toWireEntries(entries: readonly Entry[]): StoredEntry[] {
+    const now = this.clock.now();
+    return entries.map(({ key, by, seq, binary, data, at, headers }) => {
+      return { key, by, seq, binary, data, ageMs: Math.max(0, Math.round(now - at)), headers };
+    });
+  }
+
+  /**
+   * Tells the sequencers in this view what this node holds of their streams: all of them, or `only` one. Runs in small steps and
+   * yields after each, since there may be many; its end comes before SYNC, so that a sync mark says that all copies are known.
+   */
+  *reportState(only: Peer | null): Generator<null, void> {
+    const outgoing = new Map<Peer, HaveEntry[]>();
+    for (const name of this.streams.names()) {
+      yield null;
+      const sequencer = this.ring().replicas(name)[0];
+      if (sequencer === undefined || sequencer === this.selfId) continue;
+      const stream = this.streams.find(name);
+      if (stream === undefined || stream.lineage.length === 0) continue;
+      this.yieldLead(stream);
+      const peer = this.peerOf(sequencer);
+      if (!peer?.session || (only !== null && peer !== only)) continue;
+      const { lineage, top, first, notifyOffset: due, purgedOffset: removed } = stream;
+      const entry = { channel: name, lineage, top, first, due, removed };
+      const entries = outgoing.get(peer);
+      if (entries) entries.push(entry);
+      else outgoing.set(peer, [entry]);
+    }
+    for (const [peer, entries] of outgoing) {
+      for (let i = 0; i < entries.length; i += HAVES) {
+        const frame: ReplicaState = { kind: 'have', entries: entries.slice(i, i + HAVES) };
+        peer.outbox.sendControl(frame);
+      }
+    }
+  }
+}
+
+/** The entries in pieces that fit into a frame each: at least one, which may be empty. */
+export function chunks(entries: readonly StoredEntry[]): readonly (readonly StoredEntry[])[] {
+  let bytes = 0;
+  for (const entry of entries) bytes += sizeOf(entry);
+  if (bytes <= CHUNK_BYTES) return [entries];
+  const parts: StoredEntry[][] = [[]];
+  let room = CHUNK_BYTES;
+  for (const entry of entries) {
+    if (room <= 0) {
+      parts.push([]);
+      room = CHUNK_BYTES;
+    }
+    parts[parts.length - 1].push(entry);
+    room -= sizeOf(entry);
+  }
+  return parts;
+}
+
+/** In a frame, about. */
+function sizeOf(entry: StoredEntry): number {
+  return bytesOf(entry) + entry.key.length + 32;
+}

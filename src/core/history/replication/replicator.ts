@@ -1,0 +1,301 @@
+/**
+ * Sends a sequencer's streams to the other keepers. A keeper that has no copy in this session gets a whole one, a keeper that
+ * follows gets the new entries, and a node that is no keeper any more is told to forget (H4). A whole copy waits for the
+ * keeper's sync mark: by then the keeper has told what it holds, so only the rest is sent.
+ */
+
+import type { Epoch, ReplicateAck, StoredEntry } from '../../frames/history.js';
+import type { Peer, Session } from '../../peers/peer.js';
+import { isPrefix } from '../position.js';
+import type { Stream } from '../storage/stream.js';
+import { isOpen, type LeaderState, type ReplicaProgress } from './leader-state.js';
+import { chunks, type Replica } from './replica.js';
+import { InflightQueue } from './under-way.js';
+
+export interface CopyDeps {
+  readonly selfId: string;
+  peerOf(nodeId: string): Peer | undefined;
+  /** It has told everything that it holds, for this node's view. */
+  isSynced(peer: Peer): boolean;
+  /** A keeper has more than before, or has forgotten. */
+  progressed(stream: Stream): void;
+  /** `flush` is to be called at the end of the turn. */
+  flushSoon(): void;
+}
+
+/** The keeper has it already. */
+const NO_LINEAGE: readonly Epoch[] = [];
+
+export class Replicator {
+  /** Streams of which a keeper needs a whole copy, or a node has to forget its own. */
+  private readonly needs = new Map<string, Set<Stream>>();
+  private readonly underWay = new WeakMap<Session, InflightQueue>();
+  /** Streams with entries that were not sent. */
+  private dirty: Stream[] = [];
+
+  constructor(
+    private readonly deps: CopyDeps,
+    private readonly keeper: Replica,
+    private readonly limits: { readonly historyCopies: number },
+    /** False leaves H4 out. */
+    private readonly forget: boolean,
+  ) {}
+
+  /** Who keeps the stream now is `others`; everybody else forgets it. */
+  setReplicas(stream: Stream, lead: LeaderState, others: readonly string[]): void {
+    const before = lead.progress;
+    lead.replicaIds = others;
+    lead.progress = before.filter(({ peer }) => others.includes(peer.nodeId) && this.deps.peerOf(peer.nodeId) === peer);
+    for (const { peer } of before) if (!others.includes(peer.nodeId)) this.dropReplica(stream, lead, peer.nodeId);
+    for (const [peer] of stream.replicaReports ?? []) {
+      if (!others.includes(peer.nodeId) && peer.nodeId !== this.deps.selfId)
+        this.dropReplica(stream, lead, peer.nodeId);
+    }
+    for (const nodeId of lead.pendingDrops.keys()) {
+      if (others.includes(nodeId) || !this.deps.peerOf(nodeId)?.inView) lead.forgot(nodeId);
+    }
+    for (const nodeId of others) if (!this.follows(lead, nodeId)) this.need(stream, lead, nodeId);
+  }
+
+  private follows(lead: LeaderState, nodeId: string): boolean {
+    return lead.progress.some((copy) => copy.peer.nodeId === nodeId && isOpen(copy));
+  }
+
+  /** Last offset that all other keepers have; null when one has nothing yet. */
+  ackedByAll(stream: Stream, { replicaIds: others, progress: copies }: LeaderState): number | null {
+    if (copies.length < others.length) return null;
+    let low = stream.top;
+    for (const copy of copies) {
+      if (!isOpen(copy)) return null;
+      if (copy.acked < low) low = copy.acked;
+    }
+    return low;
+  }
+
+  private needsOf(nodeId: string): Set<Stream> {
+    let needs = this.needs.get(nodeId);
+    if (needs === undefined) {
+      needs = new Set();
+      this.needs.set(nodeId, needs);
+    }
+    return needs;
+  }
+
+  private underWayIn(session: Session): InflightQueue {
+    let underWay = this.underWay.get(session);
+    if (underWay === undefined) {
+      underWay = new InflightQueue();
+      this.underWay.set(session, underWay);
+    }
+    return underWay;
+  }
+
+  need(stream: Stream, lead: LeaderState, nodeId: string): void {
+    lead.progress = lead.progress.filter(({ peer }) => peer.nodeId !== nodeId);
+    this.needsOf(nodeId).add(stream);
+    this.pump(nodeId);
+  }
+
+  /** It may hold a copy and is no keeper. */
+  dropReplica(stream: Stream, lead: LeaderState, nodeId: string): void {
+    lead.progress = lead.progress.filter(({ peer }) => peer.nodeId !== nodeId);
+    const peer = this.deps.peerOf(nodeId);
+    if (!this.forget || !peer?.inView) return;
+    lead.mustForget(nodeId, peer.session);
+    this.needsOf(nodeId).add(stream);
+    if (peer.session !== null) peer.outbox.sendUnsequenced({ kind: 'forget', channel: stream.name, epoch: lead.epoch });
+  }
+
+  /** It has told everything that it holds: what it did not take or did not forget when it was told is told again. */
+  synced(nodeId: string): void {
+    this.pump(nodeId, true);
+  }
+
+  /** As many whole copies as may be under way. */
+  private pump(nodeId: string, fresh = false): void {
+    const peer = this.deps.peerOf(nodeId);
+    const needs = this.needs.get(nodeId);
+    if (needs === undefined || !peer?.session || !this.deps.isSynced(peer)) return;
+    const underWay = this.underWayIn(peer.session);
+    for (const stream of needs) {
+      if (underWay.whole >= this.limits.historyCopies) return;
+      const { lead } = stream;
+      if (lead?.pendingDrops.has(nodeId)) {
+        this.forgetAgain(stream, lead, peer, fresh);
+        continue;
+      }
+      needs.delete(stream);
+      if (lead?.replicaIds.includes(nodeId) && !this.follows(lead, nodeId)) this.sendWhole(stream, lead, peer);
+    }
+  }
+
+  /** Told in a session that is over, or in another view: whether it holds a copy it has told in this one. */
+  private forgetAgain(stream: Stream, lead: LeaderState, peer: Peer, fresh: boolean): void {
+    if (!fresh && lead.pendingDrops.get(peer.nodeId) === peer.session) return;
+    if (stream.replicaReports?.has(peer)) {
+      lead.mustForget(peer.nodeId, peer.session);
+      peer.outbox.sendUnsequenced({ kind: 'forget', channel: stream.name, epoch: lead.epoch });
+    } else this.onForgot(stream, lead, peer);
+  }
+
+  onForgot(stream: Stream, lead: LeaderState, peer: Peer): void {
+    if (!lead.forgot(peer.nodeId)) return;
+    this.needsOf(peer.nodeId).delete(stream);
+    stream.replicaReports?.delete(peer);
+    if (stream.replicaReports?.size === 0) stream.replicaReports = null;
+    this.deps.progressed(stream);
+  }
+
+  /** Everything that the keeper lacks, as far as it has told what it has. */
+  private sendWhole(stream: Stream, lead: LeaderState, peer: Peer): void {
+    const have = stream.replicaReports?.get(peer);
+    const fits = have !== undefined && isPrefix(have, stream) && have.top + 1 >= stream.first && have.top > 0;
+    const base = fits ? Math.min(have.top, stream.top) : 0;
+    stream.replicaReports?.delete(peer);
+    if (stream.replicaReports?.size === 0) stream.replicaReports = null;
+    const copy = { peer, session: peer.session!, sent: stream.top, acked: 0, removed: 0, asked: 0 };
+    lead.progress = [...lead.progress, copy];
+    const first = base > 0 ? base + 1 : stream.first;
+    this.send(
+      stream,
+      lead,
+      copy,
+      stream.lineage,
+      base,
+      first,
+      chunks(this.keeper.toWireEntries(stream.log.from(first))),
+    );
+  }
+
+  /** Returns the number of the last frame. */
+  private send(
+    stream: Stream,
+    lead: LeaderState,
+    copy: ReplicaProgress,
+    lineage: readonly Epoch[],
+    base: number,
+    first: number,
+    parts: readonly (readonly StoredEntry[])[],
+  ): number {
+    const underWay = this.underWayIn(copy.session);
+    const { name: channel, maxEntries: size, ttlMs, notifyOffset: due, purgedOffset: removed } = stream;
+    const { epoch } = lead;
+    let from = first;
+    let id = 0;
+    for (const part of parts) {
+      const isWhole = lineage.length > 0 && from === first;
+      id = underWay.add({ stream, lead, copy, top: from - 1 + part.length, removed, isWhole });
+      const told = isWhole ? lineage : NO_LINEAGE;
+      copy.peer.outbox.sendUnsequenced({
+        kind: 'store',
+        id,
+        channel,
+        epoch,
+        from,
+        entries: part,
+        lineage: told,
+        base,
+        size,
+        ttlMs,
+        due,
+        removed,
+      });
+      from += part.length;
+    }
+    return id;
+  }
+
+  /** Something of it was removed: each keeper hears of it behind what it was sent; one without a copy will with that. */
+  removed(stream: Stream, lead: LeaderState): void {
+    for (const copy of lead.progress) if (isOpen(copy)) this.sendEmptyAppend(stream, lead, copy);
+  }
+
+  /** The keepers are asked whether they still follow. */
+  confirmLeadership(stream: Stream, lead: LeaderState): void {
+    for (const copy of lead.progress)
+      if (isOpen(copy) && copy.asked === 0) copy.asked = this.sendEmptyAppend(stream, lead, copy);
+  }
+
+  private sendEmptyAppend(stream: Stream, lead: LeaderState, copy: ReplicaProgress): number {
+    return this.send(stream, lead, copy, NO_LINEAGE, 0, copy.sent + 1, [[]]);
+  }
+
+  /** The world outside was told of more: whoever leads the stream next goes on from there. */
+  told(stream: Stream, lead: LeaderState): void {
+    const { name: channel, notifyOffset: due } = stream;
+    for (const copy of lead.progress)
+      if (isOpen(copy)) copy.peer.outbox.sendUnsequenced({ kind: 'told', channel, epoch: lead.epoch, due });
+  }
+
+  /** There is an entry more: it leaves at the end of the turn, with others. */
+  appended(stream: Stream, lead: LeaderState): void {
+    if (lead.isDirty || lead.replicaIds.length === 0) return;
+    lead.isDirty = true;
+    if (this.dirty.push(stream) === 1) this.deps.flushSoon();
+  }
+
+  flush(): void {
+    const { dirty } = this;
+    this.dirty = [];
+    for (const stream of dirty) {
+      const { lead } = stream;
+      if (lead === null) continue;
+      lead.isDirty = false;
+      this.sendRest(stream, lead);
+    }
+  }
+
+  /** Mostly the same entries to each of them. */
+  private sendRest(stream: Stream, lead: LeaderState): void {
+    let from = 0;
+    let parts: readonly (readonly StoredEntry[])[] = [];
+    for (const copy of lead.progress) {
+      if (!isOpen(copy) || copy.sent >= stream.top) continue;
+      if (copy.sent + 1 < stream.first) {
+        this.need(stream, lead, copy.peer.nodeId);
+        continue;
+      }
+      if (copy.sent + 1 !== from) {
+        from = copy.sent + 1;
+        parts = chunks(this.since(stream, lead, from));
+      }
+      copy.sent = stream.top;
+      this.send(stream, lead, copy, NO_LINEAGE, 0, from, parts);
+    }
+  }
+
+  private since(stream: Stream, { uncommitted: open }: LeaderState, from: number): readonly StoredEntry[] {
+    const first = open.first()?.offset ?? Number.POSITIVE_INFINITY;
+    if (from < first) return this.keeper.toWireEntries(stream.log.from(from));
+    const skipped = from - first;
+    const entries = new Array<StoredEntry>(open.length - skipped);
+    for (let i = 0; i < entries.length; i++) entries[i] = open.at(skipped + i)!.entry;
+    return entries;
+  }
+
+  /** A keeper answered. */
+  onStored(peer: Peer, { first, last, fits }: ReplicateAck): void {
+    const underWay = this.underWayIn(peer.session!);
+    const before = underWay.whole;
+    underWay.answered(first, last, ({ stream, lead, copy, top, removed }, id) => {
+      if (stream.lead !== lead || !lead.progress.includes(copy)) return;
+      if (!fits) return this.need(stream, lead, peer.nodeId);
+      if (id >= copy.asked) copy.asked = 0;
+      if (top > copy.acked) copy.acked = top;
+      if (removed > copy.removed) copy.removed = removed;
+      this.deps.progressed(stream);
+    });
+    if (underWay.whole < before || !fits) this.pump(peer.nodeId);
+  }
+
+  /** What was under way is not known to have come; what it holds it tells in its next session. */
+  sessionLost(peer: Peer, streams: Iterable<Stream>): void {
+    for (const stream of streams)
+      if (stream.lead?.replicaIds.includes(peer.nodeId)) this.need(stream, stream.lead, peer.nodeId);
+  }
+
+  /** Members that are gone. */
+  viewChanged(): void {
+    for (const nodeId of this.needs.keys()) if (!this.deps.peerOf(nodeId)) this.needs.delete(nodeId);
+  }
+}

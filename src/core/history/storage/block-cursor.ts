@@ -1,0 +1,154 @@
+/** A place in a chain of blocks (storage/block-allocator.ts), from which on it is read or written. */
+import { BLOCK_BYTES, type BlockAllocator } from './block-allocator.js';
+
+/** A place is one number: the block, and where in it; right behind its last byte is a place, too. */
+const PLACES = 2 * BLOCK_BYTES;
+
+export const blockAt = (place: number): number => Math.floor(place / PLACES);
+
+export class BlockCursor {
+  private block = 0;
+  private at = 0;
+  private bytes: Uint8Array = new Uint8Array(0);
+  private start = 0;
+
+  constructor(readonly blocks: BlockAllocator) {}
+
+  get place(): number {
+    return this.block * PLACES + this.at;
+  }
+  to(place: number): this {
+    this.go(blockAt(place));
+    this.at = place % PLACES;
+    return this;
+  }
+  private go(block: number): void {
+    this.block = block;
+    this.at = 0;
+    this.bytes = this.blocks.bytesOf(block);
+    this.start = this.blocks.startOf(block);
+  }
+  /** To the beginning of a chain of its own. */
+  begin(): this {
+    this.go(this.blocks.take());
+    return this;
+  }
+
+  // ── reading ──
+
+  /** From the end of a block to the next one. */
+  settle(): this {
+    if (this.at === BLOCK_BYTES) this.go(this.blocks.after(this.block));
+    return this;
+  }
+
+  skip(length: number): void {
+    let at = this.at + length;
+    for (; at > BLOCK_BYTES; at -= BLOCK_BYTES) this.go(this.blocks.after(this.block));
+    this.at = at;
+  }
+
+  /** A whole number from 0 on: seven bits in each byte, the lowest first. */
+  readNumber(): number {
+    let value = 0;
+    for (let unit = 1; ; unit *= 128) {
+      this.settle();
+      const byte = this.bytes[this.start + this.at++];
+      if (byte < 128) return value + byte * unit;
+      value += (byte - 128) * unit;
+    }
+  }
+
+  readSigned(): number {
+    const value = this.readNumber();
+    return value % 2 === 0 ? value / 2 : -(value + 1) / 2;
+  }
+
+  readBytes(length: number): Uint8Array {
+    const data = new Uint8Array(length);
+    for (let done = 0; done < length; ) {
+      this.settle();
+      const { bytes } = this;
+      const from = this.start + this.at;
+      const count = Math.min(length - done, BLOCK_BYTES - this.at);
+      for (let i = 0; i < count; i++) data[done + i] = bytes[from + i];
+      done += count;
+      this.at += count;
+    }
+    return data;
+  }
+
+  /** What is from here to that place. */
+  readTo(place: number): Uint8Array {
+    const blocks = this.blocks.count(this.block, blockAt(place)) - 1;
+    return this.readBytes(blocks * BLOCK_BYTES + (place % PLACES) - this.at);
+  }
+
+  readText(): string {
+    const length = this.readNumber();
+    this.settle();
+    const { bytes, start, at } = this;
+    // Most are short names, for which the decoder takes long.
+    let text = '';
+    for (let i = 0; i < length && at + length <= BLOCK_BYTES && bytes[start + at + i] < 128; i++)
+      text += String.fromCharCode(bytes[start + at + i]);
+    if (text.length < length) return decoder.decode(this.readBytes(length));
+    this.at += length;
+    return text;
+  }
+
+  // ── writing, at the end of the chain ──
+
+  /** So that what is written next begins here, in one place. */
+  makeRoom(): this {
+    if (this.at === BLOCK_BYTES) this.go(this.blocks.extend(this.block));
+    return this;
+  }
+
+  writeNumber(value: number): void {
+    let rest = value;
+    for (; rest >= 128; rest = Math.floor(rest / 128)) {
+      this.makeRoom();
+      this.bytes[this.start + this.at++] = 128 + (rest % 128);
+    }
+    this.makeRoom();
+    this.bytes[this.start + this.at++] = rest;
+  }
+
+  writeSigned(value: number): void {
+    this.writeNumber(value < 0 ? -2 * value - 1 : 2 * value);
+  }
+
+  writeBytes(data: Uint8Array): void {
+    for (let done = 0; done < data.length; ) {
+      this.makeRoom();
+      const { bytes } = this;
+      const to = this.start + this.at;
+      const count = Math.min(data.length - done, BLOCK_BYTES - this.at);
+      for (let i = 0; i < count; i++) bytes[to + i] = data[done + i];
+      done += count;
+      this.at += count;
+    }
+  }
+
+  writeText(text: string): void {
+    const bytes = bytesOf(text);
+    this.writeNumber(bytes.length);
+    this.writeBytes(bytes);
+  }
+}
+
+/** The encoder alone takes ten times as long for the short names that are written here. */
+function bytesOf(text: string): Uint8Array {
+  const bytes = new Uint8Array(text.length);
+  for (let i = 0; i < text.length; i++) {
+    const unit = text.charCodeAt(i);
+    if (unit > 127) return encoder.encode(text);
+    bytes[i] = unit;
+  }
+  return bytes;
+}
+
+const encoder = new TextEncoder();
+/** A byte order mark is a part of the text. */
+const decoder = new TextDecoder('utf-8', { ignoreBOM: true });

@@ -1,0 +1,179 @@
+/**
+ * Streams asleep: nobody wrote to them or asked for them lately, and nothing waits for them. Such a stream is bytes behind its entries,
+ * and one number, the place where they begin; its objects would take as much as ten small messages. Who finds it wakes it (storage/stream-store.ts),
+ * and then it is what it was.
+ */
+import type { Epoch } from '../../frames/history.js';
+import type { Peer, Session } from '../../peers/peer.js';
+import { LeaderState } from '../replication/leader-state.js';
+import type { BlockCursor } from './block-cursor.js';
+import type { Stream } from './stream.js';
+
+export interface SleeperDeps {
+  readonly selfId: string;
+  digest(): string;
+  /** Of a channel in the present view, its sequencer first. */
+  keepers(channel: string): readonly string[];
+}
+
+/** What leads of this node have in common while their streams sleep: who the other keepers are, in which sessions, in which view. */
+interface ReplicaSet {
+  readonly number: number;
+  readonly digest: string;
+  readonly others: readonly string[];
+  readonly copies: readonly { readonly peer: Peer; readonly session: Session }[];
+  sleepers: number;
+}
+
+export class IdleStreamPacker {
+  private readonly crews = new Map<number, ReplicaSet>();
+  /** Those of the present view and sessions, by their keepers: a ring has one list for many channels. */
+  private present = new Map<readonly string[], ReplicaSet>();
+  private lastCrew = 0;
+
+  constructor(
+    private readonly cursor: BlockCursor,
+    private readonly deps: SleeperDeps,
+  ) {}
+
+  /** Nothing is under way on the stream, nor to come. Presence holds on to the objects of its streams. */
+  maySleep({
+    name,
+    hidden,
+    waitingForLeader: parked,
+    replicaReports: haves,
+    lineage,
+    lead,
+    checkedViewDigest: seen,
+    top,
+  }: Stream): boolean {
+    if (hidden || parked !== null || lineage.length === 0) return false;
+    const { keepers, selfId, digest } = this.deps;
+    const isLooked = seen === digest();
+    if (lead === null) return haves === null && (isLooked || seen === '') && keepers(name)[0] !== selfId;
+    if (!isLooked || !lead.isIdle(top)) return false;
+    // What the keepers told of their copies is known better by now.
+    for (const peer of haves?.keys() ?? []) if (!lead.replicaIds.includes(peer.nodeId)) return false;
+    return true;
+  }
+
+  /** Returns the place where it sleeps. `wakeAt`: when something of it is to go. */
+  lay(stream: Stream, wakeAt: number): number {
+    const { lead, lineage, log } = stream;
+    const cursor = log.end();
+    const { place } = cursor;
+    cursor.writeSigned(Math.round(wakeAt));
+    cursor.writeNumber(log.length);
+    log.save(cursor);
+    cursor.writeSigned(Math.floor(stream.touchedAt));
+    cursor.writeNumber(stream.top);
+    cursor.writeNumber(stream.maxEntries);
+    cursor.writeNumber(stream.ttlMs);
+    cursor.writeNumber(stream.purgedOffset);
+    cursor.writeNumber(lineage.length);
+    for (const { epoch, from, loose } of lineage) {
+      cursor.writeText(epoch);
+      cursor.writeNumber(2 * from + (loose ? 1 : 0));
+    }
+    cursor.writeNumber(lead === null ? 0 : this.crewOf(stream.name, lead).number);
+    if (lead !== null) writeLast(cursor, lead.last);
+    // Whoever still knows the object has nothing to do with it.
+    stream.lead = null;
+    stream.replicaReports = null;
+    return place;
+  }
+
+  /** Of the stream that sleeps there: when something of it is to go, and how many entries it has. */
+  look(place: number): { readonly wakeAt: number; readonly entries: number } {
+    const cursor = this.cursor.to(place);
+    return { wakeAt: cursor.readSigned(), entries: cursor.readNumber() };
+  }
+
+  wake(stream: Stream, place: number): void {
+    const cursor = this.cursor.to(place);
+    cursor.readSigned();
+    const length = cursor.readNumber();
+    stream.log.load(cursor, length);
+    stream.touchedAt = cursor.readSigned();
+    stream.latestAt = stream.touchedAt;
+    stream.top = cursor.readNumber();
+    stream.maxEntries = cursor.readNumber();
+    stream.ttlMs = cursor.readNumber();
+    stream.purgedOffset = cursor.readNumber();
+    const lineage: Epoch[] = [];
+    for (let left = cursor.readNumber(); left > 0; left--) {
+      const epoch = cursor.readText();
+      const from = cursor.readNumber();
+      lineage.push({ epoch, from: Math.floor(from / 2), loose: from % 2 === 1 });
+    }
+    stream.lineage = lineage;
+    const crew = this.crews.get(cursor.readNumber());
+    if (crew !== undefined) this.resume(stream, crew, readLast(cursor));
+    stream.log.open(place);
+  }
+
+  private resume(stream: Stream, crew: ReplicaSet, last: Map<number, number> | null): void {
+    const { lineage, top, purgedOffset: removed } = stream;
+    const lead = new LeaderState(lineage[lineage.length - 1].epoch, top);
+    lead.ready = true;
+    lead.last = last;
+    lead.replicaIds = crew.others;
+    lead.progress = crew.copies.map(({ peer, session }) => ({
+      peer,
+      session,
+      sent: top,
+      acked: top,
+      removed,
+      asked: 0,
+    }));
+    stream.lead = lead;
+    // Else its sequencer looks again who its keepers are (replication/leadership.ts).
+    const isPresent = crew.digest === this.deps.digest() && this.present.get(this.deps.keepers(stream.name)) === crew;
+    if (isPresent && lead.isIdle(top)) stream.checkedViewDigest = crew.digest;
+    if (--crew.sleepers === 0 && !isPresent) this.crews.delete(crew.number);
+  }
+
+  private crewOf(name: string, { replicaIds: others, progress: copies }: LeaderState): ReplicaSet {
+    const keepers = this.deps.keepers(name);
+    const digest = this.deps.digest();
+    let crew = this.present.get(keepers);
+    if (crew?.digest !== digest || !crew.copies.every(({ peer, session }) => peer.session === session)) {
+      if (crew !== undefined) this.newEra();
+      crew = {
+        number: ++this.lastCrew,
+        digest,
+        others,
+        copies: copies.map(({ peer, session }) => ({ peer, session })),
+        sleepers: 0,
+      };
+      this.present.set(keepers, crew);
+      this.crews.set(crew.number, crew);
+    }
+    crew.sleepers++;
+    return crew;
+  }
+
+  /** Not all is as it was when they fell asleep: that is to be looked at when they wake. */
+  newEra(): void {
+    for (const { number, sleepers } of this.present.values()) if (sleepers === 0) this.crews.delete(number);
+    this.present = new Map();
+  }
+}
+
+function writeLast(cursor: BlockCursor, last: Map<number, number> | null): void {
+  cursor.writeNumber(last === null ? 0 : last.size + 1);
+  for (const [by, seq] of last ?? []) {
+    cursor.writeNumber(by);
+    cursor.writeNumber(seq);
+  }
+}
+function readLast(cursor: BlockCursor): Map<number, number> | null {
+  const count = cursor.readNumber();
+  if (count === 0) return null;
+  const last = new Map<number, number>();
+  for (let left = count - 1; left > 0; left--) {
+    const by = cursor.readNumber();
+    last.set(by, cursor.readNumber());
+  }
+  return last;
+}

@@ -1,0 +1,215 @@
+/** Hands each frame of an open session to the part that it is for. */
+
+import type { DataFrame, Frame, SequenceStart } from '../frames/index.js';
+import type { History } from '../history/history.js';
+import { isValidHistoryFrame } from '../history/replication/validate-frame.js';
+import type { Membership } from '../membership/membership.js';
+import type { Canaries } from '../peers/canary.js';
+import type { LostInstances } from '../peers/lost-instances.js';
+import type { Peer } from '../peers/peer.js';
+import type { RelayedLinks } from '../peers/relay.js';
+import type { PeerRpc } from '../peers/rpc.js';
+import type { SessionManager } from '../peers/session-manager.js';
+import type { ViewAnnouncer } from '../peers/view-announcer.js';
+import type { Presence } from '../presence/presence.js';
+import type { Directory } from '../routing/directory.js';
+import type { Interests } from '../routing/interest.js';
+import type { LeaseGrants } from '../routing/lease-grants.js';
+import type { Lookups } from '../routing/lookup.js';
+import type { Router } from '../routing/router.js';
+import type { FlushScheduler } from './flush-scheduler.js';
+import type { GracefulLeave } from './graceful-leave.js';
+
+export interface IncomingParts {
+  readonly membership: Membership;
+  readonly sessions: SessionManager;
+  readonly absences: LostInstances;
+  readonly announcer: ViewAnnouncer;
+  readonly interests: Interests;
+  readonly directory: Directory;
+  readonly leases: LeaseGrants;
+  readonly lookups: Lookups;
+  readonly router: Router;
+  readonly relays: RelayedLinks;
+  readonly asks: PeerRpc;
+  readonly canaries: Canaries;
+  readonly turn: FlushScheduler;
+  readonly history: History | null;
+  needHistory(): History;
+  needPresence(): Presence;
+}
+
+export interface IncomingDeps {
+  now(): number;
+  /** The leave under way. */
+  leave(): GracefulLeave | null;
+  /** Messages from that peer may have been missed, on that channel or on any. */
+  gap(channel: string | null, peer: Peer, why: string): void;
+}
+
+/** To what went over the data lane. */
+const ANSWERS: ReadonlySet<DataFrame['kind']> = new Set<DataFrame['kind']>([
+  'delivered',
+  'reply',
+  'appended',
+  'stored',
+  'forgot',
+  'pulled',
+  'readAnswer',
+  'canaryEcho',
+]);
+
+export class FrameDispatcher {
+  constructor(
+    private readonly to: IncomingParts,
+    private readonly deps: IncomingDeps,
+  ) {}
+
+  /** Frames after one that ended the session are of a session that is no more. */
+  control(peer: Peer, frames: readonly Frame[]): void {
+    const { session } = peer;
+    for (const frame of frames) {
+      if (peer.session !== session) return;
+      this.controlFrame(peer, frame);
+    }
+  }
+
+  private controlFrame(peer: Peer, frame: Frame): void {
+    const { to } = this;
+    switch (frame.kind) {
+      case 'ping':
+      case 'pingAck':
+      case 'pingRequest':
+      case 'pingNack':
+      case 'gossip':
+      case 'state':
+        return to.membership.received(peer.nodeId, frame);
+      case 'announce':
+        to.announcer.onAnnounce(peer, frame);
+        to.history?.announced(peer);
+        return to.turn.checkSoon();
+      case 'announceAck':
+        return to.announcer.onAnnounceAck(peer, frame);
+      case 'sync':
+        to.directory.onSync(peer);
+        to.announcer.onSync(peer, frame);
+        return to.history?.synced(peer);
+      case 'register':
+        return to.directory.onRegister(peer, frame);
+      case 'registerAck':
+        to.interests.onRegisterAck(peer, frame.runs);
+        return to.turn.checkSoon();
+      case 'lookup':
+        return to.directory.onLookup(peer, frame);
+      case 'lookupAnswer':
+        to.lookups.onAnswer(peer, frame);
+        if (this.deps.leave() !== null) to.turn.checkSoon();
+        return;
+      case 'leaseUpdate':
+        return to.lookups.onLeaseUpdate(peer, frame);
+      case 'leaseRevoke':
+        return to.lookups.onLeaseRevoke(peer, frame);
+      case 'leaseAck':
+        to.leases.onAck(frame.id);
+        return to.turn.checkSoon();
+      case 'goodbye':
+        to.membership.merge(frame.members);
+        to.absences.saidGoodbye(peer.record);
+        return to.turn.answerGoodbye(peer);
+      case 'goodbyeAck':
+        this.deps.leave()?.onGoodbyeAck(peer, frame);
+        return to.turn.checkSoon();
+      case 'relay':
+        return to.relays.onRelay(peer, frame);
+      case 'relayEnd':
+        return to.relays.onRelayEnd(peer, frame);
+      case 'have':
+        if (!isValidHistoryFrame(frame)) return this.misfit(peer, frame);
+        return to.needHistory().control(peer, frame);
+      case 'historyRules':
+        return to.needHistory().control(peer, frame);
+      case 'reject':
+        to.sessions.rejected(frame);
+        return to.sessions.close(peer, frame.reason, 'ended');
+      default:
+        return this.misfit(peer, frame);
+    }
+  }
+
+  data(peer: Peer, frames: readonly DataFrame[]): void {
+    const { session } = peer;
+    for (const frame of frames) {
+      if (peer.session !== session) return;
+      this.dataFrame(peer, frame);
+    }
+    if (!peer.outbox.takesData && frames.some(({ kind }) => ANSWERS.has(kind))) peer.outbox.answered(this.deps.now());
+    this.to.turn.countSoon(peer);
+  }
+
+  private dataFrame(peer: Peer, frame: DataFrame): void {
+    const { to } = this;
+    switch (frame.kind) {
+      case 'publish':
+        if (!peer.inbox.accepts(frame.seq)) return this.misfit(peer, frame);
+        if (peer.inbox.isRepeated) return peer.inbox.count(0, 0);
+        return to.router.onPublish(peer, frame);
+      case 'delivered':
+        if (!peer.outbox.delivered(frame.seq, frame.counts)) this.misfit(peer, frame);
+        if (this.deps.leave() !== null) to.turn.checkSoon();
+        return;
+      case 'dropped':
+        if (!peer.inbox.accepts(frame.seq)) return this.misfit(peer, frame);
+        peer.inbox.count(0, 0);
+        if (peer.inbox.isRepeated) return;
+        if (frame.channels.length === 0) this.deps.gap(null, peer, 'its queue for this node was full');
+        for (const channel of frame.channels) this.deps.gap(channel, peer, 'its queue for this node was full');
+        return;
+      case 'numbering':
+        return this.numbering(peer, frame);
+      case 'relay':
+        return to.relays.onRelay(peer, frame);
+      case 'ask':
+        return to.asks.onRequest(peer, frame);
+      case 'reply':
+        return to.asks.onResponse(frame);
+      case 'append':
+      case 'appended':
+      case 'store':
+      case 'stored':
+      case 'told':
+      case 'forget':
+      case 'forgot':
+      case 'pull':
+      case 'pulled':
+      case 'read':
+      case 'readAnswer':
+      case 'head':
+        if (!isValidHistoryFrame(frame)) return this.misfit(peer, frame);
+        return to.needHistory().data(peer, frame);
+      case 'attend':
+      case 'roll':
+      case 'recall':
+        return to.needPresence().data(peer, frame);
+      case 'canary':
+        return peer.outbox.sendUnsequenced({ kind: 'canaryEcho', id: frame.id });
+      case 'canaryEcho':
+        return to.canaries.onEcho(peer, frame.id);
+      default:
+        return this.misfit(peer, frame);
+    }
+  }
+
+  /** Where the peer's numbers go on tells whether anything was lost between the sessions (rules 12 and 16). */
+  private numbering(peer: Peer, { epoch, first }: SequenceStart): void {
+    const start = peer.inbox.numbering(epoch, first);
+    if (start === 'hole') this.deps.gap(null, peer, 'it gave up messages while there was no session');
+    if (start === 'new' && peer.session?.bothReady) {
+      this.deps.gap(null, peer, 'both were ready when they met: a partition has healed');
+    }
+  }
+
+  /** A frame that cannot be at this place: the two sides do not agree on the session, so it begins anew. */
+  private misfit(peer: Peer, frame: Frame): void {
+    this.to.sessions.close(peer, `unexpected ${frame.kind}`, 'reset');
+  }
+}

@@ -1,0 +1,76 @@
+/** What a mesh tells people and tools about itself, read from its parts; the shapes are mesh-status.ts. */
+
+import type { MemberRecord } from '../frames/index.js';
+import type { DepartedMember, MeshCounts, PeerReport } from '../mesh-status.js';
+import type { Echo } from '../peers/canary.js';
+import type { Peer } from '../peers/peer.js';
+import type { MeshComponents } from './components.js';
+
+/** All other members, as this node sees them. */
+export function membersOf({ peers, membership, canaries, ports }: MeshComponents): PeerReport[] {
+  const now = ports.clock.now();
+  return peers.inView.map((peer) => {
+    const record = membership.member(peer.nodeId) ?? peer.record;
+    return reportOf(peer, record, canaries.lastEcho(peer), peers.digest, now);
+  });
+}
+
+/** `record` is the newest about it; the view's is older while it is suspected. `digest`: of this node's view. */
+function reportOf(peer: Peer, record: MemberRecord, echo: Echo | null, digest: string, now: number): PeerReport {
+  const { session, outbox } = peer;
+  return {
+    nodeId: record.nodeId,
+    boot: record.boot,
+    state: record.state,
+    role: record.role,
+    address: record.address,
+    api: record.api,
+    version: record.version,
+    connected: session !== null,
+    mayBeOwed: peer.isRoutable,
+    relayedBy: session?.relayedBy ?? null,
+    roundTripMs: echo?.roundTripMs ?? null,
+    lastCanaryMs: echo === null ? null : now - echo.at,
+    queueBytes: outbox.bytes,
+    queueFrames: outbox.frames,
+    dropped: outbox.refused,
+    announcedDigest: peer.announced,
+    settled: peer.acked === digest,
+    synced: peer.synced === digest,
+  };
+}
+
+/** Members that ended are told for so long, and at most so many. */
+const GONE_MS = 3_600_000;
+const GONE = 64;
+
+/** Members that ended lately, the last one first. */
+export function departedMembers({ membership, ports }: MeshComponents): DepartedMember[] {
+  const now = ports.clock.now();
+  return membership
+    .endedWithin(GONE_MS, GONE)
+    .map(({ record, since, why }) => ({ member: record, endedMs: now - since, why }));
+}
+
+export function countsOf({
+  subscribers,
+  interests,
+  directory,
+  leases,
+  lookups,
+  membership,
+}: MeshComponents): MeshCounts {
+  return {
+    channels: subscribers.channelCount,
+    patterns: subscribers.patternCount,
+    subscriptions: subscribers.subscriptionCount,
+    interest: interests.size,
+    directory: directory.size,
+    leasesGranted: leases.size,
+    leasesHeld: lookups.leases,
+    lookups: lookups.size,
+    publishesWaiting: lookups.queued,
+    subscribesWaiting: subscribers.waiting,
+    tombstones: membership.tombstoneCount(),
+  };
+}

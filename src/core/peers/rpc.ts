@@ -1,0 +1,127 @@
+/** Requests from node to node: one question, one answer, in time or not at all. What `op` and body mean is the asker's. */
+import type { RpcRequest, RpcResponse } from '../frames/index.js';
+import type { Tuning } from '../mesh-options.js';
+import type { RpcOutcome } from '../message.js';
+import type { Clock } from '../ports.js';
+import { timeoutAfterIo } from '../util/timeout.js';
+import type { Peer } from './peer.js';
+
+export type RpcHandler = (body: Uint8Array, reply: (ok: boolean, body: Uint8Array) => void) => void;
+
+/** A question to a peer that is not answered yet. */
+interface Question {
+  readonly peer: Peer;
+  readonly bytes: number;
+  readonly deadline: number;
+  readonly done: (outcome: RpcOutcome) => void;
+}
+
+const decoder = new TextDecoder();
+const encoder = new TextEncoder();
+
+export class PeerRpc {
+  private readonly answerers = new Map<string, RpcHandler>();
+  /** By id, oldest first. */
+  private readonly questions = new Map<number, Question>();
+  /** How many there are to each peer, and their bytes. */
+  private readonly openOf = new Map<Peer, { count: number; bytes: number }>();
+  private lastId = 0;
+  private timing = false;
+
+  constructor(
+    private readonly clock: Clock,
+    /** `queueBytes`: of the requests to one peer; the last one may go beyond. */
+    private readonly limits: Pick<Tuning, 'askTimeoutMs' | 'maxAsks' | 'queueBytes'>,
+  ) {}
+
+  handle(op: string, fn: RpcHandler): void {
+    this.answerers.set(op, fn);
+  }
+
+  /** `done` is called once, never within this call. */
+  request(peer: Peer, op: string, body: Uint8Array, done: (outcome: RpcOutcome) => void): void {
+    const open = this.openOf.get(peer) ?? { count: 0, bytes: 0 };
+    if (peer.session === null) return this.refuse(done, 'unreachable', `no session with ${peer.nodeId}`);
+    if (open.count >= this.limits.maxAsks || open.bytes >= this.limits.queueBytes)
+      return this.refuse(done, 'queue_full', `${open.count} requests to ${peer.nodeId} wait, of ${open.bytes} bytes`);
+    open.count++;
+    open.bytes += body.length;
+    this.openOf.set(peer, open);
+    const id = ++this.lastId;
+    this.questions.set(id, { peer, bytes: body.length, deadline: this.clock.now() + this.limits.askTimeoutMs, done });
+    peer.outbox.sendUnsequenced({ kind: 'ask', id, op, body });
+    if (!this.timing) this.time(this.limits.askTimeoutMs);
+  }
+
+  /** A question to this very node, answered the same way. */
+  requestSelf(op: string, body: Uint8Array, done: (outcome: RpcOutcome) => void): void {
+    this.clock.defer(() =>
+      this.give(op, body, (ok, answer) =>
+        done(ok ? { ok, body: answer } : { ok, reason: 'refused', text: decoder.decode(answer) }),
+      ),
+    );
+  }
+
+  refuse(
+    done: (outcome: RpcOutcome) => void,
+    reason: 'no_such_node' | 'unreachable' | 'queue_full',
+    text: string,
+  ): void {
+    this.clock.defer(() => done({ ok: false, reason, text }));
+  }
+
+  /** A peer may ask what no node of this version does: that is refused. A bug in an answer shows where a node asks itself. */
+  onRequest(peer: Peer, { id, op, body }: RpcRequest): void {
+    const { session } = peer;
+    const reply = (ok: boolean, answer: Uint8Array): void => {
+      if (peer.session === session) peer.outbox.sendUnsequenced({ kind: 'reply', id, ok, body: answer });
+    };
+    try {
+      this.give(op, body, reply);
+    } catch (error) {
+      reply(false, encoder.encode(`this node does not understand "${op}": ${(error as Error).message}`));
+    }
+  }
+
+  private give(op: string, body: Uint8Array, reply: (ok: boolean, body: Uint8Array) => void): void {
+    const answerer = this.answerers.get(op);
+    if (answerer === undefined) return reply(false, encoder.encode(`this node has no answer to "${op}"`));
+    let replied = false;
+    answerer(body, (ok, answer) => {
+      if (!replied) reply(ok, answer);
+      replied = true;
+    });
+  }
+
+  onResponse({ id, ok, body }: RpcResponse): void {
+    this.end(id, ok ? { ok, body } : { ok, reason: 'refused', text: decoder.decode(body) });
+  }
+
+  sessionLost(peer: Peer): void {
+    const outcome = { ok: false, reason: 'unreachable', text: `lost the session with ${peer.nodeId}` } as const;
+    for (const [id, question] of [...this.questions]) if (question.peer === peer) this.end(id, outcome);
+  }
+
+  private end(id: number, outcome: RpcOutcome): void {
+    const question = this.questions.get(id);
+    if (question === undefined) return;
+    this.questions.delete(id);
+    const open = this.openOf.get(question.peer)!;
+    open.bytes -= question.bytes;
+    if (--open.count === 0) this.openOf.delete(question.peer);
+    question.done(outcome);
+  }
+
+  /** One timer for all: questions are in the order of their deadlines. */
+  private time(ms: number): void {
+    this.timing = true;
+    timeoutAfterIo(this.clock, ms, () => {
+      const now = this.clock.now();
+      for (const [id, { peer, deadline }] of this.questions) {
+        if (deadline > now) return this.time(deadline - now);
+        this.end(id, { ok: false, reason: 'timeout', text: `${peer.nodeId} did not answer in time` });
+      }
+      this.timing = false;
+    });
+  }
+}

@@ -1,0 +1,112 @@
+/**
+ * Somebody who follows the presence of a channel: has the list, hears each change after it, and knows who is there at any moment. Where
+ * changes were missed, the list is taken anew, and what differs is told as if it had been heard.
+ */
+import type { Message, Position, PresenceOutcome, SubscribeOutcome } from '../message.js';
+import type { Cancel, Subscriber } from '../ports.js';
+import { presenceStreamOf } from '../presence-stream-name.js';
+import { type PresenceChangeEntry, type PresenceMember, presenceEvent } from './entry-codec.js';
+
+export interface FollowingDeps {
+  readonly clientId: string;
+  list(channel: string, done: (outcome: PresenceOutcome) => void): void;
+  subscribe(subscriber: Subscriber, name: string, since: Position, done: (outcome: SubscribeOutcome) => void): void;
+  unsubscribe(subscriber: Subscriber, name: string): void;
+  after(ms: number, fn: () => void): Cancel;
+}
+
+const AGAIN_MS = 200;
+
+export class PresenceWatcher implements Subscriber {
+  private members: Map<string, PresenceMember> | null = null;
+  private isOver = false;
+  /** Changes come only after the list that they follow. */
+  private live = false;
+  private waiting: Cancel = () => {};
+  /** What was asked before the latest look does not count. */
+  private looks = 0;
+
+  constructor(
+    readonly channel: string,
+    private readonly deps: FollowingDeps,
+    private readonly changed: (change: PresenceChangeEntry) => void,
+    /** Called once, with the first list, or why there is none. */
+    private began: ((outcome: PresenceOutcome) => void) | null,
+  ) {
+    this.look();
+  }
+
+  get id(): string {
+    return this.deps.clientId;
+  }
+
+  private look(): void {
+    const look = ++this.looks;
+    this.deps.list(this.channel, (outcome) => {
+      if (this.isOver || look !== this.looks) return;
+      if (outcome.ok) return this.follow(outcome);
+      if (this.began === null) return this.lookLater();
+      this.isOver = true;
+      this.began(outcome);
+    });
+  }
+  private lookLater(): void {
+    this.waiting();
+    this.waiting = this.deps.after(AGAIN_MS, () => this.look());
+  }
+
+  private follow(list: Extract<PresenceOutcome, { ok: true }>): void {
+    const look = this.looks;
+    this.deps.subscribe(this, presenceStreamOf(this.channel), list.position, (outcome) => {
+      if (this.isOver || look !== this.looks) return;
+      if (!outcome.ok || !outcome.history?.recovered) return this.anew();
+      this.compare(list);
+      this.live = true;
+      for (const message of outcome.history.replay) this.onMessage(message);
+    });
+  }
+
+  /** The first list is handed over; of a later one, what it says that is new. */
+  private compare(list: Extract<PresenceOutcome, { ok: true }>): void {
+    const { clients, users } = list;
+    const before = this.members;
+    this.members = new Map(list.members.map((member) => [member.client, member]));
+    const { began } = this;
+    this.began = null;
+    if (began !== null) return began(list);
+    if (before === null || !list.complete) return;
+    for (const [client, member] of before)
+      if (!this.members.has(client)) this.changed({ ...member, event: 'leave', clients, users });
+    for (const [client, member] of this.members) {
+      const known = before.get(client);
+      if (known?.user === member.user && known.info === member.info) continue;
+      this.changed({ ...member, event: known === undefined ? 'join' : 'update', clients, users });
+    }
+  }
+
+  onMessage(message: Message): boolean {
+    const event = this.live ? presenceEvent(message) : null;
+    if (event === null) return true;
+    const { client, user, info } = event;
+    if (event.event === 'leave') this.members!.delete(client);
+    else this.members!.set(client, { client, user, info });
+    this.changed(event);
+    return true;
+  }
+
+  /** Changes were missed, or the mesh did not answer. */
+  anew(): void {
+    if (this.isOver) return;
+    this.live = false;
+    this.looks++;
+    this.deps.unsubscribe(this, presenceStreamOf(this.channel));
+    this.lookLater();
+  }
+
+  close(): void {
+    this.isOver = true;
+    this.live = false;
+    this.waiting();
+    this.deps.unsubscribe(this, presenceStreamOf(this.channel));
+  }
+}

@@ -1,0 +1,347 @@
+/**
+ * The local subscribers: who is on which channel or pattern, and which of them still wait for the mesh to know (rule 5).
+ */
+
+import { recordDrop } from '../drop-reasons.js';
+import type { Tuning } from '../mesh-options.js';
+import type { Message, SubscribeOutcome } from '../message.js';
+import { isPatternName } from '../pattern.js';
+import type { Cancel, Clock, Delivered, LocalDelivery, Log, Meter, PresenceIdentity, Subscriber } from '../ports.js';
+import { SmallSet } from '../util/small-set.js';
+import { timeoutAfterIo } from '../util/timeout.js';
+import { type ChannelState, LocalSubscribers, type PendingSubscribe } from './channel-state.js';
+import type { ChannelTable } from './channel-table.js';
+
+/** A subscriber that holds a client's place on a channel until its subscribe is confirmed. */
+export interface Placeholder extends Subscriber {
+  /** The client, which becomes a member as soon as the placeholder joins. */
+  readonly principal?: Subscriber;
+  /** Returns how the client is shown on this channel, if that differs from its other channels. */
+  presenceOn?(channel: string): PresenceIdentity | undefined;
+}
+
+/** What the owners know of this node's interest (interest.ts), and whether this node is settled (rule 3). */
+export interface Registrar {
+  want(channel: ChannelState): void;
+  unwant(channel: ChannelState): void;
+  /** A subscribe of that channel may be acknowledged now. */
+  acknowledged(channel: ChannelState): boolean;
+  /** Channels that the subscriber will be on when it has what it missed there (history/client/recovery.ts): they count as well. */
+  recovering(subscriber: Subscriber): number;
+  /** The subscriber is on the channel now, or no more. */
+  joined(channel: ChannelState, subscriber: Subscriber): void;
+  left(channel: ChannelState, subscriber: Subscriber): void;
+  /** Returns false while a presence query could miss the subscriber. `reevaluate` is called when that changes. */
+  isListed(channel: ChannelState, subscriber: Subscriber): boolean;
+}
+
+/** What a channel and a subscription take, about: measured with names of 20 bytes and of 1,000. */
+const CHANNEL_BYTES = 750;
+const SUBSCRIPTION_BYTES = 250;
+
+const NOBODY: Delivered = { success: 0, fail: 0 };
+const KNOWN: SubscribeOutcome = { ok: true, degraded: false };
+const CLOSED: SubscribeOutcome = { ok: false, reason: 'closed' };
+const TIMEOUT: SubscribeOutcome = { ok: false, reason: 'timeout' };
+
+export class SubscriptionRegistry {
+  /** Channels and patterns with a subscriber, and subscriptions of both. */
+  channelCount = 0;
+  patternCount = 0;
+  subscriptionCount = 0;
+  /** Channels and patterns of each subscriber. */
+  private readonly joined = new Map<Subscriber, SmallSet<ChannelState>>();
+  /** Those that want to be told of gaps: few beside the clients. */
+  private readonly gapListeners = new Set<Subscriber>();
+  /** Those that are not over, by deadline, which is also the order in which they began. */
+  private readonly waits = new Set<PendingSubscribe>();
+  /** `endWaits` will look at them. */
+  private watching = false;
+
+  constructor(
+    private readonly channels: ChannelTable,
+    private readonly registrar: Registrar,
+    private readonly sockets: LocalDelivery,
+    private readonly clock: Clock,
+    private readonly tell: { readonly log: Log; readonly meter: Pick<Meter, 'count'> },
+    private readonly limits: Pick<Tuning, 'subscribeTimeoutMs' | 'subscriptionBytes' | 'maxPatterns'>,
+  ) {}
+
+  get waiting(): number {
+    return this.waits.size;
+  }
+
+  subscribe(
+    subscriber: Subscriber,
+    name: string,
+    allowDegraded: boolean,
+    done: (outcome: SubscribeOutcome) => void,
+  ): void {
+    const known = this.channels.find(name);
+    const fresh = !known?.audience?.subscribers.has(subscriber);
+    if (fresh && !this.mayHaveMore(subscriber, done)) return;
+    if (
+      fresh &&
+      isPatternName(name) &&
+      this.patternsOf(subscriber) >= (subscriber.maxPatterns ?? Number.POSITIVE_INFINITY)
+    ) {
+      return this.refuse(subscriber, 'too_many_patterns', 'pattern_limit', done);
+    }
+    if (!known?.audience && isPatternName(name) && this.patternCount >= this.limits.maxPatterns)
+      return this.refuse(subscriber, 'too_many_patterns', 'node_limit', done);
+    if (fresh && this.isFull) return this.refuse(subscriber, 'too_many_channels', 'node_limit', done);
+    const channel = known ?? this.channels.get(name);
+    this.wait(subscriber, channel, this.add(subscriber, channel), fresh, allowDegraded, done);
+  }
+
+  /** At once, or when the mesh knows. */
+  private wait(
+    subscriber: Subscriber,
+    channel: ChannelState,
+    audience: LocalSubscribers,
+    fresh: boolean,
+    allowDegraded: boolean,
+    done: (outcome: SubscribeOutcome) => void,
+  ): void {
+    if (this.registrar.acknowledged(channel) && this.registrar.isListed(channel, subscriber)) return done(KNOWN);
+    const deadline = this.clock.now() + this.limits.subscribeTimeoutMs;
+    const wait = { subscriber, channel, audience, deadline, fresh, allowDegraded, done, over: false };
+    audience.waits ??= new Map();
+    const mine = audience.waits.get(subscriber);
+    if (mine) mine.push(wait);
+    else audience.waits.set(subscriber, [wait]);
+    this.waits.add(wait);
+    if (!this.watching) this.watch(this.limits.subscribeTimeoutMs);
+  }
+
+  private refuse(
+    { id, standsFor, presence }: Subscriber,
+    drop: string,
+    reason: 'limit' | 'pattern_limit' | 'node_limit',
+    done: (outcome: SubscribeOutcome) => void,
+  ): void {
+    const limit = drop === 'too_many_patterns' && reason === 'node_limit' ? 'cluster.maxPatterns' : undefined;
+    recordDrop(this.tell, drop, { client: standsFor ?? id, user: presence?.user, limit });
+    done({ ok: false, reason });
+  }
+
+  /** False, and `done` is told so: it has as many channels and patterns as it may have. */
+  mayHaveMore(subscriber: Subscriber, done: (outcome: SubscribeOutcome) => void): boolean {
+    const { maxSubscriptions = Number.POSITIVE_INFINITY } = subscriber;
+    const mine = (this.joined.get(subscriber)?.size ?? 0) + this.registrar.recovering(subscriber);
+    if (mine < maxSubscriptions) return true;
+    this.refuse(subscriber, 'too_many_subscriptions', 'limit', done);
+    return false;
+  }
+
+  private patternsOf(subscriber: Subscriber): number {
+    let patterns = 0;
+    for (const { pattern } of this.joined.get(subscriber) ?? []) if (pattern !== null) patterns++;
+    return patterns;
+  }
+
+  /** Interest in the channel for a subscriber that gets nothing yet, until the returned function is called; `done` as of a subscribe. */
+  holdInterest(
+    subscriber: Placeholder,
+    name: string,
+    allowDegraded: boolean,
+    done: (outcome: SubscribeOutcome) => void,
+  ): Cancel {
+    if (!this.channels.find(name)?.audience && this.isFull) {
+      this.refuse(subscriber, 'too_many_channels', 'node_limit', done);
+      return () => {};
+    }
+    const guest: Placeholder = { id: '', principal: subscriber.principal ?? subscriber, onMessage: () => false };
+    const channel = this.channels.get(name);
+    const audience = this.audienceOf(channel);
+    audience.guests++;
+    this.registrar.joined(channel, subscriber);
+    this.wait(guest, channel, audience, false, allowDegraded, done);
+    let here = true;
+    return () => {
+      if (!here) return;
+      here = false;
+      this.registrar.left(channel, subscriber);
+      this.leave(guest, channel, audience);
+    };
+  }
+
+  private leave(guest: Subscriber, channel: ChannelState, audience: LocalSubscribers): void {
+    audience.guests--;
+    this.endWaitsOf(guest, audience, CLOSED);
+    this.endIfEmpty(channel, audience);
+  }
+
+  /** Who would get a message of that channel; `byPattern`: without those who are on the channel itself. */
+  matching(name: string, byPattern = false): ReadonlySet<Subscriber> {
+    const all = new Set(byPattern ? null : this.channels.find(name)?.audience?.subscribers);
+    for (const { audience } of this.channels.matching(name))
+      for (const one of audience?.subscribers ?? []) all.add(one);
+    return all;
+  }
+
+  /** Who wants to be told of gaps and has such a channel or pattern. */
+  toldOfGaps(concerns: (name: string) => boolean): Subscriber[] {
+    return [...this.gapListeners].filter((one) => this.channelsOf(one).some(concerns));
+  }
+
+  /** Of everybody who is subscribed to anything. */
+  *ids(): Iterable<string> {
+    for (const { id } of this.joined.keys()) yield id;
+  }
+
+  isSubscribed(subscriber: Subscriber, name: string): boolean {
+    return this.channels.find(name)?.audience?.subscribers.has(subscriber) ?? false;
+  }
+
+  private get isFull(): boolean {
+    const bytes = this.channelCount * CHANNEL_BYTES + this.subscriptionCount * SUBSCRIPTION_BYTES;
+    return bytes >= this.limits.subscriptionBytes;
+  }
+
+  private countAudience(channel: ChannelState, by: 1 | -1): void {
+    if (channel.pattern === null) this.channelCount += by;
+    else this.patternCount += by;
+  }
+
+  private add(subscriber: Subscriber, channel: ChannelState): LocalSubscribers {
+    const audience = this.audienceOf(channel);
+    if (audience.subscribers.has(subscriber)) return audience;
+    audience.subscribers.add(subscriber);
+    this.subscriptionCount++;
+    let channels = this.joined.get(subscriber);
+    if (channels === undefined) {
+      channels = new SmallSet();
+      this.joined.set(subscriber, channels);
+    }
+    channels.add(channel);
+    if (subscriber.gap !== undefined) this.gapListeners.add(subscriber);
+    this.sockets.joined(audience, subscriber);
+    this.registrar.joined(channel, subscriber);
+    return audience;
+  }
+
+  private audienceOf(channel: ChannelState): LocalSubscribers {
+    if (channel.audience === null) {
+      channel.audience = new LocalSubscribers(channel.name);
+      this.countAudience(channel, 1);
+      this.registrar.want(channel);
+    }
+    return channel.audience;
+  }
+
+  /** `why`: what a subscribe that still waits ends with. Its place is free by then: whoever hears of it may try again at once. */
+  unsubscribe(subscriber: Subscriber, name: string, why = CLOSED): boolean {
+    const channel = this.channels.find(name);
+    const mine = this.joined.get(subscriber);
+    if (channel === undefined || !mine?.delete(channel)) return false;
+    if (mine.size === 0) {
+      this.joined.delete(subscriber);
+      this.gapListeners.delete(subscriber);
+    }
+    this.remove(subscriber, channel, why);
+    return true;
+  }
+
+  unsubscribeAll(subscriber: Subscriber, kind?: 'channel' | 'pattern'): void {
+    for (const { name, pattern } of [...(this.joined.get(subscriber) ?? [])]) {
+      if (kind === undefined || (kind === 'pattern') === (pattern !== null)) this.unsubscribe(subscriber, name);
+    }
+  }
+
+  channelsOf(subscriber: Subscriber): string[] {
+    return [...(this.joined.get(subscriber) ?? [])].map((channel) => channel.name);
+  }
+
+  private remove(subscriber: Subscriber, channel: ChannelState, why: SubscribeOutcome): void {
+    const audience = channel.audience!;
+    audience.subscribers.delete(subscriber);
+    this.subscriptionCount--;
+    this.sockets.left(audience, subscriber);
+    this.registrar.left(channel, subscriber);
+    this.endIfEmpty(channel, audience);
+    this.endWaitsOf(subscriber, audience, why);
+  }
+
+  private endIfEmpty(channel: ChannelState, audience: LocalSubscribers): void {
+    if (audience.subscribers.size > 0 || audience.guests > 0 || channel.audience !== audience) return;
+    channel.audience = null;
+    this.countAudience(channel, -1);
+    this.registrar.unwant(channel);
+  }
+
+  /** The node ends: whoever waits is told so. */
+  stop(): void {
+    for (const wait of this.waits) this.end(wait, CLOSED);
+  }
+
+  /** Hands a message to this node's subscribers, once for each of their subscriptions; it goes no further. */
+  deliver(channel: ChannelState | undefined, message: Message): Delivered {
+    const delivered = this.deliverToChannel(channel, message);
+    return this.deliverToPatterns(message, delivered);
+  }
+
+  deliverToChannel(channel: ChannelState | undefined, message: Message): Delivered {
+    const audience = channel?.audience ?? null;
+    return audience === null || audience.subscribers.size === 0 ? NOBODY : this.sockets.deliver(audience, message);
+  }
+
+  /** `before`: who got it already. */
+  deliverToPatterns(message: Message, before: Delivered): Delivered {
+    const patterns = this.channels.matching(message.channel);
+    if (patterns.length === 0) return before;
+    let { success, fail } = before;
+    for (const { audience } of patterns) {
+      if (audience === null) continue;
+      const delivered = this.sockets.deliver(audience, message);
+      success += delivered.success;
+      fail += delivered.fail;
+    }
+    return { success, fail };
+  }
+
+  /** What the owners know of that channel has changed. */
+  reevaluate(channel: ChannelState): void {
+    const audience = channel.audience;
+    if (!audience?.waits || !this.registrar.acknowledged(channel)) return;
+    for (const subscriber of audience.waits.keys())
+      if (this.registrar.isListed(channel, subscriber)) this.endWaitsOf(subscriber, audience, KNOWN);
+  }
+
+  /** This node is settled again, or the owners have changed. */
+  reevaluateAll(): void {
+    for (const wait of [...this.waits]) if (!wait.over) this.reevaluate(wait.channel);
+  }
+
+  private endWaitsOf(subscriber: Subscriber, audience: LocalSubscribers, outcome: SubscribeOutcome): void {
+    for (const wait of [...(audience.waits?.get(subscriber) ?? [])]) this.end(wait, outcome);
+  }
+
+  private end(wait: PendingSubscribe, outcome: SubscribeOutcome): void {
+    if (wait.over) return;
+    wait.over = true;
+    this.waits.delete(wait);
+    const { audience, subscriber } = wait;
+    const mine = audience.waits!.get(subscriber)!;
+    mine.splice(mine.indexOf(wait), 1);
+    if (mine.length === 0) audience.waits!.delete(subscriber);
+    if (audience.waits!.size === 0) audience.waits = null;
+    wait.done(outcome);
+  }
+
+  private watch(ms: number): void {
+    this.watching = true;
+    timeoutAfterIo(this.clock, ms, () => this.endWaits());
+  }
+
+  private endWaits(): void {
+    const now = this.clock.now();
+    for (const wait of this.waits) {
+      if (wait.deadline > now) return this.watch(wait.deadline - now);
+      if (wait.allowDegraded) this.end(wait, { ok: true, degraded: true });
+      else if (wait.fresh) this.unsubscribe(wait.subscriber, wait.channel.name, TIMEOUT);
+      else this.end(wait, TIMEOUT);
+    }
+    this.watching = false;
+  }
+}

@@ -1,0 +1,59 @@
+/** What a request for server-sent events asks for: `GET /sse?channel=a&channel=b`, and where the client was. */
+import { validateChannelName } from '../../core/channel-name.js';
+import { type ChannelPositions, OVERSIZED_ID, parsePlaces } from './encoding.js';
+
+export const EVENTS_PATH = '/sse';
+
+export interface EventRequest {
+  readonly channels: readonly string[];
+  /** Messages come as the script's `on_publish` makes them. */
+  readonly positions: boolean;
+  /** Null: the client has not been here. 'malformed': what it says is no id of such a stream. */
+  readonly places: ChannelPositions | null | 'malformed' | 'id_too_long';
+}
+
+/** A text: what is wrong. `lastEventId`: the header, which is newer than the one in the URL. */
+export function readEventRequest(query: string, lastEventId: string, maxChannels: number): EventRequest | string {
+  if (!isEncoded(query)) return 'the query is not URL-encoded UTF-8';
+  const params = new URLSearchParams(query);
+  const channels = [...new Set(params.getAll('channel'))];
+  if (channels.length === 0) return `name a channel: ${EVENTS_PATH}?channel=news`;
+  if (channels.length > maxChannels)
+    return `at most ${maxChannels} channels (maxSubscriptions), not ${channels.length}`;
+  const wrong = channels.map(validateChannelName).find((problem) => problem !== null);
+  if (wrong) return wrong;
+  const positions = params.get('positions') ?? 'false';
+  if (positions !== 'true' && positions !== 'false') return 'positions must be true or false';
+  const last = lastEventId || params.get('lastEventId') || '';
+  const unusable = last === OVERSIZED_ID ? 'id_too_long' : 'malformed';
+  const places = last === '' ? null : (parsePlaces(last, channels.length) ?? unusable);
+  return { channels, positions: positions === 'true', places };
+}
+
+const ID_HEADER_BYTES = 'last-event-id: \r\n'.length;
+
+/**
+ * Event IDs have their own allowance of `maxHeaderBytes`, shared by the URL and the header, so that a request that was accepted is also
+ * accepted when the client adds `Last-Event-ID`. Returns the bytes of this request that the allowance covers, and the length of the
+ * longest ID that the client can send back.
+ */
+export function eventIdAllowance(
+  query: string,
+  lastEventId: string,
+  maxHeaderBytes: number,
+): { readonly usedBytes: number; readonly maxIdLength: number } {
+  const inUrl = Math.min(/(?:^|&)lastEventId=[^&]*/.exec(query)?.[0].length ?? 0, maxHeaderBytes);
+  const maxIdLength = Math.max(maxHeaderBytes - inUrl, OVERSIZED_ID.length);
+  const inHeader = lastEventId === '' ? 0 : ID_HEADER_BYTES + Math.min(lastEventId.length, maxIdLength);
+  return { usedBytes: inUrl + inHeader, maxIdLength };
+}
+
+/** False where a percent sign begins no escape: URLSearchParams would read another channel out of such a query. */
+function isEncoded(query: string): boolean {
+  try {
+    decodeURIComponent(query);
+    return true;
+  } catch {
+    return false;
+  }
+}

@@ -1,0 +1,129 @@
+/** Fetches and caches a JSON Web Key Set (RFC 7517), and keeps using the cached keys while the endpoint is down. */
+import { createLocalJWKSet, errors, type JWTVerifyGetKey } from 'jose';
+import type { Log, Meter } from '../core/ports.js';
+import type { FoundKeys } from './verification-key.js';
+
+/** Only public-key algorithms: anyone could sign with a published HMAC secret. */
+const ALGORITHMS = 'RS256 RS384 RS512 PS256 PS384 PS512 ES256 ES384 ES512 EdDSA Ed25519'.split(' ');
+
+const MIN_FETCH_INTERVAL_MS = 1000;
+const REFRESH_AFTER_MS = 600_000;
+/** How long cached keys remain usable after they were due for a refresh. */
+const MAX_STALE_MS = 3_600_000;
+const FETCH_TIMEOUT_MS = 5000;
+const LOG_INTERVAL_MS = 60_000;
+const MAX_REDIRECTS = 5;
+const MAX_RESPONSE_BYTES = 1024 * 1024;
+
+/** The key for a token could not be fetched, so the token is neither valid nor invalid. */
+export class KeysUnavailable extends Error {
+  override readonly name = 'KeysUnavailable';
+}
+
+export class RemoteKeySet implements FoundKeys {
+  readonly algorithms = ALGORITHMS;
+  private keys: JWTVerifyGetKey | null = null;
+  private fetchedAt = Number.NEGATIVE_INFINITY;
+  private attemptedAt = Number.NEGATIVE_INFINITY;
+  private loggedAt = Number.NEGATIVE_INFINITY;
+  private failing = false;
+  private pending: Promise<boolean> | null = null;
+
+  constructor(
+    private readonly url: URL,
+    private readonly log: Log,
+    private readonly meter: Meter,
+    private readonly now: () => number = () => performance.now(),
+  ) {}
+
+  readonly find: JWTVerifyGetKey = async (header, token) => {
+    let fetched = false;
+    if (this.now() - this.fetchedAt >= REFRESH_AFTER_MS) {
+      const refresh = this.refresh();
+      // During a known outage, clients with a cached key do not wait for the next timeout.
+      if (!this.failing || this.cachedKeys() === null) fetched = await refresh;
+    }
+    for (;;) {
+      const keys = this.cachedKeys();
+      try {
+        if (keys !== null) return await keys(header, token);
+      } catch (error) {
+        if (fetched || !(error instanceof errors.JWKSNoMatchingKey)) throw error;
+      }
+      // The token may be signed with a key that was published after the last fetch.
+      if (fetched || !(await this.refresh())) throw new KeysUnavailable('the signing key is not available; retry');
+      fetched = true;
+    }
+  };
+
+  private cachedKeys(): JWTVerifyGetKey | null {
+    return this.now() - this.fetchedAt < REFRESH_AFTER_MS + MAX_STALE_MS ? this.keys : null;
+  }
+
+  /** Resolves to true if new keys were fetched. Concurrent callers share one request. */
+  private refresh(): Promise<boolean> {
+    if (this.pending === null && this.now() - this.attemptedAt < MIN_FETCH_INTERVAL_MS) return Promise.resolve(false);
+    this.pending ??= this.load().finally(() => {
+      this.attemptedAt = this.now();
+      this.pending = null;
+    });
+    return this.pending;
+  }
+
+  private async load(): Promise<boolean> {
+    // The user information and the query may contain credentials.
+    const url = `${this.url.origin}${this.url.pathname}`;
+    try {
+      this.keys = createLocalJWKSet(JSON.parse(await download(this.url)));
+      this.fetchedAt = this.now();
+      if (this.failing) this.log.info('JWKS endpoint is available again', { url });
+      this.failing = false;
+    } catch (error) {
+      this.failing = true;
+      this.meter.count('jwks_fetch_errors_total', 1);
+      if (this.now() - this.loggedAt >= LOG_INTERVAL_MS) {
+        this.loggedAt = this.now();
+        const { message, cause } = error as Error;
+        const effect = this.cachedKeys() === null ? 'its tokens cannot be verified' : 'using cached keys';
+        this.log.warn(`cannot fetch JWKS; ${effect}`, { url, error: cause instanceof Error ? cause.message : message });
+      }
+    }
+    return !this.failing;
+  }
+}
+
+/** Follows redirects itself, because `fetch` would also follow one from HTTPS to HTTP. */
+async function download(start: URL): Promise<string> {
+  const signal = AbortSignal.timeout(FETCH_TIMEOUT_MS);
+  const login = start.username === '' ? '' : decodeURIComponent(`${start.username}:${start.password}`);
+  let url = new URL(start);
+  for (let redirects = 0; redirects <= MAX_REDIRECTS; redirects++) {
+    url.username = '';
+    url.password = '';
+    const headers = new Headers({ accept: 'application/json, application/jwk-set+json' });
+    if (login !== '' && url.origin === start.origin)
+      headers.set('authorization', `Basic ${Buffer.from(login).toString('base64')}`);
+    const response = await fetch(url, { redirect: 'manual', headers, signal });
+    if (response.status === 200) return readBody(response);
+    await response.body?.cancel();
+    const location = response.headers.get('location');
+    if (location === null || response.status < 300 || response.status > 399)
+      throw new Error(`HTTP status ${response.status}`);
+    const next = new URL(location, url);
+    if (next.protocol !== 'https:' && next.protocol !== url.protocol)
+      throw new Error(`refusing a redirect from ${url.protocol} to ${next.protocol}`);
+    url = next;
+  }
+  throw new Error(`more than ${MAX_REDIRECTS} redirects`);
+}
+
+async function readBody(response: Response): Promise<string> {
+  const chunks: Uint8Array[] = [];
+  let bytes = 0;
+  for await (const chunk of response.body ?? []) {
+    bytes += chunk.length;
+    if (bytes > MAX_RESPONSE_BYTES) throw new Error(`the response is larger than ${MAX_RESPONSE_BYTES} bytes`);
+    chunks.push(chunk);
+  }
+  return Buffer.concat(chunks).toString();
+}

@@ -1,0 +1,40 @@
+/** Counts every rejected client token and logs a sample of them. The token itself is never logged. */
+import type { Log, Meter } from '../core/ports.js';
+import type { Rejected } from './verification-key.js';
+
+const LOG_INTERVAL_MS = 10_000;
+const MAX_REASON_LENGTH = 200;
+
+const LABELS: Readonly<Record<Rejected['why'], string>> = {
+  wrong: 'invalid',
+  expired: 'expired',
+  foreign: 'mismatch',
+  unavailable: 'keys_unavailable',
+  missing: 'missing',
+};
+
+export class RejectionLog {
+  /** Each reason has its own limit, so routine expiries cannot hide a wrong signature. */
+  private readonly recent = new Map<string, { loggedAt: number; suppressed: number }>();
+
+  constructor(
+    private readonly log: Log,
+    private readonly meter: Meter,
+  ) {}
+
+  record({ why, error }: Rejected, remoteAddress: string | undefined): void {
+    this.meter.count('tokens_rejected_total', 1, LABELS[why]);
+    const now = performance.now();
+    const last = this.recent.get(why);
+    if (last !== undefined && now - last.loggedAt < LOG_INTERVAL_MS) {
+      last.suppressed++;
+      return;
+    }
+    this.recent.set(why, { loggedAt: now, suppressed: 0 });
+    this.log[why === 'expired' || why === 'missing' ? 'info' : 'warn']('client token rejected', {
+      reason: error.slice(0, MAX_REASON_LENGTH),
+      remoteAddress,
+      suppressed: last?.suppressed ?? 0,
+    });
+  }
+}

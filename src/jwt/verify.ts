@@ -1,0 +1,71 @@
+/** Checks of JSON Web Tokens (RFC 7519) through jose: signature, times, issuer and audience. For scripts and doors. */
+import { errors, type JWTClaimVerificationOptions, jwtVerify, UnsecuredJWT } from 'jose';
+import { KeysUnavailable } from './jwks.js';
+import { type FoundKeys, importKey, Rejected, type VerificationKey } from './verification-key.js';
+
+export interface TokenOptions {
+  readonly issuer?: readonly string[];
+  readonly audience?: readonly string[];
+  readonly algorithms?: readonly string[];
+  /** Seconds by which clocks may differ. */
+  readonly clockTolerance?: number;
+}
+
+/** The token's claims as JSON text, once all was found right. `key`: any text of one. */
+export async function verifyToken(token: string, key: Buffer, options: TokenOptions): Promise<Buffer | Rejected> {
+  const usable = importKey(key);
+  return usable instanceof Rejected ? usable : verifyWith(token, usable, options);
+}
+
+export async function verifyWith(
+  token: string,
+  key: VerificationKey | FoundKeys,
+  options: TokenOptions,
+): Promise<Buffer | Rejected> {
+  const algorithms = options.algorithms ?? key.algorithms;
+  for (const name of algorithms) {
+    if (!key.algorithms.includes(name)) {
+      return new Rejected(`algorithm ${name} does not go with this key, which allows ${key.algorithms.join(', ')}`);
+    }
+  }
+  const checks = {
+    algorithms: [...algorithms],
+    ...(options.issuer ? { issuer: [...options.issuer] } : {}),
+    ...(options.audience ? { audience: [...options.audience] } : {}),
+    clockTolerance: options.clockTolerance ?? 0,
+  };
+  try {
+    const verifying = 'find' in key ? jwtVerify(token, key.find, checks) : jwtVerify(token, key.key, checks);
+    await verifying.catch((error) => allowNullTimes(error, checks));
+    return Buffer.from(token.split('.')[1] ?? '', 'base64url');
+  } catch (error) {
+    if (error instanceof KeysUnavailable) return new Rejected(error.message, 'unavailable');
+    const isEarly =
+      error instanceof errors.JWTClaimValidationFailed && error.claim === 'nbf' && error.reason !== 'invalid';
+    return new Rejected(explain(error as Error), isEarly || error instanceof errors.JWTExpired ? 'expired' : 'wrong');
+  }
+}
+
+/**
+ * Many libraries write `exp: null` for a token without an expiry, which jose refuses. jose checks claims only after the signature, so
+ * the claims in its error are authentic. They are checked again without the null values. Any other error is rethrown.
+ */
+function allowNullTimes(error: unknown, checks: JWTClaimVerificationOptions): void {
+  if (!(error instanceof errors.JWTClaimValidationFailed) || error.payload[error.claim] !== null) throw error;
+  const { iss, aud, exp, nbf, iat } = error.payload;
+  const claims = { iss, aud, exp: exp ?? undefined, nbf: nbf ?? undefined, iat: iat ?? undefined };
+  UnsecuredJWT.decode(new UnsecuredJWT(claims).encode(), checks);
+}
+
+function explain(error: Error): string {
+  if (error instanceof errors.JWTExpired) return 'the token has expired';
+  if (error instanceof errors.JWTClaimValidationFailed) {
+    if (error.claim === 'nbf' && error.reason !== 'invalid') return 'the token is not valid yet';
+    return error.reason === 'missing'
+      ? `the token has no ${error.claim}`
+      : `the token's ${error.claim} is not the right one`;
+  }
+  if (error instanceof errors.JWSSignatureVerificationFailed) return 'the signature does not match';
+  if (error instanceof errors.JOSEAlgNotAllowed) return "the token's algorithm is not allowed with this key";
+  return `not a valid token: ${error.message}`;
+}

@@ -1,0 +1,58 @@
+/** Centrifugo's server API, connected to the mesh; and this node's answer to what it has done to connections on all nodes. */
+
+import {
+  applyCommand,
+  type ControlCommand,
+  matchesTarget,
+} from '../../adapters/centrifuge/server-api/control-commands.js';
+import { MethodDispatcher } from '../../adapters/centrifuge/server-api/dispatcher.js';
+import { ServerGrpc } from '../../adapters/centrifuge/server-api/grpc.js';
+import { ServerApi } from '../../adapters/centrifuge/server-api/http.js';
+import type { Connection } from '../../core/connection.js';
+import { forEachBatched } from '../../runtime/for-each-batched.js';
+import { ScatterGather } from '../scatter-gather.js';
+import type { HttpDoorParts } from './deps.js';
+
+interface Answer {
+  readonly problem: string | null;
+}
+
+export function createCentrifugeApi({ mesh, backplane, gateway, subscribing }: HttpDoorParts): ServerApi {
+  const orders = new ScatterGather<ControlCommand, Answer>(mesh, 'centrifuge', (order, told) => {
+    let problem: string | null = null;
+    let open = 1;
+    const done = (why: string | null): void => {
+      problem ??= why;
+      if (--open === 0) told({ problem });
+    };
+    const look = (connection: Connection): void => {
+      if (!matchesTarget(order, connection)) return;
+      open++;
+      applyCommand<Connection>(order, connection, subscribing, done);
+    };
+    const one = order.client === '' ? undefined : gateway.connection(order.client);
+    const candidates = order.client === '' ? gateway.connections() : one === undefined ? [] : [one];
+    forEachBatched(candidates, look, () => done(null));
+  });
+  const calls = new MethodDispatcher({
+    publish: (channel, data, binary, done, options) => backplane.publish(channel, data, binary, done, options),
+    hasPresence: (channel) => mesh.hasPresence(channel),
+    hasHistory: (channel) => mesh.hasHistory(channel),
+    membersLacking: (feature) => mesh.membersLacking(feature),
+    presence: (channel, options, done) => mesh.presence(channel, options, done),
+    history: (channel, question, done) => backplane.history(channel, question, done),
+    removeHistory: (channel, done) => mesh.removeHistory(channel, done),
+    channels: (match, limit, done) => backplane.channels({ prefix: '', match, after: '', limit }, done),
+    nodes: (done) => backplane.nodes(false, done),
+    order: (order, done) => orders.ask(order, (answers) => done(problemOf(answers))),
+  });
+  return new ServerApi(calls, new ServerGrpc(calls));
+}
+
+function problemOf(answers: ReadonlyMap<string, Answer | null>): string | null {
+  for (const [nodeId, answer] of answers) {
+    if (answer === null) return `${nodeId} did not answer in time`;
+    if (answer.problem !== null) return `${nodeId}: ${answer.problem}`;
+  }
+  return null;
+}

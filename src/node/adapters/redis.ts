@@ -1,0 +1,55 @@
+/** The Redis door, connected to the mesh and to the API's logins. */
+
+import { RedisListener } from '../../adapters/redis/listener.js';
+import type { Mesh } from '../../core/mesh/mesh.js';
+import { version } from '../../runtime/version.js';
+import { requestAll } from '../scatter-gather.js';
+import type { DoorParts } from './deps.js';
+
+/** What doors of one mesh ask each other. */
+const QUESTION = 'redis';
+
+export function createRedisDoor({ config: { api }, mesh, entrance, log, meter }: DoorParts): RedisListener {
+  const publishOptions = { allNodes: api.redisPublishToAllNodes };
+  return new RedisListener(
+    { ...api, port: api.redisPort, isCluster: api.redisCluster, patienceMs: api.http.requestSeconds * 1000 },
+    {
+      entrance,
+      log,
+      meter,
+      mesh: {
+        nodeId: mesh.nodeId,
+        version,
+        isJoining: () => mesh.phase === 'joining',
+        publish: (channel, payload, binary, done) => mesh.publish(channel, payload, binary, done, publishOptions),
+        subscribe: mesh.subscribe.bind(mesh),
+        unsubscribe: mesh.unsubscribe.bind(mesh),
+        newClientId: mesh.newClientId.bind(mesh),
+        subscriberCounts: mesh.subscriberCounts.bind(mesh),
+        subscribersOf: mesh.subscribersOf.bind(mesh),
+        channelCount: () => mesh.counts().channels,
+        askAll: (question, done) => askDoors(mesh, question, done),
+        onQuestion: (answer) =>
+          mesh.handle(QUESTION, (question, reply) => answer(question, (said) => reply(true, said))),
+      },
+    },
+  );
+}
+
+/** Whoever cannot be reached has no subscribers that could be; whoever does not answer in time may have some. */
+function askDoors(
+  mesh: Mesh,
+  question: Uint8Array,
+  done: (error: string | null, answers: readonly Uint8Array[]) => void,
+): void {
+  requestAll(mesh, QUESTION, question, (outcomes) => {
+    const answers: Uint8Array[] = [];
+    let error: string | null = null;
+    for (const [nodeId, outcome] of outcomes) {
+      if (outcome.ok) answers.push(outcome.body);
+      else if (outcome.reason !== 'unreachable' && outcome.reason !== 'no_such_node')
+        error = `${nodeId}: ${outcome.text}`;
+    }
+    done(error, answers);
+  });
+}

@@ -1,0 +1,66 @@
+/** The channels of the whole mesh, a page at a time: every node gives the first of its own, which together have the first of all. */
+import type { ChannelList, ChannelQuery } from '../../api/backplane.js';
+import type { Mesh } from '../../core/mesh/mesh.js';
+import { isPatternName, patternName, patternOf } from '../../core/pattern.js';
+import { forEachBatched } from '../../runtime/for-each-batched.js';
+import { ScatterGather } from '../scatter-gather.js';
+import { TopK } from './top-k.js';
+
+type Row = readonly [channel: string, subscribers: number];
+
+interface Answer {
+  readonly rows: readonly Row[];
+  /** Channels here that the query asks for, on all pages. */
+  readonly matching: number;
+  readonly more: boolean;
+}
+
+const byName = ([a]: Row, [b]: Row): number => (a < b ? -1 : a > b ? 1 : 0);
+
+/** Returns what asks all nodes; also makes this node answer. */
+export function listChannels(mesh: Mesh): (query: ChannelQuery, done: (list: ChannelList) => void) => void {
+  const survey = new ScatterGather<ChannelQuery, Answer>(mesh, 'channels', (query, told) =>
+    own(mesh.subscriberCounts(), query, told),
+  );
+  return (query, done) =>
+    survey.ask(query, (answers) => {
+      const page = new TopK<Row>(query.limit, byName);
+      const nodesOf = new Map<string, number>();
+      const sums = new Map<string, number>();
+      for (const answer of answers.values()) {
+        for (const [channel, subscribers] of answer?.rows ?? []) {
+          nodesOf.set(channel, (nodesOf.get(channel) ?? 0) + 1);
+          sums.set(channel, (sums.get(channel) ?? 0) + subscribers);
+        }
+      }
+      for (const row of sums) page.offer(row);
+      const channels = page
+        .items()
+        .map(([channel, subscribers]) => ({ channel, subscribers, nodes: nodesOf.get(channel) as number }));
+      const more = page.cut || [...answers.values()].some((answer) => answer?.more);
+      done({
+        channels,
+        next: more ? (channels.at(-1)?.channel ?? null) : null,
+        matching: Object.fromEntries([...answers].map(([nodeId, answer]) => [nodeId, answer?.matching ?? null])),
+      });
+    });
+}
+
+/** The first channels of one node after the query's place, of those that it asks for. */
+export function own(
+  subscriberCounts: Iterable<Row>,
+  { prefix, match, after, limit }: ChannelQuery,
+  told: (answer: Answer) => void,
+): void {
+  const pattern = match === '' ? null : patternOf(patternName(match));
+  const page = new TopK<Row>(limit, byName);
+  let matching = 0;
+  const look = (row: Row): void => {
+    const [name, subscribers] = row;
+    if (subscribers === 0 || isPatternName(name) || !name.startsWith(prefix)) return;
+    if (pattern !== null && !pattern.matches(name)) return;
+    matching++;
+    if (name > after) page.offer(row);
+  };
+  forEachBatched(subscriberCounts, look, () => told({ rows: page.items(), matching, more: page.cut }));
+}

@@ -1,0 +1,52 @@
+/** One channel: where its subscribers are, and where a publish at this node would go now. The list of all is channel-list.ts. */
+import type { ChannelReport, Reports } from '../../api/backplane.js';
+import type { StreamReport } from '../../core/history/history.js';
+import { formatPosition } from '../../core/history/position.js';
+import type { Mesh } from '../../core/mesh/mesh.js';
+import type { ChannelExplanation } from '../../core/mesh-status.js';
+import { explainLookup } from '../../core/routing/explain.js';
+import { type Answers, ScatterGather } from '../scatter-gather.js';
+
+/** What one node says of a channel, with its copy of the history; of an older version without that. */
+type Said = ChannelExplanation & { readonly history?: StreamReport | null };
+
+/** Returns what asks all nodes; also makes this node answer. */
+export function reportChannel(mesh: Mesh): Reports['channel'] {
+  const survey = new ScatterGather<string, Said>(mesh, 'channel', (name, told) =>
+    told({ ...mesh.explain(name), history: mesh.explainHistory(name) }),
+  );
+  return (channel, done) => survey.ask(channel, (answers) => done(channelReport(mesh, channel, answers)));
+}
+
+/** Where a publish would go now, and how many subscribers each node has. Every node is asked anyway, so an owner among them, too. */
+function channelReport(mesh: Mesh, channel: string, answers: Answers<Said>): ChannelReport {
+  const here = mesh.explain(channel);
+  const subscribers = [...answers].map(([nodeId, said]) => [nodeId, said?.subscribers ?? null] as const);
+  const owed = mesh
+    .members()
+    .filter(({ mayBeOwed }) => mayBeOwed)
+    .map(({ nodeId }) => nodeId);
+  const looked = here.lookup ? explainLookup(here, mesh.nodeId, owed, answers) : null;
+  return {
+    channel,
+    subscribers: Object.fromEntries(subscribers.filter(([, count]) => count !== 0)),
+    patterns: here.patterns,
+    owners: here.owners,
+    route: looked?.route ?? here.route,
+    lookup: looked && { answeredBy: looked.answeredBy },
+    history: mesh.hasHistory(channel) ? historyReport(mesh, channel, answers) : null,
+    presence: mesh.hasPresence(channel),
+  };
+}
+
+/** Who keeps it, and how much; the sequencer knows where it stands. */
+function historyReport(mesh: Mesh, channel: string, answers: Answers<Said>): ChannelReport['history'] {
+  const copyOf = (nodeId: string): StreamReport | null => answers.get(nodeId)?.history ?? null;
+  const keepers = mesh.explainHistory(channel)?.keepers ?? [];
+  const first = copyOf(keepers[0]);
+  return {
+    position: first?.position ? formatPosition(first.position) : null,
+    bytes: first?.bytes ?? 0,
+    keepers: keepers.map((nodeId) => ({ nodeId, messages: copyOf(nodeId)?.entries ?? null })),
+  };
+}

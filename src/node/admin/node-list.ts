@@ -1,0 +1,101 @@
+/** The members of the mesh with what each says of itself, and the links between them. */
+import type { LinkReport, NodeReport, Reports } from '../../api/backplane.js';
+import type { Mesh } from '../../core/mesh/mesh.js';
+import type { DepartedMember, PeerReport } from '../../core/mesh-status.js';
+import { type Answers, gatherRows, ScatterGather } from '../scatter-gather.js';
+
+/** What a node says of itself to the others. */
+export type SelfReport = {
+  readonly [K in 'connections' | 'channels' | 'subscriptions' | 'reasons' | 'figures']: NonNullable<NodeReport[K]>;
+} & {
+  /** It owns nothing because it has only begun to join. */
+  readonly joining: boolean;
+};
+
+/** Returns what asks all nodes; also makes this node answer. */
+export function listNodes(mesh: Mesh, self: () => SelfReport): Reports['nodes'] {
+  const survey = new ScatterGather<null, SelfReport>(mesh, 'self', (_, told) => told(self()));
+  return (gone, done) => {
+    const members = mesh.members();
+    survey.ask(null, (answers) => {
+      const living = nodeReports(mesh, members, answers);
+      const ends = gone ? mesh.departedMembers().map(endOf) : [];
+      done([...living, ...ends].sort((a, b) => (a.nodeId < b.nodeId ? -1 : 1)));
+    });
+  };
+}
+
+export function listLinks(mesh: Mesh): Reports['links'] {
+  return gatherRows(mesh, 'links', () => linkReports(mesh));
+}
+
+/** Every member with what it says of itself. */
+function nodeReports(mesh: Mesh, members: readonly PeerReport[], answers: Answers<SelfReport>): NodeReport[] {
+  const me = mesh.self();
+  const told = answers.get(me.nodeId) ?? null;
+  const own: NodeReport = {
+    nodeId: me.nodeId,
+    state: mesh.phase !== 'ready' ? mesh.phase : told?.reasons.length === 0 ? 'alive' : 'starting',
+    role: roleOf(me, told),
+    address: me.address,
+    api: me.api,
+    version: me.version,
+    self: true,
+    ...saidBy(told),
+    gone: null,
+    link: null,
+  };
+  const others = members.map((peer) => reportOf(peer, answers.get(peer.nodeId) ?? null));
+  return [own, ...others];
+}
+
+function endOf({ member, endedMs, why }: DepartedMember): NodeReport {
+  const { nodeId, state, role, address, api, version } = member;
+  const gone = { seconds: Math.round(endedMs / 1000), why };
+  return { nodeId, state, role, address, api, version, self: false, ...saidBy(null), gone, link: null };
+}
+
+function reportOf(peer: PeerReport, told: SelfReport | null): NodeReport {
+  return {
+    nodeId: peer.nodeId,
+    state: stateOf(peer),
+    role: roleOf(peer, told),
+    address: peer.address,
+    api: peer.api,
+    version: peer.version,
+    self: false,
+    ...saidBy(told),
+    gone: null,
+    link: { ...linkOf(peer), digest: peer.announcedDigest },
+  };
+}
+
+function roleOf({ role }: Pick<PeerReport, 'role'>, told: SelfReport | null): string {
+  return role === 'leaving' && told?.joining ? 'joining' : role;
+}
+
+function saidBy(told: SelfReport | null): Pick<NodeReport, Exclude<keyof SelfReport, 'joining'>> {
+  if (told === null) return { connections: null, channels: null, subscriptions: null, reasons: null, figures: null };
+  const { joining, ...rest } = told;
+  return rest;
+}
+
+function stateOf({ state, connected, relayedBy }: PeerReport): string {
+  if (!connected) return `${state}, not connected`;
+  return relayedBy === null ? state : `${state}, through ${relayedBy}`;
+}
+
+/** The links of this node to all others. */
+function linkReports(mesh: Mesh): LinkReport[] {
+  return mesh.members().map((peer) => ({
+    from: mesh.nodeId,
+    to: peer.nodeId,
+    state: peer.connected ? 'open' : 'closed',
+    through: peer.relayedBy,
+    ...linkOf(peer),
+  }));
+}
+
+function linkOf({ roundTripMs, lastCanaryMs, queueBytes, dropped }: PeerReport) {
+  return { roundTripMs, lastCanaryMs, queueBytes, dropped };
+}

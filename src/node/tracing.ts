@@ -1,0 +1,40 @@
+/** Writes down what is published for callers that are traced (`api.tracing`): back ends over the API, and whom scripts publish for. */
+import type { Context } from '@opentelemetry/api';
+import type { Backplane } from '../api/backplane.js';
+import { callerOf, PublishSpan } from '../observability/tracing.js';
+import type { ScriptHost } from '../scripting/host.js';
+
+type Publish = Backplane['publish'];
+
+export function traced(backplane: Backplane): Backplane {
+  return {
+    ...backplane,
+    traced(traceparent) {
+      const caller = callerOf(traceparent);
+      return caller && { ...backplane, publish: publishOf(caller, backplane.publish) };
+    },
+  };
+}
+
+/** Scripts say of each publish whose it is. */
+export function tracedScripts(publish: Publish): ScriptHost['publish'] {
+  return (channel, data, binary, done, options) => {
+    const caller = options?.traceparent === undefined ? null : callerOf(options.traceparent);
+    const way = caller === null ? publish : publishOf(caller, publish);
+    return way(channel, data, binary, done, options);
+  };
+}
+
+function publishOf(caller: Context, publish: Publish): Publish {
+  return (channel, data, binary, done, options) => {
+    const span = new PublishSpan(caller, { channel, bytes: data.length });
+    const steps = options?.steps ?? [];
+    const counted: typeof done = (result) => {
+      span.counted(steps, result);
+      done?.(result);
+    };
+    const refused = publish(channel, data, binary, counted, { ...options, steps });
+    if (refused !== null) span.refused(refused);
+    return refused;
+  };
+}

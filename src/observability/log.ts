@@ -1,0 +1,77 @@
+/** Structured logs: pino behind the core's Log port. JSON lines for machines, pino-pretty for people; both to standard output. */
+import { pino } from 'pino';
+import { prettyFactory } from 'pino-pretty';
+import type { Config } from '../config/schema.js';
+import type { Log, Meter } from '../core/ports.js';
+import { escapeControlChars } from './escape-control-chars.js';
+import { LogDestination } from './log-destination.js';
+
+export interface NodeLog extends Log {
+  /** Takes over level and format while running: the configuration's `logging` is live. */
+  change(logging: Logging): void;
+}
+export type Logging = Config['logging'];
+
+/** The start of a Lua traceback or a JavaScript stack trace within a string. */
+const STACK_TRACE = /\n(?=stack traceback:\n| {4}at )/;
+
+/**
+ * Formats a JSON log line for a terminal. Any field may hold text from a client, so pino-pretty, which prints some fields unescaped,
+ * receives only escaped text. Stack traces follow on indented lines, which cannot be mistaken for log records.
+ */
+function prettyFormatter(): (line: string) => string {
+  const prettify = prettyFactory({ translateTime: 'SYS:HH:MM:ss.l', colorize: process.stdout.isTTY === true });
+  return (line) => {
+    const record: Record<string, unknown> = JSON.parse(line);
+    let traces = '';
+    for (const [key, value] of Object.entries(record)) {
+      if (typeof value !== 'string') continue;
+      const start = value.search(STACK_TRACE);
+      if (start === -1) continue;
+      record[key] = value.slice(0, start);
+      for (const frame of value.slice(start + 1).split('\n'))
+        traces += `    ${escapeControlChars(frame.replace(/^\s+/, '  '))}\n`;
+    }
+    const { level, time, msg = '', ...fields } = record;
+    const text = Object.keys(fields).length === 0 ? String(msg) : `${msg} ${JSON.stringify(fields)}`;
+    return (
+      prettify({
+        level: typeof level === 'number' ? level : 0,
+        time: escapeControlChars(String(time)),
+        msg: escapeControlChars(text),
+      }) + traces
+    );
+  };
+}
+
+/**
+ * Creates the log of a process; `fields` stand on every line. Lines are written synchronously: none is lost at an exit. Those that
+ * standard output does not take are dropped and counted, and a line says so once it works again (log-destination.ts).
+ */
+export function createLog(
+  logging: Logging,
+  fields: Readonly<Record<string, unknown>>,
+  meter?: Pick<Meter, 'count'>,
+): NodeLog {
+  const output = new LogDestination({
+    dropped: (lines) => meter?.count('log_lines_dropped_total', lines),
+    recovered: (lines, why) => logger.warn({ lines, why }, 'log lines could not be written'),
+  });
+  const forPeople = prettyFormatter();
+  const isPretty = ({ format }: Logging): boolean =>
+    format === 'pretty' || (format === 'auto' && process.stdout.isTTY === true);
+  let pretty = isPretty(logging);
+  const target = { write: (line: string) => output.write(pretty ? forPeople(line) : line) };
+  const options = { level: logging.level, base: fields, timestamp: pino.stdTimeFunctions.isoTime };
+  const logger = pino(options, target);
+  return {
+    debug: (message, fields) => logger.debug(fields ?? {}, message),
+    info: (message, fields) => logger.info(fields ?? {}, message),
+    warn: (message, fields) => logger.warn(fields ?? {}, message),
+    error: (message, fields) => logger.error(fields ?? {}, message),
+    change(changed) {
+      logger.level = changed.level;
+      pretty = isPretty(changed);
+    },
+  };
+}

@@ -1,0 +1,210 @@
+/**
+ * Opening a link from our side: two connections to one address, the handshake on the first, the second joined to it. Ends in
+ * an open pair of lanes, or in the reason why not.
+ */
+import { Client, status as Status } from '@grpc/grpc-js';
+import type { LinkEnd } from '../core/ports.js';
+import { readBatch } from '../wire/batch.js';
+import type { LinkFrame } from '../wire/frame-registry.js';
+import { MalformedBatch } from '../wire/protobuf.js';
+import { ChannelInterner } from '../wire/string-interner.js';
+import type { Certificates } from './certificates.js';
+import { DialCredentials } from './credentials.js';
+import {
+  HANDSHAKE_VERSION,
+  nameProblem,
+  newNonce,
+  prove,
+  provenKey,
+  proves,
+  type Transcript,
+  validateNonce,
+  WRONG_SECRET,
+} from './handshake.js';
+import type { Keys } from './key-derivation.js';
+import { type GrpcStream, Lane, type StreamEnd } from './lane.js';
+import type { Carrier, Lanes } from './link.js';
+import { grpcOptions, type LinkLimits } from './options.js';
+
+export const PATHS = { control: '/lumesh.peer.Peer/Control', data: '/lumesh.peer.Peer/Data' } as const;
+/** What is not addressed so is nothing that a node dials (a gossiped `unix:/…` least of all). */
+const ADDRESS = /^(\[[0-9a-fA-F:.%]+\]|[A-Za-z0-9._-]+):[0-9]{1,5}$/;
+
+/** Who we are, for the other side. */
+export interface Introduction {
+  readonly clusterName: string;
+  readonly nodeId: string;
+  /** Those in force: read when a link is begun, so that one link is opened with the same ones. */
+  readonly keys: Keys;
+}
+
+export interface DialOutcome {
+  opened(peer: string, carrier: Carrier, lanes: Lanes): void;
+  /** `peer` is the node id that the other side proved to be one of the cluster with, '' when it did not come so far. */
+  failed(end: LinkEnd, text: string, peer: string): void;
+}
+
+const same = (bytes: Buffer) => bytes;
+
+export class Dial {
+  private readonly credentials: DialCredentials;
+  private readonly clients: Client[] = [];
+  private readonly names = new ChannelInterner();
+  private readonly nonce = newNonce();
+  private readonly keys: Keys;
+  private readonly timer: NodeJS.Timeout;
+  private said: Transcript | null = null;
+  /** The one that the listener knows, once it has proved that. */
+  private key: Uint8Array | null = null;
+  private control: Lane | null = null;
+  private data: Lane | null = null;
+  private expects: 'challenge' | 'welcome' | 'data welcome' = 'challenge';
+  private over = false;
+
+  constructor(
+    private readonly address: string,
+    private readonly self: Introduction,
+    private readonly limits: LinkLimits,
+    certificates: Certificates | null,
+    private readonly outcome: DialOutcome,
+  ) {
+    this.keys = self.keys;
+    this.credentials = new DialCredentials(certificates?.context ?? null);
+    this.timer = setTimeout(() => this.fail('unreachable', `no answer within ${limits.openMs} ms`), limits.openMs);
+    this.timer.unref();
+    if (ADDRESS.test(address)) this.begin();
+    else setImmediate(() => this.fail('unreachable', 'this is no address of the form host:port'));
+  }
+
+  /** Gives up without a word to the outcome. */
+  cancel(): void {
+    this.over = true;
+    clearTimeout(this.timer);
+    this.sever();
+  }
+
+  private begin(): void {
+    this.control = this.open('control');
+    this.control.say({
+      kind: 'greeting',
+      version: HANDSHAKE_VERSION,
+      cluster: this.self.clusterName,
+      nodeId: this.self.nodeId,
+      nonce: this.nonce,
+    });
+  }
+
+  private open(lane: 'control' | 'data'): Lane {
+    const window = lane === 'data' ? this.limits.windowBytes : 65_535;
+    const client = new Client(`dns:${this.address}`, this.credentials, grpcOptions(this.limits, window));
+    this.clients.push(client);
+    const stream = client.makeBidiStreamRequest(PATHS[lane], same, same) as unknown as GrpcStream;
+    const place = this.clients.length - 1;
+    const events = {
+      batch: (bytes: Buffer) => this.batch(bytes),
+      sent: () => {},
+      drained: () => {},
+      ended: (end: StreamEnd) => this.ended(end),
+    };
+    return new Lane(stream, this.limits, events, (sent) => this.credentials.whenSent(place, sent));
+  }
+
+  private batch(bytes: Buffer): void {
+    if (this.over) return;
+    try {
+      for (const frame of readBatch(bytes, 'link', this.names, 4096)) this.heard(frame as LinkFrame);
+    } catch (error) {
+      if (!(error instanceof MalformedBatch)) throw error;
+      this.fail('unreachable', `what answers there is no peer: ${error.message}`);
+    }
+  }
+
+  private heard(frame: LinkFrame): void {
+    if (this.over) return;
+    if (frame.kind === 'challenge' && this.expects === 'challenge') this.challenged(frame);
+    else if (frame.kind === 'welcome' && this.expects === 'welcome') this.welcomed(frame);
+    else if (frame.kind === 'welcome' && this.expects === 'data welcome') this.joined(frame.proof);
+    else this.fail('unreachable', `the peer sent ${frame.kind} where ${this.expects} was due`);
+  }
+
+  private challenged(challenge: LinkFrame & { kind: 'challenge' }): void {
+    const problem = validateNonce(challenge.nonce);
+    if (problem !== null) {
+      this.fail('denied', `the peer ${problem}`);
+      return;
+    }
+    const said: Transcript = {
+      cluster: this.self.clusterName,
+      dialer: this.self.nodeId,
+      listener: '',
+      dialerNonce: this.nonce,
+      listenerNonce: Uint8Array.prototype.slice.call(challenge.nonce),
+      link: challenge.link,
+    };
+    this.said = said;
+    this.expects = 'welcome';
+    this.control!.say({ kind: 'proof', proofs: this.keys.map((key) => prove(key, 'dialer control', said)) });
+  }
+
+  private welcomed({ nodeId, proof }: LinkFrame & { kind: 'welcome' }): void {
+    const said: Transcript = { ...this.said!, listener: nodeId };
+    const key = provenKey([proof], this.keys, 'listener control', said);
+    const problem = key === null ? WRONG_SECRET : nameProblem(nodeId);
+    if (key === null || problem !== null) {
+      this.fail('denied', `the peer ${problem}`);
+      return;
+    }
+    this.said = said;
+    this.key = key;
+    this.expects = 'data welcome';
+    this.data = this.open('data');
+    this.data.say({ kind: 'join', link: said.link, proof: prove(key, 'dialer data', said) });
+  }
+
+  private joined(proof: Uint8Array): void {
+    if (proves(proof, this.key!, 'listener data', this.said!)) this.opened();
+    else this.fail('denied', `the peer ${WRONG_SECRET}`);
+  }
+
+  private opened(): void {
+    this.over = true;
+    clearTimeout(this.timer);
+    const socket = this.credentials.sockets[0];
+    const carrier: Carrier = {
+      remote: `${socket.remoteAddress}:${socket.remotePort}`,
+      release: () => this.release(),
+      sever: () => this.credentials.cut(),
+    };
+    this.outcome.opened(this.said!.listener, carrier, { control: this.control!, data: this.data! });
+  }
+
+  private ended(end: StreamEnd): void {
+    const { tlsProblem } = this.credentials;
+    if (end.code === Status.PERMISSION_DENIED) this.fail('denied', end.text);
+    else if (tlsProblem !== null) this.fail('denied', `TLS: ${tlsProblem}`);
+    else if (end.code === Status.UNIMPLEMENTED) this.fail('unreachable', 'what answers there is no peer');
+    else this.fail(end.text.includes('ECONNREFUSED') ? 'refused' : 'unreachable', reasonOf(end.text));
+  }
+
+  private fail(end: LinkEnd, text: string): void {
+    if (this.over) return;
+    this.cancel();
+    this.outcome.failed(end, text, this.said?.listener ?? '');
+  }
+
+  private release(): void {
+    for (const client of this.clients) client.close();
+  }
+
+  private sever(): void {
+    this.release();
+    this.credentials.cut();
+  }
+}
+
+/** grpc-js wraps what the operating system said into its own words and the time of day. */
+function reasonOf(text: string): string {
+  return (
+    /Last error: (.*?)(?: \(\d{4}-\d\d-\d\dT|\. Resolution note|$)/s.exec(text)?.[1] || text || 'the connection broke'
+  );
+}

@@ -1,0 +1,82 @@
+/** What `on_handshake` gets of an upgrade request, and what its results mean. */
+import type { HandshakeRequest } from '../core/connection.js';
+import { headerName } from './header-name.js';
+import type { HostFunction } from './lua-api/module.js';
+import { LUA_TYPE, type Stack } from './vm/stack.js';
+
+export type HandshakeDecision =
+  | { readonly accept: true; readonly protocol?: string }
+  | { readonly accept: false; readonly status: number; readonly body: string };
+
+export const REFUSED_BY_ERROR: HandshakeDecision = { accept: false, status: 500, body: 'on_handshake failed' };
+
+/** Pushes the tables `headers` and `server`. */
+export function pushUpgrade(stack: Stack, L: number, request: HandshakeRequest): void {
+  pushHeaders(stack, L, request.headers);
+  pushRecord(stack, L, {
+    Method: request.method,
+    RequestUri: request.requestUri,
+    ServerProtocol: request.serverProtocol,
+    Host: request.host,
+    RemoteAddr: request.remoteAddress,
+  });
+}
+
+/** Names as people write them; values of one name joined by ", ", cookies by "; " (RFC 6265, 5.4; RFC 9113, 8.2.3). */
+export function pushHeaders(stack: Stack, L: number, headers: HandshakeRequest['headers']): void {
+  const joined = new Map<string, string>();
+  for (const [name, value] of headers) {
+    const before = joined.get(name);
+    joined.set(name, before === undefined ? value : `${before}${name === 'cookie' ? ';' : ','} ${value}`);
+  }
+  pushRecord(stack, L, Object.fromEntries([...joined].map(([name, value]) => [headerName(name), value])));
+}
+
+/** `__index` of a table of headers: they are found by their names in any case, too. */
+export function findHeader(stack: Stack): HostFunction {
+  return (L) => {
+    if (stack.type(L, 2) !== LUA_TYPE.string) return 0;
+    stack.getField(L, 1, headerName(stack.checkText(L, 2).toLowerCase()));
+    return 1;
+  };
+}
+
+function pushRecord(stack: Stack, L: number, record: Readonly<Record<string, string>>): void {
+  stack.createTable(L, 0, 8);
+  for (const [name, value] of Object.entries(record)) {
+    stack.pushText(L, value);
+    stack.setField(L, name);
+  }
+}
+
+/** What on_handshake returned: false refuses, a table may choose the subprotocol, everything else accepts. A text: an error of the script. */
+export function readVerdict(
+  stack: Stack,
+  L: number,
+  results: number,
+  request: HandshakeRequest,
+): HandshakeDecision | string {
+  const first = stack.getTop(L) - results + 1;
+  const type = results === 0 ? LUA_TYPE.nil : stack.type(L, first);
+  if (type === LUA_TYPE.table) return chosen(stack, L, first, request);
+  // So functions tell that they failed, and a check that failed must let nobody in.
+  if (type <= LUA_TYPE.nil && results > 1 && !stack.isNil(L, first + 1))
+    return `on_handshake returned nil and "${stack.describe(L, first + 1)}": return false to refuse a client, or nothing`;
+  if (type !== LUA_TYPE.boolean || stack.toBoolean(L, first) === 1) return { accept: true };
+  const status = results > 1 && stack.type(L, first + 1) === LUA_TYPE.number ? stack.toNumber(L, first + 1) : 403;
+  const body = results > 2 && stack.type(L, first + 2) === LUA_TYPE.string ? stack.checkText(L, first + 2) : '';
+  return { accept: false, status: Number.isInteger(status) && status >= 400 && status <= 599 ? status : 403, body };
+}
+
+/** The `protocol` of a returned table. A client takes only one that it offered (RFC 6455, 4.1), so another is an error of the script. */
+function chosen(stack: Stack, L: number, at: number, { headers }: HandshakeRequest): HandshakeDecision | string {
+  stack.getField(L, at, 'protocol');
+  const type = stack.type(L, -1);
+  if (type === LUA_TYPE.nil) return { accept: true };
+  const protocol = type === LUA_TYPE.string ? stack.checkText(L, stack.getTop(L)) : stack.describe(L, -1);
+  const offered = headers
+    .filter(([name]) => name === 'sec-websocket-protocol')
+    .flatMap(([, value]) => value.split(','));
+  if (type === LUA_TYPE.string && offered.some((one) => one.trim() === protocol)) return { accept: true, protocol };
+  return `on_handshake chose the subprotocol ${protocol}, which the client does not offer`;
+}

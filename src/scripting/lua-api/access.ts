@@ -1,0 +1,72 @@
+/** `mix.access`: the listener's access policy, as lua/access.lua uses it. */
+import { MeshError } from '../../errors.js';
+import { Rejected } from '../../jwt/verification-key.js';
+import type { ScriptAccess } from '../script-access.js';
+import { ScriptError } from '../vm/stack.js';
+import type { MakeModule } from './module.js';
+
+/** The limit of `conn:set_user`. */
+const MAX_USER_BYTES = 255;
+
+export function access(script: ScriptAccess): MakeModule {
+  const { listener } = script;
+  return ({ stack, wait, connection }) => {
+    const pushFlag = (L: number, flag: boolean | null): 1 => {
+      if (flag === null) stack.pushNil(L);
+      else stack.pushBoolean(L, flag ? 1 : 0);
+      return 1;
+    };
+    const reject = (L: number, rejected: Rejected, remoteAddress: string | undefined): number => {
+      listener.rejections.record(rejected, remoteAddress);
+      return stack.pushFailure(L, rejected.error);
+    };
+    return {
+      functions: {
+        /** () → whether clients need a token, and whether a publish rule is set. Raises an error for invalid settings. */
+        'mix.access.setup'(L) {
+          if (script.loading !== null) script.loading.usesAccessModule = true;
+          try {
+            const { tokens, publish } = listener.policy;
+            return pushFlag(L, tokens.enabled) + pushFlag(L, publish !== null);
+          } catch (error) {
+            throw error instanceof MeshError ? new ScriptError(error.message) : error;
+          }
+        },
+        /** (token, current user or nil) → the user and `exp`, or nil and the reason. */
+        'mix.access.verify'(L) {
+          const remoteAddress = connection()?.remoteAddress;
+          const token = stack.optText(L, 1);
+          const currentUser = stack.optText(L, 2);
+          if (token === undefined) return reject(L, Rejected.MISSING, remoteAddress);
+          return wait(L, (resume) => {
+            listener.policy.tokens.verifyConnection(token).then((verified) =>
+              resume((L) => {
+                if (verified instanceof Rejected) return reject(L, verified, remoteAddress);
+                const { user, claims } = verified;
+                if (Buffer.byteLength(user) > MAX_USER_BYTES)
+                  return reject(L, new Rejected(`the user ID is longer than ${MAX_USER_BYTES} bytes`), remoteAddress);
+                if (currentUser !== undefined && currentUser !== user)
+                  return reject(L, new Rejected("the token is another user's", 'foreign'), remoteAddress);
+                stack.pushText(L, user);
+                if (typeof claims.exp === 'number') stack.pushNumber(L, claims.exp);
+                else stack.pushNil(L);
+                return 2;
+              }),
+            );
+          });
+        },
+        /** (action, channel, user or nil) → whether the rules allow it, or nil if the action has no rules. */
+        'mix.access.allows'(L) {
+          const action = stack.checkText(L, 1);
+          if (action !== 'subscribe' && action !== 'publish') return pushFlag(L, null);
+          return pushFlag(L, listener.allows(action, stack.checkText(L, 2), stack.optText(L, 3) ?? ''));
+        },
+        /** (user or nil, client ID) → the limit if this publish exceeds it, otherwise nil. */
+        'mix.access.exceeded_rate'(L) {
+          const exceeded = listener.exceedsRate(stack.optText(L, 1) ?? '', stack.checkText(L, 2));
+          return stack.pushTextOrNil(L, exceeded ? String(listener.policy.publishesPerSecond) : null);
+        },
+      },
+    };
+  };
+}

@@ -1,0 +1,284 @@
+/**
+ * The HTTP client behind `mix.http` (docs/lua.md). It follows redirects, carries cookies between them, limits the response size, and
+ * applies one timeout to the whole request. Header strings have one character per byte.
+ */
+
+import type { IncomingMessage } from 'node:http';
+import { createRequire } from 'node:module';
+import type * as Undici from 'undici';
+import type { HttpClientConfig } from '../../config/schema.js';
+import { recordDrop } from '../../core/drop-reasons.js';
+import type { Log, Meter } from '../../core/ports.js';
+import { connectionErrorText, HttpConnections, takeBasicCredentials } from '../../net/http-connections.js';
+import { LuaApiError } from './refused.js';
+import { percentEncode } from './text.js';
+
+const load = createRequire(import.meta.url);
+/** Provides the cookie parser. It is loaded on first use because it would add 5% to the startup time. */
+const undici = (): typeof Undici => load('undici');
+
+const MAX_REDIRECTS = 10;
+const DEFAULT_TIMEOUT_MS = 10_000;
+/** Bound of the bodies of requests under way. */
+const MAX_PENDING_BYTES = 64 * 1024 * 1024;
+/** setTimeout's own bound. */
+const LONGEST_TIMEOUT_MS = 2 ** 31 - 1;
+
+export interface HttpRequest {
+  readonly method: string;
+  readonly url: string;
+  readonly query?: string;
+  readonly cookies?: ReadonlyMap<string, string>;
+  readonly headers?: ReadonlyMap<string, string>;
+  readonly body?: Buffer;
+  readonly timeoutMs?: number;
+  readonly auth?: { readonly username: string; readonly password: string };
+}
+
+export interface HttpResponse {
+  readonly status: number;
+  /** Lower-case names; several values of one name are joined by ", ". */
+  readonly headers: ReadonlyMap<string, string>;
+  /** Set by the server, on the way included. */
+  readonly cookies: ReadonlyMap<string, string>;
+  readonly body: Buffer;
+  /** Where the answer came from, after redirects. */
+  readonly url: string;
+}
+
+/** One hop of a request that may be redirected. */
+interface Hop {
+  method: string;
+  url: URL;
+  body: Buffer | undefined;
+  /** Headers of the script; login and cookies among them go to the first origin only. */
+  headers: Map<string, string>;
+  cookies: Map<string, string>;
+}
+
+export class HttpClient {
+  private readonly connections: HttpConnections;
+  private pending = 0;
+  private pendingBytes = 0;
+
+  constructor(
+    private readonly config: HttpClientConfig,
+    private readonly tell: { readonly log: Log; readonly meter: Meter },
+  ) {
+    this.connections = new HttpConnections(config.connections);
+  }
+
+  async request(asked: HttpRequest): Promise<HttpResponse | LuaApiError> {
+    const first = firstHop(asked);
+    if (first instanceof LuaApiError) return first;
+    if (this.pending >= this.config.maxPending) {
+      return this.full(first, `more than ${this.config.maxPending} requests are under way (lua.http.maxPending)`);
+    }
+    const size = asked.body?.length ?? 0;
+    if (this.pendingBytes + size > MAX_PENDING_BYTES) {
+      return this.full(first, `bodies of more than ${MAX_PENDING_BYTES} bytes are under way`);
+    }
+    // AbortSignal wants whole ones, and 2.01 s are a little less than 2010 ms.
+    const timeoutMs = Math.min(Math.ceil(asked.timeoutMs ?? DEFAULT_TIMEOUT_MS), LONGEST_TIMEOUT_MS);
+    const signal = AbortSignal.timeout(timeoutMs);
+    this.pending++;
+    this.pendingBytes += size;
+    try {
+      return await this.follow(first, signal);
+    } catch (error) {
+      if (signal.aborted)
+        return new LuaApiError(`timeout: ${asked.method} ${first.url.origin} took over ${timeoutMs} ms`);
+      return new LuaApiError(`${asked.method} ${first.url.origin}: ${connectionErrorText(error as Error)}`);
+    } finally {
+      this.pending--;
+      this.pendingBytes -= size;
+    }
+  }
+
+  /** Breaks off whatever is under way. */
+  close(): void {
+    this.connections.close();
+  }
+
+  private full({ url }: Hop, problem: string): LuaApiError {
+    recordDrop(this.tell, 'http_full', { address: url.origin });
+    return new LuaApiError(problem);
+  }
+
+  private async follow(hop: Hop, signal: AbortSignal): Promise<HttpResponse | LuaApiError> {
+    const received = new Map<string, string>();
+    for (let hops = 0; ; hops++) {
+      const answer = await this.ask(hop, signal);
+      const headers = flatten(answer.headersDistinct);
+      for (const { name, value, isGone } of setCookies(answer.headers['set-cookie'])) {
+        for (const cookies of [received, hop.cookies]) {
+          if (isGone) cookies.delete(name);
+          else cookies.set(name, value);
+        }
+      }
+      const location = headers.get('location');
+      const status = answer.statusCode ?? 0;
+      const { maxResponseBytes } = this.config;
+      const body = await bodyOf(answer, maxResponseBytes);
+      if (![301, 302, 303, 307, 308].includes(status) || location === undefined) {
+        if (body !== null) return { status, headers, cookies: received, body, url: hop.url.href };
+        return new LuaApiError(`the response has more than ${maxResponseBytes} bytes (lua.http.maxResponseBytes)`);
+      }
+      if (hops === MAX_REDIRECTS) return new LuaApiError(`stopped after ${MAX_REDIRECTS} redirects`);
+      const problem = redirect(hop, status, location);
+      if (problem !== null) return problem;
+    }
+  }
+
+  /**
+   * One answer. A server may close a kept connection at any moment, also while a request is on its way to it: what may be sent
+   * twice is tried once more (RFC 9110, 9.2.2).
+   */
+  private async ask(hop: Hop, signal: AbortSignal): Promise<IncomingMessage> {
+    const { method, url, body } = hop;
+    const headers = Object.fromEntries(hop.headers);
+    if (hop.cookies.size > 0) headers.cookie = cookieHeader(headers.cookie, hop.cookies);
+    const send = (): Promise<IncomingMessage> => this.connections.send({ method, url, headers, body, signal });
+    try {
+      return await send();
+    } catch (error) {
+      const { code = '' } = error as NodeJS.ErrnoException;
+      if (signal.aborted || !IDEMPOTENT.has(hop.method) || !CLOSED.has(code)) throw error;
+      return send();
+    }
+  }
+}
+
+/** The idempotent methods (RFC 9110, 9.2.2), and the error codes of a connection that closed before the response. */
+const IDEMPOTENT = new Set(['GET', 'HEAD', 'OPTIONS', 'TRACE', 'PUT', 'DELETE']);
+const CLOSED = new Set(['ECONNRESET', 'EPIPE']);
+/** Headers that would change the framing or the protocol of a shared connection. */
+const RESERVED_HEADERS = new Set(['transfer-encoding', 'keep-alive', 'upgrade', 'expect']);
+
+/** Returns null, and closes the connection, if the body is longer than `maxBytes`. */
+async function bodyOf(response: IncomingMessage, maxBytes: number): Promise<Buffer | null> {
+  const chunks: Buffer[] = [];
+  let bytes = 0;
+  for await (const chunk of response as AsyncIterable<Buffer>) {
+    bytes += chunk.length;
+    if (bytes > maxBytes) return null;
+    chunks.push(chunk);
+  }
+  return Buffer.concat(chunks, bytes);
+}
+
+/** Names of methods, headers and cookies (RFC 9110, 5.6.2). */
+const TOKEN = /^[!#$%&'*+.^_`|~0-9A-Za-z-]+$/;
+
+function firstHop(asked: HttpRequest): Hop | LuaApiError {
+  const url = httpUrl(asked.url);
+  if (url instanceof LuaApiError) return url;
+  if (!TOKEN.test(asked.method)) return new LuaApiError(`"${asked.method}" is not an HTTP method`);
+  if (asked.method === 'CONNECT') return new LuaApiError('the CONNECT method is not supported');
+  if (asked.query !== undefined && asked.query !== '') {
+    url.search = url.search === '' ? asked.query : `${url.search}&${asked.query}`;
+  }
+  const headers = new Map<string, string>();
+  for (const [name, value] of asked.headers ?? []) {
+    if (!TOKEN.test(name)) return new LuaApiError(`${JSON.stringify(name)} is not a header name`);
+    if (/[\r\n\0]/.test(value)) return new LuaApiError(`the value of header ${name} contains a line break or NUL`);
+    if (RESERVED_HEADERS.has(name.toLowerCase())) return new LuaApiError(`scripts cannot set the ${name} header`);
+    headers.set(name.toLowerCase(), value);
+  }
+  const [declared, length] = [headers.get('content-length'), asked.body?.length ?? 0];
+  if (declared !== undefined && length > 0 && Number(declared) !== length)
+    return new LuaApiError(
+      `${asked.method} ${url.origin}: the content-length header is ${declared}, but the body has ${length} bytes`,
+    );
+  headers.delete('content-length');
+  for (const [name, value] of asked.cookies ?? []) {
+    if (!TOKEN.test(name) || /[\r\n\0;]/.test(value)) {
+      return new LuaApiError(`${JSON.stringify(`${name}=${value}`)} is not a cookie`);
+    }
+  }
+  const fromUrl = takeBasicCredentials(url);
+  const { auth } = asked;
+  const login = auth
+    ? `Basic ${Buffer.from(`${auth.username}:${auth.password}`, 'latin1').toString('base64')}`
+    : fromUrl;
+  if (login !== null && !headers.has('authorization')) headers.set('authorization', login);
+  return { method: asked.method, url, body: asked.body, headers, cookies: new Map(asked.cookies ?? []) };
+}
+
+/** Takes the hop where the server sends it. What browsers and other clients do: 303 and a redirected POST become GET. */
+function redirect(hop: Hop, status: number, location: string): LuaApiError | null {
+  const url = httpUrl(percentEncode(location, /[\x80-\xff]/g), hop.url);
+  if (url instanceof LuaApiError) return new LuaApiError(`redirected to a place that is none: ${url.error}`);
+  if ((status === 303 && hop.method !== 'HEAD') || (status < 303 && hop.method === 'POST')) {
+    hop.method = 'GET';
+    hop.body = undefined;
+    for (const name of ['content-type', 'content-length', 'content-encoding', 'transfer-encoding']) {
+      hop.headers.delete(name);
+    }
+  }
+  if (url.origin !== hop.url.origin) {
+    for (const name of ['authorization', 'cookie', 'proxy-authorization', 'host']) hop.headers.delete(name);
+    hop.cookies.clear();
+  }
+  // Credentials in a Location header are not sent, and must not reach the script's `response.url`.
+  takeBasicCredentials(url);
+  hop.url = url;
+  return null;
+}
+
+function httpUrl(text: string, base?: URL): URL | LuaApiError {
+  try {
+    const url = new URL(text, base);
+    if (url.protocol === 'http:' || url.protocol === 'https:') return url;
+    return new LuaApiError(`"${url.protocol.slice(0, -1)}" is not http or https`);
+  } catch {
+    // Scripts log this error, so everything that may be a password is masked.
+    const masked = text.replace(/^([a-z]+:\/\/)?.*@/is, '$1***@');
+    return new LuaApiError(`${JSON.stringify(masked)} is not an absolute http or https URL`);
+  }
+}
+
+function cookieHeader(explicit: string | undefined, cookies: ReadonlyMap<string, string>): string {
+  const pairs = [...cookies].map(([name, value]) => `${name}=${value}`);
+  return (explicit === undefined ? pairs : [explicit, ...pairs]).join('; ');
+}
+
+interface SetCookie {
+  readonly name: string;
+  readonly value: string;
+  /** The server deletes it: it is over already (RFC 6265, 5.3). */
+  readonly isGone: boolean;
+}
+
+/** What each Set-Cookie says. Path and domain are a browser's business: all of these go back to the origin that set them. */
+function setCookies(header: string | string[] | undefined): SetCookie[] {
+  const lines = header === undefined ? [] : typeof header === 'string' ? [header] : header;
+  return lines.flatMap((line): SetCookie[] => {
+    const cookie = undici().parseCookie(line);
+    if (cookie === null || cookie.name === '') return [];
+    const { name, value, expires } = cookie;
+    // undici passes over a negative one.
+    const maxAge = /;\s*max-age\s*=\s*-[0-9]/i.test(line) ? 0 : cookie.maxAge;
+    const isGone = maxAge === undefined ? expires !== undefined && Number(expires) <= Date.now() : maxAge <= 0;
+    return [{ name, value, isGone }];
+  });
+}
+
+function flatten(headers: Readonly<Record<string, string | string[] | undefined>>): Map<string, string> {
+  const flat = new Map<string, string>();
+  for (const [name, value] of Object.entries(headers)) {
+    if (value !== undefined) flat.set(name.toLowerCase(), typeof value === 'string' ? value : value.join(', '));
+  }
+  return flat;
+}
+
+/** `timeout` of a script: seconds, or "1h" "30s" "500ms" "1m30s", as Go writes durations. Null: neither. */
+export function durationMs(value: number | string): number | null {
+  if (typeof value === 'number') return Number.isFinite(value) && value > 0 ? value * 1000 : null;
+  if (/^[0-9]+(\.[0-9]+)?$/.test(value)) return durationMs(Number(value));
+  if (!/^([0-9]+(\.[0-9]+)?(ms|us|h|m|s))+$/.test(value)) return null;
+  let total = 0;
+  for (const [, amount, unit] of value.matchAll(/([0-9.]+)(ms|us|h|m|s)/g)) total += Number(amount) * UNITS_MS[unit!]!;
+  return total > 0 ? total : null;
+}
+const UNITS_MS: Readonly<Record<string, number>> = { us: 0.001, ms: 1, s: 1000, m: 60_000, h: 3_600_000 };

@@ -1,0 +1,113 @@
+/** mix.http.request: options from the script, the response back to it. The requests are made in http-client.ts. */
+import type { HttpClientConfig } from '../../config/schema.js';
+import { findHeader } from '../handshake.js';
+import { headerName } from '../header-name.js';
+import { ScriptError, type Stack } from '../vm/stack.js';
+import { durationMs, HttpClient, type HttpRequest, type HttpResponse } from './http-client.js';
+import type { MakeModule } from './module.js';
+import { LuaApiError } from './refused.js';
+import { Options, pushTable } from './tables.js';
+import { percentEncode } from './text.js';
+
+export function http(config: HttpClientConfig): MakeModule {
+  return ({ stack, wait, meter, log, where }) => {
+    const client = new HttpClient(config, { log, meter });
+    const told = new Set<string>();
+    /** CONNMIX passes over names that it does not know, and its scripts run here as they are: so it is a warning, once. */
+    const warn = (L: number): void => {
+      const problem = optionsOf(stack, L).unknown(OPTIONS);
+      if (problem === null || told.has(problem) || told.size >= MOST_TOLD) return;
+      told.add(problem);
+      log.warn(problem, { script: where(L) });
+    };
+    return {
+      lua: 'http',
+      internal: {
+        header: findHeader(stack),
+        request(L) {
+          const asked = readRequest(stack, L);
+          warn(L);
+          return wait(L, (resume) => {
+            client.request(asked).then((answer) =>
+              resume((L) => {
+                if (answer instanceof LuaApiError) return stack.pushFailure(L, answer.error);
+                pushTable(stack, L, responseTable(answer));
+                return 1;
+              }),
+            );
+          });
+        },
+      },
+      close: () => client.close(),
+    };
+  };
+}
+
+const OPTIONS = ['query', 'cookies', 'headers', 'body', 'timeout', 'auth'];
+/** Different warnings about them. */
+const MOST_TOLD = 100;
+
+const optionsOf = (stack: Stack, L: number) => new Options(stack, L, 3, 'mix.http.request');
+
+function readRequest(stack: Stack, L: number): HttpRequest {
+  const method = stack.checkText(L, 1).toUpperCase();
+  const url = stack.checkText(L, 2);
+  const options = optionsOf(stack, L);
+  const [query, cookies, headers] = [readQuery(options), options.map('cookies'), options.map('headers')];
+  const [body, timeoutMs, auth] = [options.text('body'), readTimeout(options), readAuth(options)];
+  return {
+    method,
+    url,
+    ...(query !== undefined ? { query } : {}),
+    ...(cookies !== undefined ? { cookies } : {}),
+    ...(headers !== undefined ? { headers } : {}),
+    ...(body !== undefined ? { body: Buffer.from(body, 'latin1') } : {}),
+    ...(timeoutMs !== undefined ? { timeoutMs } : {}),
+    ...(auth !== undefined ? { auth } : {}),
+  };
+}
+
+/** All but RFC 3986's unreserved characters. */
+const RESERVED = /[^A-Za-z0-9_.~-]/g;
+
+function readQuery(options: Options): string | undefined {
+  if (!options.isTable('query')) {
+    const text = options.text('query');
+    return text === undefined ? undefined : Buffer.from(text, 'latin1').toString('utf8');
+  }
+  const encode = (text: string) => percentEncode(text, RESERVED);
+  const pairs = [...options.map('query')!].map(([name, value]) => `${encode(name)}=${encode(value)}`);
+  return pairs.join('&');
+}
+
+function readTimeout(options: Options): number | undefined {
+  const written = options.text('timeout');
+  if (written === undefined) return undefined;
+  const ms = durationMs(written);
+  if (ms === null) throw new ScriptError('mix.http.request: timeout must be seconds, or like "1h" "30s" "500ms"');
+  return ms;
+}
+
+function readAuth(options: Options): HttpRequest['auth'] {
+  const auth = options.map('auth');
+  if (auth === undefined) return undefined;
+  // Both spellings are CONNMIX' own.
+  const [username, password] = [auth.get('username') ?? auth.get('user'), auth.get('password') ?? auth.get('pass')];
+  return { username: username ?? '', password: password ?? '' };
+}
+
+function responseTable({ status, headers, cookies, body, url }: HttpResponse) {
+  return new Map<string, string | bigint | Buffer | Map<string, Buffer>>([
+    ['status_code', BigInt(status)],
+    ['headers', byteValues(new Map([...headers].map(([name, value]) => [headerName(name), value])))],
+    ['cookies', byteValues(cookies)],
+    ['body', body],
+    ['body_size', BigInt(body.length)],
+    ['url', url],
+  ]);
+}
+
+/** One character is one byte. */
+function byteValues(map: ReadonlyMap<string, string>): Map<string, Buffer> {
+  return new Map([...map].map(([name, value]) => [name, Buffer.from(value, 'latin1')]));
+}

@@ -1,0 +1,46 @@
+/** Everything that scripts may call beside connections and timers, in the order in which the Lua parts run. */
+
+import type { ScriptHost } from '../host.js';
+import type { ScriptAccess } from '../script-access.js';
+import type { ScriptOptions } from '../script-options.js';
+import { access } from './access.js';
+import { connmix } from './connmix.js';
+import { http } from './http.js';
+import { json } from './json.js';
+import { jwt } from './jwt.js';
+import { log } from './log.js';
+import { mesh } from './mesh.js';
+import type { MakeModule } from './module.js';
+import { os } from './os.js';
+import { presence } from './presence.js';
+import { print } from './print.js';
+import { queue } from './queue.js';
+import { redis } from './redis.js';
+import { server } from './server.js';
+import { pure } from './utilities.js';
+
+/** A part that is Lua alone: a file of ../lua, which says what it is. */
+export const inLua =
+  (lua: string): MakeModule =>
+  () => ({ lua });
+
+export function library(options: ScriptOptions, host: ScriptHost, scriptAccess: ScriptAccess): MakeModule[] {
+  return [
+    inLua('lua51'),
+    ...(options.dialect === 'connmix' ? [connmix] : []),
+    inLua('bit'),
+    os,
+    print,
+    log,
+    json,
+    pure,
+    jwt,
+    http(options.http),
+    redis(options.redis),
+    server(options, scriptAccess),
+    access(scriptAccess),
+    mesh(host),
+    presence(host),
+    queue(host),
+  ];
+}

@@ -1,0 +1,52 @@
+/** mix.jwt_verify: options from the script, claims back to it. */
+import { RejectionLog } from '../../jwt/rejection-log.js';
+import { Rejected } from '../../jwt/verification-key.js';
+import { verifyToken } from '../../jwt/verify.js';
+import { ScriptError } from '../vm/stack.js';
+import { JsonDecoder } from './json-decode.js';
+import type { MakeModule } from './module.js';
+import { Options } from './tables.js';
+
+const OPTIONS = ['issuer', 'audience', 'algorithms', 'clock_tolerance'];
+
+export const jwt: MakeModule = ({ stack, wait, log, meter, connection }) => {
+  const rejections = new RejectionLog(log, meter);
+  const decoder = new JsonDecoder(stack);
+
+  /** The claims' text stays on the stack below its value, so that the decoder may read it there. */
+  const pushClaims = (L: number, claims: Buffer | Rejected): number => {
+    if (claims instanceof Rejected) return stack.pushFailure(L, claims.error);
+    stack.pushBytes(L, claims);
+    const problem = decoder.decode(L, stack.toLString(L, -1), claims.length);
+    return problem === null ? 1 : stack.pushFailure(L, `not a valid token: its claims have ${problem}`);
+  };
+
+  return {
+    functions: {
+      'mix.jwt_verify'(L) {
+        const token = stack.checkBytes(L, 1).toString('latin1');
+        const key = stack.copyBytes(L, 2);
+        const options = new Options(stack, L, 3, 'mix.jwt_verify').only(...OPTIONS);
+        const issuer = options.texts('issuer');
+        const audience = options.texts('audience');
+        const algorithms = options.texts('algorithms');
+        const clockTolerance = options.number('clock_tolerance');
+        if (clockTolerance !== undefined && !(clockTolerance >= 0)) {
+          throw new ScriptError('mix.jwt_verify: clock_tolerance must not be negative');
+        }
+        const remoteAddress = connection()?.remoteAddress;
+        return wait(L, (resume) => {
+          verifyToken(token, key, {
+            ...(issuer ? { issuer } : {}),
+            ...(audience ? { audience } : {}),
+            ...(algorithms ? { algorithms } : {}),
+            ...(clockTolerance !== undefined ? { clockTolerance } : {}),
+          }).then((claims) => {
+            if (claims instanceof Rejected) rejections.record(claims, remoteAddress);
+            resume((L) => pushClaims(L, claims));
+          });
+        });
+      },
+    },
+  };
+};

@@ -1,0 +1,139 @@
+/** `mix.mesh`: publish, send, and what is kept of a channel. */
+import { NOT_UTF8 as NOT_UTF8_CHANNEL, validateChannelName } from '../../core/channel-name.js';
+import { type HistoryQuery, parseHistoryQuery, validateKey } from '../../core/history/client/query.js';
+import { formatPosition } from '../../core/history/position.js';
+import type { HistoryOutcome, PublishResult } from '../../core/message.js';
+import type { ConnectionState } from '../connection-state.js';
+import type { ScriptHost } from '../host.js';
+import type { Stack } from '../vm/stack.js';
+import { isBinary, isText, NOT_UTF8 } from './connection.js';
+import type { MakeModule } from './module.js';
+import { Options, pushTable, type TableValue } from './tables.js';
+
+interface Asked {
+  readonly to: string;
+  readonly payload: Buffer;
+  readonly binary: boolean;
+}
+
+export function mesh(host: ScriptHost): MakeModule {
+  return ({ stack, wait, connection }) => ({
+    functions: {
+      'mix.mesh.publish'(L) {
+        const asked = readPublish(stack, L);
+        if (typeof asked === 'string') return refuse(stack, L, asked);
+        return wait(L, (resume) => {
+          const done = (result: PublishResult): void => resume((L) => pushResult(stack, L, result));
+          const refused = host.publish(asked.to, asked.payload, asked.binary, done, asked);
+          if (refused !== null) resume((L) => refuse(stack, L, refused));
+        });
+      },
+      'mix.mesh.publish_nowait'(L) {
+        const asked = readPublish(stack, L);
+        if (typeof asked === 'string') return stack.pushTextOrNil(L, asked);
+        return stack.pushTextOrNil(L, host.publish(asked.to, asked.payload, asked.binary, null, asked));
+      },
+      'mix.mesh.history'(L) {
+        const asked = readHistory(stack, L);
+        if (typeof asked === 'string') return stack.pushFailure(L, asked);
+        return wait(L, (resume) => {
+          host.history(asked.channel, asked.question, (outcome) =>
+            resume((L) => {
+              if (!outcome.ok) return stack.pushFailure(L, HISTORY_PROBLEMS[outcome.reason]);
+              pushTable(stack, L, historyTable(outcome));
+              return 1;
+            }),
+          );
+        });
+      },
+      'mix.mesh.send'(L) {
+        const asked = read(stack, L);
+        if (typeof asked === 'string') return stack.pushTextOrNil(L, asked);
+        const own = connection();
+        if (own?.id === asked.to) (own.scriptState as ConnectionState).letIn?.();
+        return wait(L, (resume) => {
+          host.send(asked.to, asked.payload, asked.binary, (problem) => resume((L) => stack.pushTextOrNil(L, problem)));
+        });
+      },
+    },
+  });
+}
+
+/** On a channel with history its position comes after the error, which says why it is not known to be kept. */
+function pushResult(stack: Stack, L: number, { success, fail, problem, position }: PublishResult): 2 | 4 {
+  stack.pushCount(L, success);
+  stack.pushCount(L, fail);
+  if (position === undefined && problem === undefined) return 2;
+  stack.pushTextOrNil(L, problem ?? null);
+  stack.pushTextOrNil(L, position === undefined ? null : formatPosition(position));
+  return 4;
+}
+
+/** No counts, and why: numbers come first, so that a script may compare them without a look at the error. */
+function refuse(stack: Stack, L: number, problem: string): 3 {
+  stack.pushCount(L, 0);
+  stack.pushCount(L, 0);
+  stack.pushText(L, problem);
+  return 3;
+}
+
+/** (receiver, data [, type]) */
+function read(stack: Stack, L: number): Asked | string {
+  const binary = isBinary(stack, L, 3);
+  const to = stack.checkText(L, 1);
+  const payload = stack.copyBytes(L, 2);
+  if (!binary && !isText(payload)) return NOT_UTF8;
+  return { to, payload, binary };
+}
+
+/** (channel, data [, type [, { key =, traceparent = }]]) */
+function readPublish(
+  stack: Stack,
+  L: number,
+): (Asked & { readonly key?: string; readonly traceparent?: string }) | string {
+  if (!isText(stack.checkBytes(L, 1))) return NOT_UTF8_CHANNEL;
+  const asked = read(stack, L);
+  if (typeof asked === 'string') return asked;
+  const wrong = validateChannelName(asked.to);
+  if (wrong !== null || stack.isNil(L, 4)) return wrong ?? asked;
+  const options = new Options(stack, L, 4, 'mix.mesh.publish').only('key', 'traceparent');
+  const key = options.utf8('key');
+  return validateKey(key) ?? { ...asked, key, traceparent: options.text('traceparent') };
+}
+
+/** (channel [, { limit =, since =, reverse = }]) */
+function readHistory(stack: Stack, L: number): { channel: string; question: HistoryQuery } | string {
+  if (!isText(stack.checkBytes(L, 1))) return NOT_UTF8_CHANNEL;
+  const channel = stack.checkText(L, 1);
+  const options = new Options(stack, L, 2, 'mix.mesh.history').only('limit', 'since', 'reverse');
+  const question = parseHistoryQuery({
+    since: options.text('since'),
+    limit: options.number('limit'),
+    reverse: options.flag('reverse'),
+  });
+  const wrong = validateChannelName(channel);
+  return wrong !== null || typeof question === 'string' ? (wrong ?? (question as string)) : { channel, question };
+}
+
+const HISTORY_PROBLEMS: Readonly<Record<Extract<HistoryOutcome, { ok: false }>['reason'], string>> = {
+  no_history: 'the channel has no history (history in the configuration)',
+  not_ready: 'this node has not joined the mesh yet',
+  unavailable: 'the sequencer of the channel did not answer in time',
+};
+
+function historyTable({ position, recovered, reason, messages }: Extract<HistoryOutcome, { ok: true }>): TableValue {
+  const list = messages.map(
+    ({ data, binary, position }) =>
+      new Map<string, TableValue>([
+        ['data', Buffer.from(data.buffer, data.byteOffset, data.length)],
+        ['type', binary ? 'binary' : 'text'],
+        ['position', formatPosition(position!)],
+      ]),
+  );
+  const table = new Map<string, TableValue>([
+    ['position', formatPosition(position)],
+    ['recovered', recovered],
+    ['messages', list],
+  ]);
+  return reason === null ? table : table.set('reason', reason);
+}

@@ -1,0 +1,86 @@
+/** Who is on a channel: `conn:set_presence` says as whom a client is shown there, `mix.mesh.presence` lists everybody. */
+import { isUtf8 } from 'node:buffer';
+import { NOT_UTF8 as NOT_UTF8_CHANNEL, validateChannelName } from '../../core/channel-name.js';
+import { formatPosition } from '../../core/history/position.js';
+import type { PresenceOutcome } from '../../core/message.js';
+import { infoOf } from '../../core/presence/entry-codec.js';
+import { validateIdentity, validateLimit } from '../../core/presence/local-presence.js';
+import { parseBigIntJson } from '../../core/util/bigint-json.js';
+import type { Connections } from '../connection-state.js';
+import type { ScriptHost } from '../host.js';
+import { LUA_TYPE, ScriptError, type Stack } from '../vm/stack.js';
+import { pushJson } from '../vm/values.js';
+import { JsonEncoder } from './json-encode.js';
+import type { HostFunction, MakeModule, ModuleHost } from './module.js';
+import { Options } from './tables.js';
+
+export function presenceMethods(
+  { stack }: ModuleHost,
+  connections: Connections,
+  host: ScriptHost,
+): Record<string, HostFunction> {
+  let encoder: JsonEncoder | undefined;
+  return {
+    set_presence(L) {
+      const connection = connections.at(L)?.connection;
+      if (stack.type(L, 2) !== LUA_TYPE.table)
+        throw new ScriptError("bad argument #1 to 'set_presence' (a table with user and info)");
+      const said = new Options(stack, L, 2, 'conn:set_presence').only('user', 'info').utf8('user');
+      const user = said ?? connection?.user ?? '';
+      encoder ??= new JsonEncoder(stack);
+      const info = readInfo(stack, encoder, L);
+      const problem = typeof info === 'string' ? validateIdentity({ user, info }) : info.problem;
+      if (problem !== null) return stack.pushTextOrNil(L, problem);
+      if (connection === undefined) return stack.pushTextOrNil(L, 'connection closed');
+      connection.user = user;
+      connection.info = info as string;
+      host.shown(connection);
+      return stack.pushTextOrNil(L, null);
+    },
+  };
+}
+
+/** The field `info` as JSON; empty where there is none. */
+function readInfo(stack: Stack, encoder: JsonEncoder, L: number): string | { readonly problem: string } {
+  const top = stack.getTop(L);
+  const isThere = stack.getField(L, 2, 'info') > LUA_TYPE.nil;
+  const problem = isThere ? encoder.encode(L) : null;
+  stack.setTop(L, top);
+  if (problem !== null) return { problem: `info: ${problem}` };
+  return isThere ? Buffer.from(encoder.out.subarray(0, encoder.length)).toString() : '';
+}
+
+export function presence(host: ScriptHost): MakeModule {
+  return ({ stack, wait }) => ({
+    functions: {
+      /** (channel [, { limit = }]) */
+      'mix.mesh.presence'(L) {
+        if (!isUtf8(stack.checkBytes(L, 1))) return stack.pushFailure(L, NOT_UTF8_CHANNEL);
+        const channel = stack.checkText(L, 1);
+        const limit = new Options(stack, L, 2, 'mix.mesh.presence').only('limit').number('limit');
+        const wrong = validateChannelName(channel) ?? validateLimit(limit);
+        if (wrong !== null) return stack.pushFailure(L, wrong);
+        return wait(L, (resume) => {
+          host.presence(channel, { limit }, (outcome) =>
+            resume((L) => {
+              if (!outcome.ok) return stack.pushFailure(L, PROBLEMS[outcome.reason]);
+              pushJson(stack, L, tableOf(outcome));
+              return 1;
+            }),
+          );
+        });
+      },
+    },
+  });
+}
+
+const PROBLEMS: Readonly<Record<Extract<PresenceOutcome, { ok: false }>['reason'], string>> = {
+  no_presence: 'the channel has no presence (presence: true in the configuration of history)',
+  not_ready: 'this node has not joined the mesh yet',
+  unavailable: 'the sequencer of the channel did not answer in time',
+};
+
+function tableOf({ position, members, ok: _, ...counts }: Extract<PresenceOutcome, { ok: true }>): object {
+  const list = members.map(({ client, user, info }) => ({ client, user, info: infoOf(info, parseBigIntJson) }));
+  return { ...counts, position: formatPosition(position), members: list };
+}

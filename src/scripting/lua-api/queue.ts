@@ -1,0 +1,25 @@
+/** `mix.queue.push`: values for back ends, as JSON. */
+import type { ScriptHost } from '../host.js';
+import { JsonEncoder } from './json-encode.js';
+import type { MakeModule } from './module.js';
+
+export function queue(host: ScriptHost): MakeModule {
+  return ({ stack, connection }) => {
+    const encoder = new JsonEncoder(stack);
+    return {
+      functions: {
+        'mix.queue.push'(L) {
+          const topic = stack.checkUtf8(L, 1);
+          stack.setTop(L, 2);
+          const problem = encoder.encode(L);
+          if (problem !== null) return stack.pushFailure(L, problem);
+          const json = encoder.out.toString('utf8', 0, encoder.length);
+          const pushed = host.queuePush(topic, connection()?.id ?? '', json);
+          if (!pushed.ok) return stack.pushFailure(L, pushed.error);
+          stack.pushCount(L, pushed.length);
+          return 1;
+        },
+      },
+    };
+  };
+}

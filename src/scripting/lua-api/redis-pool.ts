@@ -1,0 +1,174 @@
+/**
+ * Connections to one Redis of the configuration: a pool per name, connected on first use and made anew with a back-off when they break,
+ * or when the server answers that it is the wrong one. While it is away, commands fail with the reason; none is ever sent twice.
+ */
+import type { RedisConfig } from '../../config/schema.js';
+import { recordDrop } from '../../core/drop-reasons.js';
+import type { Log, Meter } from '../../core/ports.js';
+import { NotReachable, placeOf, RedisConnection } from './redis-connection.js';
+import { LuaApiError } from './refused.js';
+
+/** nil, integer, bytes, list; an error within a list stands where its value would. */
+export type RedisReply = null | bigint | Buffer | LuaApiError | readonly RedisReply[];
+
+const FIRST_RETRY_MS = 100;
+const LONGEST_RETRY_MS = 2000;
+/** Wrong servers in a row are those that come within so long of each other. */
+const IN_A_ROW_MS = 10_000;
+/** Bound of what waits to be sent or answered. */
+const MAX_PENDING_BYTES = 64 * 1024 * 1024;
+
+/** They change the connection they run on, and a pool's connections are shared. */
+const UNSHAREABLE = new Set(
+  'AUTH CLIENT DISCARD EXEC HELLO MONITOR MULTI PSUBSCRIBE PUNSUBSCRIBE QUIT RESET SELECT SSUBSCRIBE SUBSCRIBE SUNSUBSCRIBE SYNC PSYNC UNSUBSCRIBE UNWATCH WATCH'.split(
+    ' ',
+  ),
+);
+
+/** Errors of a server that is not (any more) the one to ask: a replica, one that loads its data, one without its cluster. */
+const WRONG_SERVER = /(^|-)(READONLY|LOADING|MASTERDOWN|CLUSTERDOWN)\b/;
+
+export class RedisPool {
+  private readonly place: string;
+  private lanes: RedisConnection[] = [];
+  /** Lanes that were replaced and still have commands. */
+  private readonly retired = new Set<RedisConnection>();
+  private pending = 0;
+  private pendingBytes = 0;
+  private closed = false;
+  /** Tries to connect that failed in a row. */
+  private failures = 0;
+  /** It was logged that it is not reachable. */
+  private isAway = false;
+  /** Wrong servers in a row, and when a lane is replaced for the next one. */
+  private wrong = 0;
+  private replaceAt = Number.NEGATIVE_INFINITY;
+
+  constructor(
+    private readonly config: RedisConfig,
+    readonly log: Log,
+    readonly meter: Meter,
+  ) {
+    this.place = placeOf(config);
+  }
+
+  /** Sends one command, name first, and waits for its answer. */
+  async command(words: readonly Buffer[]): Promise<RedisReply> {
+    const [first, ...args] = words;
+    const name = first?.toString('latin1').toUpperCase() ?? '';
+    if (!/^[A-Z][A-Z0-9._-]*$/.test(name)) return new LuaApiError(`"${name}" is not the name of a Redis command`);
+    if (UNSHAREABLE.has(name)) {
+      return new LuaApiError(
+        `${name} needs a connection of its own, mix.redis shares them; use EVAL where it must be atomic`,
+      );
+    }
+    if (this.closed) return new LuaApiError('the server is stopping');
+    if (this.pending >= this.config.maxPending) {
+      return this.full(
+        `more than ${this.config.maxPending} commands wait for Redis "${this.config.name}" (maxPending)`,
+      );
+    }
+    const size = words.reduce((sum, word) => sum + word.length, 0);
+    if (this.pendingBytes + size > MAX_PENDING_BYTES) {
+      return this.full(`more than ${MAX_PENDING_BYTES} bytes wait for Redis "${this.config.name}"`);
+    }
+    const lane = this.calmest();
+    this.pending++;
+    this.pendingBytes += size;
+    try {
+      return reply(await lane.send(name, args));
+    } catch (error) {
+      const { message } = error as Error;
+      if ((error as Error).name === 'ReplyError' && WRONG_SERVER.test(message)) this.replace(lane, message);
+      return new LuaApiError(this.explain(error as Error));
+    } finally {
+      this.pending--;
+      this.pendingBytes -= size;
+      if (lane.pending === 0) this.retired.delete(lane);
+    }
+  }
+
+  close(): void {
+    this.closed = true;
+    for (const lane of [...this.lanes, ...this.retired]) lane.close();
+  }
+
+  private full(problem: string): LuaApiError {
+    recordDrop(this, 'redis_full', { redis: this.config.name });
+    return new LuaApiError(problem);
+  }
+
+  /** The connection with the least to do; a new one while all are busy and the pool may grow. */
+  private calmest(): RedisConnection {
+    let best: RedisConnection | undefined;
+    for (const lane of this.lanes) if (best === undefined || lane.pending < best.pending) best = lane;
+    if (best !== undefined && (best.pending === 0 || this.lanes.length >= this.config.poolSize)) return best;
+    const lane = new RedisConnection(this.config, this.failures === 0 ? 0 : backOff(this.failures), {
+      ready: () => this.reachable(),
+      over: (lane) => this.over(lane),
+    });
+    this.lanes.push(lane);
+    return lane;
+  }
+
+  private reachable(): void {
+    this.failures = 0;
+    if (!this.isAway) return;
+    this.isAway = false;
+    this.log.info('Redis is reachable again', { name: this.config.name, addr: this.place });
+  }
+
+  private over(lane: RedisConnection): void {
+    this.retired.delete(lane);
+    if (!this.lanes.includes(lane)) return;
+    this.lanes = this.lanes.filter((other) => other !== lane);
+    if (this.closed) return;
+    if (!lane.wasUp) this.failures++;
+    if (this.isAway || (lane.wasUp && this.lanes.length > 0)) return;
+    this.isAway = true;
+    const problem = lane.problem ?? 'the connection was closed';
+    this.log.warn('Redis is not reachable', { name: this.config.name, addr: this.place, problem });
+  }
+
+  /** Every connection made so far leads to a server that is the wrong one: the next command asks for the address again. */
+  private replace(lane: RedisConnection, problem: string): void {
+    const now = performance.now();
+    if (now < this.replaceAt || !this.lanes.includes(lane)) return;
+    this.wrong = now - this.replaceAt < IN_A_ROW_MS ? this.wrong + 1 : 0;
+    this.replaceAt = now + (this.wrong === 0 ? 0 : backOff(this.wrong));
+    if (this.wrong === 0) {
+      this.log.warn('Redis answers that it is the wrong server', { name: this.config.name, addr: this.place, problem });
+    }
+    for (const old of this.lanes) {
+      if (old.pending > 0) this.retired.add(old);
+      old.retire();
+    }
+    this.lanes = [];
+  }
+
+  private explain(error: Error): string {
+    const { name, timeoutSeconds } = this.config;
+    if (error.name === 'ReplyError') return error.message;
+    const which = `Redis "${name}" at ${this.place}`;
+    if (error.message === 'Command timed out') return `${which} did not answer within ${timeoutSeconds} s`;
+    if (error instanceof NotReachable) return `${which} is not reachable: ${error.message}`;
+    if (error.name === 'MaxRetriesPerRequestError' || error.message === 'Connection is closed.') {
+      return `the connection to ${which} broke; the command may or may not have run`;
+    }
+    return `${which}: ${error.message}`;
+  }
+}
+
+function backOff(times: number): number {
+  return Math.min(FIRST_RETRY_MS * 2 ** Math.min(times, 10), LONGEST_RETRY_MS);
+}
+
+function reply(value: unknown): RedisReply {
+  if (value === null || value === undefined) return null;
+  if (Buffer.isBuffer(value)) return value;
+  if (typeof value === 'string' && /^-?[0-9]+$/.test(value)) return BigInt(value);
+  if (typeof value === 'number' && Number.isSafeInteger(value)) return BigInt(value);
+  if (Array.isArray(value)) return value.map(reply);
+  if (value instanceof Error) return new LuaApiError(value.message);
+  return Buffer.from(String(value), 'utf8');
+}

@@ -1,0 +1,125 @@
+/** The methods of `conn` that subscribe it to channels and to patterns of them, and end that. */
+import { isUtf8 } from 'node:buffer';
+import { NOT_UTF8 } from '../../core/channel-name.js';
+import { formatPosition, parsePosition, validatePosition } from '../../core/history/position.js';
+import type { ClientSubscribeOptions, Position, RecoveryResult, SubscribeOutcome } from '../../core/message.js';
+import { CHANNELS, PATTERNS, SUBSCRIBE_ERRORS, type SubscriptionKind } from '../../core/subscription-kind.js';
+import type { Connections } from '../connection-state.js';
+import type { ScriptHost } from '../host.js';
+import { LUA_TYPE, type Stack } from '../vm/stack.js';
+import type { HostFunction, ModuleHost } from './module.js';
+import { Options, pushTable } from './tables.js';
+
+/** What bytes that are not UTF-8 become in a text; it may also have been there. */
+const REPLACED = '\ufffd';
+
+/** The names of those from argument 2 to `last`, or in the list there, or what is wrong with one. */
+function namesAt(stack: Stack, L: number, last: number, what: SubscriptionKind): string[] | string {
+  const names: string[] = [];
+  if (stack.type(L, 2) !== LUA_TYPE.table) {
+    for (let at = 2; at <= last; at++) {
+      const wrong = addName(stack, L, at, what, names);
+      if (wrong !== null) return wrong;
+    }
+  } else {
+    if (last > 2) return `name each ${what.kind} in the list, or each as an argument`;
+    const at = stack.getTop(L) + 1;
+    for (let i = 1, length = stack.rawLength(L, 2); i <= length; i++) {
+      const type = stack.rawGetI(L, 2, BigInt(i));
+      if (type !== LUA_TYPE.string) return `a ${what.kind} must be a string, not ${stack.typeName(type)}`;
+      const wrong = addName(stack, L, at, what, names);
+      if (wrong !== null) return wrong;
+      stack.setTop(L, at - 1);
+    }
+  }
+  return names.length === 0 ? `no ${what.kind} was named` : names;
+}
+
+function addName(stack: Stack, L: number, at: number, { kind, problem, name }: SubscriptionKind, to: string[]) {
+  const text = stack.checkText(L, at);
+  if (text.includes(REPLACED) && !isUtf8(stack.checkBytes(L, at))) return NOT_UTF8.replace('channel', kind);
+  const wrong = problem(text);
+  if (wrong === null) to.push(name(text));
+  return wrong;
+}
+
+/** The options after the channels, `{ since =, positions = }`; a text: what is wrong with them. */
+function wishAt(stack: Stack, L: number, at: number, channels: number): ClientSubscribeOptions | string {
+  const options = new Options(stack, L, at, 'conn:subscribe').only('since', 'positions');
+  const since = options.text('since');
+  const positions = options.flag('positions') ?? false;
+  if (since === undefined) return { positions };
+  const wrong = validatePosition(since);
+  if (wrong !== null) return `since: ${wrong}`;
+  return channels === 1
+    ? { positions, since: parsePosition(since)! }
+    : 'since is the position of one channel: name one';
+}
+
+export function subscriptionMethods(
+  { stack, wait }: ModuleHost,
+  connections: Connections,
+  host: ScriptHost,
+): Record<string, HostFunction> {
+  const subscribe =
+    (what: SubscriptionKind): HostFunction =>
+    (L) => {
+      const connection = connections.reached(L)?.connection;
+      const top = stack.getTop(L);
+      const hasWish = what.kind === 'channel' && top > 2 && stack.type(L, top) === LUA_TYPE.table;
+      const names = namesAt(stack, L, hasWish ? top - 1 : top, what);
+      if (typeof names === 'string') return stack.pushTextOrNil(L, names);
+      const wish = hasWish ? wishAt(stack, L, top, names.length) : undefined;
+      if (typeof wish === 'string') return stack.pushTextOrNil(L, wish);
+      if (connection === undefined || !connection.isOpen) return stack.pushTextOrNil(L, SUBSCRIBE_ERRORS.closed);
+      return wait(L, (resume) => {
+        let left = names.length;
+        let failed: string | null = null;
+        const one = (outcome: SubscribeOutcome): void => {
+          if (!outcome.ok) failed ??= SUBSCRIBE_ERRORS[outcome.reason];
+          if (--left > 0) return;
+          const history = outcome.ok && names.length === 1 ? outcome.history : undefined;
+          resume((L) => {
+            stack.pushTextOrNil(L, failed);
+            return history === undefined ? 1 : pushBeginning(stack, L, history, host.positionOf(names[0]));
+          });
+        };
+        for (const name of names) host.subscribe(connection, name, one, wish);
+      });
+    };
+  const unsubscribe =
+    (what: SubscriptionKind): HostFunction =>
+    (L) => {
+      const connection = connections.at(L)?.connection;
+      if (stack.getTop(L) === 1) {
+        if (connection !== undefined) host.unsubscribeAll(connection, what.kind);
+        return stack.pushTextOrNil(L, null);
+      }
+      const names = namesAt(stack, L, stack.getTop(L), what);
+      if (typeof names === 'string') return stack.pushTextOrNil(L, names);
+      if (connection !== undefined) for (const name of names) host.unsubscribe(connection, name);
+      return stack.pushTextOrNil(L, null);
+    };
+  return {
+    subscribe: subscribe(CHANNELS),
+    unsubscribe: unsubscribe(CHANNELS),
+    psubscribe: subscribe(PATTERNS),
+    punsubscribe: unsubscribe(PATTERNS),
+  };
+}
+
+/** How the subscription began, as a second result. `now`: messages may have come since, before the script goes on. */
+function pushBeginning(
+  stack: Stack,
+  L: number,
+  { position, recovered, reason, replay, streamed = 0 }: RecoveryResult,
+  now: Position | null,
+): 2 {
+  const at = now ?? position;
+  const state = new Map<string, string | boolean | bigint>();
+  if (at !== null) state.set('position', formatPosition(at));
+  if (recovered !== null) state.set('recovered', recovered).set('replayed', BigInt(streamed + replay.length));
+  if (reason !== null) state.set('reason', reason);
+  pushTable(stack, L, state);
+  return 2;
+}

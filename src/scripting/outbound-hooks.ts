@@ -1,0 +1,89 @@
+/**
+ * What a script makes of messages on their way to its clients: `protocol_encode` for one connection, `on_publish` for all that subscribed
+ * with positions. Both run inside of whatever callback publishes, and may not wait.
+ */
+
+import { formatPosition } from '../core/history/position.js';
+import type { Message } from '../core/message.js';
+import type { ConnectionState } from './connection-state.js';
+import { isText, NOT_UTF8 } from './lua-api/connection.js';
+import type { Outcome, Thread } from './scheduler.js';
+import type { EntryName } from './script-version.js';
+import { LUA_TYPE } from './vm/stack.js';
+import type { Vm } from './vm/vm.js';
+
+type After = (rest: Pick<Thread<ConnectionState>, 'L'>, outcome: Outcome) => void;
+
+export interface PresentationParts {
+  readonly vm: Vm;
+  defines(name: string): boolean;
+  /** Runs a callback that may not wait, and reports its error; `after` is called before this returns. */
+  run(state: ConnectionState | null, entry: EntryName, after: After, push: (L: number) => number): void;
+  /** Tells of a result that cannot be sent. */
+  failed(entry: EntryName, error: string): void;
+}
+
+/** An on_publish that publishes is called again within itself; so deep it goes. */
+const MAX_DEPTH = 16;
+
+export class OutboundHooks {
+  private depth = 0;
+
+  constructor(private readonly parts: PresentationParts) {}
+
+  /** Frames one payload for a connection; null when the script failed or gave nothing. */
+  encode(state: ConnectionState, data: Uint8Array): Uint8Array | null {
+    const { vm, run } = this.parts;
+    let framed: Buffer | null = null;
+    const after: After = ({ L }, { results }) => {
+      framed = this.bytesAt(L, results, 0);
+    };
+    run(state, 'encode', after, (L) => {
+      vm.stack.pushBytes(L, data);
+      return 1;
+    });
+    return framed;
+  }
+
+  /** What is sent in the place of a message; null when the script failed or gave nothing. The message itself without an `on_publish`. */
+  publication(message: Message): Message | null {
+    const { run, defines, failed } = this.parts;
+    if (!defines('on_publish')) return message;
+    if (this.depth >= MAX_DEPTH) {
+      failed('publication', `on_publish publishes within itself, ${MAX_DEPTH} deep`);
+      return null;
+    }
+    let data: Buffer | null = null;
+    let binary = false;
+    const after: After = ({ L }, { results }) => {
+      data = this.bytesAt(L, results, 0);
+      binary = this.bytesAt(L, results, 1)?.toString() === 'binary';
+    };
+    this.depth++;
+    run(null, 'publication', after, (L) => this.push(L, message));
+    this.depth--;
+    if (data === null) return null;
+    if (binary || isText(data)) return { ...message, data, binary };
+    failed('publication', NOT_UTF8);
+    return null;
+  }
+
+  private push(L: number, { channel, data, binary, position }: Message): number {
+    const { stack } = this.parts.vm;
+    stack.pushText(L, channel);
+    stack.pushBytes(L, data);
+    stack.pushBoolean(L, binary ? 1 : 0);
+    stack.pushTextOrNil(L, position === undefined ? null : formatPosition(position));
+    return 4;
+  }
+
+  /** A result of a callback as bytes; null when it is no string, or empty. */
+  bytesAt(L: number, results: number, place: number): Buffer | null {
+    const { stack } = this.parts.vm;
+    if (results <= place) return null;
+    const at = stack.getTop(L) - results + 1 + place;
+    if (stack.type(L, at) !== LUA_TYPE.string) return null;
+    const bytes = stack.copyBytes(L, at);
+    return bytes.length > 0 ? bytes : null;
+  }
+}

@@ -1,0 +1,110 @@
+/** What `protocol_input` sees of a TCP client's bytes (`buf`), and how its answer takes a packet off them. */
+import { clientFields, recordDrop } from '../core/drop-reasons.js';
+import type { ConnectionState, Connections } from './connection-state.js';
+import { TOO_LARGE } from './framing.js';
+import { findHeader } from './handshake.js';
+import type { ScriptHost } from './host.js';
+import type { HostFunction } from './lua-api/module.js';
+import { LUA_TYPE, ScriptError, type Stack } from './vm/stack.js';
+
+/** The host functions of lua/dispatch.lua. `buf` is the connection's buffer object, whose methods are below. */
+export function dispatchFunctions(
+  stack: Stack,
+  connections: Connections,
+  host: ScriptHost,
+  /** Whether one more packet of that connection may be handled in this turn. */
+  mayGoOn: (state: ConnectionState) => boolean,
+): Record<string, HostFunction> {
+  return {
+    header: findHeader(stack),
+    /** Whether protocol_input has something to look at. */
+    begin(L) {
+      const state = connections.bufferAt(L);
+      // A client that is gone is still answered for: what it sent before is handled.
+      let ready = state !== undefined && !state.connection.isEnding && state.framing?.begin() === true;
+      if (ready && !mayGoOn(state!)) {
+        ready = false;
+        state!.more = true;
+      }
+      stack.pushBoolean(L, ready ? 1 : 0);
+      if (ready) state!.inInput = true;
+      return 1;
+    },
+    /** (buf, what protocol_input returned): the packet, or nil. */
+    take(L) {
+      const state = connections.bufferAt(L);
+      if (state === undefined || state.framing === null) return 0;
+      const size = stack.toNumber(L, 2);
+      if (stack.type(L, 2) !== LUA_TYPE.number || !Number.isInteger(size)) {
+        throw new ScriptError(
+          `protocol_input must return an integer, not ${stack.typeName(stack.type(L, 2))} ${stack.describe(L, 2)}`,
+        );
+      }
+      state.inInput = false;
+      const taken = state.framing.take(size);
+      if (taken.is === 'packet') {
+        stack.pushBytes(L, taken.packet);
+        return 1;
+      }
+      if (taken.is === 'close') refuse(state, host, taken.why);
+      return 0;
+    },
+    /** (function, name): whether one of its parameters is called so. */
+    has_parameter(L) {
+      const wanted = stack.checkText(L, 2);
+      stack.setTop(L, 1);
+      let found = false;
+      for (let n = 1; !found; n++) {
+        const name = stack.type(L, 1) === LUA_TYPE.function ? stack.lua.lua_getlocal(L, 0, n) : 0;
+        if (name === 0) break;
+        found = stack.heap().indexOf(0, name) - name === wanted.length && stack.decode(name, wanted.length) === wanted;
+      }
+      stack.pushBoolean(L, found ? 1 : 0);
+      return 1;
+    },
+  };
+}
+
+/** protocol_input failed: as if it had asked for more bytes. */
+export function tookNothing(state: ConnectionState, host: ScriptHost): void {
+  const taken = state.framing?.take(0);
+  if (taken?.is === 'close') refuse(state, host, taken.why);
+}
+
+function refuse(state: ConnectionState, host: ScriptHost, why: string): void {
+  state.framing?.clear();
+  if (!state.connection.isOpen) return;
+  const reason = why === TOO_LARGE ? 'packet_too_large' : 'protocol_error';
+  recordDrop(host, reason, { ...clientFields(state.connection), why });
+  state.refuse(why === TOO_LARGE ? 1009 : 1002, why);
+}
+
+/** `buf:tostring()`, `buf:read(n)`, `buf:position()`, `buf:length()`. */
+export function bufferMethods(stack: Stack, connections: Connections): Record<string, HostFunction> {
+  const framing = (L: number) => connections.bufferAt(L)?.framing ?? null;
+  return {
+    tostring(L) {
+      stack.pushBytes(L, framing(L)?.all() ?? new Uint8Array(0));
+      return 1;
+    },
+    read(L) {
+      const count = Number(stack.checkInteger(L, 2));
+      const buffer = framing(L);
+      const bytes = buffer?.read(count) ?? null;
+      if (bytes === null) {
+        const left = buffer === null ? 0 : buffer.length - buffer.position;
+        return stack.pushFailure(L, `cannot read ${count} bytes: ${left} are there`);
+      }
+      stack.pushBytes(L, bytes);
+      return 1;
+    },
+    position(L) {
+      stack.pushCount(L, framing(L)?.position ?? 0);
+      return 1;
+    },
+    length(L) {
+      stack.pushCount(L, framing(L)?.length ?? 0);
+      return 1;
+    },
+  };
+}

@@ -1,0 +1,173 @@
+/**
+ * Histories seen from outside: at every moment one sequencer at work among nodes that exchanged SYNC, and bounds; at rest, equal
+ * copies at the keepers and nowhere else, every client at the top, and what was accepted where it was said to be.
+ */
+import { positionAt } from '../../core/history/position.js';
+import { DEFAULTS, type Tuning } from '../../core/mesh-options.js';
+import type { HistoryLoad } from '../workloads/history-load.js';
+import type { Cluster } from '../world/cluster.js';
+import type { SimNode } from '../world/sim-node.js';
+import type { DeliveryModel, Moment } from './delivery-model.js';
+import type { ViewWatch } from './view-history.js';
+
+export class HistoryWatch {
+  private readonly tuning: Tuning;
+  private readonly mayForget: boolean;
+  /** No message of this run can expire, be removed or be evicted. */
+  private readonly retainsAll: boolean;
+  /** The sequencers of each channel that held committed messages at the last check. */
+  private readonly holders = new Map<string, readonly SimNode[]>();
+  /** Processes ended then, and none that is left has a copy of the channel. */
+  private readonly lost: { readonly channel: string; readonly at: Moment }[] = [];
+
+  constructor(
+    private readonly cluster: Cluster,
+    private readonly load: HistoryLoad,
+    private readonly ledger: DeliveryModel,
+    tuning: Partial<Tuning>,
+    private readonly slackBytes: number,
+  ) {
+    this.tuning = { ...DEFAULTS, ...tuning };
+    this.retainsAll = tuning.historyBytes === undefined && load.shape.ttlMs >= 300_000 && load.shape.removeMs === 0;
+    this.mayForget = tuning.historyBytes !== undefined || tuning.historyMetaTtlMs !== undefined;
+  }
+
+  check(): void {
+    const { nodes } = this.cluster;
+    for (const channel of this.load.channels) {
+      const leads = nodes.filter(({ mesh }) => mesh.explainHistory(channel)?.leads);
+      this.checkRetention(channel, leads);
+      for (const [i, a] of leads.entries()) {
+        for (const b of leads.slice(i + 1)) {
+          if (synced(a, b) && synced(b, a))
+            this.ledger.breach('one sequencer', `${a.name} and ${b.name} both lead ${channel}`, channel);
+        }
+      }
+    }
+    for (const node of nodes) {
+      const counts = node.mesh.historyCounts();
+      if (counts === null) continue;
+      const { historyBytes, historyQueueBytes } = this.tuning;
+      this.atMost(node, 'bytes of history', counts.bytes, historyBytes + historyQueueBytes + this.slackBytes);
+      this.atMost(node, 'publishes waiting for sequencers', counts.publishesWaiting, this.tuning.historyQueue);
+    }
+  }
+
+  /**
+   * A sequencer that had messages at the last check must still have some, unless they may have expired, been removed or been evicted.
+   * Neither the metadata TTL nor the end of a partition may empty a history.
+   */
+  private checkRetention(channel: string, leads: readonly SimNode[]): void {
+    const before = this.holders.get(channel) ?? [];
+    const holds = ({ mesh }: SimNode): boolean => (mesh.explainHistory(channel)?.entries ?? 0) > 0;
+    // Entries that are not yet replicated may be discarded, so only committed ones count.
+    const holdsCommitted = ({ mesh }: SimNode): boolean => {
+      const { copy, position } = mesh.explainHistory(channel)!;
+      return position!.offset >= copy!.first;
+    };
+    this.holders.set(channel, leads.filter(holdsCommitted));
+    if (!this.retainsAll) return;
+    for (const node of before) {
+      const isKeeper = node.alive && node.mesh.explainHistory(channel)?.keepers[0] === node.nodeId;
+      if (isKeeper && (leads.includes(node) || leads.length === 0) && !holds(node))
+        this.ledger.breach('history is retained', `${node.name} lost all messages of ${channel}`, channel);
+    }
+  }
+
+  private atMost(node: SimNode, what: string, is: number, limit: number): void {
+    if (is > limit)
+      this.ledger.breach('everything is bounded', `${node.name} has ${is} ${what}, the limit is ${limit}`);
+  }
+
+  /** A process runs no more. */
+  ended(): void {
+    const { nodes } = this.cluster;
+    for (const channel of this.load.channels) {
+      if (!nodes.some(({ mesh }) => mesh.explainHistory(channel)?.copy))
+        this.lost.push({ channel, at: this.ledger.moment() });
+    }
+  }
+
+  /** Why the histories are not at rest; null when they are. */
+  unsettled(): string | null {
+    const { nodes } = this.cluster;
+    for (const { name, mesh } of nodes) {
+      const counts = mesh.historyCounts();
+      const waits = counts === null ? 0 : counts.publishesWaiting + counts.readsWaiting + counts.recoveriesWaiting;
+      if (waits > 0) return `${name} still waits for histories: ${JSON.stringify(counts)}`;
+    }
+    for (const channel of this.load.channels) {
+      const why = copiesAtRest(nodes, channel, this.mayForget) ?? this.clients(nodes, channel);
+      if (why !== null) return why;
+    }
+    return this.load.unsettled();
+  }
+
+  private clients(nodes: readonly SimNode[], channel: string): string | null {
+    const position = nodes.map(({ mesh }) => mesh.explainHistory(channel)).find((report) => report?.leads)?.position;
+    if (!position) return null;
+    for (const roamer of this.load.book.roamers) {
+      if (roamer.channel !== channel || roamer.subscription === null || roamer.position === null) continue;
+      if (roamer.position.offset !== position.offset)
+        return `${roamer.name} is at ${roamer.position.offset} of ${channel}, its top is ${position.offset}`;
+    }
+    return null;
+  }
+
+  /** Nobody is told that his position is not known but where a past was lost, or there were two. */
+  judgeDenied(views: Pick<ViewWatch, 'wasSplit' | 'wereTwo'>): void {
+    if (this.mayForget) return;
+    for (const { roamer, channel, position, since, at } of this.load.book.denied) {
+      if (views.wasSplit(since, at) || views.wereTwo(since)) continue;
+      if (this.lost.some((one) => one.channel === channel && one.at >= since && one.at <= at)) continue;
+      const text = `${roamer} was told that ${position.epoch}:${position.offset} is not known, and the past was never lost`;
+      this.ledger.breach('what is kept is known', text, channel);
+    }
+  }
+
+  /** What the sequencers have is what was accepted. */
+  judge(): void {
+    for (const channel of this.load.channels) {
+      const lead = this.cluster.nodes.find(({ mesh }) => mesh.explainHistory(channel)?.leads);
+      if (lead === undefined) continue;
+      lead.mesh.history(channel, { limit: 10_000 }, (outcome) => {
+        if (!outcome.ok) return this.ledger.breach('history can be read', `${channel}: ${outcome.reason}`, channel);
+        for (const { data, position } of outcome.messages)
+          this.load.book.place(new DataView(data.buffer, data.byteOffset).getUint32(0), channel, position!);
+      });
+      const { size } = this.load.shape;
+      const { lineage, first } = lead.mesh.explainHistory(channel)!.copy!;
+      lead.mesh.history(channel, { since: positionAt(lineage, first - 1), limit: 10_000 }, (outcome) => {
+        if (outcome.ok && outcome.messages.length > size)
+          this.ledger.breach('readers see at most size', `${outcome.messages.length} messages, size ${size}`, channel);
+      });
+    }
+  }
+}
+
+/** `a` has a sync mark of `b` for its present view. */
+function synced(a: SimNode, b: SimNode): boolean {
+  return a.mesh.members().some(({ boot, synced }) => boot === b.mesh.boot && synced);
+}
+
+/** Why the copies of a stream are not those of its keepers, all alike. `mayForget`: a keeper may have forgotten its own by itself. */
+export function copiesAtRest(nodes: readonly SimNode[], channel: string, mayForget: boolean): string | null {
+  const reports = nodes.map((node) => ({ node, report: node.mesh.explainHistory(channel) }));
+  const lead = reports.find(({ report }) => report?.leads);
+  const held = reports.filter(({ report }) => report !== null && report.copy !== null);
+  if (lead === undefined) return held.length === 0 || mayForget ? null : `nobody leads ${channel}`;
+  const { keepers, copy } = lead.report!;
+  if (keepers[0] !== lead.node.nodeId) return `${lead.node.name} leads ${channel}, and is not its first keeper`;
+  for (const { node, report } of reports) {
+    const is = keepers.includes(node.nodeId);
+    if (!is && report?.copy) return `${node.name} holds a copy of ${channel} and is no keeper`;
+    if (!is) continue;
+    const mine = report?.copy;
+    // Where bounds are small, a keeper may have forgotten its copy by itself: the next message brings it back.
+    if (!mine && mayForget) continue;
+    if (!mine) return `${node.name} is a keeper of ${channel} and holds no copy`;
+    if (mine.top !== copy!.top || JSON.stringify(mine.lineage) !== JSON.stringify(copy!.lineage))
+      return `${node.name} has another copy of ${channel} than ${lead.node.name}: ${JSON.stringify([mine, copy])}`;
+  }
+  return null;
+}

@@ -1,0 +1,274 @@
+/**
+ * What one seed means: the size of the mesh, its network and clocks, its settings, its faults and its load. Swarm testing:
+ * each seed leaves most kinds of trouble out, so that what remains is met in depth (Groce et al., Swarm Testing, 2012).
+ */
+
+import { type ProfileName, PROFILES as SWIM } from '../../core/membership/timing-profiles.js';
+import type { Tuning } from '../../core/mesh-options.js';
+import type { LatencyShape } from '../world/network.js';
+import { SeededRandom } from '../world/random.js';
+import {
+  drawFaults,
+  drawFlap,
+  drawMeeting,
+  drawMoves,
+  type Faults,
+  isHistory,
+  isKept,
+  isPresence,
+  type Profile,
+} from './fault-plan.js';
+import { besideHistory, drawHistory, drawHistoryTuning } from './history-swarm.js';
+import { drawPresence, drawPresenceTuning } from './presence-swarm.js';
+import type { HistoryShape, Load, Patterns, PresenceShape } from './workload-types.js';
+
+/** How the events of one process fall into turns of its event loop. */
+export interface TurnShape {
+  /** Share of events after which the turn goes on, for at most `spanMs`: several reads and timers, then one end. */
+  readonly longShare: number;
+  readonly spanMs: number;
+  /** After a stall, timers that are due run before what had arrived earlier (else everything in the order of its time). */
+  readonly timersFirst: boolean;
+}
+
+export interface Swarm {
+  readonly seed: number;
+  readonly profile: Profile;
+  readonly nodes: number;
+  /** Nodes that may join later. */
+  readonly spare: number;
+  /** All start at once, each with all others as seeds; else one after the other. */
+  readonly together: boolean;
+  readonly latency: LatencyShape;
+  readonly laneBatches: number;
+  readonly turns: TurnShape;
+  /** Seeds are other addresses of the nodes than those that they tell each other: names there and numbers here, or two networks. */
+  readonly aliases?: boolean;
+  /** The IDs of the nodes that announce no protocol features, like release 0.1.0. */
+  readonly olderNodes?: readonly string[];
+  readonly slowestClock: number;
+  readonly fastestClock: number;
+  /** What all clocks are ahead, as where processes have run for a year: few fractions of a millisecond are left then. */
+  readonly uptimeMs?: number;
+  readonly tuning: Partial<Tuning>;
+  readonly activeMs: number;
+  readonly faults: Faults;
+  readonly load: Load;
+  /** Null: no channel has a history. */
+  readonly history: HistoryShape | null;
+  /** Null: no channel has presence. */
+  readonly presence: PresenceShape | null;
+  /** Nothing but graceful things happens: not one message may be missed, not one result incomplete. */
+  readonly lossless: boolean;
+}
+
+export interface SwarmChoice {
+  readonly nodes?: number;
+  readonly profile?: Profile;
+  /** Whether clients subscribe to patterns; else as the seed says. */
+  readonly patterns?: boolean;
+  /** Whether some channels have a history; else only in the profiles for that. */
+  readonly history?: boolean;
+  /** Whether some channels have presence; else only in the profiles for that. */
+  readonly presence?: boolean;
+}
+
+export function drawSwarm(seed: number, choice: SwarmChoice = {}): Swarm {
+  const random = new SeededRandom(seed, 'swarm');
+  const drawn = drawProfile(random);
+  const profile = choice.profile ?? drawn;
+  const size = drawNodes(random, profile);
+  const nodes = choice.nodes ?? size;
+  const aliases = profile === 'slow' && new SeededRandom(seed, 'aliases').chance(0.5);
+  const drawnFaults = drawFaults(random, profile, nodes, drawFlap(seed), drawMeeting(seed));
+  const faults = aliases ? { ...drawnFaults, move: drawMoves(seed) } : drawnFaults;
+  const spare = faults.join > 0 ? random.whole(1, Math.max(2, nodes)) : 0;
+  const lossless = profile === 'rolling' || profile === 'calm';
+  const together = random.chance(0.4);
+  const latency = drawLatency(random, lossless);
+  return {
+    seed,
+    profile,
+    nodes,
+    spare,
+    together,
+    latency,
+    laneBatches: profile === 'mixed' && random.chance(0.2) ? random.whole(4, 40) : 10_000,
+    turns: drawTurns(seed),
+    aliases,
+    ...drawClocks(random),
+    tuning: {
+      ...drawTuning(random, profile, nodes),
+      ...(lossless ? patience(latency) : anyProfile(seed)),
+      ...drawHistoryTuning(seed, profile),
+      ...drawPresenceTuning(seed, profile),
+    },
+    activeMs: drawActive(random, profile),
+    faults,
+    load: { ...drawLoad(random, profile, nodes), ...drawPatterns(seed, profile, nodes, choice.patterns) },
+    history: (choice.history ?? isHistory(profile)) ? drawHistory(seed, profile, nodes) : null,
+    presence: (choice.presence ?? isPresence(profile)) ? drawPresence(seed) : null,
+    lossless,
+  };
+}
+
+/** Short runs with many subscribes, in which a moment's disagreement is met. */
+function isRace(profile: Profile): boolean {
+  return profile === 'races' || profile === 'flaps';
+}
+
+function drawActive(random: SeededRandom, profile: Profile): number {
+  const quick = random.chance(0.5);
+  if (profile === 'large') return 10_000;
+  return random.between(4000, quick || isRace(profile) || isKept(profile) ? 8000 : 20_000);
+}
+
+function drawProfile(random: SeededRandom): Profile {
+  const at = random.fraction();
+  if (at < 0.4) return 'mixed';
+  if (at < 0.5) return 'one-way';
+  if (at < 0.6) return 'four';
+  if (at < 0.7) return 'busy';
+  if (at < 0.84) return 'races';
+  return at < 0.94 ? 'rolling' : 'calm';
+}
+
+function drawNodes(random: SeededRandom, profile: Profile): number {
+  const at = random.fraction();
+  const few = random.whole(2, 6);
+  const some = random.whole(7, 12);
+  const many = random.whole(13, 40);
+  if (profile === 'large') return 200;
+  if (profile === 'four' || profile === 'busy' || profile === 'flaps') return 4;
+  if (profile === 'races') return 3 + (few % 3);
+  if (profile === 'one-way') return 3 + (few % 4);
+  if (isKept(profile)) return Math.max(3, few);
+  if (profile === 'rolling') return at < 0.8 ? Math.max(3, few) : some;
+  return at < 0.02 ? 1 : at < 0.8 ? few : at < 0.98 ? some : many;
+}
+
+function drawLatency(random: SeededRandom, lossless: boolean): LatencyShape {
+  const minMs = random.scaled(0.1, 10);
+  const jitterMs = random.chance(0.7) ? minMs * random.scaled(0.1, 3) : 0;
+  const slow = random.chance(0.3) && !lossless;
+  const drawn = random.chance(0.5) || minMs > 4 ? 1 : random.scaled(2, 60);
+  const spread = lossless ? Math.max(1, Math.min(drawn, GRACEFUL_SLOWEST_MS / usualMs(minMs, jitterMs))) : drawn;
+  return { minMs, jitterMs, slowShare: slow ? 0.02 : 0, slowMs: slow ? random.scaled(50, 400) : 0, spread };
+}
+
+/** No way is usually slower than this where nothing may be lost: beyond it, healthy members look dead. */
+const GRACEFUL_SLOWEST_MS = 250;
+
+function usualMs(minMs: number, jitterMs: number): number {
+  return minMs + 5 * jitterMs;
+}
+
+/** Settings that fit the network: a slow member must not look dead, nor unreachable, where nothing may be lost. */
+function patience({ minMs, jitterMs, spread }: LatencyShape): Partial<Tuning> {
+  const roundTripMs = 2 * spread * usualMs(minMs, jitterMs);
+  const fits = (name: ProfileName): boolean => roundTripMs < SWIM[name].probeTimeoutMs;
+  return { profile: fits('local') ? 'local' : fits('lan') ? 'lan' : 'wan', relayAfterMs: 3000 };
+}
+
+/** From a stream of its own, like all that was added later: older seeds stay what they were. */
+function anyProfile(seed: number): Partial<Tuning> {
+  const at = new SeededRandom(seed, 'profile').fraction();
+  return at < 0.1 ? { profile: 'wan' } : {};
+}
+
+/** They match all channels of a run, some, one, or none. */
+const PATTERNS = ['c*', '*', 'c1*', '*1', 'c*0', '*c*1*', 'c2', 'd*'];
+
+function drawPatterns(seed: number, profile: Profile, nodes: number, chosen?: boolean): Patterns {
+  const random = new SeededRandom(seed, 'patterns');
+  const drawn = random.chance(0.3);
+  const patterns = random.shuffle([...PATTERNS]).slice(0, random.whole(1, 3));
+  const often = profile === 'races' ? random.scaled(20, 200) : random.scaled(60, 1500);
+  return { patterns: (chosen ?? drawn) ? patterns : [], patternChurnMs: often * Math.max(1, nodes / 8) };
+}
+
+function drawTurns(seed: number): TurnShape {
+  const random = new SeededRandom(seed, 'turns');
+  const long = random.chance(0.4);
+  return {
+    longShare: long ? random.between(0.1, 0.9) : 0,
+    spanMs: random.scaled(0.1, 10),
+    timersFirst: random.chance(0.5),
+  };
+}
+
+/** Each within 10 % of true time, and any two within 10 % of each other. */
+function drawClocks(random: SeededRandom): Pick<Swarm, 'slowestClock' | 'fastestClock'> {
+  const slowestClock = random.between(0.9, 1.0);
+  return { slowestClock, fastestClock: slowestClock * (random.chance(0.3) ? 1 : 1.099) };
+}
+
+function drawTuning(random: SeededRandom, profile: Profile, nodes: number): Partial<Tuning> {
+  const leaseMs = random.scaled(500, 5000);
+  const tight = profile === 'mixed' && random.chance(0.15);
+  const ringAlways = profile === 'four' || profile === 'busy' || isRace(profile) || random.chance(0.6);
+  const patient = profile !== 'rolling' && profile !== 'calm' && random.chance(0.4);
+  const drawn = {
+    profile: random.chance(0.8) ? 'local' : 'lan',
+    replicateAllUpTo: ringAlways ? 0 : 8,
+    replicas: profile === 'flaps' ? 1 : nodes <= 5 ? random.whole(1, 2) : random.whole(1, 3),
+    seedsRefusedMs: random.scaled(300, 2000),
+    seedsUnreachableMs: 5000,
+    redialMinMs: random.scaled(20, 200),
+    redialMaxMs: random.scaled(300, 2000),
+    handshakeMs: 2000,
+    healMs: random.scaled(1000, 4000),
+    relayAfterMs: random.scaled(300, 3000),
+    lingerMs: isRace(profile) ? random.scaled(5, 100) : random.scaled(20, 3000),
+    walkChannels: random.chance(0.2) ? random.whole(1, 3) : 2000,
+    publishTimeoutMs: random.chance(0.3) && profile !== 'rolling' ? 600 : 2000,
+    lookupHedgeMs: patient ? random.scaled(50, 1000) : 50,
+    lookupGiveUpMs: patient ? random.scaled(150, 3000) : 150,
+    floodsPerSecond: tight ? 20 : 500,
+    floodBurst: tight ? 20 : 500,
+    leaseFromPerSecond: random.whole(1, 4),
+    leaseMs,
+    leaseGraceMs: leaseMs / 10,
+    maxLeases: tight ? 3 : 100_000,
+    queueFrames: tight ? 60 : 65_536,
+    queueBytes: tight ? 4000 : 16_777_216,
+    lookupQueue: tight ? 10 : 4096,
+    stalledMs: random.scaled(1500, 8000),
+    resumeMs: random.chance(0.2) ? 200 : random.scaled(500, 5000),
+  } satisfies Partial<Tuning>;
+  return { ...drawn, lookUpMs: drawn.healMs };
+}
+
+function drawLoad(random: SeededRandom, profile: Profile, nodes: number): Omit<Load, keyof Patterns> {
+  const busy = profile === 'busy';
+  if (isRace(profile)) return raceLoad(random);
+  if (isKept(profile)) return besideHistory(random);
+  return {
+    channels: busy ? random.whole(1, 2) : random.whole(2, 10),
+    subscribers: nodes > 20 ? 1 : random.whole(1, 4),
+    churnMs: random.scaled(40, 800) * Math.max(1, nodes / 8),
+    publishMs: random.scaled(20, 400) * Math.max(1, nodes / 8),
+    burst: random.chance(0.5) ? 1 : random.whole(2, 8),
+    hot: busy ? random.whole(1, 3) : random.chance(0.5) ? random.whole(1, 3) : 0,
+    hotMs: random.scaled(15, 120),
+    degradedShare: random.chance(0.2) ? 0.3 : 0,
+    brokenShare: random.chance(0.3) ? 0.1 : 0,
+    maxPayload: random.chance(0.5) ? 8 : 300,
+  };
+}
+
+/** Many channels, each wanted for a moment by somebody. */
+function raceLoad(random: SeededRandom): Omit<Load, keyof Patterns> {
+  return {
+    channels: random.whole(3, 30),
+    subscribers: random.whole(1, 3),
+    churnMs: random.scaled(8, 60),
+    publishMs: random.scaled(5, 40),
+    burst: 1,
+    hot: random.whole(0, 3),
+    hotMs: random.scaled(15, 120),
+    degradedShare: 0,
+    brokenShare: 0,
+    maxPayload: 8,
+  };
+}

@@ -1,0 +1,304 @@
+/** The busy frames of channels with history ↔ bytes, by hand, as fast-codec.ts does it for all others: a publish there is six of them. */
+import { utf8Length } from '../core/channel-name.js';
+import type { Append, Appended, Epoch, Replicate, ReplicateAck, StoredEntry } from '../core/frames/history.js';
+import * as to from './message-fields.js';
+import { type ByteReader, MalformedBatch, UnknownEnumValue, writeVarint } from './protobuf.js';
+import type { ChannelInterner } from './string-interner.js';
+
+/** Their numbers in `Frame`. */
+export const HISTORY = { append: 9, appended: 10, store: 11, stored: 12 } as const;
+export type HistoryFrame = Append | Appended | Replicate | ReplicateAck;
+
+const OUTCOMES = ['accepted', 'known', 'refused'] as const;
+const NOTHING: Uint8Array = new Uint8Array(0);
+
+// ── sizes ──
+
+/** Bytes of the frame's message. */
+export function historySize(frame: HistoryFrame): number {
+  switch (frame.kind) {
+    case 'append':
+      return (
+        to.numberSize(frame.id) +
+        to.textSize(frame.channel) +
+        to.textSize(frame.key) +
+        to.flagSize(frame.binary) +
+        to.bytesSize(frame.data.length) +
+        to.numberSize(frame.seq) +
+        to.numberSize(frame.after) +
+        to.numberSize(frame.size) +
+        to.numberSize(frame.ttlMs) +
+        to.textSize(frame.headers)
+      );
+    case 'appended':
+      return (
+        to.numberSize(frame.id) +
+        to.numberSize(OUTCOMES.indexOf(frame.outcome)) +
+        to.textSize(frame.epoch) +
+        to.numberSize(frame.offset) +
+        to.numberSize(frame.success) +
+        to.numberSize(frame.fail) +
+        sum(frame.unconfirmed, utf8Length)
+      );
+    case 'store':
+      return (
+        to.textSize(frame.channel) +
+        to.textSize(frame.epoch) +
+        to.numberSize(frame.from) +
+        sum(frame.entries, entrySize) +
+        sum(frame.lineage, epochSize) +
+        to.numberSize(frame.base) +
+        to.numberSize(frame.size) +
+        to.numberSize(frame.ttlMs) +
+        to.numberSize(frame.due) +
+        to.numberSize(frame.id) +
+        to.numberSize(frame.removed)
+      );
+    case 'stored':
+      return to.numberSize(frame.first) + to.numberSize(frame.last) + to.flagSize(frame.fits);
+  }
+}
+
+function sum<T>(elements: readonly T[], sizeOf: (element: T) => number): number {
+  let size = 0;
+  for (const element of elements) size += to.elementSize(sizeOf(element));
+  return size;
+}
+
+function entrySize({ key, binary, data, ageMs, by, seq, headers }: StoredEntry): number {
+  return (
+    to.textSize(key) +
+    to.flagSize(binary) +
+    to.bytesSize(data.length) +
+    to.numberSize(ageMs) +
+    to.numberSize(by) +
+    to.numberSize(seq) +
+    to.textSize(headers)
+  );
+}
+
+function epochSize({ epoch, from, loose }: Epoch): number {
+  return to.textSize(epoch) + to.numberSize(from) + to.flagSize(loose);
+}
+
+// ── writing ──
+
+/** Writes the frame's message at `start`, where historySize bytes are free, and returns the place after it. */
+export function writeHistory(bytes: Buffer, start: number, frame: HistoryFrame): number {
+  let at = start;
+  switch (frame.kind) {
+    case 'append':
+      at = to.putNumber(bytes, at, to.VARINT_1, frame.id);
+      at = to.putText(bytes, at, to.BYTES_2, frame.channel);
+      at = to.putText(bytes, at, to.BYTES_3, frame.key);
+      at = to.putFlag(bytes, at, to.VARINT_4, frame.binary);
+      at = to.putBytes(bytes, at, to.BYTES_5, frame.data);
+      at = to.putNumber(bytes, at, to.VARINT_6, frame.seq);
+      at = to.putNumber(bytes, at, to.VARINT_7, frame.after);
+      at = to.putNumber(bytes, at, to.VARINT_8, frame.size);
+      at = to.putNumber(bytes, at, to.VARINT_9, frame.ttlMs);
+      return to.putText(bytes, at, to.BYTES_10, frame.headers);
+    case 'appended':
+      at = to.putNumber(bytes, at, to.VARINT_1, frame.id);
+      at = to.putNumber(bytes, at, to.VARINT_2, OUTCOMES.indexOf(frame.outcome));
+      at = to.putText(bytes, at, to.BYTES_3, frame.epoch);
+      at = to.putNumber(bytes, at, to.VARINT_4, frame.offset);
+      at = to.putNumber(bytes, at, to.VARINT_5, frame.success);
+      at = to.putNumber(bytes, at, to.VARINT_6, frame.fail);
+      for (const nodeId of frame.unconfirmed) at = to.putElement(bytes, at, to.BYTES_7, nodeId);
+      return at;
+    case 'store':
+      return writeStore(bytes, at, frame);
+    case 'stored':
+      at = to.putNumber(bytes, at, to.VARINT_1, frame.first);
+      at = to.putNumber(bytes, at, to.VARINT_2, frame.last);
+      return to.putFlag(bytes, at, to.VARINT_3, frame.fits);
+  }
+}
+
+function writeStore(bytes: Buffer, start: number, frame: Replicate): number {
+  let at = to.putText(bytes, start, to.BYTES_1, frame.channel);
+  at = to.putText(bytes, at, to.BYTES_2, frame.epoch);
+  at = to.putNumber(bytes, at, to.VARINT_3, frame.from);
+  for (const entry of frame.entries) {
+    bytes[at] = to.BYTES_4;
+    at = writeEntry(bytes, writeVarint(bytes, at + 1, entrySize(entry)), entry);
+  }
+  for (const one of frame.lineage) {
+    bytes[at] = to.BYTES_5;
+    at = writeVarint(bytes, at + 1, epochSize(one));
+    at = to.putText(bytes, at, to.BYTES_1, one.epoch);
+    at = to.putNumber(bytes, at, to.VARINT_2, one.from);
+    at = to.putFlag(bytes, at, to.VARINT_3, one.loose);
+  }
+  at = to.putNumber(bytes, at, to.VARINT_6, frame.base);
+  at = to.putNumber(bytes, at, to.VARINT_7, frame.size);
+  at = to.putNumber(bytes, at, to.VARINT_8, frame.ttlMs);
+  at = to.putNumber(bytes, at, to.VARINT_9, frame.due);
+  at = to.putNumber(bytes, at, to.VARINT_10, frame.id);
+  return to.putNumber(bytes, at, to.VARINT_11, frame.removed);
+}
+
+function writeEntry(bytes: Buffer, start: number, { key, binary, data, ageMs, by, seq, headers }: StoredEntry): number {
+  let at = to.putText(bytes, start, to.BYTES_1, key);
+  at = to.putFlag(bytes, at, to.VARINT_2, binary);
+  at = to.putBytes(bytes, at, to.BYTES_3, data);
+  at = to.putNumber(bytes, at, to.VARINT_4, ageMs);
+  at = to.putNumber(bytes, at, to.VARINT_5, by);
+  at = to.putNumber(bytes, at, to.VARINT_6, seq);
+  return to.putText(bytes, at, to.BYTES_7, headers);
+}
+
+// ── reading ──
+
+/** Reads the message of a frame, which ends at `from.end`. */
+export function readHistory(number: number, from: ByteReader, names: ChannelInterner): HistoryFrame {
+  switch (number) {
+    case HISTORY.append:
+      return readAppend(from, names);
+    case HISTORY.appended:
+      return readAppended(from, names);
+    case HISTORY.store:
+      return readStore(from, names);
+    default:
+      return readStored(from);
+  }
+}
+
+function readAppend(from: ByteReader, names: ChannelInterner): Append {
+  let id = 0;
+  let seq = 0;
+  let after = 0;
+  let size = 0;
+  let ttlMs = 0;
+  let channel = '';
+  let key = '';
+  let binary = false;
+  let data = NOTHING;
+  let headers = '';
+  while (from.at < from.end) {
+    const tag = from.varint();
+    if (tag === to.VARINT_1) id = from.varint();
+    else if (tag === to.BYTES_2) channel = names.next(from);
+    else if (tag === to.BYTES_3) key = from.text();
+    else if (tag === to.VARINT_4) binary = from.varint() !== 0;
+    else if (tag === to.BYTES_5) data = from.view();
+    else if (tag === to.VARINT_6) seq = from.varint();
+    else if (tag === to.VARINT_7) after = from.varint();
+    else if (tag === to.VARINT_8) size = from.varint();
+    else if (tag === to.VARINT_9) ttlMs = from.varint();
+    else if (tag === to.BYTES_10) headers = from.text();
+    else from.skip(tag);
+  }
+  if (channel === '') throw new MalformedBatch('an append without a channel');
+  return { kind: 'append', id, channel, key, binary, data, seq, after, size, ttlMs, headers };
+}
+
+function readAppended(from: ByteReader, names: ChannelInterner): Appended {
+  let id = 0;
+  let outcome = 0;
+  let offset = 0;
+  let success = 0;
+  let fail = 0;
+  let epoch = '';
+  const unconfirmed: string[] = [];
+  while (from.at < from.end) {
+    const tag = from.varint();
+    if (tag === to.VARINT_1) id = from.varint();
+    else if (tag === to.VARINT_2) outcome = from.varint();
+    else if (tag === to.BYTES_3) epoch = names.epochs.next(from);
+    else if (tag === to.VARINT_4) offset = from.varint();
+    else if (tag === to.VARINT_5) success = from.varint();
+    else if (tag === to.VARINT_6) fail = from.varint();
+    else if (tag === to.BYTES_7) unconfirmed.push(from.text());
+    else from.skip(tag);
+  }
+  if (outcome >= OUTCOMES.length) throw new UnknownEnumValue('appended.outcome', outcome);
+  return { kind: 'appended', id, outcome: OUTCOMES[outcome], epoch, offset, success, fail, unconfirmed };
+}
+
+function readStore(from: ByteReader, names: ChannelInterner): Replicate {
+  let first = 0;
+  let base = 0;
+  let size = 0;
+  let ttlMs = 0;
+  let due = 0;
+  let id = 0;
+  let removed = 0;
+  let channel = '';
+  let epoch = '';
+  let entries: StoredEntry[] | null = null;
+  const lineage: Epoch[] = [];
+  while (from.at < from.end) {
+    const tag = from.varint();
+    if (tag === to.BYTES_1) channel = names.next(from);
+    else if (tag === to.BYTES_2) epoch = names.epochs.next(from);
+    else if (tag === to.VARINT_3) first = from.varint();
+    // Most are of one entry, and the first push to an empty array makes room for 17.
+    else if (tag === to.BYTES_4 && entries === null) entries = [readEntry(from, from.span())];
+    else if (tag === to.BYTES_4) entries!.push(readEntry(from, from.span()));
+    else if (tag === to.BYTES_5) lineage.push(readEpoch(from, from.span()));
+    else if (tag === to.VARINT_6) base = from.varint();
+    else if (tag === to.VARINT_7) size = from.varint();
+    else if (tag === to.VARINT_8) ttlMs = from.varint();
+    else if (tag === to.VARINT_9) due = from.varint();
+    else if (tag === to.VARINT_10) id = from.varint();
+    else if (tag === to.VARINT_11) removed = from.varint();
+    else from.skip(tag);
+  }
+  if (channel === '') throw new MalformedBatch('a store without a channel');
+  const all = entries ?? [];
+  return { kind: 'store', id, channel, epoch, from: first, entries: all, lineage, base, size, ttlMs, due, removed };
+}
+
+function readEntry(from: ByteReader, stop: number): StoredEntry {
+  let ageMs = 0;
+  let by = 0;
+  let seq = 0;
+  let key = '';
+  let binary = false;
+  let data = NOTHING;
+  let headers = '';
+  while (from.at < stop) {
+    const tag = from.varint();
+    if (tag === to.BYTES_1) key = from.text();
+    else if (tag === to.VARINT_2) binary = from.varint() !== 0;
+    else if (tag === to.BYTES_3) data = from.view();
+    else if (tag === to.VARINT_4) ageMs = from.varint();
+    else if (tag === to.VARINT_5) by = from.varint();
+    else if (tag === to.VARINT_6) seq = from.varint();
+    else if (tag === to.BYTES_7) headers = from.text();
+    else from.skip(tag);
+  }
+  if (from.at !== stop) throw new MalformedBatch('an entry goes over its end');
+  return { key, by, seq, binary, data, ageMs, headers };
+}
+
+function readEpoch(from: ByteReader, stop: number): Epoch {
+  let epoch = '';
+  let start = 0;
+  let loose = false;
+  while (from.at < stop) {
+    const tag = from.varint();
+    if (tag === to.BYTES_1) epoch = from.text();
+    else if (tag === to.VARINT_2) start = from.varint();
+    else if (tag === to.VARINT_3) loose = from.varint() !== 0;
+    else from.skip(tag);
+  }
+  if (from.at !== stop) throw new MalformedBatch('an epoch goes over its end');
+  return { epoch, from: start, loose };
+}
+
+function readStored(from: ByteReader): ReplicateAck {
+  let first = 0;
+  let last = 0;
+  let fits = false;
+  while (from.at < from.end) {
+    const tag = from.varint();
+    if (tag === to.VARINT_1) first = from.varint();
+    else if (tag === to.VARINT_2) last = from.varint();
+    else if (tag === to.VARINT_3) fits = from.varint() !== 0;
+    else from.skip(tag);
+  }
+  return { kind: 'stored', first, last, fits };
+}

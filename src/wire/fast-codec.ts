@@ -1,0 +1,176 @@
+/**
+ * The busy frames of the data lane ↔ bytes, by hand: publishes, their counts, and what one node asks of another. Field
+ * numbers are those of proto/peer.proto; test/wire compares each with the library's codec. A payload is copied once when it
+ * is written and not at all when it is read (it is a view of the batch, which nobody else keeps).
+ */
+import type { Publish, PublishAck, RpcRequest, RpcResponse } from '../core/frames/index.js';
+import { HISTORY, type HistoryFrame, historySize, readHistory, writeHistory } from './fast-codec-history.js';
+import {
+  BYTES_2,
+  BYTES_3,
+  BYTES_4,
+  BYTES_5,
+  BYTES_7,
+  bytesSize,
+  flagSize,
+  numberSize,
+  packedLength,
+  putBytes,
+  putFlag,
+  putNumber,
+  putPacked,
+  putText,
+  textSize,
+  VARINT_1,
+  VARINT_2,
+  VARINT_3,
+  VARINT_6,
+} from './message-fields.js';
+import { type ByteReader, MalformedBatch } from './protobuf.js';
+import type { ChannelInterner } from './string-interner.js';
+
+/** The frames that are written here, with their numbers in `Frame`; all other kinds go by reflection (frame-registry.ts). */
+export const BUSY = { publish: 1, delivered: 2, ask: 3, reply: 4, ...HISTORY } as const;
+export type BusyFrame = Publish | PublishAck | RpcRequest | RpcResponse | HistoryFrame;
+
+const BY_HAND: boolean[] = [];
+for (const number of Object.values(BUSY)) BY_HAND[number] = true;
+export const hasFastCodec = (number: number): boolean => BY_HAND[number] === true;
+
+/** Bytes of the frame's message. */
+export function busySize(frame: BusyFrame): number {
+  switch (frame.kind) {
+    case 'publish':
+      return (
+        numberSize(frame.seq) +
+        textSize(frame.channel) +
+        flagSize(frame.binary) +
+        bytesSize(frame.data.length) +
+        textSize(frame.epoch) +
+        numberSize(frame.offset) +
+        textSize(frame.headers)
+      );
+    case 'delivered':
+      return numberSize(frame.seq) + bytesSize(packedLength(frame.counts));
+    case 'ask':
+      return numberSize(frame.id) + textSize(frame.op) + bytesSize(frame.body.length);
+    case 'reply':
+      return numberSize(frame.id) + flagSize(frame.ok) + bytesSize(frame.body.length);
+    default:
+      return historySize(frame);
+  }
+}
+
+/** Writes the frame's message at `at`, where busySize bytes are free, and returns the place after it. */
+export function encodeFast(bytes: Buffer, start: number, frame: BusyFrame): number {
+  let at = start;
+  switch (frame.kind) {
+    case 'publish':
+      at = putNumber(bytes, at, VARINT_1, frame.seq);
+      at = putText(bytes, at, BYTES_2, frame.channel);
+      at = putFlag(bytes, at, VARINT_3, frame.binary);
+      at = putBytes(bytes, at, BYTES_4, frame.data);
+      at = putText(bytes, at, BYTES_5, frame.epoch);
+      at = putNumber(bytes, at, VARINT_6, frame.offset);
+      return putText(bytes, at, BYTES_7, frame.headers);
+    case 'delivered':
+      at = putNumber(bytes, at, VARINT_1, frame.seq);
+      return putPacked(bytes, at, BYTES_2, frame.counts);
+    case 'ask':
+      at = putNumber(bytes, at, VARINT_1, frame.id);
+      at = putText(bytes, at, BYTES_2, frame.op);
+      return putBytes(bytes, at, BYTES_3, frame.body);
+    case 'reply':
+      at = putNumber(bytes, at, VARINT_1, frame.id);
+      at = putFlag(bytes, at, VARINT_2, frame.ok);
+      return putBytes(bytes, at, BYTES_3, frame.body);
+    default:
+      return writeHistory(bytes, at, frame);
+  }
+}
+
+const NOTHING: Uint8Array = new Uint8Array(0);
+
+/** Reads the message of a frame, which ends at `from.end`. */
+export function decodeFast(number: number, from: ByteReader, names: ChannelInterner): BusyFrame {
+  switch (number) {
+    case BUSY.publish:
+      return readPublish(from, names);
+    case BUSY.delivered:
+      return readDelivered(from);
+    case BUSY.ask:
+      return readAsk(from);
+    case BUSY.reply:
+      return readReply(from);
+    default:
+      return readHistory(number, from, names);
+  }
+}
+
+function readPublish(from: ByteReader, names: ChannelInterner): Publish {
+  let seq = 0;
+  let channel = '';
+  let binary = false;
+  let data = NOTHING;
+  let epoch = '';
+  let offset = 0;
+  let headers = '';
+  while (from.at < from.end) {
+    const tag = from.varint();
+    if (tag === VARINT_1) seq = from.varint();
+    else if (tag === BYTES_2) channel = names.next(from);
+    else if (tag === VARINT_3) binary = from.varint() !== 0;
+    else if (tag === BYTES_4) data = from.view();
+    else if (tag === BYTES_5) epoch = names.epochs.next(from);
+    else if (tag === VARINT_6) offset = from.varint();
+    else if (tag === BYTES_7) headers = from.text();
+    else from.skip(tag);
+  }
+  if (channel === '') throw new MalformedBatch('a publish without a channel');
+  return { kind: 'publish', seq, channel, binary, data, epoch, offset, headers };
+}
+
+function readDelivered(from: ByteReader): PublishAck {
+  let seq = 0;
+  const counts: number[] = [];
+  while (from.at < from.end) {
+    const tag = from.varint();
+    if (tag === VARINT_1) seq = from.varint();
+    else if (tag === BYTES_2) {
+      const stop = from.span();
+      while (from.at < stop) counts.push(from.varint());
+      if (from.at > stop) throw new MalformedBatch('counts are cut off');
+    } else if (tag === VARINT_2) counts.push(from.varint());
+    else from.skip(tag);
+  }
+  if (counts.length % 3 !== 0) throw new MalformedBatch(`${counts.length} counts are no triples`);
+  return { kind: 'delivered', seq, counts };
+}
+
+function readAsk(from: ByteReader): RpcRequest {
+  let id = 0;
+  let op = '';
+  let body = NOTHING;
+  while (from.at < from.end) {
+    const tag = from.varint();
+    if (tag === VARINT_1) id = from.varint();
+    else if (tag === BYTES_2) op = from.text();
+    else if (tag === BYTES_3) body = from.view();
+    else from.skip(tag);
+  }
+  return { kind: 'ask', id, op, body };
+}
+
+function readReply(from: ByteReader): RpcResponse {
+  let id = 0;
+  let ok = false;
+  let body = NOTHING;
+  while (from.at < from.end) {
+    const tag = from.varint();
+    if (tag === VARINT_1) id = from.varint();
+    else if (tag === VARINT_2) ok = from.varint() !== 0;
+    else if (tag === BYTES_3) body = from.view();
+    else from.skip(tag);
+  }
+  return { kind: 'reply', id, ok, body };
+}

@@ -1,0 +1,456 @@
+/** Bytes in and bytes out: what no client of the protocol sends, what happens by time alone, and whatever chance comes up with. */
+import { fileURLToPath } from 'node:url';
+import { loadSync, type MessageTypeDefinition } from '@grpc/proto-loader';
+import t from 'tap';
+import type { Client } from '../../../src/adapters/centrifuge/client.js';
+import { PLAIN } from '../../../src/adapters/centrifuge/grant.js';
+import { JsonFormat } from '../../../src/adapters/centrifuge/wire/codec.js';
+import type { Requests } from '../../../src/adapters/centrifuge/wire/frames.js';
+import { readJson } from '../../../src/adapters/centrifuge/wire/json.js';
+import { IDLE, RESTART, requestedClose, SLOW_CONSUMER, TOO_LARGE, UNREAD } from '../../../src/gateway/close-reasons.js';
+import fc from '../../property.js';
+import { FakeNode, FakeSocket } from './fake-node.js';
+import { SECRET, sign } from './servers.js';
+
+const NO_CLIENT: readonly (readonly [what: string, line: string, reason: RegExp])[] = [
+  ['text', 'hello', /not JSON/],
+  ['a list', '[]', /must be an object/],
+  ['a command of no kind', '{"id":2,"dance":{}}', /without a request/],
+  ['a request that is no object', '{"id":2,"subscribe":"news"}', /subscribe must be an object/],
+  ['an id that is no number', '{"id":"2","subscribe":{"channel":"a"}}', /id must be a number/],
+  ['an id over 32 bits', '{"id":4294967296,"subscribe":{"channel":"a"}}', /id must be a number/],
+  ['no id', '{"subscribe":{"channel":"a"}}', /subscribe without an id/],
+  ['no channel', '{"id":2,"subscribe":{}}', /without a channel/],
+  ['a channel that is a number', '{"id":2,"subscribe":{"channel":7}}', /subscribe.channel must be a string/],
+  ['a second connect', '{"id":2,"connect":{}}', /connected before/],
+  [
+    'an offset below 0',
+    '{"id":2,"subscribe":{"channel":"a","recover":true,"offset":-1}}',
+    /offset must be a whole number from 0/,
+  ],
+  ['half a command', '{"id":2,"subscribe":{"chan', /not JSON/],
+];
+
+t.test('where others can connect, and no script decides, a channel is for who has a token of it', async (t) => {
+  const options = { token_hmac_secret: SECRET, allow_anonymous_connect_without_token: 'true' };
+  const token = await sign({ channel: 'a' });
+  for (const [isLoopback, refused] of [
+    [true, { subscribe: {} }],
+    [false, { error: { code: 103 } }],
+  ] as const) {
+    const node = new FakeNode({}, options, { isLoopback });
+    const socket = node.connected();
+    t.match(node.say(socket, { id: 2, subscribe: { channel: 'b' } }), [refused]);
+    node.say(socket, { id: 3, subscribe: { channel: 'a', token } });
+    while (socket.frames.length === 0) await new Promise((resolve) => setImmediate(resolve));
+    t.match(socket.said(), [{ id: 3, subscribe: {} }]);
+  }
+});
+
+t.test('what no client of the protocol sends ends the connection with a reason, and nobody else’s', async (t) => {
+  const node = new FakeNode();
+  const other = node.connected();
+  for (const [what, line, reason] of NO_CLIENT) {
+    const socket = node.connected();
+    t.same(node.say(socket, line), [], what);
+    t.match(socket.end, { code: 3501, reason }, what);
+  }
+  const early = node.open();
+  node.say(early, { id: 1, subscribe: { channel: 'a' } });
+  t.match(early.end, { code: 3501, reason: /subscribe before connect/ });
+  t.same(node.say(other, { id: 2, subscribe: { channel: 'a' } }), [{ id: 2, subscribe: {} }]);
+  t.equal(node.counts.get('drops_total:protocol_error'), NO_CLIENT.length + 1);
+});
+
+t.test('what is asked for in vain is answered with the protocol’s number', async (t) => {
+  const node = new FakeNode({ on_subscribe: () => [] });
+  const socket = node.connected();
+  const asked = (command: object) => node.say(socket, { id: 5, ...command });
+  const error = (code: number) => [{ id: 5, error: { code } }];
+  t.match(asked({ subscribe: { channel: 'full' } }), error(106));
+  t.match(asked({ subscribe: { channel: 'a' } }), [{ id: 5, subscribe: {} }]);
+  t.match(asked({ subscribe: { channel: 'a' } }), error(105), 'twice');
+  t.match(asked({ subscribe: { channel: 'b', type: 1 } }), error(108), 'a map');
+  t.match(asked({ subscribe: { channel: 'with space' } }), error(107));
+  t.match(asked({ publish: { channel: 'a', data: 1 } }), error(103));
+  t.match(asked({ rpc: { method: 'x' } }), error(108));
+  t.match(asked({ refresh: { token: 'x' } }), error(108));
+  t.equal(socket.end, null);
+  node.say(socket, { send: { data: 1 } });
+  t.match(socket.end, { code: 3508 }, 'who sends in vain cannot be answered');
+});
+
+t.test('a frame of many commands is carried out in order, over several turns, and the socket waits', async (t) => {
+  const node = new FakeNode({ on_publish: () => [null] });
+  const socket = node.connected();
+  const commands = Array.from({ length: 1000 }, (_, i) => ({ id: i + 2, publish: { channel: 'c', data: i } }));
+  const first = node.say(socket, ...commands);
+  t.ok(first.length < 1000 && socket.pauses === 1);
+  while (socket.pauses > 0) await new Promise((resolve) => setImmediate(resolve));
+  t.same(
+    [...first, ...socket.said()].map((reply) => (reply as { id: number }).id),
+    commands.map(({ id }) => id),
+  );
+  t.equal(node.published.at(-1), 'c 999');
+});
+
+t.test('a flood of small frames waits for the next turn, too', async (t) => {
+  const node = new FakeNode();
+  const socket = node.connected();
+  for (let i = 0; i < 1000 && socket.pauses === 0; i++) node.say(socket, {});
+  t.equal(socket.pauses, 1);
+  while (socket.pauses > 0) await new Promise((resolve) => setImmediate(resolve));
+});
+
+t.test('histories are read one after the other, as fast as the client takes them', async (t) => {
+  const node = new FakeNode();
+  const socket = node.connected();
+  node.say(socket, { id: 2, subscribe: { channel: 'slow' } });
+  node.answer();
+  socket.said();
+  node.say(socket, ...[3, 4].map((id) => ({ id, history: { channel: 'slow', limit: -1 } })));
+  t.equal(node.reads.length, 1);
+  socket.isFull = true;
+  node.reads[0]();
+  await node.clock.advance(1000);
+  t.match(socket.said(), [{ id: 3, error: { code: 108 } }]);
+  t.equal(node.reads.length, 1);
+  socket.isFull = false;
+  await node.clock.advance(1000);
+  t.equal(node.reads.length, 2);
+});
+
+t.test('who publishes in one frame and goes has published it all, and the script hears of the end last', async (t) => {
+  const node = new FakeNode({ on_publish: () => [null] });
+  const socket = node.connected();
+  const commands = Array.from({ length: 1000 }, (_, i) => ({ id: i + 2, publish: { channel: 'c', data: i } }));
+  node.say(socket, ...commands, { id: 2000, subscribe: { channel: 'c' } });
+  node.door.closed(socket, 'gone');
+  t.same(node.ends, []);
+  while (node.ends.length === 0) await new Promise((resolve) => setImmediate(resolve));
+  t.equal(node.published.length, 1000);
+  t.equal(node.on('c').size, 0);
+  t.same(node.ends, ['gone']);
+});
+
+t.test('what is published while the mesh hears of a subscribe comes behind the answer to it, once', async (t) => {
+  const node = new FakeNode();
+  const socket = node.connected();
+  t.same(node.say(socket, { id: 2, subscribe: { channel: 'slow' } }), []);
+  t.equal(node.publish('one'), 1);
+  t.same(socket.said(), [], 'clients pass over what comes earlier');
+  node.answer();
+  t.equal(node.publish('two'), 1);
+  const publication = (data: string) => ({ push: { channel: 'slow', pub: { data } } });
+  t.same(socket.said(), [{ id: 2, subscribe: {} }, publication('one'), publication('two')]);
+  node.say(socket, { id: 3, unsubscribe: { channel: 'slow' } });
+  t.equal(node.publish('three'), 0);
+
+  node.say(socket, { id: 4, subscribe: { channel: 'slow' } });
+  for (let i = 0; i < 5; i++) t.equal(node.publish('x'.repeat(300_000)), i < 3 ? 1 : 0, 'and not without end');
+  t.equal(node.counts.get('drops_total:subscribe_backlog'), 2);
+  t.match(node.say(socket, { id: 5, unsubscribe: { channel: 'slow' } }), [{ id: 4 }, { id: 5 }]);
+  t.equal(node.on('slow').size, 0, 'who changes its mind meanwhile leaves nobody there');
+  node.say(socket, { id: 6, subscribe: { channel: 'slow' } });
+  node.answer();
+  t.same(socket.said(), [{ id: 6, subscribe: {} }], 'and nothing of before');
+});
+
+t.test('so does what comes on the channels of a connect before the answer to it', async (t) => {
+  const channels = Buffer.from('{"quick":{},"slow":{}}');
+  const node = new FakeNode({ on_connect: () => [new Map([['channels', channels]])] });
+  const socket = node.open();
+  t.same(node.say(socket, { id: 1, connect: {} }), []);
+  t.equal(node.publish('one', 'quick'), 1);
+  t.same(socket.said(), []);
+  node.answer();
+  const said = socket.said() as { connect?: { subs: object } }[];
+  t.same(said[0]?.connect?.subs, { quick: {}, slow: {} });
+  t.same(said.slice(1), [{ push: { channel: 'quick', pub: { data: 'one' } } }]);
+
+  const early = node.open();
+  node.on('slow').clear();
+  node.say(early, { id: 1, connect: {} });
+  node.door.closed(early, null);
+  t.same([...node.on('quick'), ...node.on('slow')], [socket], 'who goes meanwhile leaves nobody there');
+});
+
+t.test(
+  'on a channel with history it is told its place before what came, also if the first of that is not kept',
+  async (t) => {
+    const node = new FakeNode();
+    const socket = node.connected();
+    node.say(socket, { id: 2, subscribe: { channel: 'slow' } });
+    node.publish('typing');
+    node.publish('one', 'slow', { epoch: 'e', offset: 7 });
+    const history = { position: { epoch: 'e', offset: 7 }, recovered: null, reason: null, replay: [] };
+    node.answer({ ok: true, degraded: false, history });
+    t.match(socket.said(), [{ subscribe: { epoch: 'e', offset: 6 } }, { push: {} }, { push: {} }]);
+  },
+);
+
+t.test('who missed messages for good is to subscribe again, or to connect again', async (t) => {
+  const channels = Buffer.from('{"given":{}}');
+  const node = new FakeNode({ on_connect: () => [new Map([['channels', channels]])] });
+  const socket = node.connected();
+  const ended = (channel: string) => ({
+    push: { channel, unsubscribe: { code: 2500, reason: 'insufficient state' } },
+  });
+  node.say(socket, { id: 2, subscribe: { channel: 'a' } });
+  node.door.missed('a', node.on('a'));
+  t.same([socket.said(), socket.end], [[ended('a')], null]);
+  node.say(socket, { id: 3, subscribe: { channel: 'slow' } });
+  node.door.missed('slow', node.on('slow'));
+  t.same(socket.said(), [{ id: 3, subscribe: {} }, ended('slow')], 'also while the mesh is asked');
+  node.door.missed('given', node.on('given'));
+  t.same(socket.end, { code: 3010, reason: 'insufficient state' });
+});
+
+t.test('a request that names fifty thousand channels, each with data, is gone through once', async (t) => {
+  const subs = Array.from({ length: 50_000 }, (_, i) => `"${i}":{"data":${i}.0}`);
+  const [{ request }] = readJson(
+    Buffer.from(`{"id":1,"connect":{"subs":{${subs},"\\u0061":{"data":[1]},"a":{"data":[2]}}}}`),
+  );
+  const named = (request as Requests['connect']).subs;
+  t.same(
+    [named[0], named[49_999], named.a].map(({ data }) => data?.json),
+    ['0.0', '49999.0', '[2]'],
+  );
+});
+
+t.test('payloads stay as they were written', async (t) => {
+  const node = new FakeNode({ on_publish: () => [null] });
+  const socket = node.connected();
+  const data = '{"n":12345678901234567890, "f":1.0,"data":"}\\"\\\\","publish":{"data":3}}';
+  node.say(socket, `{"id":2,"publish":{"data":1,"channel":"c\\u0064","data":${data} }}`);
+  t.same(node.published, [`cd ${data}`]);
+});
+
+t.test('what the gateway ends has the protocol’s number, by which clients come back or not', async (t) => {
+  for (const [ending, code] of [
+    [RESTART, 3001],
+    [SLOW_CONSUMER, 3008],
+    [IDLE, 3012],
+    [UNREAD, 3013],
+    [TOO_LARGE, 1009],
+    [requestedClose(1000, ''), 3503],
+    [requestedClose(4001, 'again'), 4001],
+  ] as const)
+    t.match(new JsonFormat().ending(ending), { code });
+});
+
+t.test('who says nothing is closed, who is in is pinged', async (t) => {
+  const node = new FakeNode();
+  const [silent, socket] = [node.open(), node.connected()];
+  await node.clock.advance(12_000);
+  t.match(silent.end, { code: 3502, reason: 'stale' });
+  await node.clock.advance(38_000);
+  t.same(socket.said(), [{}, {}]);
+  t.same(node.say(socket, '{}'), [], 'its answer is not answered');
+  t.equal(socket.end, null);
+});
+
+t.test('who publishes to its channel and goes is still taken for a subscriber', async (t) => {
+  const node = new FakeNode({
+    on_subscribe: () => [null],
+    on_publish: ({ subscribed }) => [subscribed ? null : false],
+  });
+  const socket = node.connected();
+  const commands = Array.from({ length: 1000 }, (_, i) => ({ id: i + 3, publish: { channel: 'c', data: i } }));
+  node.say(socket, { id: 2, subscribe: { channel: 'c' } }, ...commands);
+  node.door.closed(socket, null);
+  while (node.ends.length === 0) await new Promise((resolve) => setImmediate(resolve));
+  t.equal(node.published.length, 1000);
+});
+
+t.test('tokens are for the user of the first one, whatever the script calls that', async (t) => {
+  const node = new FakeNode(
+    { on_connect: () => [new Map([['user', Buffer.from('Ann')]])], on_subscribe: () => [null] },
+    { token_hmac_secret: SECRET },
+  );
+  const exp = Math.floor(node.now) + 60;
+  const socket = node.open();
+  const ask = async (command: object) => {
+    node.say(socket, command);
+    while (socket.frames.length === 0 && socket.end === null) await new Promise((resolve) => setImmediate(resolve));
+    t.equal(socket.end, null);
+    return socket.said();
+  };
+  await ask({ id: 1, connect: { token: await sign({ sub: '42', exp }) } });
+  t.equal(socket.user, 'Ann');
+  t.match(await ask({ id: 2, refresh: { token: await sign({ sub: '42', exp }) } }), [{ refresh: { expires: true } }]);
+  const token = await sign({ sub: '42', channel: 'a', exp });
+  t.match(await ask({ id: 3, subscribe: { channel: 'a', token } }), [{ subscribe: { expires: true } }]);
+  t.match(await ask({ id: 4, sub_refresh: { channel: 'a', token } }), [{ sub_refresh: { expires: true } }]);
+});
+
+t.test('a connection ends with its token, unless a new one comes', async (t) => {
+  const node = new FakeNode({}, { token_hmac_secret: SECRET });
+  const token = (seconds: number, sub = 'u') => sign({ sub, exp: Math.floor(node.now) + seconds });
+  const settle = async () => {
+    for (let i = 0; i < 20; i++) await new Promise((resolve) => setImmediate(resolve));
+  };
+  const enter = async () => {
+    const socket = node.open();
+    node.say(socket, { id: 1, connect: { token: await token(60) } });
+    while (socket.frames.length === 0) await settle();
+    t.match(socket.said(), [{ id: 1, connect: { expires: true, ttl: 60 } }]);
+    return socket;
+  };
+  const [idle, renewed, thief] = [await enter(), await enter(), await enter()];
+  node.say(renewed, { id: 2, refresh: { token: await token(1000) } });
+  node.say(thief, { id: 2, refresh: { token: await token(1000, 'other') } });
+  while (renewed.frames.length === 0 || thief.end === null) await settle();
+  t.match(renewed.said(), [{ id: 2, refresh: { expires: true, ttl: 1000 } }]);
+  t.match(thief.end, { code: 3500, reason: /another user/ });
+  const short = await sign({ sub: 'u', channel: 'a', exp: Math.floor(node.now) + 30 });
+  node.say(renewed, { id: 3, subscribe: { channel: 'a' } }, { id: 4, sub_refresh: { channel: 'a', token: short } });
+  while (renewed.frames.length === 0) await settle();
+  t.match(renewed.said(), [{ id: 4, sub_refresh: { expires: true, ttl: 30 } }]);
+  await node.clock.advance(80_000);
+  t.match(
+    renewed.said().filter((said) => JSON.stringify(said) !== '{}'),
+    [{ push: { channel: 'a', unsubscribe: { code: 2501 } } }],
+    'a subscription that had no end has one by its first token',
+  );
+  t.equal(idle.end, null, 'a new token may be a little late');
+  await node.clock.advance(8_000);
+  t.match(idle.end, { code: 3005 });
+  t.equal(renewed.end, null);
+});
+
+t.test('without tokens the script is asked at the end; a subscription ends without its connection', async (t) => {
+  let renewals = 0;
+  const node: FakeNode = new FakeNode({
+    on_connect: () => [new Map([['expire_at', node.now + 30]])],
+    on_subscribe: () => [new Map([['expire_at', node.now + 10]])],
+    on_refresh: () => (++renewals < 3 ? [new Map([['expire_at', node.now + 30]])] : [false]),
+  });
+  const socket = node.connected();
+  node.say(socket, { id: 2, subscribe: { channel: 'short' } });
+  await node.clock.advance(12_000);
+  t.same(socket.said(), [{ push: { channel: 'short', unsubscribe: { code: 2501, reason: 'subscription expired' } } }]);
+  await node.clock.advance(70_000);
+  t.equal(socket.end, null);
+  await node.clock.advance(30_000);
+  t.match(socket.end, { code: 3005 });
+  t.equal(renewals, 3);
+});
+
+t.test('a subscription that a back end has made ends when it said', async (t) => {
+  const node = new FakeNode();
+  const socket = node.connected();
+  const grant = { ...PLAIN, expireAt: node.now + 3 };
+  (socket.door as Client).subscribe('short', (outcome) => t.ok(outcome.ok), grant);
+  t.match(socket.said(), [{ push: { channel: 'short', subscribe: {} } }]);
+  await node.clock.advance(5_000);
+  t.match(socket.said(), [{ push: { channel: 'short', unsubscribe: { code: 2501 } } }]);
+});
+
+t.test(
+  'who follows channels by server-sent events ends with its token, and is forgotten when it goes before',
+  async (t) => {
+    let seconds = 150;
+    const node: FakeNode = new FakeNode({ on_connect: () => [new Map([['expire_at', node.now + seconds]])] });
+    const follow = (): FakeSocket => {
+      const socket = new FakeSocket('7');
+      node.door.events(socket, { requestUri: '/sse', headers: [] }, [], ({ accept }) => t.ok(accept));
+      return socket;
+    };
+    const stays = follow();
+    seconds = 1e7;
+    for (let i = 0; i < 20; i++) follow().isOpen = false;
+    await node.clock.advance(149_000);
+    t.equal(stays.end, null);
+    await node.clock.advance(3_000);
+    t.match(stays.end, { code: 3005 });
+    const { parts } = node.door as unknown as { parts: { agenda: { lists: Map<number, unknown> } } };
+    t.same([...parts.agenda.lists], []);
+  },
+);
+
+t.test('whatever comes in any order: one answer to each command, or an end', async () => {
+  const value = fc.oneof(
+    fc.string(),
+    fc.integer(),
+    fc.constant(null),
+    fc.jsonValue(),
+    fc.constantFrom('a', 'b', 'full'),
+  );
+  const names = [
+    'connect',
+    'subscribe',
+    'unsubscribe',
+    'publish',
+    'rpc',
+    'send',
+    'refresh',
+    'sub_refresh',
+    'history',
+    'x',
+  ];
+  const request = fc.dictionary(
+    fc.constantFrom('channel', 'data', 'token', 'method', 'type', 'headers', 'subs'),
+    value,
+  );
+  const command = fc.record({
+    id: fc.nat(20),
+    method: fc.constantFrom(...names),
+    request: fc.oneof({ weight: 9, arbitrary: request }, { weight: 1, arbitrary: value }),
+  });
+  const cut = fc.option(fc.nat(400), { freq: 20 });
+  fc.assert(
+    fc.property(fc.array(command, { maxLength: 12 }), cut, (commands, cut) => {
+      const node = new FakeNode({ on_publish: () => [null], on_rpc: () => [7], on_message: () => [] });
+      const socket = node.connected();
+      const text = commands.map(({ id, method, request }) => JSON.stringify({ id, [method]: request })).join('\n');
+      const answers = node.say(socket, cut === null ? text : text.slice(0, cut)) as { id?: number }[];
+      const ids = commands.filter(({ method }) => method !== 'send').map(({ id }) => id);
+      const answered = answers.flatMap(({ id }) => id ?? []);
+      if (answered.some((id, i) => id !== ids[i])) return false;
+      return socket.end !== null
+        ? socket.end.code >= 3500
+        : cut !== null || answered.length === ids.filter((id) => id > 0).length;
+    }),
+  );
+});
+
+t.test('protobuf that is cut or garbled ends only its own connection, with a reason', async (t) => {
+  const proto = fileURLToPath(new URL('../../../proto/centrifuge.proto', import.meta.url));
+  const definitions = loadSync(proto, { keepCase: true });
+  const { serialize } = definitions['lumesh.centrifuge.Command'] as MessageTypeDefinition<object, object>;
+  const frames = [
+    { connect: {} },
+    { subscribe: { channel: 'a' } },
+    { rpc: { method: 'x', data: Buffer.from('1') } },
+  ].map((command, i) => {
+    const bytes = serialize({ id: i + 1, ...command });
+    return Buffer.concat([Buffer.of(bytes.length), bytes]);
+  });
+  const whole = Buffer.concat(frames);
+  const node = new FakeNode();
+  const other = node.connected();
+  const endAfter = (bytes: Uint8Array) => {
+    const socket = node.open('/connection/websocket?format=protobuf');
+    node.door.message(socket, bytes);
+    return socket.end;
+  };
+  const named = Buffer.from(whole);
+  named[whole.indexOf('x')] = 0xff;
+  t.match(endAfter(named), { code: 3501, reason: /not UTF-8/ });
+  const json = node.connected();
+  node.door.message(json, Buffer.from('{"id":2,"subscribe":{"channel":"\xff"}}', 'latin1'));
+  t.match(json.end, { code: 3501, reason: /not UTF-8/ });
+  const between = [frames[0].length, frames[0].length + frames[1].length, whole.length];
+  for (let length = 1; length <= whole.length; length++) {
+    const expected = between.includes(length) ? null : { code: 3501, reason: /not protobuf/ };
+    t.match(endAfter(whole.subarray(0, length)), expected, `${length} bytes`);
+  }
+  fc.assert(
+    fc.property(fc.nat(whole.length - 1), fc.uint8Array({ minLength: 1, maxLength: 6 }), (at, garbage) => {
+      const end = endAfter(Buffer.concat([whole.subarray(0, at), garbage, whole.subarray(at + garbage.length)]));
+      return end === null || end.code >= 3500;
+    }),
+  );
+  t.same(node.say(other, { id: 2, subscribe: { channel: 'b' } }), [{ id: 2, subscribe: {} }]);
+});

@@ -1,0 +1,205 @@
+/** Everything around a door, so that it can be tested with bytes in and bytes out: sockets, a mesh of one, and callbacks in JavaScript. */
+import { ClientAccess } from '../../../src/access/client-access.js';
+import { mergeOptions } from '../../../src/access/listener-options.js';
+import { CentrifugeAdapter, type DoorSettings } from '../../../src/adapters/centrifuge/adapter.js';
+import type { Answer, Mesh, Script, Socket } from '../../../src/adapters/centrifuge/deps.js';
+import type { Message, Position, SubscribeOutcome } from '../../../src/core/message.js';
+import type { Subscriber } from '../../../src/core/ports.js';
+import { Counts, Lines, TestClock } from '../../gateway/harness.js';
+
+const JOINED: SubscribeOutcome = { ok: true, degraded: false };
+
+type Question = Parameters<Script['ask']>[1];
+/** Gets the last argument; what it returns is what the callback returned. */
+export type Callbacks = Readonly<Record<string, (request: Record<string, unknown>) => readonly Answer[]>>;
+
+export class FakeSocket implements Socket {
+  door: unknown = null;
+  readonly remoteAddress = '127.0.0.1:1';
+  isOpen = true;
+  user = '';
+  info = '';
+  pauses = 0;
+  isFull = false;
+  end: { code: number; reason: string } | null = null;
+  readonly frames: Buffer[] = [];
+
+  constructor(readonly id: string) {}
+
+  hasRoom(): boolean {
+    return !this.isFull;
+  }
+  write(data: Uint8Array): 'sent' {
+    this.frames.push(Buffer.from(data));
+    return 'sent';
+  }
+  writeMissed(data: Uint8Array): void {
+    this.write(data);
+  }
+  onMessage({ channel, data }: Message): boolean {
+    this.frames.push(Buffer.from(JSON.stringify({ push: { channel, pub: { data: String(data) } } })));
+    return true;
+  }
+  setView(): void {}
+  replay(messages: readonly Message[]): void {
+    for (const message of messages) this.onMessage(message);
+  }
+  close(code: number, reason: string): void {
+    this.end ??= { code, reason };
+    this.isOpen = false;
+  }
+  pause(): void {
+    this.pauses++;
+  }
+  resume(): void {
+    this.pauses--;
+  }
+  /** What it was sent since the last look, as JSON. */
+  said(): unknown[] {
+    return this.frames.splice(0).flatMap((frame) =>
+      frame
+        .toString()
+        .split('\n')
+        .map((line) => JSON.parse(line)),
+    );
+  }
+}
+
+export class FakeNode {
+  readonly clock = new TestClock();
+  readonly counts = new Counts();
+  readonly published: string[] = [];
+  readonly ends: (string | null)[] = [];
+  /** Who is on which channel. The first subscribe to `slow` is answered when `answer` is called. */
+  private readonly subscriberCounts = new Map<string, Set<Subscriber>>();
+  private readonly waiting = new Map<Subscriber, (outcome: SubscribeOutcome) => void>();
+  readonly door: CentrifugeAdapter;
+  /** Answers each question for the history of `slow`. */
+  readonly reads: (() => void)[] = [];
+  /** When it began, in seconds since 1970. */
+  private readonly begun = Math.floor(Date.now() / 1000);
+  private last = 0;
+  /** Commands in this turn. */
+  private inTurn = 0;
+
+  constructor(
+    callbacks: Callbacks = {},
+    options: Readonly<Record<string, string>> = {},
+    more: Partial<DoorSettings> = {},
+  ) {
+    const listed = Object.entries(options).map(([name, value]) => ({ name, value }));
+    const settings: DoorSettings = {
+      options: listed,
+      access: new ClientAccess(mergeOptions({ protocol: 'centrifuge', options: listed }), new Lines(), this.counts),
+      idleTimeoutSeconds: 60,
+      version: 'test',
+      isLoopback: true,
+      ...more,
+    };
+    this.door = new CentrifugeAdapter(settings, {
+      clock: this.clock,
+      log: new Lines(),
+      meter: this.counts,
+      random: { fraction: () => 0.5, uint32: () => 7 },
+      unixTime: () => this.begun + this.clock.now() / 1000,
+      mesh: this.mesh(),
+      script: this.script(callbacks),
+    });
+  }
+
+  get now(): number {
+    return this.begun + this.clock.now() / 1000;
+  }
+
+  open(requestUri = '/connection/websocket'): FakeSocket {
+    const socket = new FakeSocket(String(++this.last));
+    this.door.handshake(socket, { requestUri, headers: [] }, () => undefined);
+    return socket;
+  }
+
+  /** The gateway, too, hands nothing over from a socket that is ending. */
+  say(socket: FakeSocket, ...lines: (string | object)[]): unknown[] {
+    const text = lines.map((line) => (typeof line === 'string' ? line : JSON.stringify(line))).join('\n');
+    if (socket.isOpen) this.door.message(socket, Buffer.from(text));
+    return socket.said();
+  }
+
+  /** One that is in. */
+  connected(): FakeSocket {
+    const socket = this.open();
+    this.say(socket, { id: 1, connect: {} });
+    return socket;
+  }
+
+  on(channel: string): Set<Subscriber> {
+    const audience = this.subscriberCounts.get(channel) ?? new Set();
+    this.subscriberCounts.set(channel, audience);
+    return audience;
+  }
+
+  /** Returns how many got it. */
+  publish(text: string, channel = 'slow', position?: Position): number {
+    const message: Message = { channel, data: Buffer.from(text), binary: false, position };
+    const wanting = [...this.on(channel)].filter((subscriber) => subscriber.wants?.(message) !== false);
+    return wanting.filter((subscriber) => subscriber.onMessage(message)).length;
+  }
+
+  answer(outcome = JOINED): void {
+    const waiting = [...this.waiting.values()];
+    this.waiting.clear();
+    for (const done of waiting) done(outcome);
+  }
+
+  private mesh(): Mesh {
+    return {
+      subscribe: (subscriber: Subscriber, channel: string, done: (outcome: SubscribeOutcome) => void) => {
+        if (channel === 'full') return done({ ok: false, reason: 'limit' });
+        const audience = this.on(channel);
+        const isKnown = channel !== 'slow' || audience.size > 0;
+        audience.add(subscriber);
+        if (isKnown) done(JOINED);
+        else this.waiting.set(subscriber, done);
+      },
+      unsubscribe: (subscriber, channel) => {
+        const wasThere = this.on(channel).delete(subscriber);
+        if (!wasThere || channel !== 'slow') return wasThere;
+        const done = this.waiting.get(subscriber);
+        this.waiting.delete(subscriber);
+        done?.({ ok: false, reason: 'closed' });
+        return true;
+      },
+      hasPresence: () => false,
+      setPresence: () => undefined,
+      presence: () => undefined,
+      hasHistory: () => false,
+      history: (channel, _question, done) => {
+        const answer = () => done({ ok: false, reason: 'no_history' });
+        if (channel === 'slow') this.reads.push(answer);
+        else answer();
+      },
+      publish: (channel, data) => {
+        this.published.push(`${channel} ${Buffer.from(data)}`);
+        return null;
+      },
+    };
+  }
+
+  private script(callbacks: Callbacks): Script {
+    return {
+      begin: () => undefined,
+      letIn: () => undefined,
+      defines: (name) => name in callbacks,
+      mayGoOn: () => {
+        if (this.inTurn === 0) {
+          this.clock.defer(() => {
+            this.inTurn = 0;
+          });
+        }
+        return ++this.inTurn <= 256;
+      },
+      ask: (_socket, { name, args, done }: Question) =>
+        done(callbacks[name](args[args.length - 1] as Record<string, unknown>)),
+      closed: (_socket, error) => void this.ends.push(error),
+    };
+  }
+}

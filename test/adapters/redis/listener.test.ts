@@ -1,0 +1,545 @@
+/** Bytes in and bytes out, on a mesh of two real nodes. */
+import t, { type Test } from 'tap';
+import { PUBSUB } from '../../../src/adapters/redis/commands/pubsub.js';
+import type { CommandClient } from '../../../src/adapters/redis/commands/types.js';
+import { failure } from '../../../src/adapters/redis/resp/encoder.js';
+import type { PublishResult } from '../../../src/core/message.js';
+import { Client, post, startMesh, startNode } from '../../node/cluster.js';
+import { until } from '../../until.js';
+import { Raw, words } from './raw.js';
+
+const [one, two] = await startMesh(2);
+t.teardown(() => Promise.all([one.close(), two.close()]));
+
+const open = (t: Test, node = one) => Raw.open(t, node.addresses.redis);
+
+/** Turns of the event loop, which the nodes of this test share, until it is over. */
+async function turnsOf(work: Promise<unknown>): Promise<number> {
+  let turns = 0;
+  let isOver = false;
+  const count = (): void => {
+    turns++;
+    if (!isOver) setImmediate(count);
+  };
+  count();
+  await work;
+  isOver = true;
+  return turns;
+}
+
+t.test('publish and subscribe over two nodes, in RESP2', async (t) => {
+  const [subscriber, publisher] = [await open(t), await open(t, two)];
+  await subscriber.ask(
+    'SUBSCRIBE chan1 chan2\r\n',
+    '*3\r\n$9\r\nsubscribe\r\n$5\r\nchan1\r\n:1\r\n*3\r\n$9\r\nsubscribe\r\n$5\r\nchan2\r\n:2\r\n',
+  );
+  await publisher.ask('PUBLISH chan1 hello\r\n', ':1\r\n');
+  await subscriber.expect('*3\r\n$7\r\nmessage\r\n$5\r\nchan1\r\n$5\r\nhello\r\n');
+  await subscriber.ask(
+    'UNSUBSCRIBE\r\n',
+    '*3\r\n$11\r\nunsubscribe\r\n$5\r\nchan1\r\n:1\r\n*3\r\n$11\r\nunsubscribe\r\n$5\r\nchan2\r\n:0\r\n',
+  );
+  await publisher.ask('PUBLISH chan1 hello\r\n', ':0\r\n');
+  await subscriber.ask('PUNSUBSCRIBE\r\n', '*3\r\n$12\r\npunsubscribe\r\n$-1\r\n:0\r\n');
+  t.end();
+});
+
+t.test('pushes in RESP3, to the publisher itself, too', async (t) => {
+  const client = await open(t);
+  client.socket.write('HELLO 3\r\n');
+  await until(() => client.text.includes('modules\r\n*0\r\n'));
+  t.match(client.text, /^%7\r\n\$6\r\nserver\r\n\$5\r\nredis\r\n/);
+  client.text = '';
+  await client.ask(
+    'SUBSCRIBE own\r\nPUBLISH own hi\r\n',
+    '>3\r\n$9\r\nsubscribe\r\n$3\r\nown\r\n:1\r\n>3\r\n$7\r\nmessage\r\n$3\r\nown\r\n$2\r\nhi\r\n:1\r\n',
+  );
+  await client.ask('SUBSCRIBE own own\r\n', '>3\r\n$9\r\nsubscribe\r\n$3\r\nown\r\n:1\r\n'.repeat(2));
+  await client.ask(
+    'GET x\r\n',
+    "-ERR unknown command 'GET', with args beginning with: 'x'. lumesh is a message bus, not a store: see docs/redis.md\r\n",
+  );
+});
+
+t.test('answers come in the order of the requests, whatever waits', async (t) => {
+  const [client, subscriber] = [await open(t), await open(t, two)];
+  await subscriber.subscribe('far');
+  await client.ask(
+    'PUBLISH far a\r\nPING\r\nPUBLISH nobody b\r\nPUBLISH far c\r\nECHO d\r\n',
+    ':1\r\n+PONG\r\n:0\r\n:1\r\n$1\r\nd\r\n',
+  );
+  await subscriber.expect(words('message', 'far', 'a') + words('message', 'far', 'c'));
+});
+
+t.test('CLIENT REPLY SKIP is about one command, whether it waits or is refused', async (t) => {
+  const [client, subscriber] = [await open(t), await open(t, two)];
+  await subscriber.subscribe('skip');
+  for (const skipped of ['PUBLISH skip a', 'GET a'])
+    await client.ask(`CLIENT REPLY SKIP\r\n${skipped}\r\nPUBLISH skip b\r\nPING\r\n`, ':1\r\n+PONG\r\n');
+});
+
+t.test('who shuts its side still gets the answers', async (t) => {
+  const [client, subscriber] = [await open(t), await open(t, two)];
+  await subscriber.subscribe('shut');
+  client.socket.end('PUBLISH shut a\r\nPUBLISH shut b\r\n');
+  await client.closed;
+  t.equal(client.text, ':1\r\n:1\r\n');
+});
+
+t.test('who sends and goes without a look at the answers has sent it all', async (t) => {
+  const subscriber = await open(t, two);
+  await subscriber.subscribe('all');
+  const client = await open(t);
+  const numbers = Array.from({ length: 100 }, (_, i) => String(i));
+  client.socket.write(numbers.map((number) => `PUBLISH all ${number}\r\nPING\r\n`).join(''), () =>
+    client.socket.destroy(),
+  );
+  await subscriber.expect(numbers.map((number) => words('message', 'all', number)).join(''));
+});
+
+t.test('thousands of channels in one command leave others their turn, and go with their client', async (t) => {
+  const [client, other] = [await open(t), await open(t)];
+  const names = Array.from({ length: 5000 }, (_, i) => `many:${i}`);
+  await client.tell(words('SUBSCRIBE', ...names), 'many:4999\r\n:5000\r\n');
+  t.ok((await turnsOf(client.tell(words('UNSUBSCRIBE', ...names), 'many:4999\r\n:0\r\n'))) >= 50);
+  await client.tell(words('SUBSCRIBE', ...names), 'many:4999\r\n:5000\r\n');
+  client.socket.destroy();
+  await until(async () => (await other.tell('PUBSUB CHANNELS many:*\r\n')) === '*0\r\n');
+});
+
+t.test('a search for a long pattern among long names leaves others their turn', async (t) => {
+  const client = await open(t);
+  const names = Array.from({ length: 150 }, (_, i) => `${'a'.repeat(1000)}${i}`);
+  await client.tell(words('SUBSCRIBE', ...names), '149\r\n:150\r\n');
+  const asker = await open(t);
+  t.ok((await turnsOf(asker.tell(words('PUBSUB', 'CHANNELS', `*${'a'.repeat(500)}b`), '*0\r\n'))) >= 75);
+});
+
+t.test('thousands of patterns in one command, and a reset, leave others their turn', async (t) => {
+  const client = await open(t);
+  const patterns = Array.from({ length: 4000 }, (_, i) => `many:${i}:*`);
+  t.ok((await turnsOf(client.tell(words('PSUBSCRIBE', ...patterns), 'many:3999:*\r\n:4000\r\n'))) >= 40);
+  t.ok((await turnsOf(client.tell('RESET\r\n', '+RESET\r\n'))) >= 40);
+  t.equal(await client.tell('PUBSUB NUMPAT\r\n'), ':0\r\n');
+});
+
+t.test('any bytes are a name, and a payload', async (t) => {
+  const [subscriber, publisher] = [await open(t), await open(t, two)];
+  const names = ['a b', '\x00', '\xff\xfe', 'a%20b', '', '%-', 'x'.repeat(80)];
+  for (const [i, name] of names.entries()) {
+    const bulk = `$${name.length}\r\n${name}\r\n`;
+    await subscriber.ask(`*2\r\n$9\r\nSUBSCRIBE\r\n${bulk}`, `*3\r\n$9\r\nsubscribe\r\n${bulk}:${i + 1}\r\n`);
+    await publisher.ask(`*3\r\n$7\r\nPUBLISH\r\n${bulk}$3\r\n\x00\r\xff\r\n`, ':1\r\n');
+    await subscriber.expect(`*3\r\n$7\r\nmessage\r\n${bulk}$3\r\n\x00\r\xff\r\n`);
+  }
+});
+
+t.test('patterns match as in Redis and count what was delivered', async (t) => {
+  const [subscriber, publisher] = [await open(t), await open(t, two)];
+  await subscriber.ask(
+    'PSUBSCRIBE h[ae]llo.? h\\*\r\n',
+    '*3\r\n$10\r\npsubscribe\r\n$10\r\nh[ae]llo.?\r\n:1\r\n*3\r\n$10\r\npsubscribe\r\n$3\r\nh\\*\r\n:2\r\n',
+  );
+  for (const [channel, receivers] of [
+    ['hello.1', 1],
+    ['hallo.1', 1],
+    ['hillo.1', 0],
+    ['hello.12', 0],
+    ['h*', 1],
+    ['hx', 0],
+  ])
+    await publisher.ask(`PUBLISH ${channel} m\r\n`, `:${receivers}\r\n`);
+  await subscriber.expect(
+    `${['hello.1', 'hallo.1']
+      .map((channel) => `*4\r\n$8\r\npmessage\r\n$10\r\nh[ae]llo.?\r\n$7\r\n${channel}\r\n$1\r\nm\r\n`)
+      .join('')}*4\r\n$8\r\npmessage\r\n$3\r\nh\\*\r\n$2\r\nh*\r\n$1\r\nm\r\n`,
+  );
+});
+
+t.test('shard channels are channels of the mesh', async (t) => {
+  const [subscriber, publisher] = [await open(t), await open(t, two)];
+  await subscriber.ask('SSUBSCRIBE s\r\n', '*3\r\n$10\r\nssubscribe\r\n$1\r\ns\r\n:1\r\n');
+  await publisher.ask('SPUBLISH s m\r\n', ':1\r\n');
+  await subscriber.expect('*3\r\n$8\r\nsmessage\r\n$1\r\ns\r\n$1\r\nm\r\n');
+  await publisher.ask('PUBSUB SHARDNUMSUB s t\r\n', '*4\r\n$1\r\ns\r\n:1\r\n$1\r\nt\r\n:0\r\n');
+  await publisher.ask('PUBSUB SHARDCHANNELS\r\n', '*1\r\n$1\r\ns\r\n');
+  await subscriber.ask('SUNSUBSCRIBE\r\n', '*3\r\n$12\r\nsunsubscribe\r\n$1\r\ns\r\n:0\r\n');
+});
+
+t.test('PUBSUB speaks of the whole mesh', async (t) => {
+  const [a, b, asker] = [await open(t), await open(t, two), await open(t)];
+  await a.subscribe('mesh.x');
+  await b.subscribe('mesh.x');
+  const web = await Client.open(two.addresses.clients[0]);
+  t.teardown(() => web.close());
+  t.match(await web.ask({ op: 'subscribe', channel: 'mesh.y' }), { success: true });
+  await b.ask('PSUBSCRIBE mesh.*\r\n', '*3\r\n$10\r\npsubscribe\r\n$6\r\nmesh.*\r\n:2\r\n');
+  await asker.ask(
+    'PUBSUB NUMSUB mesh.x mesh.y none\r\n',
+    '*6\r\n$6\r\nmesh.x\r\n:2\r\n$6\r\nmesh.y\r\n:1\r\n$4\r\nnone\r\n:0\r\n',
+  );
+  await asker.ask('PUBSUB NUMPAT\r\n', ':1\r\n');
+  const stats = await (await open(t, two)).tell('INFO stats\r\n', 'pubsubshard_channels:0\r\n\r\n');
+  t.match(stats, /\npubsub_channels:2\r\npubsub_patterns:1\r/, 'of this node');
+  asker.socket.write('PUBSUB CHANNELS mesh.*\r\n');
+  await until(() => asker.text.length >= '*2\r\n$6\r\nmesh.x\r\n$6\r\nmesh.y\r\n'.length);
+  t.same(
+    asker.text
+      .split('\r\n')
+      .filter((line) => line.startsWith('mesh'))
+      .sort(),
+    ['mesh.x', 'mesh.y'],
+  );
+});
+
+t.test('messages of other doors come here, and go there', async (t) => {
+  const [subscriber, publisher] = [await open(t), await open(t, two)];
+  await subscriber.subscribe('doors');
+  const web = await Client.open(two.addresses.clients[0]);
+  t.teardown(() => web.close());
+  t.match(await web.ask({ op: 'subscribe', channel: 'doors' }), { success: true });
+  t.match(await post(two, '/v1/mesh/publish', { c: 'doors', d: 'from http' }), /"s":2/);
+  await subscriber.expect(words('message', 'doors', 'from http'));
+  t.equal(await web.text(), 'from http');
+  await publisher.ask('PUBLISH doors text\r\n*3\r\n$7\r\nPUBLISH\r\n$5\r\ndoors\r\n$2\r\n\xff\xfe\r\n', ':2\r\n:2\r\n');
+  t.match(await web.next(), { data: Buffer.from('text'), binary: false });
+  t.match(await web.next(), { data: Buffer.from([0xff, 0xfe]), binary: true });
+});
+
+t.test("Laravel's script publishes to each channel, any other is refused", async (t) => {
+  const [subscriber, publisher] = [await open(t), await open(t, two)];
+  await subscriber.ask(
+    'SUBSCRIBE l1 l2\r\n',
+    '*3\r\n$9\r\nsubscribe\r\n$2\r\nl1\r\n:1\r\n*3\r\n$9\r\nsubscribe\r\n$2\r\nl2\r\n:2\r\n',
+  );
+  const script = "for i = 2, #ARGV do\n  redis.call('publish', ARGV[i], ARGV[1])\nend";
+  await publisher.ask(words('EVAL', script, '0', 'payload', 'l1', 'l2'), '$-1\r\n');
+  await subscriber.expect(
+    ['l1', 'l2'].map((channel) => `*3\r\n$7\r\nmessage\r\n$2\r\n${channel}\r\n$7\r\npayload\r\n`).join(''),
+  );
+  const many = Array.from({ length: 1000 }, (_, i) => `nobody:${i}`);
+  await publisher.ask(
+    words('EVAL', script, '0', 'to many', ...many, 'l1') + words('PUBLISH', 'l1', 'next'),
+    '$-1\r\n:1\r\n',
+  );
+  await subscriber.expect(words('message', 'l1', 'to many') + words('message', 'l1', 'next'));
+  t.match(
+    await publisher.tell('EVAL "return 1" 0\r\n'),
+    /^-ERR lumesh is a message bus, not a store, and runs no scripts/,
+  );
+});
+
+t.test('a message of a history that is not known to be kept is an error, not nobody', (t) => {
+  const result = { success: 0, fail: 1, unconfirmed: ['n'], problem: 'not all keepers have acknowledged it' };
+  const publish = (_channel: string, _data: Uint8Array, _binary: boolean, done: (result: PublishResult) => void) => {
+    done(result);
+    return null;
+  };
+  const client = { shell: { mesh: { publish } } } as unknown as CommandClient;
+  const laravel = 'for i = 2, #ARGV do redis.call("publish", ARGV[i], ARGV[1]) end';
+  for (const request of [
+    ['publish', 'c', 'x'],
+    ['eval', laravel, '0', 'x', 'c', 'd'],
+  ]) {
+    const answers: unknown[] = [];
+    const command = PUBSUB.find(({ name }) => name === request[0]);
+    command?.run(client, request.map(Buffer.from as (text: string) => Buffer), (reply) => void answers.push(reply));
+    t.same(answers, [failure(`ERR ${result.problem}`)], request[0]);
+  }
+  t.end();
+});
+
+t.test('ActionCable: one connection for all channels, which come and go', async (t) => {
+  const [listener, publisher] = [await open(t), await open(t, two)];
+  // redis-client says all of this at once, before it knows what is answered.
+  const login = [words('HELLO', '3'), words('SELECT', '1'), words('CLIENT', 'SETNAME', 'ActionCable-PID-7')];
+  t.match(await listener.tell(login.join(''), '+OK\r\n+OK\r\n'), /^%7\r\n/);
+  const push = (kind: string, channel: string, count: number) =>
+    `>3\r\n$${kind.length}\r\n${kind}\r\n$${channel.length}\r\n${channel}\r\n:${count}\r\n`;
+  await listener.ask(words('subscribe', '_action_cable_internal'), push('subscribe', '_action_cable_internal', 1));
+  await listener.ask(words('subscribe', 'app:chat_1'), push('subscribe', 'app:chat_1', 2));
+  await publisher.ask(words('publish', 'app:chat_1', '{"a":1}'), ':1\r\n');
+  await listener.expect('>3\r\n$7\r\nmessage\r\n$10\r\napp:chat_1\r\n$7\r\n{"a":1}\r\n');
+  await listener.ask(words('unsubscribe', 'app:chat_1'), push('unsubscribe', 'app:chat_1', 1));
+  await publisher.ask(words('publish', 'app:chat_1', '{"a":2}'), ':0\r\n');
+  await listener.ask(words('unsubscribe'), push('unsubscribe', '_action_cable_internal', 0));
+});
+
+t.test('where the settings say so a node has all slots of a Redis Cluster, where it was reached', async (t) => {
+  const node = await startNode('cluster', { api: { redisCluster: true } });
+  t.teardown(() => node.close());
+  const disabled = '-ERR This instance has cluster support disabled (api.redisCluster)\r\n';
+  await (await open(t)).ask('CLUSTER NODES\r\nREADONLY\r\n', disabled.repeat(2));
+  const client = await open(t, node);
+  const port = client.socket.remotePort;
+  await client.ask('READONLY\r\n', '+OK\r\n');
+  const id = /[0-9a-f]{40}/.exec(await client.tell('CLUSTER MYID\r\n', '\r\n'))?.[0] ?? '';
+  const place = `$9\r\n127.0.0.1\r\n:${port}\r\n$40\r\n${id}\r\n*0\r\n`;
+  await client.ask('CLUSTER SLOTS\r\n', `*1\r\n*3\r\n:0\r\n:16383\r\n*4\r\n${place}`);
+  t.match(
+    await client.tell('CLUSTER NODES\r\n', '\n\r\n'),
+    `${id} 127.0.0.1:${port}@0 myself,master - 0 0 0 connected 0-16383`,
+  );
+  t.match(await client.tell('CLUSTER INFO\r\n', 'cluster_size:1\r\n\r\n'), 'cluster_state:ok\r\n');
+  t.match(await client.tell('CLUSTER SHARDS\r\n', 'online\r\n'), `$2\r\nip\r\n$9\r\n127.0.0.1\r\n`);
+  t.match(await client.tell('CLUSTER MEET a 1\r\n'), /^-ERR unknown subcommand/);
+  await client.ask(
+    'COMMAND INFO spublish\r\n',
+    '*1\r\n*10\r\n$8\r\nspublish\r\n:3\r\n*2\r\n+pubsub\r\n+fast\r\n:1\r\n:1\r\n:1\r\n*0\r\n*0\r\n*0\r\n*0\r\n',
+  );
+});
+
+t.test('who asks for its server by Sentinel gets the node that it asks, with nothing else to ask', async (t) => {
+  const client = await open(t, two);
+  const port = String(client.socket.remotePort);
+  await client.ask(words('sentinel', 'get-master-addr-by-name', 'any'), words('127.0.0.1', port));
+  // Lettuce, ioredis and redis-client make sure of both.
+  await client.ask(words('SENTINEL', 'sentinels', 'any') + words('ROLE'), '*0\r\n*3\r\n$6\r\nmaster\r\n:0\r\n*0\r\n');
+  // redis-py looks for its name in all that there are, node-redis asks for the one.
+  const [all, one] = [words('SENTINEL', 'MASTERS'), words('SENTINEL', 'MASTER', 'mymaster')];
+  const state = await client.tell(one, '$6\r\nquorum\r\n$1\r\n1\r\n');
+  t.match(
+    state,
+    `$4\r\nname\r\n$8\r\nmymaster\r\n$2\r\nip\r\n$9\r\n127.0.0.1\r\n$4\r\nport\r\n$${port.length}\r\n${port}\r\n`,
+  );
+  t.match(state, '$5\r\nflags\r\n$6\r\nmaster\r\n');
+  await client.ask(all, `*1\r\n${state}`);
+  t.match(await client.tell('SENTINEL MASTER\r\n'), /^-ERR wrong number of arguments/);
+  t.match(await client.tell('SENTINEL FAILOVER a\r\n'), /^-ERR unknown subcommand/);
+});
+
+t.test('a monitor of Redis finds what it cannot do without, and a log of slow commands that keeps none', async (t) => {
+  const client = await open(t);
+  const totals = await client.tell('PING\r\nINFO stats\r\n', 'pubsubshard_channels:0\r\n\r\n');
+  t.match(totals, /\ntotal_connections_received:[1-9]\d*\r\ntotal_commands_processed:[1-9]\d*\r/);
+  // Datadog's, which gives up where one of them is missing.
+  await client.ask(
+    words('CONFIG', 'GET', 'slowlog-max-len') + words('SLOWLOG', 'GET', '128') + words('SLOWLOG', 'LEN'),
+    `${words('slowlog-max-len', '0')}*0\r\n:0\r\n`,
+  );
+});
+
+t.test('MULTI keeps requests until EXEC, which answers all at once', async (t) => {
+  const [client, subscriber] = [await open(t), await open(t, two)];
+  await subscriber.subscribe('multi');
+  const queued = '+QUEUED\r\n';
+  await client.ask(
+    'WATCH a\r\nMULTI\r\nPUBLISH multi 1\r\nECHO x\r\nPUBLISH none 2\r\nPUBLISH multi 3\r\n',
+    `+OK\r\n+OK\r\n${queued.repeat(4)}`,
+  );
+  await client.ask(
+    'MULTI\r\nWATCH a\r\n',
+    '-ERR MULTI calls can not be nested\r\n-ERR WATCH inside MULTI is not allowed\r\n',
+  );
+  t.equal(subscriber.text, '');
+  await client.ask('EXEC\r\nPING\r\n', '*4\r\n:1\r\n$1\r\nx\r\n:0\r\n:1\r\n+PONG\r\n');
+  const push = (text: string) => `*3\r\n$7\r\nmessage\r\n$5\r\nmulti\r\n$1\r\n${text}\r\n`;
+  await subscriber.expect(push('1') + push('3'));
+  await client.ask('EXEC\r\nMULTI\r\nEXEC\r\n', '-ERR EXEC without MULTI\r\n+OK\r\n*0\r\n');
+  await client.ask(
+    'MULTI\r\nPUBLISH multi x\r\nDISCARD\r\nDISCARD\r\n',
+    `+OK\r\n${queued}+OK\r\n-ERR DISCARD without MULTI\r\n`,
+  );
+  const aborted = '-EXECABORT Transaction discarded because of previous errors.\r\n';
+  await client.ask(
+    'MULTI\r\nPUBLISH multi\r\nPUBLISH multi x\r\nEXEC\r\n',
+    `+OK\r\n-ERR wrong number of arguments for 'publish' command\r\n${queued}${aborted}`,
+  );
+  await client.ask(
+    'MULTI\r\nSUBSCRIBE a\r\nEXEC\r\n',
+    `+OK\r\n-ERR subscribe is not served between MULTI and EXEC\r\n${aborted}`,
+  );
+  await client.ask('MULTI\r\nRESET\r\nPING\r\n', '+OK\r\n+RESET\r\n+PONG\r\n');
+  const large = words('PUBLISH', 'multi', 'x'.repeat(600_000));
+  await client.ask(
+    `MULTI\r\n${large}${large}EXEC\r\n`,
+    `+OK\r\n${queued}-ERR more than 1048576 bytes between MULTI and EXEC\r\n${aborted}`,
+  );
+});
+
+t.test('CLIENT says what is wrong with its words, and chooses nobody by what it does not know', async (t) => {
+  const client = await open(t);
+  await client.ask('CLIENT SETNAME me\r\n', '+OK\r\n');
+  await client.ask('CLIENT SETNAME\r\n', "-ERR wrong number of arguments for 'client|setname' command\r\n");
+  await client.ask('CLIENT GETNAME\r\n', '$2\r\nme\r\n');
+  for (const type of ['replica', 'master']) await client.ask(`CLIENT KILL TYPE ${type} SKIPME no\r\n`, ':0\r\n');
+  await client.ask('CLIENT KILL TYPE normla\r\n', "-ERR Unknown client type 'normla'\r\n");
+  await client.ask('CLIENT KILL USER default SKIPME maybe\r\n', '-ERR syntax error\r\n');
+  await client.ask('CLIENT KILL LADDR 127.0.0.1:1\r\n', ':0\r\n');
+  await client.ask('CLIENT KILL MAXAGE 100000\r\n', ':0\r\n');
+});
+
+t.test(
+  'any of the databases of Redis can be selected, and a client that asks how many there are is told so',
+  async (t) => {
+    const client = await open(t);
+    await client.ask('SELECT 15\r\nCONFIG GET databases\r\n', '+OK\r\n*2\r\n$9\r\ndatabases\r\n$2\r\n16\r\n');
+  },
+);
+
+t.test('who asks to be told of keys that change is never told: there are none', async (t) => {
+  const client = await open(t);
+  await client.tell('HELLO 3\r\n', '*0\r\n');
+  await client.ask('CLIENT TRACKING ON OPTIN\r\nCLIENT TRACKING OFF\r\n', '+OK\r\n+OK\r\n');
+  await client.ask('CLIENT TRACKING maybe\r\n', '-ERR syntax error\r\n');
+});
+
+t.test('where the clock is set TIME follows it, and no client becomes older', async (t) => {
+  const client = await open(t);
+  t.intercept(Date, 'now', { value: () => 4_000_000_000_123 });
+  await client.ask('TIME\r\n', '*2\r\n$10\r\n4000000000\r\n$6\r\n123000\r\n');
+  await client.ask('CLIENT KILL MAXAGE 1000000 SKIPME no\r\n', ':0\r\n');
+});
+
+t.test('CLIENT REPLY OFF silences answers, not what is pushed', async (t) => {
+  const [silent, publisher] = [await open(t), await open(t, two)];
+  await silent.ask('CLIENT REPLY OFF\r\nPING\r\nSUBSCRIBE still\r\n', '*3\r\n$9\r\nsubscribe\r\n$5\r\nstill\r\n:1\r\n');
+  await publisher.ask('PUBLISH still x\r\n', ':1\r\n');
+  await silent.expect(words('message', 'still', 'x'));
+  await silent.ask('UNSUBSCRIBE\r\n', '*3\r\n$11\r\nunsubscribe\r\n$5\r\nstill\r\n:0\r\n');
+});
+
+t.test('a flood on one connection leaves the others their turn', async (t) => {
+  const [flood, other] = [await open(t), await open(t)];
+  flood.socket.write('PING\r\n'.repeat(20_000));
+  await other.ask('ECHO mine\r\n', '$4\r\nmine\r\n');
+  await until(() => flood.text.length === '+PONG\r\n'.length * 20_000);
+});
+
+t.test('commands in the wrong place, wrong arguments, no RESP', async (t) => {
+  const client = await open(t);
+  await client.ask('PUBLISH a\r\n', "-ERR wrong number of arguments for 'publish' command\r\n");
+  await client.subscribe('place');
+  await client.ask(
+    'PUBLISH a b\r\n',
+    "-ERR Can't execute 'publish': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context\r\n",
+  );
+  await client.ask('PING\r\n', '*2\r\n$4\r\npong\r\n$0\r\n\r\n');
+  await client.ask('RESET\r\nPUBLISH place x\r\n', '+RESET\r\n:0\r\n');
+  await client.ask('CLIENT REPLY SKIP\r\nPING\r\nECHO on\r\n', '$2\r\non\r\n');
+  t.match(
+    await client.tell(words('SUBSCRIBE', 'x'.repeat(9000))),
+    /^-ERR cannot subscribe to 'x+': a channel may have at most \d+ bytes/,
+  );
+  for (const store of ['SET a b', 'LPUSH a b', 'XADD a * b c', 'REPLICAOF NO ONE', 'FLUSHALL'])
+    t.match(await client.tell(`${store}\r\n`), /^-ERR unknown command .*message bus, not a store/, store);
+  for (const [bytes, problem] of [
+    ['*1\r\n$9223372036854775807\r\n', 'invalid bulk length: a request may have 1048576 bytes'],
+    ['*9223372036854775807\r\n', 'invalid multibulk length'],
+    // Nobody may subscribe to so many channels.
+    ['*1000000\r\n', 'invalid multibulk length'],
+    ['*1\r\n'.repeat(100_000), "expected '$', got '*'"],
+    ['\x16\x03\x01\x02\x00"\xff\n', 'unbalanced quotes in request'],
+  ]) {
+    const broken = await open(t);
+    await broken.ask(bytes, `-ERR Protocol error: ${problem}\r\n`);
+    await broken.closed;
+  }
+  for (const stray of ['POST / HTTP/1.1\r\nHost: x\r\n\r\n', 'Host: x\r\n']) {
+    const web = await open(t);
+    web.socket.write(stray);
+    await web.closed;
+    t.equal(web.text, '');
+  }
+  const last = await open(t);
+  await last.ask('PING\r\nQUIT\r\nPING\r\n', '+PONG\r\n+OK\r\n');
+  await last.closed;
+});
+
+t.test('logins and roles are those of the API', async (t) => {
+  const node = await startNode('guarded', {
+    access: {
+      users: [
+        { username: 'default', password: 'alone', roles: ['read', 'write'] },
+        { username: 'reader', password: 'r', roles: ['read'] },
+        { username: 'writer', password: 'w', roles: ['write'] },
+      ],
+    },
+  });
+  t.teardown(() => node.close());
+  const client = await open(t, node);
+  await client.ask('PING\r\nPUBLISH a b\r\n', '-NOAUTH Authentication required.\r\n'.repeat(2));
+  await client.ask('AUTH wrong\r\n', '-WRONGPASS invalid username-password pair or user is disabled.\r\n');
+  await client.ask('AUTH alone\r\nPUBLISH a b\r\n', '+OK\r\n:0\r\n');
+  await client.ask(
+    'AUTH reader r\r\nPUBLISH a b\r\n',
+    `+OK\r\n-NOPERM User reader has no permissions to run the 'publish' command: it needs the role "write"\r\n`,
+  );
+  await client.ask(
+    'AUTH writer w\r\nCLIENT LIST\r\nCLIENT KILL ID 0\r\nAUTH reader r\r\n',
+    '+OK\r\n-NOPERM user writer has no role "read"\r\n:0\r\n+OK\r\n',
+  );
+  await client.subscribe('a');
+  const modern = await open(t, node);
+  modern.socket.write('HELLO 3 AUTH reader r SETNAME me\r\n');
+  await until(() => modern.text.endsWith('*0\r\n'));
+  modern.text = '';
+  await modern.ask('CLIENT GETNAME\r\n', '$2\r\nme\r\n');
+  const stranger = await open(t, node);
+  await stranger.ask(`*11\r\n`, '-ERR Protocol error: invalid multibulk length\r\n');
+  await stranger.closed;
+});
+
+t.test('one client does not take all patterns of a node', async (t) => {
+  const node = await startNode('bounded', { api: { maxPatterns: 1 } });
+  t.teardown(() => node.close());
+  const client = await open(t, node);
+  await client.ask(
+    `PSUBSCRIBE ${'a'.repeat(1025)}\r\n`,
+    `-ERR cannot subscribe to '${'a'.repeat(128)}': a pattern may have at most 1024 bytes\r\n`,
+  );
+  await client.ask(
+    'PSUBSCRIBE a* b*\r\nPUNSUBSCRIBE a*\r\nPSUBSCRIBE b*\r\n',
+    `*3\r\n$10\r\npsubscribe\r\n$2\r\na*\r\n:1\r\n-ERR cannot subscribe to 'b*': more than 1 patterns (api.maxPatterns)\r\n${'*3\r\n$12\r\npunsubscribe\r\n$2\r\na*\r\n:0\r\n*3\r\n$10\r\npsubscribe\r\n$2\r\nb*\r\n:1\r\n'}`,
+  );
+});
+
+t.test('a client that was ended and does not take its answers can be killed', async (t) => {
+  const [stuck, other] = [await open(t), await open(t)];
+  const address = `127.0.0.1:${stuck.socket.localPort}`;
+  stuck.socket.pause();
+  stuck.socket.write(`${words('ECHO', 'x'.repeat(1_000_000)).repeat(12)}QUIT\r\n`);
+  await until(async () => (await other.tell('CLIENT LIST\r\n', '\n\r\n')).includes('cmd=quit'));
+  await other.ask(`CLIENT KILL ${address}\r\n`, '+OK\r\n');
+  await until(async () => !(await other.tell('CLIENT LIST\r\n', '\n\r\n')).includes(address));
+});
+
+t.test('a client that does not read is closed, and its messages count as failed', async (t) => {
+  const node = await startNode('narrow', { api: { maxBackpressureBytes: 65_536 } });
+  t.teardown(() => node.close());
+  const [slow, publisher] = [await open(t, node), await open(t, node)];
+  await slow.subscribe('big');
+  slow.socket.pause();
+  const whole = words('ECHO', 'x'.repeat(100_000));
+  t.equal(
+    (await publisher.tell(whole, 'x\r\n')).length,
+    100_000 + '$100000\r\n\r\n'.length,
+    'more than the bound, but read',
+  );
+  const payload = `$32768\r\n${'x'.repeat(32_768)}\r\n`;
+  let counts = '';
+  while (!counts.includes('0')) {
+    publisher.socket.write(`*3\r\n$7\r\nPUBLISH\r\n$3\r\nbig\r\n${payload}`);
+    await until(() => publisher.text.endsWith('\r\n'));
+    counts += publisher.text.trim();
+    publisher.text = '';
+  }
+  slow.socket.resume();
+  await slow.closed;
+  t.match(
+    await (await fetch(`http://${node.addresses.api}/metrics`)).text(),
+    /lumesh_drops_total\{reason="slow_back_end"\} 1/,
+  );
+});
+
+t.test('Redis listener: an oversized PUBLISH fails alone and aborts a transaction', async (t) => {
+  const [client, subscriber] = [await open(t), await open(t, two)];
+  await subscriber.subscribe('big');
+  const large = words('PUBLISH', 'big', 'x'.repeat(2_000_000));
+  const refused = '-ERR request too large: the limit is 1048576 bytes (api.maxBodyBytes)\r\n';
+  await client.ask(`PUBLISH big a\r\n${large}PUBLISH big b\r\n`, `:1\r\n${refused}:1\r\n`);
+  await subscriber.expect(words('message', 'big', 'a') + words('message', 'big', 'b'));
+  const aborted = '-EXECABORT Transaction discarded because of previous errors.\r\n';
+  await client.ask(`MULTI\r\n${large}EXEC\r\n`, `+OK\r\n${refused}${aborted}`);
+  t.end();
+});

@@ -1,0 +1,113 @@
+/** SUBSCRIBE commands whose reply the client does not wait for. The mesh is a stub, so the test decides when each is confirmed. */
+import t, { type Test } from 'tap';
+import type { Entrance, Mesh } from '../../../src/adapters/redis/deps.js';
+import { RedisListener } from '../../../src/adapters/redis/listener.js';
+import type { SubscribeOutcome } from '../../../src/core/message.js';
+import type { Subscriber } from '../../../src/core/ports.js';
+import { MeshError } from '../../../src/errors.js';
+import { FairScheduler } from '../../../src/flow-control/fair-scheduler.js';
+import { quietLog } from '../../node/cluster.js';
+import { until } from '../../until.js';
+import { Raw, words } from './raw.js';
+
+const reply = (verb: string, name: string, count: number): string =>
+  `*3\r\n$${verb.length}\r\n${verb}\r\n$${name.length}\r\n${name}\r\n:${count}\r\n`;
+
+async function start(t: Test, overrides: Partial<Entrance> = {}) {
+  const subscribers = new Map<string, Subscriber>();
+  const pending: ((outcome: SubscribeOutcome) => void)[] = [];
+  const mesh = {
+    newClientId: () => '1',
+    onQuestion() {},
+    subscribe(subscriber: Subscriber, name: string, done: (outcome: SubscribeOutcome) => void) {
+      subscribers.set(name, subscriber);
+      pending.push(done);
+    },
+    unsubscribe: (_: Subscriber, name: string) => subscribers.delete(name),
+  } as unknown as Mesh;
+  const entrance: Entrance = {
+    shares: new FairScheduler(() => 0),
+    outbound: { track() {}, gave() {} },
+    accept: (socket, taken) => taken(socket, { ip: '127.0.0.1', port: 1 }),
+    open: true,
+    login() {},
+    refusal: () => null,
+    isValid: () => true,
+    failed() {},
+    ...overrides,
+  };
+  const limits = {
+    maxBodyBytes: 1024,
+    maxConnections: 1,
+    maxBackpressureBytes: 1e6,
+    maxSubscriptions: 4,
+    maxPatterns: 4,
+  };
+  const door = new RedisListener(
+    { bind: '127.0.0.1', port: 0, isCluster: false, patienceMs: 60_000, ...limits },
+    { mesh, entrance, log: quietLog(), meter: { count() {}, observe() {} } },
+  );
+  await door.listen();
+  t.teardown(() => door.close(0));
+  const confirmAll = (): void => {
+    for (const done of pending.splice(0).reverse()) done({ ok: true, degraded: false });
+  };
+  return { client: await Raw.open(t, `127.0.0.1:${door.port}`), subscribers, confirmAll };
+}
+
+t.test(
+  'Redis listener: a SUBSCRIBE queued behind an unconfirmed one collects messages, and replies keep their order',
+  async (t) => {
+    const { client, subscribers, confirmAll } = await start(t);
+    client.socket.write('SUBSCRIBE a\r\n');
+    await until(() => subscribers.has('a'));
+    client.socket.write('UNSUBSCRIBE\r\nSUBSCRIBE b\r\n');
+    await until(() => subscribers.has('b'));
+    t.equal(subscribers.get('b')?.onMessage({ channel: 'b', data: Buffer.from('early'), binary: false }), true);
+    confirmAll();
+    await client.expect(
+      reply('subscribe', 'a', 1) +
+        reply('unsubscribe', 'a', 0) +
+        reply('subscribe', 'b', 1) +
+        words('message', 'b', 'early'),
+    );
+  },
+);
+
+t.test('Redis listener: a queued SUBSCRIBE that is refused delivers nothing and leaves no subscription', async (t) => {
+  let calls = 0;
+  const refusal = () => (++calls === 1 ? null : new MeshError('overloaded', 'too many calls'));
+  const { client, subscribers, confirmAll } = await start(t, { refusal });
+  client.socket.write('SUBSCRIBE a\r\nSUBSCRIBE b\r\n');
+  await until(() => subscribers.has('b'));
+  subscribers.get('b')?.onMessage({ channel: 'b', data: Buffer.from('secret'), binary: false });
+  confirmAll();
+  await client.expect(`${reply('subscribe', 'a', 1)}-ERR too many calls\r\n`);
+  t.strictSame([...subscribers.keys()], ['a']);
+});
+
+t.test(
+  'Redis listener: queued subscriptions count against the limit and are answered before a later protocol error',
+  async (t) => {
+    const { client, subscribers, confirmAll } = await start(t);
+    client.socket.write('SUBSCRIBE a\r\nSUBSCRIBE b c d e\r\n*x\r\n');
+    await until(() => subscribers.has('d'));
+    t.strictSame([...subscribers.keys()], ['a', 'b', 'c', 'd']);
+    confirmAll();
+    await client.closed;
+    t.match(
+      client.text,
+      /\r\nd\r\n:4\r\n-ERR cannot subscribe to 'e'.*\r\n-ERR Protocol error: invalid multibulk length\r\n$/,
+    );
+    t.equal(subscribers.size, 0);
+  },
+);
+
+t.test('Redis listener: queued subscriptions end when the client disconnects', async (t) => {
+  const { client, subscribers } = await start(t);
+  client.socket.write('SUBSCRIBE a\r\nSUBSCRIBE b\r\n');
+  await until(() => subscribers.has('b'));
+  client.socket.resetAndDestroy();
+  await until(() => subscribers.size === 0);
+  t.end();
+});

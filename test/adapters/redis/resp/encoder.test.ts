@@ -1,0 +1,55 @@
+/** What the door writes in RESP2 is what clients read. */
+
+import t from 'tap';
+import { encodeMessage, encodeReply, Line, Push, type Reply } from '../../../../src/adapters/redis/resp/encoder.js';
+import fc from '../../../property.js';
+import { parsed } from '../parsed.js';
+
+const bytes = fc.uint8Array({ maxLength: 20 }).map((array) => Buffer.from(array));
+const { reply } = fc.letrec<{ reply: Reply }>((tie) => ({
+  reply: fc.oneof(
+    { maxDepth: 3, withCrossShrink: true },
+    fc.maxSafeInteger(),
+    fc.string({ unit: 'binary', maxLength: 10 }),
+    bytes,
+    fc.constant(null),
+    fc.string().map((text) => new Line('+', text)),
+    fc.array(tie('reply'), { maxLength: 4 }),
+    fc.array(tie('reply'), { maxLength: 4 }).map((items) => new Push(items)),
+    fc.array(fc.tuple(fc.string(), tie('reply')), { maxLength: 3 }).map((rows) => new Map(rows)),
+  ),
+}));
+
+/** As a client of RESP2 has it. */
+function read(value: Reply): unknown {
+  if (value instanceof Line) return Buffer.from(value.text.replace(/[\r\n]+/g, ' '));
+  if (value instanceof Push) return value.items.map(read);
+  if (value instanceof Map) return [...value].flat().map(read);
+  if (Array.isArray(value)) return value.map(read);
+  return typeof value === 'string' ? Buffer.from(value) : value;
+}
+
+t.test('any reply is read as it was meant', async (t) => {
+  fc.assert(
+    fc.property(fc.array(reply, { maxLength: 4 }), (replies) => {
+      t.same(parsed(replies.map((one) => encodeReply(one, 2))), replies.map(read));
+    }),
+    { numRuns: 500 },
+  );
+});
+
+t.test('so is any message', async (t) => {
+  fc.assert(
+    fc.property(fc.option(bytes), bytes, bytes, (pattern, channel, data) => {
+      const name = pattern === null ? 'message' : 'pmessage';
+      const expected = [Buffer.from(name), ...(pattern === null ? [] : [pattern]), channel, data];
+      const [matched, heard] = [pattern?.toString('latin1') ?? null, channel.toString('latin1')];
+      t.same(parsed([encodeMessage(name, matched, heard, data, 2)]), [expected]);
+    }),
+    { numRuns: 500 },
+  );
+});
+
+t.test('an error is one line, whatever its text', async (t) => {
+  t.match(parsed([encodeReply(new Line('-', 'ERR a\r\n:1\r\nb'), 2)]), [{ message: 'ERR a :1 b' }]);
+});

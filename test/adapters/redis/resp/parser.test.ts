@@ -1,0 +1,165 @@
+import t from 'tap';
+import { OVERSIZED, ProtocolError, RespParser, splitInline } from '../../../../src/adapters/redis/resp/parser.js';
+import fc from '../../../property.js';
+import { parsed } from '../parsed.js';
+
+const BOUNDS = { maxArguments: 1000, maxBulk: 10_000, maxRequest: 20_000 };
+
+function request(...words: readonly (string | Buffer)[]): Buffer {
+  const pieces: Buffer[] = [Buffer.from(`*${words.length}\r\n`)];
+  for (const word of words)
+    pieces.push(Buffer.from(`$${Buffer.byteLength(word)}\r\n`), Buffer.from(word), Buffer.from('\r\n'));
+  return Buffer.concat(pieces);
+}
+
+/** All requests of these pieces, as latin1 text. */
+function readAll(pieces: readonly Buffer[], bounds = BOUNDS): string[][] {
+  const reader = new RespParser();
+  const found: string[][] = [];
+  for (const piece of pieces) {
+    reader.push(piece);
+    for (let next = reader.next(bounds); next !== null; next = reader.next(bounds))
+      found.push(next.map((word) => word.toString('latin1')));
+  }
+  return found;
+}
+
+t.test('requests are the same however their bytes are cut', async (t) => {
+  const word = fc.uint8Array({ maxLength: 40 }).map((bytes) => Buffer.from(bytes));
+  const words = fc.array(word, { minLength: 1, maxLength: 6 });
+  fc.assert(
+    fc.property(
+      fc.array(words, { maxLength: 6 }),
+      fc.array(fc.integer({ min: 1, max: 50 }), { maxLength: 60 }),
+      (all, cuts) => {
+        const bytes = Buffer.concat(all.map((one) => request(...one)));
+        const pieces: Buffer[] = [];
+        let at = 0;
+        for (const cut of cuts) {
+          pieces.push(bytes.subarray(at, at + cut));
+          at += cut;
+        }
+        pieces.push(bytes.subarray(at));
+        t.same(
+          readAll(pieces.filter((piece) => piece.length > 0)),
+          all.map((one) => one.map((word) => word.toString('latin1'))),
+        );
+      },
+    ),
+  );
+});
+
+/** The same as redis-parser reads them, up to the first thing that is no request. */
+function readByOthers(pieces: readonly Buffer[]): string[][] {
+  const replies = parsed(pieces);
+  const isRequest = (reply: unknown): reply is Buffer[] => Array.isArray(reply) && reply.every(Buffer.isBuffer);
+  const end = replies.findIndex((reply) => !isRequest(reply));
+  const requests = (end < 0 ? replies : replies.slice(0, end)) as Buffer[][];
+  return requests.filter(({ length }) => length > 0).map((request) => request.map((word) => word.toString('latin1')));
+}
+
+t.test('whatever bytes are broken, redis-parser reads the same requests', async (t) => {
+  const word = fc.uint8Array({ maxLength: 20 }).map((bytes) => Buffer.from(bytes));
+  const requests = fc.array(fc.array(word, { minLength: 1, maxLength: 5 }), { minLength: 1, maxLength: 5 });
+  const breaks = fc.array(fc.tuple(fc.nat(), fc.constantFrom(...Buffer.from('*$:+-\r\n0129x'))), { maxLength: 2 });
+  let compared = 0;
+  fc.assert(
+    fc.property(requests, breaks, fc.nat(), (all, changes, cut) => {
+      const bytes = Buffer.concat(all.map((one) => request(...one)));
+      for (const [at, byte] of changes) bytes[at % bytes.length] = byte;
+      const pieces = [bytes.subarray(0, cut % bytes.length), bytes.subarray(cut % bytes.length)];
+      const own: string[][] = [];
+      const reader = new RespParser();
+      try {
+        for (const piece of pieces) {
+          reader.push(piece);
+          for (let next = reader.next(BOUNDS); next !== null; next = reader.next(BOUNDS))
+            own.push(next.map((part) => part.toString('latin1')));
+        }
+      } catch (error) {
+        if (!(error instanceof ProtocolError)) throw error;
+      }
+      const others = readByOthers(pieces);
+      const both = Math.min(own.length, others.length);
+      compared += both;
+      t.same(own.slice(0, both), others.slice(0, both));
+    }),
+    { numRuns: 2000 },
+  );
+  t.ok(compared > 2000, `${compared} requests were read by both`);
+});
+
+t.test('inline commands, blank lines and empty arrays', async (t) => {
+  t.same(readAll([Buffer.from("PING\r\n\r\n*0\r\n*-1\r\n  echo \"a b\\x41\\n\" 'it\\'s'\n")]), [
+    ['PING'],
+    ['echo', 'a bA\n', "it's"],
+  ]);
+  t.throws(() => splitInline(Buffer.from('echo "half')), { message: 'unbalanced quotes in request' });
+  t.throws(() => splitInline(Buffer.from('echo "a"b')), { message: 'unbalanced quotes in request' });
+});
+
+t.test('what is no RESP is refused in the words of Redis', async (t) => {
+  const TOO_LONG = 'invalid bulk length: a request may have 20000 bytes';
+  const cases: readonly [string, string][] = [
+    ['*3\r\n$3\r\nSET\r\n$1\r\nx\r\n$2097152000\r\n', TOO_LONG],
+    ['*1\r\n$-10\r\n', 'invalid bulk length'],
+    ['*3\r\n$3\r\nSET\r\n:1\r\n', "expected '$', got ':'"],
+    ['*9223372036854775808\r\n', 'invalid multibulk length'],
+    ['*x\r\n', 'invalid multibulk length'],
+    ['*1\r\n$9223372036854775807\r\n', TOO_LONG],
+    ['*1\r\n$4\r\nPINGxx', 'bulk string without its end'],
+    [`*1\r\n$${'1'.repeat(70_000)}`, 'too big bulk count string'],
+    ['x'.repeat(70_000), 'too big inline request'],
+    ['*2\rx', 'a line ends with CR and LF'],
+  ];
+  for (const [bytes, message] of cases) {
+    const reader = new RespParser();
+    reader.push(Buffer.from(bytes));
+    t.throws(() => reader.next(BOUNDS), new ProtocolError(message), bytes.slice(0, 40));
+  }
+});
+
+t.test('what many empty arguments take counts', async (t) => {
+  const reader = new RespParser();
+  reader.push(Buffer.from(`*101\r\n${'$0\r\n\r\n'.repeat(100)}`));
+  t.equal(reader.next({ ...BOUNDS, maxArguments: 200 }), null);
+  t.ok(reader.keptBytes > 10_000);
+});
+
+t.test('a large argument that comes in small pieces is not looked at again and again', async (t) => {
+  const large = Buffer.alloc(9_000, 'x');
+  const bytes = request('publish', 'c', large);
+  const pieces = Array.from({ length: bytes.length }, (_, i) => bytes.subarray(i, i + 1));
+  t.same(readAll(pieces)[0][2].length, 9_000);
+});
+
+t.test('a first word that begins or ends as the one before it is another word', async (t) => {
+  const names = ['PUBLISH', 'PUBLISH', 'PUB', 'PUBLISH', 'PUBLISHED', '', 'publish', 'PUBLISH'];
+  t.same(
+    readAll([Buffer.concat(names.map((name) => request(name, 'c')))]),
+    names.map((name) => [name, 'c']),
+  );
+});
+
+t.test('RequestReader: discards an oversized request without buffering it, however the bytes are split', async (t) => {
+  const bounds = { maxArguments: 10, maxBulk: 20, maxRequest: 30, maxDiscardedBulk: 1000 };
+  const bytes = Buffer.concat([
+    request('PUBLISH', 'a', '\r\n'.repeat(400)),
+    request('PUBLISH', 'x'.repeat(21), ''),
+    request('PUBLISH', 'x'.repeat(20), 'y'.repeat(20)),
+    request('PING'),
+  ]);
+  for (const size of [1, 2, 3, 7, 100, bytes.length]) {
+    const reader = new RespParser();
+    const found: string[] = [];
+    let mostKept = 0;
+    for (let at = 0; at < bytes.length; at += size) {
+      reader.push(bytes.subarray(at, at + size));
+      for (let next = reader.next(bounds); next !== null; next = reader.next(bounds))
+        found.push(next === OVERSIZED ? 'oversized' : next.join(' '));
+      if (at > 100 && at < 700) mostKept = Math.max(mostKept, reader.keptBytes);
+    }
+    t.strictSame(found, ['oversized', 'oversized', 'oversized', 'PING']);
+    t.equal(mostKept, 0);
+  }
+});

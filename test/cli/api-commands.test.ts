@@ -1,0 +1,199 @@
+/** The client commands against real nodes. */
+import { execFile } from 'node:child_process';
+import { PassThrough, Readable } from 'node:stream';
+import t from 'tap';
+import { members, payloadOf, publish, trace } from '../../src/cli/api-commands.js';
+import { channels, connections, events } from '../../src/cli/list-commands.js';
+import { subscribe } from '../../src/cli/subscribe.js';
+import { top } from '../../src/cli/top.js';
+import { Client, post, startMesh, startNode } from '../node/cluster.js';
+import { MAIN } from '../program.js';
+
+const nodes = await startMesh(2);
+t.teardown(() => Promise.all(nodes.map((node) => node.close())));
+const second = { api: `http://${nodes[1].addresses.api}` };
+
+async function published(channel: string, text: string): Promise<string> {
+  let said = '';
+  await publish(second, channel, text, (line) => {
+    said = line;
+  });
+  return said;
+}
+
+/** What a command prints. */
+async function printed(command: (print: (text: string) => void) => Promise<void>): Promise<string[]> {
+  const said: string[] = [];
+  await command((text) => said.push(text));
+  return said;
+}
+
+t.test('members shows every node, as the one that is asked sees it, and who has gone', async (t) => {
+  const third = await startNode('node-3', { cluster: { seeds: [nodes[0].addresses.peers] } });
+  await third.close();
+  const [table, gone] = await printed((print) => members(second, print));
+  t.match(table, /^NODE .*\n(.*\n)*node-1 +(alive|suspect).*\n(.*\n)*node-2 \(asked\) +alive/);
+  t.match(gone, /^node-3 is gone \(left, \d+ s ago\): it said goodbye$/);
+  const [happened] = await printed((print) => events({ ...second, limit: 50 }, print));
+  t.match(happened, /^TIME .*\n(.*\n)*.* joined +node-3 .*\n(.*\n)*.* left +node-3 +member left, address: /);
+});
+
+for (const [kind, names, options] of [
+  ['channels', ['a.1', 'a.2'], {}],
+  ['patterns', ['b.*', 'none'], { patterns: true }],
+] as const) {
+  t.test(`subscribe prints what is published on ${kind}, on any node, until its own one ends`, async (t) => {
+    const node = await startNode(`node-${kind}`, { cluster: { seeds: [nodes[0].addresses.peers] } });
+    const printed = new PassThrough({ objectMode: true });
+    const lines = printed[Symbol.asyncIterator]();
+    const ended = subscribe({ api: `http://${node.addresses.api}`, ...options }, names, (line) => printed.write(line));
+    const [channel] = names[0];
+    // It says nothing when it is subscribed.
+    while ((await published(`${channel}.1`, 'Hello')).startsWith('success 0,'));
+    t.equal((await lines.next()).value, `${channel}.1\tHello`);
+    await post(nodes[1], '/v1/mesh/publish', { c: `${channel}.2`, d: 'AP8=', t: 'binary' });
+    t.equal((await lines.next()).value, `${channel}.2\tbase64:AP8=`);
+    await Promise.all([
+      t.rejects(ended, { code: 3, message: 'the node closed the connection (1012 draining)' }),
+      node.close(),
+    ]);
+  });
+}
+
+/** Runs a command as a shell does, with that on its standard input. */
+function piped(input: string | Buffer, ...args: string[]): Promise<{ out: string; err: string }> {
+  return new Promise((resolve) => {
+    const child = execFile(process.execPath, [MAIN, ...args], (_, out, err) => resolve({ out, err }));
+    child.stdin?.end(input);
+  });
+}
+
+t.test('a conversation that is piped in gets all its answers before connect ends', async (t) => {
+  const lines = ['{"op":"subscribe","channel":"piped"}', '{"op":"publish","channel":"piped","data":"x\\u001b[2J\\ny"}'];
+  const { out, err } = await piped(lines.join('\n'), 'connect', `ws://${nodes[0].addresses.clients[0]}`);
+  t.same(out.trim().split('\n').sort(), [
+    'x\\x1b[2J\\ny',
+    '{"op":"publish","success":1,"fail":0}',
+    '{"op":"subscribe","channel":"piped","success":true}',
+  ]);
+  t.match(err, /^connected to .*\nclosed \(1000\)\n$/, 'what is no message is not on standard output');
+});
+
+t.test('a conversation on a channel that never falls silent ends all the same', async (t) => {
+  let going = true;
+  const load = (async () => {
+    while (going) await published('never-silent', 'x');
+  })();
+  const subscribe = '{"op":"subscribe","channel":"never-silent"}';
+  const { err } = await piped(subscribe, 'connect', '--wait', '1', `ws://${nodes[0].addresses.clients[0]}`);
+  going = false;
+  await load;
+  t.match(err, /\nclosed \(1000\)\n$/);
+});
+
+t.test('subscribe tells of messages that were missed, and takes none for a message', async (t) => {
+  const node = await startNode('node-gap', { cluster: { seeds: [nodes[0].addresses.peers] } });
+  const [shown, told, json]: string[][] = [[], [], []];
+  const api = `http://${node.addresses.api}`;
+  const ended = [
+    subscribe(
+      { api },
+      ['gap'],
+      (line) => shown.push(line),
+      (line) => told.push(line),
+    ),
+    subscribe({ api, json: true }, ['gap'], (line) => json.push(line)),
+  ];
+  while (!(await published('gap', 'Hello')).startsWith('success 2,'));
+  node.mesh.notifyGap('gap');
+  node.mesh.notifyGap(null);
+  await Promise.all([...ended.map((one) => t.rejects(one, { code: 3 })), node.close()]);
+  t.same(new Set(shown), new Set(['gap\tHello']));
+  t.same(told, ['messages of gap were missed', 'messages may have been missed']);
+  t.same(json.slice(-2), ['{"e":"gap","p":{"c":"gap"}}', '{"e":"gap","p":{}}']);
+});
+
+t.test('publish reads what it sends from standard input, to the last byte, whatever it is', async (t) => {
+  const client = await Client.open(nodes[0].addresses.clients[0]);
+  await client.ask({ op: 'subscribe', channel: 'stdin' });
+  const bytes = Buffer.from('two\nlines\n');
+  const { out } = await piped(bytes, 'publish', 'stdin', '-', '--json', '--api', second.api);
+  t.equal(out, '{"s":1,"f":0}\n');
+  t.same(await client.next(), { data: bytes, binary: false });
+  client.close();
+  t.same(await payloadOf('-', Readable.from([Buffer.from([0, 255, 254])])), { d: 'AP/+', t: 'binary' });
+});
+
+t.test('what a message would do to the terminal is shown, unless it is asked for; JSON has it exactly', async (t) => {
+  const evil = '\u001b]0;owned\u0007 two\r\nlines\t{"a":"\\\\n"} \u202e';
+  const node = await startNode('node-evil', { cluster: { seeds: [nodes[0].addresses.peers] } });
+  const ways = [{}, { raw: true }, { json: true }].map((way) => {
+    const lines = new PassThrough({ objectMode: true });
+    const ended = subscribe({ api: `http://${node.addresses.api}`, ...way }, ['evil'], (line) => lines.write(line));
+    return { ended, next: async () => (await lines[Symbol.asyncIterator]().next()).value as string };
+  });
+  while (!(await published('evil', evil)).startsWith('success 3,'));
+  t.equal(await ways[0].next(), 'evil\t\\x1b]0;owned\\x07 two\\r\\nlines\t{"a":"\\\\n"} \\u202e');
+  t.equal(await ways[1].next(), `evil\t${evil}`);
+  t.same(JSON.parse(await ways[2].next()), { c: 'evil', t: 'text', d: evil });
+  await Promise.all([...ways.map(({ ended }) => t.rejects(ended, { code: 3 })), node.close()]);
+});
+
+t.test('a traced message is a message, and every node on its way is named with its time', async (t) => {
+  const clients = await Promise.all(nodes.map((node) => Client.open(node.addresses.clients[0])));
+  for (const client of clients) await client.ask({ op: 'subscribe', channel: 'traced' });
+  const lines = await printed((print) => trace(second, 'traced', print));
+  for (const client of clients) t.equal(await client.text(), '{"lumesh":"trace"}');
+  t.match(lines[0], /^ +\d+\.\d\d ms {2}is sent to node-1$/);
+  t.match(lines[1], /^ +\d+\.\d\d ms {2}node-2 has delivered it: 1$/);
+  t.match(lines[2], /^ +\d+\.\d\d ms {2}node-1 has delivered it: 1$/);
+  t.same(lines.slice(3), ['success 2, fail 0']);
+  for (const client of clients) client.close();
+});
+
+t.test('top shows the rates of nodes and channels, and the links', async (t) => {
+  const client = await Client.open(nodes[0].addresses.clients[0]);
+  await client.ask({ op: 'subscribe', channel: 'busy' });
+  let going = true;
+  const load = (async () => {
+    while (going) await published('busy', 'x');
+  })();
+  const channelsOf = async () =>
+    (await printed((print) => top({ ...second, interval: 1, once: true }, print))).join('\n');
+  let text = '';
+  // Channels are counted from the first look on, and told when a window of two seconds is over.
+  while (!text.includes('busy')) text = await channelsOf();
+  going = false;
+  await load;
+  t.match(text, /^NODE +STATE .*\nnode-1 +alive +1 +0 +[1-9].*\nnode-2 +alive +0 +[1-9]/);
+  t.match(text, /\nBUSIEST CHANNELS +PUBLISHES\/S +DELIVERIES\/S\nbusy +[1-9]/);
+  const [json] = await printed((print) => top({ ...second, interval: 1, json: true }, print));
+  t.match(JSON.parse(json), { nodes: [{ nodeId: 'node-1' }, { nodeId: 'node-2' }], channels: [], links: [{}, {}] });
+  t.match(text, /\nSLOWEST LINKS .*\n(node-1 → node-2|node-2 → node-1) +\d+\.\d ms/);
+  client.close();
+});
+
+t.test('channels and connections are listed, page by page or all, and can be closed', async (t) => {
+  const client = await Client.open(nodes[0].addresses.clients[0]);
+  for (const channel of ['list:1', "list:2'", 'list:3']) await client.ask({ op: 'subscribe', channel });
+  const page = { ...second, limit: 2 };
+  const [first, more] = await printed((print) => channels(page, 'list:', print));
+  t.match(first, /^CHANNEL +SUBSCRIBERS +NODES\nlist:1 +1 +1\nlist:2' +1 +1$/);
+  t.equal(more, "There is more: --all, or --after 'list:2'\\'''", 'to be copied into a shell');
+  const all = await printed((print) => channels({ ...page, all: true }, '*st:*', print));
+  t.match(all.join('\n'), /list:1 .*\nlist:2' .*\nlist:3 .*$/);
+  const [table] = await printed((print) => connections({ ...page, channel: 'list:3' }, print));
+  const [, id] = /\n(\d+) +node-1 +- +127\S+ +websocket .* list:1 list:2' list:3$/.exec(table) ?? [];
+  t.same(await printed((print) => connections({ ...page, id, close: true, reason: 'bye' }, print)), ['closed 1']);
+  t.same(await client.closed, { code: 1000, reason: 'bye' });
+  t.same(await printed((print) => channels(page, 'list:', print)), ['No channels.']);
+  await t.rejects(
+    connections({ ...page, close: true }, () => {}),
+    { code: 2, message: /--id, --user-id/ },
+  );
+  // As --user-id ann --channel "$CHANNEL" has it where that variable is not set.
+  await t.rejects(
+    connections({ ...page, close: true, userId: 'ann', channel: '' }, () => {}),
+    { code: 2, message: /is empty/ },
+  );
+});

@@ -1,0 +1,22 @@
+import { readFileSync } from 'node:fs';
+import t from 'tap';
+import { configurationDoc } from '../../src/config/generate-docs.js';
+import { settings } from '../../src/config/introspection.js';
+
+t.test('docs/configuration.md is what the schema says (npm run docs writes it)', async (t) => {
+  const file = readFileSync(new URL('../../docs/configuration.md', import.meta.url), 'utf8');
+  t.equal(file, configurationDoc());
+});
+
+/** They are compared with the clock now and then. */
+const FOR_NO_TIMER = ['history.0.ttlSeconds', 'historyMetaTtlSeconds'];
+
+t.test('no time may be set that a timer does not take: beyond 31 bits of milliseconds it fires at once', async (t) => {
+  const times = settings().filter(({ unit }) => unit === 's' || unit === 'ms');
+  const msOf = ({ expected, unit }: (typeof times)[number]) =>
+    Number(/ to ([0-9.]+)$/.exec(expected)?.[1]) * (unit === 's' ? 1000 : 1);
+  t.same(
+    times.filter((one) => !(msOf(one) < 2 ** 31)).map(({ path }) => path),
+    FOR_NO_TIMER,
+  );
+});

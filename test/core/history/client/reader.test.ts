@@ -1,0 +1,137 @@
+/** Questions to a channel's sequencer, whichever node that is. */
+import t from 'tap';
+import type { Read } from '../../../../src/core/frames/history.js';
+import { Reader } from '../../../../src/core/history/client/reader.js';
+import type { ReadHandler, ReadReply, ReadRequest } from '../../../../src/core/history/replication/read-handler.js';
+import type { Peer } from '../../../../src/core/peers/peer.js';
+import { testClock } from '../../test-clock.js';
+
+const REPLY: ReadReply = { outcome: 'ok', lineage: [], top: 5, first: 6, entries: [] };
+const request = (channel: string): ReadRequest => ({
+  channel,
+  what: 'after',
+  epoch: 'a-1',
+  offset: 1,
+  limit: 9,
+  size: 1,
+  ttlMs: 1,
+});
+
+/** A reader whose sequencer is `at.sequencer`: this node, or one of two others. */
+function reading() {
+  const { clock, pass } = testClock();
+  const sent: (Read & { to: string })[] = [];
+  const peerOf = (nodeId: string) => ({
+    nodeId,
+    session: {} as object | null,
+    outbox: { sendLoose: (frame: Read) => sent.push({ ...frame, to: nodeId }) },
+  });
+  const peers = new Map(['x', 'y'].map((nodeId) => [nodeId, peerOf(nodeId)]));
+  const at = { sequencer: 'x' as string | undefined, waits: false };
+  const own: ((answer: ReadReply) => void)[] = [];
+  const answers = {
+    read: (_: ReadRequest, reply: (answer: ReadReply) => void) => {
+      if (at.waits) own.push(reply);
+      else reply(REPLY);
+    },
+  } as unknown as ReadHandler;
+  const reader = new Reader(
+    answers,
+    {
+      selfId: 'me',
+      clock,
+      keepers: () => (at.sequencer === undefined ? [] : [at.sequencer]),
+      peerOf: (nodeId) => peers.get(nodeId) as unknown as Peer,
+    },
+    1000,
+  );
+  const told: string[] = [];
+  const read = (channel: string): void =>
+    reader.read(request(channel), (answer) => void told.push(`${channel} ${answer?.top ?? 'nothing'}`));
+  const run = (ms: number): string[] => {
+    pass(ms);
+    return told.splice(0);
+  };
+  const answer = ({ to, id }: Read & { to: string }, outcome: 'ok' | 'refused' = 'ok'): void =>
+    reader.onAnswer(peers.get(to) as unknown as Peer, { ...REPLY, kind: 'readAnswer', id, outcome });
+  const asked = (): string[] => sent.map(({ to, channel }) => `${to} ${channel}`);
+  return { reader, peers, at, own, sent, read, run, answer, asked, told };
+}
+
+t.test('equal questions of a turn are asked once, and each is answered', async (t) => {
+  const { reader, sent, read, run, answer, asked, told } = reading();
+  for (const channel of ['a', 'a', 'b']) read(channel);
+  t.same(asked(), []);
+  run(0);
+  t.same(asked(), ['x a', 'x b']);
+  t.equal(reader.waiting, 2);
+  answer(sent[0]);
+  answer(sent[0]);
+  t.same(told.splice(0), ['a 5', 'a 5']);
+  read('a');
+  run(0);
+  t.equal(sent.length, 3, 'a later one is another question');
+});
+
+t.test(
+  'a question that was refused is asked again soon, and ends without an answer when its time is over',
+  async (t) => {
+    const { reader, sent, read, run, answer, asked } = reading();
+    read('a');
+    run(10);
+    answer(sent[0], 'refused');
+    t.same(run(19), []);
+    t.equal(sent.length, 1);
+    run(1);
+    t.same(asked(), ['x a', 'x a']);
+    t.same(run(960), []);
+    t.same(run(40), ['a nothing']);
+    t.equal(reader.waiting, 0);
+    answer(sent[1]);
+    t.same(run(100), []);
+  },
+);
+
+t.test('a question goes to whoever is the sequencer by now, over the session that there is', async (t) => {
+  const { reader, peers, at, sent, read, run, answer, asked, told } = reading();
+  read('a');
+  run(0);
+  reader.retry(null);
+  t.equal(sent.length, 1, 'nothing has changed');
+  at.sequencer = 'y';
+  reader.retry(peers.get('y') as unknown as Peer);
+  t.equal(sent.length, 1, 'it is not under way there');
+  reader.retry(null);
+  t.same(asked(), ['x a', 'y a']);
+  answer(sent[0]);
+  t.same(told, [], 'not of the one before');
+  peers.get('y')!.session = null;
+  reader.retry(peers.get('y') as unknown as Peer);
+  t.equal(sent.length, 2);
+  peers.get('y')!.session = {};
+  reader.retry(peers.get('y') as unknown as Peer);
+  t.equal(sent.length, 3);
+  at.sequencer = undefined;
+  reader.retry(null);
+  at.sequencer = 'me';
+  t.same(run(100), ['a 5']);
+  read('b');
+  reader.stop();
+  t.same(told, ['b nothing']);
+});
+
+t.test('a question that this node itself is to answer waits there, until another one is the sequencer', async (t) => {
+  const { reader, at, own, sent, read, run, answer, told } = reading();
+  at.sequencer = 'me';
+  at.waits = true;
+  read('a');
+  run(100);
+  reader.retry(null);
+  t.same([own.length, sent.length], [1, 0], 'it is asked once');
+  at.sequencer = 'x';
+  reader.retry(null);
+  own[0](REPLY);
+  t.same(told, [], 'that does not count any more');
+  answer(sent[0]);
+  t.same(told, ['a 5']);
+});

@@ -1,0 +1,280 @@
+/** A subscriber that comes back, step by step: what it is told, and from when on it gets live messages. */
+import t from 'tap';
+import { StreamReceiver } from '../../../../src/core/history/client/receiver.js';
+import { RecoveryCoordinator } from '../../../../src/core/history/client/recovery.js';
+import type { ReadReply } from '../../../../src/core/history/replication/read-handler.js';
+import type { Message, Position, Since, SubscribeOutcome } from '../../../../src/core/message.js';
+import type { Subscriber } from '../../../../src/core/ports.js';
+import { testClock } from '../../test-clock.js';
+import { epoch } from '../kept.js';
+
+const LINEAGE = [epoch('a-1')];
+const at = (offset: number): Position => ({ epoch: 'a-1', offset });
+const message = (offset: number): Message => ({
+  channel: 'c',
+  binary: false,
+  data: new Uint8Array(10),
+  position: at(offset),
+});
+
+/** A node that follows `c`; `know` is the mesh's acknowledgement, `answer` the sequencer's to the oldest question. */
+function returning(limits = { historyHeld: 5, historyHeldBytes: 1000 }) {
+  const { clock, pass: run } = testClock();
+  const seated = new Set<unknown>();
+  const attending: ((outcome: SubscribeOutcome) => void)[] = [];
+  const questions: { after: Position | null; done: (answer: ReadReply | null) => void }[] = [];
+  const holes: ((answer: ReadReply | null) => void)[] = [];
+  const counted: string[] = [];
+  let left = 0;
+  const follower: StreamReceiver = new StreamReceiver(
+    'c',
+    {
+      deliver: () => ({ success: 0, fail: 0 }),
+      audience: () => 0,
+      read: (_after, done) => void holes.push(done),
+      later: () => {},
+      gap: () => {},
+      count: () => {},
+      moved: () => recoveries.moved('c'),
+      messages: () => [],
+    },
+    { historyHeld: 100, historyHeldBytes: 1e6 },
+  );
+  const recoveries: RecoveryCoordinator = new RecoveryCoordinator(
+    {
+      subscribe: (subscriber, _name, _degraded, done) => {
+        seated.add(subscriber);
+        done({ ok: true, degraded: false });
+      },
+      unsubscribe: (subscriber) => seated.delete(subscriber),
+      isSubscribed: (subscriber) => seated.has(subscriber),
+      mayHaveMore: () => true,
+      holdInterest: (_subscriber, _name, _degraded, done) => {
+        attending.push(done);
+        return () => void left++;
+      },
+    },
+    {
+      clock,
+      follower: () => follower,
+      read: (_name, after, done) => void questions.push({ after, done }),
+      sizeOf: () => 100,
+      messages: (_name, { first, entries }) => entries.map((_, i) => message(first + i)),
+      count: (what) => void counted.push(what),
+    },
+    { ...limits, subscribeTimeoutMs: 1000 },
+    undefined,
+  );
+  const outcomes: SubscribeOutcome[] = [];
+  const subscriber = { id: '1', onMessage: () => true };
+  const come = (since: Since | null, degraded = false): void =>
+    recoveries.subscribe(subscriber, 'c', since, degraded, (outcome) => outcomes.push(outcome));
+  const know = (outcome: SubscribeOutcome = { ok: true, degraded: false }): void => attending.shift()!(outcome);
+  const answer = (first: number, count: number, top: number, outcome: ReadReply['outcome'] = 'ok'): void =>
+    questions.shift()!.done({ outcome, lineage: LINEAGE, top, first, entries: Array(count).fill({}) });
+  const live = (...offsets: number[]): void => {
+    for (const offset of offsets) follower.take(message(offset));
+  };
+  const told = (): unknown[] =>
+    outcomes.splice(0).map((outcome) => {
+      if (!outcome.ok) return outcome.reason;
+      const { position, recovered, reason, replay } = outcome.history!;
+      return [position?.offset ?? null, recovered, reason, replay.map((one) => one.position!.offset)];
+    });
+  return {
+    recoveries,
+    follower,
+    seated,
+    attending,
+    questions,
+    holes,
+    counted,
+    come,
+    know,
+    answer,
+    live,
+    told,
+    run,
+    left: () => left,
+  };
+}
+
+t.test(
+  'it is read as much as was missed, in as many pieces as it takes, once the mesh knows of the subscriber',
+  async (t) => {
+    const { recoveries, seated, questions, counted, come, know, answer, told, left } = returning();
+    come(at(3));
+    t.same([questions.length, recoveries.waiting], [0, 1]);
+    know();
+    t.same(questions[0].after, at(3));
+    answer(4, 2, 7);
+    t.same(questions[0].after, at(5));
+    t.same([told(), seated.size], [[], 0]);
+    answer(6, 2, 7);
+    t.same(told(), [[7, true, null, [4, 5, 6, 7]]]);
+    t.same([seated.size, counted, left(), recoveries.waiting], [1, ['recovered'], 1, 0]);
+  },
+);
+
+t.test('what came live while it read is told with the rest, without a hole and without doubles', async (t) => {
+  const { follower, come, know, answer, live, told } = returning();
+  follower.begin(LINEAGE, 5);
+  come(at(3));
+  know();
+  live(6, 7);
+  answer(4, 3, 6);
+  t.same(told(), [[7, true, null, [4, 5, 6, 7]]]);
+  t.equal(follower.recent, null);
+});
+
+t.test('where the node is behind what was read, it joins when the node has come as far', async (t) => {
+  const { follower, come, know, answer, live, told } = returning();
+  follower.begin(LINEAGE, 5);
+  come(at(3));
+  know();
+  answer(4, 4, 7);
+  t.same(told(), []);
+  live(6);
+  t.same(told(), []);
+  live(7);
+  t.same(told(), [[7, true, null, [4, 5, 6, 7]]]);
+});
+
+t.test('who missed more than may be held, or what is gone, goes on from where the channel is', async (t) => {
+  const missed = (
+    count: number,
+    outcome: ReadReply['outcome'] = 'ok',
+    limits = { historyHeld: 5, historyHeldBytes: 1000 },
+  ) => {
+    const { counted, seated, come, know, answer, told } = returning(limits);
+    come(at(3));
+    know();
+    answer(4, count, 3 + count, outcome);
+    t.equal(seated.size, 1);
+    return [...told(), ...counted];
+  };
+  t.same(missed(5), [[8, true, null, [4, 5, 6, 7, 8]], 'recovered']);
+  t.same(missed(6), [[9, false, 'held_too_much', []], 'held_too_much']);
+  t.same(missed(5, 'ok', { historyHeld: 9, historyHeldBytes: 49 }), [[8, false, 'held_too_much', []], 'held_too_much']);
+  t.same(missed(5, 'ok', { historyHeld: 9, historyHeldBytes: 50 }), [[8, true, null, [4, 5, 6, 7, 8]], 'recovered']);
+  t.same(missed(0, 'too_old'), [[3, false, 'too_old', []], 'too_old']);
+});
+
+t.test('without an answer in time it is on the channel only where this node knows where that is', async (t) => {
+  const { seated, come, know, questions, told, run } = returning();
+  come(at(3));
+  run(1999);
+  t.same(told(), []);
+  run(1);
+  t.same([told(), seated.size], [['timeout'], 0]);
+  const other = returning();
+  other.follower.begin(LINEAGE, 5);
+  other.come(at(3));
+  other.know();
+  other.questions[0].done(null);
+  t.same([other.told(), other.seated.size], [[[5, false, 'unavailable', []]], 1]);
+  come(at(3));
+  know({ ok: false, reason: 'closed' });
+  t.same(told(), [], 'that one is over');
+  know({ ok: false, reason: 'closed' });
+  t.same(told(), ['closed']);
+  t.equal(questions.length, 0);
+});
+
+t.test('who is ahead of its node would get messages twice, and has to come again', async (t) => {
+  const { follower, come, know, questions, told } = returning();
+  follower.begin(LINEAGE, 5);
+  come(at(9));
+  know();
+  questions[0].done(null);
+  t.same(told(), ['timeout']);
+});
+
+t.test('a channel that begins anew while somebody comes back is not taken for the one before', async (t) => {
+  const { follower, holes, questions, come, know, answer, told } = returning();
+  follower.begin(LINEAGE, 5);
+  come(at(7));
+  know();
+  answer(8, 0, 7);
+  t.same(told(), [], 'this node is behind what was read');
+  const anew: ReadReply = { outcome: 'unknown_epoch', lineage: [epoch('b-1', 8)], top: 7, first: 8, entries: [] };
+  follower.fill();
+  holes[0](anew);
+  questions[0].done(anew);
+  t.same(told(), [[7, false, 'unknown_epoch', []]]);
+});
+
+t.test('what came before a channel began anew is not told as what came after it', async (t) => {
+  const { follower, holes, questions, come, know, live, told } = returning();
+  follower.begin(LINEAGE, 5);
+  come({ epoch: '', offset: 0 });
+  know();
+  live(6, 7);
+  const lineage = [epoch('b-1')];
+  follower.fill();
+  holes[0]({ outcome: 'unknown_epoch', lineage, top: 2, first: 3, entries: [] });
+  questions[0].done({ outcome: 'ok', lineage, top: 2, first: 1, entries: Array(2).fill({}) });
+  t.same(told(), [[2, true, null, [1, 2]]]);
+});
+
+t.test('without a position it is told where the channel is, or has to come again when nobody knows', async (t) => {
+  const { follower, seated, questions, come, answer, told } = returning();
+  come(null);
+  t.equal(questions[0].after, null);
+  questions.shift()!.done(null);
+  t.same([told(), seated.size], [['timeout'], 0]);
+  come(null, true);
+  questions.shift()!.done(null);
+  t.same([told(), seated.size], [[[null, null, null, []]], 1], 'it said that this is good enough');
+  seated.clear();
+  come(null);
+  answer(8, 0, 7);
+  t.same([told(), follower.position], [[[7, null, null, []]], at(7)]);
+  come(null);
+  t.same([told(), questions.length], [[[7, null, null, []]], 0], 'it is known by now');
+  come(null);
+  seated.clear();
+  t.equal(told().length, 1);
+});
+
+t.test('all that recover are told when the node ends, and one when its subscriber leaves', async (t) => {
+  const { recoveries, come, know, answer, questions, told } = returning();
+  come(at(3));
+  know();
+  t.notOk(recoveries.cancel({ id: '2', onMessage: () => true }, 'c'));
+  recoveries.stop();
+  t.same(told(), ['closed']);
+  answer(4, 1, 4);
+  t.same(told(), []);
+  come(at(3));
+  come(at(4));
+  t.same([told(), recoveries.waiting], [['closed'], 1], 'the later one counts');
+  t.equal(questions.length, 0);
+});
+
+t.test('a position under another epoch of the same history will do where the subscriber says so', async (t) => {
+  const { questions, come, know, answer, told } = returning();
+  come({ ...at(3), anyEpoch: true });
+  know();
+  answer(8, 0, 7, 'unknown_epoch');
+  t.same(questions[0].after, at(3), 'as the sequencer writes it');
+  answer(4, 4, 7);
+  t.same(told(), [[7, true, null, [4, 5, 6, 7]]]);
+  for (const since of [at(3), { ...at(9), anyEpoch: true }]) {
+    const other = returning();
+    other.come(since);
+    other.know();
+    other.answer(8, 0, 7, 'unknown_epoch');
+    t.same(other.told(), [[7, false, 'unknown_epoch', []]]);
+  }
+});
+
+t.test('who reads slowly comes back to one channel after the other, others to all at once', async (t) => {
+  const begun = (more: Partial<Subscriber>): number => {
+    const { recoveries, attending } = returning();
+    const subscriber = { id: '1', onMessage: () => true, ...more };
+    for (const name of ['c', 'd', 'e']) recoveries.subscribe(subscriber, name, at(3), false, () => {});
+    return attending.length;
+  };
+  t.same([begun({}), begun({ hasRoom: () => true }), begun({ hasRoom: () => false })], [3, 3, 0]);
+});

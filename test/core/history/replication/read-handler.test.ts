@@ -1,0 +1,180 @@
+/** What a sequencer tells of its streams to who asks, and what it cannot prove. */
+import t from 'tap';
+import { PolicyMismatchDetector } from '../../../../src/core/history/policy-check.js';
+import { LeaderState, UncommittedEntry } from '../../../../src/core/history/replication/leader-state.js';
+import {
+  ReadHandler,
+  type ReadReply,
+  type ReadRequest,
+} from '../../../../src/core/history/replication/read-handler.js';
+import type { Replica } from '../../../../src/core/history/replication/replica.js';
+import type { Entry } from '../../../../src/core/history/storage/log.js';
+import type { Peer } from '../../../../src/core/peers/peer.js';
+import type { PeerTable } from '../../../../src/core/peers/peer-table.js';
+import { awakeStreams, epoch } from '../kept.js';
+
+const REFUSED = { outcome: 'refused', epoch: '', offset: 0, success: 0, fail: 0, unconfirmed: [] } as const;
+const entry = { key: '', by: 0, seq: 0, binary: false, data: new Uint8Array(1), ageMs: 0, headers: '' };
+
+/** The sequencer of `c`, whose epoch `b-1` begins with 4. Of its seven entries all keepers have six. */
+function answering() {
+  const time = { now: 0 };
+  const state = { mine: true, leads: true, differs: false, listing: new Uint8Array(3) as Uint8Array | null, doubts: 0 };
+  const streams = awakeStreams({ now: () => time.now, after: () => () => {}, defer: () => {} });
+  const stream = streams.get('c');
+  const lineage = [epoch('a-1', 1), epoch('b-1', 4)];
+  streams.resetLog(stream, lineage, 0, 1);
+  streams.rule(stream, { size: 100, ttlMs: 1000 });
+  for (let i = 0; i < 7; i++) streams.append(stream, entry);
+  const lead = new LeaderState('b-1', 6);
+  lead.ready = true;
+  const last = new UncommittedEntry(7, entry, () => {});
+  lead.uncommitted.push(last);
+  stream.lead = lead;
+  const parked: { then: () => void; full: () => void }[] = [];
+  const removals: ((isGone: boolean) => void)[] = [];
+  const answers = new ReadHandler(
+    streams,
+    { leadOf: (one) => (state.leads ? one.lead : null), isMine: () => state.mine },
+    {
+      park: (_stream, then, full) => void parked.push({ then, full }),
+      remove: (_stream, _lead, _upTo, done) => void removals.push(done!),
+    },
+    { confirmLeadership: () => void state.doubts++ },
+    { told: (entries: readonly Entry[]) => entries } as unknown as Replica,
+    () => time.now,
+    () => state.differs,
+    () => state.listing,
+    undefined,
+  );
+  const replies: ReadReply[] = [];
+  const read = (what: ReadRequest['what'], position = '', limit = 99, channel = 'c'): string => {
+    const [name, offset] = position === '' ? ['', 0] : position.split(':');
+    const request = { channel, what, epoch: name, offset: Number(offset), limit, size: 5, ttlMs: 500 };
+    answers.read(request, (reply) => replies.push(reply));
+    return told();
+  };
+  const told = (): string =>
+    replies
+      .splice(0)
+      .map(({ outcome, top, first, entries }) =>
+        outcome === 'ok' ? `${first} to ${first + entries.length - 1} of ${top}` : outcome,
+      )
+      .join();
+  return { time, state, streams, stream, last, lineage, parked, removals, read, told };
+}
+
+t.test('only what all keepers have is told: after a position, the newest, or where the channel stands', async (t) => {
+  const { time, stream, read } = answering();
+  t.equal(read('after', 'a-1:2'), '3 to 6 of 6');
+  t.equal(read('after', 'a-1:3', 2), '4 to 5 of 6');
+  t.equal(read('after', 'b-1:6'), '7 to 6 of 6');
+  t.equal(read('newest', '', 2), '5 to 6 of 6');
+  t.equal(read('newest'), '1 to 6 of 6');
+  t.equal(read('head'), '7 to 6 of 6');
+  time.now = 999;
+  t.equal(read('after', ':0'), '1 to 6 of 6', 'from the beginning');
+  t.equal(stream.touchedAt, 999, 'who reads keeps it from being forgotten');
+  time.now = 1000;
+  t.equal(read('newest'), '7 to 6 of 6', 'the others are too old by now');
+});
+
+t.test('a position that this stream does not go on from is answered with why', async (t) => {
+  const { state, stream, lineage, read } = answering();
+  const after = (...positions: string[]): string[] => positions.map((position) => read('after', position));
+  t.same(after('x-1:2', 'a-1:4', 'b-1:2', 'b-1:7'), ['unknown_epoch', 'unknown_epoch', 'unknown_epoch', 'future']);
+  t.equal(read('after', 'b-1:3'), '4 to 6 of 6', 'an epoch begins right behind the one before');
+  stream.log.shift();
+  t.same(after(':0', 'a-1:0', 'a-1:1'), ['too_old', 'too_old', '2 to 6 of 6']);
+  state.differs = true;
+  t.same([read('after', 'b-1:5'), read('newest', '', 1)], ['rules_differ', '6 to 6 of 6']);
+  state.differs = false;
+  stream.lineage = [lineage[0], { ...lineage[1], loose: true }];
+  t.same(after('a-1:2', 'b-1:5'), ['rules_differ', 'rules_differ']);
+  stream.lineage = [{ ...lineage[0], loose: true }, lineage[1]];
+  t.same(after('a-1:2', 'b-1:5'), ['rules_differ', '6 to 6 of 6'], 'that was before');
+});
+
+t.test('before a position is called unknown, the other keepers are asked whether they still follow', async (t) => {
+  const { state, stream, parked, read, told } = answering();
+  stream.lead!.replicaIds = ['other'];
+  t.same([read('after', 'x-1:2'), read('after', 'b-1:7')], ['', '']);
+  t.equal(state.doubts, 2);
+  for (const { then } of parked) then();
+  t.equal(told(), 'unknown_epoch,future');
+  t.equal(read('after', 'a-1:4'), 'unknown_epoch', 'both parts of it are known here');
+  t.equal(state.doubts, 2);
+});
+
+t.test('who asks for a channel that this node does not lead yet waits, and gives it its rule', async (t) => {
+  const { state, streams, stream, parked, read, told } = answering();
+  state.leads = false;
+  t.same([read('head'), read('head', '', 1, 'new'), read('head', '', 1, 'full')], ['', '', '']);
+  t.same([stream.maxEntries, streams.find('new')!.maxEntries, streams.find('new')!.ttlMs], [100, 5, 500]);
+  state.leads = true;
+  parked[0].then();
+  parked[2].full();
+  t.equal(told(), '7 to 6 of 6,refused');
+  state.mine = false;
+  t.equal(read('head', '', 1, 'other'), 'refused');
+  t.equal(streams.find('other'), undefined, 'nothing is left of the question');
+});
+
+t.test('a list of who is there is told when all keepers have the last change, or not at all', async (t) => {
+  const { state, last, read, told } = answering();
+  const refused = { ...REFUSED };
+  t.equal(read('members'), '');
+  last.tellPublisher({ ...refused, outcome: 'accepted' });
+  t.equal(told(), '8 to 8 of 7');
+  const other = answering();
+  other.read('members');
+  other.last.tellPublisher(refused);
+  t.equal(other.told(), 'refused');
+  other.stream.lead!.uncommitted.shift();
+  t.equal(other.read('members'), '8 to 8 of 7');
+  state.listing = null;
+  t.equal(read('members'), 'refused');
+});
+
+t.test('who has all removed is told where the channel stands once that is done, or asks again', async (t) => {
+  const { removals, read, told } = answering();
+  t.same([read('remove'), read('remove')], ['', '']);
+  for (const [i, done] of removals.entries()) done(i === 0);
+  t.equal(told(), '7 to 6 of 6,refused');
+});
+
+t.test(
+  'the rules of members are compared whenever one tells its own or is lost, and a change is told once',
+  async (t) => {
+    const member = (nodeId: string, announced = 'view') => ({ nodeId, announced, session: {} as object | null });
+    const [a, b] = [member('a'), member('b', '')];
+    const said: string[] = [];
+    const agreement: PolicyMismatchDetector = new PolicyMismatchDetector(
+      'mine',
+      { inView: [a, b] } as unknown as PeerTable,
+      {
+        debug: () => {},
+        info: (text) => void said.push(text),
+        warn: () => {},
+        error: (_, { members } = {}) => void said.push(`other rules: ${members}`),
+      },
+      () => void said.push(`changed: ${agreement.differs}`),
+    );
+    const peer = (one: object): Peer => one as Peer;
+    agreement.told(peer(a), 'mine');
+    t.same(said, []);
+    agreement.told(peer(b), 'others');
+    t.same(said, [], 'it is not in a view with this one yet');
+    b.announced = 'view';
+    agreement.compare();
+    agreement.compare();
+    t.same(said.splice(0), ['other rules: b', 'changed: true']);
+    agreement.told(peer(b), 'mine');
+    t.same(said.splice(0), ['all members have the same rules of history', 'changed: false']);
+    agreement.sessionLost(peer(a));
+    t.same(said.splice(0), ['other rules: a', 'changed: true'], 'it has announced a view and told of no rules');
+    a.session = null;
+    agreement.sessionLost(peer(a));
+    t.equal(said.at(-1), 'changed: false');
+  },
+);

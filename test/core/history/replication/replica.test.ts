@@ -1,0 +1,243 @@
+/** What a keeper does for the sequencer of a stream, and for nobody else. */
+import t from 'tap';
+import type { ReplicaState, Replicate } from '../../../../src/core/frames/history.js';
+import type { Frame } from '../../../../src/core/frames/index.js';
+import { InternalStreams } from '../../../../src/core/history/internal-streams.js';
+import { LeaderState } from '../../../../src/core/history/replication/leader-state.js';
+import { chunks, Replica } from '../../../../src/core/history/replication/replica.js';
+import type { Peer } from '../../../../src/core/peers/peer.js';
+import { awakeStreams, entry, epoch } from '../kept.js';
+
+/** A keeper of the streams of `a`; channels that begin with `b` are the node `b`'s. */
+function keeping() {
+  let now = 1000;
+  const clock = { now: () => now, after: () => () => {}, defer: () => {} };
+  const streams = awakeStreams(clock);
+  const sent: { to: string; frame: Frame }[] = [];
+  const nodes = new Map(
+    ['a', 'b'].map((nodeId) => {
+      const send = (frame: Frame): void => void sent.push({ to: nodeId, frame });
+      return [nodeId, { nodeId, session: {} as object | null, outbox: { sendLoose: send, sendControl: send } }];
+    }),
+  );
+  const peerOf = (nodeId: string): Peer | undefined => nodes.get(nodeId) as unknown as Peer | undefined;
+  const yielded: string[] = [];
+  let flushes = 0;
+  const ring = {
+    replicas: (channel: string) => [channel.startsWith('mine') ? 'me' : channel.startsWith('b') ? 'b' : 'a', 'me'],
+  };
+  const keeper = new Replica(
+    streams,
+    () => ring,
+    clock,
+    'me',
+    peerOf,
+    true,
+    ({ name }) => void yielded.push(name),
+    () => void flushes++,
+  );
+  let id = 0;
+  const store = (by: string, count: number, more: Partial<Replicate> = {}): string => {
+    const entries = Array.from({ length: count }, (_, i) => {
+      return entry({ seq: i + 1, ageMs: 100 });
+    });
+    const frame = {
+      channel: 'c',
+      epoch: 'e-1',
+      from: 1,
+      entries,
+      lineage: [],
+      base: 0,
+      size: 50,
+      ttlMs: 1e6,
+      due: 0,
+      removed: 0,
+    };
+    keeper.onStore(peerOf(by)!, { kind: 'store', id: ++id, ...frame, ...more });
+    const stream = streams.find(more.channel ?? 'c');
+    return stream === undefined ? 'nothing' : `${stream.first} to ${stream.top}`;
+  };
+  const answers = (): string[] => {
+    keeper.flush();
+    return sent
+      .splice(0)
+      .map(({ to, frame }) =>
+        frame.kind === 'stored' ? `${to}: ${frame.first} to ${frame.last} ${frame.fits}` : `${to}: ${frame.kind}`,
+      );
+  };
+  const wait = (ms: number): void => {
+    now += ms;
+  };
+  return { keeper, streams, nodes, peerOf, sent, yielded, store, answers, wait, flushes: () => flushes };
+}
+
+t.test('a copy begins with its lineage and goes on where it ends; what does not fit is refused', async (t) => {
+  const { streams, yielded, store, answers, flushes } = keeping();
+  t.equal(store('a', 2), 'nothing', 'there is no copy that this could go on from');
+  t.same(answers(), ['a: 1 to 1 false']);
+  t.equal(store('a', 3, { lineage: [epoch('e-1')] }), '1 to 3');
+  t.equal(store('a', 2, { from: 4, size: 40 }), '1 to 5');
+  t.equal(streams.find('c')!.maxEntries, 40, 'the rule of who published last');
+  t.equal(store('a', 2, { from: 7 }), '1 to 5');
+  t.equal(store('a', 2, { from: 6, epoch: 'x-1' }), '1 to 5');
+  t.equal(store('b', 2, { from: 6 }), '1 to 5', 'it is not the sequencer');
+  t.same(answers(), ['a: 2 to 3 true', 'a: 4 to 5 false', 'b: 6 to 6 false']);
+  t.ok(flushes() > 0);
+  t.equal(store('a', 1, { lineage: [epoch('e-1'), epoch('f-1', 4)], base: 3, from: 4 }), '1 to 4');
+  t.equal(store('a', 1, { lineage: [epoch('f-1')], base: 9, from: 10 }), '1 to 4', 'it has less than that');
+  t.same(yielded, ['c', 'c']);
+});
+
+t.test('answers of a session that is over are not sent in the next one', async (t) => {
+  const { nodes, store, answers } = keeping();
+  store('a', 1, { lineage: [epoch('e-1')] });
+  nodes.get('a')!.session = {};
+  store('a', 1, { from: 2 });
+  t.same(answers(), ['a: 2 to 2 true']);
+});
+
+t.test('a copy is forgotten at the word of its sequencer, and given to whoever asks', async (t) => {
+  const { keeper, streams, peerOf, sent, yielded, store, answers, wait } = keeping();
+  store('a', 2, { lineage: [epoch('e-1')] });
+  answers();
+  keeper.onForget(peerOf('b')!, { kind: 'forget', channel: 'c', epoch: 'e-1' });
+  t.same(answers(), []);
+  wait(500);
+  keeper.onPull(peerOf('b')!, { kind: 'pull', channel: 'c' });
+  t.match(sent.pop()!.frame, {
+    kind: 'pulled',
+    lineage: [{ epoch: 'e-1' }],
+    top: 2,
+    first: 1,
+    entries: [{ ageMs: 600 }, { ageMs: 600 }],
+  });
+  yielded.length = 0;
+  keeper.onForget(peerOf('a')!, { kind: 'forget', channel: 'c', epoch: 'e-1' });
+  t.same([answers(), yielded], [['a: forgot'], ['c']]);
+  t.equal(streams.size, 0);
+  keeper.onPull(peerOf('b')!, { kind: 'pull', channel: 'c' });
+  t.match(sent.pop()!.frame, { kind: 'pulled', lineage: [], top: 0, first: 1, entries: [] });
+  t.equal(streams.size, 0);
+});
+
+t.test('a long copy is given in pieces, each of which says where it begins', async (t) => {
+  const { keeper, peerOf, sent, store, answers } = keeping();
+  const data = new Uint8Array(300_000);
+  const entries = [1, 2, 3].map((seq) => entry({ seq, data }));
+  store('a', 0, { lineage: [epoch('e-1')], entries });
+  answers();
+  keeper.onPull(peerOf('b')!, { kind: 'pull', channel: 'c' });
+  t.match(
+    sent.map(({ frame }) => frame),
+    [
+      { top: 3, first: 1, entries: { length: 2 } },
+      { top: 3, first: 3, entries: { length: 1 } },
+    ],
+  );
+});
+
+t.test('each sequencer is told of its streams here, in frames of 500', async (t) => {
+  const { keeper, streams, nodes, peerOf, sent, yielded, store } = keeping();
+  for (let i = 0; i < 501; i++) store('a', 1, { channel: `c${i}`, lineage: [epoch('e-1')] });
+  store('b', 1, { channel: 'b', lineage: [epoch('e-1')], due: 1 });
+  streams.resetLog(streams.get('mine'), [epoch('e-1')], 0, 1);
+  streams.get('blank');
+  yielded.length = 0;
+  const tell = (only: Peer | null): string[] => {
+    sent.length = 0;
+    for (const _ of keeper.reportState(only));
+    return sent.map(({ to, frame }) => `${to} ${(frame as ReplicaState).entries.length}`);
+  };
+  t.same(tell(null), ['a 500', 'a 1', 'b 1']);
+  t.equal(yielded.length, 502);
+  t.match((sent.at(-1)!.frame as ReplicaState).entries, [{ channel: 'b', top: 1, first: 1, due: 1 }]);
+  t.same(tell(peerOf('b')!), ['b 1']);
+  nodes.get('a')!.session = null;
+  t.same(tell(null), ['b 1']);
+});
+
+t.test('a copy that is renewed keeps how far the world was told of what it had already', async (t) => {
+  const { streams, store, answers } = keeping();
+  store('a', 5, { lineage: [epoch('e-1')], size: 40, ttlMs: 500, due: 3 });
+  const stream = streams.find('c')!;
+  t.same([stream.notifyOffset, stream.maxEntries, stream.ttlMs], [3, 40, 500]);
+  t.equal(store('a', 1, { lineage: [epoch('e-1'), epoch('f-1', 6)], from: 6, base: 5, due: 2 }), '1 to 6');
+  t.equal(stream.notifyOffset, 3, 'what one of the two was told of has happened');
+  store('a', 1, { lineage: [epoch('e-1'), epoch('f-1', 6)], from: 2, base: 1, due: 1 });
+  t.equal(stream.notifyOffset, 2, 'but not for what is another entry now');
+  t.equal(store('a', 0, { lineage: [epoch('e-1')], from: 4, base: 3 }), '1 to 2', 'it has less than that');
+  t.equal(store('a', 0, { channel: 'd', lineage: [epoch('e-1')], from: 2, base: 1 }), 'nothing');
+  t.same(answers(), ['a: 1 to 3 true', 'a: 4 to 5 false']);
+});
+
+t.test('how far the world outside was told goes to whoever leads the stream by now, and to its keepers', async (t) => {
+  const { keeper, streams, peerOf, sent, store } = keeping();
+  const copied: number[] = [];
+  const hidden = new InternalStreams(
+    streams,
+    { leadOf: ({ lead }) => lead, isMine: () => true },
+    { write: () => true, park: () => {} },
+    { told: ({ notifyOffset: due }) => void copied.push(due) },
+    () => peerOf('a'),
+    true,
+  );
+  store('a', 5, { lineage: [epoch('e-1')], due: 2 });
+  const stream = streams.find('c')!;
+  const told = (by: string, due: number, name = 'e-1'): number => {
+    keeper.onTold(peerOf(by)!, { kind: 'told', channel: 'c', epoch: name, due });
+    return stream.notifyOffset;
+  };
+  t.same([told('a', 4), told('a', 5, 'x-1'), told('a', 3)], [4, 4, 3], 'its sequencer knows best');
+  t.same(
+    [told('b', 5), told('b', 4), told('b', 8), told('b', 6, 'x-1')],
+    [5, 5, 5, 5],
+    'another one says what it told',
+  );
+  const have = { channel: 'c', lineage: [epoch('e-1')], top: 9, first: 1, due: 3, removed: 0 };
+  stream.replicaReports = new Map([[peerOf('b')!, have]]);
+  told('b', 9);
+  t.equal(stream.replicaReports.get(peerOf('b')!)!.due, 9, 'of entries that only it has');
+  keeper.onTold(peerOf('b')!, { kind: 'told', channel: 'unknown', epoch: 'e-1', due: 1 });
+  t.equal(streams.find('unknown'), undefined);
+
+  sent.length = 0;
+  hidden.told('c', { epoch: 'e-1', offset: 5 });
+  t.equal(stream.notifyOffset, 6);
+  t.same(sent, [{ to: 'a', frame: { kind: 'told', channel: 'c', epoch: 'e-1', due: 6 } }]);
+  hidden.told('c', { epoch: 'x-1', offset: 7 });
+  t.equal(stream.notifyOffset, 6, 'it was another stream');
+  const lead = new LeaderState('e-1', 5);
+  lead.ready = true;
+  stream.lead = lead;
+  sent.length = 0;
+  hidden.told('c', { epoch: 'e-1', offset: 4 });
+  const led = hidden.led('c')!;
+  hidden.tellFrom(led, 6);
+  t.same(copied, [6], 'nothing has changed');
+  hidden.tellFrom(led, 0);
+  t.same([copied, stream.notifyOffset, sent], [[6, 0], 0, []]);
+});
+
+t.test('what was removed is kept by no copy, until another stream has its offsets', async (t) => {
+  const { store } = keeping();
+  const lineage = [epoch('e-1')];
+  t.equal(store('a', 5, { lineage }), '1 to 5');
+  t.equal(store('a', 0, { from: 6, removed: 3 }), '4 to 5');
+  t.equal(store('a', 1, { from: 6, removed: 3 }), '4 to 6');
+  t.equal(store('a', 1, { lineage, base: 6, from: 7, removed: 5 }), '6 to 7', 'a copy that goes on in another session');
+  t.equal(store('a', 2, { lineage: [epoch('f-1')], epoch: 'f-1' }), '1 to 2');
+});
+
+t.test('entries go into as many frames as their payloads need, in order and at least one', async (t) => {
+  const entries = (count: number, bytes: number) =>
+    Array.from({ length: count }, (_, seq) => entry({ seq, data: new Uint8Array(bytes) }));
+  t.same(chunks([]), [[]]);
+  t.equal(chunks(entries(1000, 10)).length, 1);
+  const all = entries(50, 100_000);
+  const parts = chunks(all);
+  t.same(
+    parts.map((part) => part.length),
+    [6, 6, 6, 6, 6, 6, 6, 6, 2],
+  );
+  t.same(parts.flat(), all);
+});

@@ -1,0 +1,251 @@
+/** What the other keepers of a stream are sent, and what they are known to have. */
+import t from 'tap';
+import type { Frame } from '../../../../src/core/frames/index.js';
+import { LeaderState } from '../../../../src/core/history/replication/leader-state.js';
+import type { Replica } from '../../../../src/core/history/replication/replica.js';
+import { Replicator } from '../../../../src/core/history/replication/replicator.js';
+import type { Entry } from '../../../../src/core/history/storage/log.js';
+import type { Stream } from '../../../../src/core/history/storage/stream.js';
+import type { Peer } from '../../../../src/core/peers/peer.js';
+import { awakeStreams, entry, epoch } from '../kept.js';
+
+/** A sequencer and two others, `a` and `b`, of which the named ones have told what they hold. At most two whole copies are under way to each. */
+function copying(...synced: string[]) {
+  const streams = awakeStreams();
+  const sent: string[] = [];
+  const ids = new Map<string, number[]>([
+    ['a', []],
+    ['b', []],
+  ]);
+  const nodes = new Map(
+    ['a', 'b'].map((nodeId) => {
+      const sendLoose = (frame: Frame): void => {
+        if (frame.kind === 'store') {
+          ids.get(nodeId)!.push(frame.id);
+          const what = frame.lineage.length > 0 ? `whole after ${frame.base}` : 'more';
+          sent.push(`${nodeId}: ${frame.channel} ${what}, ${frame.from} to ${frame.from + frame.entries.length - 1}`);
+        } else if (frame.kind === 'told') sent.push(`${nodeId}: told ${frame.due}`);
+        else sent.push(`${nodeId}: ${frame.kind}`);
+      };
+      return [nodeId, { nodeId, inView: true, session: {} as object | null, outbox: { sendLoose } }];
+    }),
+  );
+  const known = new Set(synced);
+  let progress = 0;
+  let flushes = 0;
+  const copies = new Replicator(
+    {
+      selfId: 'me',
+      peerOf: (nodeId) => nodes.get(nodeId) as unknown as Peer | undefined,
+      isSynced: ({ nodeId }) => known.has(nodeId),
+      progressed: () => void progress++,
+      flushSoon: () => void flushes++,
+    },
+    { told: (entries: readonly Entry[]) => entries } as unknown as Replica,
+    { historyCopies: 2 },
+    true,
+  );
+  const add = (stream: Stream, count: number, bytes = 1): void => {
+    const data = new Uint8Array(bytes);
+    for (let i = 0; i < count; i++) streams.append(stream, entry({ seq: stream.top + 1, data }));
+  };
+  const lead = (name: string, count: number): { stream: Stream; lead: LeaderState } => {
+    const stream = streams.get(name);
+    streams.resetLog(stream, [epoch('e-1')], 0, 1);
+    add(stream, count);
+    stream.lead = new LeaderState('e-1', count);
+    return { stream, lead: stream.lead };
+  };
+  const peer = (nodeId: string): Peer => nodes.get(nodeId) as unknown as Peer;
+  const stored = (nodeId: string, fits = true): void => {
+    const all = ids.get(nodeId)!.splice(0);
+    copies.onStored(peer(nodeId), { kind: 'stored', first: all[0], last: all.at(-1)!, fits });
+  };
+  const told = (): string[] => sent.splice(0);
+  const counts = (): number[] => [progress, flushes];
+  return { copies, nodes, known, lead, add, peer, stored, told, counts };
+}
+
+t.test('a keeper that refuses more than it was sent gets it again, once', async (t) => {
+  const { copies, lead: leadOf, peer, told } = copying('a');
+  const { stream, lead } = leadOf('c', 5);
+  copies.setReplicas(stream, lead, ['a']);
+  told();
+  copies.onStored(peer('a'), { kind: 'stored', first: 1, last: 1e9, fits: false });
+  t.same(told(), ['a: c whole after 0, 1 to 5']);
+});
+
+t.test('a keeper gets a whole copy once it has told what it holds, and then what is new', async (t) => {
+  const { copies, known, lead: leadOf, add, stored, told, counts } = copying();
+  const { stream, lead } = leadOf('c', 5);
+  copies.setReplicas(stream, lead, ['a']);
+  t.same([told(), copies.ackedByAll(stream, lead)], [[], null]);
+  known.add('a');
+  copies.synced('a');
+  copies.synced('a');
+  t.same(told(), ['a: c whole after 0, 1 to 5']);
+  t.equal(copies.ackedByAll(stream, lead), 0);
+  stored('a');
+  t.same([copies.ackedByAll(stream, lead), ...counts()], [5, 1, 0]);
+  add(stream, 2);
+  copies.appended(stream, lead);
+  copies.appended(stream, lead);
+  t.same([told(), ...counts()], [[], 1, 1]);
+  copies.flush();
+  copies.flush();
+  t.same(told(), ['a: c more, 6 to 7']);
+  t.equal(copies.ackedByAll(stream, lead), 5);
+  stored('a');
+  t.equal(copies.ackedByAll(stream, lead), 7);
+  copies.told(stream, lead);
+  t.same(told(), ['a: told 0']);
+});
+
+t.test('a keeper that holds the beginning gets the rest, one that holds something else gets all', async (t) => {
+  const after = (top: number, name = 'e-1', gone = 0): string[] => {
+    const { copies, lead: leadOf, peer, told } = copying('a');
+    const { stream, lead } = leadOf('c', 5);
+    for (let i = 0; i < gone; i++) stream.log.shift();
+    stream.replicaReports = new Map([
+      [peer('a'), { channel: 'c', lineage: [epoch(name)], top, first: 1, due: 0, removed: 0 }],
+    ]);
+    copies.setReplicas(stream, lead, ['a']);
+    t.equal(stream.replicaReports, null);
+    return told();
+  };
+  t.same(after(3), ['a: c whole after 3, 4 to 5']);
+  t.same(after(5), ['a: c whole after 5, 6 to 5']);
+  t.same(after(3, 'x-1'), ['a: c whole after 0, 1 to 5']);
+  t.same(after(0), ['a: c whole after 0, 1 to 5']);
+  t.same(after(2, 'e-1', 2), ['a: c whole after 2, 3 to 5']);
+  t.same(after(1, 'e-1', 2), ['a: c whole after 0, 3 to 5'], 'what it lacks is gone');
+});
+
+t.test('all that counts is what every keeper has; who refuses a part gets a whole copy again', async (t) => {
+  const { copies, lead: leadOf, add, stored, told } = copying('a', 'b');
+  const { stream, lead } = leadOf('c', 1);
+  copies.setReplicas(stream, lead, ['a', 'b']);
+  t.same(told(), ['a: c whole after 0, 1 to 1', 'b: c whole after 0, 1 to 1']);
+  stored('a');
+  t.equal(copies.ackedByAll(stream, lead), 0);
+  stored('b');
+  t.equal(copies.ackedByAll(stream, lead), 1);
+  add(stream, 1);
+  copies.appended(stream, lead);
+  copies.flush();
+  t.same(told(), ['a: c more, 2 to 2', 'b: c more, 2 to 2']);
+  stored('a');
+  stored('b', false);
+  t.same([told(), copies.ackedByAll(stream, lead)], [['b: c whole after 0, 1 to 2'], 0]);
+  stored('b');
+  t.equal(copies.ackedByAll(stream, lead), 2);
+});
+
+t.test('a keeper still follows when it answers what it was asked, not what it was sent before', async (t) => {
+  const { copies, lead: leadOf, add, peer, stored, told } = copying('a', 'b');
+  const { stream, lead } = leadOf('c', 1);
+  copies.setReplicas(stream, lead, ['a', 'b']);
+  for (const nodeId of ['a', 'b']) stored(nodeId);
+  add(stream, 1);
+  copies.appended(stream, lead);
+  copies.flush();
+  told();
+  copies.confirmLeadership(stream, lead);
+  copies.confirmLeadership(stream, lead);
+  t.same(told(), ['a: c more, 3 to 2', 'b: c more, 3 to 2'], 'each is asked once');
+  const isDoubted = [2, 3].map((id) => {
+    copies.onStored(peer('a'), { kind: 'stored', first: id, last: id, fits: true });
+    return lead.isDoubted;
+  });
+  t.same(isDoubted, [true, false]);
+});
+
+t.test('so many whole copies are under way to one keeper; each that arrives makes room for the next', async (t) => {
+  const { copies, lead: leadOf, stored, told } = copying('a');
+  for (const name of ['c', 'd', 'e', 'f', 'g']) {
+    const { stream, lead } = leadOf(name, 1);
+    copies.setReplicas(stream, lead, ['a']);
+  }
+  const first = (texts: string[]): string[] => texts.map((text) => text.slice(0, 4));
+  t.same(first(told()), ['a: c', 'a: d']);
+  stored('a');
+  t.same(first(told()), ['a: e', 'a: f']);
+  stored('a');
+  t.same(first(told()), ['a: g']);
+});
+
+t.test('who is no keeper any more has to forget, and is asked again until it is known to have', async (t) => {
+  const { copies, nodes, lead: leadOf, peer, stored, told, counts } = copying('a', 'b');
+  const { stream, lead } = leadOf('c', 1);
+  copies.setReplicas(stream, lead, ['a']);
+  stored('a');
+  told();
+  copies.setReplicas(stream, lead, ['b']);
+  t.same(told(), ['a: forget', 'b: c whole after 0, 1 to 1']);
+  t.same([...lead.pendingDrops.keys()], ['a']);
+  const have = { channel: 'c', lineage: [epoch('e-1')], top: 1, first: 1, due: 0, removed: 0 };
+  stream.replicaReports = new Map([[peer('a'), have]]);
+  copies.onForgot(stream, lead, peer('a'));
+  t.same([lead.pendingDrops.size, stream.replicaReports, counts()[0]], [0, null, 2]);
+  copies.onForgot(stream, lead, peer('a'));
+  t.equal(counts()[0], 2);
+  copies.dropReplica(stream, lead, 'a');
+  t.same(told(), ['a: forget']);
+  nodes.get('a')!.session = {};
+  stream.replicaReports = new Map([[peer('a'), have]]);
+  copies.synced('a');
+  t.same(told(), ['a: forget'], 'it still holds one');
+  const other = leadOf('d', 1);
+  copies.setReplicas(other.stream, other.lead, ['a']);
+  t.same([told(), lead.pendingDrops.size], [['a: d whole after 0, 1 to 1'], 1], 'it is told once in a session');
+  stream.replicaReports = null;
+  copies.synced('a');
+  t.equal(lead.pendingDrops.size, 0, 'it told of none');
+  copies.dropReplica(stream, lead, 'a');
+  nodes.get('a')!.inView = false;
+  copies.setReplicas(stream, lead, ['b']);
+  t.equal(lead.pendingDrops.size, 0, 'it is gone');
+  copies.dropReplica(stream, lead, 'a');
+  t.same([told(), lead.pendingDrops.size], [['a: forget'], 0]);
+  nodes.get('a')!.inView = true;
+  stream.replicaReports = new Map([[peer('a'), have]]);
+  copies.setReplicas(stream, lead, ['b']);
+  t.same(told(), ['a: forget'], 'it told of a copy');
+});
+
+t.test('what was under way when a session ended is sent anew', async (t) => {
+  const { copies, nodes, lead: leadOf, peer, stored, told } = copying('a');
+  const { stream, lead } = leadOf('c', 2);
+  copies.setReplicas(stream, lead, ['a']);
+  stored('a');
+  told();
+  nodes.get('a')!.session = null;
+  copies.sessionLost(peer('a'), [stream]);
+  t.same([told(), copies.ackedByAll(stream, lead)], [[], null]);
+  nodes.get('a')!.session = {};
+  copies.synced('a');
+  t.same(told(), ['a: c whole after 0, 1 to 2']);
+});
+
+t.test('a long copy comes in pieces, and who is so far behind that some is gone gets a whole one', async (t) => {
+  const { copies, nodes, lead: leadOf, add, stored, told } = copying('a', 'b');
+  const { stream, lead } = leadOf('c', 0);
+  add(stream, 3, 2_000_000);
+  copies.setReplicas(stream, lead, ['a', 'b']);
+  const pieces = (nodeId: string): string[] =>
+    ['whole after 0, 1 to 1', 'more, 2 to 2', 'more, 3 to 3'].map((piece) => `${nodeId}: c ${piece}`);
+  t.same(told(), [...pieces('a'), ...pieces('b')]);
+  stored('a');
+  stored('b');
+  t.equal(copies.ackedByAll(stream, lead), 3);
+  nodes.get('b')!.session = null;
+  add(stream, 3);
+  copies.appended(stream, lead);
+  while (stream.first < 5) stream.log.shift();
+  copies.flush();
+  t.same(told(), ['a: c whole after 0, 5 to 6']);
+  add(stream, 1);
+  copies.appended(stream, lead);
+  copies.flush();
+  t.same(told(), ['a: c more, 7 to 7'], 'b has no session');
+});

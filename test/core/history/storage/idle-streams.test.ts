@@ -1,0 +1,172 @@
+/** Streams that nobody uses sleep as bytes, and are what they were when somebody comes back to them. */
+import t, { type Test } from 'tap';
+import { LeaderState, type UncommittedEntry } from '../../../../src/core/history/replication/leader-state.js';
+import type { Stream } from '../../../../src/core/history/storage/stream.js';
+import { StreamStore } from '../../../../src/core/history/storage/stream-store.js';
+import { DEFAULTS } from '../../../../src/core/mesh-options.js';
+import type { Peer, Session } from '../../../../src/core/peers/peer.js';
+import { Fifo } from '../../../../src/core/util/fifo.js';
+import { entry, epoch } from '../kept.js';
+
+const KEEPERS = { mine: ['a', 'b'], other: ['b', 'a'] };
+
+function world() {
+  const ends: (() => void)[] = [];
+  const timers: (() => void)[] = [];
+  const now = { ms: -5000.5 };
+  const clock = {
+    now: () => now.ms,
+    after: (_ms: number, fn: () => void) => {
+      timers.push(fn);
+      return () => {};
+    },
+    defer: (fn: () => void) => void ends.push(fn),
+  };
+  const view = { digest: 'first' };
+  const streams = new StreamStore(
+    clock,
+    { count: () => {}, observe: () => {} },
+    { ...DEFAULTS, historyRecent: 0, historyMetaTtlMs: 100_000, historyAwakeMs: 0, historyCompressMs: 1000 },
+    () => ({ size: 3, ttlMs: 10_000 }),
+    {
+      selfId: 'a',
+      digest: () => view.digest,
+      keepers: (name) => KEEPERS[name as 'mine' | 'other'],
+      isHeard: () => false,
+    },
+  );
+  const run = (list: (() => void)[]): void => {
+    for (const fn of list.splice(0)) fn();
+  };
+  const write = (name: string, texts: string[]): Stream => {
+    const stream = streams.get(name);
+    if (stream.lineage.length === 0) stream.lineage = [epoch('e1-é', 1, true)];
+    for (const text of texts) streams.append(stream, entry({ by: 7, data: Buffer.from(text) }));
+    return stream;
+  };
+  return { streams, now, view, write, endTurn: () => run(ends), sweep: () => run(timers) };
+}
+
+const texts = (stream: Stream): string[] => stream.log.from(0).map(({ data }) => Buffer.from(data).toString());
+
+t.test('a copy sleeps at the end of the turn, and wakes with its entries and its past', async (t) => {
+  for (const past of [0, 2 ** 31 - 2, 2 ** 32 - 2, 2 ** 48]) sleepsAndWakes(t, past);
+});
+
+function sleepsAndWakes(t: Test, past: number): void {
+  const { streams, write, endTurn } = world();
+  streams.resetLog(streams.get('other'), [epoch('e1-é', past + 1, true)], 0, past + 1);
+  const before = write('other', ['one', 'two', 'three', 'four']);
+  before.purgedOffset = past + 1;
+  endTurn();
+  t.strictSame(streams.awake(), []);
+  t.ok(streams.holdsAny);
+  const stream = streams.find('other')!;
+  t.not(stream, before);
+  t.strictSame(texts(stream), ['two', 'three', 'four']);
+  const { lineage, top, first, purgedOffset: removed, maxEntries: size, ttlMs } = stream;
+  t.strictSame(
+    { lineage, top, first, removed, size, ttlMs },
+    {
+      lineage: [epoch('e1-é', past + 1, true)],
+      top: past + 4,
+      first: past + 2,
+      removed: past + 1,
+      size: 3,
+      ttlMs: 10_000,
+    },
+  );
+  write('other', ['five']);
+  t.strictSame(texts(stream), ['three', 'four', 'five']);
+}
+
+t.test('what is too old goes while the stream sleeps, and at last the stream', async (t) => {
+  const { streams, now, write, endTurn, sweep } = world();
+  write('other', ['one']);
+  endTurn();
+  now.ms += 10_100;
+  sweep();
+  t.equal(streams.entries, 0);
+  now.ms += 100_000;
+  sweep();
+  sweep();
+  t.equal(streams.size, 0);
+  t.equal(streams.bytes, 0);
+});
+
+t.test('a stream that slept for long is compressed until somebody asks for its entries', async (t) => {
+  const { streams, now, write, endTurn, sweep } = world();
+  const said = [1, 2, 3].map((n) => `{"user":"anna","n":${n},"text":"${'and so on, '.repeat(40)}"}`);
+  write('other', said);
+  endTurn();
+  const plain = streams.bytes;
+  now.ms += 1001;
+  sweep();
+  const small = streams.bytes;
+  t.ok(small < plain / 2, `${small} of ${plain} bytes`);
+  // A view has changed: who looks at it only to see whose it is leaves it as it is.
+  t.equal(streams.find('other')!.first, 1);
+  endTurn();
+  t.equal(streams.bytes, small);
+  write('other', ['one more']);
+  t.strictSame(texts(streams.find('other')!), [...said.slice(1), 'one more']);
+  endTurn();
+  now.ms += 1001;
+  sweep();
+  now.ms += 9000;
+  sweep();
+  t.equal(streams.entries, 0);
+});
+
+t.test(
+  'who leads a stream leads it when it wakes, and looks again who its keepers are if that may have changed',
+  async (t) => {
+    const { streams, view, write, endTurn } = world();
+    const peer = { nodeId: 'b', session: {} as Session | null } as Peer;
+    const led = write('mine', ['one']);
+    const lead = new LeaderState('e1-é', 0);
+    Object.assign(led, { lead, seen: view.digest });
+    Object.assign(lead, { ready: true, committed: 1, others: ['b'], last: new Map([[7, 1]]) });
+    lead.progress = [{ peer, session: peer.session!, sent: 1, acked: 0, removed: 0, asked: 0 }];
+    endTurn();
+    t.equal(streams.find('mine'), led, 'a keeper has not acknowledged');
+    lead.progress[0].acked = 1;
+    const sleep = (): LeaderState => {
+      streams.get('other');
+      endTurn();
+      const { lead, checkedViewDigest: seen } = streams.find('mine')!;
+      t.not(lead, led.lead);
+      t.equal(seen, 'first');
+      return lead!;
+    };
+    const { progress: copies, committed, last, replicaIds: others, epoch } = sleep();
+    t.strictSame({ committed, others, epoch }, { committed: 1, others: ['b'], epoch: 'e1-é' });
+    t.strictSame(last, new Map([[7, 1]]));
+    t.equal(copies[0].peer, peer);
+    endTurn();
+    view.digest = 'second';
+    t.equal(streams.find('mine')!.checkedViewDigest, '');
+  },
+);
+
+t.test('a lead is idle when nothing is under way, and all keepers have everything', async (t) => {
+  const session = {} as Session;
+  const copy = { peer: { session } as Peer, session, sent: 3, acked: 3, removed: 0, asked: 0 };
+  const idle = (more: Partial<LeaderState>): boolean =>
+    Object.assign(new LeaderState('e-1', 3), { ready: true, replicaIds: ['a'], progress: [copy], ...more }).isIdle(3);
+  t.ok(idle({}));
+  const open = new Fifo<UncommittedEntry>();
+  open.push({} as UncommittedEntry);
+  const busy: Partial<LeaderState>[] = [
+    { ready: false },
+    { isDirty: true },
+    { delivering: true },
+    { uncommitted: open },
+    { pendingDrops: new Map([['b', null]]) },
+    { removals: [{ upTo: 3, done: () => {} }] },
+    { progress: [] },
+    { progress: [{ ...copy, acked: 2 }] },
+    { progress: [{ ...copy, session: {} as Session }] },
+  ];
+  t.same(busy.map(idle), Array(9).fill(false));
+});

@@ -1,0 +1,298 @@
+/** What a node does about its neighbours as they come, go and keep silent. What a mesh makes of it: mesh.test.ts and test/sim. */
+import t from 'tap';
+import type { MemberRecord } from '../../../src/core/frames/index.js';
+import { type NeighbourParts, PeerLifecycle } from '../../../src/core/mesh/peer-lifecycle.js';
+import { LostInstances } from '../../../src/core/peers/lost-instances.js';
+import type { Peer, Session } from '../../../src/core/peers/peer.js';
+import { PeerTable } from '../../../src/core/peers/peer-table.js';
+import { compareViews, View } from '../../../src/core/peers/view.js';
+import type { DialEnd } from '../../../src/core/ports.js';
+import { KeptStage } from '../../sim/kept-stage.js';
+import { record as recordOf } from '../record.js';
+import { testClock } from '../test-clock.js';
+
+const LIMITS = {
+  redialMinMs: 100,
+  resumeMs: 1000,
+  stalledMs: 2000,
+  leaveStepMs: 300,
+  relayAfterMs: 500,
+  announcementsPerSecond: 10,
+  queueFrames: 3,
+  queueBytes: 10_000,
+};
+const SHAPE = { replicateAllUpTo: 8, replicas: 3 };
+const QUIET = { debug: () => {}, info: () => {}, error: () => {} };
+const record = (nodeId: string, boot = 1): MemberRecord => recordOf(nodeId, { boot });
+
+/** Node `m` in a view with these, and in a session with each. `did` has what it dialed, closed, told and noticed since the last look. */
+function among(...names: string[]) {
+  const { clock, pass } = testClock();
+  const log: string[] = [];
+  const say = (text: string): void => void log.push(text);
+  const peers = new PeerTable('m', new View([record('m')], SHAPE));
+  const gate = { open: true, dialEnded: () => {} };
+  const joined = new Set<number>();
+  const lane = { takes: true };
+  let links = 0;
+  /** The parts that are only told of it. */
+  const told = new Proxy({}, { get: () => () => {} });
+  const parts = {
+    keyReplicas: { rebalance: () => {} },
+    ...Object.fromEntries(
+      ['interests', 'directory', 'leases', 'lookups', 'asks', 'relays', 'turn'].map((one) => [one, told]),
+    ),
+    peers,
+    absences: new LostInstances(),
+    gate,
+    history: null,
+    presence: null,
+    announcer: { announceAll: () => say('announced'), sessionBegan: () => {}, sessionLost: () => {} },
+    membership: {
+      linkLost: (nodeId: string, end: string) => say(`${nodeId} is doubted: ${end}`),
+      linkRestored: () => {},
+      memberByBoot: (boot: number) => (joined.has(boot) ? record('new', boot) : undefined),
+    },
+    dialer: {
+      want: (address: string, ms = 0) => say(`dials ${address} in ${ms}`),
+      tryOnce: (address: string) => say(`tries ${address}`),
+      ended: (_address: string, success: boolean) => say(success ? 'content' : 'dials again'),
+      failureAt: () => 'connect ETIMEDOUT',
+    },
+    canaries: { send: ({ nodeId }: Peer) => say(`canary to ${nodeId}`), sessionLost: () => {} },
+    sessions: {
+      dial: (address: string) => say(`dials ${address}`),
+      close: (peer: Peer, why: string) => {
+        if (peer.session !== null) say(`closed ${peer.nodeId}: ${why}`);
+        if (peer.session !== null) peers.sessionLost(peer, clock.now());
+      },
+    },
+  } as unknown as NeighbourParts;
+  const neighbours = new PeerLifecycle(
+    parts,
+    {
+      clock,
+      random: { fraction: () => 0.5, uint32: () => 7 },
+      links: { dial: () => 1, close: () => {}, send: () => lane.takes },
+      log: {
+        ...QUIET,
+        warn: (text, { through, why } = {}) => say(`${text}: ${through}, ${why}`),
+      },
+    },
+    LIMITS,
+    (_channel, peer) => say(`gap of ${peer.nodeId}`),
+  );
+  const did = (): string[] => log.splice(0);
+  const see = (members: readonly MemberRecord[], newest?: MemberRecord): string[] => {
+    const view = new View([record('m'), ...members], SHAPE);
+    neighbours.viewChanged(compareViews(peers.view, view, 'm', () => newest, new Set())!);
+    return did();
+  };
+  const find = (nodeId: string): Peer => peers.find(nodeId)!;
+  const link = (nodeId: string, relayedBy: string | null = null): string[] => {
+    const session: Session = { link: ++links, relayedBy, peerReady: true, bothReady: true };
+    peers.sessionBegins(find(nodeId), session, links);
+    neighbours.sessionBegan(find(nodeId));
+    return did();
+  };
+  const lose = (nodeId: string): string[] => {
+    peers.sessionLost(find(nodeId), clock.now());
+    neighbours.sessionLost(find(nodeId), 'reset');
+    return did();
+  };
+  const run = (ms: number): string[] => {
+    pass(ms);
+    return did();
+  };
+  see(names.map((name) => record(name)));
+  for (const name of names) link(name);
+  run(10_000);
+  return { neighbours, peers, gate, joined, lane, see, find, link, lose, run, did, now: () => clock.now() };
+}
+
+t.test('of two that lost each other the lower name dials at once, and the other one a little later', async (t) => {
+  const { lose } = among('a', 'z');
+  t.same(lose('z'), ['z is doubted: reset', 'dials z:1 in 0']);
+  t.same(lose('a'), ['a is doubted: reset', 'dials a:1 in 100']);
+});
+
+t.test('what waits for a lost peer is kept for its return for a while, which begins anew with each loss', async (t) => {
+  const { find, link, lose, run } = among('z');
+  const peer = find('z');
+  const message = { channel: 'c', binary: false, data: new Uint8Array(1) };
+  peer.outbox.publish(message, null, null);
+  lose('z');
+  run(500);
+  link('z');
+  run(500);
+  t.equal(peer.outbox.frames, 1, 'it is back');
+  lose('z');
+  run(500);
+  link('z');
+  lose('z');
+  run(999);
+  t.same([peer.outbox.frames, peer.resumable], [1, true]);
+  run(1);
+  t.same([peer.outbox.frames, peer.resumable], [0, false]);
+});
+
+t.test('what waits for a lost peer is kept no longer where a way around is looked for', async (t) => {
+  const { neighbours, find, lose, run } = among('a', 'z');
+  const peer = find('z');
+  peer.outbox.publish({ channel: 'c', binary: false, data: new Uint8Array(1) }, null, null);
+  lose('z');
+  run(600);
+  neighbours.relayAround();
+  t.same(run(0), ['dials via/a/z']);
+  run(400);
+  t.same([peer.outbox.frames, peer.resumable], [0, false]);
+});
+
+t.test('who is dead is let go at once; who has left may close its link itself', async (t) => {
+  const { see, find, peers, run } = among('a', 'b', 'c');
+  const [b, c] = [find('b'), find('c')];
+  c.outbox.publish({ channel: 'c', binary: false, data: new Uint8Array(1) }, null, null);
+  t.same(see([record('a'), record('b')], { ...record('c'), state: 'dead' }), ['closed c: declared dead', 'announced']);
+  t.same([c.outbox.frames, peers.find('c')], [0, undefined]);
+  see([record('a')], { ...record('b'), state: 'left' });
+  t.same(run(299), ['announced'], 'no link was closed');
+  t.equal(peers.find('b'), b);
+  t.same(run(1), ['closed b: left']);
+  t.equal(peers.find('b'), undefined);
+});
+
+t.test('who follows a lost process of its name may have been missed, and only it', async (t) => {
+  const { see, link, lose } = among('a', 'b');
+  t.same(lose('a').length, 2);
+  t.same(link('a'), ['canary to a'], 'it is the same process');
+  see([record('b')], { ...record('a'), state: 'dead' });
+  see([record('a', 2), record('b')]);
+  t.same(link('a'), ['gap of a', 'canary to a']);
+  lose('a');
+  t.same(link('a'), ['canary to a'], 'told once');
+});
+
+t.test('who left a node that was not ready by then owed it nothing', async (t) => {
+  for (const [open, gaps] of [
+    [true, ['gap of a']],
+    [false, []],
+  ] as const) {
+    const { gate, see, link } = among('a', 'b');
+    gate.open = open;
+    see([record('b')], { ...record('a'), state: 'left' });
+    gate.open = true;
+    see([record('a', 2), record('b')]);
+    t.same(link('a'), [...gaps, 'canary to a']);
+  }
+});
+
+t.test('who was lost before it came into the view is forgotten, unless it is about to', async (t) => {
+  const { neighbours, peers, joined, link, lose } = among('a');
+  for (const boot of [5, 6]) {
+    neighbours.adopt(record('new', boot));
+    link('new');
+    if (boot === 6) joined.add(6);
+    t.same(lose('new'), boot === 6 ? ['new is doubted: reset', 'dials new:1 in 0'] : []);
+    t.equal(peers.find('new') !== undefined, boot === 6);
+  }
+});
+
+t.test('a peer that takes nothing for too long is closed, and so is one for which too much piles up', async (t) => {
+  const { neighbours, find, lane, run, now } = among('a', 'b');
+  lane.takes = false;
+  const [a, b] = [find('a'), find('b')];
+  const queue = (): void => b.outbox.sendUnsequenced({ kind: 'canary', id: 1 });
+  a.outbox.sendUnsequenced({ kind: 'canary', id: 1 });
+  a.outbox.flush(1, now());
+  for (let i = 0; i < 3; i++) queue();
+  run(1999);
+  neighbours.lookAfterLanes();
+  t.same(run(1), []);
+  neighbours.lookAfterLanes();
+  t.same(run(0), ['closed a: the peer takes nothing any more']);
+  queue();
+  neighbours.lookAfterLanes();
+  t.same(run(0), ['closed b: the peer takes nothing any more']);
+});
+
+t.test('members without a direct way are reached through one that has it, tried by the lower name', async (t) => {
+  const { neighbours, link, lose, run } = among('a', 'b', 'y', 'z');
+  const around = (ms: number): string[] => {
+    run(ms);
+    neighbours.relayAround();
+    return run(0);
+  };
+  lose('a');
+  lose('z');
+  t.same(around(499), []);
+  t.same(around(1), ['dials via/y/z']);
+  t.same(around(499), [], 'it has as long for that');
+  lose('y');
+  t.same(around(1), ['dials via/b/z']);
+  const told = 'member reached only through another one: b, connect ETIMEDOUT';
+  t.same(link('z', 'b'), ['canary to z', told], 'and people are told why');
+  t.same(around(499), ['dials z:1 in 0', 'dials via/b/y'], 'the direct way is looked for all the time');
+  lose('b');
+  t.same(around(1000), ['dials z:1 in 0'], 'who is reached by a detour is none');
+});
+
+t.test('a dial that fails speaks against the member there, unless it was refused by somebody', async (t) => {
+  const { neighbours, lose, did } = among('a', 'b');
+  const ends = (end: DialEnd, address = 'a:1'): string => {
+    neighbours.dialEnded(address, end, '');
+    return did().join(', ');
+  };
+  t.equal(ends('refused'), 'dials again', 'there is a session with it');
+  lose('a');
+  for (const end of ['refused', 'unreachable', 'reset'] as const)
+    t.equal(ends(end), `dials again, a is doubted: ${end}`);
+  for (const end of ['denied', 'rejected', 'redirect'] as const) t.equal(ends(end), 'dials again');
+  for (const end of ['open', 'self'] as const) t.equal(ends(end), 'content');
+  t.equal(ends('refused', 'x:1'), 'dials again');
+  neighbours.seedsFound(['a:1', 'x:1', 'b:1', 'y:1']);
+  t.same(did(), ['tries x:1', 'tries y:1'], 'who is a member is dialed as one');
+});
+
+t.test(
+  'a new view is announced at once, and the next ones together after a pause as long as the mesh is large',
+  async (t) => {
+    const names = Array.from({ length: 20 }, (_, i) => record(`n${i}`));
+    const { neighbours, peers, see, run } = among('a');
+    const announced = (lines: string[]): number => lines.filter((line) => line === 'announced').length;
+    t.equal(announced(see(names)), 1);
+    t.equal(announced(see(names.slice(1))), 0);
+    t.equal(announced(see(names.slice(2))), 0);
+    t.equal(announced(run(1899)), 0);
+    t.equal(announced(run(1)), 1);
+    t.equal(announced(run(5000)), 0);
+    t.equal(announced(see(names)), 1);
+    run(2000);
+    for (const peer of peers.inView) peers.acked(peer, peers.digest);
+    neighbours.askAgain();
+    t.equal(announced(run(0)), 1);
+    t.notOk(peers.isViewAcked(), 'all are to answer once more');
+  },
+);
+
+t.test('every part that wants to know of new views, or of sessions that begin or end, is told', async (t) => {
+  const stage = new KeptStage({ nodes: 2 }).ready();
+  const { parts } = stage.node(0).mesh as unknown as { parts: Record<string, Record<string, unknown> | null> };
+  const untold = new Set<string>();
+  for (const [name, part] of Object.entries(parts)) {
+    for (const event of ['viewChanged', 'sessionBegan', 'sessionLost']) {
+      const tell = part?.[event];
+      if (typeof tell !== 'function' || name === 'neighbours') continue;
+      untold.add(`${name}.${event}`);
+      part![event] = (...what: unknown[]) => {
+        untold.delete(`${name}.${event}`);
+        tell.apply(part, what);
+      };
+    }
+  }
+  t.ok(untold.size > 10);
+  stage.sim.cluster.reset(stage.site(0), stage.site(1));
+  stage.run(1000);
+  stage.sim.cluster.crash(stage.site(1), false);
+  stage.run(2000);
+  t.same([...untold], []);
+});

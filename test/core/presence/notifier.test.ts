@@ -1,0 +1,98 @@
+import t from 'tap';
+import type { LedStream } from '../../../src/core/history/internal-streams.js';
+import { LeaderState } from '../../../src/core/history/replication/leader-state.js';
+import { BlockAllocator } from '../../../src/core/history/storage/block-allocator.js';
+import { BlockCursor } from '../../../src/core/history/storage/block-cursor.js';
+import { EntryLog } from '../../../src/core/history/storage/log.js';
+import { Stream } from '../../../src/core/history/storage/stream.js';
+import { writeChange } from '../../../src/core/presence/entry-codec.js';
+import { PresenceNotifier } from '../../../src/core/presence/notifier.js';
+import { PresenceLog } from '../../../src/core/presence/presence-log.js';
+import { presenceStreamOf } from '../../../src/core/presence-stream-name.js';
+import { epoch } from '../history/kept.js';
+
+/** The sequencer of a room, whose world outside listens or not; `heard` has whom it was told of. */
+function telling() {
+  const stream = new Stream(presenceStreamOf('room'), new EntryLog(new BlockCursor(new BlockAllocator())));
+  stream.lineage = [epoch('e')];
+  const led: LedStream = { stream, lead: new LeaderState('e', 0) };
+  const sheet = new PresenceLog('room', led, { write: () => true });
+  const ends: (() => void)[] = [];
+  const counted: string[] = [];
+  const herald = new PresenceNotifier({
+    meter: { count: (name, by) => void counted.push(`${by} ${name}`) },
+    streams: {
+      led: () => led,
+      tellFrom: (_, due) => {
+        stream.notifyOffset = due;
+      },
+      told: (_, { offset }) => {
+        stream.notifyOffset = offset + 1;
+      },
+    },
+    corrections: { opened: () => {}, delivering: () => () => {} },
+    defer: (fn) => void ends.push(fn),
+  });
+  const write = (client: string): void => {
+    const data = writeChange({ event: 'join', client, user: '', info: '', clients: 1, users: 1 });
+    stream.log.push(++stream.top, { key: '', by: 0, seq: 0, binary: false, data, headers: '' }, 0);
+    led.lead.committed = stream.top;
+  };
+  const turn = (...clients: string[]): void => {
+    for (const client of clients) {
+      write(client);
+      herald.committed('room', stream.top);
+    }
+    for (let end = ends.shift(); end !== undefined; end = ends.shift()) end();
+  };
+  const world = { listens: false };
+  const heard: string[] = [];
+  const sizes: number[] = [];
+  herald.outside = {
+    isThere: () => world.listens,
+    tell: (events, done) => {
+      sizes.push(events.length);
+      heard.push(...events.map(({ client }) => client));
+      done();
+    },
+  };
+  return { herald, stream, sheet, counted, write, turn, world, heard, sizes };
+}
+
+t.test('the world outside hears of what happens while somebody listens there, and of nothing before', async (t) => {
+  const { herald, stream, sheet, counted, turn, world, heard } = telling();
+  stream.notifyOffset = 1;
+  herald.opened(sheet);
+  turn('1', '2');
+  t.equal(stream.notifyOffset, 0, 'the keepers keep nothing for it');
+  world.listens = true;
+  turn('3', '4');
+  turn('5');
+  t.equal(stream.notifyOffset, 6);
+  world.listens = false;
+  turn('6');
+  world.listens = true;
+  turn('7');
+  t.same(heard, ['3', '4', '5', '7']);
+  t.same(counted, [], 'all that is owed is told');
+});
+
+t.test('a sequencer goes on telling where the one before ended, a hundred at once', async (t) => {
+  const { herald, stream, sheet, counted, write, turn, world, heard, sizes } = telling();
+  world.listens = true;
+  for (let i = 1; i <= 255; i++) write(`${i}`);
+  for (let i = 0; i < 4; i++) stream.log.shift();
+  stream.notifyOffset = 3;
+  herald.opened(sheet);
+  turn();
+  t.same(sizes, [100, 100, 51]);
+  t.same([heard[0], heard.at(-1)], ['5', '255']);
+  t.same(counted, ['2 presence_untold_total'], 'they are gone');
+  const other = telling();
+  other.world.listens = true;
+  other.write('before');
+  other.herald.opened(other.sheet);
+  t.equal(other.stream.notifyOffset, 2, 'keepers know that what follows is to be told');
+  other.turn('after');
+  t.same(other.heard, ['after']);
+});

@@ -1,0 +1,298 @@
+/** What a sequencer writes of who is there, from what each node says of its own clients. */
+import t from 'tap';
+import { formatClientId } from '../../../src/core/client-id.js';
+import type { InternalStreams, LedStream } from '../../../src/core/history/internal-streams.js';
+import { LeaderState } from '../../../src/core/history/replication/leader-state.js';
+import type { StreamRule } from '../../../src/core/history/storage/stream-store.js';
+import type { Message } from '../../../src/core/message.js';
+import { type PresenceMember, readEntry } from '../../../src/core/presence/entry-codec.js';
+import { addTo, EMPTY_CHECKSUM } from '../../../src/core/presence/member-set.js';
+import type { Reports } from '../../../src/core/presence/node-digests.js';
+import { PresenceReconciler, type RecorderLimits } from '../../../src/core/presence/reconciler.js';
+import { awakeStreams, entry, epoch } from '../history/kept.js';
+import { testClock } from '../test-clock.js';
+
+const member = (boot: number, number: number, info = ''): PresenceMember => ({
+  client: formatClientId(boot, number),
+  user: `${boot}.${number}`,
+  info,
+});
+const sumOf = (members: readonly PresenceMember[]): number => members.reduce(addTo, EMPTY_CHECKSUM);
+
+/** It leads the streams of all channels; the processes 1 and 2 live. `written` has what came into the streams. */
+function recording(limits: Partial<RecorderLimits> = {}) {
+  const { clock, pass } = testClock();
+  const counted: string[] = [];
+  const meter = {
+    count: (name: string, by = 1, label = '') => void counted.push(`${name} ${by} ${label}`.trim()),
+    observe: () => {},
+  };
+  const streams = awakeStreams();
+  const leads = new Map<string, LedStream>();
+  const state = { digest: 'd', living: [1, 2], takes: true, leads: true };
+  const written: string[] = [];
+  const entries: Message[] = [];
+  const opened: string[] = [];
+  const recalled: string[] = [];
+  const led = (name: string): LedStream | null => {
+    if (!state.leads) return null;
+    let one = leads.get(name);
+    if (one === undefined) {
+      const stream = streams.get(name);
+      streams.resetLog(stream, [epoch('e')], 0, 1);
+      one = { stream, lead: new LeaderState('e', 0) };
+      leads.set(name, one);
+    }
+    return one;
+  };
+  const write = ({ stream }: LedStream, data: Uint8Array, rule: StreamRule): boolean => {
+    if (!state.takes) return false;
+    streams.rule(stream, rule);
+    streams.append(stream, entry({ by: 0, seq: 0, data }));
+    const change = readEntry(data)!;
+    entries.push({ channel: stream.name, binary: false, data, position: { epoch: 'e', offset: stream.top } });
+    if ('event' in change) written.push(`${change.event} ${change.user}${change.info}`);
+    return true;
+  };
+  const sought: (() => void)[] = [];
+  const recorder = new PresenceReconciler(
+    {
+      clock,
+      meter,
+      streams: {
+        led,
+        write,
+        seek: (_: string, then: () => void) => void sought.push(then),
+      } as unknown as InternalStreams,
+      digest: () => state.digest,
+      lives: (boot) => state.living.includes(boot),
+      recall: (boot, channel) => void recalled.push(`${boot} ${channel}`),
+      opened: ({ channel }) => void opened.push(channel),
+    },
+    { walkChannels: 100, presenceGraceMs: 0, presenceChangesUpTo: 100, presenceListed: 3, ...limits },
+    undefined,
+  );
+  const attend = (
+    boot: number,
+    rows: PresenceMember[],
+    more: { gone?: PresenceMember[]; sum?: number; whole?: boolean; channel?: string } = {},
+  ): void => {
+    const { gone = [], sum = sumOf(rows), whole = false, channel = 'c' } = more;
+    const frame = { channel, rows, gone: gone.map(({ client }) => client), sum, whole, more: false };
+    recorder.onAttend(boot, { kind: 'attend', ...frame });
+  };
+  const roll = (boot: number, sums: Record<string, number>, digest = 'd'): void => {
+    const entries = Object.entries(sums).map(([channel, sum]) => ({ channel, sum }));
+    recorder.onRoll(boot, { kind: 'roll', digest, entries, first: true, more: false });
+  };
+  const run = (ms = 20): string[] => {
+    pass(ms);
+    return written.splice(0);
+  };
+  const asked = (): string[] => recalled.splice(0);
+  const list = (limit = 99) => {
+    const data = recorder.members('c', limit);
+    return data === null ? null : readEntry(data);
+  };
+  return { recorder, state, sought, entries, opened, counted, attend, roll, run, asked, list };
+}
+const [a, b, c] = [member(1, 1), member(1, 2), member(2, 1)];
+
+t.test(
+  'what a node says is written once; where its sum says that something is missing, all is asked for',
+  async (t) => {
+    const { recorder, attend, run, asked, list } = recording();
+    attend(1, [a]);
+    attend(1, [a]);
+    attend(1, [{ ...a, info: '!' }]);
+    t.same([run(), asked()], [['join 1.1', 'update 1.1!'], []]);
+    attend(1, [], { gone: [a], sum: sumOf([b]) });
+    t.same([run(), asked()], [['leave 1.1!'], ['1 c']]);
+    attend(1, [], { sum: sumOf([b]) });
+    t.same(asked(), [], 'it is asked once');
+    attend(1, [b], { whole: true });
+    attend(2, [c]);
+    t.same([run(), asked()], [['join 1.2', 'join 2.1'], []]);
+    t.same(recorder.counts(), { recorded: 1, members: 2 });
+    t.match(list(), { members: [b, c], more: false, clients: 2, users: 2 });
+    t.match(list(1), { members: [b], more: true, clients: 2 });
+    t.match(list(0), { members: [], more: true, clients: 2 });
+    attend(1, [a], { whole: true });
+    t.same(run(), ['join 1.1', 'leave 1.2'], 'who is not among all of them is gone');
+  },
+);
+
+t.test('a roll is compared with what is written, for the present view and those that live', async (t) => {
+  const { recorder, state, attend, roll, run, asked } = recording();
+  attend(1, [a]);
+  attend(2, [c]);
+  run();
+  roll(1, { c: sumOf([a]) });
+  roll(2, {});
+  t.same([run(), asked()], [['leave 2.1'], []]);
+  roll(1, { c: sumOf([a, b]), other: sumOf([a]) });
+  t.same([run(), asked()], [[], ['1 c', '1 other']]);
+  roll(1, {}, 'next');
+  t.same([run(), asked()], [[], []], 'of a view that is to come');
+  state.digest = 'next';
+  recorder.viewChanged();
+  t.same(run(), ['leave 1.1']);
+  t.same(recorder.counts(), { recorded: 0, members: 0 });
+  attend(2, [c]);
+  run();
+  state.living = [1];
+  recorder.viewChanged();
+  t.same(run(), ['leave 2.1'], 'its process is dead');
+});
+
+t.test('few channels are looked at in one turn, and few changes written', async (t) => {
+  const { recorder, state, attend, run } = recording({ walkChannels: 4 });
+  for (const channel of ['c', 'd', 'e']) attend(2, [c], { channel });
+  for (let i = 0; i < 6; i++) attend(1, [member(1, i + 1)], { sum: 0 });
+  run();
+  state.living = [];
+  recorder.viewChanged();
+  const turns = Array.from({ length: 8 }, () => run(1).length);
+  t.equal(
+    turns.reduce((sum, one) => sum + one),
+    9,
+  );
+  t.ok(Math.max(...turns) <= 4);
+  t.ok(turns.filter((one) => one > 0).length >= 4);
+});
+
+t.test('what its keepers do not take is looked at again, and what another node leads is sought', async (t) => {
+  const { recorder, state, sought, attend, roll, run, asked, list } = recording();
+  state.takes = false;
+  attend(1, [a]);
+  t.same(run(), []);
+  state.takes = true;
+  roll(1, { c: sumOf([a]) });
+  run(100);
+  t.same(asked(), ['1 c']);
+  attend(1, [a], { whole: true });
+  t.same(run(), ['join 1.1']);
+  state.leads = false;
+  t.equal(list(), null);
+  t.same(recorder.counts(), { recorded: 0, members: 0 });
+  attend(1, [b]);
+  t.same([run(), sought.length], [[], 1]);
+  state.leads = true;
+  sought[0]();
+  t.same(run(), ['join 1.2']);
+});
+
+t.test(
+  'who comes back within the grace was never gone, and whose user is back elsewhere need not be waited for',
+  async (t) => {
+    const { attend, run, asked } = recording({ presenceGraceMs: 100 });
+    const nobody = { ...member(1, 3), user: '' };
+    attend(1, [a, b, nobody]);
+    attend(1, [], { gone: [a, b, nobody], sum: 0 });
+    t.same(run(50), ['join 1.1', 'join 1.2', 'join ', 'leave ']);
+    attend(1, [a]);
+    t.same([run(100), asked()], [['leave 1.2'], []]);
+    attend(1, [b]);
+    attend(1, [], { gone: [a, b], sum: 0 });
+    attend(1, [], { gone: [a], sum: sumOf([a]) });
+    t.same(asked(), ['1 c'], 'it has a client that is not written');
+    run(20);
+    attend(2, [{ ...c, user: a.user }]);
+    t.same(run(20), ['join 1.1', 'leave 1.1'], 'b may still come back');
+    t.same(run(60), ['leave 1.2']);
+  },
+);
+
+t.test('a client that becomes another user leaves as the one before', async (t) => {
+  const { attend, run, counted } = recording();
+  attend(1, [a]);
+  attend(1, [{ ...a, user: 'x' }]);
+  t.same(run(), ['join 1.1', 'leave 1.1', 'join x']);
+  t.same(
+    counted,
+    ['join', 'leave', 'join'].map((event) => `presence_changes_total 1 ${event}`),
+  );
+});
+
+t.test('what the keepers did not take is asked for again by itself', async (t) => {
+  const { state, attend, roll, run, asked, counted } = recording();
+  roll(1, { c: sumOf([a]) });
+  run();
+  t.same([asked(), counted], [['1 c'], ['presence_recalls_total 1']]);
+  state.takes = false;
+  attend(1, [a]);
+  state.takes = true;
+  t.same([run(49), asked()], [[], []]);
+  t.same([run(2), asked()], [[], ['1 c']]);
+});
+
+t.test('a question is over with its session, and what was told for a view counts when it comes', async (t) => {
+  const { recorder, state, attend, roll, run, asked } = recording();
+  attend(2, [c]);
+  attend(1, [a], { sum: sumOf([a, b]) });
+  recorder.sessionLost(1);
+  attend(1, [a], { sum: sumOf([a, b]) });
+  t.same(asked(), ['1 c', '1 c']);
+  run();
+  roll(2, {});
+  t.same(run(), ['leave 2.1']);
+  roll(1, { other: sumOf([b]) }, 'next');
+  run();
+  t.same(asked(), []);
+  state.digest = 'next';
+  recorder.viewChanged();
+  run();
+  t.same(asked(), ['1 other']);
+});
+
+t.test('of a process that is lost while a stream is sought for it nothing stays', async (t) => {
+  const { recorder, state, sought, attend, run } = recording();
+  state.leads = false;
+  for (let boot = 1; boot <= 50; boot++) {
+    attend(boot, [member(boot, 1)]);
+    recorder.sessionLost(boot);
+  }
+  state.leads = true;
+  for (const then of sought) then();
+  t.same(run(), []);
+  const { reports } = recorder as unknown as { reports: Reports };
+  t.same([...reports.all()], []);
+});
+
+t.test('a stream is sought when somebody says to be there, and read when this node leads it', async (t) => {
+  const { recorder, state, sought, opened, attend, roll, run, asked, list } = recording({ walkChannels: 4 });
+  attend(1, [a]);
+  attend(2, [c], { channel: 'd' });
+  run();
+  state.leads = false;
+  recorder.lookAt('c');
+  recorder.lookAt('empty');
+  run();
+  t.equal(sought.length, 1);
+  state.leads = true;
+  t.match(list(), { members: [a], clients: 1 });
+  t.same([opened, recorder.counts()], [['c', 'd', 'c'], { recorded: 2, members: 2 }]);
+  roll(1, { c: sumOf([a, b]) });
+  run();
+  t.same(asked(), ['1 c']);
+  state.living = [];
+  recorder.viewChanged();
+  t.match(list(), { members: [], clients: 0 }, 'who asks is not told of the dead');
+  t.same(run(), ['leave 1.1', 'leave 2.1']);
+});
+
+t.test(
+  'where many are there single changes are not told, but the one that says so; a list has a bounded size',
+  async (t) => {
+    const { recorder, entries, counted, attend, list } = recording({ presenceChangesUpTo: 1, presenceListed: 9 });
+    const told = (): boolean[] => entries.map((entry) => recorder.committed('c', entry));
+    for (const one of [a, b, c]) attend(one === c ? 2 : 1, [one]);
+    t.same(told(), [true, true, false]);
+    t.equal(counted.at(-1), 'presence_withheld_total 1');
+    attend(1, [], { gone: [a, b], sum: 0 });
+    t.same(told(), Array(5).fill(true), 'there are few again');
+    const large = [1, 2, 3].map((number) => member(1, number, 'x'.repeat(1_200_000)));
+    attend(1, large);
+    t.match(list(), { members: { length: 3 }, more: true, clients: 4 });
+  },
+);

@@ -1,0 +1,123 @@
+/** Following who is on a channel: where changes were missed, the next list makes up for them. */
+import t from 'tap';
+import type { Position, PresenceOutcome, SubscribeOutcome } from '../../../src/core/message.js';
+import { type PresenceChangeEntry, type PresenceMember, writeChange } from '../../../src/core/presence/entry-codec.js';
+import { PresenceWatcher } from '../../../src/core/presence/watcher.js';
+
+const member = (client: string, info = ''): PresenceMember => ({ client, user: 'ann', info });
+
+/** A channel whose list and stream the test plays; `recovers`: whether a list can be gone on from. */
+function channel(answers = true) {
+  const waiting = new Set<() => void>();
+  const played = {
+    members: [member('1'), member('2')],
+    recovers: true,
+    answers,
+    complete: true,
+    lists: 0,
+    unsubscribes: 0,
+  };
+  const heard: string[] = [];
+  const began: PresenceOutcome[] = [];
+  const deps = {
+    clientId: '9',
+    list(_channel: string, done: (outcome: PresenceOutcome) => void) {
+      played.lists++;
+      const { members, complete } = played;
+      if (!played.answers) return done({ ok: false, reason: 'unavailable' });
+      const position = { epoch: 'a-1', offset: played.lists };
+      done({ ok: true, position, clients: members.length, users: 1, members, complete });
+    },
+    subscribe(_subscriber: unknown, _name: string, position: Position, done: (outcome: SubscribeOutcome) => void) {
+      done({
+        ok: true,
+        degraded: false,
+        history: { position, recovered: played.recovers, reason: played.recovers ? null : 'future', replay: [] },
+      });
+    },
+    unsubscribe: () => void played.unsubscribes++,
+    after: (_ms: number, fn: () => void) => {
+      waiting.add(fn);
+      return () => waiting.delete(fn);
+    },
+  };
+  const following = new PresenceWatcher(
+    'c',
+    deps,
+    ({ event, client, info }) => heard.push(`${event} ${client}${info}`),
+    (outcome) => began.push(outcome),
+  );
+  const says = (event: PresenceChangeEntry['event'], one: PresenceMember): void => {
+    const data = writeChange({ event, ...one, clients: 2, users: 1 });
+    following.onMessage({ channel: 'presence c', data, binary: false, position: { epoch: 'a-1', offset: 9 } });
+  };
+  /** What waits for a moment happens. */
+  const later = (): void => {
+    const due = [...waiting];
+    waiting.clear();
+    for (const fn of due) fn();
+  };
+  return { later, played, heard, began, following, says };
+}
+
+t.test('the list comes first, then each change; after a gap, what the next list says that is new', async (t) => {
+  const { later, played, heard, began, following, says } = channel();
+  t.match(began, [{ ok: true, members: [{ client: '1' }, { client: '2' }] }]);
+  says('leave', member('1'));
+  says('join', member('3'));
+  t.strictSame(heard.splice(0), ['leave 1', 'join 3']);
+  following.anew();
+  says('leave', member('2'));
+  t.strictSame(heard, [], 'what comes before the next list is in it');
+  played.members = [member('3', '{}'), member('4')];
+  later();
+  t.strictSame(heard.splice(0), ['leave 2', 'update 3{}', 'join 4']);
+  Object.assign(played, { members: [], complete: false });
+  following.anew();
+  later();
+  t.strictSame(heard, [], 'who is left out of a list that is too long may be there');
+  t.equal(began.length, 1);
+});
+
+t.test('a list that cannot be gone on from is taken again, and nothing is heard after the end', async (t) => {
+  const { later, played, heard, following, says } = channel();
+  played.recovers = false;
+  following.anew();
+  later();
+  later();
+  t.equal(played.lists, 3);
+  played.recovers = true;
+  later();
+  following.close();
+  const { lists } = played;
+  says('join', member('5'));
+  following.anew();
+  later();
+  t.equal(played.lists, lists);
+  t.strictSame(heard, []);
+});
+
+t.test('who begins without a list is told why, and no more; later the list is asked for until it comes', async (t) => {
+  const none = channel(false);
+  t.same(none.began, [{ ok: false, reason: 'unavailable' }]);
+  none.following.anew();
+  none.later();
+  t.same([none.played.lists, none.began.length], [1, 1]);
+  const { later, played, heard, began, following, says } = channel();
+  played.answers = false;
+  following.anew();
+  following.anew();
+  t.equal(played.unsubscribes, 2, 'what comes meanwhile is of no use');
+  for (let i = 0; i < 3; i++) later();
+  t.equal(played.lists, 4, 'one question after the other');
+  played.answers = true;
+  played.members = [member('2')];
+  later();
+  t.same([heard, began.length], [['leave 1'], 1]);
+  says('join', member('3'));
+  t.equal(heard.length, 2);
+  following.anew();
+  following.close();
+  later();
+  t.equal(played.lists, 5);
+});

@@ -1,0 +1,310 @@
+import t from 'tap';
+import type { SubscribeOutcome } from '../../../src/core/message.js';
+import { patternName } from '../../../src/core/pattern.js';
+import type { ChannelSubscribers, Log, Subscriber } from '../../../src/core/ports.js';
+import type { ChannelState } from '../../../src/core/routing/channel-state.js';
+import { ChannelTable } from '../../../src/core/routing/channel-table.js';
+import { SubscriptionRegistry } from '../../../src/core/routing/subscription-registry.js';
+import { SmallSet } from '../../../src/core/util/small-set.js';
+import fc from '../../property.js';
+import { testClock } from '../test-clock.js';
+
+const one = (maxSubscriptions?: number): Subscriber => ({ id: '1', maxSubscriptions, onMessage: () => true });
+
+const limits = { subscribeTimeoutMs: 5000, subscriptionBytes: 9700, maxPatterns: 2 };
+
+/** Subscribers of a node whose owners acknowledge while `known.is` says so. */
+function subscribers() {
+  const { clock, pass: run } = testClock();
+  const known = { is: true, recovering: 0 };
+  const counted: string[] = [];
+  const named: unknown[] = [];
+  const nothing = () => {};
+  const log: Log = { debug: nothing, info: nothing, warn: (_, fields) => named.push(fields?.client), error: nothing };
+  const events: string[] = [];
+  const registrar = {
+    want: ({ name }: ChannelState) => void events.push(`${name} wanted`),
+    unwant: ({ name }: ChannelState) => void events.push(`${name} unwanted`),
+    acknowledged: () => known.is,
+    isListed: () => true,
+    recovering: () => known.recovering,
+    joined: ({ name }: ChannelState, { id }: Subscriber) => void events.push(`${name} has ${id}`),
+    left: ({ name }: ChannelState, { id }: Subscriber) => void events.push(`${name} lost ${id}`),
+  };
+  const sockets = {
+    deliver: ({ subscribers }: ChannelSubscribers) => ({ success: subscribers.size, fail: 1 }),
+    joined: ({ channel }: ChannelSubscribers, { id }: Subscriber) => void events.push(`socket ${id} on ${channel}`),
+    left: ({ channel }: ChannelSubscribers, { id }: Subscriber) => void events.push(`socket ${id} off ${channel}`),
+  };
+  const channels = new ChannelTable();
+  const all = new SubscriptionRegistry(
+    channels,
+    registrar,
+    sockets,
+    clock,
+    { log, meter: { count: (name, _by, label) => void counted.push(`${name}/${label}`) } },
+    limits,
+  );
+  const subscribe = (subscriber: Subscriber, channel = 'c', allowDegraded = false) => {
+    const outcomes: SubscribeOutcome[] = [];
+    all.subscribe(subscriber, channel, allowDegraded, (outcome) => outcomes.push(outcome));
+    return outcomes;
+  };
+  const heard = (): string[] => events.splice(0);
+  return { all, channels, run, known, counted, named, subscribe, heard };
+}
+
+t.test('a subscribe that the mesh does not acknowledge in time leaves no subscription', (t) => {
+  const { all, run, known, subscribe } = subscribers();
+  known.is = false;
+  const outcomes = subscribe(one());
+  run(5000);
+  t.same(outcomes, [{ ok: false, reason: 'timeout' }]);
+  t.equal(all.subscriptionCount, 0);
+  t.end();
+});
+
+t.test('subscribing once more, in vain, does not end the subscription that was acknowledged', (t) => {
+  const { all, run, known, subscribe } = subscribers();
+  const subscriber = one();
+  t.same(subscribe(subscriber), [{ ok: true, degraded: false }]);
+  known.is = false;
+  const again = subscribe(subscriber);
+  run(5000);
+  t.same(again, [{ ok: false, reason: 'timeout' }]);
+  t.same(all.channelsOf(subscriber), ['c']);
+  t.end();
+});
+
+t.test('a subscriber gets no more subscriptions than it may have; one that it has already is none more', (t) => {
+  const { all, counted, named, subscribe } = subscribers();
+  const subscriber = one(2);
+  for (const channel of ['a', patternName('a.*'), 'a']) {
+    t.same(subscribe(subscriber, channel), [{ ok: true, degraded: false }]);
+  }
+  t.same(subscribe(subscriber, 'b'), [{ ok: false, reason: 'limit' }]);
+  t.same(counted, ['drops_total/too_many_subscriptions']);
+  t.same(named, ['1'], 'the log says who wanted them');
+  t.same(all.channelsOf(subscriber), ['a', patternName('a.*')]);
+  all.unsubscribe(subscriber, 'a');
+  t.same(subscribe(subscriber, 'b'), [{ ok: true, degraded: false }]);
+  t.end();
+});
+
+t.test(
+  'channels on which a subscriber recovers count as its own, and channels that somebody attends as the node’s',
+  (t) => {
+    const { all, known, counted, subscribe } = subscribers();
+    const outcomes: SubscribeOutcome[] = [];
+    const attend = (channel: string) => all.holdInterest(one(), channel, false, (outcome) => outcomes.push(outcome));
+    const subscriber = one(2);
+    subscribe(subscriber, 'a');
+    known.recovering = 1;
+    t.same(subscribe(subscriber, 'b'), [{ ok: false, reason: 'limit' }]);
+    t.same(subscribe(subscriber, 'a'), [{ ok: true, degraded: false }], 'it has that one');
+    const leave = attend('b');
+    for (let i = 0; i < 8; i++) subscribe(one(), `more-${i}`);
+    attend('one too many');
+    leave();
+    attend('one too many');
+    t.same(outcomes, [
+      { ok: true, degraded: false },
+      { ok: false, reason: 'node_limit' },
+      { ok: true, degraded: false },
+    ]);
+    t.same(counted, ['drops_total/too_many_subscriptions', 'drops_total/too_many_channels']);
+    t.end();
+  },
+);
+
+t.test('a subscriber may have fewer patterns than channels, and a node no more of each than its bounds', (t) => {
+  const { all, counted, subscribe } = subscribers();
+  const refusals = (subscriber: Subscriber, ...names: string[]) =>
+    names.map((name) => {
+      const [outcome] = subscribe(subscriber, name);
+      return outcome.ok || outcome.reason;
+    });
+  const [a, b, c] = ['a*', 'b*', 'c*'].map(patternName);
+  t.same(refusals({ ...one(), maxPatterns: 1 }, a, 'x', b, a), [true, true, 'pattern_limit', true]);
+  t.same(refusals(one(), b, c, a), [true, 'node_limit', true]);
+  t.same([all.channelCount, all.patternCount, all.subscriptionCount], [1, 2, 4]);
+  const many = one();
+  t.same(refusals(many, ...Array.from({ length: 9 }, (_, i) => `c${i}`)), [...Array(8).fill(true), 'node_limit']);
+  t.same(refusals(many, 'c0'), [true], 'it has that one');
+  t.same(refusals(one(), 'x'), ['node_limit'], 'a subscription to a channel that is there takes memory, too');
+  all.unsubscribe(many, 'c7');
+  t.same(refusals({ ...one(), maxPatterns: 1 }, 'x', 'c0', a), [true, true, true], 'channels are no patterns');
+  t.same(counted, [
+    ...Array(2).fill('drops_total/too_many_patterns'),
+    ...Array(2).fill('drops_total/too_many_channels'),
+  ]);
+  t.end();
+});
+
+t.test('a subscribe that waits ends when its subscriber leaves, when the mesh knows, or with the node', (t) => {
+  const { all, run, known, subscribe } = subscribers();
+  known.is = false;
+  const [a, b, c] = [one(), one(), one()];
+  const outcomes = [a, b, c].map((subscriber) => subscribe(subscriber));
+  t.equal(all.waiting, 3);
+  t.ok(all.unsubscribe(a, 'c'));
+  t.notOk(all.unsubscribe(a, 'c'));
+  t.same(outcomes, [[{ ok: false, reason: 'closed' }], [], []]);
+  const guests: SubscribeOutcome[] = [];
+  const leave = all.holdInterest(one(), 'c', false, (outcome) => guests.push(outcome));
+  t.equal(all.waiting, 3);
+  leave();
+  t.same([guests, all.waiting], [[{ ok: false, reason: 'closed' }], 2]);
+  run(1000);
+  all.stop();
+  t.same(outcomes.slice(1), [[{ ok: false, reason: 'closed' }], [{ ok: false, reason: 'closed' }]]);
+  t.equal(all.waiting, 0);
+  t.end();
+});
+
+t.test('a waiting subscribe ends with the acknowledgement, or in its time, degraded where that will do', (t) => {
+  const { all, run, known, subscribe } = subscribers();
+  const [a, b, c, d] = [one(), one(), one(), one()];
+  known.is = false;
+  const outcomes = [subscribe(a, 'a')];
+  run(1000);
+  outcomes.push(subscribe(b, 'b', true), subscribe(c, 'c'));
+  all.reevaluateAll();
+  t.same(outcomes, [[], [], []]);
+  known.is = true;
+  all.reevaluateAll();
+  t.same(outcomes, Array(3).fill([{ ok: true, degraded: false }]));
+  known.is = false;
+  outcomes.splice(0, 3, subscribe(d, 'd', true));
+  run(1000);
+  outcomes.push(subscribe(d, 'e'));
+  run(4000);
+  t.same(outcomes, [[{ ok: true, degraded: true }], []]);
+  run(1000);
+  t.same(outcomes[1], [{ ok: false, reason: 'timeout' }]);
+  t.same([all.channelsOf(d), all.waiting], [['d'], 0]);
+  outcomes.push(subscribe(d, 'f'));
+  run(5000);
+  t.same(outcomes[2], [{ ok: false, reason: 'timeout' }], 'the next one is watched, too');
+  t.end();
+});
+
+t.test('who waits twice and comes again while it hears so waits once', (t) => {
+  const { all, run, known } = subscribers();
+  const [subscriber, outcomes] = [one(), [] as string[]];
+  const subscribe = (name: string, then = () => {}): void =>
+    all.subscribe(subscriber, 'c', false, (outcome) => {
+      outcomes.push(`${name}: ${outcome.ok || outcome.reason}`);
+      then();
+    });
+  known.is = false;
+  subscribe('first', () => subscribe('third'));
+  subscribe('second');
+  run(5000);
+  t.same(outcomes.splice(0), ['first: timeout', 'second: timeout']);
+  t.equal(all.waiting, 1);
+  known.is = true;
+  all.reevaluateAll();
+  t.same(outcomes, ['third: true']);
+  t.end();
+});
+
+t.test('who hears that its subscribe took too long may try again at once', (t) => {
+  const { all, run, known } = subscribers();
+  const [subscriber, outcomes] = [one(), [] as SubscribeOutcome[]];
+  known.is = false;
+  all.subscribe(subscriber, 'c', false, (outcome) => {
+    outcomes.push(outcome);
+    all.subscribe(subscriber, 'c', false, (next) => outcomes.push(next));
+  });
+  run(5000);
+  t.same(outcomes, [{ ok: false, reason: 'timeout' }]);
+  known.is = true;
+  all.reevaluateAll();
+  t.same(outcomes[1], { ok: true, degraded: false });
+  t.ok(all.isSubscribed(subscriber, 'c'));
+  t.end();
+});
+
+t.test(
+  'sockets and mesh hear of each who comes and goes, and the mesh when a channel gets or loses its only one',
+  (t) => {
+    const { all, subscribe, heard } = subscribers();
+    const [a, b] = ['a', 'b'].map((id) => ({ ...one(), id }));
+    subscribe(a);
+    subscribe(a);
+    subscribe(b);
+    t.same(heard(), ['c wanted', 'socket a on c', 'c has a', 'socket b on c', 'c has b']);
+    const first = all.holdInterest(one(), 'c', false, () => {});
+    for (let i = 0; i < 2; i++) first();
+    const leave = all.holdInterest(one(), 'c', false, () => {});
+    all.unsubscribe(a, 'c');
+    all.unsubscribe(b, 'c');
+    t.same(heard(), ['c has 1', 'c lost 1', 'c has 1', 'socket a off c', 'c lost a', 'socket b off c', 'c lost b']);
+    leave();
+    leave();
+    t.same([heard(), all.channelCount, all.subscriptionCount], [['c lost 1', 'c unwanted'], 0, 0]);
+    t.end();
+  },
+);
+
+t.test(
+  'a message is delivered to its channel and to each pattern that it matches, and who hears it can be asked',
+  (t) => {
+    const { all, channels, subscribe } = subscribers();
+    const [a, b, c] = ['a', 'b', 'c'].map((id) => ({ ...one(), id, gap: id === 'a' ? undefined : () => {} }));
+    const [news, all1] = ['news.*', '*.1'].map(patternName);
+    const deliver = (channel: string) =>
+      all.deliver(channels.find(channel), { channel, binary: false, data: new Uint8Array() });
+    const hear = (channel: string): string => [...all.matching(channel)].map(({ id }) => id).join('');
+    subscribe(a, 'news.1');
+    t.same(
+      [deliver('news.1'), deliver('news.2')],
+      [
+        { success: 1, fail: 1 },
+        { success: 0, fail: 0 },
+      ],
+    );
+    for (const name of ['news.1', news, 'other']) subscribe(b, name);
+    for (const name of [news, all1]) subscribe(c, name);
+    t.same(
+      [deliver('news.1'), deliver('news.2')],
+      [
+        { success: 5, fail: 3 },
+        { success: 2, fail: 1 },
+      ],
+    );
+    t.same(['news.1', 'news.2', 'other', 'none'].map(hear), ['abc', 'bc', 'b', '']);
+    const told = (name: string): string[] => all.toldOfGaps((one) => one === name).map(({ id }) => id);
+    t.same([told('news.1'), told(news)], [['b'], ['b', 'c']], 'a does not want to know');
+    t.ok(all.isSubscribed(a, 'news.1'));
+    t.notOk(all.isSubscribed(c, 'news.1'));
+    all.unsubscribeAll(b, 'pattern');
+    t.same(all.channelsOf(b), ['news.1', 'other']);
+    subscribe(b, news);
+    all.unsubscribeAll(b, 'channel');
+    t.same(all.channelsOf(b), [news]);
+    all.unsubscribeAll(b);
+    t.same([all.channelsOf(b), told(news)], [[], ['c']]);
+    t.end();
+  },
+);
+
+t.test('those on a channel are what a set would have, in its order', async () => {
+  const ones = Array.from({ length: 4 }, (_, id) => ({ id }));
+  const step = fc.tuple(fc.constantFrom('add' as const, 'delete' as const), fc.constantFrom(...ones));
+  fc.assert(
+    fc.property(fc.array(step, { maxLength: 12 }), (steps) => {
+      const few = new SmallSet<object>();
+      const set = new Set<object>();
+      return steps.every(([what, one]) => {
+        if (what === 'add') {
+          few.add(one);
+          set.add(one);
+        } else if (few.delete(one) !== set.delete(one)) return false;
+        const same = [...few].every((each, at) => each === [...set][at]);
+        return same && few.size === set.size && ones.every((each) => few.has(each) === set.has(each));
+      });
+    }),
+  );
+});

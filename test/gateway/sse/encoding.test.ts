@@ -1,0 +1,49 @@
+/** The text of events, and the ids by which clients come back. */
+import t from 'tap';
+import { eventText, formatPlaces, parsePlaces } from '../../../src/gateway/sse/encoding.js';
+import { readEventRequest } from '../../../src/gateway/sse/request.js';
+
+t.test('SSE events: every kind of line break starts a new data line', async (t) => {
+  t.equal(eventText({ data: 'a\nb\r\nc\rd' }).toString(), 'data: a\ndata: b\ndata: c\ndata: d\n\n');
+  t.equal(eventText({ data: '' }).toString(), 'data: \n\n');
+  t.equal(
+    eventText({ event: 'reset', id: '1', retry: 5, data: 'x' }).toString(),
+    'event: reset\nid: 1\nretry: 5\ndata: x\n\n',
+  );
+});
+
+t.test('an id has a place for each channel, also for those without history', async (t) => {
+  const places = [{ epoch: 'a-1', offset: 5 }, null, { epoch: '', offset: 0 }];
+  t.equal(formatPlaces(places), 'a-1:5,-,0');
+  t.same(parsePlaces('a-1:5,-,0', 3), places);
+  for (const text of ['', 'a-1:5', 'a-1:5,-,0,-', 'a-1:5,,0', 'a-1:5,-,x', '\0,\0,\0'])
+    t.equal(parsePlaces(text, 3), null, text);
+});
+
+t.test('a request names its channels, and what is wrong with one is said', async (t) => {
+  t.same(readEventRequest('channel=a&channel=%C3%BC&channel=a', '', 9), {
+    channels: ['a', 'ü'],
+    positions: false,
+    places: null,
+  });
+  t.match(readEventRequest('channel=a&lastEventId=b-1:3&positions=true', '', 9), {
+    positions: true,
+    places: [{ offset: 3 }],
+  });
+  t.match(
+    readEventRequest('channel=a&lastEventId=b-1:3', 'b-1:4', 9),
+    { places: [{ offset: 4 }] },
+    'the header is newer',
+  );
+  t.match(readEventRequest('channel=a', 'b-1:4,b-1:5', 9), { places: 'malformed' });
+  for (const [query, problem] of [
+    ['', /name a channel: \/sse\?channel=news/],
+    ['channel=a+b', /white space/],
+    ['channel=', /must not be empty/],
+    ['channel=%FF', /not URL-encoded UTF-8/],
+    ['channel=100%', /not URL-encoded UTF-8/],
+    ['channel=a&channel=b&channel=c', /at most 2 channels \(maxSubscriptions\), not 3/],
+    ['channel=a&positions=1', /positions must be true or false/],
+  ] as const)
+    t.match(readEventRequest(query, '', 2), problem);
+});

@@ -1,0 +1,181 @@
+/** `GET /v1/channels/{c}` must be the truth from any node, also where the node that is asked owns nothing of the channel. */
+import t from 'tap';
+import type { ChannelReport, Reports } from '../../../src/api/backplane.js';
+import type { RouteReason } from '../../../src/core/mesh-status.js';
+import { explainLookup } from '../../../src/core/routing/explain.js';
+import { reportChannel } from '../../../src/node/admin/channel-report.js';
+import type { SimNode } from '../../../src/sim/world/sim-node.js';
+import { Stage } from '../../sim/stage.js';
+import { Client, startMesh } from '../cluster.js';
+
+const ASK_TIMEOUT_MS = 50;
+
+/** Twelve nodes with three owners of channel `c`, some others, and what each of them reports of it. */
+function twelve() {
+  const stage = new Stage({ nodes: 12, tuning: { lingerMs: 1000, askTimeoutMs: ASK_TIMEOUT_MS } }).ready();
+  const reports = stage.sim.cluster.nodes.map(({ mesh }: SimNode): Reports['channel'] => reportChannel(mesh));
+  const owners = stage.owners('c');
+  const others = reports.map((_, i) => i).filter((i) => !owners.includes(i));
+  const nameOf = (node: number): string => stage.site(node).nodeId;
+  const report = (node: number, waitMs = 20): ChannelReport => {
+    let told: ChannelReport | null = null;
+    stage.sim.time.turn(stage.node(node), () =>
+      reports[node]('c', (answer) => {
+        told = answer;
+      }),
+    );
+    stage.run(waitMs);
+    return told!;
+  };
+  return { stage, owners, others, report, nameOf };
+}
+
+const names = ({ route }: ChannelReport): string[] => route.map(({ nodeId }) => nodeId).sort();
+
+t.test('every node of twelve names the same subscribers, owners and route', (t) => {
+  const { stage, owners, others, report, nameOf } = twelve();
+  stage.subscribed(others[0], 'c', 0);
+  stage.subscribed(others[0], 'c', 1);
+  stage.subscribed(others[5], 'c');
+  stage.subscribed(owners[1], 'c');
+  const subscribers = { [nameOf(others[0])]: 2, [nameOf(others[5])]: 1, [nameOf(owners[1])]: 1 };
+  for (let node = 0; node < 12; node++) {
+    const told = report(node);
+    t.same(told.subscribers, subscribers, nameOf(node));
+    t.same(told.owners, owners.map(nameOf));
+    t.same(names(told), Object.keys(subscribers).sort(), `a publish at ${nameOf(node)}`);
+    for (const { nodeId, why } of told.route)
+      t.equal(why, nodeId === nameOf(node) ? 'subscribers here' : 'interest', `${nodeId} at ${nameOf(node)}`);
+    t.same(told.lookup, owners.includes(node) ? null : { answeredBy: nameOf(owners[0]) });
+  }
+  t.end();
+});
+
+t.test('a node with nothing to do with a channel says that nobody is sent to, and who said so', (t) => {
+  const { owners, others, report, nameOf } = twelve();
+  t.same(report(others[0]), {
+    channel: 'c',
+    subscribers: {},
+    patterns: [],
+    owners: owners.map(nameOf),
+    route: [],
+    lookup: { answeredBy: nameOf(owners[0]) },
+    history: null,
+    presence: false,
+  });
+  t.end();
+});
+
+t.test('interest that outlives the last subscriber is in the route, whether a member or an owner has it', (t) => {
+  const { stage, owners, others, report, nameOf } = twelve();
+  const [asked, other] = others;
+  for (const node of [owners[0], other]) {
+    stage.subscribed(node, 'c');
+    stage.unsubscribe(node, 'c');
+    const told = report(asked);
+    t.same([told.subscribers, told.route], [{}, [{ nodeId: nameOf(node), why: 'interest' }]]);
+    stage.run(1500);
+    t.same(report(asked).route, []);
+  }
+  t.end();
+});
+
+t.test('with a lease nobody is asked', (t) => {
+  const { stage, report, nameOf } = twelve();
+  const [publisher, other] = stage.leased('c');
+  stage.subscribed(other, 'c');
+  t.match(report(publisher), { route: [{ nodeId: nameOf(other), why: 'lease' }], lookup: null });
+  t.end();
+});
+
+t.test('an owner that does not answer is passed over; without any, a publish goes to every member', (t) => {
+  const { stage, owners, others, report, nameOf } = twelve();
+  const [asked, other] = others;
+  stage.subscribed(other, 'c');
+  const everybody = [...owners, ...others].filter((node) => node !== asked).map(nameOf);
+  for (const [i, owner] of owners.entries()) {
+    stage.hold(owner, asked);
+    const told = report(asked, ASK_TIMEOUT_MS + 1);
+    t.equal(told.subscribers[nameOf(owner)], null);
+    t.same(told.lookup, { answeredBy: i + 1 < owners.length ? nameOf(owners[i + 1]) : null });
+    t.same(names(told), i + 1 < owners.length ? [nameOf(other)] : everybody.sort());
+  }
+  t.match(report(asked, ASK_TIMEOUT_MS + 1).route[0], { why: 'no owner answered' });
+  t.end();
+});
+
+t.test('a member that was never met is not sent to, whether an owner answers or not', (t) => {
+  const { stage, owners, others, report, nameOf } = twelve();
+  const [asked, other] = others;
+  stage.subscribed(other, 'c');
+  const met = [...owners, ...others].filter((node) => node !== asked).map(nameOf);
+  const { cluster } = stage.sim;
+  const late = cluster.addSite('late');
+  stage.hold(late.index, asked).hold(asked, late.index);
+  cluster.start(late, [stage.site(asked === 0 ? 1 : 0)]);
+  stage.run(100);
+  t.ok(
+    stage
+      .node(asked)
+      .mesh.members()
+      .some(({ nodeId }) => nodeId === late.nodeId),
+  );
+  t.same(stage.owners('c'), owners, 'it took nothing over');
+  t.same(names(report(asked)), [nameOf(other)]);
+  for (const owner of owners) stage.hold(owner, asked);
+  t.same(names(report(asked, ASK_TIMEOUT_MS + 1)), met.sort());
+  t.end();
+});
+
+t.test('an owner with another view does not decide, and a member that announced another view is sent to', (t) => {
+  const row = (nodeId: string, why: RouteReason) => ({ nodeId, why });
+  const nothing = { subscribers: 0, patterns: [], interested: false };
+  const here = { channel: 'c', digest: 'new', ...nothing, owners: ['o1', 'o2'], lookup: true };
+  const owner = {
+    ...here,
+    lookup: false,
+    route: [row('s', 'interest'), row('me', 'interest'), row('u', 'no sync mark'), row('new', 'no sync mark')],
+  };
+  const late = { ...owner, digest: 'old', route: [row('x', 'interest')] };
+  const told = explainLookup(
+    { ...here, route: [row('m', 'other view'), row('u', 'other view')] },
+    'me',
+    ['m', 'o1', 'o2', 's', 'u'],
+    new Map([
+      ['o1', late],
+      ['o2', owner],
+    ]),
+  );
+  t.same(told, {
+    route: [row('s', 'interest'), row('u', 'no sync mark'), row('m', 'other view')],
+    answeredBy: 'o2',
+  });
+  t.end();
+});
+
+t.test('over HTTP: three nodes, one owner of each channel, the same answer from each', async (t) => {
+  const nodes = await startMesh(3, { cluster: { ring: { replicateAllUpTo: 0, replicas: 1 } } });
+  t.teardown(() => Promise.all(nodes.map((node) => node.close())));
+  const client = await Client.open(nodes[1].addresses.clients[0]);
+  // Each has one owner among the three, so two of the answers are always of a look-up.
+  for (const channel of ['a', 'b', 'c', 'd', 'e', 'f']) {
+    t.ok((await client.ask({ op: 'subscribe', channel })).success);
+    for (const node of nodes) {
+      const answer = await fetch(`http://${node.addresses.api}/v1/channels/${channel}`);
+      const { r } = (await answer.json()) as { r: ChannelReport };
+      const { nodeId } = node.mesh;
+      const [owner] = r.owners;
+      t.same(r, {
+        channel,
+        subscribers: { 'node-2': 1 },
+        patterns: [],
+        owners: [owner],
+        route: [{ nodeId: 'node-2', why: nodeId === 'node-2' ? 'subscribers here' : 'interest' }],
+        lookup: nodeId === owner ? null : { answeredBy: owner },
+        history: null,
+        presence: false,
+      });
+    }
+  }
+  client.close();
+});

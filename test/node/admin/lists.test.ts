@@ -1,0 +1,166 @@
+/** The lists of channels and clients: of the whole mesh, from any node, a page at a time. */
+import t from 'tap';
+import type { ChannelList, ConnectionList, ConnectionReport, ScriptReport } from '../../../src/api/backplane.js';
+import { own } from '../../../src/node/admin/channel-list.js';
+import { Client, post, startMesh } from '../cluster.js';
+
+const entry = t.testdir({
+  'entry.lua': `
+    function on_message(msg)
+      local conn, request = mix.websocket(), mix.json_decode(msg.data)
+      if request.push then mix.queue.push("waiting", request.push) end
+      if request.fail then error(request.fail) end
+      if request.user then conn:set_user(request.user) end
+      for _, name in ipairs(request.channels) do conn:subscribe(name) end
+      conn:send(conn:client_id())
+    end`,
+});
+const nodes = await startMesh(3, { servers: [{ port: 0, bind: '127.0.0.1', entry: `${entry}/entry.lua` }] as never });
+t.teardown(() => Promise.all(nodes.map((node) => node.close())));
+
+/** A client of one node; its id. */
+async function join(node: number, user: string | null, channels: readonly string[]): Promise<Client & { id: string }> {
+  const client = await Client.open(nodes[node].addresses.clients[0]);
+  client.send({ user, channels });
+  return Object.assign(client, { id: await client.text() });
+}
+
+async function get<R>(path: string, node = 2): Promise<R> {
+  const answer = (await (await fetch(`http://${nodes[node].addresses.api}${path}`)).json()) as { E: unknown; r: R };
+  t.equal(answer.E, null, path);
+  return answer.r;
+}
+
+const rooms = Array.from({ length: 40 }, (_, i) => `room:${i}`);
+const phone = await join(0, 'ann', ['user:ann', ...rooms.slice(0, 25)]);
+const tablet = await join(1, 'ann', ['user:ann', ...rooms.slice(15)]);
+const other = await join(1, null, ['user:bob']);
+
+t.test(
+  'pages of channels have every channel of the mesh once, in order, with its subscribers on all nodes',
+  async (t) => {
+    const found: ChannelList['channels'][number][] = [];
+    let after: string | null = '';
+    while (after !== null) {
+      const list: ChannelList = await get(`/v1/channels?prefix=room:&limit=7&after=${encodeURIComponent(after)}`);
+      t.same(list.matching, { 'node-1': 25, 'node-2': 25, 'node-3': 0 });
+      found.push(...list.channels);
+      after = list.next;
+    }
+    t.same(
+      found.map(({ channel }) => channel),
+      [...rooms].sort(),
+    );
+    for (const { channel, subscribers, nodes } of found) {
+      const shared = rooms.indexOf(channel) >= 15 && rooms.indexOf(channel) < 25;
+      t.same([subscribers, nodes], shared ? [2, 2] : [1, 1], channel);
+    }
+    const matched = await get<ChannelList>('/v1/channels?match=*:a*');
+    t.same(matched.channels, [{ channel: 'user:ann', subscribers: 2, nodes: 2 }]);
+    t.equal(matched.next, null);
+  },
+);
+
+t.test('clients are found by node, user, channel and address', async (t) => {
+  const idsOf = async (query: string) => {
+    const { connections } = await get<ConnectionList>(`/v1/connections?${query}`);
+    return connections.map(({ id }) => id).sort();
+  };
+  const all = [phone.id, tablet.id, other.id].sort();
+  t.same(await idsOf(''), all);
+  t.same(await idsOf('user=ann'), [phone.id, tablet.id].sort());
+  t.same(await idsOf('user=ann&node=node-2'), [tablet.id]);
+  t.same(await idsOf('channel=room:3'), [phone.id]);
+  t.same(await idsOf('address=127.0.*'), all);
+  t.same(await idsOf('address=10.*'), []);
+  t.same(await idsOf(`c=${other.id}`), [other.id]);
+  t.same(await idsOf(`c=${other.id}&channel=room:3`), []);
+  const first = await get<ConnectionList>('/v1/connections?limit=2');
+  const rest = await get<ConnectionList>(`/v1/connections?limit=2&after=${first.next}`);
+  t.same([...first.connections, ...rest.connections].map(({ id }) => id).sort(), all);
+  t.equal(rest.next, null);
+  const [row] = (await get<ConnectionList>(`/v1/connections?c=${tablet.id}`)).connections as [ConnectionReport];
+  t.match(row, { node: 'node-2', user: 'ann', protocol: 'websocket', address: /^127/, subscriptions: 26 });
+  t.same(row.channels, ['user:ann', ...rooms.slice(15, 19)]);
+});
+
+t.test('who is there keeps its id when a node has given out all of them and begins anew', async (t) => {
+  const [first, silent] = [await join(2, null, ['x']), await Client.open(nodes[2].addresses.clients[0])];
+  const { clientIds } = nodes[2].mesh as unknown as { clientIds: { last: number } };
+  const given = clientIds.last;
+  clientIds.last = 0xffffffff;
+  const later = await Promise.all(Array.from({ length: given + 1 }, () => join(2, null, [])));
+  silent.send({ channels: [] });
+  const all = [first, ...later].map(({ id }) => id);
+  t.equal(new Set([...all, await silent.text()]).size, given + 3);
+  const closed = [first, silent, ...later].map((client) => client.closed);
+  for (const client of [first, silent, ...later]) client.close();
+  await Promise.all(closed);
+});
+
+t.test('all connections of a user are closed at once, on all nodes, and nobody else', async (t) => {
+  const answer = await post(nodes[2], '/v1/connections/close', { user: 'ann', code: 4001, reason: 'logged out' });
+  t.equal(answer, '{"E":null,"r":{"closed":2,"unconfirmed":[]}}');
+  for (const client of [phone, tablet]) t.same(await client.closed, { code: 4001, reason: 'logged out' });
+  const { connections } = await get<ConnectionList>('/v1/connections');
+  t.same(
+    connections.map(({ id }) => id),
+    [other.id],
+  );
+  t.match(await post(nodes[2], '/v1/connections/close', { node: 'node-2' }), /say whom to close/);
+  const mistyped = await post(nodes[2], '/v1/connections/close', { user: 'ann', chanel: 'a' });
+  t.match(mistyped, /chanel.* is unknown; known: c, node, user, channel/);
+});
+
+t.test(
+  'the scripts of every node are listed with their version and last errors, and what waits in their queues',
+  async (t) => {
+    for (const fail of ['first', 'second', 'second']) other.send({ push: { a: 1 }, fail });
+    let scripts: readonly ScriptReport[] = [];
+    while (!scripts.some(({ errors }) => errors === 3)) scripts = await get('/v1/scripts');
+    t.same(scripts.map(({ node }) => node).sort(), ['node-1', 'node-2', 'node-3']);
+    t.equal(new Set(scripts.map(({ version }) => version)).size, 1, 'all run the same files');
+    const at = scripts.find(({ node }) => node === 'node-2')!;
+    t.match(at, { errors: 3, refused: null, latest: [{ callback: 'on_message', times: 2 }, { times: 1 }] });
+    t.match(at.latest[0].error, /^entry\.lua:5: second\nstack traceback:/);
+    const queues = await get('/v1/queues');
+    t.match(queues, [{ node: 'node-2', topic: 'waiting', waiting: 3, unacknowledged: 0, consumers: 0 }]);
+  },
+);
+
+t.test('a million channels are listed in steps, and patterns are none of them', async (t) => {
+  function* many(): Iterable<readonly [string, number]> {
+    yield [' pattern.*', 4];
+    for (let i = 999_999; i >= 0; i--) yield [`c${String(i).padStart(6, '0')}`, 1];
+  }
+  let turns = 0;
+  const count = (): void => {
+    turns++;
+    turn = setImmediate(count);
+  };
+  let turn = setImmediate(count);
+  const { rows, matching, more } = await new Promise<Parameters<Parameters<typeof own>[2]>[0]>((resolve) =>
+    own(many(), { prefix: '', match: '', after: 'c000004', limit: 3 }, resolve),
+  );
+  clearImmediate(turn);
+  t.same(rows, [
+    ['c000005', 1],
+    ['c000006', 1],
+    ['c000007', 1],
+  ]);
+  t.same([matching, more], [1_000_000, true]);
+  t.ok(turns >= 50, 'others had their turn meanwhile');
+});
+
+t.test('a question that this version does not ask is refused, and the node that was asked goes on', async (t) => {
+  const ask = (op: string, body: string) =>
+    new Promise((resolve) => nodes[1].mesh.request(nodes[0].mesh.nodeId, op, Buffer.from(body), resolve));
+  const { id } = await join(0, null, []);
+  const newer = JSON.stringify({ id, name: 'dance', args: [] });
+  for (const [op, body] of [
+    ['channels', '{'],
+    ['close', 'null'],
+    ['call', newer],
+  ])
+    t.match(await ask(op, body), { ok: false, reason: 'refused', text: `this node does not understand "${op}"` });
+});

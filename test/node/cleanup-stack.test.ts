@@ -1,0 +1,16 @@
+import t from 'tap';
+import { CleanupStack } from '../../src/node/cleanup-stack.js';
+
+t.test('all steps are done, the last one first, also when some of them fail', async (t) => {
+  const takedown = new CleanupStack();
+  const done: number[] = [];
+  for (const step of [1, 2, 3, 4]) {
+    takedown.add(async () => {
+      done.push(step);
+      if (step % 2 === 0) throw new Error(`step ${step}`);
+    });
+  }
+  await t.rejects(takedown.run(), { message: 'step 2' });
+  t.same(done, [4, 3, 2, 1]);
+  await takedown.run();
+});

@@ -1,0 +1,78 @@
+import t from 'tap';
+import { formatClientId } from '../../src/core/client-id.js';
+import type { CallOutcome, RpcOutcome } from '../../src/core/message.js';
+import { ClientRouter, type LocalConnections } from '../../src/node/client-router.js';
+
+type Answer = (body: Uint8Array, reply: (ok: boolean, body: Uint8Array) => void) => void;
+
+/** Nodes of these boots that ask each other; each has the connection number 1, and `said` is what came to one. */
+function nodes(...boots: number[]) {
+  const answers = new Map<string, Answer>();
+  const said: unknown[] = [];
+  const reaches = boots.map((boot) => {
+    const mine = formatClientId(boot, 1);
+    const local: LocalConnections = {
+      send(id, payload, binary) {
+        if (id !== mine) return null;
+        said.push([boot, Buffer.from(payload).toString(), binary]);
+        return { ok: true };
+      },
+      call(id, name, args, done) {
+        if (id !== mine) return false;
+        said.push([boot, name, args]);
+        done({ ok: false, reason: 'refused', text: 'not today' });
+        return true;
+      },
+    };
+    const ask = (to: number, op: string, body: Uint8Array, done: (outcome: RpcOutcome) => void): void => {
+      const answer = answers.get(`${to} ${op}`);
+      if (answer === undefined) done({ ok: false, reason: 'no_such_node', text: '' });
+      else answer(body, (ok, reply) => done({ ok, body: reply } as RpcOutcome));
+    };
+    return new ClientRouter({ boot, request: ask, handle: (op, fn) => void answers.set(`${boot} ${op}`, fn) }, local);
+  });
+  return { reaches, said };
+}
+
+t.test('a client is sent to and called on its own node, whichever is asked, as text or binary', async (t) => {
+  const { reaches, said } = nodes(7, 8);
+  for (const reach of reaches) {
+    const outcomes: CallOutcome[] = [];
+    const done = (outcome: CallOutcome) => void outcomes.push(outcome);
+    reach.send(formatClientId(7, 1), Buffer.from('grüße'), false, done);
+    reach.send(formatClientId(7, 1), Buffer.from(''), true, done);
+    reach.call(formatClientId(7, 1), 'close', [1000, 'x'], done);
+    t.same(outcomes, [{ ok: true }, { ok: true }, { ok: false, reason: 'refused', text: 'not today' }]);
+    t.same(said.splice(0), [
+      [7, 'grüße', false],
+      [7, '', true],
+      [7, 'close', [1000, 'x']],
+    ]);
+  }
+});
+
+t.test('who is not there is named, with the reason', async (t) => {
+  const { reaches } = nodes(7, 8);
+  const texts: string[] = [];
+  const done = (outcome: CallOutcome) => void texts.push(outcome.ok ? 'ok' : `${outcome.reason}: ${outcome.text}`);
+  for (const id of [formatClientId(7, 2), formatClientId(8, 2), formatClientId(9, 1), 'somebody']) {
+    reaches[0].send(id, Buffer.from('x'), false, done);
+    reaches[0].call(id, 'close', [], done);
+  }
+  const gone = [7, 8].map((boot) => `no_connection: there is no connection ${formatClientId(boot, 2)}`);
+  const left = `no_connection: the node of connection ${formatClientId(9, 1)} is gone`;
+  const wrong = 'no_connection: "somebody" is no client id: expected the digits that the connection was given';
+  t.same(
+    texts,
+    [...gone, left, wrong].flatMap((text) => [text, text]),
+  );
+});
+
+t.test('an answer that is no JSON is none', async (t) => {
+  const ask = (_to: number, _op: string, _body: Uint8Array, done: (outcome: RpcOutcome) => void): void =>
+    done({ ok: true, body: Buffer.from('{') });
+  const reach = new ClientRouter({ boot: 7, request: ask, handle() {} }, { send: () => null, call: () => false });
+  const outcomes: CallOutcome[] = [];
+  reach.call(formatClientId(8, 1), 'close', [], (outcome) => void outcomes.push(outcome));
+  t.match(outcomes, [{ ok: false, reason: 'unreachable', text: /did not answer: what it said is no JSON/ }]);
+});

@@ -1,0 +1,61 @@
+import t from 'tap';
+import type { RpcOutcome } from '../../src/core/message.js';
+import { ScatterGather } from '../../src/node/scatter-gather.js';
+
+type Answerer = (body: Uint8Array, reply: (ok: boolean, body: Uint8Array) => void) => void;
+
+/** A mesh of three, of which the last one never answers. Answers come when `answer` is called, the last question first. */
+function mesh() {
+  const asked: string[] = [];
+  const late: (() => void)[] = [];
+  let answerer: Answerer = () => {};
+  return {
+    nodeId: 'n1',
+    members: () => [{ nodeId: 'n2' }, { nodeId: 'n3' }],
+    asked,
+    handle: (_op: string, fn: Answerer) => {
+      answerer = fn;
+    },
+    request: (nodeId: string, _op: string, body: Uint8Array, done: (outcome: RpcOutcome) => void) => {
+      asked.push(nodeId);
+      late.push(() => {
+        if (nodeId === 'n3') done({ ok: false, reason: 'timeout', text: '' });
+        else answerer(body, (ok, answer) => done(ok ? { ok, body: answer } : { ok, reason: 'refused', text: '' }));
+      });
+    },
+    finish: () => {
+      while (late.length > 0) late.pop()!();
+    },
+  };
+}
+
+t.test('a survey asks every node, or the one that is named, and says who did not answer', async (t) => {
+  const house = mesh();
+  const survey = new ScatterGather<number, number>(house, 'double', (question, told) => told(question * 2));
+  const heard: unknown[] = [];
+  survey.ask(4, (answers) => heard.push([...answers]));
+  t.same(house.asked.splice(0), ['n1', 'n2', 'n3']);
+  t.same(heard, []);
+  house.finish();
+  t.same(heard.splice(0), [
+    [
+      ['n1', 8],
+      ['n2', 8],
+      ['n3', null],
+    ],
+  ]);
+  survey.ask(5, (answers) => heard.push([...answers]), 'n2');
+  t.same(house.asked, ['n2']);
+  house.finish();
+  t.same(heard, [[['n2', 10]]]);
+});
+
+t.test('who answers in no JSON has not answered', async (t) => {
+  const house = mesh();
+  const survey = new ScatterGather<number, number>(house, 'double', (question, told) => told(question * 2));
+  house.handle('double', (_body, reply) => reply(true, Buffer.from('{')));
+  const heard: unknown[] = [];
+  survey.ask(4, (answers) => heard.push([...answers.values()]));
+  house.finish();
+  t.same(heard, [[null, null, null]]);
+});

@@ -1,0 +1,48 @@
+import { execFileSync } from 'node:child_process';
+import t from 'tap';
+
+/** What a process of its own writes to its standard output. */
+function written(format: 'auto' | 'json' | 'pretty', ...message: string[]): string {
+  const log = new URL('../../dist/src/observability/log.js', import.meta.url);
+  const program = `
+    const { createLog } = await import('${log}');
+    createLog({ level: 'info', format: '${format}' }, { node: 'a' }).info(process.argv[1] ?? 'ready', { clients: ['x', 'y'], text: 'two\\nlines' });`;
+  return execFileSync(process.execPath, ['--input-type=module', '--eval', program, ...message], { encoding: 'utf8' });
+}
+
+t.test('an event is one line, for machines and for people', async (t) => {
+  for (const format of ['json', 'auto'] as const)
+    t.match(JSON.parse(written(format)), { node: 'a', msg: 'ready', clients: ['x', 'y'], text: 'two\nlines' });
+  t.match(
+    written('pretty', 'one\n[12:00:00.000] INFO: two'),
+    /^\[[\d:.]+\] INFO: one\\n\[12:00:00.000\] INFO: two \{.*\}\n$/,
+  );
+  t.match(written('pretty'), /^\[[\d:.]+\] INFO: ready \{"node":"a","clients":\["x","y"\],"text":"two\\nlines"\}\n$/);
+});
+
+function pretty(fields: object): string {
+  const log = new URL('../../dist/src/observability/log.js', import.meta.url);
+  const program = `
+    const { createLog } = await import('${log}');
+    createLog({ level: 'info', format: 'pretty' }, {}).error('failed', JSON.parse(process.argv[1]));`;
+  const args = ['--input-type=module', '--eval', program, JSON.stringify(fields)];
+  return execFileSync(process.execPath, args, { encoding: 'utf8' });
+}
+
+t.test('Pretty log: control characters are escaped in every field', async (t) => {
+  const text = 'a\n\r\x1b[2J\x9b\u202eb';
+  const keys = ['error', 'err', 'stack', 'name', 'pid', 'hostname', 'caller', 'time', 'level', 'other', text];
+  const line = pretty({ ...Object.fromEntries(keys.map((key) => [key, text])), type: 'Error', nested: { text } });
+  t.match(line, /^[ -~]+\n$/);
+});
+
+t.test('Pretty log: a Lua traceback is shown as indented lines', async (t) => {
+  const error = 'entry.lua:2: boom\nstack traceback:\n\tentry.lua:2: in function <\x1b>\n[12:00:00.000] INFO: forged';
+  t.strictSame(pretty({ error }).replace(/^\S+ /, '').split('\n'), [
+    'ERROR: failed {"error":"entry.lua:2: boom"}',
+    '    stack traceback:',
+    '      entry.lua:2: in function <\\x1b>',
+    '    [12:00:00.000] INFO: forged',
+    '',
+  ]);
+});

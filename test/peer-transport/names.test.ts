@@ -1,0 +1,85 @@
+import t from 'tap';
+import type { Resolution, Resolver } from '../../src/core/ports.js';
+import { createResolver, hasFamilyOf } from '../../src/peer-transport/resolver.js';
+
+const names: Record<string, string[]> = {
+  'mesh.example': ['10.0.0.1', '10.0.0.2', 'fd00::1', '10.0.0.1'],
+  'v6.example': ['fd00::1', 'fd00::2'],
+  empty: [],
+};
+const find = async (name: string) => {
+  if (!(name in names)) throw Object.assign(new Error(`getaddrinfo ENOTFOUND ${name}`), { code: 'ENOTFOUND' });
+  return names[name];
+};
+const all = () => true;
+const onlyIPv4 = (address: string) => !address.includes(':');
+
+function resolved(service: Resolver, seed: string): Promise<Resolution> {
+  return new Promise((resolve) => service.resolve(seed, resolve));
+}
+
+t.test('a name stands for all its addresses, each once and in order', async (t) => {
+  t.same(await resolved(createResolver(find, all), 'mesh.example:6788'), {
+    ok: true,
+    addresses: ['10.0.0.1:6788', '10.0.0.2:6788', '[fd00::1]:6788'],
+  });
+});
+
+t.test('addresses are taken as they are, at once, without asking anybody', async (t) => {
+  const service = createResolver(async () => t.fail('nothing to look up') as never, all);
+  for (const seed of ['127.0.0.1:1', '[::1]:2']) {
+    let told: Resolution | null = null;
+    service.resolve(seed, (resolution) => {
+      told = resolution;
+    });
+    t.same(told, { ok: true, addresses: [seed] });
+  }
+});
+
+t.test('a name that is not found says why', async (t) => {
+  t.same(await resolved(createResolver(find, all), 'gone:1'), { ok: false, why: 'ENOTFOUND' });
+  t.same(await resolved(createResolver(find, all), 'empty:1'), { ok: false, why: 'ENODATA' });
+});
+
+t.test('addresses that this host cannot dial are left out, and said where no others are there', async (t) => {
+  const service = createResolver(find, onlyIPv4);
+  t.same(await resolved(service, 'mesh.example:1'), { ok: true, addresses: ['10.0.0.1:1', '10.0.0.2:1'] });
+  const why = 'fd00::1, fd00::2 is IPv6, and this host has no IPv6 address';
+  t.same(await resolved(service, 'v6.example:1'), { ok: false, why });
+  t.same(await resolved(service, '[fd00::7]:1'), {
+    ok: false,
+    why: 'it is IPv6, and this host has no IPv6 address',
+  });
+});
+
+t.test('an address counts whichever interface has it: routers are told of addresses on lo', async (t) => {
+  const own = ['127.0.0.1', '::1', 'fe80::1', '10.0.0.9'].map((address) => ({ address }));
+  t.same(
+    ['10.0.0.1', '127.0.0.2', '::1', 'fd00::1'].map((address) => hasFamilyOf(address, own)),
+    [true, true, true, false],
+  );
+  t.ok(hasFamilyOf('fd00::1', []), 'this process may not ask');
+});
+
+t.test('names that no name server answers hold up others, but no more than two occupy the system', async (t) => {
+  const asked: string[] = [];
+  const answers: (() => void)[] = [];
+  const slow = (name: string) => {
+    asked.push(name);
+    return new Promise<string[]>((resolve) => answers.push(() => resolve(['10.0.0.9'])));
+  };
+  const service = createResolver(slow, all);
+  const third = ['one:1', 'two:1', 'three:1'].map((seed) => resolved(service, seed))[2];
+  t.same(asked, ['one', 'two']);
+  answers[0]();
+  await new Promise(setImmediate);
+  t.same(asked, ['one', 'two', 'three']);
+  answers[2]();
+  t.same(await third, { ok: true, addresses: ['10.0.0.9:1'] });
+});
+
+t.test('the system’s own look-up finds this machine', async (t) => {
+  const found = await resolved(createResolver(), 'localhost:5');
+  t.match(found, { ok: true });
+  t.ok(found.ok && found.addresses.some((one) => one === '127.0.0.1:5' || one === '[::1]:5'));
+});

@@ -1,0 +1,81 @@
+/** Messages of peers wait for the clients' sockets: in order, all of them, and the control lane beside them does not. */
+import t from 'tap';
+import type { Frame } from '../../src/core/frames/index.js';
+import type { Lane, OutputThrottle } from '../../src/core/ports.js';
+import { startLinks, until, wake, waking } from './world.js';
+
+/** Has room for `room` messages at a time. */
+class Sluice implements OutputThrottle {
+  room = 0;
+  readonly waiting: (() => void)[] = [];
+  get isFull(): boolean {
+    return this.room <= 0;
+  }
+  whenFree(go: () => void): void {
+    this.waiting.push(go);
+    wake();
+  }
+  open(room: number): void {
+    this.room = room;
+    this.waiting.shift()?.();
+  }
+}
+
+const MESSAGES = 100;
+const message = (seq: number): Frame => ({
+  kind: 'publish',
+  seq,
+  channel: 'c',
+  binary: true,
+  epoch: '',
+  offset: 0,
+  headers: '',
+  data: Buffer.alloc(20_000),
+});
+
+for (const ends of ['the sender says goodbye', 'the sender dies'] as const) {
+  t.test(`what came before ${ends} is handed over as there is room, in order`, async (t) => {
+    const outflow = new Sluice();
+    const a = await startLinks('node-a');
+    const b = await startLinks('node-b', { outflow });
+    t.teardown(() => Promise.all([a.links.closeAll(), b.links.closeAll()]));
+    const heard: Record<Lane, Frame[]> = { control: [], data: [] };
+    let [isOpen, opened, closed] = [false, false, false];
+    a.links.attach(waking({ opened: () => (isOpen = true), received() {}, drained() {}, closed() {} }));
+    const listen = {
+      opened: () => (opened = true),
+      received(_: number, lane: Lane, frames: readonly Frame[]) {
+        heard[lane].push(...frames);
+        if (lane === 'data') outflow.room -= frames.length;
+      },
+      drained() {},
+      closed: () => (closed = true),
+    };
+    b.links.attach(waking(listen));
+    const link = a.links.dial(b.links.address());
+    await until('the link is open', () => isOpen && opened);
+    for (let seq = 1; seq <= MESSAGES; seq++) a.links.send(link, 'data', [message(seq)]);
+    await until('the receiver has something to wait with', () => outflow.waiting.length === 1);
+    a.links.send(link, 'control', [{ kind: 'pingNack', seq: 1 }]);
+    await until('a probe passes', () => heard.control.length === 1);
+    t.equal(heard.data.length, 0);
+    outflow.open(20);
+    await until('it is full again', () => outflow.waiting.length === 1);
+    t.ok(heard.data.length >= 20 && heard.data.length < MESSAGES / 2, 'no more than there is room for');
+    if (ends === 'the sender dies') {
+      a.links.cut();
+      await until('the end is noticed', () => closed);
+    } else {
+      a.links.close(link, 'goodbye');
+      while (!closed) {
+        await until('there is more, or an end', () => outflow.waiting.length > 0 || closed);
+        outflow.open(20);
+      }
+      t.equal(heard.data.length, MESSAGES, 'all');
+    }
+    t.strictSame(
+      heard.data.map((frame) => (frame as Frame & { kind: 'publish' }).seq),
+      Array.from({ length: heard.data.length }, (_, i) => i + 1),
+    );
+  });
+}

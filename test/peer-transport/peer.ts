@@ -1,0 +1,50 @@
+/** Somebody who is no proper node and talks to one over bare gRPC streams. */
+import { Client, credentials, type ServiceError } from '@grpc/grpc-js';
+import { PATHS } from '../../src/peer-transport/dial.js';
+import { BatchWriter } from '../../src/wire/batch.js';
+import type { WireFrame } from '../../src/wire/frame-registry.js';
+import { wake } from './world.js';
+
+export function batchOf(...frames: WireFrame[]): Buffer {
+  const writer = new BatchWriter(1 << 20, 1 << 20);
+  for (const frame of frames) writer.add(frame);
+  return writer.take() ?? Buffer.alloc(0);
+}
+
+export interface Stranger {
+  readonly heard: Buffer[];
+  /** The stream's end, once it has ended. */
+  end: ServiceError | 'ok' | null;
+  say(bytes: Buffer): void;
+  leave(): void;
+}
+
+const same = (bytes: Buffer) => bytes;
+
+/** Somebody who opens a stream and then says whatever it likes. */
+export function stranger(address: string, lane: keyof typeof PATHS = 'control'): Stranger {
+  const client = new Client(address, credentials.createInsecure(), { 'grpc.use_local_subchannel_pool': 1 });
+  const stream = client.makeBidiStreamRequest(PATHS[lane], same, same);
+  const self: Stranger = {
+    heard: [],
+    end: null,
+    say: (bytes) => stream.write(bytes),
+    leave() {
+      stream.cancel();
+      client.close();
+    },
+  };
+  stream.on('data', (bytes: Buffer) => {
+    self.heard.push(bytes);
+    wake();
+  });
+  stream.on('error', (error: ServiceError) => {
+    self.end = error;
+    wake();
+  });
+  stream.on('end', () => {
+    self.end ??= 'ok';
+    wake();
+  });
+  return self;
+}

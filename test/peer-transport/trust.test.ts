@@ -1,0 +1,293 @@
+/** Who is let in, who is not, and what both logs say about it. */
+import { Server, ServerCredentials, type ServerDuplexStream } from '@grpc/grpc-js';
+import t, { type Test } from 'tap';
+import { PATHS } from '../../src/peer-transport/dial.js';
+import {
+  newNonce,
+  type ProofStep,
+  prove,
+  provenKey,
+  proves,
+  validateGreeting,
+} from '../../src/peer-transport/handshake.js';
+import { deriveKeys } from '../../src/peer-transport/key-derivation.js';
+import type { LinksOptions } from '../../src/peer-transport/options.js';
+import { readBatch } from '../../src/wire/batch.js';
+import { ChannelInterner } from '../../src/wire/string-interner.js';
+import fc from '../property.js';
+import { batchOf, stranger } from './peer.js';
+import { hear, startLinks, type TestNode, until } from './world.js';
+
+const warnings = (node: TestNode) => node.log.lines.filter((line) => line.level === 'warn');
+
+async function refusal(
+  t: Test,
+  dialer: Partial<LinksOptions>,
+  listener: Partial<LinksOptions>,
+  why: RegExp,
+  logged = why,
+) {
+  const a = await startLinks('node-a', dialer);
+  const b = await startLinks('node-b', listener);
+  t.teardown(() => Promise.all([a.links.closeAll(), b.links.closeAll()]));
+  const heardA = hear(a);
+  const heardB = hear(b);
+  a.links.dial(b.links.address());
+  await until('the dial has ended', () => heardA.ends.length === 1 && warnings(b).length === 1);
+  t.match(heardA.ends, [{ end: 'denied', text: why }]);
+  t.match(warnings(a), [{ message: 'peer link denied', fields: { address: b.links.address(), why } }]);
+  t.match(warnings(b), [
+    { message: 'peer refused', fields: { remote: /^127\.0\.0\.1:\d+$/, peer: 'node-a', why: logged } },
+  ]);
+  t.notMatch(JSON.stringify([heardA.ends, a.log.lines]), /node-b|blue/, 'the dialer learns nothing of the listener');
+  t.equal(heardA.opens.length + heardB.opens.length, 0);
+  t.equal(b.meter.counts.get('drops_total peer_denied'), 1);
+  const said = JSON.stringify([a.log.lines, b.log.lines, heardA.ends]);
+  for (const secret of [dialer.secret, listener.secret]) if (secret) t.notOk(said.includes(secret), 'no secret in it');
+}
+
+t.test('a node of another cluster is refused, and both logs say who and why', (t) =>
+  refusal(
+    t,
+    { clusterName: 'red' },
+    { clusterName: 'blue' },
+    /is of another cluster/,
+    /is of another cluster: "red", expected "blue"/,
+  ),
+);
+
+t.test('a node with another secret is refused, and both logs say who and why', (t) =>
+  refusal(
+    t,
+    { secret: 'first-secret-of-some-length' },
+    { secret: 'second-secret-of-some-length' },
+    /does not know the cluster secret/,
+  ),
+);
+
+t.test('a node without a secret is refused by one with', (t) =>
+  refusal(t, { secret: '' }, { secret: 'second-secret-of-some-length' }, /does not know the cluster secret/),
+);
+
+t.test('a node with a secret does not trust one without', (t) =>
+  refusal(t, { secret: 'first-secret-of-some-length' }, { secret: '' }, /does not know the cluster secret/),
+);
+
+t.test('a listener that lets everybody in but does not know the secret is not believed', async (t) => {
+  const server = new Server();
+  const same = (bytes: Buffer) => bytes;
+  const codec = {
+    requestSerialize: same,
+    requestDeserialize: same,
+    responseSerialize: same,
+    responseDeserialize: same,
+  };
+  const impostor = (call: ServerDuplexStream<Buffer, Buffer>) => {
+    call.on('data', (bytes: Buffer) => {
+      const [frame] = readBatch(bytes, 'link', new ChannelInterner(), 4096);
+      if (frame.kind === 'greeting') {
+        call.write(batchOf({ kind: 'challenge', nonce: newNonce(), link: 7 }));
+      } else call.write(batchOf({ kind: 'welcome', nodeId: 'node-b', proof: Buffer.alloc(32) }));
+    });
+  };
+  server.addService(
+    { Control: { path: PATHS.control, requestStream: true, responseStream: true, ...codec } },
+    { Control: impostor as never },
+  );
+  const port = await new Promise<number>((resolve, reject) => {
+    server.bindAsync('127.0.0.1:0', ServerCredentials.createInsecure(), (error, bound) =>
+      error ? reject(error) : resolve(bound),
+    );
+  });
+  t.teardown(() => server.forceShutdown());
+  const a = await startLinks('node-a');
+  t.teardown(() => a.links.closeAll());
+  const heard = hear(a);
+  a.links.dial(`127.0.0.1:${port}`);
+  await until('the dial has ended', () => heard.ends.length === 1);
+  t.match(heard.ends, [{ end: 'denied', text: 'the peer does not know the cluster secret' }]);
+  t.match(warnings(a), [{ fields: { peer: '' } }]);
+});
+
+t.test('a proof is good for its step, secret and transcript only', async (t) => {
+  const said = {
+    cluster: 'c',
+    dialer: 'a',
+    listener: 'b',
+    dialerNonce: newNonce(),
+    listenerNonce: newNonce(),
+    link: 1,
+  };
+  const key = Buffer.from('key');
+  const steps: ProofStep[] = ['dialer control', 'listener control', 'dialer data', 'listener data'];
+  for (const step of steps) {
+    const proof = prove(key, step, said);
+    for (const other of steps) t.equal(proves(proof, key, other, said), other === step, `${step} as ${other}`);
+    t.notOk(proves(proof, Buffer.from('Key'), step, said));
+    for (const [part, value] of Object.entries({ ...said, cluster: 'd', dialer: 'b', listener: 'a', link: 2 })) {
+      const changed = value instanceof Uint8Array ? newNonce() : value;
+      t.notOk(proves(proof, key, step, { ...said, [part]: changed }), `another ${part}`);
+    }
+    t.notOk(proves(proof.subarray(1), key, step, said));
+    t.notOk(proves(Buffer.alloc(0), key, step, said));
+  }
+});
+
+t.test('names that run into each other prove nothing', async (t) => {
+  fc.assert(
+    fc.property(fc.string(), fc.string(), fc.string(), (a, b, c) => {
+      const nonces = { dialerNonce: Buffer.alloc(32), listenerNonce: Buffer.alloc(32), link: 1 };
+      const one = { cluster: a, dialer: `${b}${c}`, listener: '', ...nonces };
+      const two = { cluster: a, dialer: b, listener: c, ...nonces };
+      const key = Buffer.from('s');
+      if (c !== '') t.notOk(proves(prove(key, 'dialer data', one), key, 'dialer data', two));
+    }),
+    { numRuns: 30 },
+  );
+});
+
+t.test('introductions of another version or without substance are refused in words', async (t) => {
+  const good = { version: 2, cluster: 'c', nodeId: 'n', nonce: newNonce() };
+  t.equal(validateGreeting(good, 'c'), null);
+  t.match(validateGreeting({ ...good, version: 9 }, 'c')?.told, /speaks version 9 .* expected 2/);
+  t.match(validateGreeting({ ...good, nodeId: '' }, 'c')?.told, /node id/);
+  t.match(validateGreeting({ ...good, nodeId: 'n'.repeat(300) }, 'c')?.told, /node id/);
+  t.match(validateGreeting({ ...good, nonce: Buffer.alloc(3) }, 'c')?.told, /nonce of 3 bytes/);
+  t.ok(
+    validateGreeting({ ...good, cluster: 'x'.repeat(5000) }, 'c')!.logged.length < 200,
+    'no long text goes into a log',
+  );
+});
+
+t.test('a proof shows which key is known, and only two are looked at', async (t) => {
+  const said = { cluster: 'c', dialer: 'a', listener: '', dialerNonce: newNonce(), listenerNonce: newNonce(), link: 1 };
+  const [one, two, three] = ['one', 'two', 'three'].map((text) => Buffer.from(text));
+  const proofs = (...keys: Buffer[]) => keys.map((key) => prove(key, 'dialer control', said));
+  t.equal(provenKey(proofs(two), [one, two], 'dialer control', said), two);
+  t.equal(
+    provenKey(proofs(two, one), [one, two], 'dialer control', said),
+    one,
+    'the one in force, where both are known',
+  );
+  t.equal(provenKey(proofs(three), [one, two], 'dialer control', said), null);
+  t.equal(provenKey(proofs(three, three, one), [one, two], 'dialer control', said), null);
+});
+
+t.test('a secret is changed node by node, and links open all the while', async (t) => {
+  const [before, after] = ['the secret of yesterday', 'the secret of tomorrow'];
+  const stages: [string, string?][] = [[before], [after, before], [after]];
+  for (const [i, [secret, previousSecret = '']] of stages.entries()) {
+    for (const [j, [other, otherPrevious = '']] of stages.entries()) {
+      const a = await startLinks('node-a', { secret, previousSecret });
+      const b = await startLinks('node-b', { secret: other, previousSecret: otherPrevious });
+      const [heardA, heardB] = [hear(a), hear(b)];
+      a.links.dial(b.links.address());
+      await until('the dial has come to something', () => heardA.ends.length + heardA.opens.length === 1);
+      t.equal(heardA.opens.length, Math.abs(i - j) < 2 ? 1 : 0, `stage ${i} dials stage ${j}`);
+      if (heardA.opens.length === 1) await until('both sides have it', () => heardB.opens.length === 1);
+      await Promise.all([a.links.closeAll(), b.links.closeAll()]);
+    }
+  }
+});
+
+t.test('a secret that changes holds for the next link, and open ones stay', async (t) => {
+  const a = await startLinks('node-a', { secret: 'the secret of tomorrow' });
+  const b = await startLinks('node-b', { secret: 'the secret of yesterday' });
+  t.teardown(() => Promise.all([a.links.closeAll(), b.links.closeAll()]));
+  const [heardA, heardB] = [hear(a), hear(b)];
+  a.links.dial(b.links.address());
+  await until('the first dial is denied', () => heardA.ends.length === 1);
+  await b.links.changeSecret('the secret of tomorrow', 'the secret of yesterday');
+  a.links.dial(b.links.address());
+  await until('the link is open', () => heardA.opens.length + heardB.opens.length === 2);
+  // The earlier secret ends while the new one's key is still being made.
+  await Promise.all(
+    ['the secret of tomorrow', ''].map((earlier) => b.links.changeSecret('another secret altogether', earlier)),
+  );
+  a.links.dial(b.links.address());
+  await until('the third dial is denied', () => heardA.ends.length === 2);
+  t.match(heardA.ends, [{ end: 'denied' }, { end: 'denied' }]);
+});
+
+t.test('a short secret is warned of, without being told', async (t) => {
+  for (const [secret, warned] of [
+    ['', 0],
+    ['swordfish', 1],
+    ['0123456789abcdef', 0],
+  ] as const) {
+    const a = await startLinks('node-a', { secret });
+    await a.links.closeAll();
+    t.equal(warnings(a).filter(({ message }) => /openssl rand -hex 32/.test(message)).length, warned, `"${secret}"`);
+    t.notMatch(JSON.stringify(a.log.lines), /swordfish/);
+  }
+});
+
+t.test('whoever does not speak as a peer is refused, and others are not disturbed', async (t) => {
+  const a = await startLinks('node-a');
+  const b = await startLinks('node-b');
+  t.teardown(() => Promise.all([a.links.closeAll(), b.links.closeAll()]));
+  const heardA = hear(a);
+  const heardB = hear(b);
+  a.links.dial(b.links.address());
+  await until('the proper link is open', () => heardA.opens.length + heardB.opens.length === 2);
+  const greeting = { kind: 'greeting', version: 2, cluster: 'test', nodeId: 'x', nonce: newNonce() } as const;
+  const words: [string, Buffer[], 'control' | 'data'][] = [
+    ['random bytes', [Buffer.from('GET / HTTP/1.1')], 'control'],
+    ['an empty batch', [Buffer.alloc(0)], 'control'],
+    ['a frame before the handshake', [batchOf({ kind: 'ping', seq: 1, updates: [] })], 'control'],
+    ['a proof before the greeting', [batchOf({ kind: 'proof', proofs: [Buffer.alloc(32)] })], 'control'],
+    ['a second greeting', [batchOf(greeting), batchOf(greeting)], 'control'],
+    ['a wrong proof', [batchOf(greeting), batchOf({ kind: 'proof', proofs: [Buffer.alloc(32)] })], 'control'],
+    [
+      'very many proofs',
+      [batchOf(greeting), batchOf({ kind: 'proof', proofs: Array(50).fill(newNonce()) })],
+      'control',
+    ],
+    ['a join of no link', [batchOf({ kind: 'join', link: 1, proof: Buffer.alloc(32) })], 'data'],
+    ['a publish without a join', [batchOf({ kind: 'canary', id: 1 })], 'data'],
+  ];
+  for (const [what, batches, lane] of words) {
+    const intruder = stranger(b.links.address(), lane);
+    for (const batch of batches) intruder.say(batch);
+    await until(`${what} is refused`, () => intruder.end !== null);
+    t.match(intruder.end, { code: 7, details: /^this node / }, what);
+    const told = Buffer.concat([...intruder.heard, Buffer.from(JSON.stringify(intruder.end))]).toString('latin1');
+    t.notMatch(told, /node-b/, `${what} learns nothing of this node`);
+    intruder.leave();
+  }
+  t.equal(b.meter.counts.get('drops_total peer_denied'), words.length);
+  t.strictSame([heardA.opens.length + heardB.opens.length, heardA.ends, heardB.ends], [2, [], []]);
+});
+
+t.test('a join that guesses a link that is being opened is refused', async (t) => {
+  const b = await startLinks('node-b');
+  t.teardown(() => b.links.closeAll());
+  hear(b);
+  const control = stranger(b.links.address());
+  const nonce = newNonce();
+  control.say(batchOf({ kind: 'greeting', version: 2, cluster: 'test', nodeId: 'x', nonce }));
+  await until('the challenge is there', () => control.heard.length === 1);
+  const [challenge] = readBatch(control.heard[0], 'link', new ChannelInterner(), 4096);
+  if (challenge.kind !== 'challenge') throw new Error('a challenge is due');
+  const said = {
+    cluster: 'test',
+    dialer: 'x',
+    listener: '',
+    dialerNonce: nonce,
+    listenerNonce: challenge.nonce,
+    link: challenge.link,
+  };
+  const join = { kind: 'join', link: challenge.link } as const;
+  const early = stranger(b.links.address(), 'data');
+  const [key] = await deriveKeys('test', 'a secret of the tests');
+  early.say(batchOf({ ...join, proof: prove(key, 'dialer data', said) }));
+  await until('a join before the proof is refused', () => early.end !== null);
+  t.match(early.end, { code: 7 });
+  control.say(batchOf({ kind: 'proof', proofs: [prove(key, 'dialer control', said)] }));
+  await until('the welcome is there', () => control.heard.length === 2);
+  const thief = stranger(b.links.address(), 'data');
+  thief.say(batchOf({ ...join, proof: prove(key, 'listener control', { ...said, listener: 'node-b' }) }));
+  await until('a join with a proof of another step is refused', () => thief.end !== null);
+  t.match(thief.end, { code: 7 });
+  for (const one of [control, early, thief]) one.leave();
+});

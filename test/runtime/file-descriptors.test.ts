@@ -1,0 +1,81 @@
+/** What happens when there are no file descriptors left: with a process that has few, and without one. */
+import { connect, type Socket } from 'node:net';
+import t from 'tap';
+import { DescriptorWatch } from '../../src/runtime/file-descriptors.js';
+import { ALONE, run, status } from '../cli/running.js';
+import { Client } from '../node/cluster.js';
+import { until } from '../until.js';
+
+t.test('a burst is told once, frees the reserve, and ends when there are enough', async (t) => {
+  let open = 0;
+  let most = 100;
+  const files = {
+    open: () => {
+      if (open >= most) throw Object.assign(new Error('too many open files'), { code: 'EMFILE' });
+      return ++open;
+    },
+    close: () => void open--,
+  };
+  const events: string[] = [];
+  const watch = new DescriptorWatch(
+    { ranOut: () => events.push(`out, ${open} open`), recovered: () => events.push(`again, ${open} open`) },
+    files,
+  );
+  t.teardown(() => watch.stop());
+  t.equal(open, 16, 'the reserve');
+  watch.look();
+  t.same(events, []);
+  most = 16;
+  watch.look();
+  watch.look();
+  t.same(events, ['out, 0 open'], 'the reserve is for others now');
+  most = 20;
+  watch.look();
+  t.equal(open, 0, 'not enough yet');
+  most = 32;
+  watch.look();
+  watch.look();
+  t.same(events, ['out, 0 open', 'again, 16 open']);
+});
+
+t.test(
+  'a node out of descriptors says so once, counts it, answers health, keeps its clients and opens again',
+  async (t) => {
+    const under = ['sh', '-c', 'ulimit -n 128; exec "$@"', 'sh'];
+    const running = run(t, ALONE, { under });
+    const warned = await running.line(({ msg }) => msg.startsWith('fewer files may be open'));
+    t.match(warned, { level: 40, openFiles: 128, maxConnections: 100000 });
+    const ready = await running.line(({ msg }) => msg === 'ready');
+    const address = (ready.clients as string[])[0];
+    const api = `127.0.0.1:${ready.api}`;
+    const client = await Client.open(address);
+    const port = Number(address.split(':')[1]);
+    const crowd = new Set<Socket>();
+    t.teardown(() => {
+      for (const socket of crowd) socket.destroy();
+    });
+    const OUT = 'no file descriptors are left: the ports for clients are closed until there are some';
+    const told = () => running.lines().filter(({ msg }) => msg === OUT).length;
+    await until(() => {
+      for (let i = 0; i < 20; i++) {
+        const socket = connect(port, '127.0.0.1');
+        crowd.add(socket);
+        socket.on('error', () => crowd.delete(socket));
+        socket.on('close', () => crowd.delete(socket));
+      }
+      return told() > 0;
+    });
+    t.equal(await status(api, '/healthz'), 200);
+    t.equal(await status(api, '/readyz'), 200);
+    t.same(await client.ask({ op: 'ping' }), { op: 'pong' });
+    t.equal(told(), 1);
+    t.match(await (await fetch(`http://${api}/metrics`)).text(), /^lumesh_drops_total\{reason="no_descriptors"\} 1$/m);
+
+    for (const socket of crowd) socket.destroy();
+    await running.line(({ msg }) => msg.startsWith('there are file descriptors again'));
+    const late = await Client.open(address);
+    t.same(await late.ask({ op: 'ping' }), { op: 'pong' });
+    running.signal('SIGTERM');
+    t.equal(await running.ended, 0);
+  },
+);

@@ -1,0 +1,350 @@
+/** mix.http against a real HTTP server of node:http. */
+import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
+import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
+import { createServer as createSecureServer } from 'node:https';
+import { type AddressInfo, createServer as createRawServer } from 'node:net';
+import t from 'tap';
+import { schema } from '../../../src/config/schema.js';
+import {
+  durationMs,
+  HttpClient,
+  type HttpRequest,
+  type HttpResponse,
+} from '../../../src/scripting/lua-api/http-client.js';
+import { LuaApiError } from '../../../src/scripting/lua-api/refused.js';
+
+type Test = { teardown(fn: () => void): void };
+type Answer = (request: IncomingMessage, response: ServerResponse, body: Buffer) => void;
+const paths = new Map<string, Answer>();
+let sockets = 0;
+
+async function serve(): Promise<string> {
+  const server = createServer(async (request, response) => {
+    const chunks: Buffer[] = [];
+    for await (const chunk of request) chunks.push(chunk as Buffer);
+    const path = (request.url ?? '').replace(/\?.*/, '');
+    const answer = paths.get(path) ?? paths.get('/echo')!;
+    answer(request, response, Buffer.concat(chunks));
+  });
+  server.on('connection', () => sockets++);
+  server.listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  t.teardown(() => {
+    server.closeAllConnections();
+    server.close();
+  });
+  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+}
+
+const [base, other] = [await serve(), await serve()];
+paths.set('/echo', (request, response, body) => {
+  response.setHeader('Content-Type', 'application/json');
+  response.end(
+    JSON.stringify({
+      method: request.method,
+      url: request.url,
+      headers: request.headers,
+      body: body.toString('latin1'),
+    }),
+  );
+});
+const to =
+  (location: string, status: number, cookie?: string): Answer =>
+  (_, response) => {
+    if (cookie !== undefined) response.setHeader('set-cookie', cookie);
+    response.writeHead(status, { location }).end('moved');
+  };
+paths.set('/login', to('/home', 302, 'sid=7; Path=/; HttpOnly'));
+paths.set('/keep', to('/echo', 307));
+paths.set('/away', to(`${other}/echo`, 302));
+paths.set('/loop', to('/loop', 301));
+paths.set('/mail', to('mailto:x@y', 302));
+paths.set('/silent', () => {});
+paths.set('/broken', (request) => request.socket.destroy());
+paths.set('/large', (_, response) => response.end(Buffer.alloc(5000)));
+paths.set('/bytes', (_, response) => response.writeHead(404).end(Buffer.from([0, 255, 128])));
+
+const drops: string[] = [];
+const log = { debug() {}, info() {}, warn() {}, error() {} };
+const meter = { count: (_: string, __?: number, reason = '') => void drops.push(reason), observe() {} };
+
+function clientWith(settings: object = {}): HttpClient {
+  const client = new HttpClient(schema.parse({ lua: { http: settings } }).lua.http, { log, meter });
+  t.teardown(() => client.close());
+  return client;
+}
+const client = clientWith();
+
+/** The response with its body read as JSON, or the error. */
+type Asked = Partial<HttpResponse> & { error: string | null; seen?: Seen };
+type Seen = { method: string; url: string; headers: Record<string, string>; body: string };
+
+async function ask(asked: Partial<HttpRequest> & { url: string }, by = client): Promise<Asked> {
+  const response = await by.request({ method: 'GET', ...asked });
+  if (response instanceof LuaApiError) return { error: response.error };
+  const json = response.headers.get('content-type') === 'application/json';
+  return { ...response, seen: json ? JSON.parse(response.body.toString()) : null, error: null };
+}
+const map = (entries: Record<string, string>) => new Map(Object.entries(entries));
+
+t.test('a request carries method, query, headers, cookies, login and body', async (t) => {
+  const answer = await ask({
+    method: 'POST',
+    url: `${base}/echo?a=1`,
+    query: 'b=2&c=%20',
+    headers: map({ 'X-Token': 't\xff' }),
+    cookies: map({ sid: '1', lang: 'de' }),
+    auth: { username: 'ann', password: 'p:w' },
+    body: Buffer.from([104, 0, 255]),
+  });
+  t.match(answer, {
+    status: 200,
+    url: `${base}/echo?a=1&b=2&c=%20`,
+    seen: {
+      method: 'POST',
+      url: '/echo?a=1&b=2&c=%20',
+      body: 'h\0\xff',
+      headers: {
+        'x-token': 't\xff',
+        cookie: 'sid=1; lang=de',
+        authorization: `Basic ${btoa('ann:p:w')}`,
+        'content-length': '3',
+      },
+    },
+  });
+  t.match((await ask({ url: base.replace('//', '//u:p%40w@') })).seen?.headers.authorization, `Basic ${btoa('u:p@w')}`);
+});
+
+t.test('any status and any bytes are an answer', async (t) => {
+  const answer = await ask({ url: `${base}/bytes` });
+  t.match(answer, { status: 404, error: null });
+  t.strictSame([...(answer.body ?? [])], [0, 255, 128]);
+});
+
+t.test('connections are kept and used again', async (t) => {
+  const before = sockets;
+  const one = clientWith({ connections: 1 });
+  for (let i = 0; i < 10; i++) await ask({ url: `${base}/echo` }, one);
+  t.equal(sockets - before, 1);
+});
+
+t.test('redirects are followed, with cookies set on the way', async (t) => {
+  const answer = await ask({
+    method: 'POST',
+    url: `${base}/login`,
+    body: Buffer.from('u=1'),
+    headers: map({ 'content-type': 'x/y' }),
+  });
+  t.match(answer, { url: `${base}/home`, seen: { method: 'GET', body: '', headers: { cookie: 'sid=7' } } });
+  t.notOk(answer.seen?.headers['content-type'], 'a POST that became a GET has no content type');
+  t.strictSame(answer.cookies, map({ sid: '7' }));
+  t.match(await ask({ method: 'POST', url: `${base}/keep`, body: Buffer.from('x') }), {
+    seen: { method: 'POST', body: 'x' },
+  });
+  t.match(await ask({ url: `${base}/loop` }), { error: 'stopped after 10 redirects' });
+  t.match(await ask({ url: `${base}/mail` }), { error: /^redirected to a place that is none/ });
+});
+
+t.test('login and cookies stay with the first origin', async (t) => {
+  const answer = await ask({
+    url: `${base}/away`,
+    cookies: map({ a: '1' }),
+    auth: { username: 'u', password: 'p' },
+    headers: map({ 'x-kept': '1' }),
+  });
+  t.match(answer, { url: `${other}/echo`, seen: { headers: { 'x-kept': '1' } } });
+  t.notOk(answer.seen?.headers.cookie);
+  t.notOk(answer.seen?.headers.authorization);
+});
+
+/** A server that answers with these very bytes: one list of answers for each connection, null closes it instead. */
+async function rawServer(t: Test, ...connections: (string | null)[][]) {
+  const heard: string[] = [];
+  let last = -1;
+  const server = createRawServer((socket) => {
+    const answers = [...connections[++last % connections.length]!];
+    socket.on('error', () => undefined);
+    socket.on('data', (chunk) => {
+      heard.push(chunk.toString('latin1'));
+      const answer = answers.shift() ?? null;
+      if (answer === null) socket.destroy();
+      else socket.write(Buffer.from(answer, 'latin1'));
+    });
+  });
+  server.listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  t.teardown(() => server.close());
+  return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, heard };
+}
+
+const OK = 'HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok';
+
+t.test('bytes of headers stay what they are, and lead to the place that they name', async (t) => {
+  const { url, heard } = await rawServer(
+    t,
+    ['HTTP/1.1 302 Found\r\nLocation: /m\xc3\xbcll?\xff\r\nSet-Cookie: a=\xc3\xbc\r\nContent-Length: 0\r\n\r\n', OK],
+    [OK],
+  );
+  const one = clientWith({ connections: 1 });
+  const answer = await ask({ url: `${url}/` }, one);
+  t.match(answer, { status: 200, url: `${url}/m%C3%BCll?%FF` });
+  t.match(heard.at(-1), /^GET \/m%C3%BCll\?%FF HTTP\/1.1\r\n[\s\S]*cookie: a=\xc3\xbc\r\n/i);
+  t.strictSame(answer.cookies, map({ a: '\xc3\xbc' }));
+});
+
+t.test('an answer without a body is one, whatever length it tells', async (t) => {
+  const { url } = await rawServer(
+    t,
+    ['HTTP/1.1 304 Not Modified\r\nETag: "1"\r\nContent-Length: 5000\r\n\r\n', OK],
+    [OK],
+  );
+  const answer = await ask({ url });
+  t.match(answer, { status: 304, error: null, headers: new Map([['etag', '"1"']]) });
+  t.equal(answer.body?.length, 0);
+  t.match(await ask({ url }), { status: 200 });
+});
+
+t.test('a cookie that is deleted on the way is not sent any more', async (t) => {
+  const gone = [
+    'b=; Max-Age=0',
+    'c=x; Expires=Thu, 01 Jan 1970 00:00:00 GMT',
+    'd=; Max-Age=-1; Expires=Tue, 01 Jan 2999 00:00:00 GMT',
+  ];
+  const kept = ['e=1; Max-Age=60; Expires=Thu, 01 Jan 1970 00:00:00 GMT', 'f=', '=nameless', 'g=1; Path=/; HttpOnly'];
+  paths.set('/logout', (_, response) => {
+    response.setHeader('set-cookie', [...gone, ...kept]);
+    response.writeHead(302, { location: '/echo' }).end();
+  });
+  const answer = await ask({ url: `${base}/logout`, cookies: map({ a: '1', b: '1', c: '1', d: '1' }) });
+  t.equal(answer.seen?.headers.cookie, 'a=1; e=1; f=; g=1');
+  t.strictSame(answer.cookies, map({ e: '1', f: '', g: '1' }));
+});
+
+t.test('what may be sent twice is sent again when the server closed the kept connection', async (t) => {
+  const body = Buffer.from('x');
+  for (const [method, repeated] of [
+    ['GET', true],
+    ['PUT', true],
+    ['POST', false],
+  ] as const) {
+    const { url, heard } = await rawServer(t, [OK, null], [OK]);
+    const one = clientWith({ connections: 1 });
+    t.match(await ask({ url }, one), { status: 200 });
+    const answer = await ask({ method, url, ...(method === 'GET' ? {} : { body }) }, one);
+    if (repeated) t.match(answer, { status: 200, error: null }, method);
+    else t.match(answer, { error: new RegExp(`^POST ${url}: `) }, 'what may not is told');
+    t.equal(heard.filter((text) => text.startsWith(method)).length, (method === 'GET' ? 1 : 0) + (repeated ? 2 : 1));
+  }
+  const { url, heard } = await rawServer(t, [null]);
+  t.match(await ask({ url }), { error: /^GET / });
+  t.equal(heard.length, 2, 'and only once more');
+});
+
+t.test('over TLS, by a certificate that is trusted', async (t) => {
+  const file = (name: string) => readFileSync(new URL(`../../api/fixtures/first.${name}.pem`, import.meta.url));
+  const large = Buffer.alloc(1_000_000, 'x');
+  const server = createSecureServer({ cert: file('cert'), key: file('key') }, (request, response) =>
+    request.pipe(response),
+  );
+  server.listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  t.teardown(() => server.close());
+  const url = `https://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  t.match(await ask({ url }), { error: `GET ${url}: self-signed certificate` });
+  t.match(await ask({ url: base.replace('http', 'https') }), { error: /: SSL wrong version number$/ });
+  process.env.NODE_TLS_REJECT_UNAUTHORIZED = '0';
+  t.teardown(() => delete process.env.NODE_TLS_REJECT_UNAUTHORIZED);
+  const trusting = clientWith();
+  t.teardown(() => trusting.close());
+  const answer = await trusting.request({ method: 'POST', url, body: large });
+  t.match(answer, { status: 200, body: large });
+});
+
+t.test('what goes wrong is said in words', async (t) => {
+  t.match(await ask({ url: `${base}/silent`, timeoutMs: 30 }), { error: `timeout: GET ${base} took over 30 ms` });
+  t.match(await ask({ url: `${base}/silent`, timeoutMs: 0.03 * 1001 }), { error: /took over 31 ms$/ }, 'a broken one');
+  t.match(await ask({ url: `${base}/broken` }), { error: new RegExp(`^GET ${base}: `) });
+  t.match(await ask({ url: 'http://127.0.0.1:1/' }), { error: /ECONNREFUSED/ });
+  t.match(await ask({ url: 'ftp://x/' }), { error: '"ftp" is not http or https' });
+  t.match(await ask({ url: '/relative' }), { error: '"/relative" is not an absolute http or https URL' });
+  t.match(await ask({ url: base, method: 'GET X' }), { error: '"GET X" is not an HTTP method' });
+  t.match(await ask({ url: base, headers: map({ 'a b': '1' }) }), { error: '"a b" is not a header name' });
+  t.match(await ask({ url: base, headers: map({ a: '1\r\nb: 2' }) }), { error: /line break/ });
+  t.match(await ask({ url: base, cookies: map({ a: '1; b=2' }) }), { error: /is not a cookie/ });
+  t.match(await ask({ url: base, headers: map({ 'content-length': '5' }), method: 'POST', body: Buffer.from('x') }), {
+    error: /^POST/,
+  });
+});
+
+t.test('answers and requests under way have bounds', async (t) => {
+  const bounded = clientWith({ maxResponseBytes: 4999, maxPending: 1 });
+  const first = ask({ url: `${base}/large` }, bounded);
+  t.match(await ask({ url: `${base}/echo` }, bounded), { error: 'more than 1 requests are under way' });
+  t.same(drops, ['http_full'], 'and counted');
+  t.match(await first, { error: 'the response has more than 4999 bytes (lua.http.maxResponseBytes)' });
+  t.match(await ask({ url: `${base}/large` }, clientWith({ maxResponseBytes: 5000 })), { status: 200 });
+});
+
+t.test('closing breaks off what is under way', async (t) => {
+  const closing = clientWith();
+  const waiting = ask({ url: `${base}/silent` }, closing);
+  await new Promise(setImmediate);
+  closing.close();
+  t.match(await waiting, { error: /^GET/ });
+});
+
+t.test('timeouts are seconds or durations', async (t) => {
+  const rows: [number | string, number | null][] = [
+    [5, 5000],
+    [0.25, 250],
+    ['30s', 30_000],
+    ['500ms', 500],
+    ['1h', 3_600_000],
+    ['1m30s', 90_000],
+    ['2', 2000],
+    ['1.5s', 1500],
+    [0, null],
+    [-1, null],
+    ['', null],
+    ['5 s', null],
+    ['s', null],
+  ];
+  for (const [value, expected] of rows) t.equal(durationMs(value), expected, String(value));
+});
+
+t.test('mix.http: the timeout covers the TLS handshake and the wait for a connection', async (t) => {
+  const silent = createRawServer((socket) => socket.on('error', () => {}).resume()).listen(0, '127.0.0.1');
+  await once(silent, 'listening');
+  t.teardown(() => silent.close());
+  const url = `https://127.0.0.1:${(silent.address() as AddressInfo).port}/`;
+  const single = clientWith({ connections: 1 });
+  t.match((await ask({ url, timeoutMs: 20 }, single)).error, /^timeout/);
+  // This request holds the only connection until the client is closed.
+  const holding = ask({ url, timeoutMs: 3_600_000 }, single);
+  t.match((await ask({ url, timeoutMs: 20 }, single)).error, /^timeout/);
+  const queued = ask({ url, timeoutMs: 3_600_000 }, single);
+  single.close();
+  t.match((await holding).error, /closed/);
+  t.match((await queued).error, /closed/);
+});
+
+t.test('mix.http: unrequested informational responses are skipped', async (t) => {
+  paths.set('/continue', (_, response) => {
+    response.writeContinue();
+    response.writeProcessing();
+    response.end('done');
+  });
+  const { status, body } = await ask({ method: 'POST', url: `${base}/continue`, body: Buffer.from('x') });
+  t.strictSame([status, String(body)], [200, 'done']);
+});
+
+t.test('mix.http: a password in a URL appears in no error or response', async (t) => {
+  t.equal(
+    (await ask({ url: 'http://ann:s3cret@127.0.0.1:99999/' })).error,
+    '"http://***@127.0.0.1:99999/" is not an absolute http or https URL',
+  );
+  paths.set('/credentials', to(`${other.replace('//', '//ann:s3cret@')}/echo`, 302));
+  const { url, seen } = await ask({ url: `${base}/credentials` });
+  t.strictSame([url, seen?.headers.authorization], [`${other}/echo`, undefined]);
+});

@@ -1,0 +1,164 @@
+/** mix.redis where the server is not always the same one: changed roles, Sentinel, a cluster. Against real servers, started here. */
+import { once } from 'node:events';
+import { writeFileSync } from 'node:fs';
+import { type AddressInfo, connect, createServer } from 'node:net';
+import { join } from 'node:path';
+import t from 'tap';
+import type { RedisPool } from '../../../src/scripting/lua-api/redis-pool.js';
+import { claimPort } from '../../ports.js';
+import { ask, hasRedis, poolOf, RedisServer } from './redis-server.js';
+
+type Test = { teardown(fn: () => unknown): void };
+
+const folder = t.testdir();
+
+/** Asks until the answer is the wanted one; the test's own time limit ends it. */
+async function until(of: RedisPool, wanted: RegExp, ...words: string[]): Promise<void> {
+  while (
+    !wanted.test(
+      JSON.stringify(await ask(of, ...words), (_, value) => (typeof value === 'bigint' ? Number(value) : value)),
+    )
+  );
+}
+
+async function started(t: Test, ...more: string[]): Promise<RedisServer> {
+  const server = new RedisServer(await claimPort(), more);
+  await server.start();
+  t.teardown(() => server.stop());
+  return server;
+}
+
+/** An address that leads to one server and then to another one, as a name does; connections that are there stay. */
+async function address(t: Test, to: RedisServer) {
+  const self = { addr: '', to, connections: 0 };
+  const server = createServer((near) => {
+    self.connections++;
+    const far = connect(self.to.port, '127.0.0.1');
+    near.pipe(far).pipe(near);
+    for (const socket of [near, far]) socket.on('error', () => undefined);
+    near.on('close', () => far.destroy());
+    t.teardown(() => near.destroy());
+  });
+  server.listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  t.teardown(() => server.close());
+  self.addr = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  return self;
+}
+
+if (!hasRedis)
+  t.pass('redis-server is not installed, nothing was tested (apt-get install redis-server)', { skip: true });
+else {
+  t.test('a server that became a replica is left for the one that its address leads to now', async (t) => {
+    const [before, after] = [await started(t), await started(t)];
+    const name = await address(t, before);
+    const used = poolOf(t, { addr: name.addr, poolSize: 2 });
+    const blocked = ask(used, 'blpop', 'list', '0');
+    t.equal(await ask(used, 'set', 'k', '1'), 'OK');
+    name.to = after;
+    await ask(poolOf(t, { addr: before.addr }), 'replicaof', '127.0.0.1', String(after.port));
+    t.match(await ask(used, 'set', 'k', '2'), /^refused: READONLY/);
+    t.equal(await ask(used, 'set', 'k', '2'), 'OK', 'the next one goes to the new primary');
+    t.equal(await ask(poolOf(t, { addr: after.addr }), 'get', 'k'), '2');
+    t.match(await blocked, /^refused: UNBLOCKED/, 'what was under way on the old one is answered');
+    t.same(used.lines, ['Redis answers that it is the wrong server']);
+  });
+
+  t.test('a server that stays a replica is read from, and not connected to for every command', async (t) => {
+    const [primary, replica] = [await started(t), await started(t)];
+    const name = await address(t, replica);
+    await ask(poolOf(t, { addr: primary.addr }), 'set', 'k', 'v');
+    const used = poolOf(t, { addr: name.addr, poolSize: 1 });
+    await ask(used, 'replicaof', '127.0.0.1', String(primary.port));
+    await until(used, /"v"/, 'get', 'k');
+    for (let i = 0; i < 100; i++) {
+      t.match(await ask(used, 'set', 'k', '1'), /^refused: READONLY/);
+      t.equal(await ask(used, 'get', 'k'), 'v');
+    }
+    t.ok(name.connections < 50, `${name.connections} connections for 200 commands`);
+  });
+
+  t.test('the primary that Sentinel names is used, the next one after a failover', async (t) => {
+    const [one, two] = [await started(t), await started(t)];
+    await ask(poolOf(t, { addr: two.addr }), 'replicaof', '127.0.0.1', String(one.port));
+    // What a Sentinel does not see at its first look it sees ten seconds later.
+    await until(poolOf(t, { addr: two.addr }), /master_link_status:up/, 'info', 'replication');
+    await until(poolOf(t, { addr: one.addr }), /state=online/, 'info', 'replication');
+    const file = join(folder, 'sentinel.conf');
+    writeFileSync(file, `sentinel monitor main 127.0.0.1 ${one.port} 1\n`);
+    const sentinel = await started(t, file, '--sentinel');
+    const nobody = `127.0.0.1:${await claimPort()}`;
+    const used = poolOf(t, { sentinels: [nobody, sentinel.addr], sentinelMaster: 'main', poolSize: 2 });
+    t.equal(await ask(used, 'set', 'k', '1'), 'OK');
+    t.match(String(await ask(used, 'info', 'server')), new RegExp(`tcp_port:${one.port}`));
+
+    const asked = poolOf(t, { addr: sentinel.addr });
+    await until(asked, /"master-link-status","ok"/, 'sentinel', 'replicas', 'main');
+    t.equal(await ask(asked, 'sentinel', 'failover', 'main'), 'OK');
+    await until(used, new RegExp(`tcp_port:${two.port}`), 'info', 'server');
+    await until(used, /OK/, 'set', 'k', '2');
+    t.equal(await ask(poolOf(t, { addr: two.addr }), 'get', 'k'), '2');
+
+    const lost = poolOf(t, { sentinels: [nobody], sentinelMaster: 'main' });
+    t.match(
+      await ask(lost, 'get', 'k'),
+      /^refused: Redis "default" at primary "main" of .* is not reachable: All sentinels are unreachable/,
+    );
+    const unknown = poolOf(t, { sentinels: [sentinel.addr], sentinelMaster: 'other' });
+    t.match(await ask(unknown, 'get', 'k'), /^refused: .* is not reachable: /);
+  });
+
+  t.test('a cluster is found through one node, and commands follow their keys', async (t) => {
+    const nodes = await Promise.all([0, 1, 2].map((i) => clusterNode(t, i)));
+    const admins = nodes.map(({ addr }) => poolOf(t, { addr, poolSize: 1 }));
+    const ranges = [
+      [0, 5460],
+      [5461, 10922],
+      [10923, 16383],
+    ] as const;
+    for (const [i, [from, to]] of ranges.entries())
+      await ask(admins[i]!, 'cluster', 'addslotsrange', `${from}`, `${to}`);
+    for (const { port, bus } of nodes.slice(1))
+      await ask(admins[0]!, 'cluster', 'meet', '127.0.0.1', `${port}`, `${bus}`);
+    for (const admin of admins) {
+      await until(admin, /cluster_state:ok.*cluster_slots_ok:16384.*cluster_known_nodes:3/s, 'cluster', 'info');
+    }
+
+    const nobody = `127.0.0.1:${await claimPort()}`;
+    const used = poolOf(t, { cluster: [nobody, nodes[0]!.addr], poolSize: 2 });
+    const keys = Array.from({ length: 30 }, (_, i) => `key:${i}`);
+    for (const key of keys) t.equal(await ask(used, 'set', key, key), 'OK');
+    for (const key of keys) t.equal(await ask(used, 'get', key), key);
+    for (const admin of admins) t.ok(Number(await ask(admin, 'dbsize')) > 0, 'every node has some of them');
+    t.equal(await ask(used, 'eval', 'return redis.call("get", KEYS[1])', '1', 'key:3'), 'key:3');
+    t.match(await ask(used, 'mget', 'key:1', 'key:2', 'key:3'), /^refused: CROSSSLOT/);
+
+    const slot = String(await ask(used, 'cluster', 'keyslot', 'moving'));
+    const from = ranges.findIndex(([first, last]) => Number(slot) >= first && Number(slot) <= last);
+    const to = (from + 1) % 3;
+    const id = String(await ask(admins[to]!, 'cluster', 'myid'));
+    for (const at of [to, from]) t.equal(await ask(admins[at]!, 'cluster', 'setslot', slot, 'node', id), 'OK');
+    t.equal(await ask(used, 'set', 'moving', 'x'), 'OK', 'a key that has moved is followed');
+    t.equal(await ask(admins[to]!, 'get', 'moving'), 'x');
+
+    await nodes[to]!.stop();
+    t.match(
+      await ask(used, 'get', 'moving'),
+      /^refused: the connection to Redis .* broke|is not reachable|ECONNREFUSED/,
+    );
+    const alive = keys.filter((key) => key !== 'moving');
+    const answers = await Promise.all(alive.map((key) => ask(used, 'get', key)));
+    t.ok(answers.filter((answer, i) => answer === alive[i]).length > 5, 'keys of the other nodes are still answered');
+  });
+}
+
+async function clusterNode(t: Test, i: number): Promise<RedisServer & { readonly bus: number }> {
+  const bus = await claimPort();
+  const file = join(folder, `nodes-${i}.conf`);
+  const server = await started(
+    t,
+    ...['--cluster-enabled', 'yes', '--cluster-config-file', file, '--cluster-port', String(bus)],
+    ...['--cluster-require-full-coverage', 'no', '--cluster-node-timeout', '1000'],
+  );
+  return Object.assign(server, { bus });
+}

@@ -1,0 +1,85 @@
+/** A real redis-server for tests: on a free port of loopback, with no data on disk; and pools of mix.redis to ask it. */
+import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { tmpdir } from 'node:os';
+import { schema } from '../../../src/config/schema.js';
+import type { Log } from '../../../src/core/ports.js';
+import { RedisPool, type RedisReply } from '../../../src/scripting/lua-api/redis-pool.js';
+import { LuaApiError } from '../../../src/scripting/lua-api/refused.js';
+
+export const hasRedis = spawnSync('redis-server', ['--version']).status === 0;
+
+/** A replica takes its copy without a file, too; a file of that name is never there. */
+const NO_DATA = [
+  ...['--save', '', '--appendonly', 'no', '--dir', tmpdir(), '--dbfilename', 'lumesh-test-none.rdb'],
+  ...['--repl-diskless-sync-delay', '0', '--repl-diskless-load', 'on-empty-db'],
+];
+
+export class RedisServer {
+  private child: ChildProcess | undefined;
+
+  /** `more`: arguments after the usual ones; a first one that is a path is the configuration file, which Sentinel has to have. */
+  constructor(
+    readonly port: number,
+    private readonly more: readonly string[] = [],
+  ) {}
+
+  get addr(): string {
+    return `127.0.0.1:${this.port}`;
+  }
+
+  async start(): Promise<void> {
+    const hasFile = this.more[0]?.startsWith('/') === true;
+    const data = this.more.includes('--sentinel') ? [] : NO_DATA;
+    const args = [
+      ...this.more.slice(0, hasFile ? 1 : 0),
+      ...['--port', String(this.port), '--bind', '127.0.0.1', ...data],
+      ...this.more.slice(hasFile ? 1 : 0),
+    ];
+    const child = spawn('redis-server', args, { stdio: ['ignore', 'pipe', 'ignore'] });
+    this.child = child;
+    let said = '';
+    await new Promise<void>((resolve, reject) => {
+      child.once('exit', (code) => reject(new Error(`redis-server ended with ${code}: ${said}`)));
+      child.stdout.on('data', (chunk: Buffer) => {
+        said += chunk.toString();
+        if (/eady to accept connections|monitor master/.test(said)) resolve();
+      });
+    });
+  }
+
+  async stop(): Promise<void> {
+    const child = this.child;
+    if (child === undefined || child.exitCode !== null || child.signalCode !== null) return;
+    child.kill('SIGKILL');
+    await once(child, 'exit');
+  }
+}
+
+export interface TestPool extends RedisPool {
+  /** What it wrote to the log, and why it gave something up. */
+  readonly lines: readonly string[];
+  readonly drops: readonly string[];
+}
+
+/** A pool with these settings, which is closed at the end of the test. */
+export function poolOf(t: { teardown(fn: () => unknown): void }, settings: object): TestPool {
+  const lines: string[] = [];
+  const drops: string[] = [];
+  const note = (message: string) => void lines.push(message);
+  const log: Log = { debug: note, info: note, warn: note, error: note };
+  const meter = { count: (_: string, __?: number, reason = '') => void drops.push(reason), observe() {} };
+  const pool = new RedisPool(schema.parse({ lua: { redis: [settings] } }).lua.redis[0]!, log, meter);
+  t.teardown(() => pool.close());
+  return Object.assign(pool, { lines, drops });
+}
+
+/** The reply to a command; bytes as latin1, an error as text. */
+export async function ask(pool: RedisPool, ...words: (string | Buffer)[]): Promise<unknown> {
+  return plain(await pool.command(words.map((word) => Buffer.from(word as string))));
+}
+function plain(reply: RedisReply): unknown {
+  if (Buffer.isBuffer(reply)) return reply.toString('latin1');
+  if (reply instanceof LuaApiError) return `refused: ${reply.error}`;
+  return Array.isArray(reply) ? reply.map(plain) : reply;
+}
