@@ -38,62 +38,28 @@ function parse(folder: string, extension: string): Source[] {
 
 const src = sources('src');
 
-/** What each part of src/ may import of the others; a part may always import itself. */
-const SHELL = [
-  'core',
-  'flow-control',
-  'wire',
-  'errors',
-  'config',
-  'net',
-  'tokens',
-  'access',
-  'regularly',
-  'in-steps',
-  'shipped',
-];
+/** The other top-level parts of src/ that each part may import. */
+const SHARED = ['core', 'wire', 'errors', 'config', 'net', 'jwt', 'access', 'runtime', 'flow-control'];
+const SERVICES = ['peer-transport', 'gateway', 'scripting', 'api', 'adapters', 'observability'];
 const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   main: ['cli'],
-  index: ['node', 'core', 'config', 'errors', 'api'],
-  cli: ['node', 'sim', 'ops', 'config', 'errors', 'shipped'],
-  node: [
-    'core',
-    'wire',
-    'links',
-    'gateway',
-    'scripting',
-    'access',
-    'api',
-    'doors',
-    'console',
-    'ops',
-    'config',
-    'errors',
-    'net',
-    'regularly',
-    'in-steps',
-    'shipped',
-  ],
+  index: ['library', 'node', 'core', 'config', 'errors', 'api'],
+  library: ['node', 'core', 'config', 'errors', 'api'],
+  cli: ['node', 'sim', 'observability', 'config', 'errors', 'runtime'],
+  node: [...SHARED, ...SERVICES, 'console'],
   core: ['errors'],
-  wire: ['core', 'errors', 'shipped'],
-  config: ['errors', 'net', 'regularly'],
+  wire: ['core', 'errors', 'runtime'],
+  config: ['errors', 'net', 'runtime'],
   errors: [],
-  'flow-control': ['core'],
   net: ['errors'],
-  tokens: ['core'],
-  access: ['core', 'config', 'errors', 'tokens'],
-  regularly: [],
-  'in-steps': [],
-  shipped: [],
+  jwt: ['net'],
+  access: ['core', 'config', 'errors', 'jwt', 'net'],
+  runtime: ['core'],
+  'flow-control': ['core', 'errors', 'runtime'],
   'webassembly.d': [],
-  console: ['core', 'shipped'],
-  links: SHELL,
-  gateway: SHELL,
-  scripting: SHELL,
-  api: SHELL,
-  doors: SHELL,
-  ops: SHELL,
-  sim: SHELL,
+  console: ['core', 'runtime'],
+  sim: SHARED,
+  ...Object.fromEntries(SERVICES.map((part) => [part, SHARED])),
 };
 
 /** The part of src/ that a path belongs to: its folder, or its file name at the top. */
@@ -220,7 +186,7 @@ t.test('what is exported is imported somewhere', async (t) => {
 
 /** The folders of the core, and what each may import of the others; all may import the words beside them, which import words only. */
 const CORE_FOLDERS: Readonly<Record<string, readonly string[]>> = {
-  words: [],
+  shared: [],
   membership: [],
   peers: ['membership'],
   routing: ['membership', 'peers'],
@@ -233,59 +199,67 @@ const CORE_FOLDERS: Readonly<Record<string, readonly string[]>> = {
 t.test('in the core, imports run one way: mesh, routing, peers, membership, words', async (t) => {
   const folderOf = (path: string): string => {
     const [name, ...rest] = relative('src/core', path).split('/');
-    return rest.length > 0 ? name : 'words';
+    return rest.length > 0 && name !== 'frames' && name !== 'util' ? name : 'shared';
   };
   for (const source of src.filter((s) => partOf(s.path) === 'core')) {
     const folder = folderOf(source.path);
     for (const target of targetsOf(source).filter((path) => partOf(path) === 'core')) {
       const other = folderOf(target);
-      const allowed = other === folder || other === 'words' || CORE_FOLDERS[folder]?.includes(other);
+      const allowed = other === folder || other === 'shared' || CORE_FOLDERS[folder]?.includes(other);
       if (!allowed) t.fail(`${source.path} imports ${target}: ask for a role, and let components.ts connect the two`);
     }
   }
 });
 
-/** What the core may not use, and what to use instead. */
+/** Globals and methods that would make the core nondeterministic or asynchronous, each with its replacement. */
 const CORE_BANS: readonly (readonly [RegExp, string])[] = [
-  [/\bDate\b/, 'Clock.now()'],
-  [/\bMath\.random\b/, 'the Random port'],
-  [/\b(setTimeout|setInterval|setImmediate|queueMicrotask)\b/, 'Clock.after() or Clock.defer()'],
-  [/\b(performance|process|console|globalThis)\b\./, 'a port'],
-  [/\basync\b|\bawait\b|\bnew Promise\b|\bPromise[.<]/, 'a callback: the core is synchronous'],
-  [/\.(localeCompare|toLocale\w+)\b|\bIntl\b/, 'a comparison with < and >'],
+  [/^Date$/, 'Clock.now()'],
+  [/^Math\.random$/, 'the Random port'],
+  [/^(setTimeout|setInterval|setImmediate|queueMicrotask)$/, 'Clock.after() or Clock.defer()'],
+  [/^(performance|process|console|globalThis|crypto|fetch)$/, 'a port'],
+  [/^(async|await|Promise)$/, 'a callback'],
+  [/\.(localeCompare|toLocale\w+)$|^Intl$/, 'a comparison with < and >'],
 ];
 
-/** What the core may use, since it has no input or output. */
+/** Packages that the core may import, because they do no I/O. */
 const CORE_PACKAGES = ['hashring', 'node:zlib'];
 
-t.test('the core is pure', async (t) => {
-  for (const source of src.filter((s) => partOf(s.path) === 'core')) {
-    for (const name of importsOf(source)) {
-      if (!name.startsWith('.') && !CORE_PACKAGES.includes(name))
-        t.fail(`${source.path} imports ${name}: the core reaches the world through ports.ts`);
-    }
-    const code = withoutComments(source);
-    for (const [ban, instead] of CORE_BANS) {
-      const hit = ban.exec(code);
-      if (hit) t.fail(`${source.path} uses ${hit[0]}: use ${instead}`);
-    }
-  }
+/** Returns every banned identifier, property access and keyword in a syntax tree. */
+function impurities(tree: ts.SourceFile): string[] {
+  const found: string[] = [];
+  const visit = (node: ts.Node): void => {
+    const isPropertyName = (node.parent as ts.NamedDeclaration | undefined)?.name === node;
+    let text = '';
+    if (ts.isIdentifier(node) && !isPropertyName) text = node.text;
+    else if (ts.isPropertyAccessExpression(node)) text = node.getText(tree);
+    else if (node.kind === ts.SyntaxKind.AsyncKeyword) text = 'async';
+    else if (ts.isAwaitExpression(node)) text = 'await';
+    const ban = CORE_BANS.find(([pattern]) => pattern.test(text));
+    if (ban) found.push(`${tree.fileName} uses ${text}; use ${ban[1]}`);
+    ts.forEachChild(node, visit);
+  };
+  visit(tree);
+  return found;
+}
+
+t.test('Core: does no I/O and uses no clock, randomness or promises', async (t) => {
+  const core = src.filter(({ path }) => partOf(path) === 'core');
+  const packages = core.flatMap(importsOf).filter((name) => !name.startsWith('.') && !CORE_PACKAGES.includes(name));
+  t.strictSame(packages, []);
+  t.strictSame(
+    core.flatMap(({ tree }) => impurities(tree)),
+    [],
+  );
 });
 
-/** The text with comments and string contents blanked. */
-function withoutComments({ text }: Source): string {
-  let code = '';
-  const scanner = ts.createScanner(ts.ScriptTarget.ES2022, false, ts.LanguageVariant.Standard, text);
-  for (let kind = scanner.scan(); kind !== ts.SyntaxKind.EndOfFileToken; kind = scanner.scan()) {
-    const hidden =
-      kind === ts.SyntaxKind.SingleLineCommentTrivia ||
-      kind === ts.SyntaxKind.MultiLineCommentTrivia ||
-      kind === ts.SyntaxKind.StringLiteral ||
-      kind === ts.SyntaxKind.NoSubstitutionTemplateLiteral;
-    code += hidden ? ' ' : scanner.getTokenText();
-  }
-  return code;
-}
+t.test('Core: the purity check sees code after and inside template literals', async (t) => {
+  // biome-ignore lint/suspicious/noTemplateCurlyInString: the string is source code.
+  const text = 'const a = `${b} Date`; const c = Date.now(); const d = `${Math.random()}`; // process';
+  t.strictSame(impurities(ts.createSourceFile('x.ts', text, ts.ScriptTarget.ES2022, true)), [
+    'x.ts uses Date; use Clock.now()',
+    'x.ts uses Math.random; use the Random port',
+  ]);
+});
 
 t.test('whatever is counted as given up says what happened and what to do', async (t) => {
   const reasons = src.find(({ path }) => path === 'src/core/drop-reasons.ts')?.text ?? '';
