@@ -16,8 +16,7 @@ const places = {
   },
 };
 
-/** Also for what tests load (test/bundles.mjs). */
-export const SETTINGS = {
+const SETTINGS = {
   bundle: true,
   platform: 'node',
   target: 'node20',

@@ -9,14 +9,12 @@
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { createRequire } from 'node:module';
+import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { parseArgs } from 'node:util';
 import ts from 'typescript';
-
-const { translated } = createRequire(import.meta.url)('../compiled.cjs');
+import { compile } from '../build.mjs';
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
@@ -164,11 +162,6 @@ function testsFor(file) {
 
 const emitted = (file) => join(OUT, file.replace(/\.ts$/, '.js'));
 
-function write(file, text) {
-  mkdirSync(dirname(emitted(file)), { recursive: true });
-  writeFileSync(emitted(file), translated(file, text).code);
-}
-
 /** The process that tries the present mutant. It may hang, and must not outlive this one. */
 let tests;
 process.on('exit', () => tests?.kill('SIGKILL'));
@@ -183,7 +176,7 @@ function spent() {
 
 /** Whether a test fails, or hangs, with `changed` in place of the file's text. */
 async function isNoticed(file, changed) {
-  write(file, changed);
+  await compile(file, OUT, changed);
   const imports = testsFor(file).map((test) => `import ${JSON.stringify(pathToFileURL(emitted(test)))};`);
   tests = spawn(process.execPath, ['--max-old-space-size=1000', '--input-type=module', '--eval', imports.join('\n')], {
     env: { ...process.env, TAP_BAIL: '1', TAP_TIMEOUT: '0' },
@@ -200,12 +193,12 @@ async function isNoticed(file, changed) {
   }, 1000);
   const [code] = await once(tests, 'close');
   clearInterval(watch);
-  write(file, readFileSync(file, 'utf8'));
+  await compile(file, OUT);
   return code !== 0;
 }
 
 rmSync(OUT, { recursive: true, force: true });
-for (const file of [...filesIn('src'), ...filesIn('test')]) write(file, readFileSync(file, 'utf8'));
+for (const file of [...filesIn('src'), ...filesIn('test')]) await compile(file, OUT);
 writeFileSync(join(OUT, 'package.json'), '{ "type": "module" }');
 
 const files = filesIn(target).map((file) => relative('.', file));
