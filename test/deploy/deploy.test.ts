@@ -203,8 +203,12 @@ t.test('what ships is under licences that ask for nothing but their text', async
   const shipped = all.filter(([, { dev, optional }]) => !dev && !optional);
   t.ok(shipped.length > 50);
   for (const [path, { license }] of shipped) {
-    // Its package.json is older than the field; the text beside it is MIT's.
-    const said = path === 'node_modules/simple-lru-cache' ? 'MIT' : license;
+    // These packages have no SPDX identifier in package.json, so the identifier comes from their license text.
+    const fromText: Record<string, string> = {
+      'node_modules/simple-lru-cache': 'MIT',
+      'node_modules/fossil-delta': 'BSD-2-Clause',
+    };
+    const said = fromText[path] ?? license;
     t.match(said, /^(MIT|ISC|Apache-2\.0|BSD-[23]-Clause|0BSD)$/, path || 'lumesh');
   }
 });
