@@ -28,7 +28,7 @@ secrets:
 # such a listener. Anyone who reaches it can subscribe to every channel that `config.clients.subscribe` allows, by default all.
 allowAnonymousClients: false
 
-# Settings of the nodes, as in docs/configuration.md. Where peers meet, the secrets and the user `back-end` are there already; ports but
+# Settings of the nodes, as in docs/reference/configuration.md. Where peers meet, the secrets and the user `back-end` are there already; ports but
 # those of servers stay as they are, and so does `access.metrics`, since probes have no login.
 # A change restarts one node after the other, and their clients connect again.
 config:
@@ -38,7 +38,7 @@ config:
     - port: 6790
       protocol: websocket
       entry: /app/lua/entry.websocket.lua
-    # For Centrifugo clients (docs/centrifugo.md).
+    # For Centrifugo clients (docs/compatibility/centrifugo.md).
     - port: 6791
       protocol: centrifuge
       entry: /app/lua/entry.centrifuge.lua

@@ -31,12 +31,12 @@ data:
         - username: back-end
           passwordFile: /etc/lumesh-secret/api-password
           roles: [read, write]
-    # Anyone who reaches these listeners can subscribe to every channel until you set clients.token (docs/security.md).
+    # Anyone who reaches these listeners can subscribe to every channel until you set clients.token (docs/authentication.md).
     servers:
       - port: 6790
         protocol: websocket
         entry: /app/lua/entry.websocket.lua
-      # For Centrifugo clients (docs/centrifugo.md).
+      # For Centrifugo clients (docs/compatibility/centrifugo.md).
       - port: 6791
         protocol: centrifuge
         entry: /app/lua/entry.centrifuge.lua

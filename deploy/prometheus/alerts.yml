@@ -1,4 +1,4 @@
-# What should wake somebody. Thresholds are a start; docs/operations.md says what each means. The job is called `lumesh` in
+# Alert rules, explained in docs/monitoring.md. Adjust the thresholds to your traffic. The job is called `lumesh` in
 # prometheus.yml: where yours has another name, as with Kubernetes' annotations, write that one here.
 groups:
   - name: lumesh

@@ -1,6 +1,6 @@
 /**
  * CONNMIX' documentation as tables: every call, callback, event, error code and option that it names, beside what lumesh does, tried on two
- * nodes. `flows.test.ts` has what its examples do with them; docs/migrating-from-connmix.md says what is better and what differs.
+ * nodes. `flows.test.ts` has what its examples do with them; docs/compatibility/connmix.md says what is better and what differs.
  */
 
 import { once } from 'node:events';
@@ -279,7 +279,7 @@ t.test('discovery names every node, on each of them', async (t) => {
 t.test(
   'every key of its configuration has a counterpart or a reason, and the page for its users has all of them',
   async (t) => {
-    const page = readFileSync(new URL('../../docs/migrating-from-connmix.md', import.meta.url), 'utf8');
+    const page = readFileSync(new URL('../../docs/compatibility/connmix.md', import.meta.url), 'utf8');
     for (const key of Object.keys(KEYS)) t.ok(page.includes(key.split('.').at(-1)!), key);
   },
 );

@@ -108,12 +108,12 @@ t.test('Prometheus scrapes /metrics and its alerts name metrics that exist', asy
   const config = parse(file('prometheus/prometheus.yml'));
   t.equal(config.scrape_configs[0].metrics_path, '/metrics');
   t.same(config.rule_files, ['alerts.yml']);
-  const meanings = readFileSync(new URL('../../docs/operations.md', import.meta.url), 'utf8');
+  const meanings = readFileSync(new URL('../../docs/monitoring.md', import.meta.url), 'utf8');
   for (const group of parse(file('prometheus/alerts.yml')).groups) {
     for (const { alert, expr, annotations } of group.rules) {
       check(t, alert, expr, names);
       t.ok(annotations.summary, `${alert} says what happened`);
-      t.ok(meanings.includes(`\n| \`${alert}\` | `), `docs/operations.md says what to do about ${alert}`);
+      t.ok(meanings.includes(`\n| \`${alert}\` | `), `docs/monitoring.md says what to do about ${alert}`);
     }
   }
 });

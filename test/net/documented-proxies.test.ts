@@ -1,4 +1,4 @@
-/** The configurations of docs/operations.md, run as they are but for their addresses, in front of two nodes. */
+/** The configurations of docs/proxies.md, run as they are but for their addresses, in front of two nodes. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
@@ -47,7 +47,7 @@ const TOOLS: readonly Tool[] = [
 ];
 if (!TOOLS.includes(TRAEFIK)) t.comment('traefik is not here: its configuration is not run');
 
-const DOCS = readFileSync(new URL('../../docs/operations.md', import.meta.url), 'utf8');
+const DOCS = readFileSync(new URL('../../docs/proxies.md', import.meta.url), 'utf8');
 
 /** The documented configuration with the ports of this test, listening on `front`. */
 function documented(name: string, front: number, [api, clients]: readonly number[]): string {
