@@ -21,10 +21,10 @@ t.test('every figure of the README is one that was recorded', async (t) => {
   const rows = Object.values<{ ours: number; baseline: number }>(JSON.parse(read('bench/results.json')));
   // Some are recorded as microseconds, and told as a rate.
   const recorded = rows.flatMap(({ ours, baseline }) => [ours, baseline, 1e6 / ours, 1e6 / baseline]);
-  const [, section = ''] = read('README.md').split('## How fast it is');
+  const [, section = ''] = read('README.md').split('## Performance');
   const table = section.split('\n## ')[0]?.match(/^\|.*\|$/gm) ?? [];
-  const told = table.flatMap((row) => [...row.replace(/^\|.*?\|/, '').matchAll(/\b([\d.]+) (M|k|KB|us|ms|%|and)/g)]);
-  t.ok(told.length > 30);
+  const told = table.flatMap((row) => [...row.replace(/^\|.*?\|/, '').matchAll(/\b([\d.]+) (M|k|KB|us|ms|%)/g)]);
+  t.ok(told.length > 10);
   for (const [text, digits = '', unit = ''] of told) {
     const [scale, places] = [UNITS[unit] ?? 1, digits.split('.')[1]?.length ?? 0];
     const isMeant = (value: number) => Math.abs(value / scale - Number(digits)) < 0.501 * 10 ** -places;

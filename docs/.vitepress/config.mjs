@@ -1,17 +1,17 @@
-/** The documentation as a site (`npm run docs:site`): the very files of the repository, README.md first, with search. */
+/** Builds the repository's Markdown files into a searchable site (`npm run docs:site`), with README.md as the home page. */
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '../..');
 
-/** A page of docs/ under its own heading. */
+/** Returns the sidebar entry for a page in docs/, labeled with the page's title. */
 const page = (name) => ({
   text: /^# (.*)$/m.exec(readFileSync(join(root, 'docs', `${name}.md`), 'utf8'))[1].split(':')[0],
   link: `/docs/${name}`,
 });
 
-/** Sources and folders are no pages: what links to them in the repository is plain text here. */
+/** Renders links to source files and directories as plain text, because the site does not contain them. */
 function linksToPagesOnly(markdown) {
   const render = markdown.renderer.rules.link_open;
   markdown.renderer.rules.link_open = (tokens, i, options, env, self) => {
@@ -22,12 +22,15 @@ function linksToPagesOnly(markdown) {
   };
 }
 
-/** Headings are named as GitHub does, where the same links have to work. */
+/** Generates the same heading anchors as GitHub, so that links work in both places. */
 const slugify = (title) =>
   title
     .toLowerCase()
     .replace(/[^\p{L}\p{N}\s_-]/gu, '')
     .replaceAll(' ', '-');
+
+const section = (text, names) => ({ text, items: names.map(page) });
+const inDirectory = (directory, names) => names.map((name) => `${directory}/${name}`);
 
 export default {
   title: 'lumesh',
@@ -42,21 +45,20 @@ export default {
     search: { provider: 'local' },
     outline: [2, 3],
     sidebar: [
+      section('Getting started', ['installation', 'tutorial', 'concepts', 'guarantees']),
+      section('Building applications', ['clients', 'authentication', 'history', 'presence', 'scripting', 'library']),
+      section('Running in production', ['deployment', 'clustering', 'proxies', 'security', 'monitoring', 'sizing', 'upgrading', 'troubleshooting']),
       {
-        text: 'Use it',
+        text: 'Reference',
         items: [
-          ...['guide', 'lua', 'api', 'http', 'library'].map(page),
-          { text: 'Types of the library', link: '/types/index.html', target: '_self' },
-          page('history'),
-          page('compared'),
+          ...inDirectory('reference', ['api', 'lua', 'configuration', 'cli', 'metrics', 'limits', 'errors']).map(page),
+          { text: 'Library types', link: '/types/index.html', target: '_self' },
         ],
       },
-      { text: 'Run it', items: ['configuration', 'operations', 'security', 'errors', 'speed'].map(page) },
-      { text: 'Come from another system', items: ['migrating-from-connmix', 'centrifugo', 'redis'].map(page) },
-      {
-        text: 'Work on it',
-        items: ['architecture', 'routing', 'peers', 'contributing', 'debugging', 'dependencies'].map(page),
-      },
+      section('Compatibility', inDirectory('compatibility', ['centrifugo', 'redis', 'connmix'])),
+      section('Evaluating lumesh', ['comparison', 'performance']),
+      section('Internals', inDirectory('internals', ['architecture', 'routing', 'history', 'peer-protocol', 'dependencies'])),
+      { text: 'Project', items: [{ text: 'Contributing', link: '/CONTRIBUTING' }, { text: 'Changelog', link: '/CHANGELOG' }] },
     ],
   },
 };

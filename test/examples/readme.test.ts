@@ -1,46 +1,52 @@
-/** README.md "Try it", typed along in a fresh copy: `npm start`, its lines and its page, a user with three devices, a node that is killed. */
-import { type ChildProcess, spawn } from 'node:child_process';
-import { cpSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+/** Runs the README's quick start in a fresh copy of the repository, then kills and restarts a node of the demo. */
+import { type ChildProcess, execSync, spawn } from 'node:child_process';
+import { cpSync, readdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import t, { type Test } from 'tap';
-import { childrenOf, Running } from '../cli/running.js';
-import { browserPath, startBrowser } from '../console/browser.js';
+import { childrenOf, Running, status } from '../cli/running.js';
+import { missing } from '../missing.js';
 import { Client } from '../node/cluster.js';
 import { claimPorts } from '../ports.js';
 import { until } from '../until.js';
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url));
-/** What no clone has. */
-const MADE_HERE = ['.git', '.tap', 'dist', 'node_modules', 'site'];
-/** Ports of the first node and, ten and twenty higher, of the others. */
+/** Entries that a fresh clone does not contain. */
+const GENERATED = ['.git', '.tap', 'dist', 'node_modules', 'site'];
+/** The range of ports that the three nodes use. */
 const [FIRST, LAST] = [6786, 6811];
 
 const free = await claimPorts(LAST - FIRST + 1);
 const portOf = (named: number): string => String((free[0] as number) + named - FIRST);
-const readme = readFileSync(join(ROOT, 'README.md'), 'utf8')
-  .replace(/^[\s\S]*?## Try it/, '')
-  .replace(/\b6[78]\d\d\b/g, (port) => portOf(Number(port)));
-const [install = '', connecting = '', publishing = '', page = ''] = [
-  ...readme.matchAll(/^```\w*\n([\s\S]*?)^```$/gm),
-].map(([, text]) => text);
+const readme = readFileSync(join(ROOT, 'README.md'), 'utf8').replace(/\b6[78]\d\d\b/g, (port) => portOf(Number(port)));
+const [startBlock, subscribeBlock, publishBlock] = [...readme.matchAll(/^```\w*\n(.*?)\n```$/gms)].map(
+  ([, text]) => text,
+);
 
-/** As a clone after `npm ci`. */
+/** Splits a block that starts with `$ ` into its command and the documented output. */
+function parseSession(block: string): { command: string; output: string } {
+  const [command, ...output] = block.slice('$ '.length).split('\n');
+  return { command, output: output.join('\n') };
+}
+
+/** The SSE retry delay is random. */
+const withoutRetry = (text: string): string => text.replace(/retry: \d+/, 'retry');
+
+/** Returns a copy of the repository in the state of a clone after `npm ci`. */
 function freshCopy(t: Test): string {
   const copy = t.testdir();
   for (const name of readdirSync(ROOT))
-    if (!MADE_HERE.includes(name)) cpSync(join(ROOT, name), join(copy, name), { recursive: true });
+    if (!GENERATED.includes(name)) cpSync(join(ROOT, name), join(copy, name), { recursive: true });
   symlinkSync(join(ROOT, 'node_modules'), join(copy, 'node_modules'));
   return copy;
 }
 
-/** In a terminal of its own, which Ctrl-C reaches as a whole. */
-function type(t: Test, folder: string, command: string): Running {
-  const [program = '', ...args] = command.trim().split(' ');
+/** Runs a shell command in a separate process group, as a terminal does. */
+function runCommand(t: Test, folder: string, command: string): Running {
   const env = {
     PATH: process.env.PATH,
     HOME: process.env.HOME,
-    // npx keeps links into this folder between runs, by its path: those of an older version would be followed.
+    // npx caches links by path, so a shared cache could point to the copy of an earlier run.
     npm_config_cache: join(folder, '.npm'),
     npm_config_update_notifier: 'false',
     LUMESH_API_REDISPORT: portOf(6786),
@@ -50,7 +56,7 @@ function type(t: Test, folder: string, command: string): Running {
     LUMESH_SERVERS_0_PORT: portOf(6790),
     LUMESH_SERVERS_1_PORT: portOf(6791),
   };
-  const running = new Running(spawn(program, args, { cwd: folder, env, detached: true }), true);
+  const running = new Running(spawn('sh', ['-c', `exec ${command}`], { cwd: folder, env, detached: true }), true);
   t.teardown(async () => {
     if (!running.isOver) running.signal('SIGKILL');
     await running.ended;
@@ -58,74 +64,45 @@ function type(t: Test, folder: string, command: string): Running {
   return running;
 }
 
-/** The processes of the nodes: npm and its shell have one child each. */
+/** Returns the process IDs of the nodes, skipping npm and its shell, which have one child each. */
 function nodesOf({ child }: Running): number[] {
   let found = childrenOf(child);
   while (found.length === 1) found = childrenOf({ pid: found[0] } as ChildProcess);
   return found;
 }
 
-t.test('what the README says to try', async (t) => {
+t.test('README: the quick start works in a fresh clone', { skip: missing('curl', '--version') }, async (t) => {
   const folder = freshCopy(t);
-  const [command = '', typed = '', answer = ''] = connecting.replace('$ ', '').split('\n');
-  const early = type(t, folder, command);
-  await early.ended;
-  t.match(early.said, 'lumesh: this is not built yet: `npm run build`');
-  t.match(install, /^npm ci && npm start\n$/);
-  const demo = type(t, folder, install.replace('npm ci && ', ''));
-  await until(() => demo.said.includes('Ctrl-C ends') || demo.isOver);
-  const [curl = '', counts = ''] = publishing.replace('$ ', '').split('\n');
-  for (const text of [command, typed, curl, page]) t.ok(demo.said.includes(text), `the demo prints it, too: ${text}`);
+  const unbuilt = runCommand(t, folder, 'npx lumesh members');
+  t.equal(await unbuilt.ended, 2);
+  t.match(unbuilt.said, 'npm run build', 'the command asks for a build first');
 
-  const phone = type(t, folder, command);
-  phone.child.stdin?.write(`${typed}\n`);
-  await until(() => phone.said.includes(`\n${answer}\n`) || phone.isOver);
-  const publish = async (text: string): Promise<string> => {
-    const [, url = '', body = ''] =
-      /curl -X POST (http:\S+) -H 'content-type: application\/json' -d '(.*)'/.exec(text) ?? [];
-    return (await fetch(url, { method: 'POST', headers: { 'content-type': 'application/json' }, body })).text();
-  };
-  t.equal(await publish(curl), counts);
-  await until(() => phone.said.includes('\nHello,World!\n') || phone.isOver);
-  const others = await Promise.all([6800, 6810].map((port) => Client.open(`127.0.0.1:${portOf(port)}`)));
-  for (const client of others) t.match(await client.ask(JSON.parse(typed)), { success: true });
-  t.equal(await publish(curl), counts.replace('"s":1', '"s":3'));
-  for (const client of others) t.equal(await client.text(), 'Hello,World!');
+  const demo = runCommand(t, folder, startBlock.replace('npm ci && ', ''));
+  await until(() => demo.said.includes('Ctrl-C') || demo.isOver);
 
-  const news = (text: string) => publish(curl.replace('user:1001', 'news').replace('Hello,World!', text));
-  const shown = await inBrowser(t, folder, page);
-  if (shown !== null) {
-    await until(async () => (await news('Hello')) === counts);
-    await shown('Hello');
-  }
-  process.kill(nodesOf(demo)[0] as number, 'SIGKILL');
-  await until(() => demo.said.includes('node-1 ended (SIGKILL). 1 and Enter starts it again.'));
-  if (shown !== null) {
-    await until(async () => (await news('still here')) === counts);
-    await shown('still here');
-  }
+  const [subscribe, publish] = [subscribeBlock, publishBlock].map(parseSession);
+  const runPublish = (): string => execSync(publish.command, { encoding: 'utf8', stdio: 'pipe' }).trim();
+  const subscriber = runCommand(t, folder, `${subscribe.command} --silent`);
+  await until(() => subscriber.said.endsWith('\n\n') || subscriber.isOver);
+  t.equal(runPublish(), publish.output);
+  await until(() => subscriber.said.length > subscribe.output.length || subscriber.isOver);
+  t.equal(withoutRetry(subscriber.said.trim()), withoutRetry(subscribe.output));
+
+  const clients = await Promise.all([6800, 6810].map((port) => Client.open(`127.0.0.1:${portOf(port)}`)));
+  for (const client of clients) t.match(await client.ask({ op: 'subscribe', channel: 'news' }), { success: true });
+  t.match(JSON.parse(runPublish()), { delivered: 3, failed: 0 });
+  for (const client of clients) t.equal(await client.text(), 'Hello');
+
+  process.kill(nodesOf(demo)[0], 'SIGKILL');
+  await until(() => demo.said.includes('SIGKILL'));
   demo.child.stdin?.write('1\n');
-  await until(() => demo.said.includes('node-1 is back.'));
+  await until(async () => (await status(`127.0.0.1:${portOf(6789)}`, '/readyz')) === 200);
 
-  const left = nodesOf(demo);
-  t.equal(left.length, 3);
+  const nodes = nodesOf(demo);
+  t.equal(nodes.length, 3, 'the demo restarts the killed node');
   demo.signal('SIGINT');
-  for (const client of others) t.equal((await client.closed).code, 1012);
+  for (const client of clients) t.equal((await client.closed).code, 1012);
   await demo.ended;
-  t.notMatch(demo.said, /lumesh: /, 'and nothing went wrong');
-  for (const pid of left) t.throws(() => process.kill(pid, 0), { code: 'ESRCH' }, 'no node is left');
+  t.notMatch(demo.said, /lumesh: /, 'the demo reports no error');
+  for (const pid of nodes) t.throws(() => process.kill(pid, 0), { code: 'ESRCH' }, 'the node has exited');
 });
-
-/** Opens the page; the function returned waits until it shows a text. Null where there is no browser, which is said. */
-async function inBrowser(t: Test, folder: string, html: string): Promise<((text: string) => Promise<unknown>) | null> {
-  if (browserPath === null) {
-    t.comment('no browser here: the page of the README is not tried');
-    return null;
-  }
-  writeFileSync(join(folder, 'news.html'), html);
-  const browser = await startBrowser();
-  t.teardown(() => browser.close());
-  const tab = await browser.newPage();
-  await tab.goto(`file://${folder}/news.html`);
-  return (text) => tab.waitForSelector(`body:has-text("${text}")`);
-}

@@ -44,7 +44,7 @@ t.test('every entry says syntax, where, behaviour, failures and an example', asy
 });
 
 t.test('every example compiles', async (t) => {
-  for (const file of ['lua.md', 'guide.md']) {
+  for (const file of ['lua.md']) {
     const text = readFileSync(new URL(file, docs), 'utf8');
     for (const [, code] of text.matchAll(/```lua\n([\s\S]*?)```/g)) {
       const lines = code!.split('\n').filter((line) => !line.includes('-->'));

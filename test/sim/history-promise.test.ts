@@ -1,4 +1,4 @@
-/** What fails, and what a client sees that comes back then: every line of the table in docs/history.md happens here, and ends as it says. */
+/** Simulates each row of the failure table in docs/history.md and checks the documented recovery result. */
 import { readFileSync } from 'node:fs';
 import t from 'tap';
 import type { Tuning } from '../../src/core/mesh-options.js';
@@ -70,11 +70,11 @@ const after = (trouble: (story: Story) => void) => (): string[] => {
   return story.back();
 };
 
-/** By the first column of the table: what the client hears, wherever it comes back. */
+/** The scenarios, in the order of the table. Each returns the distinct results of resubscribing on every node. */
 const STORIES: Readonly<Record<string, () => string[]>> = {
   "the client's connection, or its node": after((story) => story.kill(story.others[0])),
-  'the sequencer': after((story) => story.kill(story.keepers[0])),
-  'a node stands still (a paused virtual machine) and wakes when others have taken over': () => {
+  'the leader': after((story) => story.kill(story.keepers[0])),
+  'a paused leader that resumes after it was replaced': () => {
     const story = new Story();
     const [sequencer] = story.keepers;
     story.cluster.stall(sequencer, 15_000);
@@ -84,8 +84,8 @@ const STORIES: Readonly<Record<string, () => string[]>> = {
     story.agree();
     return story.back();
   },
-  'another keeper': after((story) => story.kill(story.keepers[1])),
-  'all keepers at once': after((story) => story.kill(...story.keepers)),
+  'another replica': after((story) => story.kill(story.keepers[1])),
+  'all replicas at once': after((story) => story.kill(...story.keepers)),
   'nodes join, leave, restart one after the other': after((story) => {
     const { cluster, stage } = story;
     cluster.start(cluster.addSite(), [stage.site(0)]);
@@ -139,20 +139,14 @@ const STORIES: Readonly<Record<string, () => string[]>> = {
 };
 
 const docs = readFileSync(new URL('../../docs/history.md', import.meta.url), 'utf8');
-const [table] = /(?<=^\| what fails .*\n\|.*\n)(\|.*\n)+/m.exec(docs)!;
-const rows = new Map(
-  table
-    .trimEnd()
-    .split('\n')
-    .map((row) => row.split(' | ') as [string, string]),
-);
+const rows = [...docs.matchAll(/^\| (.+) \| `(true|false)` \|$/gm)];
+const stories = Object.values(STORIES);
+t.equal(rows.length, stories.length, 'the table has one row for each scenario');
 
-for (const [row, sees] of rows) {
-  const what = row.slice(2);
-  t.test(`${what}: ${sees.slice(0, -2)}`, async (t) => {
-    const heard = STORIES[what]();
-    if (/`(recovered: )?true`/.test(sees)) t.match(heard, [/^two(,two)*$/]);
-    else t.match(heard, [/^(unknown_epoch|too_old|rules_differ)$/]);
-    t.equal(heard.length, 1, 'wherever it comes back');
+for (const [i, [, event, recovered]] of rows.entries()) {
+  t.test(`History recovery: ${event} (recovered: ${recovered})`, async (t) => {
+    const results = stories[i]();
+    t.match(results, [recovered === 'true' ? /^two(,two)*$/ : /^(unknown_epoch|too_old|rules_differ)$/]);
+    t.equal(results.length, 1, 'every node gives the same result');
   });
 }

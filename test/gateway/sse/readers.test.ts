@@ -112,7 +112,7 @@ t.test('SSE in Chromium', { skip: browserPath === null && 'Chromium is not insta
       await page.addScriptTag({ content: script(url) });
     };
 
-  const docs = readFileSync(new URL('../../../docs/history.md', import.meta.url), 'utf8');
+  const docs = readFileSync(new URL('../../../docs/clients.md', import.meta.url), 'utf8');
   const snippet = (url: string): string => `
     window.EventSource = class extends EventSource {
       constructor(url) { super(url); this.addEventListener('ready', () => show('ready')); }
