@@ -1,4 +1,4 @@
-/** Writes docs/configuration.md from the schema, so that the two cannot differ (test/config/generate-docs.test.ts compares them). */
+/** Writes docs/reference/configuration.md from the schema, so that the two cannot differ (test/config/generate-docs.test.ts compares them). */
 
 import { type Setting, settings } from './introspection.js';
 import { documentedPath } from './renamed.js';
@@ -21,7 +21,7 @@ servers:
 - Durations may have a unit (\`10s\`, \`5m\`, \`1h\`), and so may sizes (\`64MB\`, \`2MiB\`; both are powers of 1024).
 - A variable's name is the setting's path in upper case, such as \`LUMESH_CLUSTER_SEEDS=a:6788,b:6788\` or \`LUMESH_DRAIN_SECONDS=5\`. An empty
   variable is unset. An index selects a list item, or an item of the default list: \`LUMESH_SERVERS_0_PORT=7000\`.
-- Without \`servers\` there are two: WebSocket on 6790, and clients of Centrifugo on 6791 ([centrifugo.md](centrifugo.md)).
+- Without \`servers\` there are two: WebSocket on 6790, and clients of Centrifugo on 6791 ([Centrifugo compatibility](../compatibility/centrifugo.md)).
 - Flags: \`--set cluster.seeds=a:6788,b:6788 --set servers.0.port=7000\`.
 - \`lumesh config print\` shows every setting with its value and where it came from, as a file to begin with; \`lumesh config check FILE\` checks the settings and loads the scripts.
 - Unknown settings, wrong types and broken rules are reported all at once; the process exits with 2 and nothing has started.

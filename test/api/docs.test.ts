@@ -1,3 +1,4 @@
+/** Checks that the reference pages are complete, and that the docs name only settings, metrics and commands that exist. */
 import { readdirSync, readFileSync } from 'node:fs';
 import t from 'tap';
 import { API_METHODS } from '../../src/api/methods.js';
@@ -11,57 +12,89 @@ import { ERRORS } from '../../src/errors.js';
 
 const doc = (name: string) => readFileSync(new URL(`../../docs/${name}`, import.meta.url), 'utf8');
 
-t.test('docs/errors.md and the error table say the same, in both directions', async (t) => {
-  const rows = [...doc('errors.md').matchAll(/^\| (\w+) \| (\d+) \| (\d+) \| (\w+) \| (.+) \|$/gm)].map((row) =>
-    row.slice(1),
+/** Returns the cells, without backticks, of the table rows in a section whose first cell is code. */
+function tableRows(page: string, heading: string): string[][] {
+  const section = doc(page).split(`\n## ${heading}\n`)[1]?.split('\n## ')[0] ?? '';
+  return [...section.matchAll(/^\|( `.+)\|$/gm)].map(([, row]) =>
+    row.split('|').map((cell) => cell.replaceAll('`', '').trim()),
   );
-  const table = Object.entries(ERRORS).map(([name, { code, status, grpc, cure }]) => [
-    name,
-    `${code}`,
-    `${status}`,
-    grpc,
-    cure,
-  ]);
-  t.same(rows, table);
+}
+
+t.test('Error reference: lists every error with its code, HTTP status and gRPC status', async (t) => {
+  t.strictSame(
+    tableRows('reference/errors.md', 'Error codes').map((cells) => cells.slice(0, 4)),
+    Object.entries(ERRORS).map(([name, { code, status, grpc }]) => [name, `${code}`, `${status}`, grpc]),
+  );
 });
 
-t.test('docs/api.md has a section for every method, and no other', async (t) => {
-  const text = doc('api.md');
-  const sections = [...text.matchAll(/^### (\S+)$/gm)].map((match) => match[1]);
-  t.same(sections.sort(), [...METHODS.keys()].sort());
-  for (const { http } of API_METHODS) {
-    if (http !== null) t.ok(text.includes(`\`${http.verb} ${http.path.replace('*', '{channel}')}\``), http.path);
+t.test('API reference: describes every method with its request, response, errors and an example', async (t) => {
+  const sections = new Map(
+    [...doc('reference/api.md').matchAll(/^### ([a-z.]+)\n([\s\S]*?)(?=^##)/gm)].map(([, name, text]) => [name, text]),
+  );
+  // POST /v1/publish has no WebSocket method.
+  t.strictSame([...sections.keys()].sort(), [...METHODS.keys(), 'publish'].sort());
+  for (const [name, text] of sections) {
+    const parts = [...text.matchAll(/^\*\*(\w+):\*\*/gm)].map(([, part]) => part);
+    t.strictSame(parts, ['Request', 'Response', 'Errors', 'Example'], name);
+  }
+  for (const { method, role, http } of API_METHODS) {
+    const text = sections.get(method);
+    t.match(text, `Role: \`${role}\``, `${method}: role`);
+    if (http === null) continue;
+    t.match(text, `\`${http.verb} ${http.path.replace('*', '{channel}')}\``, `${method}: route`);
+    for (const parameter of Object.keys(http.query ?? {}))
+      t.match(text, `| \`${parameter}\` |`, `${method}: ${parameter}`);
   }
 });
 
-t.test('docs/operations.md and the tables of drops and events say the same', async (t) => {
-  const rows = (heading: string) => {
-    const part = doc('operations.md').split(`### ${heading}\n`)[1]?.split(/^##/m)[0] ?? '';
-    return [...part.matchAll(/^\| `(\w+)` \| (.+) \|$/gm)].map(([, name, text]) => `${name}: ${text}`);
-  };
-  t.same(
-    rows('Reasons in drops_total'),
-    Object.entries(DROPS).map(([reason, { what, cure }]) => `${reason}: ${what} | ${cure}`),
-  );
-  t.same(
-    rows('Events'),
-    Object.entries(EVENTS).map(([name, text]) => `${name}: ${text}`),
+t.test('Metrics reference: lists every metric with its type and label', async (t) => {
+  t.strictSame(
+    tableRows('reference/metrics.md', 'Metrics')
+      .map((cells) => cells.slice(0, 3))
+      .sort(),
+    Object.entries(METRICS)
+      .map(([name, metric]) => [`lumesh_${name}`, metric.type, 'label' in metric ? metric.label : ''])
+      .sort(),
   );
 });
 
-/** Names with a dot that begin like a setting and are none: calls, what a script or a program has in its hand, and CONNMIX' own. */
-const OTHERS = /^(presence\.(un)?follow|history\.\w+|node\.\w+|logging\.filename)$/;
-/** A row of the Redis door's INFO is called like a metric. */
+t.test('Metrics reference: lists every drop reason and event', async (t) => {
+  const names = (heading: string) => tableRows('reference/metrics.md', heading).map(([name]) => name);
+  t.strictSame(names('Drop reasons').sort(), Object.keys(DROPS).sort());
+  t.strictSame(names('Events').sort(), Object.keys(EVENTS).sort());
+});
+
+const program = readFileSync(new URL('../../src/cli/program.ts', import.meta.url), 'utf8');
+
+t.test('Command-line reference: lists every command and option', async (t) => {
+  const page = doc('reference/cli.md');
+  const hidden = ['config', 'docs', '--of', '--every'];
+  const commands = [...program.matchAll(/(?:command|client|list)\('([a-z]+)'/g)].map(([, name]) => name);
+  const options = [...program.matchAll(/[oO]ption\(\s*'(--[a-z-]+)/g)].map(([, name]) => name);
+  t.ok(commands.length > 20 && options.length > 40, 'finds the commands and options in the source');
+  const undocumented = [
+    ...commands.filter((name) => !new RegExp(`^### (config )?${name}$`, 'm').test(page)),
+    ...options.filter((name) => !new RegExp(`\`${name}[ \`]`).test(page)),
+  ];
+  t.strictSame(
+    undocumented.filter((name) => !hidden.includes(name)),
+    [],
+  );
+});
+
+/** Dotted names that look like settings but are API methods, Lua functions, fields of a result, or CONNMIX settings. */
+const OTHERS = /^(access\.(refusal|handshake|login|sse)|presence\.(un)?follow|history\.\w+|node\.\w+|logging\.filename)$/;
+/** `lumesh_version` is a field of the Redis INFO reply, not a metric. */
 const METRIC = /\blumesh_(?!version)(\w+)/g;
 
-t.test('settings, metrics, commands and their options are there as the documents name them', async (t) => {
+t.test('Docs: name only settings, metrics, commands and options that exist', async (t) => {
   const paths = settings().flatMap(({ path }) => [path, documentedPath(path)].map((name) => name.split('.')));
   const known = new Set(paths.flatMap((parts) => parts.map((_, i) => parts.slice(0, i + 1).join('.'))));
   const sections = new Set(paths.map(([section]) => section));
-  const program = readFileSync(new URL('../../src/cli/program.ts', import.meta.url), 'utf8');
   let names = 0;
-  for (const file of readdirSync(new URL('../../docs/', import.meta.url)).filter((name) => name.endsWith('.md'))) {
-    const missing = (name: string) => t.fail(`docs/${file} names ${name}, which is not there`);
+  const files = readdirSync(new URL('../../docs/', import.meta.url), { recursive: true, encoding: 'utf8' });
+  for (const file of files.filter((name) => name.endsWith('.md'))) {
+    const missing = (name: string) => t.fail(`docs/${file} names ${name}, which does not exist`);
     for (const [, name] of doc(file).matchAll(METRIC)) if (!(name in METRICS)) missing(`lumesh_${name}`);
     for (const [, block = '', inline = ''] of doc(file).matchAll(/^```\w*\n([\s\S]*?)^```|`([^`\n]+)`/gm)) {
       for (const [name] of inline.matchAll(/(?<![\w./:-])\w+(\[\])?(\.\w+(\[\])?)+(?![\w(/-])/g)) {

@@ -3,8 +3,8 @@ import t from 'tap';
 import { configurationDoc } from '../../src/config/generate-docs.js';
 import { settings } from '../../src/config/introspection.js';
 
-t.test('docs/configuration.md is what the schema says (npm run docs writes it)', async (t) => {
-  const file = readFileSync(new URL('../../docs/configuration.md', import.meta.url), 'utf8');
+t.test('Configuration reference: matches the schema (regenerate it with npm run docs)', async (t) => {
+  const file = readFileSync(new URL('../../docs/reference/configuration.md', import.meta.url), 'utf8');
   t.equal(file, configurationDoc());
 });
 

@@ -1,5 +1,5 @@
 /**
- * Every function of docs/lua.md, called as documented from a callback of a websocket and of a socket server, with the whole list of what it
+ * Every function of docs/reference/lua.md, called as documented from a callback of a websocket and of a socket server, with the whole list of what it
  * returns: how many values, of which types.
  */
 import { createHmac } from 'node:crypto';
@@ -250,7 +250,7 @@ for (const protocol of ['websocket', 'socket'] as const) {
 }
 
 t.test('the rows name every function of the reference', async (t) => {
-  const reference = readFileSync(new URL('../../docs/lua.md', import.meta.url), 'utf8');
+  const reference = readFileSync(new URL('../../docs/reference/lua.md', import.meta.url), 'utf8');
   const rows = [...PURE, ...HERE, ...REDIS, ...HTTP, ...WEBSOCKET].map(([code]) => code).join('\n') + CLOSE + ENTRY;
   for (const [, name] of reference.matchAll(/^#### (\S+)/gm)) {
     t.ok(rows.includes(name!.replace('buf:', 'b:')), name);
