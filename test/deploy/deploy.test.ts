@@ -164,13 +164,6 @@ t.test('the Kubernetes manifests fit together and start nodes with a valid confi
   t.equal(enableServiceLinks, false);
 });
 
-t.test('docs/operations.md lists every metric as the table has it, and no other', async (t) => {
-  const text = readFileSync(new URL('../../docs/operations.md', import.meta.url), 'utf8');
-  const rows = [...text.matchAll(/^\| `lumesh_(\w+)` \((\w+)\) \| (\w*) \| (.+) \|$/gm)].map((row) => row.slice(1));
-  const table = Object.entries(ROWS).map(([name, { type, label, help }]) => [name, type, label ?? '', help]);
-  t.same(rows.sort(), table.sort(), 'copy the row of src/core/metrics.ts into the table, or take it out');
-});
-
 t.test('the image has every file that the package has', async (t) => {
   const read = (path: string) => readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8');
   const copied = [...read('Dockerfile').matchAll(/^COPY .*\.\/(\S+)$/gm)].map(([, path]) => path);

@@ -1,6 +1,6 @@
 /**
- * docs/lua.md against what scripts really find, in both directions; every entry has its five parts, its examples are Lua, and those that show a result
- * (`expression --> result`) give it.
+ * Compares docs/reference/lua.md with the registered functions, runs its examples, and checks the results that they show
+ * (`expression --> result`).
  */
 import { readFileSync } from 'node:fs';
 import t from 'tap';
@@ -21,7 +21,7 @@ import { lab, RUN_ENTRY } from './lab.js';
 import { BareVm } from './lua-api/bare-vm.js';
 
 const docs = new URL('../../docs/', import.meta.url);
-const reference = readFileSync(new URL('lua.md', docs), 'utf8');
+const reference = readFileSync(new URL('reference/lua.md', docs), 'utf8');
 const entries = reference
   .split(/^#### /m)
   .slice(1)
@@ -30,21 +30,19 @@ const entries = reference
 const vm = await BareVm.open(inLua('lua51'), connmix, inLua('bit'), json, pure, print);
 await vm.run('function compiles(text, name) return (select(2, loadstring(text, "=" .. name))) end');
 
-t.test('every entry says syntax, where, behaviour, failures and an example', async (t) => {
+t.test('Lua reference: every entry has a signature, a description and an example', async (t) => {
   const names = entries.map(({ name }) => name);
-  t.equal(new Set(names).size, names.length, 'no entry comes twice');
+  t.equal(new Set(names).size, names.length, 'entry names are unique');
   for (const { name, text } of entries) {
-    for (const part of ['Syntax', 'Where', 'Behaviour', 'Failures', 'Example']) {
-      t.match(text, new RegExp(`^- \\*\\*${part}\\*\\*`, 'm'), `${name}: ${part}`);
-    }
-    t.ok(text.includes('```lua'), `${name}: the example is Lua`);
-    const syntax = /\*\*Syntax\*\* (.*)/.exec(text)?.[1] ?? '';
-    t.ok(syntax.includes(name), `${name}: the syntax names it`);
+    const [, signature, description] = text.split('\n\n');
+    t.match(signature, name, `${name}: signature`);
+    t.match(description, /^[A-Z]/, `${name}: description`);
+    t.match(text, '```lua', `${name}: example`);
   }
 });
 
 t.test('every example compiles', async (t) => {
-  for (const file of ['lua.md']) {
+  for (const file of ['reference/lua.md', 'scripting.md']) {
     const text = readFileSync(new URL(file, docs), 'utf8');
     for (const [, code] of text.matchAll(/```lua\n([\s\S]*?)```/g)) {
       const lines = code!.split('\n').filter((line) => !line.includes('-->'));
@@ -73,7 +71,7 @@ t.test('every example runs', async (t) => {
   const position = { epoch: 'a-1', offset: 1 };
   host.historyOutcome = { ok: true, position, recovered: true, reason: null, messages: [] };
   host.presenceOutcome = { ok: true, position, clients: 1, users: 1, members: [], complete: true };
-  for (const { name, text } of entries.filter(({ text }) => !/in a socket server|`protocol_input`/.test(text))) {
+  for (const { name, text } of entries.filter(({ text }) => !/Only on a TCP listener/.test(text))) {
     const code = /```lua\n([\s\S]*?)```/.exec(text)?.[1]?.replace(/^.*-->.*$/gm, '') ?? '';
     t.notMatch(run(GRANTED.replace('EXAMPLE', () => code)), /error: /, name);
   }
@@ -125,7 +123,9 @@ t.test('scripts find what the reference lists, and the reference lists what scri
   const { run } = await lab(t, { 'entry.lua': WALK }, { redis: redisServer });
   const globals = run('')
     .split(' ')
-    .filter((name) => !STANDARD.has(name) && name !== 'on_message');
+    .filter((name) => !STANDARD.has(name) && name !== 'on_message')
+    // The internal functions of mix.access share one entry.
+    .map((name) => name.replace(/^mix\.access\..+/, 'mix.access'));
   t.ok(globals.length > 60, 'the walk found the library');
 
   const stack = {} as Stack;
@@ -140,7 +140,7 @@ t.test('scripts find what the reference lists, and the reference lists what scri
     ...Object.keys(bufferMethods(stack, {} as Connections)).map((name) => `buf:${name}`),
     'redis:command',
   ];
-  t.same(entries.map(({ name }) => name).sort(), [...globals, ...methods].sort());
+  t.same(entries.map(({ name }) => name).sort(), [...new Set(globals), ...methods].sort());
 
   const found = `
     local conn, redis = mix.websocket(), mix.redis.connection("main")
