@@ -1,4 +1,4 @@
-/** How doors of other protocols let back ends in: by the API's logins, roles and limits; and what the API asks of such a door. */
+/** How adapters of other protocols let back ends in: by the API's logins, roles and limits; and what the API asks of such an adapter. */
 import type { Socket } from 'node:net';
 import type { MeshError } from '../errors.js';
 import type { FairScheduler } from '../flow-control/fair-scheduler.js';
@@ -33,6 +33,8 @@ export interface AdapterHost {
 /** A port of another protocol. It opens, drains and closes with the API's own. */
 export interface AdapterListener {
   readonly transport: Transport;
+  /** False if the configuration turns the port off. */
+  readonly isEnabled: boolean;
   readonly port: number;
   /** Open connections. */
   readonly connections: number;

@@ -14,7 +14,7 @@ import { RequestGuard, type Transport } from './auth/request-guard.js';
 import type { Backplane } from './backplane.js';
 import type { TakeConnection } from './grpc/listener.js';
 import { GrpcApi } from './grpc/server.js';
-import { type HttpAdapter, routeDoor } from './http/adapter.js';
+import { type HttpAdapter, routeAdapter } from './http/adapter.js';
 import { type Discovery, serveDiscovery } from './http/discovery.js';
 import { parseErrorResponse, routeCalls, serveBy } from './http/handlers.js';
 import { createRoutes } from './http/routes.js';
@@ -44,9 +44,9 @@ export interface ApiOptions {
   /** Proxies whose word on a client's address is believed; nobody when left out. */
   readonly trustedProxies?: readonly string[];
   /** Ports of other protocols, let in by the API's logins; none when left out. */
-  doors?(entrance: (transport: Transport) => AdapterHost): readonly AdapterListener[];
+  adapters?(entrance: (transport: Transport) => AdapterHost): readonly AdapterListener[];
   /** HTTP APIs of other systems on the API port; none when left out. */
-  readonly httpDoors?: readonly HttpAdapter[];
+  readonly httpAdapters?: readonly HttpAdapter[];
   /** Milliseconds on a monotonic clock. */
   readonly now?: () => number;
   /** Several processes share the ports (`--workers`). */
@@ -59,7 +59,7 @@ export interface Api {
   /** The ports that were bound, once listening. */
   readonly httpPort: number;
   readonly grpcPort: number;
-  /** Of another protocol's door; 0 when there is none. */
+  /** Of another protocol's adapter; 0 when there is none. */
   portOf(transport: Transport): number;
   /** As it was given, for the gauges queue_depth and queue_age_seconds. */
   readonly queue: Queue;
@@ -70,8 +70,8 @@ export interface Api {
   reloadTls(): boolean;
   /** Answers readiness with 503 and asks back ends to go elsewhere; calls are answered until close. */
   drain(): void;
-  /** The doors of other protocols take no more clients. Returns those that they have, to be ended one after the other. */
-  stopDoors(): readonly { end(): void }[];
+  /** The adapters of other protocols take no more clients. Returns those that they have, to be ended one after the other. */
+  stopAdapters(): readonly { end(): void }[];
   /** Takes no more; what is under way has CLOSE_MS to be answered. */
   close(): Promise<void>;
 }
@@ -97,18 +97,17 @@ export async function createApi(options: ApiOptions): Promise<Api> {
   const listener = createListener(options, { gate, certificate, operations, sockets, shares, now });
   const discover = serveDiscovery(gate, options.discovery ?? new Map());
   const http1: TakeConnection = (socket, client) => listener.adopt(socket, client, discover);
-  const doorsOfGrpc = (options.httpDoors ?? []).flatMap((door) => door.grpc ?? []);
-  const rpc = new GrpcApi({ ...parts, certificate, http1, doors: doorsOfGrpc });
+  const grpcAdapters = (options.httpAdapters ?? []).flatMap((adapter) => adapter.grpc ?? []);
+  const rpc = new GrpcApi({ ...parts, certificate, http1, adapters: grpcAdapters });
   listener.ticking.add(sockets);
-  const doors = options.doors?.((transport) => entranceOf(gate, certificate, shares, outbound, transport)) ?? [];
+  const adapters = options.adapters?.((transport) => entranceOf(gate, certificate, shares, outbound, transport)) ?? [];
   return {
     queue,
     async listen(open = (_setting, listen) => listen()) {
       await listener.listen();
       if (api.grpcEnabled) await open('api.grpcPort', () => rpc.listen(options.sharePort ?? false));
-      for (const door of doors)
-        if (door.transport !== 'redis' || api.redisEnabled)
-          await open(`api.${door.transport}Port`, () => door.listen());
+      for (const adapter of adapters)
+        if (adapter.isEnabled) await open(`api.${adapter.transport}Port`, () => adapter.listen());
     },
     get httpPort() {
       return listener.port;
@@ -116,16 +115,16 @@ export async function createApi(options: ApiOptions): Promise<Api> {
     get grpcPort() {
       return rpc.port;
     },
-    portOf: (transport) => doors.find((door) => door.transport === transport)?.port ?? 0,
+    portOf: (transport) => adapters.find((adapter) => adapter.transport === transport)?.port ?? 0,
     connections: () =>
       new Map([
         ['websocket', sockets.connections],
         ['grpc', rpc.streams],
-        ...doors.map(({ transport, connections }) => [transport, connections] as const),
+        ...adapters.map(({ transport, connections }) => [transport, connections] as const),
       ]),
     reloadAccess(changed) {
       gate.access.reload(changed);
-      for (const part of [sockets, rpc, ...doors]) part.recheck();
+      for (const part of [sockets, rpc, ...adapters]) part.recheck();
     },
     reloadTls() {
       try {
@@ -142,10 +141,10 @@ export async function createApi(options: ApiOptions): Promise<Api> {
       sockets.drain(false);
       rpc.drain();
     },
-    stopDoors: () => doors.flatMap((door) => door.stopListening()),
+    stopAdapters: () => adapters.flatMap((adapter) => adapter.stopListening()),
     async close() {
       gate.draining = true;
-      await Promise.all([sockets, listener, rpc, ...doors].map((part) => part.close(CLOSE_MS)));
+      await Promise.all([sockets, listener, rpc, ...adapters].map((part) => part.close(CLOSE_MS)));
     },
   };
 }
@@ -161,7 +160,7 @@ interface ListenerParts {
 
 /** The API port with all that is served there. */
 function createListener(
-  { api, backplane, asset, sharePort, httpDoors }: ApiOptions,
+  { api, backplane, asset, sharePort, httpAdapters }: ApiOptions,
   parts: ListenerParts,
 ): HttpListener {
   const { gate, certificate, operations, sockets, shares, now } = parts;
@@ -169,7 +168,7 @@ function createListener(
   sockets.route(routes);
   routeCalls(routes, { gate, operations, maxBodyBytes: api.maxBodyBytes });
   routePages(routes, gate, backplane);
-  for (const door of httpDoors ?? []) routeDoor(routes, gate, api.maxBodyBytes, door);
+  for (const adapter of httpAdapters ?? []) routeAdapter(routes, gate, api.maxBodyBytes, adapter);
   return new HttpListener({
     bind: api.bind,
     port: api.port,

@@ -8,8 +8,8 @@
 import type { Clock } from '../core/ports.js';
 
 export interface BufferedConnection {
-  /** Bytes that its socket keeps for it. */
-  readonly kept: number;
+  /** Buffered bytes that closing this connection would free. */
+  readonly socketBufferedBytes: number;
   /** Ends it without a farewell, and frees what waits for it. */
   cutOff(): void;
 }
@@ -60,14 +60,16 @@ export class OutboundBudget {
   }
 
   private look(): void {
-    const behind = this.sources.flatMap((source) => [...source()]).map((client) => ({ client, kept: client.kept }));
-    let sum = behind.reduce((bytes, { kept }) => bytes + kept, this.farewells);
+    const behind = this.sources
+      .flatMap((source) => [...source()])
+      .map((client) => ({ client, bytes: client.socketBufferedBytes }));
+    let sum = behind.reduce((total, { bytes }) => total + bytes, this.farewells);
     if (sum > this.bound) {
-      behind.sort((a, b) => b.kept - a.kept);
-      for (const { client, kept } of behind) {
-        if (sum <= this.bound * LEFT || kept === 0) break;
+      behind.sort((a, b) => b.bytes - a.bytes);
+      for (const { client, bytes } of behind) {
+        if (sum <= this.bound * LEFT || bytes === 0) break;
         client.cutOff();
-        sum -= kept;
+        sum -= bytes;
       }
     }
     this.room = this.bound - sum;

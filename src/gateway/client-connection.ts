@@ -1,11 +1,12 @@
 /** What a client's connection is whatever its transport: whose it is, what its server allows, and whether this node ends it. */
 import type { AdapterSession, ContextStore, SendOutcome } from '../core/connection.js';
 import type { PresenceIdentity } from '../core/ports.js';
+import { type SendLimit, Session } from '../flow-control/session.js';
 import { type CloseReason, requestedClose, SLOW_CONSUMER } from './close-reasons.js';
 import type { ServerScript } from './handlers.js';
 import type { ListenerContext } from './listener-context.js';
 
-export abstract class ClientConnection<Script extends ServerScript> {
+export abstract class ClientConnection<Script extends ServerScript> extends Session {
   scriptState: unknown = null;
   door: AdapterSession | null = null;
   user = '';
@@ -14,12 +15,16 @@ export abstract class ClientConnection<Script extends ServerScript> {
   lastActivityTick: number;
   protected ending: CloseReason | null = null;
   private readonly since: number;
+  /** Channels whose messages pass through `on_publish`. Most connections have none, so the set is created on demand. */
+  private hookedChannels: Set<string> | null = null;
 
   constructor(
     readonly id: string,
     readonly remoteAddress: string,
     readonly shared: ListenerContext<Script>,
+    limit: SendLimit = shared.sendLimit,
   ) {
+    super(limit);
     this.lastActivityTick = shared.tick;
     this.since = shared.second;
   }
@@ -52,30 +57,34 @@ export abstract class ClientConnection<Script extends ServerScript> {
     this.end(requestedClose(code, reason));
   }
 
-  /** More waits for the client than may: the message is not sent. */
-  protected overBound(): SendOutcome {
-    if (this.shared.closeSlow) return this.giveUp();
-    this.shared.gaveUp('slow_consumer_skipped', this);
-    return 'dropped';
+  setPublishHook(channel: string, yes: boolean): void {
+    if (yes) this.hookedChannels = (this.hookedChannels ?? new Set<string>()).add(channel);
+    else this.hookedChannels?.delete(channel);
   }
 
-  abstract readonly bufferedBytes: number;
-
-  /** Bytes that its socket keeps for it. */
-  get kept(): number {
-    return this.bufferedBytes;
+  usesPublishHook(channel: string): boolean {
+    return this.hookedChannels?.has(channel) ?? false;
   }
 
-  /** Frees what waits for it when the turn ends: too much waits for all clients together. */
-  cutOff(): void {
-    if (this.ending !== null) return;
-    this.shared.gaveUp('waiting_bytes', this);
+  recordDrop(reason: string): void {
+    this.shared.gaveUp(reason, this);
+  }
+
+  protected refuseClosed(): SendOutcome {
+    this.shared.drop('closed');
+    return 'closed';
+  }
+
+  protected disconnectSlow(): void {
     this.end(SLOW_CONSUMER);
   }
 
-  protected giveUp(): SendOutcome {
-    this.shared.gaveUp('slow_consumer', this);
+  protected abort(): void {
     this.end(SLOW_CONSUMER);
-    return 'slow_consumer';
+  }
+
+  /** A connection that is already closing keeps its close reason. */
+  override cutOff(): void {
+    if (this.ending === null) super.cutOff();
   }
 }

@@ -4,9 +4,8 @@
  */
 import type { Message } from '../core/message.js';
 import type { ChannelSubscribers, Delivered, LocalDelivery, Meter, Subscriber } from '../core/ports.js';
-import { deliverEach } from './each.js';
 import { TcpConnection } from './tcp/connection.js';
-import { TopicFanout } from './topic-fanout.js';
+import { deliverEach, TopicFanout } from './topic-fanout.js';
 import { WebSocketConnection } from './websocket/connection.js';
 import type { WriteBatcher } from './write-batcher.js';
 

@@ -116,10 +116,19 @@ export function createGateway(options: GatewayOptions): Gateway {
     log.warn('heads of requests are bounded lower: an earlier node of this process said so', { maxHeaderBytes });
   const servers: Server[] = [];
   const intake = new ReadThrottle(clock, turn, () => sources(servers));
-  const backlog = new OutboundBudget(waitingBytes, clock);
-  backlog.track(() => connectionsOf(servers));
+  const outboundBudget = new OutboundBudget(waitingBytes, clock);
+  outboundBudget.track(() => connectionsOf(servers));
   const proxies = new TrustedProxies(options.trustedProxies ?? []);
-  const common = { unfinished: new InboundBudget(), ...options, share, turn, intake, backlog, waitingBytes, proxies };
+  const common = {
+    unfinished: new InboundBudget(),
+    ...options,
+    share,
+    turn,
+    intake,
+    outboundBudget,
+    waitingBytes,
+    proxies,
+  };
   const open = async (server: Server): Promise<Listening> => {
     try {
       await server.open();
@@ -136,7 +145,7 @@ export function createGateway(options: GatewayOptions): Gateway {
     listenSocket: async (config, script) => open(new TcpListener({ ...common, config, script })),
     sockets: new Fanout(turn, options.meter, () => idsOf(servers)),
     outflow: turn,
-    outbound: backlog,
+    outbound: outboundBudget,
     connection(id) {
       for (const { connections } of kindsOf(servers)) if (connections.has(id)) return connections.get(id);
       return undefined;

@@ -6,6 +6,7 @@ import type { Clock, Log, Meter, Random, Subscriber } from '../core/ports.js';
 import { TokenBucket } from '../core/util/token-bucket.js';
 import type { InboundBudget } from '../flow-control/inbound-budget.js';
 import type { OutboundBudget } from '../flow-control/outbound-budget.js';
+import type { SendLimit } from '../flow-control/session.js';
 import type { TrustedProxies } from '../net/trusted-proxies.js';
 import type { MessageEncoder, ServerScript, Subscribe } from './handlers.js';
 import type { ReadThrottle } from './read-throttle.js';
@@ -30,7 +31,7 @@ export interface ServerOptions<Script> {
   readonly meter: Meter;
   readonly turn: WriteBatcher;
   readonly intake: ReadThrottle;
-  readonly backlog: OutboundBudget;
+  readonly outboundBudget: OutboundBudget;
   readonly unfinished: InboundBudget;
   /** What the node may keep for its clients; it bounds what uWebSockets.js gathers for each. */
   readonly waitingBytes: number;
@@ -60,13 +61,12 @@ export class ListenerContext<Script extends ServerScript> {
   readonly config: ServerConfig;
   /** Bound of what may wait for one client, in bytes. */
   readonly bound: number;
-  /** A client over its bound is closed; else its messages are dropped. */
-  readonly closeSlow: boolean;
+  readonly sendLimit: SendLimit;
   readonly maxPayload: number;
   readonly script: Script;
   readonly turn: WriteBatcher;
   readonly intake: ReadThrottle;
-  readonly backlog: OutboundBudget;
+  readonly outboundBudget: OutboundBudget;
   readonly unfinished: InboundBudget;
   /** Takes a connection off all its channels: it is about to be closed, or gone. Safe to call twice. */
   readonly unsubscribe: (subscriber: Subscriber) => void;
@@ -91,12 +91,12 @@ export class ListenerContext<Script extends ServerScript> {
   private presented: Message | null = null;
 
   constructor(
-    { config, script, clock, log, meter, turn, intake, backlog, unfinished, unsubscribe }: ServerOptions<Script>,
+    { config, script, clock, log, meter, turn, intake, outboundBudget, unfinished, unsubscribe }: ServerOptions<Script>,
     private readonly protocol: 'websocket' | 'socket',
   ) {
     this.config = config;
     this.bound = config.maxBackpressureBytes;
-    this.closeSlow = config.onSlow === 'close';
+    this.sendLimit = { maxBytes: this.bound, reason: 'slow_consumer', skip: config.onSlow !== 'close' };
     this.maxPayload = config.maxPayloadBytes;
     this.script = script;
     this.clock = clock;
@@ -105,7 +105,7 @@ export class ListenerContext<Script extends ServerScript> {
     this.refusals = new TokenBucket(REFUSALS_PER_SECOND, REFUSALS_AT_ONCE, clock.now());
     this.turn = turn;
     this.intake = intake;
-    this.backlog = backlog;
+    this.outboundBudget = outboundBudget;
     this.unfinished = unfinished;
     this.unsubscribe = unsubscribe;
   }

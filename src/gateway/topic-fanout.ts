@@ -9,7 +9,6 @@
 import type { TemplatedApp } from 'uWebSockets.js';
 import type { Message } from '../core/message.js';
 import type { ChannelSubscribers, Delivered, Subscriber } from '../core/ports.js';
-import { deliverEach } from './each.js';
 import type { MessageEncoder, WebSocketHandler } from './handlers.js';
 import type { ListenerContext } from './listener-context.js';
 import { WebSocketConnection } from './websocket/connection.js';
@@ -26,6 +25,18 @@ const FRAME_HEAD = 10;
  * never on a topic gets them without a copy (bench/PROFILE.md "K").
  */
 const LARGE = 16 * 1024;
+
+/** Delivers a message to each subscriber individually. */
+export function deliverEach(subscribers: Iterable<Subscriber>, message: Message, name: string): Delivered {
+  let success = 0;
+  let fail = 0;
+  for (const subscriber of subscribers) {
+    if (subscriber.wants?.(message) === false) continue;
+    if (subscriber.onMessage(message, name)) success++;
+    else fail++;
+  }
+  return { success, fail };
+}
 
 /** The sockets of one channel on one uWebSockets.js app, of those that get the same bytes. */
 class NativeTopic {
@@ -103,7 +114,7 @@ class NativeTopic {
   /** Hands the message, worded, to the native topic. Called by the turn. */
   publish(message: Message): void {
     this.app.publish(this.name, message.data, message.binary);
-    this.shared.backlog.gave(message.data.length * this.members.size);
+    this.shared.outboundBudget.gave(message.data.length * this.members.size);
   }
 
   /** Sorts the sockets into those that follow and those that lag behind. Nothing of this channel waits in the turn now. */

@@ -244,8 +244,8 @@ function buildApi(
     outbound: gateway.outbound,
     unfinished: parts.unfinished,
     asset: consoleAsset,
-    httpDoors: createHttpDoors({ mesh, backplane, gateway, subscribing }),
-    doors: (entranceOf) => createApiDoors({ config, mesh, log, meter }, entranceOf),
+    httpAdapters: createHttpDoors({ mesh, backplane, gateway, subscribing }),
+    adapters: (entranceOf) => createApiDoors({ config, mesh, log, meter }, entranceOf),
     trustedProxies: config.trustedProxies,
     discovery: createDiscovery({
       version,

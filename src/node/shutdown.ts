@@ -22,7 +22,7 @@ export async function leave(parts: NodeParts): Promise<void> {
   if (state.open && !isOver) await waitUntil(() => config.acceptWhileDrainingSeconds);
   api.drain();
   const closeClients = async (seconds: number): Promise<void> => {
-    await gateway.drain(seconds, api.stopDoors());
+    await gateway.drain(seconds, api.stopAdapters());
     await waitForCloseCallbacks(parts);
   };
   if (isOver) await closeClients(0);

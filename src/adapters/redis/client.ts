@@ -2,10 +2,11 @@
  * One connected client: its requests in order, its replies in order, what it is subscribed to. Publishes run side by side, and
  * the mesh keeps their order; every other command waits until those before it are answered, and those behind it wait for it.
  */
+import type { Socket } from 'node:net';
 import { recordDrop } from '../../core/drop-reasons.js';
 import { MeshError } from '../../errors.js';
 import type { InboundSource } from '../../flow-control/inbound-budget.js';
-import type { BufferedConnection } from '../../flow-control/outbound-budget.js';
+import type { SendLimit } from '../../flow-control/session.js';
 import { type Endpoint, plainIp } from '../../net/address.js';
 import {
   type Answer,
@@ -21,25 +22,15 @@ import type { PushCache } from './push-cache.js';
 import { ReplyQueue } from './reply-queue.js';
 import { encodeReply, failure, type Line, type Protocol, Push, type Reply } from './resp/encoder.js';
 import { OVERSIZED, ProtocolError, type RequestBounds, RespParser } from './resp/parser.js';
-import type { Sink } from './socket-writer.js';
 import { Subscriptions } from './subscriptions.js';
 
 /** What a client is given beside its socket. */
 export interface ClientShell extends CommandContext {
   readonly pushes: PushCache;
   readonly outputs: OutputBatcher;
+  readonly sendLimit: SendLimit;
   readonly maxSubscriptions: number;
   readonly maxPatterns: number;
-}
-
-/** The client's socket. */
-export interface ClientSocket extends Sink {
-  readonly localAddress?: string;
-  readonly localPort?: number;
-  pause(): unknown;
-  resume(): unknown;
-  /** Closes when all is written. */
-  end(): unknown;
 }
 
 /** Publishes of one client that wait for their counts; reading pauses beyond. */
@@ -59,7 +50,7 @@ const MIN_BYTES_PER_MS = 16;
 /** What somebody may send who has not logged in: as in Redis. */
 const STRANGERS: RequestBounds = { maxArguments: 10, maxBulk: 16 * 1024, maxRequest: 64 * 1024 };
 
-export class Client implements BufferedConnection, CommandClient, Busy, InboundSource {
+export class Client implements CommandClient, Busy, InboundSource {
   name = '';
   caller: Caller | null;
   replies: 'on' | 'off' | 'skip' = 'on';
@@ -69,7 +60,7 @@ export class Client implements BufferedConnection, CommandClient, Busy, InboundS
   readonly subscriptions: Subscriptions;
 
   private reader = new RespParser();
-  private readonly output: OutputBuffer;
+  readonly output: OutputBuffer;
   private readonly answers = new ReplyQueue((bytes) => this.output.write(bytes));
   /** Publishes under way. */
   private underWay = 0;
@@ -85,7 +76,6 @@ export class Client implements BufferedConnection, CommandClient, Busy, InboundS
   /** All that came is handled, but for a part of a request: what is lacking is further bytes. */
   private isHungry = true;
   private isClosed = false;
-  private isCutOff = false;
   private isDeferred = false;
   /** Takes no more requests; `isInputOver`: none will come, but those that came are still handled. */
   private ends = false;
@@ -100,10 +90,10 @@ export class Client implements BufferedConnection, CommandClient, Busy, InboundS
     readonly address: string,
     readonly ip: string,
     readonly shell: ClientShell,
-    private readonly socket: ClientSocket,
+    private readonly socket: Socket,
   ) {
     this.caller = shell.entrance.open ? { name: '' } : null;
-    this.output = new OutputBuffer(shell.outputs, socket, shell.maxBackpressureBytes, () => this.tooSlow());
+    this.output = new OutputBuffer(shell.outputs, socket, shell.sendLimit, this);
     const gaveUp = (reason: string): void => this.gaveUp(reason);
     const listener = { output: this.output, pushes: shell.pushes, gaveUp };
     this.subscriptions = new Subscriptions(shell.mesh, shell.registry, shell, listener);
@@ -167,24 +157,6 @@ export class Client implements BufferedConnection, CommandClient, Busy, InboundS
     this.goOn();
   }
 
-  /** Bytes for it that its socket has not taken. */
-  get unread(): number {
-    return this.output.waiting;
-  }
-
-  /** BufferedConnection */
-  get kept(): number {
-    return this.isCutOff ? 0 : this.output.waiting;
-  }
-
-  /** BufferedConnection. This may run within a delivery, so the subscriptions end later, when the socket reports its close. */
-  cutOff(): void {
-    this.gaveUp('waiting_bytes');
-    this.isCutOff = true;
-    this.output.close();
-    this.socket.destroy();
-  }
-
   endsAfterAnswer(): void {
     this.ends = true;
   }
@@ -200,7 +172,7 @@ export class Client implements BufferedConnection, CommandClient, Busy, InboundS
     this.socket.end();
     // What still comes is passed over, or the close would tear down what was just written.
     this.socket.resume();
-    this.cutAt = performance.now() + LINGER_MS + this.output.waiting / MIN_BYTES_PER_MS;
+    this.cutAt = performance.now() + LINGER_MS + this.output.socketBufferedBytes / MIN_BYTES_PER_MS;
   }
 
   /** The socket is gone. What came before is still handled, as Redis does: some send their messages and leave without a look at the answers. */
@@ -429,12 +401,6 @@ export class Client implements BufferedConnection, CommandClient, Busy, InboundS
   gaveUp(reason: string): void {
     const { address, name, caller, shell } = this;
     recordDrop(shell, reason, { client: address, user: caller?.name, name, transport: 'redis' });
-  }
-
-  private tooSlow(): void {
-    this.gaveUp('slow_back_end');
-    // Not from within a delivery: it goes through the subscribers that this would change.
-    setImmediate(() => this.close());
   }
 }
 

@@ -5,6 +5,7 @@
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { recordDrop } from '../../core/drop-reasons.js';
 import { MeshError } from '../../errors.js';
+import { apiSendLimit } from '../../flow-control/session.js';
 import { type Endpoint, endpointText } from '../../net/address.js';
 import { KEEP_ALIVE_MS, portError } from '../../net/listen.js';
 import { setSharedInterval } from '../../runtime/timers.js';
@@ -25,6 +26,7 @@ export interface DoorSettings {
   readonly maxBackpressureBytes: number;
   readonly maxSubscriptions: number;
   readonly maxPatterns: number;
+  readonly isEnabled: boolean;
   readonly isCluster: boolean;
   /** A request whose rest has not come for so long ends its connection; so does a stranger's silence. */
   readonly patienceMs: number;
@@ -64,6 +66,7 @@ export class RedisListener {
       questions: new PubSubQueries(deps.mesh, registry),
       pushes: new PushCache(),
       outputs: new OutputBatcher(deps.entrance.outbound),
+      sendLimit: apiSendLimit(settings),
       clients: this.clients,
       totals: { connections: 0, commands: 0 },
       bounds: {
@@ -81,8 +84,12 @@ export class RedisListener {
       raw.setKeepAlive(true, KEEP_ALIVE_MS);
       deps.entrance.accept(raw, (socket, client) => this.accept(socket, client));
     });
-    deps.entrance.outbound.track(() => this.clients.values());
+    deps.entrance.outbound.track(() => Array.from(this.clients.values(), ({ output }) => output));
     this.restSweep = setSharedInterval(SWEEP_MS, () => this.sweep());
+  }
+
+  get isEnabled(): boolean {
+    return this.settings.isEnabled;
   }
 
   /** Open connections. */
@@ -132,7 +139,7 @@ export class RedisListener {
     while (this.clients.size > 0 && performance.now() < deadline)
       await new Promise((look) => setTimeout(look, LOOK_MS));
     for (const client of this.clients.values()) {
-      if (client.unread > 0) client.gaveUp('slow_back_end');
+      if (client.output.socketBufferedBytes > 0) client.output.markSlow();
       client.close();
     }
   }

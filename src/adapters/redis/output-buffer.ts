@@ -2,9 +2,10 @@
  * What is written to clients: collected within an event-loop turn, written at its end in one piece for each, and bounded. Clients of
  * one channel mostly get the same, so that is joined once for all of them.
  */
+import type { Socket } from 'node:net';
 import type { SharedBudget } from '../../flow-control/outbound-budget.js';
+import { type SendLimit, Session } from '../../flow-control/session.js';
 import type { Protocol } from './resp/encoder.js';
-import { type Sink, SocketWriter } from './socket-writer.js';
 
 /** Pieces that wait for the end of a turn: `piece` behind those of the row `before`. */
 interface Row {
@@ -72,59 +73,70 @@ export class OutputBatcher {
   };
 }
 
-export class OutputBuffer extends SocketWriter {
+/** The session of one Redis client. */
+export class OutputBuffer extends Session {
   protocol: Protocol = 2;
-  /** What waits for the end of this turn; 0: nothing. */
+  /** The row that will be written at the end of this tick, or 0 if there is none. */
   private row = 0;
-  /** Bytes that it may have. */
-  private room = 0;
+  /** The socket's buffer size when the row began. Reading it for every message would slow down fan-out. */
+  private bytesBeforeRow = 0;
   private isClosed = false;
 
-  /** `over` is called once, when more than `bound` bytes wait. */
   constructor(
     private readonly outputs: OutputBatcher,
-    sink: Sink,
-    private readonly bound: number,
-    private readonly over: () => void,
+    private readonly socket: Socket,
+    limit: SendLimit,
+    private readonly client: { gaveUp(reason: string): void; close(): void },
   ) {
-    super(sink);
+    super(limit);
   }
 
-  /** False when it was not taken: the client is gone, or too slow, which ends it. `piece` must stay as it is. */
+  get bufferedBytes(): number {
+    return this.row === 0 ? this.socket.writableLength : this.bytesBeforeRow + this.outputs.bytesOf(this.row);
+  }
+
+  override get socketBufferedBytes(): number {
+    return this.socket.destroyed ? 0 : this.socket.writableLength;
+  }
+
+  /** Returns false if the client is closed or too slow. The caller must not modify `piece` afterwards. */
   write(piece: Uint8Array): boolean {
-    if (this.row === 0 && !this.begin()) return false;
-    const row = this.outputs.and(this.row, piece);
-    // One that is larger than the whole bound still goes to a client that has nothing waiting.
-    const isAlone = this.row === 0 && this.room === this.bound;
-    if (!isAlone && this.outputs.bytesOf(row) > this.room) {
-      this.close();
-      this.over();
-      return false;
+    if (this.isClosed || this.admit(piece.length) !== 'sent') return false;
+    if (this.row === 0) {
+      this.bytesBeforeRow = this.socket.writableLength;
+      this.outputs.add(this);
     }
-    this.row = row;
-    return true;
-  }
-
-  /** The first piece of a turn is there. */
-  private begin(): boolean {
-    if (this.isClosed) return false;
-    this.room = this.bound - this.waiting;
-    this.outputs.add(this);
+    this.row = this.outputs.and(this.row, piece);
     return true;
   }
 
   flush(): void {
-    const { row } = this;
+    const { row, socket } = this;
     if (row === 0) return;
     this.row = 0;
     const bytes = this.outputs.all(row);
-    this.writeNow(bytes);
-    if (this.waiting > 0) this.outputs.budget.gave(bytes.length);
+    socket.write(bytes);
+    if (socket.writableLength > 0) this.outputs.budget.gave(bytes.length);
   }
 
-  /** Nothing more is taken; what waits is forgotten. */
+  /** Discards the output of this tick and accepts no more. */
   close(): void {
     this.isClosed = true;
     this.row = 0;
+  }
+
+  recordDrop(reason: string): void {
+    this.client.gaveUp(reason);
+  }
+
+  protected disconnectSlow(): void {
+    this.close();
+    setImmediate(() => this.client.close());
+  }
+
+  /** The subscriptions end later, when the socket reports its close. */
+  protected abort(): void {
+    this.close();
+    this.socket.destroy();
   }
 }

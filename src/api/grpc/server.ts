@@ -19,6 +19,7 @@ import type { LogFields } from '../../core/ports.js';
 import { MeshError } from '../../errors.js';
 import type { FairScheduler } from '../../flow-control/fair-scheduler.js';
 import type { SharedBudget } from '../../flow-control/outbound-budget.js';
+import type { Session } from '../../flow-control/session.js';
 import { remoteEndpoint } from '../../net/address.js';
 import { packagePath } from '../../runtime/package-path.js';
 import { setSharedInterval } from '../../runtime/timers.js';
@@ -39,7 +40,7 @@ import { type FollowPresenceRequest, GrpcPresence } from './presence-stream.js';
 import { PublishStream } from './publish-stream.js';
 import { GrpcCall } from './raw-call.js';
 import { reflectionOf } from './reflection.js';
-import { type QueueingCall, StreamBuffers } from './stream-buffers.js';
+import { StreamBuffers } from './stream-buffers.js';
 import { type BeginCall, interceptStreams } from './stream-dispatcher.js';
 import { GrpcSubscription, type SubscribeRequest } from './subscribe-stream.js';
 
@@ -53,7 +54,7 @@ export interface GrpcShell {
   readonly certificate: TlsContext;
   /** Takes who speaks HTTP/1.1 to the port. */
   readonly http1: TakeConnection;
-  readonly doors: readonly GrpcAdapter[];
+  readonly adapters: readonly GrpcAdapter[];
 }
 
 /** Bytes that are no request. Not null: the library takes that for a client that sent nothing, and answers UNIMPLEMENTED itself. */
@@ -64,7 +65,7 @@ type Unary = (call: ServerUnaryCall<Read<unknown>, unknown>, answer: sendUnaryDa
 type Done = (error: MeshError | null, response: object | null) => void;
 
 /** The server side of a stream that follows something. */
-interface Follower<Q> extends QueueingCall {
+interface Follower<Q> extends Session {
   begin(request: Q): void;
   close(error: MeshError): void;
 }
@@ -225,25 +226,25 @@ export class GrpcApi {
       presence: this.unary<PresenceRequest>('read', 'PresenceRequest', this.presence.bind(this)),
       followPresence: (call: ServerWritableStream<Read<FollowPresenceRequest>, unknown>) => this.followPresence(call),
     });
-    for (const door of this.shell.doors) this.addDoor(door);
+    for (const adapter of this.shell.adapters) this.addAdapter(adapter);
     this.health.addToServer(this.server);
     return reflectionOf(this.server, DEFINITION, [SERVICE, HEALTH_PATH.split('/')[1]]);
   }
 
-  private addDoor(door: GrpcAdapter): void {
-    const methods = Object.keys(door.service).map((name) => {
+  private addAdapter(adapter: GrpcAdapter): void {
+    const methods = Object.keys(adapter.service).map((name) => {
       const serve: Unary = (call, answer) => {
         if (call.request === NONE) return this.refuse(answer, invalid('the message is none of its type'));
         try {
           const may = (role: 'read' | 'write') => this.refusal(call, role);
-          door.call(name, call.request as object, may, (response) => answer(null, response));
+          adapter.call(name, call.request as object, may, (response) => answer(null, response));
         } catch (error) {
           this.refuse(answer, this.shell.gate.bug(error));
         }
       };
       return [name, serve] as const;
     });
-    const service = Object.entries(door.service).map(([name, method]) => [name, lenient(method)] as const);
+    const service = Object.entries(adapter.service).map(([name, method]) => [name, lenient(method)] as const);
     this.server.addService(Object.fromEntries(service), Object.fromEntries(methods));
   }
 

@@ -2,30 +2,23 @@
 import { constants, type IncomingHttpHeaders, type ServerHttp2Stream } from 'node:http2';
 import type { Metadata } from '@grpc/grpc-js';
 import type { BufferedConnection, SharedBudget } from '../../flow-control/outbound-budget.js';
+import type { Session } from '../../flow-control/session.js';
 
 /** grpc-js does not expose the HTTP/2 stream of a call, so a request header carries an ID from the one to the other. */
 const STREAM_ID = 'lumesh-internal-stream-id';
 
-/** A call that queues messages for its client. */
-export interface QueueingCall {
-  /** Bytes that have not been written to the HTTP/2 stream yet. */
-  readonly queuedBytes: number;
-  /** Drops the queued messages and accepts no more. The stream is reset afterwards. */
-  abort(): void;
-}
-
 class StreamBuffer implements BufferedConnection {
-  call: QueueingCall | null = null;
+  call: Session | null = null;
 
   constructor(private readonly stream: ServerHttp2Stream) {}
 
-  get kept(): number {
-    return this.call === null || this.stream.destroyed ? 0 : this.call.queuedBytes + this.stream.writableLength;
+  get socketBufferedBytes(): number {
+    return this.call === null || this.stream.destroyed ? 0 : this.call.bufferedBytes + this.stream.writableLength;
   }
 
   /** A status would wait behind the unread data. Only a reset frees that data, and clients report it as RESOURCE_EXHAUSTED. */
   cutOff(): void {
-    this.call?.abort();
+    this.call?.cutOff();
     this.call = null;
     this.stream.close(constants.NGHTTP2_ENHANCE_YOUR_CALM);
     this.stream.destroy();
@@ -49,7 +42,7 @@ export class StreamBuffers {
   }
 
   /** Counts the call until its stream closes, which can be long after the call has ended. */
-  attach(metadata: Metadata, call: QueueingCall): void {
+  attach(metadata: Metadata, call: Session): void {
     const buffer = this.streams.get(String(metadata.get(STREAM_ID)[0]));
     if (buffer !== undefined) buffer.call = call;
   }

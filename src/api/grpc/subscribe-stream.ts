@@ -1,17 +1,11 @@
 /** One Subscribe stream: a back end as a subscriber of channels and patterns, ended when it does not read. */
-import grpc, { type ServerWritableStream } from '@grpc/grpc-js';
-import type { ApiConfig } from '../../config/schema.js';
-import { recordDrop } from '../../core/drop-reasons.js';
+import grpc from '@grpc/grpc-js';
 import type { Message } from '../../core/message.js';
-import type { LogFields } from '../../core/ports.js';
 import { CHANNELS, PATTERNS, type SubscriptionKind } from '../../core/subscription-kind.js';
-import { MeshError } from '../../errors.js';
-import type { SharedBudget } from '../../flow-control/outbound-budget.js';
-import { ReplayCredit } from '../../flow-control/replay-credit.js';
-import type { Backplane } from '../backplane.js';
+import type { MeshError } from '../../errors.js';
 import { type Beginnings, type MessageSink, SubscriberSession } from '../subscriber-session.js';
 import { encodeBeginning, encodeGap, encodeMessage } from './codec.js';
-import { FramedWriter } from './framed-writer.js';
+import { StreamSession } from './stream-session.js';
 
 export interface SubscribeRequest {
   readonly channels: readonly string[];
@@ -20,37 +14,21 @@ export interface SubscribeRequest {
   readonly since: Readonly<Record<string, string>>;
 }
 
-export class GrpcSubscription implements MessageSink {
-  private readonly backEnd: SubscriberSession;
-  private readonly writer: FramedWriter;
-  private readonly missed = new ReplayCredit();
-  private readonly bound: number;
-  private over = false;
-  /** Why this side ends it, until all that comes before that is written. */
+export class GrpcSubscription extends StreamSession implements MessageSink {
+  private readonly backEnd: SubscriberSession = new SubscriberSession(
+    this.context.backplane,
+    this,
+    this.context.limits.maxPatterns,
+  );
+  /** The status to end the stream with, once the queued messages are written. */
   private why: MeshError | null = null;
-  private slow = false;
 
-  constructor(
-    private readonly call: ServerWritableStream<unknown, unknown>,
-    private readonly shell: {
-      readonly backplane: Backplane;
-      readonly limits: ApiConfig;
-      readonly outbound: SharedBudget;
-    },
-    /** Called once; with an error where it is this side that ends it. */
-    private readonly ended: (error: MeshError | null) => void,
-    private readonly whose: LogFields,
-  ) {
-    this.bound = shell.limits.maxBackpressureBytes;
-    this.writer = new FramedWriter(call, () => this.endWhenWritten());
-    this.backEnd = new SubscriberSession(shell.backplane, this, shell.limits.maxPatterns);
-    call.on('cancelled', () => {
-      this.over = true;
-      this.backEnd.unsubscribeAll();
-      if (this.why !== null) this.foundSlow();
-      this.why = null;
-      ended(null);
-    });
+  protected cancelled(): void {
+    this.over = true;
+    this.backEnd.unsubscribeAll();
+    if (this.why !== null) this.markSlow();
+    this.why = null;
+    this.ended(null);
   }
 
   begin({ channels, patterns, since }: SubscribeRequest): void {
@@ -76,10 +54,10 @@ export class GrpcSubscription implements MessageSink {
     this.why = why;
     // Not within the delivery that found it slow.
     setImmediate(() => this.backEnd.unsubscribeAll());
-    this.endWhenWritten();
+    this.written();
   }
 
-  private endWhenWritten(): void {
+  protected override written(): void {
     const { why } = this;
     if (why === null || !this.writer.isIdle) return;
     this.why = null;
@@ -87,47 +65,19 @@ export class GrpcSubscription implements MessageSink {
   }
 
   take(message: Message, pattern: string | null, missed: boolean): boolean {
-    if (this.over) return false;
-    const { waiting } = this.writer;
-    if (!missed && waiting > this.bound + this.missed.of(waiting)) {
-      this.tooSlow();
-      return false;
-    }
+    if (this.over || (!missed && this.admit(0) !== 'sent')) return false;
     const encoded = encodeMessage(message, pattern);
-    if (missed) this.missed.gave(encoded.length);
-    this.writer.add(encoded);
-    this.shell.outbound.gave(encoded.length);
+    if (missed) this.addReplayCredit(encoded.length);
+    this.write(encoded);
     return !this.over;
   }
 
   gap(channel: string | null, pattern: string | null): void {
-    if (this.over) return;
-    if (this.hasRoom()) this.writer.add(encodeGap(channel, pattern));
-    else this.tooSlow();
+    if (!this.over && this.admit(0) === 'sent') this.writer.add(encodeGap(channel, pattern));
   }
 
-  get queuedBytes(): number {
-    return this.writer.waiting;
-  }
-
-  abort(): void {
-    this.foundSlow('waiting_bytes');
+  protected abort(): void {
     this.over = true;
     this.writer.discard();
-  }
-
-  private foundSlow(reason = 'slow_back_end'): void {
-    if (!this.slow) recordDrop(this.shell.backplane, reason, this.whose);
-    this.slow = true;
-  }
-
-  private tooSlow(): void {
-    this.foundSlow();
-    this.writer.discard();
-    this.close(new MeshError('overloaded', 'this stream was not read fast enough (api.maxBackpressureBytes)'));
-  }
-
-  hasRoom(): boolean {
-    return this.writer.waiting <= this.bound;
   }
 }

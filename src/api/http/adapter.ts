@@ -22,17 +22,17 @@ export interface HttpAdapter {
   readonly grpc?: GrpcAdapter;
 }
 
-export function routeDoor(routes: Routes, gate: RequestGuard, maxBodyBytes: number, door: HttpAdapter): void {
-  for (const path of door.paths) routes.add(path, 'POST', (exchange) => post(gate, maxBodyBytes, door, exchange));
+export function routeAdapter(routes: Routes, gate: RequestGuard, maxBodyBytes: number, adapter: HttpAdapter): void {
+  for (const path of adapter.paths) routes.add(path, 'POST', (exchange) => post(gate, maxBodyBytes, adapter, exchange));
 }
 
-function post(gate: RequestGuard, maxBodyBytes: number, door: HttpAdapter, exchange: Exchange): void {
-  const key = door.keyOf((name) => exchange.request.header(name));
+function post(gate: RequestGuard, maxBodyBytes: number, adapter: HttpAdapter, exchange: Exchange): void {
+  const key = adapter.keyOf((name) => exchange.request.header(name));
   const identify = (known: (caller: Principal) => void): void => exchange.login(known, key);
   exchange.receive(maxBodyBytes, identify, (caller, body) => {
     const may = (role: Role): MeshError | null => gate.refusal('http', caller, exchange.address, role);
     try {
-      door.serve(exchange.request.path, body, may, (json, status = 200) =>
+      adapter.serve(exchange.request.path, body, may, (json, status = 200) =>
         exchange.answer({ status, type: 'application/json', body: json }),
       );
     } catch (error) {

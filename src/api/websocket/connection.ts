@@ -9,8 +9,8 @@ import { depthProblem } from '../../core/util/bigint-json.js';
 import type { TokenBucket } from '../../core/util/token-bucket.js';
 import { MeshError } from '../../errors.js';
 import type { FairScheduler } from '../../flow-control/fair-scheduler.js';
-import type { BufferedConnection, SharedBudget } from '../../flow-control/outbound-budget.js';
-import { ReplayCredit } from '../../flow-control/replay-credit.js';
+import type { SharedBudget } from '../../flow-control/outbound-budget.js';
+import { apiSendLimit, Session } from '../../flow-control/session.js';
 import type { Principal, Role } from '../auth/authenticator.js';
 import { leaving, type RequestGuard } from '../auth/request-guard.js';
 import type { Backplane } from '../backplane.js';
@@ -80,14 +80,12 @@ changes('presence.unfollow', (connection, { params }, answer) => connection.pres
 changes('mesh.unsubscribe', (connection, { params }, answer) => connection.unsubscribe(CHANNELS, params.c, answer));
 changes('mesh.punsubscribe', (connection, { params }, answer) => connection.unsubscribe(PATTERNS, params.p, answer));
 
-export class ApiConnection implements BufferedConnection, Consumer, MessageSink {
+export class ApiConnection extends Session implements Consumer, MessageSink {
   private socket: ServerWebSocket | null = null;
   private readonly bucket: TokenBucket | null;
   private readonly late: string[] = [];
   private lateBytes = 0;
-  private slow = false;
   private isCutOff = false;
-  private readonly missed = new ReplayCredit();
   private readonly writeLate = (): void => {
     for (const text of this.late) this.socket?.send(text, false);
     this.late.length = 0;
@@ -110,6 +108,7 @@ export class ApiConnection implements BufferedConnection, Consumer, MessageSink 
     private readonly address: string,
     private readonly flushLater: (connection: ApiConnection) => void,
   ) {
+    super(apiSendLimit(shell.limits));
     this.bucket = shell.gate.connectionRate();
   }
 
@@ -326,52 +325,35 @@ export class ApiConnection implements BufferedConnection, Consumer, MessageSink 
 
   /** An event that is no message. */
   private tell(event: string): void {
-    if (this.hasRoom()) this.write(event);
-    else if (!this.slow) this.tooSlow();
+    if (this.admit(0) === 'sent') this.write(event);
   }
 
-  gaveUp(reason: string): void {
+  recordDrop(reason: string): void {
     const { caller, address, shell } = this;
     recordDrop(shell.backplane, reason, { client: address, user: caller.name, transport: 'websocket' });
   }
 
-  /** It does not read what is for it. */
-  foundSlow(): void {
-    if (!this.slow) this.gaveUp('slow_back_end');
-    this.slow = true;
-  }
-
-  /** BufferedConnection. Events of the current tick are not counted, because subscribers share them until they are written. */
-  get kept(): number {
+  /** Events of the current tick are not counted, because subscribers share them until they are written. */
+  override get socketBufferedBytes(): number {
     return this.isCutOff ? 0 : this.buffered();
   }
 
-  /** BufferedConnection */
-  cutOff(): void {
-    if (!this.slow) this.gaveUp('waiting_bytes');
-    this.slow = true;
+  protected abort(): void {
     this.isCutOff = true;
     this.late.length = 0;
     this.socket?.cut();
   }
 
-  /** Closes the connection, but not within the delivery that found it slow. */
-  private tooSlow(): void {
-    this.foundSlow();
+  protected disconnectSlow(): void {
     setImmediate(() => this.end(SLOW, 'slow consumer'));
   }
 
   /** Outlet */
   take(message: Message, pattern: string | null, missed: boolean): boolean {
-    if (this.socket === null || this.slow) return false;
-    const { waiting } = this;
-    if (!missed && waiting > this.shell.limits.maxBackpressureBytes + this.missed.of(waiting)) {
-      this.tooSlow();
-      return false;
-    }
+    if (this.socket === null || this.isSlow || (!missed && this.admit(0) !== 'sent')) return false;
     const event = eventJson(message, pattern);
     this.write(event);
-    if (missed) this.missed.gave(event.length);
+    if (missed) this.addReplayCredit(event.length);
     return true;
   }
 
@@ -380,13 +362,7 @@ export class ApiConnection implements BufferedConnection, Consumer, MessageSink 
     this.tell(gapJson(channel, pattern));
   }
 
-  /** Outlet */
-  hasRoom(): boolean {
-    return this.waiting <= this.shell.limits.maxBackpressureBytes;
-  }
-
-  /** Bytes for the back end to read. */
-  private get waiting(): number {
+  get bufferedBytes(): number {
     return this.buffered() + this.lateBytes;
   }
 }

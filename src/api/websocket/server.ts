@@ -110,8 +110,8 @@ export class WebSocketApi {
       message: (bytes, isBinary) => connection.received(bytes, isBinary),
       drained: () => connection.drained(),
       buffered: (bytes) => this.shell.outbound.gave(bytes),
-      tooSlow: () => connection.foundSlow(),
-      silent: () => connection.gaveUp('silent_back_end'),
+      tooSlow: () => connection.markSlow(),
+      silent: () => connection.recordDrop('silent_back_end'),
       closing: () => connection.closing(),
       closed: () => {
         this.open.delete(connection);

@@ -6,7 +6,6 @@
 import type { HttpResponse, TemplatedApp } from 'uWebSockets.js';
 import type { ChannelView, FramedConnection, SendOutcome } from '../../core/connection.js';
 import type { Message } from '../../core/message.js';
-import { ReplayCredit } from '../../flow-control/replay-credit.js';
 import { ChannelViews } from '../channel-views.js';
 import { ClientConnection } from '../client-connection.js';
 import { type CloseReason, SLOW_CONSUMER } from '../close-reasons.js';
@@ -19,7 +18,6 @@ export abstract class StreamConnection extends ClientConnection<WebSocketHandler
   wants: ((message: Message) => boolean) | undefined;
   readonly bytesSinceActivity = 0;
   protected readonly response: StreamingResponse;
-  private readonly missed = new ReplayCredit();
   /** `asked`: nobody has decided. `joining`: let in, and its answer has not begun. */
   protected phase: 'asked' | 'joining' | 'open' | 'over' = 'asked';
 
@@ -31,7 +29,7 @@ export abstract class StreamConnection extends ClientConnection<WebSocketHandler
     shared: ListenerContext<WebSocketHandler>,
     private readonly gone: () => void,
   ) {
-    super(id, remoteAddress, shared);
+    super(id, remoteAddress, shared, { ...shared.sendLimit, skip: false });
     // Heard of when something was written: half a timeout later there is something again.
     const wrote = (): void => {
       this.lastActivityTick = shared.tick;
@@ -82,29 +80,15 @@ export abstract class StreamConnection extends ClientConnection<WebSocketHandler
   }
 
   protected put(piece: Buffer, bounded: boolean): SendOutcome {
-    const { bufferedBytes: waiting } = this;
-    if (!bounded) this.missed.gave(piece.length);
-    else if (waiting > 0 && waiting + piece.length > this.shared.bound + this.missed.of(waiting)) return this.giveUp();
+    if (!bounded) this.addReplayCredit(piece.length);
+    else if (this.admit(piece.length) !== 'sent') return 'slow_consumer';
     this.response.add(piece);
-    this.shared.backlog.gave(piece.length);
+    this.shared.outboundBudget.gave(piece.length);
     return 'sent';
   }
 
-  protected refuseClosed(): SendOutcome {
-    this.shared.drop('closed');
-    return 'closed';
-  }
-
-  hasRoom(): boolean {
-    return this.bufferedBytes <= this.shared.bound;
-  }
-
   /** How it gets messages is said in its request, and what it missed in its own protocol. */
-  setPublishHook(): void {}
-
-  usesPublishHook(): boolean {
-    return false;
-  }
+  override setPublishHook(): void {}
 
   /** The whole idle timeout is over, and its script has not decided, or the mesh has not answered. */
   expire(): void {
@@ -130,7 +114,7 @@ export abstract class StreamConnection extends ClientConnection<WebSocketHandler
   private finish(ending: CloseReason): void {
     if (this.phase !== 'open' || ending === SLOW_CONSUMER) return this.cut();
     const { bufferedBytes: waiting } = this;
-    if (waiting > 0 && !this.shared.backlog.mayKeep(waiting)) return this.cut();
+    if (waiting > 0 && !this.shared.outboundBudget.mayKeep(waiting)) return this.cut();
     this.response.add(this.farewell(ending));
     this.response.end();
     this.over();

@@ -12,12 +12,10 @@ import { ClientConnection } from '../client-connection.js';
 import { type CloseReason, IDLE, SLOW_CONSUMER } from '../close-reasons.js';
 import type { TcpHandler } from '../handlers.js';
 import type { ListenerContext } from '../listener-context.js';
-import { DeliveryOptions } from '../terms.js';
 
 export class TcpConnection extends ClientConnection<TcpHandler> implements Connection {
   /** Bytes sent since the client was heard of. */
   bytesSinceActivity = 0;
-  private readonly terms = new DeliveryOptions();
   /** It is being given what it missed. */
   private catchesUp = false;
   private gone = false;
@@ -35,10 +33,6 @@ export class TcpConnection extends ClientConnection<TcpHandler> implements Conne
 
   get protocol(): 'socket' {
     return 'socket';
-  }
-
-  hasRoom(): boolean {
-    return this.socket.writableLength <= this.shared.bound;
   }
 
   get bufferedBytes(): number {
@@ -83,7 +77,7 @@ export class TcpConnection extends ClientConnection<TcpHandler> implements Conne
   }
 
   onMessage(message: Message, name = message.channel): boolean {
-    const sent = this.terms.presents(name) ? this.shared.presentation.published(message) : message;
+    const sent = this.usesPublishHook(name) ? this.shared.presentation.published(message) : message;
     return sent !== null && this.deliver(sent.data) === 'sent';
   }
 
@@ -93,23 +87,13 @@ export class TcpConnection extends ClientConnection<TcpHandler> implements Conne
     this.catchesUp = false;
   }
 
-  setPublishHook(channel: string, yes: boolean): void {
-    this.terms.present(channel, yes);
-  }
-
-  usesPublishHook(channel: string): boolean {
-    return this.terms.presents(channel);
-  }
-
   /** `data` is ours. */
   private write(data: Buffer): SendOutcome {
     const { socket, shared } = this;
     if (!this.isOpen) return this.refuseClosed();
-    const waiting = socket.writableLength;
-    // As with WebSocket: something larger than the whole bound still goes to a client that has nothing waiting.
-    if (this.catchesUp) this.terms.missed.gave(data.length);
-    else if (waiting > 0 && waiting + data.length > shared.bound + this.terms.missed.of(waiting))
-      return this.overBound();
+    if (this.catchesUp) this.addReplayCredit(data.length);
+    const outcome = this.catchesUp ? 'sent' : this.admit(data.length);
+    if (outcome !== 'sent') return outcome;
     if (!this.corked) {
       this.corked = true;
       socket.cork();
@@ -117,7 +101,7 @@ export class TcpConnection extends ClientConnection<TcpHandler> implements Conne
     }
     this.bytesSinceActivity += data.length;
     socket.write(data);
-    shared.backlog.gave(data.length);
+    shared.outboundBudget.gave(data.length);
     return 'sent';
   }
 
@@ -125,11 +109,6 @@ export class TcpConnection extends ClientConnection<TcpHandler> implements Conne
     this.corked = false;
     this.socket.uncork();
   };
-
-  private refuseClosed(): SendOutcome {
-    this.shared.drop('closed');
-    return 'closed';
-  }
 
   /** Ends after what is queued; a client that is given up (slow, silent) is cut off, because it would never take the queue. */
   end(ending: CloseReason): void {

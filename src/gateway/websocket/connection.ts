@@ -24,7 +24,6 @@ import type { Codec, MessageEncoder, WebSocketHandler } from '../handlers.js';
 import { InboundBuffer } from '../inbound-buffer.js';
 import type { ListenerContext } from '../listener-context.js';
 import type { SocketPauser, Source } from '../read-throttle.js';
-import { DeliveryOptions } from '../terms.js';
 
 /** Reading from a client stops when so many of its messages are held here. */
 const HELD_MESSAGES = 64;
@@ -69,7 +68,6 @@ export class WebSocketConnection
   wants: ((message: Message) => boolean) | undefined;
   /** Null before the handshake's end and after the close. */
   private ws: WebSocket<Attached> | null = null;
-  private terms: DeliveryOptions | null = null;
   private held: InboundBuffer | null = null;
   /** How often it was paused and not resumed: a door and its script both may. */
   private pauses = 0;
@@ -95,10 +93,6 @@ export class WebSocketConnection
     return 'websocket';
   }
 
-  hasRoom(): boolean {
-    return this.bufferedBytes <= this.shared.bound;
-  }
-
   get isOpen(): boolean {
     return this.ws !== null && this.ending === null;
   }
@@ -112,7 +106,7 @@ export class WebSocketConnection
   }
 
   /** What is queued here is shared by all who get the same message. */
-  override get kept(): number {
+  override get socketBufferedBytes(): number {
     return this.ws?.getBufferedAmount() ?? 0;
   }
 
@@ -128,8 +122,8 @@ export class WebSocketConnection
   }
 
   write(data: Uint8Array, binary: boolean): SendOutcome {
-    const refused = this.refusal(data.length);
-    if (refused !== null) return refused;
+    const outcome = this.admitIfOpen(data.length);
+    if (outcome !== 'sent') return outcome;
     this.bytesSinceActivity += data.length;
     // What waits here has its place among the messages of topics, which must not change.
     const hasPlace = this.first !== null && this.topics > 0 && this.shared.turn.place > 0;
@@ -151,7 +145,7 @@ export class WebSocketConnection
   onMessage(message: Message, name = message.channel): boolean {
     const sent = this.worded(message, name);
     if (sent === null) return false;
-    if (this.refusal(sent.data.length) !== null) {
+    if (this.admitIfOpen(sent.data.length) !== 'sent') {
       this.views?.get(name)?.dropped?.();
       return false;
     }
@@ -171,8 +165,7 @@ export class WebSocketConnection
     if (!this.isOpen) return;
     this.bytesSinceActivity += data.length;
     this.queue(data, binary);
-    this.terms ??= new DeliveryOptions();
-    this.terms.missed.gave(data.length);
+    this.addReplayCredit(data.length);
   }
 
   /** What it gets in the place of a channel's messages, or a pattern's; null: themselves. */
@@ -190,29 +183,8 @@ export class WebSocketConnection
     return wording === null ? message : wording.published(message);
   }
 
-  setPublishHook(channel: string, yes: boolean): void {
-    if (yes) this.terms ??= new DeliveryOptions();
-    this.terms?.present(channel, yes);
-  }
-
-  usesPublishHook(channel: string): boolean {
-    return this.terms?.presents(channel) ?? false;
-  }
-
-  /** Why so many bytes can't be sent now; null when they can. */
-  private refusal(bytes: number): SendOutcome | null {
-    if (this.ws === null || this.ending !== null) {
-      this.shared.drop('closed');
-      return 'closed';
-    }
-    const { bufferedBytes: waiting } = this;
-    // A message larger than the whole bound still goes to a client that has nothing waiting.
-    return waiting > 0 && waiting + bytes > this.bound(waiting) ? this.overBound() : null;
-  }
-
-  /** Bytes that may wait for the client, where so many do. */
-  private bound(waiting: number): number {
-    return this.shared.bound + (this.terms?.missed.of(waiting) ?? 0);
+  private admitIfOpen(bytes: number): SendOutcome {
+    return this.ws === null || this.ending !== null ? this.refuseClosed() : this.admit(bytes);
   }
 
   private queue(data: Uint8Array, binary: boolean): void {
@@ -244,18 +216,16 @@ export class WebSocketConnection
       ws.cork(() => sendAll(ws, first));
       this.gave(before - this.queuedBytes);
       // 1: nothing of it waits, which would cost a call to ask.
-    } else if (ws.send(first.data, first.binary) !== 1) this.shared.backlog.gave(first.data.length);
+    } else if (ws.send(first.data, first.binary) !== 1) this.shared.outboundBudget.gave(first.data.length);
   }
 
   /** The socket has got so much, and keeps what the kernel does not take. */
   private gave(bytes: number): void {
-    if (this.kept > 0) this.shared.backlog.gave(bytes);
+    if (this.socketBufferedBytes > 0) this.shared.outboundBudget.gave(bytes);
   }
 
   /** At once, because a turn may have more to send than there is memory for. Its channels hear of it when everything is sent. */
-  override cutOff(): void {
-    if (this.ending !== null) return;
-    this.shared.gaveUp('waiting_bytes', this);
+  protected override abort(): void {
     this.ending = CUT_OFF;
     this.ws?.close();
   }
@@ -275,7 +245,7 @@ export class WebSocketConnection
     // What is not read cannot be answered either: the client's own close frame, and the end of the connection, must be seen.
     if (this.stopped) this.shared.intake.start(this);
     const { bufferedBytes: waiting } = this;
-    if (waiting === 0 || this.shared.backlog.mayKeep(waiting)) this.ws?.end(code, reason);
+    if (waiting === 0 || this.shared.outboundBudget.mayKeep(waiting)) this.ws?.end(code, reason);
     else this.ws?.close();
   }
 
@@ -361,7 +331,7 @@ export class WebSocketConnection
   /** The client pinged; uWebSockets.js has answered. A client that only pings and never reads must not fill the memory. */
   pinged(): void {
     this.ponged();
-    if (this.bufferedBytes > this.bound(this.bufferedBytes) && this.isOpen) this.giveUp();
+    if (this.isOpen && !this.fits(0)) this.closeSlow();
   }
 
   ponged(): void {

@@ -12,7 +12,13 @@ const QUESTION = 'redis';
 export function createRedisDoor({ config: { api }, mesh, entrance, log, meter }: DoorParts): RedisListener {
   const publishOptions = { allNodes: api.redisPublishToAllNodes };
   return new RedisListener(
-    { ...api, port: api.redisPort, isCluster: api.redisCluster, patienceMs: api.http.requestSeconds * 1000 },
+    {
+      ...api,
+      port: api.redisPort,
+      isEnabled: api.redisEnabled,
+      isCluster: api.redisCluster,
+      patienceMs: api.http.requestSeconds * 1000,
+    },
     {
       entrance,
       log,

@@ -44,7 +44,7 @@ async function start(t: Test, overrides: Partial<Entrance> = {}) {
     maxPatterns: 4,
   };
   const door = new RedisListener(
-    { bind: '127.0.0.1', port: 0, isCluster: false, patienceMs: 60_000, ...limits },
+    { bind: '127.0.0.1', port: 0, isEnabled: true, isCluster: false, patienceMs: 60_000, ...limits },
     { mesh, entrance, log: quietLog(), meter: { count() {}, observe() {} } },
   );
   await door.listen();

@@ -1,0 +1,57 @@
+/** The session of one server-streaming gRPC call. */
+import type { ServerWritableStream } from '@grpc/grpc-js';
+import type { ApiConfig } from '../../config/schema.js';
+import { recordDrop } from '../../core/drop-reasons.js';
+import type { LogFields } from '../../core/ports.js';
+import { MeshError } from '../../errors.js';
+import type { SharedBudget } from '../../flow-control/outbound-budget.js';
+import { apiSendLimit, Session } from '../../flow-control/session.js';
+import type { Backplane } from '../backplane.js';
+import { type Framed, FramedWriter } from './framed-writer.js';
+
+export interface StreamContext {
+  readonly backplane: Backplane;
+  readonly limits: ApiConfig;
+  readonly outbound: SharedBudget;
+}
+
+export abstract class StreamSession<Context extends StreamContext = StreamContext> extends Session {
+  protected readonly writer: FramedWriter;
+  protected over = false;
+
+  constructor(
+    protected readonly call: ServerWritableStream<unknown, unknown>,
+    protected readonly context: Context,
+    /** Called when the stream ends, with an error if the server ends it. */
+    protected readonly ended: (error: MeshError | null) => void,
+    private readonly logFields: LogFields,
+  ) {
+    super(apiSendLimit(context.limits));
+    this.writer = new FramedWriter(call, () => this.written());
+    call.on('cancelled', () => this.cancelled());
+  }
+
+  /** Ends the stream with an error status. */
+  abstract close(error: MeshError): void;
+  protected abstract cancelled(): void;
+  /** Runs after each batch is written. */
+  protected written(): void {}
+
+  get bufferedBytes(): number {
+    return this.writer.waiting;
+  }
+
+  recordDrop(reason: string): void {
+    recordDrop(this.context.backplane, reason, this.logFields);
+  }
+
+  protected write(encoded: Framed): void {
+    this.writer.add(encoded);
+    this.context.outbound.gave(encoded.length);
+  }
+
+  protected disconnectSlow(): void {
+    this.writer.discard();
+    this.close(new MeshError('overloaded', 'this stream was not read fast enough (api.maxBackpressureBytes)'));
+  }
+}

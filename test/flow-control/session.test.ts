@@ -1,0 +1,57 @@
+import t from 'tap';
+import { type SendLimit, Session } from '../../src/flow-control/session.js';
+
+class TestSession extends Session {
+  bufferedBytes = 0;
+  readonly events: string[] = [];
+
+  send(bytes: number): string {
+    const outcome = this.admit(bytes);
+    if (outcome === 'sent') this.bufferedBytes += bytes;
+    return outcome;
+  }
+  replay(bytes: number): void {
+    this.addReplayCredit(bytes);
+    this.bufferedBytes += bytes;
+  }
+  recordDrop(reason: string): void {
+    this.events.push(reason);
+  }
+  protected disconnectSlow(): void {
+    this.events.push('disconnect');
+  }
+  protected abort(): void {
+    this.events.push('abort');
+  }
+}
+
+const LIMIT: SendLimit = { maxBytes: 100, reason: 'slow_consumer' };
+
+t.test('Session: disconnects a client over the limit and records one drop', async (t) => {
+  const session = new TestSession(LIMIT);
+  const outcomes = [60, 40, 1, 1].map((bytes) => session.send(bytes));
+  t.strictSame(outcomes, ['sent', 'sent', 'slow_consumer', 'slow_consumer']);
+  session.cutOff();
+  t.strictSame(session.events, ['slow_consumer', 'disconnect', 'abort']);
+});
+
+t.test('Session: accepts a message larger than the limit if the buffer is empty', async (t) => {
+  const session = new TestSession(LIMIT);
+  t.equal(session.send(500), 'sent');
+  t.equal(session.hasRoom(), false);
+});
+
+t.test('Session: skips messages and stays connected if the limit says so', async (t) => {
+  const session = new TestSession({ ...LIMIT, skip: true });
+  const outcomes = [90, 20, 10].map((bytes) => session.send(bytes));
+  t.strictSame(outcomes, ['sent', 'dropped', 'sent']);
+  t.strictSame(session.events, ['slow_consumer_skipped']);
+});
+
+t.test('Session: replayed bytes raise the limit until the client has read them', async (t) => {
+  const session = new TestSession({ ...LIMIT, skip: true });
+  session.replay(1000);
+  t.strictSame([session.send(100), session.send(1)], ['sent', 'dropped']);
+  session.bufferedBytes = 0;
+  t.strictSame([session.send(100), session.send(1)], ['sent', 'dropped']);
+});
