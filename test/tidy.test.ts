@@ -67,9 +67,10 @@ function partOf(path: string): string {
   return relative('src', path).split('/')[0].replace(/\.ts$/, '');
 }
 
-function importsOf({ tree }: Source): string[] {
+function importsOf({ tree }: Source, { includeTypes = true } = {}): string[] {
   const found: string[] = [];
   const visit = (node: ts.Node): void => {
+    if (!includeTypes && ts.isImportDeclaration(node) && node.importClause?.isTypeOnly) return;
     if ((ts.isImportDeclaration(node) || ts.isExportDeclaration(node)) && node.moduleSpecifier) {
       found.push((node.moduleSpecifier as ts.StringLiteral).text);
     }
@@ -107,14 +108,15 @@ t.test('every part imports only what it may', async (t) => {
 });
 
 /** The source files that a file imports, as paths from the repository's root. */
-function targetsOf(source: Source): string[] {
-  return importsOf(source)
+function targetsOf(source: Source, { includeTypes = true } = {}): string[] {
+  return importsOf(source, { includeTypes })
     .filter((name) => name.startsWith('.'))
     .map((name) => join(dirname(source.path), name.replace(/\.js$/, '.ts')));
 }
 
 t.test('no file imports itself by way of others', async (t) => {
-  const imports = new Map(src.map((source) => [source.path, targetsOf(source)]));
+  // `import type` is erased at compile time, so classes that work together may refer to each other's types.
+  const imports = new Map(src.map((source) => [source.path, targetsOf(source, { includeTypes: false })]));
   /** Files that are on no circle. */
   const clear = new Set<string>();
   const walk = (path: string, way: readonly string[]): void => {
@@ -203,7 +205,7 @@ t.test('in the core, imports run one way: mesh, routing, peers, membership, word
   };
   for (const source of src.filter((s) => partOf(s.path) === 'core')) {
     const folder = folderOf(source.path);
-    for (const target of targetsOf(source).filter((path) => partOf(path) === 'core')) {
+    for (const target of targetsOf(source, { includeTypes: false }).filter((path) => partOf(path) === 'core')) {
       const other = folderOf(target);
       const allowed = other === folder || other === 'shared' || CORE_FOLDERS[folder]?.includes(other);
       if (!allowed) t.fail(`${source.path} imports ${target}: ask for a role, and let components.ts connect the two`);
@@ -244,7 +246,9 @@ function impurities(tree: ts.SourceFile): string[] {
 
 t.test('Core: does no I/O and uses no clock, randomness or promises', async (t) => {
   const core = src.filter(({ path }) => partOf(path) === 'core');
-  const packages = core.flatMap(importsOf).filter((name) => !name.startsWith('.') && !CORE_PACKAGES.includes(name));
+  const packages = core
+    .flatMap((source) => importsOf(source))
+    .filter((name) => !name.startsWith('.') && !CORE_PACKAGES.includes(name));
   t.strictSame(packages, []);
   t.strictSame(
     core.flatMap(({ tree }) => impurities(tree)),

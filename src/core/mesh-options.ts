@@ -1,9 +1,3 @@
-/**
- * Everything about a Mesh that can be chosen: who the node is, and its numbers. Each number has its unit in its name and
- * says what raising and lowering it costs; DEFAULTS are the values a node runs with unless told otherwise.
- */
-import type { SafetyRule } from './safety-rules.js';
-
 /** Who the node is. */
 export interface NodeIdentity {
   /** Stable across restarts, unique in the mesh. */
@@ -212,6 +206,4 @@ export interface MeshOptions {
   readonly tuning?: Partial<Tuning>;
   /** Channels with a history (docs/history.md); none without. */
   readonly history?: readonly HistoryRule[];
-  /** Leaves one rule out; only the simulator does. */
-  readonly disabledRule?: SafetyRule;
 }

@@ -2,8 +2,9 @@
  * Shows that every rule is needed (`lumesh sim --rules`, `npm run sim:rules`): for each there is a seed that fails without it,
  * and the same seed passes with it. A rule that can be left out without a failing seed would be tested by nothing.
  */
-import { RULE_NAMES, RULES, type SafetyRule } from '../core/safety-rules.js';
+
 import { flagsOf, type Print, runSeed } from './run-seeds.js';
+import { RULE_NAMES, RULES, type SafetyRule } from './safety-rules.js';
 import type { Profile } from './scenario/fault-plan.js';
 import type { SwarmChoice } from './scenario/swarm.js';
 
@@ -62,10 +63,42 @@ const LIKELY: Readonly<Record<SafetyRule, number>> = {
   'merge-members': 11,
 };
 
+/** The invariant that each rule protects. A seed proves the rule only if this invariant is the first to be violated. */
+export const EXPECTED_VIOLATION: Readonly<Record<SafetyRule, string>> = {
+  'sync-after-registers': 'a sync mark means all rows',
+  settled: 'coverage',
+  'versioned-register-ack': 'coverage',
+  'all-owners-acknowledge': 'a sync mark means all rows',
+  'unsynced-members-included': 'coverage',
+  'owner-check': 'coverage',
+  'digest-equality': 'coverage',
+  'mismatched-announcements-included': 'coverage',
+  'lease-wait': 'coverage',
+  'holder-clock-from-sending': 'leases end',
+  'leases-survive': 'coverage',
+  'gen-in-digest': 'a sync mark means all rows',
+  'join-gate': 'coverage',
+  'merge-members': 'coverage',
+  'history-barrier': 'what is kept is known',
+  'history-replicate-first': 'true means everything',
+  'history-fence': 'whole again after faults',
+  'history-forget': 'whole again after faults',
+  'history-own-epoch': 'a position one message',
+  'read-after-acknowledgement': 'true means everything',
+  'presence-roll': 'whole again after faults',
+  'presence-of-the-dead': 'a list tells who is there',
+  'list-after-keepers': 'a list can be followed',
+  'told-to-keepers': 'told once',
+  'presence-before-confirmation': 'a confirmed subscriber is listed',
+  'presence-corrections': 'the world outside knows',
+  'presence-view-repair': 'whole again after faults',
+  'hold-while-reading': 'replay first',
+};
+
 export interface RuleProof {
   readonly rule: SafetyRule;
   readonly choice: SwarmChoice;
-  /** Null: no seed of those tried failed without the rule. */
+  /** Null if none of the seeds caused the expected violation. */
   readonly seed: number | null;
   /** What broke without it. */
   readonly broken: string;
@@ -81,7 +114,7 @@ export function findCounterexample(rule: SafetyRule, tries: number): RuleProof {
   const choice = { profile, patterns: false, ...(rule === 'history-barrier' ? { history: true } : {}) };
   for (let seed = first; seed < first + tries; seed++) {
     const [breach] = runSeed(seed, choice, rule).breaches;
-    if (breach === undefined) continue;
+    if (breach?.promise !== EXPECTED_VIOLATION[rule]) continue;
     const passesWithAll = runSeed(seed, choice).breaches.length === 0;
     return { rule, choice, seed, broken: `${breach.promise}: ${breach.text}`, passesWithAll };
   }
@@ -94,7 +127,7 @@ export function runRules(tries: number, print: Print): 'passed' | 'failed' {
     const { choice, seed, broken, passesWithAll } = findCounterexample(rule, tries);
     failed ||= seed === null || !passesWithAll;
     print(`${rule} (rule ${RULES[rule].rule}): ${RULES[rule].without}`);
-    if (seed === null) print(`  no seed of ${tries} failed without it`);
+    if (seed === null) print(`  no seed of ${tries} violated "${EXPECTED_VIOLATION[rule]}" without it`);
     else {
       print(`  lumesh sim --seed ${seed}${flagsOf(choice)} --without ${rule}`);
       print(`  ${broken}`);

@@ -1,6 +1,7 @@
 /** `lumesh sim`: runs seeds, and tells the story of the first one that breaks a promise. */
-import { RULE_NAMES, RULES, type SafetyRule } from '../core/safety-rules.js';
+
 import { formatFailure } from './failure-report.js';
+import { RULE_NAMES, RULES, type SafetyRule } from './safety-rules.js';
 import { PROFILES, type Profile } from './scenario/fault-plan.js';
 import { drawSwarm, type SwarmChoice } from './scenario/swarm.js';
 import { type Outcome, Simulation } from './simulation.js';

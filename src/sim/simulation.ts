@@ -5,7 +5,6 @@
 
 import { PROFILES } from '../core/membership/timing-profiles.js';
 import { DEFAULTS, type HistoryRule } from '../core/mesh-options.js';
-import type { SafetyRule } from '../core/safety-rules.js';
 import { InvariantError } from '../errors.js';
 import { unsettled } from './oracle/convergence.js';
 import { DeliveryChecker } from './oracle/delivery-checker.js';
@@ -16,6 +15,7 @@ import { LeaseWatch } from './oracle/lease-checker.js';
 import { Bounds } from './oracle/limit-checker.js';
 import { PresenceWatch } from './oracle/presence-checker.js';
 import { ViewWatch } from './oracle/view-history.js';
+import type { SafetyRule } from './safety-rules.js';
 import type { Swarm } from './scenario/swarm.js';
 import { Trace } from './trace.js';
 import { HistoryLoad } from './workloads/history-load.js';

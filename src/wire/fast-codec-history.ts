@@ -1,7 +1,7 @@
 /** The busy frames of channels with history ↔ bytes, by hand, as fast-codec.ts does it for all others: a publish there is six of them. */
 import { utf8Length } from '../core/channel-name.js';
 import type { Append, Appended, Epoch, Replicate, ReplicateAck, StoredEntry } from '../core/frames/history.js';
-import * as to from './message-fields.js';
+import * as to from './protobuf.js';
 import { type ByteReader, MalformedBatch, UnknownEnumValue, writeVarint } from './protobuf.js';
 import type { ChannelInterner } from './string-interner.js';
 

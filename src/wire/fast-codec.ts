@@ -11,8 +11,10 @@ import {
   BYTES_4,
   BYTES_5,
   BYTES_7,
+  type ByteReader,
   bytesSize,
   flagSize,
+  MalformedBatch,
   numberSize,
   packedLength,
   putBytes,
@@ -25,8 +27,7 @@ import {
   VARINT_2,
   VARINT_3,
   VARINT_6,
-} from './message-fields.js';
-import { type ByteReader, MalformedBatch } from './protobuf.js';
+} from './protobuf.js';
 import type { ChannelInterner } from './string-interner.js';
 
 /** The frames that are written here, with their numbers in `Frame`; all other kinds go by reflection (frame-registry.ts). */

@@ -1,7 +1,7 @@
 /** For each rule of docs/history.md a seed that fails without it. */
 import t from 'tap';
-import { RULE_NAMES, RULES } from '../../src/core/safety-rules.js';
 import { findCounterexample } from '../../src/sim/rule-necessity.js';
+import { RULE_NAMES, RULES } from '../../src/sim/safety-rules.js';
 
 for (const rule of RULE_NAMES.filter((name) => typeof RULES[name].rule === 'string')) {
   t.test(`the rule ${rule} is needed: without it ${RULES[rule].without}`, async (t) => {

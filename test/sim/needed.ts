@@ -1,6 +1,6 @@
 /** A rule shown to be needed: a story that keeps every promise with all rules, and breaks one when that rule is left out. */
 import t from 'tap';
-import type { SafetyRule } from '../../src/core/safety-rules.js';
+import type { SafetyRule } from '../../src/sim/safety-rules.js';
 import type { Stage } from './stage.js';
 
 export function needed(rule: SafetyRule, title: string, story: (without?: SafetyRule) => Stage): void {

@@ -5,8 +5,8 @@
  */
 import t from 'tap';
 import { patternName } from '../../src/core/pattern.js';
-import type { SafetyRule } from '../../src/core/safety-rules.js';
 import { flagsOf, runSeed } from '../../src/sim/run-seeds.js';
+import type { SafetyRule } from '../../src/sim/safety-rules.js';
 import type { Profile } from '../../src/sim/scenario/fault-plan.js';
 import type { Swarm } from '../../src/sim/scenario/swarm.js';
 import { needed } from './needed.js';

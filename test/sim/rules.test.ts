@@ -1,7 +1,7 @@
 /** The rules that cannot be left out (docs/routing.md, last table): for each the shortest story in which its absence loses something. */
 import t from 'tap';
 import type { FrameKind } from '../../src/core/frames/index.js';
-import { RULE_NAMES, RULES, type SafetyRule } from '../../src/core/safety-rules.js';
+import { RULE_NAMES, RULES, type SafetyRule } from '../../src/sim/safety-rules.js';
 import type { Swarm } from '../../src/sim/scenario/swarm.js';
 import { needed } from './needed.js';
 import { Stage } from './stage.js';

@@ -1,6 +1,6 @@
 import t from 'tap';
-import { RULE_NAMES } from '../../src/core/safety-rules.js';
 import { runSim } from '../../src/sim/run-seeds.js';
+import { RULE_NAMES } from '../../src/sim/safety-rules.js';
 
 function lines(): { print: (text: string) => void; text: () => string } {
   const all: string[] = [];

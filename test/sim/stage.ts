@@ -1,8 +1,8 @@
 /** A simulated mesh in which nothing happens but what a test does to it; everything is judged as in a seeded run. */
 import type { Frame, FrameKind } from '../../src/core/frames/index.js';
 import type { PublishResult, SubscribeOutcome } from '../../src/core/message.js';
-import type { SafetyRule } from '../../src/core/safety-rules.js';
 import type { Publication, Subscription } from '../../src/sim/oracle/delivery-model.js';
+import type { SafetyRule } from '../../src/sim/safety-rules.js';
 import { quietSwarm } from '../../src/sim/scenario/baseline.js';
 import type { Swarm } from '../../src/sim/scenario/swarm.js';
 import { Simulation } from '../../src/sim/simulation.js';

@@ -6,8 +6,16 @@ import { isUtf8 } from 'node:buffer';
 import { formatPosition } from '../../core/history/position.js';
 import type { Message, PublishResult } from '../../core/message.js';
 import type { MeshError } from '../../errors.js';
-import { bytesSize, numberSize, putNumber } from '../../wire/message-fields.js';
-import { ByteReader, MalformedBatch, varintLength, writeText, writeVarint } from '../../wire/protobuf.js';
+import {
+  ByteReader,
+  bytesSize,
+  MalformedBatch,
+  numberSize,
+  putNumber,
+  varintLength,
+  writeText,
+  writeVarint,
+} from '../../wire/protobuf.js';
 import { StringInterner } from '../../wire/string-interner.js';
 import { invalid } from '../operations.js';
 import type { SubscribeResult } from '../subscriber-session.js';

@@ -1,23 +1,41 @@
 /**
- * The history of channels on one node, as mesh.ts and components.ts hold it: what its parts (workings.ts) are told of views, sessions and
- * frames. docs/history.md has the rules; a node without rules and without a peer that has some has no History at all.
+ * Channel history on one node. `History` owns the components and passes views, sessions and frames to them; the components reach
+ * each other through it. A node has no `History` until it or a peer has a history policy. See docs/internals/history.md.
  *
- *   publish:   writer → sequencer → copies → (all keepers have it) → router → follower → subscribers
- *   subscribe: recoveries → (the mesh knows) → reader → answers → replay, then live
- *   view:      keeper tells what it holds → sequencer takes over → copies → head → followers
+ * - Publish: Producer → Leader → Replicator → (all replicas acknowledge) → Router → StreamReceiver → subscribers
+ * - Subscribe: RecoveryCoordinator → (interest is acknowledged) → Reader → ReadHandler → replay, then live messages
+ * - View change: Replica reports its logs → Leadership takes over → Replicator → the new position goes to each StreamReceiver
  */
 
-import type { HistoryDataFrame } from '../frames/history.js';
+import type { CoreContext } from '../context.js';
+import type { HistoryDataFrame, StreamPosition } from '../frames/history.js';
 import type { ControlFrame, DataFrame } from '../frames/index.js';
+import type { MeshComponents } from '../mesh/components.js';
 import type { HistoryRule } from '../mesh-options.js';
 import type { HistoryOutcome, Message, Position, PublishResult, Since, SubscribeOutcome } from '../message.js';
 import type { Peer } from '../peers/peer.js';
+import type { PeerTable } from '../peers/peer-table.js';
 import type { Delivered, Subscriber } from '../ports.js';
-import { PagedRead } from './client/extract.js';
+import type { Presence } from '../presence/presence.js';
+import type { ChannelState } from '../routing/channel-state.js';
+import { Producer } from './client/producer.js';
 import type { HistoryQuery } from './client/query.js';
+import { PagedRead } from './client/query.js';
+import { Reader } from './client/reader.js';
+import { StreamReceivers } from './client/receiver.js';
+import { RecoveryCoordinator } from './client/recovery.js';
+import { InternalStreams } from './internal-streams.js';
+import { HistoryPolicies } from './policy.js';
+import { PolicyMismatchDetector } from './policy-check.js';
 import { positionAt } from './position.js';
+import { Leader } from './replication/leader.js';
+import { Leadership } from './replication/leadership.js';
 import type { ReadReply } from './replication/read-handler.js';
-import { messagesOf, Workings } from './workings.js';
+import { messagesOf, ReadHandler, type ReadRequest } from './replication/read-handler.js';
+import { Replica } from './replication/replica.js';
+import { Replicator } from './replication/replicator.js';
+import type { Stream } from './storage/stream.js';
+import { StreamStore } from './storage/stream-store.js';
 
 export interface HistoryCounts {
   readonly streams: number;
@@ -46,7 +64,101 @@ export interface StreamReport {
   } | null;
 }
 
-export class History extends Workings {
+const NO_LIMIT = 1_000_000;
+
+export class History {
+  readonly peers: PeerTable;
+  readonly policies: HistoryPolicies;
+  readonly streams: StreamStore;
+  readonly replica: Replica;
+  readonly replicator: Replicator;
+  readonly leadership: Leadership;
+  readonly leader: Leader;
+  readonly readHandler: ReadHandler;
+  readonly internalStreams: InternalStreams;
+  readonly reader: Reader;
+  readonly producer: Producer;
+  readonly receivers: StreamReceivers;
+  readonly recoveries: RecoveryCoordinator;
+  readonly policyCheck: PolicyMismatchDetector;
+
+  constructor(
+    rules: readonly HistoryRule[],
+    private readonly context: CoreContext,
+    readonly node: MeshComponents,
+  ) {
+    this.peers = node.peers;
+    this.policies = new HistoryPolicies(rules);
+    this.streams = new StreamStore(context.clock, context.meter, context.tuning, (channel) => this.ruleFor(channel), {
+      selfId: context.selfId,
+      digest: () => this.peers.digest,
+      keepers: (channel) => this.replicasOf(channel),
+      isHeard: (channel) => this.subscriberCount(channel) > 0 || this.interestedPeers(channel).length > 0,
+    });
+    this.replica = new Replica(context, this);
+    this.replicator = new Replicator(context, this);
+    this.leadership = new Leadership(context, this);
+    this.leader = new Leader(context, this);
+    this.readHandler = new ReadHandler(context, this);
+    this.internalStreams = new InternalStreams(this);
+    this.reader = new Reader(context, this);
+    this.producer = new Producer(context, this);
+    this.receivers = new StreamReceivers(context, this);
+    this.recoveries = new RecoveryCoordinator(context, this);
+    this.policyCheck = new PolicyMismatchDetector(context, this);
+  }
+
+  // ── shared by the components ──
+
+  /** The writer of the internal streams. `MeshComponents` always creates it together with the history. */
+  get presence(): Presence {
+    return this.node.presence!;
+  }
+
+  /** Returns the node IDs of the channel's replicas in the current view, with the leader first. */
+  replicasOf(channel: string): readonly string[] {
+    return this.peers.view.ring.replicas(channel);
+  }
+
+  /** Returns the peer that leads the channel, or undefined if the leader is this node or there is none. */
+  leaderOf(channel: string): Peer | undefined {
+    return this.peers.find(this.replicasOf(channel)[0] ?? '');
+  }
+
+  /** Returns the number of local subscribers of the channel, not counting pattern subscribers. */
+  subscriberCount(channel: string): number {
+    return this.node.channels.find(channel)?.audience?.subscribers.size ?? 0;
+  }
+
+  private interestedPeers(channel: string): Peer[] {
+    return (this.node.channels.find(channel)?.rows ?? []).map(({ peer }) => peer);
+  }
+
+  /**
+   * Builds a request for the entries after `position`. A negative offset requests that many of the newest entries, and null requests
+   * only the channel's position.
+   */
+  readRequest(channel: string, position: Position | null): ReadRequest {
+    const { size, ttlMs } = this.ruleFor(channel) ?? { size: 0, ttlMs: 0 };
+    const { epoch, offset } = position ?? { epoch: '', offset: 0 };
+    if (offset < 0) return { channel, what: 'newest', epoch, offset: 0, limit: -offset, size, ttlMs };
+    return { channel, what: position === null ? 'head' : 'after', epoch, offset, limit: NO_LIMIT, size, ttlMs };
+  }
+
+  /** Announces the stream's position to the interested nodes. Called once all replicas have the log that this leader inherited. */
+  leadershipBegan({ name: channel, lineage, lead, hidden }: Stream): void {
+    if (hidden) this.presence.began(channel);
+    const head: StreamPosition = { kind: 'head', channel, lineage, top: lead!.committed };
+    for (const peer of this.interestedPeers(channel)) if (peer.session !== null) peer.outbox.sendUnsequenced(head);
+    this.receivers.onHead(head);
+  }
+
+  /** Delivers a message that the `StreamReceiver` has put in order to the channel's local subscribers. */
+  deliverInOrder(message: Message): Delivered {
+    this.presence.views.observe(message);
+    return this.node.subscribers.deliverToChannel(this.node.channels.find(message.channel), message);
+  }
+
   // ── what the node does ──
 
   /** Whether a history rule matches the channel. The answer does not depend on the state of the cluster. */
@@ -55,11 +167,11 @@ export class History extends Workings {
   }
   /** Returns the channel's history rule, or null if it has none. */
   ruleFor(channel: string): HistoryRule | null {
-    return this.rules.of(channel);
+    return this.policies.of(channel);
   }
   /** Now or soon: not where all members leave, unless somebody joins meanwhile. */
   private get hasKeepers(): boolean {
-    const { inView, view } = this.parts.peers;
+    const { inView, view } = this.peers;
     return !view.ring.isEmpty || inView.some(({ isJoining }) => isJoining);
   }
 
@@ -71,7 +183,7 @@ export class History extends Workings {
   ): string | null {
     if (!this.hasKeepers)
       return `not ready: no node can store the history of ${message.channel} because all nodes are shutting down; retry when a node is ready`;
-    return this.writer.publish(message, rule, key, done);
+    return this.producer.publish(message, rule, key, done);
   }
 
   subscribe(
@@ -94,22 +206,24 @@ export class History extends Workings {
   }
 
   /** A message with a position, from the sequencer. Patterns get it as it comes; the channel's own subscribers in order, without holes. */
-  deliver(message: Message, all: () => Delivered, patterns: (before: Delivered) => Delivered): Delivered {
-    const follower = this.followers.find(message.channel);
-    return follower === undefined ? all() : patterns(follower.take(message));
+  deliver(channel: ChannelState | undefined, message: Message): Delivered {
+    const { subscribers } = this.node;
+    const receiver = this.receivers.find(message.channel);
+    if (receiver === undefined) return subscribers.deliver(channel, message);
+    return subscribers.deliverToPatterns(message, receiver.take(message));
   }
 
   /** The channel has its first local subscriber, or its last one has gone. */
   began(channel: string): void {
-    if (this.rules.of(channel) !== null) this.followers.began(channel);
+    if (this.policies.of(channel) !== null) this.receivers.began(channel);
   }
   ended(channel: string): void {
-    this.followers.ended(channel);
+    this.receivers.ended(channel);
   }
 
   /** Of the last message that its subscribers here got; null where there are none, or nobody knows. */
   positionOf(channel: string): Position | null {
-    return this.followers.find(channel)?.position ?? null;
+    return this.receivers.find(channel)?.position ?? null;
   }
 
   /** What is kept of a channel: after a position, or the newest. `done` is called once. */
@@ -119,14 +233,14 @@ export class History extends Workings {
       read: this.reader.read.bind(this.reader),
       messages: (answer: ReadReply) => messagesOf(channel, answer),
     };
-    const request = this.after(channel, question.since ?? null);
-    new PagedRead(deps, request, question, this.tuning.historyHeldBytes, done).start();
+    const request = this.readRequest(channel, question.since ?? null);
+    new PagedRead(deps, request, question, this.context.tuning.historyHeldBytes, done).start();
   }
 
   /** Nothing that was published on the channel until now is kept any more. `done(false)`: not all keepers have said so in time. */
   remove(channel: string, done: (isGone: boolean) => void): void {
     if (!this.hasKeepers) return done(false);
-    this.reader.read({ ...this.after(channel, null), what: 'remove' }, (answer) => done(answer !== null));
+    this.reader.read({ ...this.readRequest(channel, null), what: 'remove' }, (answer) => done(answer !== null));
   }
 
   /** Who is on a channel, as the sequencer of its hidden stream `name` knows. */
@@ -136,7 +250,7 @@ export class History extends Workings {
     done: (position: Position, listing: Uint8Array) => void,
     none: () => void,
   ): void {
-    this.reader.read({ ...this.after(name, null), what: 'members', limit }, (answer) => {
+    this.reader.read({ ...this.readRequest(name, null), what: 'members', limit }, (answer) => {
       const listing = answer?.entries[0];
       if (answer === null || listing === undefined) none();
       else done(positionAt(answer.lineage, answer.top), listing.data);
@@ -147,54 +261,54 @@ export class History extends Workings {
 
   /** A session has begun; before the view is announced in it. */
   sessionBegan(peer: Peer): void {
-    if (this.rules.hash !== '') peer.outbox.sendControl({ kind: 'historyRules', hash: this.rules.hash });
-    this.writer.retry();
+    if (this.policies.hash !== '') peer.outbox.sendControl({ kind: 'historyRules', hash: this.policies.hash });
+    this.producer.retry();
     this.reader.retry(peer);
-    if (peer.inView) this.followers.check(peer, null);
+    if (peer.inView) this.receivers.check(peer, null);
   }
 
   sessionLost(peer: Peer): void {
-    this.succession.sessionLost(peer);
-    this.agreement.sessionLost(peer);
+    this.leadership.sessionLost(peer);
+    this.policyCheck.sessionLost(peer);
   }
 
   viewChanged(): void {
-    this.agreement.compare();
-    this.succession.viewChanged();
-    this.followers.viewChanged();
-    this.writer.retry();
+    this.policyCheck.compare();
+    this.leadership.viewChanged();
+    this.receivers.viewChanged();
+    this.producer.retry();
     this.reader.retry(null);
   }
 
   /** The peer announces a view: what it holds it tells anew. */
   announced(peer: Peer): void {
-    this.succession.forgetHaves(peer);
+    this.leadership.forgetHaves(peer);
   }
   synced(peer: Peer): void {
-    this.agreement.compare();
-    this.copies.synced(peer.nodeId);
-    this.succession.check();
+    this.policyCheck.compare();
+    this.replicator.synced(peer.nodeId);
+    this.leadership.check();
   }
   /** At the end of a turn in which something was heard of views and acknowledgements. */
   check(): void {
-    this.succession.check();
+    this.leadership.check();
   }
   /** The turn ends: what was held back so that it leaves together is handed to the outboxes. */
   gather(): void {
-    this.copies.flush();
-    this.keeper.flush();
+    this.replicator.flush();
+    this.replica.flush();
   }
   /** Messages of that peer may have been missed. */
   missed(channel: string | null, peer: Peer): void {
-    this.followers.check(peer, channel);
+    this.receivers.check(peer, channel);
   }
   tellHaves(only: Peer | null): Iterator<null> {
-    return this.keeper.reportState(only);
+    return this.replica.reportState(only);
   }
 
   control(peer: Peer, frame: ControlFrame & { readonly kind: 'historyRules' | 'have' }): void {
-    if (frame.kind === 'have') return this.succession.onHave(peer, frame);
-    this.agreement.told(peer, frame.hash);
+    if (frame.kind === 'have') return this.leadership.onHave(peer, frame);
+    this.policyCheck.told(peer, frame.hash);
   }
 
   data(peer: Peer, frame: DataFrame & HistoryDataFrame): void {
@@ -202,37 +316,37 @@ export class History extends Workings {
       case 'append':
         return this.onAppend(peer, frame);
       case 'appended':
-        return this.writer.onAppended(peer, frame);
+        return this.producer.onAppended(peer, frame);
       case 'store':
-        return this.keeper.onStore(peer, frame);
+        return this.replica.onStore(peer, frame);
       case 'told':
-        return this.keeper.onTold(peer, frame);
+        return this.replica.onTold(peer, frame);
       case 'stored':
-        return this.copies.onStored(peer, frame);
+        return this.replicator.onStored(peer, frame);
       case 'forget':
-        return this.keeper.onForget(peer, frame);
+        return this.replica.onForget(peer, frame);
       case 'forgot': {
         const stream = this.streams.find(frame.channel);
-        if (stream?.lead?.epoch === frame.epoch) this.copies.onForgot(stream, stream.lead, peer);
+        if (stream?.lead?.epoch === frame.epoch) this.replicator.onForgot(stream, stream.lead, peer);
         return;
       }
       case 'pull':
-        return this.keeper.onPull(peer, frame);
+        return this.replica.onPull(peer, frame);
       case 'pulled':
-        return this.succession.onPulled(peer, frame);
+        return this.leadership.onPulled(peer, frame);
       case 'read':
         return this.onRead(peer, frame);
       case 'readAnswer':
         return this.reader.onAnswer(peer, frame);
       case 'head':
-        return this.followers.onHead(frame);
+        return this.receivers.onHead(frame);
     }
   }
 
   private onAppend(peer: Peer, frame: DataFrame & { readonly kind: 'append' }): void {
     const { session } = peer;
     const { id } = frame;
-    this.sequencer.append(peer, frame, ({ outcome, epoch, offset, success, fail, unconfirmed }) => {
+    this.leader.append(peer, frame, ({ outcome, epoch, offset, success, fail, unconfirmed }) => {
       if (peer.session !== session) return;
       peer.outbox.sendUnsequenced({ kind: 'appended', id, outcome, epoch, offset, success, fail, unconfirmed });
     });
@@ -240,7 +354,7 @@ export class History extends Workings {
 
   private onRead(peer: Peer, { kind: _, id, ...request }: DataFrame & { readonly kind: 'read' }): void {
     const { session } = peer;
-    this.answers.read(request, (answer) => {
+    this.readHandler.read(request, (answer) => {
       if (peer.session === session) peer.outbox.sendUnsequenced({ kind: 'readAnswer', id, ...answer });
     });
   }
@@ -249,16 +363,16 @@ export class History extends Workings {
 
   /** A leaving node: others hold everything that it held (rule 18). */
   handedOver(): boolean {
-    if (this.writer.waiting > 0) return false;
+    if (this.producer.waiting > 0) return false;
     if (!this.hasKeepers) return true;
     return !this.streams.holdsAny;
   }
 
   stop(): void {
-    this.writer.stop();
+    this.producer.stop();
     this.reader.stop();
     this.recoveries.stop();
-    this.followers.stop();
+    this.receivers.stop();
     this.streams.stop();
   }
 
@@ -269,7 +383,7 @@ export class History extends Workings {
     const held = stream !== undefined && stream.lineage.length > 0 ? stream : null;
     return {
       channel,
-      keepers: this.parts.peers.view.ring.replicas(channel),
+      keepers: this.peers.view.ring.replicas(channel),
       leads: held?.lead?.ready ?? false,
       position: held && positionAt(held.lineage, held.lead?.committed ?? held.top),
       entries: held?.log.length ?? 0,
@@ -283,8 +397,8 @@ export class History extends Workings {
       streams: this.streams.size,
       entries: this.streams.entries,
       bytes: this.streams.bytes,
-      leading: this.succession.leading,
-      publishesWaiting: this.writer.waiting,
+      leading: this.leadership.leading,
+      publishesWaiting: this.producer.waiting,
       readsWaiting: this.reader.waiting,
       recoveriesWaiting: this.recoveries.waiting,
     };

@@ -2,9 +2,9 @@
  * Do all members have the same rules of history? Where they differ, some nodes publish past the sequencers. Then nothing can be
  * recovered, and what is written meanwhile proves nothing (Epoch.loose).
  */
+import type { CoreContext } from '../context.js';
 import type { Peer } from '../peers/peer.js';
-import type { PeerTable } from '../peers/peer-table.js';
-import type { Log } from '../ports.js';
+import type { History } from './history.js';
 
 export class PolicyMismatchDetector {
   /** The rules that peers have, as far as they told in this session. */
@@ -12,11 +12,8 @@ export class PolicyMismatchDetector {
   private differed = false;
 
   constructor(
-    private readonly hash: string,
-    private readonly peers: PeerTable,
-    private readonly log: Log,
-    /** It is another one than before. */
-    private readonly changed: () => void,
+    private readonly context: CoreContext,
+    private readonly history: History,
   ) {}
 
   told(peer: Peer, hash: string): void {
@@ -29,24 +26,26 @@ export class PolicyMismatchDetector {
   }
 
   get differs(): boolean {
-    return this.peers.inView.some((peer) => this.isOther(peer));
+    return this.history.peers.inView.some((peer) => this.isOther(peer));
   }
   /** What a peer has not told by the time it announces a view, it does not have. */
   private isOther(peer: Peer): boolean {
-    return peer.session !== null && peer.announced !== '' && (this.rulesOf.get(peer) ?? '') !== this.hash;
+    return (
+      peer.session !== null && peer.announced !== '' && (this.rulesOf.get(peer) ?? '') !== this.history.policies.hash
+    );
   }
 
   compare(): void {
     const { differs } = this;
     if (differs === this.differed) return;
     this.differed = differs;
-    const members = this.peers.inView.filter((peer) => this.isOther(peer)).map(({ nodeId }) => nodeId);
+    const members = this.history.peers.inView.filter((peer) => this.isOther(peer)).map(({ nodeId }) => nodeId);
     if (differs)
-      this.log.error('members have different rules of history: nothing is recovered until they are the same', {
+      this.context.log.error('members have different rules of history: nothing is recovered until they are the same', {
         event: 'rules_differ',
         members,
       });
-    else this.log.info('all members have the same rules of history');
-    this.changed();
+    else this.context.log.info('all members have the same rules of history');
+    this.history.leadership.rulesChanged();
   }
 }

@@ -44,6 +44,8 @@ interface Answer {
 }
 
 export class JoinGate {
+  /** True once this node may serve clients. */
+  open = false;
   private started = false;
   private readonly answers = new Map<string, Answer>();
   private tickedAt = 0;
@@ -56,8 +58,6 @@ export class JoinGate {
   constructor(
     private readonly deps: JoinGateDeps,
     private readonly limits: JoinGateLimits,
-    /** True from the beginning leaves the rule `join-gate` out. */
-    public open: boolean,
   ) {}
 
   start(): void {

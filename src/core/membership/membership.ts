@@ -17,7 +17,7 @@ import {
   serialCompare,
 } from './member.js';
 import { Prober } from './prober.js';
-import { SuspicionTimers } from './suspects.js';
+import { SuspicionTimers } from './suspicion.js';
 import type { Timings } from './timing-profiles.js';
 import { type Ended, Tombstones } from './tombstones.js';
 

@@ -6,10 +6,16 @@
 import { ClientIds } from '../client-id.js';
 import { IDEMPOTENCY } from '../features.js';
 import type { Frame, MemberRecord } from '../frames/index.js';
+import type { HistoryQuery } from '../history/client/query.js';
+import type { HistoryCounts, StreamReport } from '../history/history.js';
 import type { MeshOptions } from '../mesh-options.js';
 import type { ChannelExplanation, DepartedMember, MeshCounts, PeerReport, Phase } from '../mesh-status.js';
 import type {
+  HistoryOutcome,
   Message,
+  NotAnswered,
+  Position,
+  PresenceOutcome,
   PublishOptions,
   PublishResult,
   RecoveryResult,
@@ -19,12 +25,14 @@ import type {
 } from '../message.js';
 import type { Peer } from '../peers/peer.js';
 import type { RpcHandler } from '../peers/rpc.js';
-import type { Lane, LinkEnd, LinkEvents, LinkId, Ports, Subscriber } from '../ports.js';
+import type { Cancel, Lane, LinkEnd, LinkEvents, LinkId, Ports, PresenceIdentity, Subscriber } from '../ports.js';
+import type { PresenceChangeEntry } from '../presence/entry-codec.js';
+import type { PresenceSink } from '../presence/notifier.js';
+import type { PresenceCounts } from '../presence/presence.js';
 import type { ChannelTraffic } from '../routing/channel-stats.js';
 import { explain } from '../routing/explain.js';
 import { MeshComponents } from './components.js';
 import { GracefulLeave } from './graceful-leave.js';
-import { KeptChannels } from './kept-channels.js';
 import { NotReadyLogger } from './not-ready-logger.js';
 import { countsOf, departedMembers, membersOf } from './status.js';
 
@@ -33,14 +41,15 @@ const NO_HISTORY: RecoveryResult = { position: null, recovered: false, reason: '
 /** A node that is ready looks at its lanes less often than one that joins or leaves: each look wakes an idle process. */
 const READY_WATCH = 4;
 
-export class Mesh extends KeptChannels implements LinkEvents {
+export class Mesh implements LinkEvents {
   readonly nodeId: string;
   /** Random number of this process, 1 .. 2^31-1. */
   readonly boot: number;
   phase: Phase = 'joining';
 
   protected readonly parts: MeshComponents;
-  private leaving: GracefulLeave | null = null;
+  /** The graceful leave, once it has begun. */
+  leaving: GracefulLeave | null = null;
   private onReady: () => void = () => {};
   /** The living process that has taken this node's name; null while none has. */
   replacedBy: MemberRecord | null = null;
@@ -60,26 +69,13 @@ export class Mesh extends KeptChannels implements LinkEvents {
     options: MeshOptions,
     private readonly ports: Ports,
   ) {
-    super();
     this.nodeId = options.node.nodeId;
     this.boot = ports.random.uint32() & 0x7fffffff || 1;
     this.clientIds = new ClientIds(this.boot, () => [
       ...(ports.sockets.ids?.() ?? []),
       ...this.parts.subscribers.ids(),
     ]);
-    this.parts = new MeshComponents(options, ports, {
-      boot: this.boot,
-      opened: (...event) => this.opened(...event),
-      received: (...event) => this.received(...event),
-      drained: (...event) => this.drained(...event),
-      closed: (...event) => this.closed(...event),
-      check: () => this.check(),
-      isOver: () => this.phase === 'left',
-      leave: () => this.leaving,
-      gap: (channel, peer, why) => this.raiseGap(channel, peer, why),
-      replaced: (by) => this.replaced(by),
-      newClientId: () => this.newClientId(),
-    });
+    this.parts = new MeshComponents(options, ports, this);
   }
 
   // ── life ──
@@ -136,7 +132,8 @@ export class Mesh extends KeptChannels implements LinkEvents {
   onNameTaken(fn: () => void): void {
     this.onReplaced = fn;
   }
-  private replaced(by: MemberRecord): void {
+  /** Stops this node because another running process has its node ID. Called by the membership. */
+  replaced(by: MemberRecord): void {
     if (this.replacedBy !== null || this.phase !== 'ready') return;
     this.replacedBy = by;
     this.ports.log.error(`the name ${this.nodeId} is taken by another process, at ${by.address}; this one ends`);
@@ -275,8 +272,85 @@ export class Mesh extends KeptChannels implements LinkEvents {
     return history!.publish(message, rule, key, done);
   }
 
-  protected isServing(): boolean {
+  private isServing(): boolean {
     return this.parts.gate.open && this.phase !== 'left' && this.replacedBy === null && !this.leaving?.drained;
+  }
+
+  // ── history ──
+
+  /**
+   * What is kept of a channel with history: the newest messages (100 unless `limit` says otherwise, 10,000 at most), or those
+   * after `since`; oldest first, or newest first with `reverse`. `done` is called once.
+   */
+  history(channel: string, question: HistoryQuery, done: (outcome: HistoryOutcome) => void): void {
+    if (!this.isServing()) return done({ ok: false, reason: 'not_ready' });
+    if (!this.parts.history?.has(channel)) return done({ ok: false, reason: 'no_history' });
+    this.parts.history.read(channel, question, done);
+  }
+  /**
+   * Nothing that was published on the channel until now is kept any more, on any node; positions and live messages go on. `done` is
+   * called once: with null, or why that is not known to have happened.
+   */
+  removeHistory(channel: string, done: (problem: NotAnswered | null) => void): void {
+    if (!this.isServing()) return done('not_ready');
+    if (!this.parts.history?.has(channel)) return done('no_history');
+    this.parts.history.remove(channel, (isGone) => done(isGone ? null : 'unavailable'));
+  }
+  /** Up to where the channel's subscribers here have its messages; null: it has no history, no subscriber here, or nobody knows yet. */
+  positionOf(channel: string): Position | null {
+    return this.parts.history?.positionOf(channel) ?? null;
+  }
+  /** Whether messages of that channel are kept. */
+  hasHistory(channel: string): boolean {
+    return this.parts.history?.has(channel) ?? false;
+  }
+  /** This node's copy of a channel with history; null without any history here. */
+  explainHistory(channel: string): StreamReport | null {
+    return this.parts.history?.explain(channel) ?? null;
+  }
+  historyCounts(): HistoryCounts | null {
+    return this.parts.history?.counts() ?? null;
+  }
+
+  // ── presence (docs/history.md) ──
+
+  /** Whether the mesh knows who is on that channel. */
+  hasPresence(channel: string): boolean {
+    return this.parts.hasPresence(channel);
+  }
+  /** As whom a subscriber is shown from now on: on one channel that it is subscribed to, or on all, also later ones; null: not at all. */
+  setPresence(subscriber: Subscriber, who: PresenceIdentity | null, channel?: string): void {
+    this.parts.presence?.set(subscriber, who, channel);
+  }
+  /** Who is on the channel: at most `limit` of them (10,000), with 0 none but the counts. `done` is called once. */
+  presence(channel: string, { limit }: { readonly limit?: number }, done: (outcome: PresenceOutcome) => void): void {
+    const reason = this.noPresence(channel);
+    if (reason === null) this.parts.presence!.list(channel, limit, done);
+    else done({ ok: false, reason });
+  }
+  /** The same, and each change after it, until the returned function is called. */
+  followPresence(
+    channel: string,
+    changed: (change: PresenceChangeEntry) => void,
+    began: (outcome: PresenceOutcome) => void,
+  ): Cancel {
+    const reason = this.noPresence(channel);
+    if (reason === null) return this.parts.presence!.follow(channel, changed, began);
+    began({ ok: false, reason });
+    return () => {};
+  }
+  private noPresence(channel: string): 'not_ready' | 'no_presence' | null {
+    return !this.isServing() ? 'not_ready' : this.hasPresence(channel) ? null : 'no_presence';
+  }
+  /**
+   * Hands over who came and who went on the channels that this node records; before `start`. Each event once in the whole mesh, and once
+   * more under the same id where a sequencer ended before `done`.
+   */
+  onPresence(outside: PresenceSink): void {
+    if (this.parts.presence !== null) this.parts.presence.herald.outside = outside;
+  }
+  presenceCounts(): PresenceCounts | null {
+    return this.parts.presence?.counts() ?? null;
   }
 
   // ── requests to other nodes ──
@@ -304,7 +378,8 @@ export class Mesh extends KeptChannels implements LinkEvents {
   onGap(fn: (channel: string | null, peer: string, why: string) => void): void {
     this.reportGap = fn;
   }
-  private raiseGap(channel: string | null, peer: Peer | null, why: string): void {
+  /** Reports that messages from `peer` (null: any publisher) may have been missed. Called by the components. */
+  raiseGap(channel: string | null, peer: Peer | null, why: string): void {
     if (peer !== null) {
       this.parts.history?.missed(channel, peer);
       // It was for nobody here.
@@ -390,7 +465,7 @@ export class Mesh extends KeptChannels implements LinkEvents {
   }
 
   /** At the end of a turn in which something was heard of views and acknowledgements. */
-  private check(): void {
+  check(): void {
     const { peers, subscribers, history } = this.parts;
     if (this.phase === 'joining') this.join();
     if (peers.isViewAcked()) {

@@ -155,11 +155,10 @@ export class PeerLifecycle {
   }
 
   sessionLost(peer: Peer, end: LinkEnd): void {
-    const { membership, announcer, interests, directory, leases, lookups, asks, canaries, turn, peers } = this.parts;
+    const { membership, announcer, interests, directory, lookups, asks, canaries, turn, peers } = this.parts;
     announcer.sessionLost(peer);
     interests.sessionLost(peer);
     directory.sessionLost(peer);
-    leases.sessionLost(peer);
     lookups.sessionLost(peer);
     asks.sessionLost(peer);
     this.parts.history?.sessionLost(peer);

@@ -37,8 +37,6 @@ export interface SessionEvents {
 export interface SessionSettings {
   /** A link whose handshake is not done by then is closed. */
   readonly handshakeMs: number;
-  /** False leaves the rule `merge-members` out. */
-  readonly mergeMembers: boolean;
   /** The protocol features that this node supports. */
   readonly features: readonly string[];
 }
@@ -265,8 +263,8 @@ export class SessionManager {
     return peer?.is(self) === true && session <= peer.latestSession;
   }
 
-  private merge({ self, members }: Hello | Accept): void {
-    this.membership.merge(this.settings.mergeMembers ? [self, ...members] : [self]);
+  merge({ self, members }: Hello | Accept): void {
+    this.membership.merge([self, ...members]);
   }
 
   private isMember(record: MemberRecord): boolean {
@@ -299,8 +297,7 @@ export class SessionManager {
     if (reject.reason === 'name' || reject.reason === 'protocol')
       recordDrop(this.ports, 'peer_denied', { why: reject.text });
     // First what its side knows: where there was an earlier process of this name, this node goes far above it.
-    const about = reject.reason === 'accused' || reject.reason === 'name';
-    if (this.settings.mergeMembers || about) this.membership.merge(reject.members);
+    this.membership.merge(reject.members);
     if (reject.reason === 'accused') this.membership.accused(said);
   }
 

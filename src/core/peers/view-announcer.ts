@@ -16,7 +16,6 @@ export class ViewAnnouncer {
   constructor(
     private readonly peers: PeerTable,
     private readonly membership: Pick<Membership, 'changeCount' | 'recordsSince' | 'merge'>,
-    private readonly mergeMembers: boolean,
     /** The whole view acknowledged this node's digest. */
     private readonly settled: () => void,
   ) {}
@@ -53,7 +52,7 @@ export class ViewAnnouncer {
   onAnnounce(peer: Peer, { digest, members }: Announce): void {
     this.peers.announced(peer, digest);
     this.due.set(peer, digest);
-    if (this.mergeMembers) this.membership.merge(members);
+    this.membership.merge(members);
   }
 
   /** At the end of the turn, so that what was merged in it is told with the acknowledgement. */
@@ -65,7 +64,7 @@ export class ViewAnnouncer {
   }
 
   onAnnounceAck(peer: Peer, { digest, members }: AnnounceAck): void {
-    if (this.mergeMembers) this.membership.merge(members);
+    this.membership.merge(members);
     this.peers.acked(peer, digest);
     if (this.peers.isViewAcked()) this.settled();
   }

@@ -4,8 +4,11 @@
  */
 import type { MemberRecord } from '../frames/index.js';
 import { byNodeId, isLive, sameIdentity } from '../membership/member.js';
+import type { Membership } from '../membership/membership.js';
+import type { Log } from '../ports.js';
 import { type Hash, hash128 } from './hash128.js';
-import { Ring, type RingShape } from './ring.js';
+import type { RingShape } from './ring.js';
+import { Ring } from './ring.js';
 
 export class View {
   /** Sorted by nodeId; records as they were when the view was made, so their suspicion may be out of date. */
@@ -16,10 +19,9 @@ export class View {
   constructor(
     records: Iterable<MemberRecord>,
     readonly shape: RingShape,
-    genInDigest = true,
   ) {
     this.members = [...records].filter(isLive).sort(byNodeId);
-    this.digest = digestOf(this.members, shape, genInDigest);
+    this.digest = digestOf(this.members, shape);
     this.ring = new Ring(
       this.members.filter((member) => member.role === 'full').map((member) => member.nodeId),
       shape,
@@ -31,10 +33,10 @@ export class View {
  * 16 hexadecimal digits: the sum of the members' hashes, so that the order does not matter and one change costs one hash.
  * Suspicion is not in it.
  */
-function digestOf(members: readonly MemberRecord[], shape: RingShape, genInDigest: boolean): string {
+function digestOf(members: readonly MemberRecord[], shape: RingShape): string {
   let { a, b } = hash128(`ring ${shape.replicateAllUpTo} ${shape.replicas}`);
   for (const member of members) {
-    const hash = genInDigest ? memberHash(member) : hash128(`${member.boot} ${member.role} ${member.nodeId}`);
+    const hash = memberHash(member);
     a = (a + hash.a) >>> 0;
     b = (b + hash.b) >>> 0;
   }
@@ -98,4 +100,50 @@ export function compareViews(
 function howGone(record: MemberRecord, now: MemberRecord | undefined): 'dead' | 'left' | 'replaced' {
   if (now === undefined || !sameIdentity(record, now)) return 'replaced';
   return now.state === 'left' ? 'left' : 'dead';
+}
+
+/** The present view: made anew from the members' records when those have changed, and compared with the one before. */
+export class ViewTracker {
+  /** The view, its digest and its ring change together, at the moment of `changed`. */
+  now: View;
+
+  constructor(
+    private readonly membership: Pick<Membership, 'self' | 'live' | 'member' | 'whyGone'>,
+    private readonly shape: RingShape,
+    private readonly log: Pick<Log, 'info' | 'warn'>,
+    /** The view is another one now. */
+    private readonly changed: (change: ViewChange) => void,
+  ) {
+    this.now = this.make();
+  }
+
+  make(): View {
+    return new View(this.membership.live(), this.shape);
+  }
+
+  /** Records have changed in this turn. `returned`: names that came back from the dead in it, as the same process. */
+  follow(returned: ReadonlySet<string>): void {
+    const view = this.make();
+    const { nodeId } = this.membership.self();
+    const change = compareViews(this.now, view, nodeId, (name) => this.membership.member(name), returned);
+    if (change === null) return;
+    this.now = view;
+    for (const { member, how } of change.gone) this.tell(member, how);
+    const replaced = new Set(change.gone.map(({ member }) => member.nodeId));
+    for (const { nodeId: member, address } of change.joined)
+      if (!replaced.has(member)) this.log.info('member joined', { event: 'joined', member, address });
+    this.changed(change);
+  }
+
+  /** A death is for somebody to look at, a goodbye is not, and the same process under a new generation is no news at all. */
+  private tell({ nodeId: member, address, boot }: MemberRecord, how: ViewChange['gone'][number]['how']): void {
+    if (how === 'replaced') {
+      if (this.membership.member(member)?.boot !== boot)
+        this.log.info('member replaced', { event: how, member, address });
+      return;
+    }
+    const fields = { event: how, member, address, why: this.membership.whyGone(member) };
+    if (how === 'dead') this.log.warn('member dead', fields);
+    else this.log.info('member left', fields);
+  }
 }

@@ -3,10 +3,11 @@
  *
  *   attendance → (to the channel's sequencer) → recorder → sheet → (all keepers have it) → herald, and who follows the hidden stream
  */
+import type { CoreContext } from '../context.js';
 import { PRESENCE_SYNC } from '../features.js';
 import type { DataFrame } from '../frames/index.js';
 import type { PresenceFrame } from '../frames/presence.js';
-import type { InternalStreams, InternalStreamWriter } from '../history/internal-streams.js';
+import type { InternalStreams } from '../history/internal-streams.js';
 import type { Tuning } from '../mesh-options.js';
 import type { Message, Position, PresenceOutcome, SubscribeOutcome } from '../message.js';
 import { JsonRequest } from '../peers/json-requests.js';
@@ -16,7 +17,6 @@ import type { PeerRpc } from '../peers/rpc.js';
 import type { Cancel, Ports, PresenceIdentity, Subscriber } from '../ports.js';
 import { channelOfPresenceStream, presenceStreamOf } from '../presence-stream-name.js';
 import type { Placeholder } from '../routing/subscription-registry.js';
-import type { SafetyRule } from '../safety-rules.js';
 import { Confirmations } from './confirmations.js';
 import { type CorrectionRequest, type CorrectionResponse, Corrections } from './corrections.js';
 import { type PresenceChangeEntry, readEntry } from './entry-codec.js';
@@ -59,12 +59,12 @@ export interface Seats {
   unsubscribe(subscriber: Subscriber, name: string): void;
 }
 
-export class Presence implements InternalStreamWriter {
+export class Presence {
   readonly attendance: LocalPresence;
   readonly herald: PresenceNotifier;
   readonly views: LocalViews;
   readonly corrections: Corrections;
-  private readonly recorder: PresenceReconciler;
+  readonly recorder: PresenceReconciler;
   private readonly confirmations: Confirmations;
   private readonly recordedRequest: JsonRequest<{ channel: string; clients: string[] }, readonly string[]>;
   private readonly correctRequest: JsonRequest<CorrectionRequest, CorrectionResponse>;
@@ -72,16 +72,16 @@ export class Presence implements InternalStreamWriter {
   private living = new Set<number>();
   private digest = '';
   private readonly clock: Ports['clock'];
+  private readonly tuning: Tuning;
   private readonly followings = new Set<PresenceWatcher>();
 
   constructor(
     private readonly parts: PresenceParts,
-    { clock, log, meter }: Pick<Ports, 'clock' | 'log' | 'meter'>,
-    private readonly tuning: Tuning,
-    private readonly without: SafetyRule | undefined,
+    { clock, log, meter, tuning }: CoreContext,
   ) {
     const { peers, streams, asks, seats } = parts;
     this.clock = clock;
+    this.tuning = tuning;
     const defer = (fn: () => void): void => clock.defer(fn);
     this.confirmations = new Confirmations(clock, (...check) => this.checkRecorded(...check), parts.confirmed);
     this.corrections = new Corrections(clock, {
@@ -118,7 +118,6 @@ export class Presence implements InternalStreamWriter {
         opened: (sheet) => this.herald.opened(sheet),
       },
       tuning,
-      without,
     );
     this.herald = new PresenceNotifier({ meter, streams, defer, corrections: this.corrections });
   }
@@ -147,10 +146,9 @@ export class Presence implements InternalStreamWriter {
     );
   }
 
-  private requestCorrection(request: CorrectionRequest, done: (response: CorrectionResponse | null) => void): void {
+  requestCorrection(request: CorrectionRequest, done: (response: CorrectionResponse | null) => void): void {
     // Corrections are stored in the stream, which any member may come to lead.
-    if (this.parts.peers.lacking(PRESENCE_SYNC).length > 0 || this.without === 'presence-corrections')
-      return done('intact');
+    if (this.parts.peers.lacking(PRESENCE_SYNC).length > 0) return done('intact');
     const sequencer = this.sequencerOf(request.channel);
     if (sequencer === undefined) done(null);
     else this.correctRequest.send(sequencer, request, done);
@@ -197,9 +195,7 @@ export class Presence implements InternalStreamWriter {
 
   /** Returns false while the subscriber is a member that a presence query could miss. */
   isListed(channel: string, { id, principal }: Placeholder): boolean {
-    return (
-      this.without === 'presence-before-confirmation' || !this.confirmations.isPending(channel, principal?.id ?? id)
-    );
+    return !this.confirmations.isPending(channel, principal?.id ?? id);
   }
 
   /** What is over the bounds (local-presence.ts `whoProblem`) is refused and counted. */
@@ -251,7 +247,7 @@ export class Presence implements InternalStreamWriter {
 
   /** Changes of that hidden stream were missed here. */
   missed(name: string, isPermanent: boolean): void {
-    if (isPermanent && this.without !== 'presence-view-repair') this.views.gap(name);
+    if (isPermanent) this.views.gap(name);
     for (const following of this.followings) if (presenceStreamOf(following.channel) === name) following.anew();
   }
 

@@ -10,7 +10,6 @@ import type { Tuning } from '../mesh-options.js';
 import type { Message } from '../message.js';
 import type { Clock, Meter } from '../ports.js';
 import { presenceStreamOf } from '../presence-stream-name.js';
-import type { SafetyRule } from '../safety-rules.js';
 import type { CorrectionRequest, CorrectionResponse } from './corrections.js';
 import { type PresenceChangeEntry, type PresenceMember, readEntry, writeListing } from './entry-codec.js';
 import { EMPTY_CHECKSUM } from './member-set.js';
@@ -54,7 +53,6 @@ export class PresenceReconciler {
   constructor(
     private readonly deps: RecorderDeps,
     private readonly limits: RecorderLimits,
-    private readonly without: SafetyRule | undefined,
   ) {}
 
   /** Channels that this node records, and members of all of them. */
@@ -119,7 +117,7 @@ export class PresenceReconciler {
 
   /** In a new session, and in each view. */
   onRoll(boot: number, frame: PresenceDigest): void {
-    if (this.without === 'presence-roll' || !this.reports.onRoll(boot, frame)) return;
+    if (!this.reports.onRoll(boot, frame)) return;
     for (const channel of this.reports.of(boot).sums.keys()) this.lookAt(channel);
     for (const [channel, { roster }] of this.sheets) if (roster.sumOf(boot) !== EMPTY_CHECKSUM) this.lookAt(channel);
   }
@@ -172,11 +170,16 @@ export class PresenceReconciler {
     return false;
   }
 
+  /** Removes the members whose node is no longer in the view. Returns false if the log cannot take more entries now. */
+  clearDeadNodes(sheet: PresenceLog): boolean {
+    for (const boot of sheet.roster.boots()) if (!this.deps.lives(boot) && !this.clear(sheet, boot)) return false;
+    return true;
+  }
+
   private look(sheet: PresenceLog): void {
-    const { channel, roster } = sheet;
+    const { channel } = sheet;
     const { lives, digest } = this.deps;
-    for (const boot of roster.boots())
-      if (!lives(boot) && this.without !== 'presence-of-the-dead' && !this.clear(sheet, boot)) return;
+    if (!this.clearDeadNodes(sheet)) return;
     for (const [boot, report] of this.reports.all()) {
       if (report.digest !== digest() || !lives(boot)) continue;
       if (!this.compare(sheet, boot, report, report.sums.get(channel) ?? null)) return;

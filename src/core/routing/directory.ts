@@ -8,7 +8,6 @@ import type { Tuning } from '../mesh-options.js';
 import type { Peer } from '../peers/peer.js';
 import type { PeerTable } from '../peers/peer-table.js';
 import type { Clock } from '../ports.js';
-import type { SafetyRule } from '../safety-rules.js';
 import { type ChannelState, NO_ROWS, type RouteEntry } from './channel-state.js';
 import type { ChannelTable } from './channel-table.js';
 import type { LeaseGrants } from './lease-grants.js';
@@ -36,7 +35,6 @@ export class Directory {
     private readonly peers: PeerTable,
     private readonly owners: Owners,
     private readonly leases: Pick<LeaseGrants, 'added' | 'removed' | 'grant'>,
-    private readonly without: SafetyRule | undefined,
     /** Something is to be acknowledged to that peer at the end of the turn (`takeAcks`). */
     private readonly acksDue: (peer: Peer) => void,
     private readonly clock: Pick<Clock, 'after'>,
@@ -157,20 +155,29 @@ export class Directory {
   /** Answers who is interested, or that the asker's view is another one (rule 6). */
   onLookup(peer: Peer, { id, channel: name, digest, lease }: Lookup): void {
     const channel = this.channels.get(name);
-    const sameView = digest === this.peers.digest || this.without === 'digest-equality';
-    const valid = (sameView && this.owners.owns(channel)) || this.without === 'owner-check';
+    const valid = this.mayAnswer(channel, digest);
     const nodes = valid ? this.interested(channel) : [];
     const leaseMs = valid && lease ? this.leases.grant(channel, peer) : 0;
     peer.outbox.sendControl({ kind: 'lookupAnswer', id, digest: this.peers.digest, valid, nodes, leaseMs });
     this.channels.release(channel);
   }
 
-  /** The directory's nodes, and every member that this node has no proof about. */
-  private interested(channel: ChannelState): string[] {
+  /** Rule 6: only an owner of the channel answers a lookup, and only for a requester with the same view. */
+  mayAnswer(channel: ChannelState, digest: string): boolean {
+    return digest === this.peers.digest && this.owners.owns(channel);
+  }
+
+  /** Returns the registered nodes and every member that has not synced its registrations for this view. */
+  interested(channel: ChannelState): string[] {
+    const nodes = this.registeredNodes(channel);
+    for (const { nodeId } of this.peers.unsynced()) nodes.add(nodeId);
+    return [...nodes];
+  }
+
+  registeredNodes(channel: ChannelState): Set<string> {
     const nodes = new Set(channel.rows.map((row) => row.peer.nodeId));
     if (channel.interest !== null) nodes.add(this.peers.selfId);
-    if (this.without !== 'unsynced-members-included') for (const { nodeId } of this.peers.unsynced()) nodes.add(nodeId);
-    return [...nodes];
+    return nodes;
   }
 }
 

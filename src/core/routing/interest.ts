@@ -8,7 +8,6 @@ import type { Tuning } from '../mesh-options.js';
 import type { Peer } from '../peers/peer.js';
 import type { PeerTable } from '../peers/peer-table.js';
 import type { Clock } from '../ports.js';
-import type { SafetyRule } from '../safety-rules.js';
 import { Fifo } from '../util/fifo.js';
 import type { ChannelState, Registration } from './channel-state.js';
 import type { ChannelTable } from './channel-table.js';
@@ -38,7 +37,6 @@ export class Interests {
     private readonly leases: Pick<LeaseGrants, 'added' | 'removed'>,
     private readonly clock: Clock,
     private readonly limits: Pick<Tuning, 'registerBatchMs' | 'lingerMs' | 'walkChannels'>,
-    private readonly without: SafetyRule | undefined,
     /** An owner acknowledged a registration of this channel. */
     private readonly progressed: (channel: ChannelState) => void,
     /** What is to be told before SYNC beside the interest, in small steps, to all peers or to one; null: nothing. */
@@ -82,22 +80,27 @@ export class Interests {
   /** All owners in the present view acknowledged the latest registration (rule 5). */
   acknowledged(channel: ChannelState): boolean {
     if (channel.pattern !== null) return this.knownToAll(channel);
-    const owners = this.owners.of(channel);
-    const knows = (ownerId: string): boolean => {
-      if (ownerId === this.peers.selfId) return channel.interest?.own?.told ?? false;
-      const registration = this.find(channel, this.peers.find(ownerId));
-      return registration?.acked ?? false;
-    };
-    return this.without === 'all-owners-acknowledge' ? owners.some(knows) : owners.every(knows);
+    return this.knownToOwners(channel);
+  }
+
+  /** Rule 5: returns true if every owner of the channel has acknowledged this node's interest. */
+  knownToOwners(channel: ChannelState): boolean {
+    return this.owners.of(channel).every((ownerId) => this.knownTo(channel, ownerId));
+  }
+
+  knownTo(channel: ChannelState, ownerId: string): boolean {
+    if (ownerId === this.peers.selfId) return channel.interest?.own?.told ?? false;
+    return this.find(channel, this.peers.find(ownerId))?.acked ?? false;
   }
 
   onRegisterAck(peer: Peer, runs: readonly number[]): void {
-    this.told.get(peer)?.acknowledge(runs, (told) => {
-      const latest = this.without === 'versioned-register-ack' ? this.find(told.channel, peer) : told;
-      if (latest === undefined) return;
-      latest.acked = true;
-      this.progressed(told.channel);
-    });
+    this.told.get(peer)?.acknowledge(runs, (registration) => this.markAcked(registration));
+  }
+
+  /** Rule 4: an acknowledgement applies only to the registration that it names, never to a later one for the same channel. */
+  markAcked(registration: Registration): void {
+    registration.acked = true;
+    this.progressed(registration.channel);
   }
 
   /** Walks for the view before would promise too much. */
@@ -157,18 +160,22 @@ export class Interests {
     this.flush();
   }
 
-  private knownToAll({ interest }: ChannelState): boolean {
+  /** Rule 5: returns true if every peer in the view has acknowledged the pattern. */
+  knownToAll(pattern: ChannelState): boolean {
+    return this.countAcks(pattern) === this.peers.inView.length;
+  }
+
+  countAcks({ interest }: ChannelState): number {
     let known = 0;
     for (const { peer, session, acked } of interest?.registrations ?? []) {
       if (acked && peer.inView && session === peer.session) known++;
     }
-    const all = this.peers.inView.length;
-    return this.without === 'all-owners-acknowledge' ? known >= Math.min(1, all) : known === all;
+    return known;
   }
 
   // ── channels: their owners in the present view are told ──
 
-  private find(channel: ChannelState, peer: Peer | undefined): Registration | undefined {
+  find(channel: ChannelState, peer: Peer | undefined): Registration | undefined {
     return channel.interest?.registrations.find((one) => one.peer === peer && one.session === peer.session);
   }
 
@@ -234,9 +241,8 @@ export class Interests {
     for (const told of this.told.values()) told.flush();
   }
 
-  private begin(walk: Walk): void {
+  begin(walk: Walk): void {
     this.walks.add(walk);
-    if (this.without === 'sync-after-registers') this.sync(walk);
     this.step(walk);
   }
 
@@ -265,7 +271,7 @@ export class Interests {
   }
 
   /** Peers with a walk of their own get their SYNC at its end. */
-  private sync({ only }: Walk): void {
+  sync({ only }: Walk): void {
     const later = new Set([...this.walks].map((walk) => (walk.only === only ? null : walk.only)));
     for (const peer of only ? [only] : this.peers.inView) {
       if (peer.session !== null && !later.has(peer))

@@ -8,7 +8,6 @@ import type { Tuning } from '../mesh-options.js';
 import type { Peer } from '../peers/peer.js';
 import type { PeerTable } from '../peers/peer-table.js';
 import type { Clock } from '../ports.js';
-import type { SafetyRule } from '../safety-rules.js';
 import type { ChannelState, Grant } from './channel-state.js';
 import type { ChannelTable } from './channel-table.js';
 
@@ -31,7 +30,6 @@ export class LeaseGrants {
     private readonly peers: PeerTable,
     private readonly clock: Clock,
     private readonly limits: Pick<Tuning, 'leaseMs' | 'leaseGraceMs' | 'maxLeases'>,
-    private readonly without: SafetyRule | undefined,
   ) {}
 
   get size(): number {
@@ -55,7 +53,7 @@ export class LeaseGrants {
     if (channel.granted === null) return done();
     const now = this.clock.now();
     const holders = [...channel.granted.values()].filter((one) => one.until > now && one.holder !== nodeId);
-    let missing = this.without === 'lease-wait' ? 1 : holders.length + 1;
+    let missing = holders.length + 1;
     const one = (): void => {
       if (--missing === 0) done();
     };
@@ -110,15 +108,10 @@ export class LeaseGrants {
   }
 
   viewChanged(): void {
-    if (this.without === 'leases-survive') this.forget(() => true);
-    else this.revokeAll();
+    this.revokeAll();
   }
 
-  sessionLost(peer: Peer): void {
-    if (this.without === 'leases-survive') this.forget((grant) => grant.holder === peer.nodeId);
-  }
-
-  private forget(which: (grant: Grant) => boolean): void {
+  forget(which: (grant: Grant) => boolean): void {
     this.grants = this.grants.filter((grant) => {
       const gone = which(grant);
       if (gone) this.drop(grant);

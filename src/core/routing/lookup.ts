@@ -9,7 +9,6 @@ import type { Tuning } from '../mesh-options.js';
 import type { Peer, Session } from '../peers/peer.js';
 import type { PeerTable } from '../peers/peer-table.js';
 import type { Ports } from '../ports.js';
-import type { SafetyRule } from '../safety-rules.js';
 import { timeoutAfterIo } from '../util/timeout.js';
 import type { ChannelState, HeldLease, LookupState, Queued, RouteEntry, Waiting } from './channel-state.js';
 import type { ChannelTable } from './channel-table.js';
@@ -66,7 +65,6 @@ export class Lookups {
     private readonly forwarding: Forwarding,
     private readonly ports: Pick<Ports, 'clock' | 'meter'>,
     private readonly limits: LookupLimits,
-    private readonly without: SafetyRule | undefined,
   ) {}
 
   get size(): number {
@@ -116,8 +114,14 @@ export class Lookups {
     this.held.add(channel);
   }
 
-  private fits(digest: string): boolean {
-    return digest === this.peers.digest || this.without === 'digest-equality';
+  /** Rule 9: a lease is timed from when the lookup was sent, so it expires here no later than on the owner. */
+  leaseExpiry(sentAt: number, leaseMs: number): number {
+    return sentAt + leaseMs;
+  }
+
+  /** Rule 7: returns true if a response or lease with that digest belongs to the current view. */
+  fits(digest: string): boolean {
+    return digest === this.peers.digest;
   }
 
   private sideOf(channel: ChannelState, now: number): LookupState {
@@ -210,8 +214,8 @@ export class Lookups {
     }
     const rows = this.rowsOf(nodes);
     if (leaseMs > 0) {
-      const from = this.without === 'holder-clock-from-sending' ? this.ports.clock.now() : sentAt;
-      this.keep(channel, { owner: peer, session: question.session, digest, until: from + leaseMs, rows });
+      const until = this.leaseExpiry(sentAt, leaseMs);
+      this.keep(channel, { owner: peer, session: question.session, digest, until, rows });
     }
     const leased = this.leased(channel);
     const served = leased === null ? covers - side.left : side.queue.length;
@@ -277,8 +281,12 @@ export class Lookups {
 
   /** Leases of the view before are over; look-ups under way ask the owners of the new one. */
   viewChanged(): void {
-    if (this.without !== 'digest-equality') for (const channel of this.held) this.drop(channel);
+    this.dropLeases();
     for (const channel of [...this.looking]) this.again(channel);
+  }
+
+  dropLeases(): void {
+    for (const channel of this.held) this.drop(channel);
   }
 
   /** A look-up that waits for that owner goes on to the next. */

@@ -6,7 +6,6 @@
 import type { RouteReason } from '../mesh-status.js';
 import type { Peer } from '../peers/peer.js';
 import type { PeerTable } from '../peers/peer-table.js';
-import type { SafetyRule } from '../safety-rules.js';
 import { type ChannelState, NO_ROWS, type RouteEntry } from './channel-state.js';
 
 /** What a route rests on: nodes known to be interested, and members about which nothing is proved. */
@@ -20,15 +19,13 @@ export interface RoutePlan {
 }
 
 /** An owner's: its directory's rows, and every member whose sync mark is not this view (rule 6). */
-export function planAsOwner(channel: ChannelState | undefined, peers: PeerTable, without?: SafetyRule): RoutePlan {
-  const doubtful = without === 'unsynced-members-included' ? peers.mismatched() : peers.unsynced();
-  return { rows: channel?.rows ?? NO_ROWS, why: 'interest', doubtful, digest: peers.digest };
+export function planAsOwner(channel: ChannelState | undefined, peers: PeerTable): RoutePlan {
+  return { rows: channel?.rows ?? NO_ROWS, why: 'interest', doubtful: peers.unsynced(), digest: peers.digest };
 }
 
 /** Of who asked an owner: the rows of its answer, and every member that announced another view (rule 7). */
-export function planFromLookup(rows: readonly RouteEntry[], peers: PeerTable, without?: SafetyRule): RoutePlan {
-  const doubtful = without === 'mismatched-announcements-included' ? [] : peers.mismatched();
-  return { rows, why: 'lease', doubtful, digest: peers.digest };
+export function planFromLookup(rows: readonly RouteEntry[], peers: PeerTable): RoutePlan {
+  return { rows, why: 'lease', doubtful: peers.mismatched(), digest: peers.digest };
 }
 
 /** Without an answer: everybody (rule 17). */

@@ -5,23 +5,21 @@
 
 import { recordDrop } from '../drop-reasons.js';
 import type { Publish } from '../frames/index.js';
+import type { MeshComponents } from '../mesh/components.js';
 import type { Tuning } from '../mesh-options.js';
 import type { Message, PublishResult, TraceStep } from '../message.js';
 import type { Counted } from '../peers/outbox.js';
 import type { Peer } from '../peers/peer.js';
 import type { PeerTable } from '../peers/peer-table.js';
-import { TracingPublishTracker } from '../peers/publish-trace.js';
-import { PublishTracker } from '../peers/publish-tracker.js';
+import { PublishTracker, TracingPublishTracker } from '../peers/publish-tracker.js';
 import type { Cancel, Ports } from '../ports.js';
-import type { SafetyRule } from '../safety-rules.js';
 import { timeoutAfterIo } from '../util/timeout.js';
 import { TokenBucket } from '../util/token-bucket.js';
 import type { ChannelState, Queued, RouteEntry } from './channel-state.js';
 import type { ChannelTable } from './channel-table.js';
-import type { Forwarding, Lookups } from './lookup.js';
+import type { Forwarding } from './lookup.js';
 import type { Owners } from './owners.js';
 import { planAsOwner, planFlood, planFromLookup, type RoutePlan, recipients } from './recipients.js';
-import type { SubscriptionRegistry } from './subscription-registry.js';
 
 /** How often publishes are looked at for being over their time, as a share of that time. */
 const EXPIRY_STEPS = 20;
@@ -40,11 +38,9 @@ export class Router implements Forwarding {
     private readonly channels: ChannelTable,
     private readonly peers: PeerTable,
     private readonly owners: Pick<Owners, 'owns' | 'ownsAll'>,
-    private readonly subscribers: Pick<SubscriptionRegistry, 'deliver'>,
-    private readonly lookups: Pick<Lookups, 'publish'>,
+    private readonly node: Pick<MeshComponents, 'deliver' | 'lookups'>,
     private readonly ports: Pick<Ports, 'clock' | 'log' | 'meter'>,
     private readonly limits: Pick<Tuning, 'publishTimeoutMs' | 'floodsPerSecond' | 'floodBurst' | 'replicateAllUpTo'>,
-    private readonly without: SafetyRule | undefined,
   ) {
     this.floods = new TokenBucket(limits.floodsPerSecond, limits.floodBurst, ports.clock.now());
   }
@@ -66,7 +62,7 @@ export class Router implements Forwarding {
     const problem = this.route(channel, { message, pending, allNodes });
     if (problem !== null) return problem;
     if (message.position === undefined) this.entered();
-    const { success, fail } = this.subscribers.deliver(channel, message);
+    const { success, fail } = this.node.deliver(channel, message);
     pending?.settle(success, fail, this.peers.selfId);
     return null;
   }
@@ -87,16 +83,16 @@ export class Router implements Forwarding {
         if (this.forwardAsOwner(channel, queued)) return null;
       }
     }
-    return this.lookups.publish(channel ?? this.channels.get(queued.message.channel), queued);
+    return this.node.lookups.publish(channel ?? this.channels.get(queued.message.channel), queued);
   }
 
   forwardAsOwner(channel: ChannelState | undefined, queued: Queued): boolean {
-    return this.forwardInBudget(planAsOwner(channel, this.peers, this.without), queued);
+    return this.forwardInBudget(planAsOwner(channel, this.peers), queued);
   }
 
   /** What a look-up ends in: an owner's answer, or none in time. */
   forwardTo(rows: readonly RouteEntry[], queued: Queued): boolean {
-    return this.forwardInBudget(planFromLookup(rows, this.peers, this.without), queued);
+    return this.forwardInBudget(planFromLookup(rows, this.peers), queued);
   }
 
   forwardToAll(queued: Queued): boolean {
@@ -115,7 +111,7 @@ export class Router implements Forwarding {
     }
   }
 
-  private forwardInBudget(grounds: RoutePlan, queued: Queued): boolean {
+  forwardInBudget(grounds: RoutePlan, queued: Queued): boolean {
     if (this.isWide(grounds.doubtful) && !this.mayFlood()) return false;
     this.forwardBy(grounds, queued);
     return true;
@@ -169,7 +165,7 @@ export class Router implements Forwarding {
   onPublish(peer: Peer, frame: Publish): void {
     const { channel, binary, data, epoch, offset, headers } = frame;
     const message = epoch === '' ? frame : { channel, binary, data, position: { epoch, offset }, headers };
-    const { success, fail } = this.subscribers.deliver(this.channels.find(channel), message);
+    const { success, fail } = this.node.deliver(this.channels.find(channel), message);
     peer.inbox.count(success, fail);
   }
 

@@ -1,17 +1,19 @@
 /** One process of the simulated mesh: a real Mesh of the core, with simulated ports around it. */
+
 import type { Frame } from '../../core/frames/index.js';
-import { Mesh } from '../../core/mesh/mesh.js';
+import type { Mesh } from '../../core/mesh/mesh.js';
 import type { HistoryRule, MeshOptions, Tuning } from '../../core/mesh-options.js';
 import type { Message } from '../../core/message.js';
 import type { ChannelSubscribers, Delivered, Log, Meter, Ports } from '../../core/ports.js';
 import type { PresenceEvent } from '../../core/presence/entry-codec.js';
-import type { SafetyRule } from '../../core/safety-rules.js';
+import type { SafetyRule } from '../safety-rules.js';
 import type { TurnShape } from '../scenario/swarm.js';
 import type { Trace } from '../trace.js';
 import type { NameService } from './dns.js';
 import type { Endpoint } from './endpoint.js';
 import type { Network } from './network.js';
 import { SeededRandom } from './random.js';
+import { SimMesh } from './sim-mesh.js';
 import { SkewedClock } from './skewed-clock.js';
 import type { Host, VirtualTime } from './time.js';
 
@@ -84,7 +86,7 @@ export class SimNode implements Host {
     this.chance = new SeededRandom(world.seed, `turns ${index}`);
     this.clock = new SkewedClock(world.time, this, site.clockRate, (world.uptimeMs ?? 0) + random.between(0, 1e9));
     this.endpoint = world.network.listen(site.address, this, site.nodeId);
-    this.mesh = new Mesh(this.options(), this.ports(random));
+    this.mesh = new SimMesh(this.options(), this.ports(random), this.world.without);
     this.endpoint.attach(this.mesh);
     this.mesh.onNameTaken(() => world.events.replaced(this));
     if (world.hooks)
@@ -125,12 +127,11 @@ export class SimNode implements Host {
 
   private options(): MeshOptions {
     const { nodeId, address } = this.site;
-    const { tuning, without, history, olderNodes } = this.world;
+    const { tuning, history, olderNodes } = this.world;
     const features = olderNodes?.includes(nodeId) ? [] : undefined;
     return {
       node: { nodeId, address, api: '', version: 'simulated', features },
       tuning,
-      disabledRule: without,
       history,
     };
   }

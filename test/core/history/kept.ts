@@ -1,6 +1,8 @@
 /** What a node keeps of channels, for tests of each part that has to do with it. */
 
+import type { CoreContext } from '../../../src/core/context.js';
 import type { Epoch, StoredEntry } from '../../../src/core/frames/history.js';
+import type { History } from '../../../src/core/history/history.js';
 import { StreamStore } from '../../../src/core/history/storage/stream-store.js';
 import { DEFAULTS } from '../../../src/core/mesh-options.js';
 import type { Clock } from '../../../src/core/ports.js';
@@ -26,3 +28,36 @@ export function awakeStreams(clock = STILL): StreamStore {
   const deps = { selfId: 'me', digest: () => '', keepers: () => ['me'], isHeard: () => false };
   return new StreamStore(clock, { count: () => {}, observe: () => {} }, limits, () => null, deps);
 }
+
+type Stub<T> = T extends (...args: never[]) => unknown ? T : T extends object ? { [K in keyof T]?: Stub<T[K]> } : T;
+
+/** Returns a context for the node `me`, with a stopped clock and the default tuning unless `overrides` replaces them. */
+export function testContext({
+  tuning,
+  ...overrides
+}: Partial<Omit<CoreContext, 'tuning'>> & { tuning?: Partial<CoreContext['tuning']> } = {}): CoreContext {
+  const ignore = (): void => {};
+  const log = { debug: ignore, info: ignore, warn: ignore, error: ignore };
+  const meter = { count: ignore, observe: ignore };
+  return { selfId: 'me', boot: 9, clock: STILL, log, meter, tuning: { ...DEFAULTS, ...tuning }, ...overrides };
+}
+
+/** Returns a clock that passes each timer to `schedule` and never fires it. */
+export function recordingClock(schedule: (ms: number, fn: () => void) => void): Clock {
+  return {
+    ...STILL,
+    after: (ms, fn) => {
+      schedule(ms, fn);
+      return () => {};
+    },
+  };
+}
+
+/** Returns a `History` that has only the given members, for testing one component. Member names and signatures are type-checked. */
+export const stubHistory = (members: Stub<History>): History => members as History;
+
+/** A stub for `History.readRequest`. */
+export const readRequest: History['readRequest'] = (channel, position) => {
+  const { epoch, offset } = position ?? { epoch: '', offset: 0 };
+  return { channel, what: position === null ? 'head' : 'after', epoch, offset, limit: 100, size: 100, ttlMs: 1000 };
+};

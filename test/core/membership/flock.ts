@@ -3,7 +3,7 @@ import type { Identity, MembershipFrame } from '../../../src/core/frames/index.j
 import { Membership } from '../../../src/core/membership/membership.js';
 import { PROFILES, type Timings } from '../../../src/core/membership/timing-profiles.js';
 import type { View, ViewChange } from '../../../src/core/peers/view.js';
-import { ViewTracker } from '../../../src/core/peers/views.js';
+import { ViewTracker } from '../../../src/core/peers/view.js';
 import { SeededRandom } from '../../../src/sim/world/random.js';
 import { SkewedClock } from '../../../src/sim/world/skewed-clock.js';
 import { type Host, VirtualTime } from '../../../src/sim/world/time.js';
@@ -87,7 +87,7 @@ export class Flock {
         replaced: ({ address }) => void bird.successors.push(address),
       },
     );
-    const views = new ViewTracker(membership, { ring: RING }, log, (change) => bird.changes.push(change));
+    const views = new ViewTracker(membership, RING, log, (change) => bird.changes.push(change));
     const bird: Bird = {
       membership,
       views,

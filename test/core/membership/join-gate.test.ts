@@ -28,7 +28,6 @@ function gateOf(addresses: string[], limits: Partial<JoinGateLimits> = {}) {
       askAgain: () => void did.push(`asked again at ${now}`),
     },
     { ...LIMITS, ...limits },
-    false,
   );
   const pass = (ms: number, step = 250): void => {
     for (const end = now + ms; now < end; ) {

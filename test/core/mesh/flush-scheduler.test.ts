@@ -20,7 +20,7 @@ function turning() {
   );
   const peer = (nodeId: string, owed = 0) => {
     const send = ({ kind }: Frame): void => void log.push(`${nodeId} ${kind}`);
-    const outbox = { takesData: true, sendControl: send, sendLoose: send, flush: say(`${nodeId} flushed`) };
+    const outbox = { takesData: true, sendControl: send, sendUnsequenced: send, flush: say(`${nodeId} flushed`) };
     const takeCounts = () => (owed-- > 0 ? { kind: 'delivered' } : null);
     const due = { awake: false, counts: false, goodbye: false };
     return { nodeId, session: { link: 1 }, due, inbox: { takeCounts }, outbox } as unknown as Peer;

@@ -22,7 +22,7 @@ function relaying(queueFrames = 10) {
         if (frame.kind === 'relay') sent.push(`${nodeId}: ${frame.from}>${frame.to} ${lane}`);
         else if (frame.kind === 'relayEnd') sent.push(`${nodeId}: ${frame.from}>${frame.to} ends`);
       };
-      const outbox = { waiting: 0, sendControl: send('control'), sendLoose: send('data') };
+      const outbox = { waiting: 0, sendControl: send('control'), sendUnsequenced: send('data') };
       return [nodeId, { nodeId, session: { relayedBy: null as string | null } as object | null, outbox }];
     }),
   );

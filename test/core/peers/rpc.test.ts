@@ -17,7 +17,7 @@ function asking(limits = { maxAsks: 2, queueBytes: 100 }) {
     ({
       nodeId,
       session: {},
-      outbox: { sendLoose: (frame: Frame) => sent.push(frame as RpcRequest) },
+      outbox: { sendUnsequenced: (frame: Frame) => sent.push(frame as RpcRequest) },
     }) as unknown as Peer;
   const ended: string[] = [];
   const ask = (to: Peer, name: string, bytes = 0): void =>

@@ -64,7 +64,7 @@ function among(...others: MemberRecord[]) {
     membership,
     peers,
     { links, clock, log, meter },
-    { handshakeMs: 500, mergeMembers: true, features: ['shared', 'local-only'] },
+    { handshakeMs: 500, features: ['shared', 'local-only'] },
     events,
   );
   const run = (ms: number): string[] => {

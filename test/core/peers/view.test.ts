@@ -3,8 +3,7 @@ import type { MemberRecord } from '../../../src/core/frames/index.js';
 import type { Outbox } from '../../../src/core/peers/outbox.js';
 import { Peer } from '../../../src/core/peers/peer.js';
 import { PeerTable } from '../../../src/core/peers/peer-table.js';
-import { compareViews, View } from '../../../src/core/peers/view.js';
-import { ViewTracker } from '../../../src/core/peers/views.js';
+import { compareViews, View, ViewTracker } from '../../../src/core/peers/view.js';
 import { record } from '../record.js';
 
 const SHAPE = { replicateAllUpTo: 8, replicas: 3 };
@@ -65,7 +64,7 @@ t.test('people are told who came and who is another process now, not of new gene
     member: (nodeId: string) => records.find((one) => one.nodeId === nodeId),
     whyGone: () => '',
   };
-  const views = new ViewTracker(roster, { ring: SHAPE }, { info: say, warn: say }, () => {});
+  const views = new ViewTracker(roster, SHAPE, { info: say, warn: say }, () => {});
   const told = (...now: MemberRecord[]): string[] => {
     records = now;
     views.follow(new Set());

@@ -70,7 +70,6 @@ function recording(limits: Partial<RecorderLimits> = {}) {
       opened: ({ channel }) => void opened.push(channel),
     },
     { walkChannels: 100, presenceGraceMs: 0, presenceChangesUpTo: 100, presenceListed: 3, ...limits },
-    undefined,
   );
   const attend = (
     boot: number,

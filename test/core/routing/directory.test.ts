@@ -33,7 +33,6 @@ function owning() {
       removed: (channel, nodeId) => void copied.push(`${channel.name} -${nodeId}`),
       grant: () => 500,
     },
-    undefined,
     ({ nodeId }) => void due.push(nodeId),
     {
       after: (_ms, fn) => {

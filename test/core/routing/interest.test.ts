@@ -106,7 +106,6 @@ function telling(besides = 0) {
     },
     clock,
     { registerBatchMs: 10, lingerMs: 100, walkChannels: 2 },
-    undefined,
     ({ name }) => void progressed.push(name),
     () => (besides === 0 ? null : Array(besides).fill(null).values()),
   );

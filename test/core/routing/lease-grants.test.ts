@@ -29,7 +29,6 @@ function granting() {
     { find: (nodeId: string) => nodes.get(nodeId) } as unknown as PeerTable,
     clock,
     { leaseMs: 1000, leaseGraceMs: 200, maxLeases: 3 },
-    undefined,
   );
   const grant = (nodeId: string, name = 'c'): number =>
     leases.grant(channels.get(name), nodes.get(nodeId) as unknown as Peer);
@@ -107,7 +106,6 @@ t.test('a revocation ends what the holder had by then, when it says so', async (
   grant('b');
   const b = nodes.get('b')!;
   b.session = null;
-  leases.sessionLost(b as unknown as Peer);
   leases.revokeAll();
   t.same(told(), ['a: leaseRevoke']);
   t.equal(leases.size, 3, 'the holder may use its copy without a session');

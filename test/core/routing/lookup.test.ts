@@ -48,7 +48,6 @@ function looking() {
     },
     { clock, meter: { count: () => {}, observe: () => {} } },
     LIMITS,
-    undefined,
   );
   const ended: number[] = [];
   const publish = (number: number, name = 'c'): void => {

@@ -1,10 +1,12 @@
 /** Whom a publish goes to, and what its publisher hears. */
+
 import t from 'tap';
 import type { Message, PublishResult, TraceStep } from '../../../src/core/message.js';
 import type { Peer } from '../../../src/core/peers/peer.js';
 import type { PeerTable } from '../../../src/core/peers/peer-table.js';
 import type { PublishTracker } from '../../../src/core/peers/publish-tracker.js';
 import { ChannelTable } from '../../../src/core/routing/channel-table.js';
+import type { Lookups } from '../../../src/core/routing/lookup.js';
 import { Router } from '../../../src/core/routing/router.js';
 import { testClock } from '../test-clock.js';
 
@@ -54,8 +56,13 @@ function routing(count = 3, limits: object = {}) {
     channels,
     peers as unknown as PeerTable,
     { owns: () => state.owns, ownsAll: () => state.owns },
-    { deliver: () => ({ success: 2, fail: 1 }) },
-    { publish: ({ name }) => (asked.push(name) > 3 ? 'overloaded' : null) },
+    {
+      deliver: () => ({ success: 2, fail: 1 }),
+      lookups: { publish: ({ name }) => (asked.push(name) > 3 ? 'overloaded' : null) } as Pick<
+        Lookups,
+        'publish'
+      > as Lookups,
+    },
     {
       clock,
       log: { debug() {}, info() {}, warn() {}, error() {} },
@@ -65,7 +72,6 @@ function routing(count = 3, limits: object = {}) {
       },
     },
     { publishTimeoutMs: 1000, floodsPerSecond: 1, floodBurst: 2, replicateAllUpTo: 2, ...limits },
-    undefined,
   );
   channels.get('c').rows = [{ peer: inView[0] as unknown as Peer, lastCount: 4 }];
   const results: PublishResult[] = [];

@@ -3,26 +3,15 @@
  * refuses, until all keepers have it or the time is over. A publish has a key or a number, so that what came through twice counts once.
  */
 
+import type { CoreContext } from '../../context.js';
 import type { Appended } from '../../frames/history.js';
-import type { HistoryRule, Tuning } from '../../mesh-options.js';
+import type { HistoryRule } from '../../mesh-options.js';
 import { bytesOf, type Message, type PublishResult } from '../../message.js';
 import type { Peer } from '../../peers/peer.js';
-import type { Clock, Meter } from '../../ports.js';
 import { Fifo } from '../../util/fifo.js';
-import type { AppendRequest } from '../replication/leader.js';
+import type { History } from '../history.js';
 import type { AppendResult } from '../replication/leader-state.js';
-import type { ReplicasOf } from '../replication/replica.js';
 import { type PendingPublish, PublishQueue } from './publish-queue.js';
-
-export interface WriterDeps {
-  readonly selfId: string;
-  readonly clock: Clock;
-  readonly meter: Meter;
-  readonly keepers: ReplicasOf;
-  peerOf(nodeId: string): Peer | undefined;
-  /** This node is the sequencer. */
-  append(request: AppendRequest, answer: (result: AppendResult) => void): void;
-}
 
 const TICK_MS = 25;
 /** One in so many publishes is timed for the histogram. */
@@ -46,8 +35,8 @@ export class Producer {
   private ticking = false;
 
   constructor(
-    private readonly deps: WriterDeps,
-    private readonly limits: Pick<Tuning, 'publishTimeoutMs' | 'historyQueue' | 'historyQueueBytes'>,
+    private readonly context: CoreContext,
+    private readonly history: History,
   ) {}
 
   /** Null when accepted, then `done` is called once, later or before this returns; else why not. */
@@ -57,7 +46,7 @@ export class Producer {
     key: string | undefined,
     done: ((result: PublishResult) => void) | null,
   ): string | null {
-    const { historyQueue, historyQueueBytes } = this.limits;
+    const { historyQueue, historyQueueBytes } = this.context.tuning;
     const { channel } = message;
     const bytes = bytesOf(message);
     if (this.waiting >= historyQueue || this.bytes + bytes > historyQueueBytes)
@@ -73,7 +62,7 @@ export class Producer {
       rule,
       key: key ?? '',
       seq: ++this.lastSeq,
-      began: this.deps.clock.now(),
+      began: this.context.clock.now(),
       done,
       id: 0,
       tries: 0,
@@ -95,8 +84,8 @@ export class Producer {
 
   /** What is not under way, in order; all of it anew when the sequencer or its session is another one. */
   private send(line: PublishQueue): void {
-    const sequencer = this.deps.keepers(line.channel)[0];
-    const peer = sequencer === this.deps.selfId ? null : this.deps.peerOf(sequencer ?? '');
+    const sequencer = this.history.replicasOf(line.channel)[0];
+    const peer = sequencer === this.context.selfId ? null : this.history.peers.find(sequencer ?? '');
     if (peer === undefined || peer?.session === null) return void this.stuck.add(line);
     if (!line.isOpen || line.to !== peer) {
       for (const item of line.items()) item.id = 0;
@@ -124,7 +113,7 @@ export class Producer {
     const { size, ttlMs } = rule;
     if (peer === null) {
       const answer = (result: AppendResult): void => this.onResult(id, result);
-      this.deps.append({ channel, key, binary, data, seq, after, size, ttlMs, headers }, answer);
+      this.history.leader.append(null, { channel, key, binary, data, seq, after, size, ttlMs, headers }, answer);
     } else
       peer.outbox.sendUnsequenced({ kind: 'append', id, channel, key, binary, data, seq, after, size, ttlMs, headers });
   }
@@ -157,13 +146,13 @@ export class Producer {
     }
     if (epoch === '') {
       const problem = `the position of a message on ${line.channel} is unknown: it was retried after newer messages had replaced it in the history; it may have been delivered`;
-      return this.end(item, { success, fail: 1, unconfirmed: [line.to?.nodeId ?? this.deps.selfId], problem });
+      return this.end(item, { success, fail: 1, unconfirmed: [line.to?.nodeId ?? this.context.selfId], problem });
     }
     const position = { epoch, offset };
     if (outcome === 'accepted') return this.end(item, { success, fail, unconfirmed, position });
     if (tries === 1) return this.end(item, { success, fail, unconfirmed, position, known: true });
     // It came through at an earlier try, and was counted for that one. Who hears two numbers only must see that, too (rule 13).
-    const sequencer = line.to?.nodeId ?? this.deps.selfId;
+    const sequencer = line.to?.nodeId ?? this.context.selfId;
     this.end(item, { success, fail: Math.max(1, fail), unconfirmed: [sequencer], position });
   }
 
@@ -183,7 +172,8 @@ export class Producer {
     while (this.order.first()?.isOver) this.order.shift();
     this.waiting--;
     this.bytes -= bytesOf(message);
-    if (seq % TIMED === 0) this.deps.meter.observe('history_append_seconds', (this.deps.clock.now() - began) / 1000);
+    if (seq % TIMED === 0)
+      this.context.meter.observe('history_append_seconds', (this.context.clock.now() - began) / 1000);
     done?.(result);
   }
 
@@ -209,10 +199,10 @@ export class Producer {
 
   private fail(item: PendingPublish): void {
     const { channel } = item.line;
-    const sequencer = this.deps.keepers(channel)[0] ?? this.deps.selfId;
+    const sequencer = this.history.replicasOf(channel)[0] ?? this.context.selfId;
     item.id = 0;
     this.forgetSent();
-    this.deps.meter.count('history_publishes_failed_total');
+    this.context.meter.count('history_publishes_failed_total');
     this.end(item, {
       success: 0,
       fail: 1,
@@ -223,8 +213,8 @@ export class Producer {
 
   private tick(): void {
     this.ticking = true;
-    this.deps.clock.after(TICK_MS, () => {
-      this.expire(this.deps.clock.now() - this.limits.publishTimeoutMs);
+    this.context.clock.after(TICK_MS, () => {
+      this.expire(this.context.clock.now() - this.context.tuning.publishTimeoutMs);
       for (const line of [...this.stuck]) if (this.stuck.has(line)) this.send(line);
       this.forgetResting();
       this.ticking = this.waiting > 0;

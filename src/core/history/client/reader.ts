@@ -3,11 +3,11 @@
  * over. Equal questions within a turn are asked once.
  */
 
+import type { CoreContext } from '../../context.js';
 import type { ReadAnswer } from '../../frames/history.js';
 import type { Peer, Session } from '../../peers/peer.js';
-import type { Clock } from '../../ports.js';
-import type { ReadHandler, ReadReply, ReadRequest } from '../replication/read-handler.js';
-import type { ReplicasOf } from '../replication/replica.js';
+import type { History } from '../history.js';
+import type { ReadReply, ReadRequest } from '../replication/read-handler.js';
 
 interface PendingRead {
   readonly request: ReadRequest;
@@ -17,13 +17,6 @@ interface PendingRead {
   id: number;
   to: Peer | null;
   session: Session | null;
-}
-
-export interface ReaderDeps {
-  readonly selfId: string;
-  readonly clock: Clock;
-  readonly keepers: ReplicasOf;
-  peerOf(nodeId: string): Peer | undefined;
 }
 
 const RETRY_MS = 30;
@@ -37,10 +30,8 @@ export class Reader {
   private ticking = false;
 
   constructor(
-    private readonly answers: ReadHandler,
-    private readonly deps: ReaderDeps,
-    /** A question is given up after so long. */
-    private readonly patienceMs: number,
+    private readonly context: CoreContext,
+    private readonly history: History,
   ) {}
 
   get waiting(): number {
@@ -57,11 +48,11 @@ export class Reader {
       same.done.push(done);
       return;
     }
-    const deadline = this.deps.clock.now() + this.patienceMs;
+    const deadline = this.context.clock.now() + this.context.tuning.subscribeTimeoutMs;
     const question: PendingRead = { request, deadline, done: [done], id: 0, to: null, session: null };
     this.questions.add(question);
     this.fresh.set(key, question);
-    if (this.fresh.size === 1) this.deps.clock.defer(this.sendFresh);
+    if (this.fresh.size === 1) this.context.clock.defer(this.sendFresh);
     if (!this.ticking) this.tick();
   }
 
@@ -73,11 +64,11 @@ export class Reader {
 
   private send(question: PendingRead): void {
     if (question.id !== 0 || !this.questions.has(question)) return;
-    const sequencer = this.deps.keepers(question.request.channel)[0];
+    const sequencer = this.history.replicasOf(question.request.channel)[0];
     if (sequencer === undefined) return;
-    if (sequencer !== this.deps.selfId) return this.sendTo(question, this.deps.peerOf(sequencer));
+    if (sequencer !== this.context.selfId) return this.sendTo(question, this.history.peers.find(sequencer));
     const id = this.number(question, null);
-    this.answers.read(question.request, (answer) => this.onReply(id, answer));
+    this.history.readHandler.read(question.request, (answer) => this.onReply(id, answer));
   }
 
   private sendTo(question: PendingRead, peer: Peer | undefined): void {
@@ -117,9 +108,9 @@ export class Reader {
     for (const question of this.questions) {
       if (question.id === 0 || (peer !== null && question.to !== peer)) continue;
       const isSame = question.to !== null && question.to.session === question.session;
-      const sequencer = this.deps.keepers(question.request.channel)[0];
+      const sequencer = this.history.replicasOf(question.request.channel)[0];
       if (isSame && question.to!.nodeId === sequencer) continue;
-      if (question.to === null && sequencer === this.deps.selfId) continue;
+      if (question.to === null && sequencer === this.context.selfId) continue;
       this.underWay.delete(question.id);
       question.id = 0;
     }
@@ -128,8 +119,8 @@ export class Reader {
 
   private tick(): void {
     this.ticking = true;
-    this.deps.clock.after(RETRY_MS, () => {
-      const now = this.deps.clock.now();
+    this.context.clock.after(RETRY_MS, () => {
+      const now = this.context.clock.now();
       for (const question of [...this.questions]) {
         if (question.deadline <= now) this.end(question, null);
         else this.send(question);

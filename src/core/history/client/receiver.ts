@@ -3,30 +3,16 @@
  * message to the local subscribers. Messages that it had are dropped. Messages behind a hole are held until the hole was read
  * from the sequencer.
  */
-import type { Tuning } from '../../mesh-options.js';
+import type { CoreContext } from '../../context.js';
+import type { StreamPosition } from '../../frames/history.js';
 import { bytesOf, type Message, type Position } from '../../message.js';
+import type { Peer } from '../../peers/peer.js';
 import type { Delivered } from '../../ports.js';
+import { channelOfPresenceStream } from '../../presence-stream-name.js';
+import type { History } from '../history.js';
 import { containsPosition, type EpochHistory, epochIndex, formatPosition, placeAt, positionAt } from '../position.js';
 import type { ReadReply } from '../replication/read-handler.js';
-
-export interface FollowerDeps {
-  /** To the local subscribers of the channel. */
-  deliver(message: Message): Delivered;
-  /** Local subscribers of the channel. */
-  audience(): number;
-  /** Asks the sequencer what came after that position. */
-  read(after: Position, done: (answer: ReadReply | null) => void): void;
-  later(ms: number, fn: () => void): void;
-  /** Messages were missed and cannot be had any more. */
-  gap(why: string): void;
-  count(what: 'healed' | 'reset' | 'doubles', by: number): void;
-  /** The position has changed. */
-  moved(): void;
-  /** Of that channel, made from what an answer tells. */
-  messages(answer: ReadReply): Message[];
-}
-
-export type FollowerLimits = Pick<Tuning, 'historyHeld' | 'historyHeldBytes'>;
+import { messagesOf } from '../replication/read-handler.js';
 
 const NOTHING: Delivered = { success: 0, fail: 0 };
 /** A hole that is not filled is read again after so long. */
@@ -44,7 +30,7 @@ export class StreamReceiver {
   /** Messages that came since somebody began to recover; null while nobody does. */
   recent: Message[] | null = null;
   over = false;
-  /** Boot of its sequencer when that was last looked at (client/followers.ts). */
+  /** Boot of its sequencer when that was last looked at. */
   sequencer = 0;
   /** Who got what was read from the sequencer before it came by itself: its publisher asks then. Null while there is nothing of the kind. */
   private healed: Map<string, Delivered> | null = null;
@@ -57,8 +43,8 @@ export class StreamReceiver {
 
   constructor(
     readonly name: string,
-    private readonly deps: FollowerDeps,
-    private readonly limits: FollowerLimits,
+    private readonly context: CoreContext,
+    private readonly history: History,
   ) {}
 
   /** A live message. Returns how many subscribers got it, or will get it when the hole before it is filled. */
@@ -72,11 +58,11 @@ export class StreamReceiver {
       return delivered;
     }
     if (verdict === 'old') {
-      this.deps.count('doubles', 1);
+      this.context.meter.count('history_received_total', 1, 'doubles');
       return this.healed?.get(formatPosition(message.position!)) ?? NOTHING;
     }
     this.hold(message);
-    return { success: this.deps.audience(), fail: 0 };
+    return { success: this.history.subscriberCount(this.name), fail: 0 };
   }
 
   private verdict({ epoch, offset }: Position): 'next' | 'old' | 'ahead' {
@@ -107,8 +93,8 @@ export class StreamReceiver {
     this.position = message.position!;
     this.reads = 0;
     this.remember(message);
-    const delivered = this.deps.deliver(message);
-    this.deps.moved();
+    const delivered = this.history.deliverInOrder(message);
+    this.history.recoveries.moved(this.name);
     return delivered;
   }
 
@@ -116,7 +102,7 @@ export class StreamReceiver {
     if (this.recent === null) return;
     this.recent.push(message);
     this.recentBytes += bytesOf(message);
-    if (this.recent.length > this.limits.historyHeld || this.recentBytes > this.limits.historyHeldBytes)
+    if (this.recent.length > this.context.tuning.historyHeld || this.recentBytes > this.context.tuning.historyHeldBytes)
       this.forgetRecent();
   }
 
@@ -128,7 +114,7 @@ export class StreamReceiver {
 
   /** The channel goes on from there (null: from the next message), and not from what came before. */
   private jump(position: Position | null, why: string): void {
-    this.deps.gap(why);
+    this.history.node.mesh.raiseGap(this.name, null, why);
     this.position = position;
     this.forgetRecent();
   }
@@ -152,7 +138,7 @@ export class StreamReceiver {
   private hold(message: Message): void {
     this.held.push(message);
     this.heldBytes += bytesOf(message);
-    if (this.held.length > this.limits.historyHeld || this.heldBytes > this.limits.historyHeldBytes) {
+    if (this.held.length > this.context.tuning.historyHeld || this.heldBytes > this.context.tuning.historyHeldBytes) {
       // The newest are kept: with the oldest of them the channel begins anew.
       this.jump(null, 'more messages came than can be held while a hole is read');
       this.drain();
@@ -184,10 +170,10 @@ export class StreamReceiver {
     if (this.reading || this.over || this.position === null) return;
     this.reading = true;
     this.reads++;
-    this.deps.read(this.position, (answer) => {
+    this.history.reader.read(this.history.readRequest(this.name, this.position), (answer) => {
       this.reading = false;
       if (this.over) return;
-      if (answer === null) return this.deps.later(AGAIN_MS * 4, () => this.fill());
+      if (answer === null) return void this.context.clock.after(AGAIN_MS * 4, () => this.fill());
       this.apply(answer);
     });
   }
@@ -196,19 +182,19 @@ export class StreamReceiver {
     this.lineage = answer.lineage;
     if (answer.outcome !== 'ok') return this.reset(answer);
     let healed = 0;
-    for (const message of this.deps.messages(answer)) {
+    for (const message of messagesOf(this.name, answer)) {
       if (this.verdict(message.position!) !== 'next') continue;
       const delivered = this.accept(message);
       this.healed ??= new Map();
       if (this.healed.size < MAX_HEALED) this.healed.set(formatPosition(message.position!), delivered);
       healed++;
     }
-    if (healed > 0) this.deps.count('healed', healed);
+    if (healed > 0) this.context.meter.count('history_received_total', healed, 'healed');
     this.drain();
     if (this.position !== null && this.position.offset < answer.top) return this.fill();
     if (this.held.length === 0) return;
     if (this.reads >= MAX_READS) return this.giveUpHeld();
-    this.deps.later(AGAIN_MS, () => this.fill());
+    this.context.clock.after(AGAIN_MS, () => this.fill());
   }
 
   /** What is held is not of the stream that the sequencer has: it was written on another side of a partition. */
@@ -216,18 +202,18 @@ export class StreamReceiver {
     this.held = [];
     this.heldBytes = 0;
     this.reads = 0;
-    this.deps.gap('messages came that the sequencer does not know');
+    this.history.node.mesh.raiseGap(this.name, null, 'messages came that the sequencer does not know');
   }
 
   /** What came after the last message cannot be had: the channel goes on from what is held of it, or from its top. */
   private reset({ lineage, top, outcome }: ReadReply): void {
-    this.deps.count('reset', 1);
+    this.context.meter.count('history_received_total', 1, 'reset');
     const position = positionAt(lineage, Math.min(top, this.heldFrom(lineage) - 1));
     this.jump(position, `its history does not reach back to the last message (${outcome})`);
     this.reads = 0;
-    this.deps.moved();
+    this.history.recoveries.moved(this.name);
     this.drain();
-    if (this.held.length > 0) this.deps.later(AGAIN_MS, () => this.fill());
+    if (this.held.length > 0) this.context.clock.after(AGAIN_MS, () => this.fill());
     else this.expect(top);
   }
 
@@ -255,7 +241,7 @@ export class StreamReceiver {
 
   /** It should come to that offset by itself, soon. */
   expect(offset: number): void {
-    if (this.isBehind(offset)) this.deps.later(EXPECT_MS, () => this.isBehind(offset) && this.fill());
+    if (this.isBehind(offset)) this.context.clock.after(EXPECT_MS, () => this.isBehind(offset) && this.fill());
   }
   private isBehind(offset: number): boolean {
     return !this.over && this.position !== null && this.position.offset < offset;
@@ -266,6 +252,78 @@ export class StreamReceiver {
     if (this.position !== null) return this.expect(top);
     this.lineage = lineage;
     this.position = positionAt(lineage, top);
-    this.deps.moved();
+    this.history.recoveries.moved(this.name);
+  }
+}
+
+/** Holes are looked for in so many channels at once, and in the next ones after a pause. */
+const AT_ONCE = 500;
+const PAUSE_MS = 10;
+
+/** The channels with history that have local subscribers, and when each of them is compared with its sequencer. */
+export class StreamReceivers {
+  private readonly byName = new Map<string, StreamReceiver>();
+
+  constructor(
+    private readonly context: CoreContext,
+    private readonly history: History,
+  ) {}
+
+  find(name: string): StreamReceiver | undefined {
+    return this.byName.get(name);
+  }
+
+  /** The channel has its first local subscriber, or its last one has gone. */
+  began(name: string): void {
+    this.byName.set(name, new StreamReceiver(name, this.context, this.history));
+  }
+  ended(name: string): void {
+    const follower = this.byName.get(name);
+    if (follower === undefined) return;
+    follower.over = true;
+    this.byName.delete(name);
+  }
+
+  onHead({ channel, lineage, top }: StreamPosition): void {
+    this.byName.get(channel)?.head(lineage, top);
+  }
+
+  /** Messages of that peer may have been missed: of one channel, or of all whose sequencer it is. */
+  check(peer: Peer, channel: string | null): void {
+    if (channel !== null) return this.byName.get(channel)?.fill();
+    this.fill(({ name }) => this.history.replicasOf(name)[0] === peer.nodeId);
+  }
+
+  /**
+   * A stream that was lost with all its keepers begins anew when somebody publishes. Where presence is told that may be never, since
+   * those who were there may have been lost, too: so another sequencer is asked, also one of the same name.
+   */
+  viewChanged(): void {
+    this.fill((follower) => {
+      if (channelOfPresenceStream(follower.name) === null) return false;
+      const before = follower.sequencer;
+      follower.sequencer = this.bootOf(this.history.replicasOf(follower.name)[0] ?? '');
+      return follower.sequencer !== before;
+    });
+  }
+
+  /** Returns the instance ID of the member with that node ID, or 0 if there is none. */
+  private bootOf(nodeId: string): number {
+    return nodeId === this.context.selfId ? this.context.boot : (this.history.peers.find(nodeId)?.record.boot ?? 0);
+  }
+
+  private fill(which: (follower: StreamReceiver) => boolean): void {
+    let count = 0;
+    for (const follower of this.byName.values()) {
+      if (!which(follower)) continue;
+      const wait = Math.floor(count++ / AT_ONCE) * PAUSE_MS;
+      if (wait === 0) follower.fill();
+      else this.context.clock.after(wait, () => follower.fill());
+    }
+  }
+
+  stop(): void {
+    for (const follower of this.byName.values()) follower.over = true;
+    this.byName.clear();
   }
 }

@@ -2,7 +2,8 @@
  * Subscribers that come back with a position, and get what they missed, once and in order (docs/history.md "Recover"): the mesh knows of
  * the subscriber first; then what came after its position is read; live messages are held back for it until it has that.
  */
-import type { Tuning } from '../../mesh-options.js';
+
+import type { CoreContext } from '../../context.js';
 import {
   bytesOf,
   type Message,
@@ -11,36 +12,18 @@ import {
   type Since,
   type SubscribeOutcome,
 } from '../../message.js';
-import type { Cancel, Clock, ReplaySubscriber, Subscriber } from '../../ports.js';
+import type { Cancel, ReplaySubscriber, Subscriber } from '../../ports.js';
 import { channelOfPresenceStream } from '../../presence-stream-name.js';
 import type { SubscriptionRegistry } from '../../routing/subscription-registry.js';
-import type { SafetyRule } from '../../safety-rules.js';
+import type { History } from '../history.js';
 import { type EpochHistory, positionAt, positionIn } from '../position.js';
-import { exceedsSize, type ReadReply } from '../replication/read-handler.js';
-import type { StreamReceiver } from './receiver.js';
+import { exceedsSize, messagesOf, type ReadReply } from '../replication/read-handler.js';
 import { RecoveryLimiter, ROOM_MS } from './recovery-limiter.js';
 
 /** A streamed replay is abandoned when the subscriber's send buffer stays full for this long. */
 const STALL_TIMEOUT_MS = 60_000;
 
 type Done = (outcome: SubscribeOutcome) => void;
-
-/** The local subscribers (routing/subscription-registry.ts). */
-export type LocalSubscriptions = Pick<
-  SubscriptionRegistry,
-  'subscribe' | 'unsubscribe' | 'isSubscribed' | 'mayHaveMore' | 'holdInterest'
->;
-
-export interface RecoveryDeps {
-  readonly clock: Clock;
-  follower(name: string): StreamReceiver | undefined;
-  /** What came after that position; null: only where the channel stands. */
-  read(name: string, after: Position | null, done: (answer: ReadReply | null) => void): void;
-  /** Returns the `size` of the channel's history rule. */
-  sizeOf(name: string): number;
-  messages(name: string, answer: ReadReply): Message[];
-  count(outcome: 'recovered' | RecoveryFailure): void;
-}
 
 interface Recovery {
   readonly subscriber: ReplaySubscriber;
@@ -68,15 +51,15 @@ export class RecoveryCoordinator {
   private readonly open = new Map<string, Set<Recovery>>();
   /** Channels of each subscriber that it recovers on, or waits to. */
   private readonly names = new Map<Subscriber, Set<string>>();
+  private readonly subscribers: SubscriptionRegistry;
   private readonly queue: RecoveryLimiter;
 
   constructor(
-    private readonly seats: LocalSubscriptions,
-    private readonly deps: RecoveryDeps,
-    private readonly limits: Pick<Tuning, 'historyHeld' | 'historyHeldBytes' | 'subscribeTimeoutMs'>,
-    private readonly without: SafetyRule | undefined,
+    private readonly context: CoreContext,
+    private readonly history: History,
   ) {
-    this.queue = new RecoveryLimiter(deps.clock);
+    this.subscribers = history.node.subscribers;
+    this.queue = new RecoveryLimiter(context.clock);
   }
 
   get waiting(): number {
@@ -89,8 +72,8 @@ export class RecoveryCoordinator {
   subscribe(subscriber: Subscriber, name: string, since: Since | null, allowDegraded: boolean, done: Done): void {
     this.cancel(subscriber, name);
     if (since === null) return this.plain(subscriber, name, allowDegraded, done);
-    if (this.seats.isSubscribed(subscriber, name)) return this.again(subscriber, name, allowDegraded, done);
-    if (!this.seats.mayHaveMore(subscriber, done)) return;
+    if (this.subscribers.isSubscribed(subscriber, name)) return this.again(subscriber, name, allowDegraded, done);
+    if (!this.subscribers.mayHaveMore(subscriber, done)) return;
     const names = this.names.get(subscriber);
     if (names) names.add(name);
     else this.names.set(subscriber, new Set([name]));
@@ -129,32 +112,37 @@ export class RecoveryCoordinator {
     const alike = this.open.get(name);
     if (alike) alike.add(recovery);
     else this.open.set(name, new Set([recovery]));
-    if (this.without === 'read-after-acknowledgement') this.readMore(recovery, since);
+    this.registerInterest(recovery, allowDegraded);
+  }
+
+  /** Registers interest in the channel. Reading starts only after the acknowledgement, so that no message falls in between. */
+  registerInterest(recovery: Recovery, allowDegraded: boolean): void {
+    const { subscriber, name } = recovery;
     const acknowledged: Done = (outcome) => this.acknowledged(recovery, outcome);
-    const leave = this.seats.holdInterest(subscriber, name, allowDegraded, acknowledged);
+    const leave = this.subscribers.holdInterest(subscriber, name, allowDegraded, acknowledged);
     if (recovery.over) return leave();
     recovery.leave = leave;
     this.startTimeout(recovery);
   }
 
   private startTimeout(recovery: Recovery): void {
-    this.setTimer(recovery, 2 * this.limits.subscribeTimeoutMs, () => this.fail(recovery, 'unavailable'));
+    this.setTimer(recovery, 2 * this.context.tuning.subscribeTimeoutMs, () => this.fail(recovery, 'unavailable'));
   }
 
   private setTimer(recovery: Recovery, ms: number, fn: () => void): void {
     recovery.cancelTimer();
-    recovery.cancelTimer = this.deps.clock.after(ms, fn);
+    recovery.cancelTimer = this.context.clock.after(ms, fn);
   }
 
   /** Without a position: live from now on, and told where that is. */
   private plain(subscriber: Subscriber, name: string, allowDegraded: boolean, done: Done): void {
-    const fresh = !this.seats.isSubscribed(subscriber, name);
-    this.seats.subscribe(subscriber, name, allowDegraded, (outcome) => {
+    const fresh = !this.subscribers.isSubscribed(subscriber, name);
+    this.subscribers.subscribe(subscriber, name, allowDegraded, (outcome) => {
       if (!outcome.ok) return done(outcome);
       this.currentPosition(name, (position) => {
-        if (!this.seats.isSubscribed(subscriber, name)) return done({ ok: false, reason: 'closed' });
+        if (!this.subscribers.isSubscribed(subscriber, name)) return done({ ok: false, reason: 'closed' });
         if (position === null && !allowDegraded) {
-          if (fresh) this.seats.unsubscribe(subscriber, name);
+          if (fresh) this.subscribers.unsubscribe(subscriber, name);
           return done({ ok: false, reason: 'timeout' });
         }
         const degraded = outcome.degraded || position === null;
@@ -164,18 +152,18 @@ export class RecoveryCoordinator {
   }
 
   private again(subscriber: Subscriber, name: string, allowDegraded: boolean, done: Done): void {
-    this.seats.subscribe(subscriber, name, allowDegraded, (outcome) => {
+    this.subscribers.subscribe(subscriber, name, allowDegraded, (outcome) => {
       if (!outcome.ok) return done(outcome);
-      const position = this.deps.follower(name)?.position ?? null;
+      const position = this.history.receivers.find(name)?.position ?? null;
       done({ ...outcome, history: { position, recovered: false, reason: 'subscribed', replay: [] } });
     });
   }
 
   private currentPosition(name: string, done: (position: Position | null) => void): void {
-    const known = this.deps.follower(name)?.position;
+    const known = this.history.receivers.find(name)?.position;
     if (known) return done(known);
-    this.deps.read(name, null, (answer) => {
-      const follower = this.deps.follower(name);
+    this.read(name, null, (answer) => {
+      const follower = this.history.receivers.find(name);
       if (answer?.outcome === 'ok') follower?.begin(answer.lineage, answer.top);
       done(follower?.position ?? null);
     });
@@ -185,36 +173,45 @@ export class RecoveryCoordinator {
     if (recovery.over) return;
     if (!outcome.ok) return this.end(recovery, outcome);
     recovery.degraded = outcome.degraded;
-    const { name, since, subscriber } = recovery;
-    this.deps.follower(name)!.startRecent();
-    if (this.without === 'hold-while-reading') this.seats.subscribe(subscriber, name, true, () => {});
-    if (this.without !== 'read-after-acknowledgement') return this.readMore(recovery, since);
-    if (recovery.top !== null) this.deps.follower(name)!.begin(recovery.lineage, recovery.top);
-    this.join(recovery);
+    this.history.receivers.find(recovery.name)!.startRecent();
+    this.startReading(recovery);
+  }
+
+  /** Reads the missed messages. The subscriber receives no live messages until `complete`. */
+  startReading(recovery: Recovery): void {
+    this.readMore(recovery, recovery.since);
+  }
+
+  /** Reads the page after `after` from the leader. If `after` is null, reads only the channel's position. */
+  private read(name: string, after: Position | null, done: (answer: ReadReply | null) => void): void {
+    const request = this.history.readRequest(name, after);
+    const limit = request.what === 'after' ? this.context.tuning.historyHeld : request.limit;
+    this.history.reader.read({ ...request, limit }, done);
   }
 
   private readMore(recovery: Recovery, after: Since): void {
     const { name, subscriber, since } = recovery;
     // Presence streams are consumed by the node itself, and their sequencer decides how much they retain.
     const isPresence = channelOfPresenceStream(name) !== null;
-    this.deps.read(name, after, (answer) => {
+    this.read(name, after, (answer) => {
       if (recovery.over) return;
       if (answer === null) return this.fail(recovery, 'unavailable');
       const own = answer.outcome === 'unknown_epoch' && after.anyEpoch ? positionIn(answer, after) : null;
       if (own !== null) return this.readMore(recovery, own);
       if (answer.outcome !== 'ok') return this.fail(recovery, answer.outcome as RecoveryFailure, answer);
       const isFirstPage = after.offset === since.offset && after.offset >= 0;
-      if (!isPresence && isFirstPage && exceedsSize(answer, this.deps.sizeOf(name)))
+      if (!isPresence && isFirstPage && exceedsSize(answer, this.history.ruleFor(name)?.size ?? 0))
         return this.fail(recovery, 'too_old', answer);
-      for (const message of this.deps.messages(name, answer)) {
+      for (const message of messagesOf(name, answer)) {
         recovery.replay.push(message);
         recovery.bytes += bytesOf(message);
       }
       const reached = answer.first - 1 + answer.entries.length;
       const isTooLarge =
-        recovery.replay.length > this.limits.historyHeld || recovery.bytes > this.limits.historyHeldBytes;
+        recovery.replay.length > this.context.tuning.historyHeld ||
+        recovery.bytes > this.context.tuning.historyHeldBytes;
       if (!isPresence && recovery.replay.length > 0 && (reached < answer.top || isTooLarge)) {
-        this.deps.follower(name)?.begin(answer.lineage, answer.top);
+        this.history.receivers.find(name)?.begin(answer.lineage, answer.top);
         if (subscriber.replay !== undefined) return this.streamPage(recovery);
         // A caller that asked for the newest messages may select among them, so it needs them in one piece.
         if (subscriber.acceptsPartialReplay && since.offset >= 0) return this.endPartial(recovery);
@@ -224,7 +221,7 @@ export class RecoveryCoordinator {
       if (reached < answer.top || after.offset < 0) return this.readMore(recovery, positionAt(answer.lineage, reached));
       recovery.top = answer.top;
       recovery.lineage = answer.lineage;
-      this.deps.follower(name)?.begin(answer.lineage, answer.top);
+      this.history.receivers.find(name)?.begin(answer.lineage, answer.top);
       this.join(recovery);
     });
   }
@@ -232,7 +229,7 @@ export class RecoveryCoordinator {
   /** Gives the buffered messages to the subscriber, and reads the next page when its send buffer has room. */
   private streamPage(recovery: Recovery): void {
     const { subscriber, replay } = recovery;
-    const { clock } = this.deps;
+    const { clock } = this.context;
     const position = replay.at(-1)!.position!;
     recovery.replay = [];
     recovery.bytes = 0;
@@ -264,9 +261,9 @@ export class RecoveryCoordinator {
   }
 
   /** When the channel has come to where the reads ended here, too, everything after that is live or was kept since. */
-  private join(recovery: Recovery): void {
-    const { name, top, replay, subscriber, done, degraded } = recovery;
-    const follower = this.deps.follower(name);
+  join(recovery: Recovery): void {
+    const { name, top, replay } = recovery;
+    const follower = this.history.receivers.find(name);
     if (top === null || recovery.over || !follower?.recent || !follower.position) return;
     if (follower.position.offset < top) return;
     const kept = follower.recent.filter(({ position }) => position!.offset > top);
@@ -279,21 +276,25 @@ export class RecoveryCoordinator {
       recovery.top = null;
       return this.readMore(recovery, replay.at(-1)?.position ?? recovery.streamedTo ?? recovery.since);
     }
-    const { position } = follower;
-    const all = this.without === 'hold-while-reading' ? replay : [...replay, ...kept];
+    this.complete(recovery, follower.position, [...replay, ...kept]);
+  }
+
+  /** Subscribes to live messages and reports a successful recovery with the messages up to `position`. */
+  complete(recovery: Recovery, position: Position, replay: Message[]): void {
+    const { name, subscriber, done, degraded } = recovery;
     this.goLive(recovery, subscriber, name);
-    this.deps.count('recovered');
+    this.context.meter.count('history_recoveries_total', 1, 'recovered');
     done({
       ok: true,
       degraded,
-      history: { position, recovered: true, reason: null, replay: all, ...streamedOf(recovery) },
+      history: { position, recovered: true, reason: null, replay, ...streamedOf(recovery) },
     });
   }
 
   /** It is subscribed all the same, from where the channel is. */
   private fail(recovery: Recovery, reason: RecoveryFailure, answer?: ReadReply): void {
     const { name, subscriber, done, degraded } = recovery;
-    const follower = this.deps.follower(name);
+    const follower = this.history.receivers.find(name);
     if (answer) follower?.begin(answer.lineage, answer.top);
     const position = follower?.position ?? null;
     // Nobody knows where the channel stands: nothing can be promised from here on either. Nor where this node is behind the
@@ -302,14 +303,14 @@ export class RecoveryCoordinator {
     if (position === null || (received !== null && isBefore(position, received)))
       return this.end(recovery, { ok: false, reason: 'timeout' });
     this.goLive(recovery, subscriber, name);
-    this.deps.count(reason);
+    this.context.meter.count('history_recoveries_total', 1, reason);
     done({ ok: true, degraded, history: { position, recovered: false, reason, replay: [], ...streamedOf(recovery) } });
   }
 
   /** From here on it gets live messages. Its place is free for that, and the interest goes on. */
   private goLive(recovery: Recovery, subscriber: Subscriber, name: string): void {
     this.remove(recovery);
-    this.seats.subscribe(subscriber, name, true, () => {});
+    this.subscribers.subscribe(subscriber, name, true, () => {});
     recovery.leave();
   }
 
@@ -328,7 +329,7 @@ export class RecoveryCoordinator {
     others.delete(recovery);
     if (others.size > 0) return;
     this.open.delete(name);
-    this.deps.follower(name)?.endRecent();
+    this.history.receivers.find(name)?.endRecent();
   }
 
   private forget(subscriber: Subscriber, name: string): void {

@@ -3,13 +3,11 @@
  * is delivered or answered before all keepers of the view have it. Which streams are this node's is replication/leadership.ts.
  */
 
+import type { CoreContext } from '../../context.js';
 import type { Append, StoredEntry } from '../../frames/history.js';
-import type { Identity } from '../../frames/index.js';
-import type { Tuning } from '../../mesh-options.js';
-import { bytesOf, type Message, type PublishResult } from '../../message.js';
+import { bytesOf, type PublishResult } from '../../message.js';
 import type { Peer } from '../../peers/peer.js';
-import type { Meter } from '../../ports.js';
-import type { SafetyRule } from '../../safety-rules.js';
+import type { History } from '../history.js';
 import { positionAt } from '../position.js';
 import { NO_DEDUP_KEY } from '../storage/log.js';
 import type { Stream } from '../storage/stream.js';
@@ -21,31 +19,6 @@ import {
   type PendingPurge,
   UncommittedEntry,
 } from './leader-state.js';
-import type { Replicator } from './replicator.js';
-
-export interface SequencerDeps {
-  readonly selfId: string;
-  readonly boot: number;
-  readonly meter: Meter;
-  /** As an owner does: the counts come back once. Returns why it is not sent, or null. */
-  route(message: Message, done: (result: PublishResult) => void): string | null;
-  /** All keepers have what was there when this node began to lead it: nodes that are interested in the channel hear where it stands. */
-  began(stream: Stream): void;
-  /** All keepers have that entry of a hidden stream. False: it goes to nobody. */
-  committed(message: Message): boolean;
-  /** Of the present view. */
-  members(): readonly Pick<Identity, 'boot'>[];
-}
-
-/** Which streams this node leads (replication/leadership.ts). */
-export interface LeadershipLookup {
-  /** This node's lead of the stream in the present view; null while it has none. */
-  leadOf(stream: Stream): LeaderState | null;
-  /** It is the sequencer, or is to be. */
-  isMine(stream: Stream): boolean;
-  /** Somebody asks for it: it is taken over as soon as that may be. */
-  start(stream: Stream): void;
-}
 
 export type AppendRequest = Pick<Append, 'channel' | 'key' | 'binary' | 'data' | 'seq' | 'after' | 'headers'> &
   StreamRule;
@@ -71,26 +44,25 @@ const MAX_PARKED = 4096;
 const MAX_OPEN = 65_536;
 
 export class Leader {
+  private readonly streams: StreamStore;
   /** Bytes of the entries that not all keepers are known to have, of all streams. */
   private openBytes = 0;
 
   constructor(
-    private readonly streams: StreamStore,
-    private readonly copies: Replicator,
-    private readonly succession: LeadershipLookup,
-    private readonly deps: SequencerDeps,
-    private readonly limits: Pick<Tuning, 'historyQueueBytes'>,
-    private readonly without: SafetyRule | undefined,
-  ) {}
+    private readonly context: CoreContext,
+    private readonly history: History,
+  ) {
+    this.streams = history.streams;
+  }
 
   // ── append ──
 
   /** A publish of that peer, or of this node. `answer` is called once: when all keepers have it, or when nothing has come of it. */
   append(peer: Peer | null, request: AppendRequest, answer: Answer): void {
     const stream = this.streams.get(request.channel);
-    const lead = this.succession.leadOf(stream);
+    const lead = this.history.leadership.leadOf(stream);
     if (lead !== null) return this.take(stream, lead, peer, request, answer);
-    if (!this.succession.isMine(stream)) {
+    if (!this.history.leadership.isMine(stream)) {
       this.streams.release(stream);
       return answer(REFUSED);
     }
@@ -107,7 +79,7 @@ export class Leader {
   }
 
   private take(stream: Stream, lead: LeaderState, peer: Peer | null, request: AppendRequest, answer: Answer): void {
-    const by = peer?.record.boot ?? this.deps.boot;
+    const by = peer?.record.boot ?? this.context.boot;
     const { seq, after, key } = request;
     lead.last ??= stream.log.lastOfEach();
     const known = lead.last.get(by);
@@ -139,7 +111,7 @@ export class Leader {
 
   /** A channel may outlive thousands of processes that published there. Of who is gone that counts which is still kept, as for the next sequencer. */
   private forgetGone(stream: Stream, last: Map<number, number>): void {
-    const members = this.deps.members();
+    const members = this.history.peers.view.members;
     if (last.size <= members.length) return;
     const known = new Set([...members.map(({ boot }) => boot), ...stream.log.lastOfEach().keys()]);
     for (const boot of last.keys()) if (!known.has(boot)) last.delete(boot);
@@ -154,16 +126,16 @@ export class Leader {
   }
 
   private isFull(lead: LeaderState): boolean {
-    return lead.uncommitted.length >= MAX_OPEN || this.openBytes > this.limits.historyQueueBytes;
+    return lead.uncommitted.length >= MAX_OPEN || this.openBytes > this.context.tuning.historyQueueBytes;
   }
 
   private add(stream: Stream, lead: LeaderState, entry: StoredEntry, answer: Answer): void {
     const offset = this.streams.append(stream, entry);
     lead.uncommitted.push(new UncommittedEntry(offset, entry, answer));
     this.openBytes += openBytesOf(entry);
-    this.deps.meter.count('history_appends_total');
-    this.copies.appended(stream, lead);
-    if (lead.replicaIds.length === 0 || this.without === 'history-replicate-first') this.commit(stream);
+    this.context.meter.count('history_appends_total');
+    this.history.replicator.appended(stream, lead);
+    if (lead.replicaIds.length === 0) this.commit(stream);
   }
 
   /** What the sequencer before had not delivered when it gave the stream up: its publishers ask again, and hear of it. */
@@ -180,13 +152,13 @@ export class Leader {
 
   /** A keeper has more, or fewer have to have it. */
   commit(stream: Stream): void {
-    const lead = this.succession.leadOf(stream);
+    const lead = this.history.leadership.leadOf(stream);
     if (lead === null || lead.delivering) return;
     let all = this.known(stream, lead);
     if (all === null || all < lead.begin) return;
     if (!lead.ready) {
       lead.ready = true;
-      this.deps.began(stream);
+      this.history.leadershipBegan(stream);
     }
     if (stream.waitingForLeader !== null && !lead.isDoubted) this.unpark(stream);
     lead.delivering = true;
@@ -203,9 +175,8 @@ export class Leader {
   }
 
   /** Last offset that all keepers have; null when one has nothing yet, or somebody has what nobody may have. */
-  private known(stream: Stream, lead: LeaderState): number | null {
-    if (this.without === 'history-replicate-first') return stream.top;
-    return lead.pendingDrops.size > 0 ? null : this.copies.ackedByAll(stream, lead);
+  known(stream: Stream, lead: LeaderState): number | null {
+    return lead.pendingDrops.size > 0 ? null : this.history.replicator.ackedByAll(stream, lead);
   }
 
   private deliver(stream: Stream, lead: LeaderState): void {
@@ -219,10 +190,10 @@ export class Leader {
       open.tellPublisher({ outcome: 'accepted', epoch, offset, success, fail, unconfirmed });
     if (open.isShared) open.tellOthers({ ...REFUSED, outcome: 'known', epoch, offset });
     const message = { channel: stream.name, data: entry.data, binary: entry.binary, position, headers: entry.headers };
-    if (stream.hidden && !this.deps.committed(message)) return tell(NOWHERE);
-    const problem = this.deps.route(message, tell);
+    if (stream.hidden && !this.history.presence.committed(message)) return tell(NOWHERE);
+    const problem = this.history.node.router.publish(message, tell);
     // Whoever is interested finds the hole and reads it.
-    if (problem !== null) tell({ success: 0, fail: 1, unconfirmed: [this.deps.selfId] });
+    if (problem !== null) tell({ success: 0, fail: 1, unconfirmed: [this.context.selfId] });
   }
 
   // ── remove ──
@@ -234,7 +205,7 @@ export class Leader {
     // Who publishes the last of it once more, because its answer was lost, is still known.
     lead.last ??= stream.log.lastOfEach();
     this.streams.remove(stream, upTo);
-    this.copies.removed(stream, lead);
+    this.history.replicator.removed(stream, lead);
     this.commit(stream);
   }
 
@@ -266,7 +237,7 @@ export class Leader {
     stream.waitingForLeader ??= [];
     if (stream.waitingForLeader.length >= MAX_PARKED) return full();
     stream.waitingForLeader.push(then);
-    if (stream.waitingForLeader.length === 1) this.succession.start(stream);
+    if (stream.waitingForLeader.length === 1) this.history.leadership.start(stream);
   }
 
   unpark(stream: Stream): void {

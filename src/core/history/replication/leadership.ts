@@ -4,44 +4,14 @@
  * writes under an epoch of its own.
  */
 
+import type { CoreContext } from '../../context.js';
 import type { Epoch, FetchLogResponse, HaveEntry, ReplicaState, StoredEntry } from '../../frames/history.js';
 import type { Peer, Session } from '../../peers/peer.js';
-import type { Log, Meter } from '../../ports.js';
-import type { SafetyRule } from '../../safety-rules.js';
+import type { History } from '../history.js';
 import { continued, isPrefix, type LogRange } from '../position.js';
 import { laterDue, type Stream } from '../storage/stream.js';
 import type { StreamStore } from '../storage/stream-store.js';
 import { LeaderState } from './leader-state.js';
-import type { ReplicasOf } from './replica.js';
-import type { Replicator } from './replicator.js';
-
-export interface SuccessionDeps {
-  readonly selfId: string;
-  readonly boot: number;
-  readonly log: Log;
-  readonly meter: Meter;
-  readonly keepers: ReplicasOf;
-  digest(): string;
-  /** Past the join gate or among members who are, settled, and every member's sync mark is this node's digest (H1). */
-  isWhole(): boolean;
-  /** Members have different rules. */
-  rulesDiffer(): boolean;
-  later(fn: () => void): void;
-}
-
-/** The sequencer's work on one stream (replication/leader.ts). */
-export interface LeaderOps {
-  /** A keeper has more, or fewer have to have it. */
-  commit(stream: Stream): void;
-  /** Nothing up to that offset is kept any more. */
-  remove(stream: Stream, lead: LeaderState, upTo: number): void;
-  /** What waits for the keepers is the publishers' to try again. */
-  refuse(lead: LeaderState): void;
-  /** What came after that offset was delivered to nobody yet. */
-  resume(stream: Stream, lead: LeaderState, delivered: number): void;
-  /** What waited for a lead goes on. */
-  unpark(stream: Stream): void;
-}
 
 /** A copy that is on its way, in pieces. */
 interface PendingFetch {
@@ -76,6 +46,7 @@ const MAX_PULLS = 1000;
 const beginningOf = (boot: number): string => `${boot.toString(36)}-`;
 
 export class Leadership {
+  private readonly streams: StreamStore;
   /** How many streams this node leads, and those that it is to lead once it may. */
   leading = 0;
   private readonly waiting = new Set<Stream>();
@@ -85,34 +56,32 @@ export class Leadership {
   private walk: Iterator<string> | null = null;
   private walking = false;
   private lastEpoch = 0;
+  private readonly streamsPerTick: number;
   private readonly othersOf = new WeakMap<readonly string[], readonly string[]>();
 
   constructor(
-    private readonly streams: StreamStore,
-    private readonly copies: Replicator,
-    private readonly desk: LeaderOps,
-    private readonly deps: SuccessionDeps,
-    /** Streams looked at in one turn. */
-    private readonly atOnce: number,
-    private readonly without: SafetyRule | undefined,
+    private readonly context: CoreContext,
+    private readonly history: History,
   ) {
-    streams.dropped = (stream) => this.close(stream);
+    this.streams = history.streams;
+    this.streamsPerTick = Math.ceil(context.tuning.walkChannels / 2);
+    this.streams.dropped = (stream) => this.close(stream);
   }
 
   // ── taking over ──
 
   /** This node's lead of the stream in the present view. */
   leadOf(stream: Stream): LeaderState | null {
-    if (stream.checkedViewDigest !== this.deps.digest()) this.refreshLeadership(stream);
+    if (stream.checkedViewDigest !== this.history.peers.digest) this.refreshLeadership(stream);
     return stream.lead;
   }
 
   isMine(stream: Stream): boolean {
-    return this.deps.keepers(stream.name)[0] === this.deps.selfId;
+    return this.history.replicasOf(stream.name)[0] === this.context.selfId;
   }
 
   private refreshLeadership(stream: Stream): void {
-    stream.checkedViewDigest = this.deps.digest();
+    stream.checkedViewDigest = this.history.peers.digest;
     this.pulls.delete(stream);
     if (!this.isMine(stream)) return this.close(stream);
     const { lead } = stream;
@@ -120,17 +89,17 @@ export class Leadership {
       this.waiting.add(stream);
       return this.start(stream);
     }
-    this.copies.setReplicas(stream, lead, this.others(stream));
+    this.history.replicator.setReplicas(stream, lead, this.others(stream));
     this.checkRules(stream, lead);
-    this.desk.commit(stream);
+    this.history.leader.commit(stream);
   }
 
   /** One list for all streams with the same keepers. */
   private others(stream: Stream): readonly string[] {
-    const keepers = this.deps.keepers(stream.name);
+    const keepers = this.history.replicasOf(stream.name);
     let others = this.othersOf.get(keepers);
     if (others === undefined) {
-      others = keepers.filter((nodeId) => nodeId !== this.deps.selfId);
+      others = keepers.filter((nodeId) => nodeId !== this.context.selfId);
       this.othersOf.set(keepers, others);
     }
     return others;
@@ -169,14 +138,15 @@ export class Leadership {
     const { epoch } = best.lineage.at(-1) ?? { epoch: '' };
     const isOf = (boot: number, { lineage }: LogRange): boolean =>
       epoch.startsWith(beginningOf(boot)) && lineage.at(-1)?.epoch === epoch;
-    if (isOf(this.deps.boot, stream)) return stream.top;
+    if (isOf(this.context.boot, stream)) return stream.top;
     for (const [peer, have] of stream.replicaReports ?? []) if (isOf(peer.record.boot, have)) return have.top;
     // More may have come since its copies were told of.
     return Number.POSITIVE_INFINITY;
   }
 
-  private mayStart(): boolean {
-    return this.without === 'history-barrier' || this.deps.isWhole();
+  /** Rule H1: returns true once this node knows the cluster and every member has reported its replicas for this view. */
+  mayStart(): boolean {
+    return this.history.node.gate.knowsMesh() && this.history.peers.isViewSynced();
   }
 
   /** The longest copy, or a piece of it. */
@@ -215,21 +185,21 @@ export class Leadership {
       this.streams.remove(stream, removed);
     }
     const lead = new LeaderState(stream.lineage.at(-1)!.epoch, stream.top);
-    if (delivered !== undefined && delivered < top) this.desk.resume(stream, lead, delivered);
+    if (delivered !== undefined && delivered < top) this.history.leader.resume(stream, lead, delivered);
     if (stream.lead === null) this.leading++;
     stream.lead = lead;
     this.waiting.delete(stream);
     const others = this.others(stream);
-    this.copies.setReplicas(stream, lead, others);
+    this.history.replicator.setReplicas(stream, lead, others);
     // Whoever had a copy of what was, and was not yet known to have forgotten it.
     for (const nodeId of before === undefined ? [] : [...before.pendingDrops.keys(), ...before.replicaIds])
-      if (!others.includes(nodeId)) this.copies.dropReplica(stream, lead, nodeId);
-    this.desk.commit(stream);
+      if (!others.includes(nodeId)) this.history.replicator.dropReplica(stream, lead, nodeId);
+    this.history.leader.commit(stream);
   }
 
   private openEpoch(stream: Stream, root: ResetReason | undefined, top: number): void {
     const differ = this.isLoose(stream);
-    const { meter, log, boot } = this.deps;
+    const { meter, log, boot } = this.context;
     const isNew = stream.lineage.length === 0 && root === undefined;
     const reason = root ?? (!isNew && stream.lineage.at(-1)!.loose !== differ ? 'rules' : null);
     const own: Epoch = {
@@ -243,7 +213,7 @@ export class Leadership {
       const removed = Math.max(0, ...[...(stream.replicaReports?.values() ?? [])].map((have) => have.removed));
       this.streams.rebase(stream, own, removed);
     } else if (isNew || reason !== null) this.streams.resetLog(stream, [own], 0, top + 1);
-    else if (this.without !== 'history-own-epoch') stream.lineage = continued(stream.lineage, top, own);
+    else this.appendEpoch(stream, top, own);
     if (reason !== null) {
       meter.count('history_roots_total', 1, reason);
       log.warn('the past of a channel cannot be proved: its older positions are not recoverable', {
@@ -253,15 +223,20 @@ export class Leadership {
     } else if (!isNew) meter.count('history_handovers_total');
   }
 
+  /** Rule H5: entries after `lastOffset` are written in the new leader's own epoch. */
+  appendEpoch(stream: Stream, lastOffset: number, own: Epoch): void {
+    stream.lineage = continued(stream.lineage, lastOffset, own);
+  }
+
   /** While members have different rules, some publish past the stream: what is written now is no proof of anything. */
   private checkRules(stream: Stream, lead: LeaderState): void {
     if (stream.lineage.at(-1)!.loose === this.isLoose(stream)) return;
-    this.desk.refuse(lead);
+    this.history.leader.refuse(lead);
     this.begin(stream, { root: 'rules', before: lead });
   }
 
   private isLoose(stream: Stream): boolean {
-    return !stream.hidden && this.deps.rulesDiffer();
+    return !stream.hidden && this.history.policyCheck.differs;
   }
 
   rulesChanged(): void {
@@ -276,7 +251,7 @@ export class Leadership {
     this.waiting.delete(stream);
     this.pulls.delete(stream);
     if (stream.lead !== null) this.stepDown(stream, stream.lead);
-    this.desk.unpark(stream);
+    this.history.leader.unpark(stream);
   }
 
   /**
@@ -286,7 +261,7 @@ export class Leadership {
   private stepDown(stream: Stream, lead: LeaderState): void {
     stream.lead = null;
     this.leading--;
-    this.desk.refuse(lead);
+    this.history.leader.refuse(lead);
     if (stream.top > lead.committed) this.streams.resetLog(stream, stream.lineage, lead.committed, lead.committed + 1);
   }
 
@@ -306,8 +281,8 @@ export class Leadership {
   private reconcileReport(stream: Stream, lead: LeaderState, peer: Peer, have: HaveEntry): void {
     if (isPrefix(have, stream)) {
       stream.notifyOffset = laterDue(stream.notifyOffset, have.due);
-      if (have.removed > stream.purgedOffset) this.desk.remove(stream, lead, have.removed);
-      if (!lead.replicaIds.includes(peer.nodeId)) this.copies.dropReplica(stream, lead, peer.nodeId);
+      if (have.removed > stream.purgedOffset) this.history.leader.remove(stream, lead, have.removed);
+      if (!lead.replicaIds.includes(peer.nodeId)) this.history.replicator.dropReplica(stream, lead, peer.nodeId);
       return;
     }
     this.stepDown(stream, lead);
@@ -335,25 +310,25 @@ export class Leadership {
       this.pulls.delete(stream);
       this.waiting.add(stream);
     }
-    this.copies.sessionLost(peer, this.streams.awake());
+    this.history.replicator.sessionLost(peer, this.streams.awake());
     this.lookAtAll();
   }
 
   /** Another sync mark has come, or this node is settled. */
   check(): void {
     if (this.waiting.size === 0 || !this.mayStart()) return;
-    let left = this.atOnce;
+    let left = this.streamsPerTick;
     for (const stream of [...this.waiting]) {
       if (this.pulls.size >= MAX_PULLS) return;
-      if (left-- === 0) return this.deps.later(() => this.check());
-      if (stream.checkedViewDigest === this.deps.digest()) this.start(stream);
+      if (left-- === 0) return void this.context.clock.after(0, () => this.check());
+      if (stream.checkedViewDigest === this.history.peers.digest) this.start(stream);
       else this.refreshLeadership(stream);
     }
   }
 
   /** Every stream is looked at again: at once when somebody asks for it, and the others one after the other. */
   viewChanged(): void {
-    this.copies.viewChanged();
+    this.history.replicator.viewChanged();
     this.lookAtAll();
   }
 
@@ -366,7 +341,7 @@ export class Leadership {
 
   private step(): void {
     this.walking = false;
-    for (let left = this.atOnce; left > 0 && this.walk !== null; left--) {
+    for (let left = this.streamsPerTick; left > 0 && this.walk !== null; left--) {
       const next = this.walk.next();
       const stream = next.done ? undefined : this.streams.find(next.value);
       if (next.done) this.walk = null;
@@ -377,6 +352,6 @@ export class Leadership {
     }
     if (this.walk === null) return;
     this.walking = true;
-    this.deps.later(() => this.step());
+    this.context.clock.after(0, () => this.step());
   }
 }

@@ -1,15 +1,15 @@
 /** What a sequencer answers to a node that reads a stream: only entries that all keepers have, and only what it can prove. */
+
+import type { CoreContext } from '../../context.js';
 import type { Read, ReadAnswer } from '../../frames/history.js';
-import type { SafetyRule } from '../../safety-rules.js';
-import { endOf, epochIndex, positionIn } from '../position.js';
+import type { Message } from '../../message.js';
+import type { History } from '../history.js';
+import { endOf, epochIndex, positionAt, positionIn } from '../position.js';
 import { NO_DEDUP_KEY } from '../storage/log.js';
 import type { Stream } from '../storage/stream.js';
 import type { StreamStore } from '../storage/stream-store.js';
-import type { Leader } from './leader.js';
 import type { LeaderState } from './leader-state.js';
-import type { Leadership } from './leadership.js';
-import { CHUNK_BYTES, chunks, type Replica } from './replica.js';
-import type { Replicator } from './replicator.js';
+import { CHUNK_BYTES, chunks } from './replica.js';
 
 export type ReadRequest = Omit<Read, 'kind' | 'id'>;
 export type ReadReply = Omit<ReadAnswer, 'kind' | 'id'>;
@@ -24,27 +24,27 @@ export function exceedsSize({ outcome, first, top }: ReadReply, size: number): b
   return outcome === 'ok' && top - first >= size;
 }
 
-/** Who is on a channel, as the sequencer of its hidden stream knows (presence/reconciler.ts): at most so many, as an entry; null: not now. */
-export type MembersOf = (name: string, limit: number) => Uint8Array | null;
+/** Converts the entries of a reply to messages with their positions. */
+export function messagesOf(channel: string, { lineage, first, entries }: ReadReply): Message[] {
+  return entries.map(({ data, binary, headers }, i) => {
+    return { channel, data, binary, position: positionAt(lineage, first + i), headers };
+  });
+}
 
 export class ReadHandler {
+  private readonly streams: StreamStore;
   constructor(
-    private readonly streams: StreamStore,
-    private readonly succession: Pick<Leadership, 'leadOf' | 'isMine'>,
-    private readonly sequencer: Pick<Leader, 'park' | 'remove'>,
-    private readonly copies: Pick<Replicator, 'confirmLeadership'>,
-    private readonly keeper: Replica,
-    private readonly now: () => number,
-    private readonly rulesDiffer: () => boolean,
-    private readonly membersOf: MembersOf,
-    private readonly without: SafetyRule | undefined,
-  ) {}
+    private readonly context: CoreContext,
+    private readonly history: History,
+  ) {
+    this.streams = history.streams;
+  }
 
   /** `reply` is called once: now, or when this node may speak for the stream. `isSure`: it has waited for that. */
   read(request: ReadRequest, reply: (answer: ReadReply) => void, isSure = false): void {
     const stream = this.streams.get(request.channel);
-    const lead = this.succession.leadOf(stream);
-    if (!this.succession.isMine(stream)) {
+    const lead = this.history.leadership.leadOf(stream);
+    if (!this.history.leadership.isMine(stream)) {
       this.streams.release(stream);
       return reply(REFUSED);
     }
@@ -52,19 +52,19 @@ export class ReadHandler {
       if (stream.lineage.length === 0) this.streams.rule(stream, request);
       return this.park(stream, request, reply);
     }
-    stream.touchedAt = this.now();
+    stream.touchedAt = this.context.clock.now();
     this.streams.trim(stream);
     if (request.what === 'members') this.members(stream, lead, request.limit, reply);
     else if (request.what === 'remove') this.remove(stream, lead, reply);
     else if (isSure || !this.isStrange(stream, lead, request)) reply(this.answer(stream, lead, request));
     else {
-      this.copies.confirmLeadership(stream, lead);
+      this.history.replicator.confirmLeadership(stream, lead);
       this.park(stream, request, reply);
     }
   }
 
   private park(stream: Stream, request: ReadRequest, reply: (answer: ReadReply) => void): void {
-    this.sequencer.park(
+    this.history.leader.park(
       stream,
       () => this.read(request, reply, true),
       () => reply(REFUSED),
@@ -79,19 +79,26 @@ export class ReadHandler {
 
   /** The list as it is after the last entry, once all keepers have that one: no later sequencer can know of another list there. */
   private members(stream: Stream, lead: LeaderState, limit: number, reply: (answer: ReadReply) => void): void {
-    const data = this.membersOf(stream.name, limit);
+    const data = this.history.presence.members(stream.name, limit);
     if (data === null) return reply(REFUSED);
     const { lineage, top } = stream;
     const entries = [{ ...NO_DEDUP_KEY, binary: false, data, ageMs: 0, headers: '' }];
     const answer: ReadReply = { outcome: 'ok', lineage, top, first: top + 1, entries };
+    this.replyWhenCommitted(lead, answer, reply);
+  }
+
+  /** Sends the reply once all entries appended so far are committed, or a refusal if the leader steps down first. */
+  replyWhenCommitted(lead: LeaderState, answer: ReadReply, reply: (answer: ReadReply) => void): void {
     const last = lead.uncommitted.last();
-    if (last === undefined || this.without === 'list-after-keepers') reply(answer);
+    if (last === undefined) reply(answer);
     else last.join(({ outcome }) => reply(outcome === 'refused' ? REFUSED : answer), true);
   }
 
   private remove(stream: Stream, lead: LeaderState, reply: (answer: ReadReply) => void): void {
     const top = lead.committed;
-    this.sequencer.remove(stream, lead, top, (isGone) => reply(isGone ? this.found(stream, top, top + 1, 0) : REFUSED));
+    this.history.leader.remove(stream, lead, top, (isGone) =>
+      reply(isGone ? this.found(stream, top, top + 1, 0) : REFUSED),
+    );
   }
 
   private answer(stream: Stream, lead: LeaderState, request: ReadRequest): ReadReply {
@@ -109,7 +116,7 @@ export class ReadHandler {
 
   private found(stream: Stream, top: number, from: number, limit: number): ReadReply {
     const wanted = Math.max(0, Math.min(limit, top - from + 1));
-    const [entries] = chunks(this.keeper.toWireEntries(stream.log.from(from, wanted, CHUNK_BYTES)));
+    const [entries] = chunks(this.history.replica.toWireEntries(stream.log.from(from, wanted, CHUNK_BYTES)));
     return { outcome: 'ok', lineage: stream.lineage, top, first: from, entries };
   }
 
@@ -120,7 +127,7 @@ export class ReadHandler {
     { epoch, offset }: ReadRequest,
   ): Exclude<ReadReply['outcome'], 'ok' | 'refused'> | null {
     const { lineage } = stream;
-    if (!stream.hidden && this.rulesDiffer()) return 'rules_differ';
+    if (!stream.hidden && this.history.policyCheck.differs) return 'rules_differ';
     const at = epoch === '' && offset === 0 ? 0 : epochIndex(lineage, epoch);
     if (at < 0) return 'unknown_epoch';
     if (lineage.slice(at).some(({ loose }) => loose)) return 'rules_differ';

@@ -3,6 +3,7 @@
  * told to. H3: it takes orders only from the node that it holds for the sequencer itself.
  */
 
+import type { CoreContext } from '../../context.js';
 import type {
   DropReplica,
   FetchLog,
@@ -15,14 +16,11 @@ import type {
 } from '../../frames/history.js';
 import { bytesOf } from '../../message.js';
 import type { Peer, Session } from '../../peers/peer.js';
-import type { Clock } from '../../ports.js';
+import type { History } from '../history.js';
 import { containsPosition } from '../position.js';
 import type { Entry } from '../storage/log.js';
-import { laterDue, type ReplicaPlacement, type Stream } from '../storage/stream.js';
+import { laterDue, type Stream } from '../storage/stream.js';
 import type { StreamStore } from '../storage/stream-store.js';
-
-/** Who keeps a channel's history in the present view: the sequencer first. */
-export type ReplicasOf = (channel: string) => readonly string[];
 
 /** Bytes of payload in one frame, from which on the rest goes into another one. */
 export const CHUNK_BYTES = 524_288;
@@ -38,22 +36,15 @@ interface Run {
 }
 
 export class Replica {
+  private readonly streams: StreamStore;
   private readonly answers = new Map<Peer, Run>();
 
   constructor(
-    private readonly streams: StreamStore,
-    /** Of the present view. */
-    private readonly ring: () => ReplicaPlacement,
-    private readonly clock: Clock,
-    private readonly selfId: string,
-    private readonly peerOf: (nodeId: string) => Peer | undefined,
-    /** False leaves H3 out. */
-    private readonly fence: boolean,
-    /** This node must not go on as the sequencer of that stream, where it did. */
-    private readonly yieldLead: (stream: Stream) => void,
-    /** `flush` is to be called at the end of the turn. */
-    private readonly flushSoon: () => void,
-  ) {}
+    private readonly context: CoreContext,
+    private readonly history: History,
+  ) {
+    this.streams = history.streams;
+  }
 
   onStore(peer: Peer, frame: Replicate): void {
     const held = this.streams.find(frame.channel);
@@ -68,7 +59,7 @@ export class Replica {
     { channel, from, entries, lineage, base, size, ttlMs, due, removed }: Replicate,
     held: Stream | undefined,
   ): boolean {
-    if (held !== undefined) this.yieldLead(held);
+    if (held !== undefined) this.history.leadership.close(held);
     if (base > 0 && (held?.top ?? 0) < base) return false;
     const stream = this.streams.get(channel);
     const before = Math.min(stream.notifyOffset, base + 1);
@@ -98,7 +89,7 @@ export class Replica {
     }
     if (run !== undefined) this.tell(peer, run);
     this.answers.set(peer, { session: peer.session, first: id, last: id, fits });
-    if (this.answers.size === 1) this.flushSoon();
+    if (this.answers.size === 1) this.history.node.turn.gatherSoon();
   }
 
   private tell(peer: Peer, { session, first, last, fits }: Run): void {
@@ -127,16 +118,15 @@ export class Replica {
     const stream = this.streams.find(channel);
     if (!this.isLeader(peer, channel, stream)) return;
     if (stream !== undefined) {
-      this.yieldLead(stream);
+      this.history.leadership.close(stream);
       this.streams.drop(stream);
     }
     peer.outbox.sendUnsequenced({ kind: 'forgot', channel, epoch });
   }
 
   /** Rule H3. Each message asks: who the sequencer is stays with the stream while the ring is the same. */
-  private isLeader(peer: Peer, channel: string, stream: Stream | undefined): boolean {
-    if (!this.fence) return true;
-    const ring = this.ring();
+  isLeader(peer: Peer, channel: string, stream: Stream | undefined): boolean {
+    const ring = this.history.peers.view.ring;
     if (stream === undefined) return ring.replicas(channel)[0] === peer.nodeId;
     if (stream.ring !== ring) {
       stream.ring = ring;
@@ -170,7 +160,7 @@ export class Replica {
 
   /** As another node is told of them, whose clock is another one. */
   toWireEntries(entries: readonly Entry[]): StoredEntry[] {
-    const now = this.clock.now();
+    const now = this.context.clock.now();
     return entries.map(({ key, by, seq, binary, data, at, headers }) => {
       return { key, by, seq, binary, data, ageMs: Math.max(0, Math.round(now - at)), headers };
     });
@@ -184,12 +174,12 @@ export class Replica {
     const outgoing = new Map<Peer, HaveEntry[]>();
     for (const name of this.streams.names()) {
       yield null;
-      const sequencer = this.ring().replicas(name)[0];
-      if (sequencer === undefined || sequencer === this.selfId) continue;
+      const sequencer = this.history.peers.view.ring.replicas(name)[0];
+      if (sequencer === undefined || sequencer === this.context.selfId) continue;
       const stream = this.streams.find(name);
       if (stream === undefined || stream.lineage.length === 0) continue;
-      this.yieldLead(stream);
-      const peer = this.peerOf(sequencer);
+      this.history.leadership.close(stream);
+      const peer = this.history.peers.find(sequencer);
       if (!peer?.session || (only !== null && peer !== only)) continue;
       const { lineage, top, first, notifyOffset: due, purgedOffset: removed } = stream;
       const entry = { channel: name, lineage, top, first, due, removed };

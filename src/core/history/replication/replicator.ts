@@ -4,24 +4,16 @@
  * keeper's sync mark: by then the keeper has told what it holds, so only the rest is sent.
  */
 
+import type { CoreContext } from '../../context.js';
 import type { Epoch, ReplicateAck, StoredEntry } from '../../frames/history.js';
 import type { Peer, Session } from '../../peers/peer.js';
+import { Fifo } from '../../util/fifo.js';
+import type { History } from '../history.js';
 import { isPrefix } from '../position.js';
 import type { Stream } from '../storage/stream.js';
-import { isOpen, type LeaderState, type ReplicaProgress } from './leader-state.js';
-import { chunks, type Replica } from './replica.js';
-import { InflightQueue } from './under-way.js';
-
-export interface CopyDeps {
-  readonly selfId: string;
-  peerOf(nodeId: string): Peer | undefined;
-  /** It has told everything that it holds, for this node's view. */
-  isSynced(peer: Peer): boolean;
-  /** A keeper has more than before, or has forgotten. */
-  progressed(stream: Stream): void;
-  /** `flush` is to be called at the end of the turn. */
-  flushSoon(): void;
-}
+import type { LeaderState, ReplicaProgress } from './leader-state.js';
+import { isOpen } from './leader-state.js';
+import { chunks } from './replica.js';
 
 /** The keeper has it already. */
 const NO_LINEAGE: readonly Epoch[] = [];
@@ -34,25 +26,24 @@ export class Replicator {
   private dirty: Stream[] = [];
 
   constructor(
-    private readonly deps: CopyDeps,
-    private readonly keeper: Replica,
-    private readonly limits: { readonly historyCopies: number },
-    /** False leaves H4 out. */
-    private readonly forget: boolean,
+    private readonly context: CoreContext,
+    private readonly history: History,
   ) {}
 
   /** Who keeps the stream now is `others`; everybody else forgets it. */
   setReplicas(stream: Stream, lead: LeaderState, others: readonly string[]): void {
     const before = lead.progress;
     lead.replicaIds = others;
-    lead.progress = before.filter(({ peer }) => others.includes(peer.nodeId) && this.deps.peerOf(peer.nodeId) === peer);
+    lead.progress = before.filter(
+      ({ peer }) => others.includes(peer.nodeId) && this.history.peers.find(peer.nodeId) === peer,
+    );
     for (const { peer } of before) if (!others.includes(peer.nodeId)) this.dropReplica(stream, lead, peer.nodeId);
     for (const [peer] of stream.replicaReports ?? []) {
-      if (!others.includes(peer.nodeId) && peer.nodeId !== this.deps.selfId)
+      if (!others.includes(peer.nodeId) && peer.nodeId !== this.context.selfId)
         this.dropReplica(stream, lead, peer.nodeId);
     }
     for (const nodeId of lead.pendingDrops.keys()) {
-      if (others.includes(nodeId) || !this.deps.peerOf(nodeId)?.inView) lead.forgot(nodeId);
+      if (others.includes(nodeId) || !this.history.peers.find(nodeId)?.inView) lead.forgot(nodeId);
     }
     for (const nodeId of others) if (!this.follows(lead, nodeId)) this.need(stream, lead, nodeId);
   }
@@ -99,8 +90,8 @@ export class Replicator {
   /** It may hold a copy and is no keeper. */
   dropReplica(stream: Stream, lead: LeaderState, nodeId: string): void {
     lead.progress = lead.progress.filter(({ peer }) => peer.nodeId !== nodeId);
-    const peer = this.deps.peerOf(nodeId);
-    if (!this.forget || !peer?.inView) return;
+    const peer = this.history.peers.find(nodeId);
+    if (!peer?.inView) return;
     lead.mustForget(nodeId, peer.session);
     this.needsOf(nodeId).add(stream);
     if (peer.session !== null) peer.outbox.sendUnsequenced({ kind: 'forget', channel: stream.name, epoch: lead.epoch });
@@ -113,12 +104,12 @@ export class Replicator {
 
   /** As many whole copies as may be under way. */
   private pump(nodeId: string, fresh = false): void {
-    const peer = this.deps.peerOf(nodeId);
+    const peer = this.history.peers.find(nodeId);
     const needs = this.needs.get(nodeId);
-    if (needs === undefined || !peer?.session || !this.deps.isSynced(peer)) return;
+    if (needs === undefined || !peer?.session || peer.synced !== this.history.peers.digest) return;
     const underWay = this.underWayIn(peer.session);
     for (const stream of needs) {
-      if (underWay.whole >= this.limits.historyCopies) return;
+      if (underWay.whole >= this.context.tuning.historyCopies) return;
       const { lead } = stream;
       if (lead?.pendingDrops.has(nodeId)) {
         this.forgetAgain(stream, lead, peer, fresh);
@@ -143,7 +134,7 @@ export class Replicator {
     this.needsOf(peer.nodeId).delete(stream);
     stream.replicaReports?.delete(peer);
     if (stream.replicaReports?.size === 0) stream.replicaReports = null;
-    this.deps.progressed(stream);
+    this.history.leader.commit(stream);
   }
 
   /** Everything that the keeper lacks, as far as it has told what it has. */
@@ -163,7 +154,7 @@ export class Replicator {
       stream.lineage,
       base,
       first,
-      chunks(this.keeper.toWireEntries(stream.log.from(first))),
+      chunks(this.history.replica.toWireEntries(stream.log.from(first))),
     );
   }
 
@@ -231,7 +222,7 @@ export class Replicator {
   appended(stream: Stream, lead: LeaderState): void {
     if (lead.isDirty || lead.replicaIds.length === 0) return;
     lead.isDirty = true;
-    if (this.dirty.push(stream) === 1) this.deps.flushSoon();
+    if (this.dirty.push(stream) === 1) this.history.node.turn.gatherSoon();
   }
 
   flush(): void {
@@ -266,7 +257,7 @@ export class Replicator {
 
   private since(stream: Stream, { uncommitted: open }: LeaderState, from: number): readonly StoredEntry[] {
     const first = open.first()?.offset ?? Number.POSITIVE_INFINITY;
-    if (from < first) return this.keeper.toWireEntries(stream.log.from(from));
+    if (from < first) return this.history.replica.toWireEntries(stream.log.from(from));
     const skipped = from - first;
     const entries = new Array<StoredEntry>(open.length - skipped);
     for (let i = 0; i < entries.length; i++) entries[i] = open.at(skipped + i)!.entry;
@@ -283,7 +274,7 @@ export class Replicator {
       if (id >= copy.asked) copy.asked = 0;
       if (top > copy.acked) copy.acked = top;
       if (removed > copy.removed) copy.removed = removed;
-      this.deps.progressed(stream);
+      this.history.leader.commit(stream);
     });
     if (underWay.whole < before || !fits) this.pump(peer.nodeId);
   }
@@ -296,6 +287,46 @@ export class Replicator {
 
   /** Members that are gone. */
   viewChanged(): void {
-    for (const nodeId of this.needs.keys()) if (!this.deps.peerOf(nodeId)) this.needs.delete(nodeId);
+    for (const nodeId of this.needs.keys()) if (!this.history.peers.find(nodeId)) this.needs.delete(nodeId);
+  }
+}
+
+export interface Sent {
+  readonly stream: Stream;
+  readonly lead: LeaderState;
+  readonly copy: ReplicaProgress;
+  /** Last offset that it has then. */
+  readonly top: number;
+  /** And up to where nothing is kept. */
+  readonly removed: number;
+  /** It begins a whole copy. */
+  readonly isWhole: boolean;
+}
+
+/** The Store frames that one keeper was sent in this session and has not answered. It answers in order, many with one frame. */
+class InflightQueue {
+  /** Whole copies among them. */
+  whole = 0;
+  private readonly sent = new Fifo<Sent>();
+  private firstId = 1;
+
+  /** Returns the frame's number. */
+  add(sent: Sent): number {
+    this.sent.push(sent);
+    if (sent.isWhole) this.whole++;
+    return this.firstId + this.sent.length - 1;
+  }
+
+  /**
+   * Calls `each` with those that have these numbers. One before them that has no answer never left: it was over a bound of the link.
+   * What `each` sends has no answer yet, whatever `last` says.
+   */
+  answered(first: number, last: number, each: (sent: Sent, id: number) => void): void {
+    for (let left = this.sent.length; left > 0 && this.firstId <= last; left--) {
+      const sent = this.sent.shift()!;
+      if (sent.isWhole) this.whole--;
+      const id = this.firstId++;
+      if (id >= first) each(sent, id);
+    }
   }
 }

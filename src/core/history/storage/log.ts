@@ -3,8 +3,8 @@
  * as objects, a hundred thousand channels with ten small messages each would take three times their bytes.
  */
 
+import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import { type BlockCursor, blockAt } from './block-cursor.js';
-import { compress, decompress, MAX_COMPRESSED } from './compress.js';
 
 /** Who published an entry: the key that the caller gave, or else the publishing process and its own number. */
 export interface DedupKey {
@@ -354,3 +354,21 @@ export class EntryLog {
 function nameOf({ key, by, seq }: DedupKey): string {
   return key === '' ? `${by} ${seq}` : `k${key}`;
 }
+
+/**
+ * The entries of a channel that nobody uses, as one compressed piece: what is sent on a channel is much alike, and takes half of its bytes
+ * or less. Both ways take tens of microseconds, which is why only what has slept for long is compressed, and so much at a time (storage/stream-store.ts).
+ */
+
+/** More would hold up everything else for milliseconds. */
+const MAX_COMPRESSED = 65_536;
+/** Messages are like those just before them: a window of 4 KB finds nearly as much as one of 32. */
+const OPTIONS = { windowBits: 12, memLevel: 5 };
+
+/** Null where it would save less than an eighth. */
+export function compress(bytes: Uint8Array): Uint8Array | null {
+  const piece = deflateRawSync(bytes, OPTIONS);
+  return piece.length < (bytes.length * 7) / 8 ? piece : null;
+}
+
+const decompress = (piece: Uint8Array): Uint8Array => inflateRawSync(piece, OPTIONS);

@@ -1,10 +1,12 @@
 /** Publishes that wait for the sequencer of their channel. */
+
 import t from 'tap';
 import type { Append } from '../../../../src/core/frames/history.js';
 import { Producer } from '../../../../src/core/history/client/producer.js';
 import type { PublishResult } from '../../../../src/core/message.js';
 import type { Peer } from '../../../../src/core/peers/peer.js';
 import { testClock } from '../../test-clock.js';
+import { stubHistory, testContext } from '../kept.js';
 
 const RULE = { channels: ['*'], size: 10, ttlMs: 1000 };
 
@@ -12,19 +14,17 @@ const RULE = { channels: ['*'], size: 10, ttlMs: 1000 };
 function writing(limits = { publishTimeoutMs: 1000, historyQueue: 3, historyQueueBytes: 100 }) {
   const { clock, pass: run } = testClock();
   const sent: Append[] = [];
-  const peer = { nodeId: 'there', session: {}, outbox: { sendLoose: (frame: Append) => sent.push(frame) } };
+  const peer = { nodeId: 'there', session: {}, outbox: { sendUnsequenced: (frame: Append) => sent.push(frame) } };
   const counted: string[] = [];
   const timed: number[] = [];
   const writer = new Producer(
-    {
+    testContext({
       selfId: 'here',
       clock,
       meter: { count: (name) => void counted.push(name), observe: (_, seconds) => void timed.push(seconds) },
-      keepers: () => ['there'],
-      peerOf: () => peer as unknown as Peer,
-      append: () => {},
-    },
-    limits,
+      tuning: limits,
+    }),
+    stubHistory({ replicasOf: () => ['there'], peers: { find: () => peer as unknown as Peer } }),
   );
   const results: PublishResult[] = [];
   const publish = (bytes = 1): string | null =>

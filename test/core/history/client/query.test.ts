@@ -1,5 +1,9 @@
 import t from 'tap';
-import { parseHistoryQuery, validateKey } from '../../../../src/core/history/client/query.js';
+import type { HistoryQuery } from '../../../../src/core/history/client/query.js';
+import { PagedRead, parseHistoryQuery, validateKey } from '../../../../src/core/history/client/query.js';
+import type { ReadReply, ReadRequest } from '../../../../src/core/history/replication/read-handler.js';
+import type { HistoryOutcome, Message } from '../../../../src/core/message.js';
+import { epoch } from '../kept.js';
 
 t.test('a question takes a position, a number of messages and an order; what is null is left out', async (t) => {
   t.same(parseHistoryQuery({}), { reverse: false });
@@ -27,4 +31,104 @@ t.test('an idempotency key has 1 to 255 bytes, or there is none', async (t) => {
   t.equal(validateKey('é'.repeat(128), 'id'), 'id must have 1 to 255 bytes, not 256');
   t.equal(validateKey('\ud800é'), 'key must not contain half of a surrogate pair');
   t.equal(validateKey(5), 'key must be a string, not number');
+});
+
+/** One question about a channel's past, against a sequencer that answers in pieces. */
+
+const LINEAGE = [epoch('a-1'), epoch('b-1', 31)];
+const TOP = 130;
+const PIECE = 7;
+
+const message = (offset: number): Message => ({
+  channel: 'c',
+  binary: false,
+  data: new Uint8Array(10),
+  position: { epoch: offset < 31 ? 'a-1' : 'b-1', offset },
+});
+
+/** The answer to that question about 130 messages of ten bytes each, and how often the sequencer was asked. */
+function extract(question: HistoryQuery, maxBytes = 1e6) {
+  const reads: ReadRequest[] = [];
+  const read = (request: ReadRequest, done: (answer: ReadReply | null) => void): void => {
+    reads.push(request);
+    const { what, limit, epoch, offset } = request;
+    const isKnown = what !== 'after' || LINEAGE.some((one) => one.epoch === epoch && one.from <= offset + 1);
+    const first = what === 'head' ? TOP + 1 : what === 'newest' ? TOP - limit + 1 : offset + 1;
+    const length = isKnown ? Math.max(0, Math.min(limit, PIECE, TOP - first + 1)) : 0;
+    const messages = Array.from({ length }, (_, i) => message(first + i));
+    const outcome = isKnown ? 'ok' : 'unknown_epoch';
+    done({ outcome, lineage: LINEAGE, top: TOP, first, entries: messages } as unknown as ReadReply);
+  };
+  const { epoch, offset } = question.since ?? { epoch: '', offset: 0 };
+  const what = offset < 0 ? 'newest' : question.since ? 'after' : 'head';
+  const told: HistoryOutcome[] = [];
+  new PagedRead(
+    { read, messages: (answer) => answer.entries as unknown as Message[] },
+    { channel: 'c', what, epoch, offset, limit: offset < 0 ? -offset : 1000, size: 100_000, ttlMs: 0 },
+    question,
+    maxBytes,
+    (outcome) => told.push(outcome),
+  ).start();
+  const [outcome] = told;
+  if (told.length !== 1 || !outcome.ok) throw new Error('one answer was expected');
+  return { outcome, offsets: outcome.messages.map(({ position }) => position!.offset), reads };
+}
+const range = (from: number, to: number): number[] => Array.from({ length: to - from + 1 }, (_, i) => from + i);
+const since = { epoch: 'b-1', offset: 40 };
+
+t.test('the newest messages come, 100 unless the question says how many, in whichever order it wants', async (t) => {
+  const { outcome, offsets } = extract({});
+  t.match(outcome, { position: { epoch: 'b-1', offset: TOP }, recovered: true, reason: null });
+  t.same(offsets, range(31, 130));
+  t.same(extract({ limit: 3 }).offsets, [128, 129, 130]);
+  t.same(extract({ limit: 3, reverse: true }).offsets, [130, 129, 128]);
+});
+
+t.test('a question for no message is answered with where the channel stands', async (t) => {
+  const { outcome, offsets, reads } = extract({ limit: 0 });
+  t.match(outcome, { position: { offset: TOP }, recovered: true });
+  t.same(offsets, []);
+  t.same(
+    reads.map(({ what }) => what),
+    ['head'],
+  );
+});
+
+t.test(
+  'what came after a position begins right after it; the newest of it where it is wanted in reverse',
+  async (t) => {
+    t.same(extract({ since, limit: 20 }).offsets, range(41, 60));
+    t.same(extract({ since, limit: 20, reverse: true }).offsets, range(111, 130).reverse());
+    t.same(extract({ since: { epoch: 'b-1', offset: TOP } }).offsets, []);
+  },
+);
+
+t.test('of so many before the end the first come, too', async (t) => {
+  const before = { epoch: '', offset: -30 };
+  t.same(extract({ since: before }).offsets, range(101, 130));
+  t.same(extract({ since: before, limit: 5 }).offsets, range(101, 105));
+  t.same(extract({ since: before, limit: 5, reverse: true }).offsets, range(126, 130).reverse());
+});
+
+t.test('no more is read than was asked for', async (t) => {
+  const { reads } = extract({ since, limit: 10 });
+  t.same(
+    reads.map(({ limit }) => limit),
+    [10, 3],
+  );
+});
+
+t.test('an answer is as large as it may be: the first messages after a position, or the newest', async (t) => {
+  t.same(extract({ since }, 50).offsets, range(41, 45));
+  t.same(extract({}, 50).offsets, range(126, 130));
+  t.same(extract({}, 1).offsets, [130], 'one message in any case');
+});
+
+t.test('an epoch that did not write the offset is found out, and is good enough where any epoch will do', async (t) => {
+  const late = { epoch: 'b-1', offset: 20 };
+  t.match(extract({ since: late }).outcome, { recovered: false, reason: 'unknown_epoch', messages: [] });
+  const { outcome, offsets } = extract({ since: { ...late, anyEpoch: true }, limit: 5 });
+  t.ok(outcome.recovered);
+  t.same(offsets, range(21, 25));
+  t.match(extract({ since: { epoch: 'x-1', offset: 20, anyEpoch: true } }).outcome, { reason: 'unknown_epoch' });
 });

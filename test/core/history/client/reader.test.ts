@@ -1,10 +1,12 @@
 /** Questions to a channel's sequencer, whichever node that is. */
+
 import t from 'tap';
 import type { Read } from '../../../../src/core/frames/history.js';
 import { Reader } from '../../../../src/core/history/client/reader.js';
-import type { ReadHandler, ReadReply, ReadRequest } from '../../../../src/core/history/replication/read-handler.js';
+import type { ReadReply, ReadRequest } from '../../../../src/core/history/replication/read-handler.js';
 import type { Peer } from '../../../../src/core/peers/peer.js';
 import { testClock } from '../../test-clock.js';
+import { stubHistory, testContext } from '../kept.js';
 
 const REPLY: ReadReply = { outcome: 'ok', lineage: [], top: 5, first: 6, entries: [] };
 const request = (channel: string): ReadRequest => ({
@@ -24,7 +26,7 @@ function reading() {
   const peerOf = (nodeId: string) => ({
     nodeId,
     session: {} as object | null,
-    outbox: { sendLoose: (frame: Read) => sent.push({ ...frame, to: nodeId }) },
+    outbox: { sendUnsequenced: (frame: Read) => sent.push({ ...frame, to: nodeId }) },
   });
   const peers = new Map(['x', 'y'].map((nodeId) => [nodeId, peerOf(nodeId)]));
   const at = { sequencer: 'x' as string | undefined, waits: false };
@@ -34,16 +36,14 @@ function reading() {
       if (at.waits) own.push(reply);
       else reply(REPLY);
     },
-  } as unknown as ReadHandler;
+  };
   const reader = new Reader(
-    answers,
-    {
-      selfId: 'me',
-      clock,
-      keepers: () => (at.sequencer === undefined ? [] : [at.sequencer]),
-      peerOf: (nodeId) => peers.get(nodeId) as unknown as Peer,
-    },
-    1000,
+    testContext({ clock, tuning: { subscribeTimeoutMs: 1000 } }),
+    stubHistory({
+      readHandler: answers,
+      replicasOf: () => (at.sequencer === undefined ? [] : [at.sequencer]),
+      peers: { find: (nodeId) => peers.get(nodeId) as unknown as Peer },
+    }),
   );
   const told: string[] = [];
   const read = (channel: string): void =>

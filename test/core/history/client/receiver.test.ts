@@ -1,12 +1,10 @@
-/** One node's place in a channel with history: what is next, what it had, and what waits behind a hole. The simulator has the rest. */
 import t from 'tap';
-import { StreamReceivers } from '../../../../src/core/history/client/followers.js';
-import { type FollowerDeps, StreamReceiver } from '../../../../src/core/history/client/receiver.js';
+import { StreamReceiver, StreamReceivers } from '../../../../src/core/history/client/receiver.js';
 import type { ReadReply } from '../../../../src/core/history/replication/read-handler.js';
 import type { Message, Position } from '../../../../src/core/message.js';
 import type { Peer } from '../../../../src/core/peers/peer.js';
 import { presenceStreamOf } from '../../../../src/core/presence-stream-name.js';
-import { epoch } from '../kept.js';
+import { entry, epoch, readRequest, recordingClock, stubHistory, testContext } from '../kept.js';
 
 const LIMITS = { historyHeld: 3, historyHeldBytes: 1000 };
 
@@ -16,15 +14,11 @@ const message = (offset: number, bytes = 1): Message => ({
   data: new Uint8Array(bytes),
   position: { epoch: 'a-1', offset },
 });
-const ROLES: FollowerDeps = {
-  deliver: () => ({ success: 1, fail: 0 }),
-  audience: () => 7,
-  read: () => {},
-  later: () => {},
-  gap: () => {},
-  count: () => {},
-  moved: () => {},
-  messages: () => [],
+const SIBLINGS = {
+  readRequest,
+  deliverInOrder: () => ({ success: 1, fail: 0 }),
+  subscriberCount: () => 7,
+  recoveries: { moved: () => {} },
 };
 const offsets = (messages: readonly Message[]) => messages.map(({ position }) => position!.offset);
 
@@ -36,32 +30,32 @@ function following(later: (ms: number, fn: () => void) => void = () => {}) {
   const gaps: string[] = [];
   const follower = new StreamReceiver(
     'c',
-    {
-      deliver: (one) => {
+    testContext({
+      clock: recordingClock(later),
+      meter: { count: (_name, by, what) => void counted.push(`${by} ${what}`), observe: () => {} },
+      tuning: LIMITS,
+    }),
+    stubHistory({
+      ...SIBLINGS,
+      deliverInOrder: (one) => {
         delivered.push(one);
         return { success: 1, fail: 0 };
       },
-      audience: () => 7,
-      read: (after, done) => void asked.push({ after, done }),
-      later,
-      gap: (why) => void gaps.push(why),
-      count: (what, by) => void counted.push(`${by} ${what}`),
-      moved: () => {},
-      messages: (answer) => answer as unknown as Message[],
-    },
-    LIMITS,
+      reader: { read: ({ epoch, offset }, done) => void asked.push({ after: { epoch, offset }, done }) },
+      node: { mesh: { raiseGap: (_channel, _peer, why) => void gaps.push(why) } },
+    }),
   );
   follower.take(message(1));
   const answer = (...found: number[]): void => answerOf(found.at(-1) ?? 1, ...found);
   /** The sequencer has more than it tells at once. */
   const answerOf = (top: number, ...found: number[]): void => {
-    const reply = { outcome: 'ok', lineage: [epoch('a-1')], top };
-    asked.shift()!.done(
-      Object.assign(
-        found.map((offset) => message(offset)),
-        reply,
-      ) as unknown as ReadReply,
-    );
+    asked.shift()!.done({
+      outcome: 'ok',
+      lineage: [epoch('a-1')],
+      top,
+      first: found[0] ?? top + 1,
+      entries: found.map(() => entry()),
+    });
   };
   return { follower, delivered, asked, counted, gaps, answer, answerOf };
 }
@@ -266,16 +260,13 @@ t.test('a channel that should have come further by itself is read when it has no
 t.test('holes are looked for in the channels of one sequencer, 500 at once', async (t) => {
   const read: string[] = [];
   const later: { ms: number; fn: () => void }[] = [];
-  const boots = new Map([
-    ['a', 1],
-    ['b', 2],
-  ]);
   const followers = new StreamReceivers(
-    (channel) => ({ ...ROLES, read: () => void read.push(channel) }),
-    LIMITS,
-    (channel) => [channel.at(-1)!],
-    (ms, fn) => void later.push({ ms, fn }),
-    (nodeId) => boots.get(nodeId) ?? 0,
+    testContext({ clock: recordingClock((ms, fn) => later.push({ ms, fn })), tuning: LIMITS }),
+    stubHistory({
+      ...SIBLINGS,
+      reader: { read: ({ channel }) => void read.push(channel) },
+      replicasOf: (channel) => [channel.at(-1)!],
+    }),
   );
   const names = [...Array.from({ length: 1001 }, (_, i) => `${i} a`), 'one b', presenceStreamOf('room a'), 'gone a'];
   for (const name of names) {
@@ -304,17 +295,18 @@ t.test(
     const read: string[] = [];
     let boot = 1;
     const followers = new StreamReceivers(
-      (channel) => ({
-        ...ROLES,
-        read: (_, done) => {
-          read.push(channel);
-          done(null);
+      testContext({ tuning: LIMITS }),
+      stubHistory({
+        ...SIBLINGS,
+        reader: {
+          read: ({ channel }, done) => {
+            read.push(channel);
+            done(null);
+          },
         },
+        replicasOf: () => ['a'],
+        peers: { find: () => ({ record: { boot } }) as Peer },
       }),
-      LIMITS,
-      () => ['a'],
-      () => {},
-      () => boot,
     );
     for (const name of ['c', presenceStreamOf('c')]) {
       followers.began(name);

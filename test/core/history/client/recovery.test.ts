@@ -1,4 +1,5 @@
 /** A subscriber that comes back, step by step: what it is told, and from when on it gets live messages. */
+
 import t from 'tap';
 import { StreamReceiver } from '../../../../src/core/history/client/receiver.js';
 import { RecoveryCoordinator } from '../../../../src/core/history/client/recovery.js';
@@ -6,7 +7,7 @@ import type { ReadReply } from '../../../../src/core/history/replication/read-ha
 import type { Message, Position, Since, SubscribeOutcome } from '../../../../src/core/message.js';
 import type { Subscriber } from '../../../../src/core/ports.js';
 import { testClock } from '../../test-clock.js';
-import { epoch } from '../kept.js';
+import { entry, epoch, readRequest, stubHistory, testContext } from '../kept.js';
 
 const LINEAGE = [epoch('a-1')];
 const at = (offset: number): Position => ({ epoch: 'a-1', offset });
@@ -28,42 +29,46 @@ function returning(limits = { historyHeld: 5, historyHeldBytes: 1000 }) {
   let left = 0;
   const follower: StreamReceiver = new StreamReceiver(
     'c',
-    {
-      deliver: () => ({ success: 0, fail: 0 }),
-      audience: () => 0,
-      read: (_after, done) => void holes.push(done),
-      later: () => {},
-      gap: () => {},
-      count: () => {},
-      moved: () => recoveries.moved('c'),
-      messages: () => [],
-    },
-    { historyHeld: 100, historyHeldBytes: 1e6 },
+    testContext({ tuning: { historyHeld: 100, historyHeldBytes: 1e6 } }),
+    stubHistory({
+      readRequest,
+      deliverInOrder: () => ({ success: 0, fail: 0 }),
+      subscriberCount: () => 0,
+      reader: { read: (_request, done) => void holes.push(done) },
+      recoveries: { moved: (name) => recoveries.moved(name) },
+      node: { mesh: { raiseGap: () => {} } },
+    }),
   );
   const recoveries: RecoveryCoordinator = new RecoveryCoordinator(
-    {
-      subscribe: (subscriber, _name, _degraded, done) => {
-        seated.add(subscriber);
-        done({ ok: true, degraded: false });
-      },
-      unsubscribe: (subscriber) => seated.delete(subscriber),
-      isSubscribed: (subscriber) => seated.has(subscriber),
-      mayHaveMore: () => true,
-      holdInterest: (_subscriber, _name, _degraded, done) => {
-        attending.push(done);
-        return () => void left++;
-      },
-    },
-    {
+    testContext({
       clock,
-      follower: () => follower,
-      read: (_name, after, done) => void questions.push({ after, done }),
-      sizeOf: () => 100,
-      messages: (_name, { first, entries }) => entries.map((_, i) => message(first + i)),
-      count: (what) => void counted.push(what),
-    },
-    { ...limits, subscribeTimeoutMs: 1000 },
-    undefined,
+      meter: { count: (_name, _by, outcome) => void counted.push(outcome!), observe: () => {} },
+      tuning: { ...limits, subscribeTimeoutMs: 1000 },
+    }),
+    stubHistory({
+      readRequest,
+      node: {
+        subscribers: {
+          subscribe: (subscriber, _name, _degraded, done) => {
+            seated.add(subscriber);
+            done({ ok: true, degraded: false });
+          },
+          unsubscribe: (subscriber) => seated.delete(subscriber),
+          isSubscribed: (subscriber) => seated.has(subscriber),
+          mayHaveMore: () => true,
+          holdInterest: (_subscriber, _name, _degraded, done) => {
+            attending.push(done);
+            return () => void left++;
+          },
+        },
+      },
+      receivers: { find: () => follower },
+      reader: {
+        read: ({ what, epoch, offset }, done) =>
+          void questions.push({ after: what === 'head' ? null : { epoch, offset }, done }),
+      },
+      ruleFor: () => ({ channels: ['c'], size: 100, ttlMs: 1000 }),
+    }),
   );
   const outcomes: SubscribeOutcome[] = [];
   const subscriber = { id: '1', onMessage: () => true };
@@ -71,7 +76,9 @@ function returning(limits = { historyHeld: 5, historyHeldBytes: 1000 }) {
     recoveries.subscribe(subscriber, 'c', since, degraded, (outcome) => outcomes.push(outcome));
   const know = (outcome: SubscribeOutcome = { ok: true, degraded: false }): void => attending.shift()!(outcome);
   const answer = (first: number, count: number, top: number, outcome: ReadReply['outcome'] = 'ok'): void =>
-    questions.shift()!.done({ outcome, lineage: LINEAGE, top, first, entries: Array(count).fill({}) });
+    questions
+      .shift()!
+      .done({ outcome, lineage: LINEAGE, top, first, entries: Array(count).fill(entry({ data: message(0).data })) });
   const live = (...offsets: number[]): void => {
     for (const offset of offsets) follower.take(message(offset));
   };
@@ -213,7 +220,13 @@ t.test('what came before a channel began anew is not told as what came after it'
   const lineage = [epoch('b-1')];
   follower.fill();
   holes[0]({ outcome: 'unknown_epoch', lineage, top: 2, first: 3, entries: [] });
-  questions[0].done({ outcome: 'ok', lineage, top: 2, first: 1, entries: Array(2).fill({}) });
+  questions[0].done({
+    outcome: 'ok',
+    lineage,
+    top: 2,
+    first: 1,
+    entries: Array(2).fill(entry({ data: message(0).data })),
+  });
   t.same(told(), [[2, true, null, [1, 2]]]);
 });
 

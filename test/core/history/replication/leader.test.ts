@@ -1,4 +1,5 @@
 /** How a stream's entries get their places, and when they are delivered. */
+
 import t from 'tap';
 import { Leader } from '../../../../src/core/history/replication/leader.js';
 import {
@@ -6,10 +7,9 @@ import {
   LeaderState,
   type ReplicaProgress,
 } from '../../../../src/core/history/replication/leader-state.js';
-import type { Replicator } from '../../../../src/core/history/replication/replicator.js';
 import type { Stream } from '../../../../src/core/history/storage/stream.js';
 import type { Peer } from '../../../../src/core/peers/peer.js';
-import { awakeStreams, epoch } from '../kept.js';
+import { awakeStreams, epoch, stubHistory, testContext } from '../kept.js';
 
 /** A sequencer of `c`; `all.have` is the last offset that all other keepers have. */
 function leading(historyQueueBytes = 1e9) {
@@ -19,32 +19,32 @@ function leading(historyQueueBytes = 1e9) {
   const took: { lead: LeaderState | null } = { lead: null };
   const stream = streams.get('c');
   const sequencer = new Leader(
-    streams,
-    { ackedByAll: () => all.have, appended: () => {}, removed: () => {} } as unknown as Replicator,
-    {
-      leadOf: (one: Stream) => {
-        one.lead = took.lead;
-        return took.lead;
+    testContext({ meter: { count: () => void all.appends++, observe: () => {} }, tuning: { historyQueueBytes } }),
+    stubHistory({
+      streams,
+      replicator: { ackedByAll: () => all.have, appended: () => {}, removed: () => {} },
+      leadership: {
+        leadOf: (one: Stream) => {
+          one.lead = took.lead;
+          return took.lead;
+        },
+        isMine: () => all.mine,
+        start: () => void all.started++,
       },
-      isMine: () => all.mine,
-      start: () => void all.started++,
-    },
-    {
-      selfId: 'me',
-      boot: 9,
-      meter: { count: () => void all.appends++, observe: () => {} },
-      route: ({ position, data }, done) => {
-        all.during();
-        delivered.push(`${position!.offset}: ${data.length}`);
-        done({ success: 3, fail: 1, unconfirmed: [] });
-        return null;
+      node: {
+        router: {
+          publish: ({ position, data }, done) => {
+            all.during();
+            delivered.push(`${position!.offset}: ${data.length}`);
+            done!({ success: 3, fail: 1, unconfirmed: [] });
+            return null;
+          },
+        },
       },
-      began: () => void delivered.push('began'),
-      committed: () => true,
-      members: () => [{ boot: 1 }, { boot: 2 }],
-    },
-    { historyQueueBytes },
-    undefined,
+      leadershipBegan: () => void delivered.push('began'),
+      presence: { committed: () => true },
+      peers: { view: { members: [{ boot: 1 }, { boot: 2 }] } },
+    }),
   );
   const results: string[] = [];
   const append = (

@@ -1,13 +1,13 @@
 /** Which copy a new sequencer goes on from, and when it may. */
+
 import t from 'tap';
 import type { StoredEntry } from '../../../../src/core/frames/history.js';
 import type { Frame } from '../../../../src/core/frames/index.js';
 import type { LeaderState } from '../../../../src/core/history/replication/leader-state.js';
 import { Leadership } from '../../../../src/core/history/replication/leadership.js';
-import type { Replicator } from '../../../../src/core/history/replication/replicator.js';
 import type { Stream } from '../../../../src/core/history/storage/stream.js';
 import type { Peer } from '../../../../src/core/peers/peer.js';
-import { awakeStreams, epoch } from '../kept.js';
+import { awakeStreams, epoch, recordingClock, stubHistory, testContext } from '../kept.js';
 
 const entry: StoredEntry = { key: '', by: 1, seq: 1, binary: false, data: new Uint8Array(1), ageMs: 0, headers: '' };
 
@@ -22,42 +22,51 @@ function taking(atOnce = 100) {
   const view = { digest: 'd', mine: true, whole: true, differ: false };
   const pulls: string[] = [];
   const nodes = ['a', 'b'].map((nodeId) => {
-    const sendLoose = (frame: Frame): void => void (frame.kind === 'pull' && pulls.push(`${nodeId} ${frame.channel}`));
-    return { nodeId, record: { boot: Number.parseInt(nodeId, 36) }, session: {}, outbox: { sendLoose } };
+    const sendUnsequenced = (frame: Frame): void =>
+      void (frame.kind === 'pull' && pulls.push(`${nodeId} ${frame.channel}`));
+    return { nodeId, record: { boot: Number.parseInt(nodeId, 36) }, session: {}, outbox: { sendUnsequenced } };
   });
   const [a, b] = nodes as unknown as Peer[];
   const later: (() => void)[] = [];
   const refused: string[] = [];
   const did: string[] = [];
   const copies = {
-    turnTo: () => {},
+    setReplicas: () => {},
     viewChanged: () => void did.push('the view'),
     sessionLost: ({ nodeId }: Peer) => void did.push(`lost ${nodeId}`),
-    takeBack: (_stream: Stream, _lead: LeaderState, nodeId: string) => void did.push(`take back ${nodeId}`),
+    dropReplica: (_stream: Stream, _lead: LeaderState, nodeId: string) => void did.push(`take back ${nodeId}`),
   };
   const succession = new Leadership(
-    streams,
-    copies as unknown as Replicator,
-    {
-      commit: () => void did.push('commit'),
-      remove: (stream, _lead, upTo) => void did.push(`remove to ${upTo} of ${stream.name}`),
-      refuse: () => void refused.push('refused'),
-      resume: (_stream, _lead, delivered) => void did.push(`resume after ${delivered}`),
-      unpark: () => void did.push('unpark'),
-    },
-    {
-      selfId: 'me',
+    testContext({
       boot: 35,
-      log: { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} },
       meter,
-      keepers: () => (view.mine ? ['me', 'a'] : ['a', 'me']),
-      digest: () => view.digest,
-      isWhole: () => view.whole,
-      rulesDiffer: () => view.differ,
-      later: (fn) => void later.push(fn),
-    },
-    atOnce,
-    undefined,
+      clock: recordingClock((_ms, fn) => later.push(fn)),
+      tuning: { walkChannels: 2 * atOnce },
+    }),
+    stubHistory({
+      streams,
+      replicator: copies,
+      leader: {
+        commit: () => void did.push('commit'),
+        remove: (stream, _lead, upTo) => void did.push(`remove to ${upTo} of ${stream.name}`),
+        refuse: () => void refused.push('refused'),
+        resume: (_stream, _lead, delivered) => void did.push(`resume after ${delivered}`),
+        unpark: () => void did.push('unpark'),
+      },
+      replicasOf: () => (view.mine ? ['me', 'a'] : ['a', 'me']),
+      peers: {
+        get digest() {
+          return view.digest;
+        },
+        isViewSynced: () => view.whole,
+      },
+      node: { gate: { knowsMesh: () => true } },
+      policyCheck: {
+        get differs() {
+          return view.differ;
+        },
+      },
+    }),
   );
   const have = (peer: Peer, top: number, lineage = [epoch('e-1')], first = 1, channel = 'c'): void =>
     succession.onHave(peer, { kind: 'have', entries: [{ channel, lineage, top, first, due: 0, removed: 0 }] });

@@ -1,4 +1,5 @@
 /** What a sequencer tells of its streams to who asks, and what it cannot prove. */
+
 import t from 'tap';
 import { PolicyMismatchDetector } from '../../../../src/core/history/policy-check.js';
 import { LeaderState, UncommittedEntry } from '../../../../src/core/history/replication/leader-state.js';
@@ -7,11 +8,8 @@ import {
   type ReadReply,
   type ReadRequest,
 } from '../../../../src/core/history/replication/read-handler.js';
-import type { Replica } from '../../../../src/core/history/replication/replica.js';
-import type { Entry } from '../../../../src/core/history/storage/log.js';
 import type { Peer } from '../../../../src/core/peers/peer.js';
-import type { PeerTable } from '../../../../src/core/peers/peer-table.js';
-import { awakeStreams, epoch } from '../kept.js';
+import { awakeStreams, epoch, stubHistory, testContext } from '../kept.js';
 
 const REFUSED = { outcome: 'refused', epoch: '', offset: 0, success: 0, fail: 0, unconfirmed: [] } as const;
 const entry = { key: '', by: 0, seq: 0, binary: false, data: new Uint8Array(1), ageMs: 0, headers: '' };
@@ -20,7 +18,8 @@ const entry = { key: '', by: 0, seq: 0, binary: false, data: new Uint8Array(1), 
 function answering() {
   const time = { now: 0 };
   const state = { mine: true, leads: true, differs: false, listing: new Uint8Array(3) as Uint8Array | null, doubts: 0 };
-  const streams = awakeStreams({ now: () => time.now, after: () => () => {}, defer: () => {} });
+  const clock = { now: () => time.now, after: () => () => {}, defer: () => {} };
+  const streams = awakeStreams(clock);
   const stream = streams.get('c');
   const lineage = [epoch('a-1', 1), epoch('b-1', 4)];
   streams.resetLog(stream, lineage, 0, 1);
@@ -34,18 +33,23 @@ function answering() {
   const parked: { then: () => void; full: () => void }[] = [];
   const removals: ((isGone: boolean) => void)[] = [];
   const answers = new ReadHandler(
-    streams,
-    { leadOf: (one) => (state.leads ? one.lead : null), isMine: () => state.mine },
-    {
-      park: (_stream, then, full) => void parked.push({ then, full }),
-      remove: (_stream, _lead, _upTo, done) => void removals.push(done!),
-    },
-    { confirmLeadership: () => void state.doubts++ },
-    { told: (entries: readonly Entry[]) => entries } as unknown as Replica,
-    () => time.now,
-    () => state.differs,
-    () => state.listing,
-    undefined,
+    testContext({ clock }),
+    stubHistory({
+      streams,
+      leadership: { leadOf: (one) => (state.leads ? one.lead : null), isMine: () => state.mine },
+      leader: {
+        park: (_stream, then, full) => void parked.push({ then, full }),
+        remove: (_stream, _lead, _upTo, done) => void removals.push(done!),
+      },
+      replicator: { confirmLeadership: () => void state.doubts++ },
+      replica: { toWireEntries: (entries) => entries as never },
+      policyCheck: {
+        get differs() {
+          return state.differs;
+        },
+      },
+      presence: { members: () => state.listing },
+    }),
   );
   const replies: ReadReply[] = [];
   const read = (what: ReadRequest['what'], position = '', limit = 99, channel = 'c'): string => {
@@ -150,15 +154,19 @@ t.test(
     const [a, b] = [member('a'), member('b', '')];
     const said: string[] = [];
     const agreement: PolicyMismatchDetector = new PolicyMismatchDetector(
-      'mine',
-      { inView: [a, b] } as unknown as PeerTable,
-      {
-        debug: () => {},
-        info: (text) => void said.push(text),
-        warn: () => {},
-        error: (_, { members } = {}) => void said.push(`other rules: ${members}`),
-      },
-      () => void said.push(`changed: ${agreement.differs}`),
+      testContext({
+        log: {
+          debug: () => {},
+          info: (text) => void said.push(text),
+          warn: () => {},
+          error: (_, { members } = {}) => void said.push(`other rules: ${members}`),
+        },
+      }),
+      stubHistory({
+        policies: { hash: 'mine' },
+        peers: { inView: [a, b] as unknown as Peer[] },
+        leadership: { rulesChanged: () => void said.push(`changed: ${agreement.differs}`) },
+      }),
     );
     const peer = (one: object): Peer => one as Peer;
     agreement.told(peer(a), 'mine');

@@ -1,4 +1,5 @@
 /** What a keeper does for the sequencer of a stream, and for nobody else. */
+
 import t from 'tap';
 import type { ReplicaState, Replicate } from '../../../../src/core/frames/history.js';
 import type { Frame } from '../../../../src/core/frames/index.js';
@@ -6,7 +7,7 @@ import { InternalStreams } from '../../../../src/core/history/internal-streams.j
 import { LeaderState } from '../../../../src/core/history/replication/leader-state.js';
 import { chunks, Replica } from '../../../../src/core/history/replication/replica.js';
 import type { Peer } from '../../../../src/core/peers/peer.js';
-import { awakeStreams, entry, epoch } from '../kept.js';
+import { awakeStreams, entry, epoch, stubHistory, testContext } from '../kept.js';
 
 /** A keeper of the streams of `a`; channels that begin with `b` are the node `b`'s. */
 function keeping() {
@@ -17,7 +18,7 @@ function keeping() {
   const nodes = new Map(
     ['a', 'b'].map((nodeId) => {
       const send = (frame: Frame): void => void sent.push({ to: nodeId, frame });
-      return [nodeId, { nodeId, session: {} as object | null, outbox: { sendLoose: send, sendControl: send } }];
+      return [nodeId, { nodeId, session: {} as object | null, outbox: { sendUnsequenced: send, sendControl: send } }];
     }),
   );
   const peerOf = (nodeId: string): Peer | undefined => nodes.get(nodeId) as unknown as Peer | undefined;
@@ -27,14 +28,13 @@ function keeping() {
     replicas: (channel: string) => [channel.startsWith('mine') ? 'me' : channel.startsWith('b') ? 'b' : 'a', 'me'],
   };
   const keeper = new Replica(
-    streams,
-    () => ring,
-    clock,
-    'me',
-    peerOf,
-    true,
-    ({ name }) => void yielded.push(name),
-    () => void flushes++,
+    testContext({ clock }),
+    stubHistory({
+      streams,
+      peers: { view: { ring }, find: peerOf },
+      leadership: { close: ({ name }) => void yielded.push(name) },
+      node: { turn: { gatherSoon: () => void flushes++ } },
+    }),
   );
   let id = 0;
   const store = (by: string, count: number, more: Partial<Replicate> = {}): string => {
@@ -174,12 +174,12 @@ t.test('how far the world outside was told goes to whoever leads the stream by n
   const { keeper, streams, peerOf, sent, store } = keeping();
   const copied: number[] = [];
   const hidden = new InternalStreams(
-    streams,
-    { leadOf: ({ lead }) => lead, isMine: () => true },
-    { write: () => true, park: () => {} },
-    { told: ({ notifyOffset: due }) => void copied.push(due) },
-    () => peerOf('a'),
-    true,
+    stubHistory({
+      streams,
+      leadership: { leadOf: ({ lead }) => lead },
+      replicator: { told: ({ notifyOffset }) => void copied.push(notifyOffset) },
+      leaderOf: () => peerOf('a'),
+    }),
   );
   store('a', 5, { lineage: [epoch('e-1')], due: 2 });
   const stream = streams.find('c')!;

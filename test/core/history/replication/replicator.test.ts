@@ -1,13 +1,12 @@
 /** What the other keepers of a stream are sent, and what they are known to have. */
+
 import t from 'tap';
 import type { Frame } from '../../../../src/core/frames/index.js';
 import { LeaderState } from '../../../../src/core/history/replication/leader-state.js';
-import type { Replica } from '../../../../src/core/history/replication/replica.js';
 import { Replicator } from '../../../../src/core/history/replication/replicator.js';
-import type { Entry } from '../../../../src/core/history/storage/log.js';
 import type { Stream } from '../../../../src/core/history/storage/stream.js';
 import type { Peer } from '../../../../src/core/peers/peer.js';
-import { awakeStreams, entry, epoch } from '../kept.js';
+import { awakeStreams, entry, epoch, stubHistory, testContext } from '../kept.js';
 
 /** A sequencer and two others, `a` and `b`, of which the named ones have told what they hold. At most two whole copies are under way to each. */
 function copying(...synced: string[]) {
@@ -19,7 +18,7 @@ function copying(...synced: string[]) {
   ]);
   const nodes = new Map(
     ['a', 'b'].map((nodeId) => {
-      const sendLoose = (frame: Frame): void => {
+      const sendUnsequenced = (frame: Frame): void => {
         if (frame.kind === 'store') {
           ids.get(nodeId)!.push(frame.id);
           const what = frame.lineage.length > 0 ? `whole after ${frame.base}` : 'more';
@@ -27,23 +26,31 @@ function copying(...synced: string[]) {
         } else if (frame.kind === 'told') sent.push(`${nodeId}: told ${frame.due}`);
         else sent.push(`${nodeId}: ${frame.kind}`);
       };
-      return [nodeId, { nodeId, inView: true, session: {} as object | null, outbox: { sendLoose } }];
+      return [
+        nodeId,
+        {
+          nodeId,
+          get synced(): string {
+            return known.has(nodeId) ? 'd' : '';
+          },
+          inView: true,
+          session: {} as object | null,
+          outbox: { sendUnsequenced },
+        },
+      ];
     }),
   );
   const known = new Set(synced);
   let progress = 0;
   let flushes = 0;
   const copies = new Replicator(
-    {
-      selfId: 'me',
-      peerOf: (nodeId) => nodes.get(nodeId) as unknown as Peer | undefined,
-      isSynced: ({ nodeId }) => known.has(nodeId),
-      progressed: () => void progress++,
-      flushSoon: () => void flushes++,
-    },
-    { told: (entries: readonly Entry[]) => entries } as unknown as Replica,
-    { historyCopies: 2 },
-    true,
+    testContext({ tuning: { historyCopies: 2 } }),
+    stubHistory({
+      peers: { digest: 'd', find: (nodeId) => nodes.get(nodeId) as unknown as Peer | undefined },
+      leader: { commit: () => void progress++ },
+      node: { turn: { gatherSoon: () => void flushes++ } },
+      replica: { toWireEntries: (entries) => entries as never },
+    }),
   );
   const add = (stream: Stream, count: number, bytes = 1): void => {
     const data = new Uint8Array(bytes);

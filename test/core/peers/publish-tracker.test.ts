@@ -1,6 +1,6 @@
 import t from 'tap';
 import type { PublishResult, TraceStep } from '../../../src/core/message.js';
-import { TracingPublishTracker } from '../../../src/core/peers/publish-trace.js';
+import { TracingPublishTracker } from '../../../src/core/peers/publish-tracker.js';
 
 t.test('the way of a publish is written down, with times since it began', async (t) => {
   let now = 1000;

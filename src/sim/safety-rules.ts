@@ -1,6 +1,6 @@
 /**
  * The names of the rules that the simulator can switch off one at a time, to show that each is needed (`lumesh sim --without`).
- * A running node never does: the process has no way to set `MeshOptions.without`.
+ * world/sim-mesh.ts implements each disabled variant.
  */
 
 /** Rule name → its number in docs/routing.md and what the node does when it is left out. */

@@ -1,0 +1,10 @@
+import type { Tuning } from './mesh-options.js';
+import type { Ports } from './ports.js';
+
+/** The node's identity, settings, clock, log and metrics. The components of one node share a single instance. */
+export interface CoreContext extends Pick<Ports, 'clock' | 'log' | 'meter'> {
+  readonly selfId: string;
+  /** The instance ID of this process. */
+  readonly boot: number;
+  readonly tuning: Tuning;
+}

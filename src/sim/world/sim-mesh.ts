@@ -1,0 +1,144 @@
+/**
+ * A mesh node in which one safety rule can be disabled. Each override replaces the methods that enforce the rule with a deliberately
+ * wrong variant, so that the simulator can show what the rule prevents. The production classes contain only the correct behavior.
+ */
+import type { MeshComponents } from '../../core/mesh/components.js';
+import { Mesh } from '../../core/mesh/mesh.js';
+import type { MeshOptions } from '../../core/mesh-options.js';
+import { View } from '../../core/peers/view.js';
+import type { Ports } from '../../core/ports.js';
+import { planAsOwner, planFromLookup } from '../../core/routing/recipients.js';
+import type { SafetyRule } from '../safety-rules.js';
+
+export class SimMesh extends Mesh {
+  constructor(options: MeshOptions, ports: Ports, disabledRule?: SafetyRule) {
+    super(options, ports);
+    if (disabledRule !== undefined) OVERRIDES[disabledRule](this.parts);
+  }
+}
+
+/** Replaces a method of one object. `replace` receives the original, bound to the object. A null target is ignored. */
+function override<T extends object, K extends keyof T>(
+  target: T | null | undefined,
+  method: K,
+  replace: (original: T[K]) => T[K],
+): void {
+  if (target) target[method] = replace((target[method] as () => unknown).bind(target) as T[K]);
+}
+
+const skip = () => () => {};
+const alwaysTrue = () => () => true;
+
+/** Replaces the view's digest with one that ignores the members' generations. */
+function ignoreGenerations(view: View): View {
+  const members = view.members.map((member) => ({ ...member, gen: 0 }));
+  return Object.assign(view, { digest: new View(members, view.shape).digest });
+}
+
+const OVERRIDES: Readonly<Record<SafetyRule, (node: MeshComponents) => void>> = {
+  'sync-after-registers': ({ interests }) =>
+    override(interests, 'begin', (begin) => (walk) => {
+      interests.sync(walk);
+      begin(walk);
+    }),
+  settled: (node) => override(node, 'isAcknowledged', () => (channel) => node.interests.acknowledged(channel)),
+  'versioned-register-ack': ({ interests }) =>
+    override(interests, 'markAcked', (markAcked) => ({ channel, peer }) => {
+      const latest = interests.find(channel, peer);
+      if (latest !== undefined) markAcked(latest);
+    }),
+  'all-owners-acknowledge': ({ interests, owners, peers }) => {
+    interests.knownToOwners = (channel) => owners.of(channel).some((ownerId) => interests.knownTo(channel, ownerId));
+    interests.knownToAll = (pattern) => interests.countAcks(pattern) >= Math.min(1, peers.inView.length);
+  },
+  'unsynced-members-included': ({ router, directory, peers }) => {
+    router.forwardAsOwner = (channel, queued) =>
+      router.forwardInBudget({ ...planAsOwner(channel, peers), doubtful: peers.mismatched() }, queued);
+    directory.interested = (channel) => [...directory.registeredNodes(channel)];
+  },
+  'owner-check': ({ directory }) => override(directory, 'mayAnswer', alwaysTrue),
+  'digest-equality': ({ directory, lookups, owners }) => {
+    directory.mayAnswer = (channel) => owners.owns(channel);
+    override(lookups, 'fits', alwaysTrue);
+    override(lookups, 'dropLeases', skip);
+  },
+  'mismatched-announcements-included': ({ router, peers }) => {
+    router.forwardTo = (rows, queued) =>
+      router.forwardInBudget({ ...planFromLookup(rows, peers), doubtful: [] }, queued);
+  },
+  'lease-wait': ({ leases }) =>
+    override(leases, 'added', (added) => (channel, nodeId, done) => {
+      added(channel, nodeId, () => {});
+      done();
+    }),
+  'holder-clock-from-sending': ({ lookups, context }) => {
+    lookups.leaseExpiry = (_sentAt, leaseMs) => context.clock.now() + leaseMs;
+  },
+  'leases-survive': ({ leases, lookups }) => {
+    leases.viewChanged = () => leases.forget(() => true);
+    override(lookups, 'sessionLost', (sessionLost) => (peer) => {
+      leases.forget((grant) => grant.holder === peer.nodeId);
+      sessionLost(peer);
+    });
+  },
+  'gen-in-digest': ({ views }) => {
+    ignoreGenerations(views.now);
+    override(views, 'make', (make) => () => ignoreGenerations(make()));
+  },
+  'join-gate': ({ gate }) => {
+    gate.open = true;
+  },
+  'merge-members': ({ sessions, announcer }) => {
+    override(sessions, 'merge', (merge) => (frame) => merge({ ...frame, members: [] }));
+    override(sessions, 'rejected', (rejected) => (frame, accused) => {
+      const isAboutSelf = frame.reason === 'accused' || frame.reason === 'name';
+      rejected(isAboutSelf ? frame : { ...frame, members: [] }, accused);
+    });
+    override(announcer, 'onAnnounce', (onAnnounce) => (peer, frame) => onAnnounce(peer, { ...frame, members: [] }));
+    override(announcer, 'onAnnounceAck', (onAck) => (peer, frame) => onAck(peer, { ...frame, members: [] }));
+  },
+  'history-barrier': ({ history }) => override(history?.leadership, 'mayStart', alwaysTrue),
+  'history-replicate-first': ({ history }) => {
+    override(history?.leader, 'known', () => (stream) => stream.top);
+    override(history?.replicator, 'appended', (appended) => (stream, lead) => {
+      appended(stream, lead);
+      if (lead.replicaIds.length > 0) history!.leader.commit(stream);
+    });
+  },
+  'history-fence': ({ history }) => override(history?.replica, 'isLeader', alwaysTrue),
+  'history-forget': ({ history }) => override(history?.replicator, 'dropReplica', skip),
+  'history-own-epoch': ({ history }) => override(history?.leadership, 'appendEpoch', skip),
+  'read-after-acknowledgement': ({ history }) => {
+    if (history === null) return;
+    const { recoveries, receivers } = history;
+    const startReading = recoveries.startReading.bind(recoveries);
+    override(recoveries, 'registerInterest', (registerInterest) => (recovery, allowDegraded) => {
+      startReading(recovery);
+      registerInterest(recovery, allowDegraded);
+    });
+    recoveries.startReading = (recovery) => {
+      if (recovery.top !== null) receivers.find(recovery.name)!.begin(recovery.lineage, recovery.top);
+      recoveries.join(recovery);
+    };
+  },
+  'hold-while-reading': ({ history, subscribers }) => {
+    override(history?.recoveries, 'startReading', (startReading) => (recovery) => {
+      subscribers.subscribe(recovery.subscriber, recovery.name, true, () => {});
+      startReading(recovery);
+    });
+    override(
+      history?.recoveries,
+      'complete',
+      (complete) => (recovery, position) => complete(recovery, position, recovery.replay),
+    );
+  },
+  'presence-roll': ({ presence }) => override(presence?.recorder, 'onRoll', skip),
+  'presence-of-the-dead': ({ presence }) => override(presence?.recorder, 'clearDeadNodes', alwaysTrue),
+  'list-after-keepers': ({ history }) =>
+    override(history?.readHandler, 'replyWhenCommitted', () => (_lead, answer, reply) => reply(answer)),
+  'told-to-keepers': ({ history }) => override(history?.internalStreams, 'replicateNotifyOffset', skip),
+  'presence-before-confirmation': ({ presence }) => override(presence, 'isListed', alwaysTrue),
+  'presence-corrections': ({ presence }) =>
+    override(presence, 'requestCorrection', () => (_request, done) => done('intact')),
+  'presence-view-repair': ({ presence }) => override(presence, 'missed', (missed) => (name) => missed(name, false)),
+};
