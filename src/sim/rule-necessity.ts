@@ -84,7 +84,9 @@ export const EXPECTED_VIOLATION: Readonly<Record<SafetyRule, string>> = {
   'history-fence': 'whole again after faults',
   'history-forget': 'whole again after faults',
   'history-own-epoch': 'a position one message',
-  'read-after-acknowledgement': 'true means everything',
+  // The early read reaches a leader that does not know the position yet. It can also lose a message, but the next message on the
+  // channel reveals the gap and repairs it, so the loss needs the scripted scenario in test/sim/history-rules.test.ts.
+  'read-after-acknowledgement': 'what is kept is known',
   'presence-roll': 'whole again after faults',
   'presence-of-the-dead': 'a list tells who is there',
   'list-after-keepers': 'a list can be followed',

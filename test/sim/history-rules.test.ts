@@ -1,13 +1,40 @@
 /** For each rule of docs/history.md a seed that fails without it. */
+
 import t from 'tap';
-import { findCounterexample } from '../../src/sim/rule-necessity.js';
-import { RULE_NAMES, RULES } from '../../src/sim/safety-rules.js';
+import type { SubscribeOutcome } from '../../src/core/message.js';
+import { EXPECTED_VIOLATION, findCounterexample } from '../../src/sim/rule-necessity.js';
+import { RULE_NAMES, RULES, type SafetyRule } from '../../src/sim/safety-rules.js';
+import { KeptStage, textOf } from './kept-stage.js';
 
 for (const rule of RULE_NAMES.filter((name) => typeof RULES[name].rule === 'string')) {
   t.test(`the rule ${rule} is needed: without it ${RULES[rule].without}`, async (t) => {
     const { seed, broken, passesWithAll } = findCounterexample(rule, 100);
-    t.not(seed, null, 'some seed fails without it');
+    t.not(seed, null, `a seed violates "${EXPECTED_VIOLATION[rule]}" without the rule`);
     t.comment(broken);
     t.ok(passesWithAll, 'and passes with it');
   });
 }
+
+/** Recovers a client while its node's registration is delayed, publishes during the delay, and returns what the client receives. */
+function recoverWithDelayedRegistration(without?: SafetyRule): { recovered: unknown; received: string[] } {
+  const stage = new KeptStage({}, without).ready().run(100);
+  const leader = stage.owners('h0')[0];
+  const node = (leader + 1) % 3;
+  stage.say(leader, 'h0', 'before');
+  const since = stage.node(leader).mesh.explainHistory('h0')!.position!;
+  const client = stage.client(node);
+  const outcomes: SubscribeOutcome[] = [];
+  // Registrations use the control lane; reads and replication use the data lane.
+  stage.sim.cluster.hold(stage.site(node), stage.site(leader), ['control']);
+  stage.sim.time.turn(stage.node(node), () =>
+    stage.node(node).mesh.subscribe(client, 'h0', (outcome) => outcomes.push(outcome), { since }),
+  );
+  stage.run(20).say(leader, 'h0', 'during').release(node, leader).run(5000);
+  const history = outcomes[0].ok ? outcomes[0].history : undefined;
+  return { recovered: history?.recovered, received: [...(history?.replay ?? []).map(textOf), ...client.got] };
+}
+
+t.test('Recovery: loses a message if it reads before the interest is acknowledged', async (t) => {
+  t.strictSame(recoverWithDelayedRegistration(), { recovered: true, received: ['during'] });
+  t.strictSame(recoverWithDelayedRegistration('read-after-acknowledgement'), { recovered: true, received: [] });
+});

@@ -1,6 +1,8 @@
 /** A stage whose channels `h*` have a history and `p*` presence, for clients that a test makes itself. */
+
 import type { Message, SubscribeOptions, SubscribeOutcome } from '../../src/core/message.js';
 import type { Subscriber } from '../../src/core/ports.js';
+import type { SafetyRule } from '../../src/sim/safety-rules.js';
 import type { Swarm } from '../../src/sim/scenario/swarm.js';
 import { Stage } from './stage.js';
 
@@ -28,8 +30,8 @@ export const bytes = (text: string): Uint8Array => encoder.encode(text);
 export const textOf = ({ data }: Message): string => decoder.decode(data);
 
 export class KeptStage extends Stage {
-  constructor(overrides: Partial<Swarm> = {}) {
-    super({ history: HISTORY, presence: PRESENCE, ...overrides });
+  constructor(overrides: Partial<Swarm> = {}, without?: SafetyRule) {
+    super({ history: HISTORY, presence: PRESENCE, ...overrides }, without);
     // Messages are handed to whoever subscribed: there is no book of them.
     this.sim.workload.deliver = (_node, message, { subscribers }) => {
       const taken = [...subscribers].filter((subscriber) => subscriber.onMessage(message)).length;

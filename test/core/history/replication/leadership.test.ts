@@ -143,7 +143,7 @@ t.test('the longest copy is fetched, in as many pieces as it comes, before anyth
   t.equal(is(), 'waits 1 to 2: e-1@1');
   pulled(b, 6, 5, 2);
   t.equal(is(), 'leads 3 to 6: e-1@1 z-1@7');
-  t.match(streams.find('c'), { size: 100, ttlMs: 1e6 }, 'under the rule of who had it');
+  t.match(streams.find('c'), { maxEntries: 100, ttlMs: 1e6 }, 'under the rule of who had it');
 });
 
 t.test('what its last sequencer had not delivered when it gave the stream up goes on with it', async (t) => {
