@@ -1,10 +1,10 @@
 #!/usr/bin/env node
-/** What `npx lumesh` runs: there before anything is built, so that it can say so. */
+/** The `lumesh` executable. It is not compiled, so it can report a missing build. */
 import { existsSync } from 'node:fs';
 
 const main = new URL('../dist/main.js', import.meta.url);
 if (existsSync(main)) await import(main);
 else {
-  process.stderr.write('lumesh: this is not built yet: `npm run build` in its folder\n');
+  process.stderr.write('lumesh: the project is not built; run `npm run build` in its directory\n');
   process.exitCode = 2;
 }

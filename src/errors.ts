@@ -1,27 +1,52 @@
 /**
- * The errors that lumesh shows to people and programs: one public table of codes, checked against the docs.
- * A MeshError crosses only the edges (API, command line, configuration); inside, expected outcomes are values.
+ * The public table of error codes, which a test checks against the docs. MeshError is used only at the boundaries (API,
+ * CLI and configuration). Internally, expected failures are return values.
  */
 
-/** Code → number of the API's envelope, HTTP status, gRPC status name, what to do about it. Source: docs/api.md "Envelope". */
+/** Maps each error name to its API code, HTTP status, gRPC status and hint. See docs/reference/api.md. */
 export const ERRORS = {
-  invalid_argument: { code: 101, status: 400, grpc: 'INVALID_ARGUMENT', cure: 'Correct the named argument.' },
-  not_authorised: { code: 102, status: 401, grpc: 'UNAUTHENTICATED', cure: 'Send a valid login.' },
-  forbidden: { code: 102, status: 403, grpc: 'PERMISSION_DENIED', cure: 'Use a user whose roles allow this call.' },
-  too_large: { code: 103, status: 413, grpc: 'RESOURCE_EXHAUSTED', cure: 'Send less, or raise the named limit.' },
-  overloaded: { code: 104, status: 429, grpc: 'RESOURCE_EXHAUSTED', cure: 'Wait as long as retry-after says.' },
+  invalid_argument: {
+    code: 101,
+    status: 400,
+    grpc: 'INVALID_ARGUMENT',
+    cure: 'Correct the argument named in the message.',
+  },
+  not_authorised: { code: 102, status: 401, grpc: 'UNAUTHENTICATED', cure: 'Send valid credentials.' },
+  forbidden: {
+    code: 102,
+    status: 403,
+    grpc: 'PERMISSION_DENIED',
+    cure: 'Authenticate as a user whose roles allow this call.',
+  },
+  too_large: {
+    code: 103,
+    status: 413,
+    grpc: 'RESOURCE_EXHAUSTED',
+    cure: 'Send less data, or raise the limit named in the message.',
+  },
+  overloaded: {
+    code: 104,
+    status: 429,
+    grpc: 'RESOURCE_EXHAUSTED',
+    cure: 'Retry after the time given in Retry-After.',
+  },
   not_ready: {
     code: 104,
     status: 503,
     grpc: 'UNAVAILABLE',
-    cure: 'Ask another node, or wait until this one is ready.',
+    cure: 'Retry on another node, or wait until this node is ready.',
   },
-  no_such_method: { code: 105, status: 404, grpc: 'UNIMPLEMENTED', cure: 'Use a method of the API reference.' },
+  no_such_method: {
+    code: 105,
+    status: 404,
+    grpc: 'UNIMPLEMENTED',
+    cure: 'Check the method name against the API reference.',
+  },
   consume_failed: {
     code: 201,
     status: 400,
     grpc: 'INVALID_ARGUMENT',
-    cure: 'Name topics as the queue reference says.',
+    cure: 'Check the topic names and arguments of queue.pop.',
   },
   already_consuming: { code: 202, status: 400, grpc: 'FAILED_PRECONDITION', cure: 'Send queue.unpop first.' },
   cancel_failed: { code: 203, status: 400, grpc: 'FAILED_PRECONDITION', cure: 'Send queue.pop first.' },
@@ -29,22 +54,33 @@ export const ERRORS = {
     code: 301,
     status: 404,
     grpc: 'NOT_FOUND',
-    cure: 'The connection is gone: forget its client id; or it refused: the text says why.',
+    cure: 'The connection has closed or rejected the call; the message gives the cause.',
   },
-  send_failed: { code: 401, status: 404, grpc: 'NOT_FOUND', cure: 'The connection is gone or too slow.' },
-  internal: { code: 500, status: 500, grpc: 'INTERNAL', cure: 'A bug: please report it with the log lines around it.' },
+  send_failed: {
+    code: 401,
+    status: 404,
+    grpc: 'NOT_FOUND',
+    cure: 'The connection has closed or its send buffer is full.',
+  },
+  internal: {
+    code: 500,
+    status: 500,
+    grpc: 'INTERNAL',
+    cure: 'This is a bug. Please report it with the surrounding log lines.',
+  },
 } as const;
 
 export type ErrorName = keyof typeof ERRORS;
 
 /**
- * An error of the public table, with a message that names what was wrong, where, and what was expected. It has no stack: that would
- * say where in lumesh the caller's mistake was noticed, and cost a node that is flooded with mistakes two thirds of its time.
+ * An error from the public table. Its message states what was wrong, where, and what was expected. It has no stack
+ * trace, which would not help the caller and is expensive to capture when a client floods the node with invalid
+ * requests.
  */
 export class MeshError extends Error {
   readonly code: number;
   readonly status: number;
-  /** Seconds after which a try may succeed, where the limit knows it. */
+  /** Seconds after which a retry may succeed, if known. */
   readonly retryAfter: number | undefined;
 
   constructor(
@@ -54,7 +90,7 @@ export class MeshError extends Error {
   ) {
     const { stackTraceLimit } = Error;
     Error.stackTraceLimit = 0;
-    // It may show a text that was cut within a pair of surrogates, and gRPC has no way to say half of one.
+    // The message may quote text that was truncated inside a surrogate pair, and gRPC cannot encode a lone surrogate.
     super(message.toWellFormed());
     Error.stackTraceLimit = stackTraceLimit;
     this.name = 'MeshError';
@@ -64,18 +100,21 @@ export class MeshError extends Error {
   }
 }
 
-/** An error's message; of OpenSSL's errors only the reason, since their message has addresses, source lines and a line break. */
+/**
+ * Returns an error's message. For OpenSSL errors, returns only the reason, without the addresses, source locations and
+ * line break.
+ */
 export function messageOf(error: Error): string {
   const { library, reason } = error as Error & { library?: string; reason?: string };
   return library === 'SSL routines' && reason ? `SSL ${reason}` : error.message;
 }
 
-/** Ends the process with one clear line when something that cannot be has happened: a bug of ours, never bad input. */
+/** Throws an InvariantError if the condition is false. Use it for internal bugs, never for invalid input. */
 export function invariant(condition: unknown, message: string): asserts condition {
   if (!condition) throw new InvariantError(message);
 }
 
-/** A broken invariant. main.ts prints its one line and exits 70; the simulator reports it with the seed. */
+/** A violated invariant. The CLI prints the message and exits with code 70; the simulator reports it with the seed. */
 export class InvariantError extends Error {
   constructor(message: string) {
     super(`broken invariant: ${message}`);

@@ -1,23 +1,30 @@
-/** The command line's entry: listens for signals before anything else is loaded, runs the command, and turns its end into an exit code. */
+/**
+ * The CLI's entry point. Installs signal handlers before loading anything else, runs the command and sets the exit
+ * code.
+ */
 import { constants } from 'node:os';
 import { limitIdleGc } from './cli/gc-tuning.js';
 import { listenForSignals } from './cli/signals.js';
 
-// Debian 12 has 18, whose first words would be about a function that it lacks.
+// Debian 12 ships Node.js 18, which would fail later with a confusing error about a missing function.
 if (Number.parseInt(process.versions.node, 10) < 20) {
-  process.stderr.write(`lumesh: needs Node.js 20, 22, 24 or 26; this is ${process.version}\n`);
+  process.stderr.write(`lumesh: Node.js 20, 22, 24 or 26 is required, but this is ${process.version}\n`);
   process.exit(2);
 }
 
-/** These run until they are asked to end, and it is no failure when that comes early; others are interrupted, as shells expect it. */
+/**
+ * These commands run until they are stopped, so an early signal exits with 0. Other commands exit with 128 plus the
+ * signal number.
+ */
 const runsUntilAsked = ['start', 'demo'].includes(process.argv[2]);
 if (runsUntilAsked || process.pid === 1) {
   listenForSignals((signal) => (runsUntilAsked ? 0 : 128 + constants.signals[signal]));
 }
-// A change of the configuration that comes while it is read anyway; by default the process would end.
+// Ignore SIGHUP during startup. Its default action would end the process, and the configuration is about to be read
+// anyway.
 if (process.argv[2] === 'start') process.on('SIGHUP', () => undefined);
 
-// Now, because V8 11 (Node.js 20) crashes when this changes between two of the collections that it is about.
+// Set the flag early, because V8 11 (Node.js 20) crashes if it changes between two idle collections.
 if (runsUntilAsked) limitIdleGc();
 
 const { run } = await import('./cli/program.js');

@@ -1,4 +1,4 @@
-/** How client commands reach a running node: the calls of its HTTP API, and what both APIs have in common. */
+/** The HTTP API client for CLI commands, with helpers that the WebSocket API client also uses. */
 
 import { readFileSync } from 'node:fs';
 import { Agent, type Dispatcher, fetch } from 'undici';
@@ -6,27 +6,26 @@ import { readVariable } from '../config/variables.js';
 import { escapeControlChars } from '../observability/escape-control-chars.js';
 import { CommandError, EXIT } from './exit.js';
 
-/** How the other side of TLS is looked at. */
+/** Options for verifying the server's TLS certificate. */
 export interface TrustOptions {
-  /** PEM file of an authority that is trusted in the place of those of the system. */
+  /** A PEM file with a CA certificate to trust instead of the system CAs. */
   readonly cacert?: string;
-  /** Any certificate will do. */
+  /** Skips certificate verification. */
   readonly insecure?: boolean;
 }
 
 export interface ClientOptions extends TrustOptions {
-  /** Base URL of the node's API, such as http://127.0.0.1:6789; host:port will do. */
+  /** Base URL of the node's API, such as http://127.0.0.1:6789. The scheme is optional. */
   readonly api: string;
-  /** name:password */
+  /** Credentials as `name:password`. */
   readonly user?: string;
-  /** Seconds that a node may take to answer. */
+  /** Response timeout in seconds. */
   readonly timeout?: number;
 }
 
-/** In seconds. */
 export const patience = ({ timeout = 10 }: ClientOptions): number => timeout;
 
-/** A node's answer to a call, or an event. */
+/** An API response or event. */
 interface Said {
   readonly E?: { readonly c: number; readonly m: string } | null;
   readonly r?: unknown;
@@ -34,7 +33,7 @@ interface Said {
   readonly p?: Readonly<Record<string, unknown>>;
 }
 
-/** The result of a call. Throws CommandError with the node's no, or that it could not be reached. */
+/** Calls the API and returns the result. Throws a CommandError if the call fails or the node is unreachable. */
 export async function call<Result>(options: ClientOptions, path: string, body?: unknown): Promise<Result> {
   const url = address(options, path);
   const dispatcher = trusting(options);
@@ -54,25 +53,25 @@ export async function call<Result>(options: ClientOptions, path: string, body?: 
   }
 }
 
-/** Throws a node's no as CommandError, and another error where something else than a node speaks. */
+/** Parses an API envelope. Throws a CommandError for an API error, and a plain Error if the text is not an envelope. */
 export function readSaid(text: string): Said {
   const said = text.startsWith('{') ? (JSON.parse(text) as Said) : null;
   if (said?.E) throw new CommandError(EXIT.refused, `error ${said.E.c}: ${escapeControlChars(said.E.m)}`);
   if (said !== null && (said.E === null || said.e !== undefined)) return said;
-  throw new Error(`its answer is ${said === null ? 'no JSON' : 'none of a node'}: ${firstLine(text)}`);
+  throw new Error(`the response is not ${said === null ? 'JSON' : 'from a lumesh API'}: ${firstLine(text)}`);
 }
 
-/** Whose certificates are believed. */
+/** Returns the TLS options for `--cacert` and `--insecure`. */
 export function trust({ cacert, insecure }: TrustOptions): { rejectUnauthorized?: boolean; ca?: Buffer } {
   if (insecure) return { rejectUnauthorized: false };
   try {
     return cacert === undefined ? {} : { ca: readFileSync(cacert) };
   } catch (error) {
-    throw new CommandError(EXIT.usage, `--cacert ${cacert} cannot be read: ${(error as Error).message}`);
+    throw new CommandError(EXIT.usage, `cannot read --cacert ${cacert}: ${(error as Error).message}`);
   }
 }
 
-/** How connections are made; undefined: as Node.js does. */
+/** Returns a dispatcher with custom TLS options, or undefined to use the default. */
 function trusting(options: TrustOptions): Dispatcher | undefined {
   return options.insecure || options.cacert !== undefined ? new Agent({ connect: trust(options) }) : undefined;
 }
@@ -80,13 +79,13 @@ function trusting(options: TrustOptions): Dispatcher | undefined {
 export function address({ api }: ClientOptions, path: string): URL {
   const text = api.includes('://') ? api : `http://${api}`;
   if (!/^https?:\/\//.test(text) || !URL.canParse(text))
-    throw new CommandError(EXIT.usage, `"${api}" is no address of an API; expected http://host:port`);
+    throw new CommandError(EXIT.usage, `invalid API address "${api}"; expected http://host:port`);
   const { href, origin } = new URL(text);
-  // Not shown: there may be a password in it.
+  // Do not echo the URL, which may contain a password.
   if (href !== `${origin}/`)
     throw new CommandError(
       EXIT.usage,
-      '--api is http://host:port and nothing more; a login goes into --user or LUMESH_USER',
+      '--api must be http://host:port without a path or credentials; pass credentials with --user or LUMESH_USER',
     );
   return new URL(path, origin);
 }
@@ -97,30 +96,33 @@ export function login(options: ClientOptions): Record<string, string> {
   return user ? { authorization: `Basic ${Buffer.from(user).toString('base64')}` } : {};
 }
 
-/** What a command says that got no answer; a node's no stays what it is. */
+/** Converts a connection failure to a CommandError. An existing CommandError is returned unchanged. */
 export function unreachable(options: ClientOptions, error: unknown): CommandError {
   if (error instanceof CommandError) return error;
   const late = error instanceof Error && error.name === 'TimeoutError';
-  const cause = late ? `no answer within ${patience(options)} s` : causeOf(error);
-  const hint = hintOf(options.api, cause) ?? 'is a node running there? --api URL names another';
-  return new CommandError(EXIT.unreachable, `${options.api} cannot be reached (${cause}); ${hint}`);
+  const cause = late ? `timed out after ${patience(options)} s` : causeOf(error);
+  const hint = hintOf(options.api, cause) ?? 'check that a node is running, or set --api';
+  return new CommandError(EXIT.unreachable, `cannot reach ${options.api} (${cause}); ${hint}`);
 }
 
-/** What to look at where an address gives this error; undefined for most. */
+/** Returns a hint for errors that suggest a TLS problem or the wrong URL scheme. */
 export function hintOf(url: string, cause: string): string | undefined {
-  if (/CERT|LEAF_SIGNATURE/.test(cause)) return '--cacert FILE names who signed its certificate, --insecure takes any';
+  if (/CERT|LEAF_SIGNATURE/.test(cause))
+    return 'pass the CA certificate with --cacert FILE, or skip verification with --insecure';
   const scheme = /^\w+(?=:\/\/)/.exec(url)?.[0] ?? 'http';
   if (scheme === 'https' || scheme === 'wss')
-    return /SSL|EPROTO/.test(cause) ? `does it want ${scheme.slice(0, -1)}?` : undefined;
-  return /UND_ERR_SOCKET|ECONNRESET|speaks TLS/.test(cause) ? `does it want ${scheme}s?` : undefined;
+    return /SSL|EPROTO/.test(cause) ? `the server may not use TLS; try ${scheme.slice(0, -1)}://` : undefined;
+  return /UND_ERR_SOCKET|ECONNRESET|speaks TLS/.test(cause)
+    ? `the server may require TLS; try ${scheme}s://`
+    : undefined;
 }
 
-/** Enough of a server's answer to tell what it is. */
+/** Returns the start of a response body, escaped for use in an error message. */
 export function firstLine(text: string): string {
   return escapeControlChars(text.trim().split('\n')[0].slice(0, 200));
 }
 
-/** What is behind fetch's "fetch failed": ECONNREFUSED, ENOTFOUND, or a text. */
+/** Returns the cause of a "fetch failed" error: a code such as ECONNREFUSED, or else the message. */
 export function causeOf(error: unknown): string {
   const cause = error instanceof Error ? (error.cause ?? error) : error;
   const code = (cause as { code?: string } | null)?.code;

@@ -1,4 +1,4 @@
-/** The client commands that are one call to a running node: publish, trace, send, history, members, channel, presence. */
+/** Commands that make a single API call: publish, trace, send, history, members, channel and presence. */
 
 import { isUtf8 } from 'node:buffer';
 import type { Readable } from 'node:stream';
@@ -13,7 +13,7 @@ import { spell, table } from './table.js';
 type Print = (text: string) => void;
 
 export interface AskOptions extends ClientOptions {
-  /** For machines: what the node answered, one JSON text on each line. */
+  /** Prints the node's responses as JSON, one per line. */
   readonly json?: boolean;
 }
 
@@ -33,16 +33,16 @@ interface Traced {
   readonly way: readonly { ms: number; what: string; node: string | null; success: number; fail: number }[];
 }
 
-/** One message and its way, a line for each step. */
+/** Publishes a trace message and prints one line for each routing step. */
 export async function trace(options: AskOptions, channel: string, print: Print): Promise<void> {
   const traced = await call<Traced>(options, '/v1/mesh/trace', { c: channel });
   if (options.json) return print(JSON.stringify(traced));
   for (const { ms, what, node, success, fail } of traced.way) {
     const words: Readonly<Record<string, string>> = {
-      asked: 'asks an owner who is interested',
-      answered: 'the owner has answered',
-      sent: `is sent to ${node}`,
-      delivered: `${node} has delivered it: ${success}${fail > 0 ? `, could not: ${fail}` : ''}`,
+      asked: 'lookup sent to an owner',
+      answered: 'lookup completed',
+      sent: `sent to ${node}`,
+      delivered: `delivered by ${node}: ${success}${fail > 0 ? `, failed: ${fail}` : ''}`,
       silent: `${node} did not confirm`,
     };
     print(`${ms.toFixed(2).padStart(9)} ms  ${words[what] ?? what}`);
@@ -55,14 +55,20 @@ export async function send(options: AskOptions, clientId: string, text: string, 
   print(options.json ? JSON.stringify(result) : 'sent');
 }
 
-/** `-` stands for what comes on standard input, to its last byte; what is no text is sent as a binary message. */
+/**
+ * Returns the payload for a data argument. `-` reads all of standard input, which is sent as binary if it is not valid
+ * UTF-8.
+ */
 export async function payloadOf(text: string, input: Readable = process.stdin): Promise<{ d: string; t?: 'binary' }> {
   if (text !== '-') return { d: text };
   const bytes = await buffer(input);
   return isUtf8(bytes) ? { d: bytes.toString() } : { d: bytes.toString('base64'), t: 'binary' };
 }
 
-/** Binary data as base64; text so that it does nothing to a terminal, unless it is wanted `raw`. */
+/**
+ * Formats a message for the terminal. Binary data becomes Base64, and control characters are escaped unless `raw` is
+ * set.
+ */
 export function textOf({ t, d }: Record<string, unknown>, { raw }: { readonly raw?: boolean }): string {
   const text = t === 'binary' ? `base64:${d}` : String(d);
   return raw ? text : escapeControlChars(text);
@@ -82,7 +88,7 @@ interface HistoryAnswer {
   readonly messages: readonly Record<string, unknown>[];
 }
 
-/** Prints what is kept of a channel, `position<TAB>data`. */
+/** Prints a channel's history as `position<TAB>data` lines. */
 export async function history(options: HistoryOptions, name: string, print: Print): Promise<void> {
   const { since, limit, reverse = false } = options;
   const query = new URLSearchParams({
@@ -93,7 +99,7 @@ export async function history(options: HistoryOptions, name: string, print: Prin
   const kept = await call<HistoryAnswer>(options, `/v1/channels/${encodeURIComponent(name)}/history?${query}`);
   if (options.json) return print(JSON.stringify(kept));
   if (!kept.recovered) {
-    const text = `not everything since ${since} is there (${kept.reason}); the channel stands at ${kept.position}`;
+    const text = `cannot recover all messages since ${since} (${kept.reason}); the current position is ${kept.position}`;
     throw new CommandError(EXIT.refused, text);
   }
   for (const message of kept.messages) print(`${message.position}\t${textOf(message, options)}`);
@@ -118,7 +124,7 @@ export async function members(options: AskOptions, print: Print): Promise<void> 
     'VIEW',
   ];
   const rows = nodes.map((node) => [
-    node.self ? `${node.nodeId} (asked)` : node.nodeId,
+    node.self ? `${node.nodeId} (self)` : node.nodeId,
     !node.role || node.role === 'full' || node.role === node.state ? node.state : `${node.state}, ${node.role}`,
     node.address,
     node.api ?? '-',
@@ -133,7 +139,8 @@ export async function members(options: AskOptions, print: Print): Promise<void> 
   print(table(head, rows));
   for (const { nodeId, reasons } of nodes) for (const why of reasons ?? []) print(`${nodeId} is not ready: ${why}`);
   for (const { nodeId, state, gone } of all)
-    if (gone) print(`${nodeId} is gone (${state}, ${spell(gone.seconds)} ago): ${escapeControlChars(gone.why)}`);
+    if (gone)
+      print(`${nodeId} is no longer a member (${state}, ${spell(gone.seconds)} ago): ${escapeControlChars(gone.why)}`);
 }
 
 export async function channel(options: AskOptions, name: string, print: Print): Promise<void> {
@@ -146,19 +153,19 @@ export async function channel(options: AskOptions, name: string, print: Print): 
       node,
       String(Object.hasOwn(report.subscribers, node) ? (report.subscribers[node] ?? '?') : 0),
       report.owners.includes(node) ? 'yes' : '',
-      report.route.find((to) => to.nodeId === node)?.why ?? 'not sent to',
+      report.route.find((to) => to.nodeId === node)?.why ?? 'not routed',
     ]);
-  print(table(['NODE', 'SUBSCRIBERS', 'OWNER', 'A PUBLISH NOW'], rows));
+  print(table(['NODE', 'SUBSCRIBERS', 'OWNER', 'ROUTE'], rows));
   if (report.patterns?.length)
-    print(`Subscribers of these patterns get it as well: ${escapeControlChars(report.patterns.join(' '))}`);
+    print(`Matching pattern subscriptions: ${escapeControlChars(report.patterns.join(' '))}`);
   if (report.history) {
     const keepers = report.history.keepers.map(({ nodeId, messages }) => `${nodeId} (${messages ?? '?'} messages)`);
-    print(`Its history stands at ${report.history.position ?? 'the beginning'}, kept by ${keepers.join(', ')}`);
+    print(`History position: ${report.history.position ?? 'none'}; replicas: ${keepers.join(', ')}`);
   }
   if (!report.lookup) return;
   const { answeredBy } = report.lookup;
   print(
-    `A publish at the asked node first asks ${report.owners.join(', then ')}; ${answeredBy ?? 'none'} answered now.`,
+    `A publish on this node first sends a lookup to ${report.owners.join(', then ')}; ${answeredBy ?? 'no owner'} responded.`,
   );
 }
 
@@ -176,7 +183,7 @@ export async function presence(
     info === null ? '' : escapeControlChars(JSON.stringify(info)),
   ]);
   if (rows.length > 0) print(table(['CLIENT', 'USER', 'INFO'], rows));
-  const shown = there.complete ? '' : `, of which ${rows.length} are shown`;
+  const shown = there.complete ? '' : `; showing the first ${rows.length}`;
   print(`${there.clients} clients, ${there.users} users${shown}`);
 }
 

@@ -1,4 +1,4 @@
-/** `lumesh config`: shows every setting, checks a file, hashes a password. */
+/** `lumesh config`: prints the settings, checks a configuration or hashes a password. */
 import { randomBytes, scryptSync } from 'node:crypto';
 import { Document, isMap, isScalar } from 'yaml';
 import { ConfigError } from '../config/errors.js';
@@ -15,7 +15,10 @@ type Print = (text: string) => void;
 
 const SECRET = '(secret)';
 
-/** Prints every setting as a file has it, which may be the beginning of one, with doc, unit, bounds and source above; or as JSON. */
+/**
+ * Prints every setting as JSON or as a loadable YAML file, with comments that give the description, unit, range and
+ * source.
+ */
 export function printConfig(origins: Origins, json: boolean, print: Print): void {
   const loaded = loadConfig(origins);
   const rows = [...shown(loaded)];
@@ -32,7 +35,7 @@ export function printConfig(origins: Origins, json: boolean, print: Print): void
   const secrets = documented.filter(({ value }) => value === SECRET).map(({ path }) => path);
   comment(document.contents, '', new Map(documented.map((row) => [row.path, notesOf(row)])));
   print(document.toString({ lineWidth: 0 }).trimEnd());
-  if (secrets.length > 0) print(`\n# Set as well, and not shown: ${secrets.join(', ')}`);
+  if (secrets.length > 0) print(`\n# These secrets are set but not shown: ${secrets.join(', ')}`);
 }
 
 function renameKey(document: Document, path: readonly string[], name: string): void {
@@ -44,13 +47,16 @@ function renameKey(document: Document, path: readonly string[], name: string): v
 function notesOf({ doc, expected, unit, live, source, here }: Shown): string {
   const notes = [expected, unit, live ? 'live' : ''].filter(Boolean).join(', ');
   const lines = [doc, `${notes} [${source}]`];
-  return [...lines, ...(here === undefined ? [] : [`on this machine, without --workers: ${here}`])].join('\n');
+  return [
+    ...lines,
+    ...(here === undefined ? [] : [`effective value on this machine, without --workers: ${here}`]),
+  ].join('\n');
 }
 
 interface Shown {
   readonly path: string;
   readonly value: unknown;
-  /** What the node makes of it here, where the configuration leaves it to the node. */
+  /** The effective value on this machine, for a limit that is derived from available memory. */
   readonly here?: number;
   readonly source: string;
   readonly expected: string;
@@ -59,7 +65,7 @@ interface Shown {
   readonly live?: boolean;
 }
 
-/** Each setting once; those of list items once per item. */
+/** Yields every setting. A setting inside a list is yielded once for each item. */
 function* shown({ config, sources, secretPaths }: Loaded): Generator<Shown> {
   const bounds: Readonly<Record<string, number>> = { ...memoryBounds(config, memoryFor(1)) };
   for (const { path, expected, unit, doc, live, secret, shownAs } of settings()) {
@@ -93,7 +99,7 @@ function valueAt(path: readonly string[], config: unknown): unknown {
   return path.reduce<unknown>((at, key) => (at as Record<string, unknown>)?.[key], config);
 }
 
-/** `servers.0.port` → one path per server that there is. */
+/** Expands a path such as `servers.0.port` to one path for each list item. */
 function expand(parts: readonly string[], at: unknown, done: readonly string[]): string[][] {
   if (parts.length === 0) return [[...done]];
   const [part, ...rest] = parts;
@@ -108,12 +114,15 @@ export async function checkConfig(origins: Origins, print: Print, warn: Print): 
   const { problems, warnings } = await checkScripts(loaded);
   for (const warning of warnings) warn(`warning: ${warning}`);
   if (problems.length > 0) throw new ConfigError(problems, loaded.files);
-  print(`${origins.file} is fine`);
+  print(`${origins.file} is valid`);
 }
 
-/** A password's hash for `access.users[].passwordHash`: `scrypt$N$r$p$salt$hash`, salt and hash in base64 (RFC 7914). */
+/**
+ * Hashes a password for `access.users[].passwordHash` with scrypt (RFC 7914). The format is `scrypt$N$r$p$salt$hash`,
+ * with the salt and hash in Base64.
+ */
 export function hashPassword(password: string): string {
-  // Rather a variable of a shell that is not set than the wish to let everybody in.
+  // An empty password is most likely an unset shell variable.
   if (password === '') throw new CommandError(EXIT.usage, 'the password is empty');
   const [n, r, p] = [16384, 8, 1];
   const salt = randomBytes(16);

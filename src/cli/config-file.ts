@@ -1,4 +1,4 @@
-/** Chooses the configuration file of a command. */
+/** Chooses the configuration file for a command. */
 import { existsSync } from 'node:fs';
 import { readVariable } from '../config/variables.js';
 import { CommandError, EXIT } from './exit.js';
@@ -7,7 +7,8 @@ const DEFAULT_FILES = ['lumesh.yaml', 'lumesh.yml'];
 
 /** Returns the file that was given as an argument or with `--config`. */
 export function fileArgument(argument: string | undefined, option: string | undefined): string | undefined {
-  if (argument && option) throw new CommandError(EXIT.usage, `which file: ${argument}, or --config ${option}?`);
+  if (argument && option)
+    throw new CommandError(EXIT.usage, `two files were given: ${argument} and --config ${option}; give only one`);
   return argument || option || undefined;
 }
 

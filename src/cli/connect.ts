@@ -1,4 +1,4 @@
-/** `lumesh connect`: a WebSocket client for the terminal. What is typed is sent, what arrives is printed. */
+/** `lumesh connect`: an interactive WebSocket client that sends each input line and prints each received message. */
 
 import { createInterface } from 'node:readline';
 import type { WebSocket } from 'ws';
@@ -9,27 +9,30 @@ import { CommandError, EXIT } from './exit.js';
 import { runWebSocketSession } from './websocket-client.js';
 
 export interface ConnectOptions extends TrustOptions {
-  /** Messages as they are, whatever they do to a terminal. */
+  /** Prints messages without escaping control characters. */
   readonly raw?: boolean;
-  /** Seconds to wait for a connection, and, after the last line, for the answers. */
+  /** Seconds to wait for the connection, and for replies after the last input line. */
   readonly wait: number;
 }
 
 type Print = (text: string) => void;
 
-/** After the last answer that was expected, so much time for what else was under way. */
+/** How long to wait for further messages after the last expected reply. */
 const QUIET_MS = 300;
 const NORMAL = 1000;
-/** Closed without a code, which is as good. */
+/** The peer closed without a status code, which counts as a normal close. */
 const NO_CODE = 1005;
 
-/** Runs until the input ends and its lines are answered, or the node closes. `tell` is for what is no message. */
+/**
+ * Runs until the server closes the connection, or the input ends and its replies have arrived. `printError` receives
+ * status lines.
+ */
 export async function connect(url: string, options: ConnectOptions, print: Print, tell: Print): Promise<void> {
   if (!/^wss?:\/\/[^#]+$/.test(url) || !URL.canParse(url))
-    throw new CommandError(EXIT.usage, `"${url}" is no WebSocket address; expected ws://host:port/path`);
+    throw new CommandError(EXIT.usage, `invalid WebSocket URL "${url}"; expected ws://host:port/path`);
   let answers: Answers | undefined;
   const begun = (socket: WebSocket): undefined => {
-    tell(`connected to ${redactUrls(url)}; each line you type is sent`);
+    tell(`connected to ${redactUrls(url)}; type a line to send it`);
     const waiting = new Answers(options.wait * 1000, () => socket.close(NORMAL));
     answers = waiting;
     const lines = createInterface({ input: process.stdin });
@@ -52,7 +55,7 @@ export async function connect(url: string, options: ConnectOptions, print: Print
     if (error instanceof CommandError) throw error;
     const cause = causeOf(error);
     const why = [cause, hintOf(url, cause)].filter(Boolean).join('; ');
-    throw new CommandError(EXIT.unreachable, `${url} cannot be reached (${why})`);
+    throw new CommandError(EXIT.unreachable, `cannot reach ${url} (${why})`);
   }
   answers?.stop();
   process.stdin.pause();
@@ -62,13 +65,13 @@ export async function connect(url: string, options: ConnectOptions, print: Print
 }
 
 /**
- * When a conversation that was piped in is over: a message has come for each line, or none will. Protocols differ in what they
- * answer, and a busy channel never falls silent, so there is a longest time as well.
+ * Decides when to close after piped input ends: when one message has arrived for each line sent, or after a timeout.
+ * The timeout is needed because some protocols do not reply to every line and a busy channel is never idle.
  */
 class Answers {
   private open = 0;
   private ended = false;
-  /** When it is over at the latest. */
+  /** The time at which to close even if messages are still arriving. */
   private end = 0;
   private timer: NodeJS.Timeout | undefined;
 

@@ -1,20 +1,20 @@
 /**
- * CONNMIX' configuration, key by key: what it is called here, or why there is nothing like it. Keys are those of version 1.0.3; before
- * it they were written with underscores, and a few had other names. `lumesh migrate` (migrate.ts) reads the file and writes ours.
+ * Maps each CONNMIX configuration key to a lumesh setting, or to the reason why there is none. The keys are those of
+ * CONNMIX 1.0.3. Earlier versions used snake case and a few different names. migrate.ts applies the mapping.
  */
 
-/** What becomes of a value. */
+/** The result of converting one value. */
 export type Outcome =
   | { readonly to: string; readonly value?: unknown; readonly why?: string }
-  /** There is nothing like it here, and why that is. */
+  /** The key has no equivalent, for the given reason. */
   | { readonly dropped: string };
 
 export interface Around {
-  /** Whether the file has users. */
+  /** Whether the file defines API users. */
   readonly hasUsers: boolean;
-  /** All in one place: the centre is on this machine, too. */
+  /** Whether this is a single-host installation, with the CONNMIX center on the same machine. */
   readonly isSingle: boolean;
-  /** engine.meshPoint.port. */
+  /** The value of `engine.meshPoint.port`. */
   readonly peersPort: number;
 }
 
@@ -27,37 +27,41 @@ const drop =
   (dropped: string): Rule =>
   () => ({ dropped });
 
-const NO_CENTRE = 'there is no centre: every node answers for the mesh, and nodes find each other by cluster.seeds';
-const NO_LICENCE = 'lumesh needs no licence';
-const BUFFERS = 'the operating system sizes them';
-const LOGS = 'the log goes to standard output; whoever starts the node keeps and rotates it';
+const NO_CENTER = 'lumesh has no center; every node serves the API, and nodes find each other through cluster.seeds';
+const NO_LICENSE = 'lumesh needs no license key';
+const BUFFERS = 'the operating system sizes socket buffers';
+const LOGS = 'logs go to standard output; use your service manager to store and rotate them';
 
-/** By path; `*` is any item of a list. */
+/** Conversion rules by key path. `*` matches any list index. */
 export const KEYS: Readonly<Record<string, Rule>> = {
   'logging.filename': drop(LOGS),
   'logging.maxFiles': drop(LOGS),
   'logging.level': as('logging.level'),
-  'prometheus.summary.maxAge': drop('metrics are histograms with fixed buckets, at /metrics of every node'),
+  'prometheus.summary.maxAge': drop('each node exports histograms with fixed buckets at /metrics'),
   'prometheus.summary.ageBuckets': drop('see maxAge'),
   'prometheus.summary.bufCap': drop('see maxAge'),
-  'licenses.activationCode': drop(NO_LICENCE),
-  'licenses.server': drop(NO_LICENCE),
+  'licenses.activationCode': drop(NO_LICENSE),
+  'licenses.server': drop(NO_LICENSE),
   'access.users.*.username': as('access.users.*.username'),
   'access.users.*.password': as('access.users.*.password'),
   'access.users.*.roles': as('access.users.*.roles'),
   'access.users.*.host': as('access.users.*.host'),
-  'center.registry.port': drop(NO_CENTRE),
-  'center.registry.bind': drop(NO_CENTRE),
+  'center.registry.port': drop(NO_CENTER),
+  'center.registry.bind': drop(NO_CENTER),
   'center.apiServer.port': () => ({
     to: 'api.grpcPort',
-    why: 'was center.apiServer.port; clients of CONNMIX find /version and /v1/nodes there, on every node',
+    why: 'was center.apiServer.port; every node serves /version and /v1/nodes on this port for CONNMIX clients',
   }),
-  'center.apiServer.bind': drop('api.bind holds for it'),
+  'center.apiServer.bind': drop('api.bind also applies to this port'),
   'engine.centerRegistry': registry,
   'engine.meshPoint.port': as('cluster.port'),
   'engine.meshPoint.bind': (value, { isSingle }) =>
     isSingle && isOpen(value)
-      ? { to: 'cluster.bind', value: '127.0.0.1', why: `was ${value}; a single node needs no peers from elsewhere` }
+      ? {
+          to: 'cluster.bind',
+          value: '127.0.0.1',
+          why: `was ${value}; a single node does not need to accept remote peers`,
+        }
       : { to: 'cluster.bind' },
   'engine.apiServer.port': as('api.port'),
   'engine.apiServer.bind': (value, { hasUsers }) =>
@@ -65,26 +69,26 @@ export const KEYS: Readonly<Record<string, Rule>> = {
       ? {
           to: 'api.bind',
           value: '127.0.0.1',
-          why: `was ${value}; without access.users the API is for this machine only. Add users, or set api.insecure: true`,
+          why: `was ${value}; without access.users the API is local only. To expose it, add users or set api.insecure: true`,
         }
       : { to: 'api.bind' },
   'engine.apiServer.readBufferSize': drop(BUFFERS),
-  'engine.apiServer.writeBufferSize': drop('api.maxBackpressureBytes bounds what waits for one back end'),
-  'engine.apiServer.readTimeout': drop('api.http has times of its own, and a WebSocket is pinged'),
+  'engine.apiServer.writeBufferSize': drop('api.maxBackpressureBytes limits the data buffered for one backend'),
+  'engine.apiServer.readTimeout': drop('timeouts are set in api.http, and WebSocket connections use pings'),
   'engine.apiServer.writeTimeout': drop('see writeBufferSize'),
   'engine.luavm.queue.topicSize': as('lua.queue.topicSize'),
   'engine.luavm.queue.maxTopics': as('lua.queue.maxTopics'),
   'engine.luavm.queue.size': as('lua.queue.topicSize'),
   'engine.luavm.queue.max': as('lua.queue.maxTopics'),
-  'engine.luavm.queue.full': drop('a push to a full topic is an error that the script sees'),
+  'engine.luavm.queue.full': drop('pushing to a full topic returns an error to the script'),
   'engine.luavm.redis.*.name': as('lua.redis.*.name'),
   'engine.luavm.redis.*.addr': as('lua.redis.*.addr'),
   'engine.luavm.redis.*.username': as('lua.redis.*.username'),
   'engine.luavm.redis.*.password': as('lua.redis.*.password'),
   'engine.luavm.redis.*.db': as('lua.redis.*.db'),
   'engine.luavm.redis.*.poolSize': as('lua.redis.*.poolSize'),
-  'engine.luavm.redis.*.minIdleConns': drop('connections open on first use and stay'),
-  'engine.luavm.redis.*.maxConnAge': drop('connections stay until they break, and come back'),
+  'engine.luavm.redis.*.minIdleConns': drop('connections open on first use and stay open'),
+  'engine.luavm.redis.*.maxConnAge': drop('connections stay open and reconnect after a failure'),
   'engine.luavm.redis.*.idleTimeout': drop('see maxConnAge'),
   'engine.servers.*.port': as('servers.*.port'),
   'engine.servers.*.bind': as('servers.*.bind'),
@@ -93,34 +97,34 @@ export const KEYS: Readonly<Record<string, Rule>> = {
   'engine.servers.*.entry': as('servers.*.entry'),
   'engine.servers.*.byteCodeExpires': () => ({
     to: 'lua.reloadSeconds',
-    why: 'was byteCodeExpires, one for each server',
+    why: 'was byteCodeExpires, which CONNMIX sets for each server',
   }),
-  'engine.servers.*.readBufferSize': drop('maxPayloadBytes bounds a message'),
-  'engine.servers.*.writeBufferSize': drop('maxBackpressureBytes bounds what waits for one client'),
+  'engine.servers.*.readBufferSize': drop('maxPayloadBytes limits the message size'),
+  'engine.servers.*.writeBufferSize': drop('maxBackpressureBytes limits the data buffered for one client'),
   'engine.servers.*.readTimeout': () => ({ to: 'servers.*.idleTimeoutSeconds', why: 'was readTimeout' }),
   'engine.servers.*.writeTimeout': drop('see writeBufferSize'),
 };
 
-/** Names before 1.0.3, in the spelling of today. */
+/** Keys that were renamed in CONNMIX 1.0.3, after conversion to camel case. */
 const OLD: readonly (readonly [RegExp, string])[] = [
   [/^center\.server\./, 'center.apiServer.'],
   [/^(engine\.servers\.\d+)\.bytecodeExpires$/, '$1.byteCodeExpires'],
 ];
 
-/** `engine.mesh_point.port` → `engine.meshPoint.port`. */
+/** Converts a key to its CONNMIX 1.0.3 spelling, such as `engine.mesh_point.port` to `engine.meshPoint.port`. */
 export function today(path: string): string {
   const camel = path.replace(/_([a-z])/g, (_, letter: string) => letter.toUpperCase());
   return OLD.reduce((text, [old, now]) => text.replace(old, now), camel);
 }
 
-/** Where peers were looked for is no address of a peer any more, but the machine may well be one. */
+/** Uses the registry's host as a seed, because that machine probably also runs a node. */
 function registry(value: unknown, { isSingle, peersPort }: Around): Outcome {
-  if (isSingle) return { dropped: NO_CENTRE };
+  if (isSingle) return { dropped: NO_CENTER };
   const host = String(value).replace(/:\d+$/, '');
   return {
     to: 'cluster.seeds',
     value: [`${host}:${peersPort}`],
-    why: `was engine.centerRegistry: ${value}; there is no centre. Name one or two of your nodes here, the same on all of them`,
+    why: `was engine.centerRegistry: ${value}; lumesh has no center. List one or two of your nodes here, and use the same list on every node`,
   };
 }
 

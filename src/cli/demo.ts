@@ -1,4 +1,4 @@
-/** `lumesh demo`, what `npm start` runs: several nodes on loopback as processes of their own, and what to try with them. */
+/** `lumesh demo` (`npm start`): runs several nodes on loopback as child processes and prints commands to try. */
 import { type ChildProcess, fork } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { loadConfig } from '../config/load.js';
@@ -10,21 +10,33 @@ import type { Report } from './supervisor/ipc-messages.js';
 
 type Print = (text: string) => void;
 
-/** Ports of node k are the default ones plus k times this (README.md "Try it"). */
+/** Each node's ports are this much higher than the previous node's. */
 const PORT_STEP = 10;
 
-/** Runs until Ctrl-C; then all nodes leave politely. Settings of the environment hold for all nodes: LUMESH_API_PORT=7789 moves their ports. */
+/**
+ * Runs until Ctrl-C, then shuts all nodes down gracefully. Environment variables apply to every node; for example,
+ * LUMESH_API_PORT=7789 shifts all API ports.
+ */
 export async function demo(nodes: number, print: Print, file?: string): Promise<void> {
-  if (nodes < 1 || nodes > 100) throw new CommandError(EXIT.usage, '--nodes must be 1 to 100');
+  if (nodes < 1 || nodes > 100) throw new CommandError(EXIT.usage, '--nodes must be between 1 and 100');
   const { config } = loadConfig({ file, env: process.env });
   if (config.cluster.port === 0 && nodes > 1)
-    throw new CommandError(EXIT.usage, 'cluster.port must not be 0: the nodes find each other by it');
-  print(`starting ${nodes} nodes …`);
+    throw new CommandError(
+      EXIT.usage,
+      'cluster.port must not be 0 in the demo, because the nodes use it to find each other',
+    );
+  print(`starting ${nodes} ${nodes === 1 ? 'node' : 'nodes'} …`);
   const family = new Family(nodes, config, print, file === undefined ? [] : [file]);
   onSignals({ leave: () => family.leave(), endNow: () => family.leave('SIGKILL') });
   try {
     const reports = await family.begin();
-    if (!family.leaving) print(whatToTry(reports.map((report) => report.addresses)));
+    if (!family.leaving)
+      print(
+        whatToTry(
+          reports.map((report) => report.addresses),
+          family.pids(),
+        ),
+      );
   } catch (error) {
     const wanted = family.leaving;
     family.leave();
@@ -37,15 +49,15 @@ export async function demo(nodes: number, print: Print, file?: string): Promise<
   const failed = await family.ended;
   keys.close();
   process.stdin.pause();
-  if (failed !== null) throw new CommandError(EXIT.refused, `a node ended with ${failed}`);
+  if (failed !== null) throw new CommandError(EXIT.refused, `a node exited with ${failed}`);
 }
 
-/** The nodes of the demo: each may end, and be started again. */
+/** The demo's node processes. The user can restart a node that has exited. */
 class Family {
   leaving = false;
-  /** Nobody types any more, so nobody can ask for a node to be started again. */
+  /** True once standard input has closed, after which no node can be restarted. */
   private alone = false;
-  /** When all have left: how the first of them ended that did not end well; null when all did. */
+  /** Resolves when all nodes have exited, with the first abnormal exit status, or null if there was none. */
   readonly ended: Promise<string | null>;
   private readonly nodes: (ChildProcess | null)[] = [];
   private failed: string | null = null;
@@ -62,40 +74,47 @@ class Family {
     });
   }
 
-  /** Starts all; fails when one does not become ready. */
+  /** Starts all nodes. Rejects if any of them exits before it is ready. */
   begin(): Promise<Report[]> {
     return Promise.all(Array.from({ length: this.size }, (_, index) => this.launch(index, index === 0 ? [] : [0])));
   }
 
+  pids(): (number | undefined)[] {
+    return this.nodes.map((node) => node?.pid);
+  }
+
   leave(signal: 'SIGTERM' | 'SIGKILL' = 'SIGTERM'): void {
-    if (!this.leaving) this.print('leaving …');
+    if (!this.leaving) this.print('shutting down …');
     this.leaving = true;
     for (const node of this.nodes) node?.kill(signal);
     this.look();
   }
 
-  /** For when the input has ended. */
+  /** Lets the demo exit once all nodes have exited. */
   goOnAlone(): void {
     this.alone = true;
     this.look();
   }
 
-  /** The node of that number, counted from 1, if it has ended. */
+  /** Restarts a node if it has exited. Node numbers start at 1. */
   startAgain(number: number): void {
     const index = number - 1;
     if (this.leaving || this.nodes[index] !== null) return;
-    this.print(`starting node-${number} again …`);
+    this.print(`restarting node-${number} …`);
     const others = this.nodes.flatMap((node, other) => (node === null ? [] : [other]));
     this.launch(index, others).then(
-      () => this.print(`node-${number} is back.`),
-      // That it ended is said already, and the reason is above.
+      () => this.print(`node-${number} is ready (PID ${this.nodes[index]?.pid}).`),
+      // The node has already logged why it failed.
       () => undefined,
     );
   }
 
-  /** `seeds`: the nodes that it joins. Fulfilled when it is ready; rejected when it ended before. */
+  /**
+   * Starts a node that joins the nodes at the `seeds` indexes. Resolves when it is ready, and rejects if it exits
+   * first.
+   */
   private launch(index: number, seeds: readonly number[]): Promise<Report> {
-    // A group of its own, so that Ctrl-C reaches only us and the nodes leave one after the other, politely.
+    // Use a separate process group, so that Ctrl-C reaches only the demo, which then stops the nodes gracefully.
     const child = fork(MAIN, ['start', ...this.fileArguments, ...flagsOf(index, seeds, this.config)], {
       detached: true,
     });
@@ -109,18 +128,18 @@ class Family {
       child.once('exit', (code, signal) => {
         this.nodes[index] = null;
         if (ready) this.lost(index, signal ?? `code ${code}`);
-        reject(new CommandError(code ?? EXIT.refused, `node ${index + 1} did not start; the reason is above`));
+        reject(new CommandError(code ?? EXIT.refused, `node-${index + 1} failed to start; see the error above`));
         this.look();
       });
     });
   }
 
-  /** Politely or not, it is no longer there. */
+  /** Records and reports a node's exit. */
   private lost(index: number, how: string): void {
     if (how !== 'code 0' && (this.leaving || this.alone)) this.failed ??= how;
     if (this.leaving) return;
-    const offer = this.alone ? '' : ` ${index + 1} and Enter starts it again.`;
-    this.print(`node-${index + 1} ended (${how}).${offer}`);
+    const offer = this.alone ? '' : ` Type ${index + 1} and press Enter to restart it.`;
+    this.print(`node-${index + 1} exited (${how}).${offer}`);
   }
 
   private look(): void {
@@ -132,7 +151,7 @@ const MAIN = packagePath('dist/main.js');
 
 function flagsOf(index: number, seeds: readonly number[], config: Config): string[] {
   const { cluster, api, servers } = config;
-  /** 0 is any free port, for each of the nodes. */
+  /** Port 0 selects a free port, so it is not shifted. */
   const moved = (port: number): number => (port === 0 ? 0 : port + index * PORT_STEP);
   const flags = [
     `node.id=node-${index + 1}`,
@@ -144,38 +163,39 @@ function flagsOf(index: number, seeds: readonly number[], config: Config): strin
     ...servers.flatMap(({ port }, k) => [`servers.${k}.bind=127.0.0.1`, `servers.${k}.port=${moved(port)}`]),
     'cluster.profile=local',
     'drainSeconds=1',
-    // What ended, the demo says itself; everything else is in the console.
+    // The demo reports node exits itself, and other events are visible in the console.
     'logging.level=error',
     'logging.format=pretty',
   ];
   return flags.flatMap((flag) => ['--set', flag]);
 }
 
-function whatToTry(nodes: readonly Report['addresses'][]): string {
+function whatToTry(nodes: readonly Report['addresses'][], pids: readonly (number | undefined)[]): string {
   const first = nodes[0];
   const last = nodes[nodes.length - 1];
   const clients = nodes.map(
-    (node) =>
-      `  ${node.id}  clients ws://${node.clients[0]}  API http://${node.api}  gRPC ${node.grpc}  Redis ${node.redis}`,
+    (node, i) =>
+      `  ${node.id}  PID ${pids[i]}  clients ws://${node.clients[0]}  API http://${node.api}  gRPC ${node.grpc}  Redis ${node.redis}`,
   );
   return `
-${nodes.length} nodes are ready:
+${nodes.length === 1 ? '1 node is' : `${nodes.length} nodes are`} ready:
 ${clients.join('\n')}
 
 Console: http://${first.api}/
 
-Try it (the second line goes into the first one's prompt):
+Connect a client, type the second line at its prompt to subscribe, then publish from another terminal:
   npx lumesh connect ws://${first.clients[0]}
   {"op":"subscribe","channel":"user:1001"}
-  curl -X POST http://${last.api}/v1/mesh/publish -H 'content-type: application/json' -d '{"c":"user:1001","d":"Hello,World!"}'
+  curl -X POST http://${last.api}/v1/publish -H 'content-type: application/json' -d '{"channel":"user:1001","data":"Hello,World!"}'
 
-A page for a browser: put this into a file news.html, open it, and publish {"c":"news","d":"Hello"}. End a node: it goes on.
+To try a browser client, save this as news.html, open it, and publish {"channel":"news","data":"Hello"}.
+If you kill a node by its PID, the page reconnects to another one.
 ${pageOf(nodes)}
 
-Ctrl-C ends all of them.`;
+Press Ctrl-C to stop all nodes.`;
 }
 
-/** A page that follows a channel on whichever node is there. */
+/** Returns an HTML page that subscribes to a channel and fails over between the nodes. */
 function pageOf(nodes: readonly Report['addresses'][]): string {
   const ports = nodes.map(({ clients }) => clients[1]?.split(':').at(-1));
   return `<script src="http://${nodes[0].api}/centrifuge.js"></script>

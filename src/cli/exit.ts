@@ -1,20 +1,20 @@
-/** How a command ends: exit codes of docs/operations.md and the errors that carry them. */
+/** The CLI's exit codes (docs/reference/cli.md) and the error that carries them. */
 
 export const EXIT = {
   done: 0,
-  /** The mesh said no; the reason is on standard error. */
+  /** The request was rejected or failed. The reason is on standard error. */
   refused: 1,
-  /** Wrong usage or configuration; nothing has started. */
+  /** Invalid usage or configuration. Nothing was started. */
   usage: 2,
   /** The node could not be reached. */
   unreachable: 3,
-  /** Another living process has taken this node's name. */
+  /** Another running process has taken this node's ID. */
   replaced: 4,
-  /** A bug of ours (BSD's EX_SOFTWARE). */
+  /** An internal error (EX_SOFTWARE in BSD's sysexits.h). */
   bug: 70,
 } as const;
 
-/** Ends a command with a code and a text for standard error. */
+/** Ends a command with an exit code and a message for standard error. */
 export class CommandError extends Error {
   constructor(
     readonly code: number,

@@ -1,4 +1,4 @@
-/** `lumesh channels` and `lumesh connections`: what there is in the whole mesh, a page or all of it. */
+/** `lumesh channels`, `lumesh connections` and `lumesh events`: cluster-wide listings. */
 
 import type { ChannelList, ConnectionList, ConnectionsClosed, EventReport } from '../node/admin/reports.js';
 import { escapeControlChars } from '../observability/escape-control-chars.js';
@@ -12,11 +12,11 @@ type Print = (text: string) => void;
 export interface ListOptions extends AskOptions {
   readonly limit: number;
   readonly after?: string;
-  /** Every page, one after the other. */
+  /** Fetches all pages. */
   readonly all?: boolean;
 }
 
-/** `pattern`: `*` stands for any run of characters; without one, names that begin so. */
+/** Lists channels. In `pattern`, `*` matches any characters; a pattern without `*` is a prefix. */
 export async function channels(options: ListOptions, pattern: string | undefined, print: Print): Promise<void> {
   const wanted = pattern === undefined ? {} : pattern.includes('*') ? { match: pattern } : { prefix: pattern };
   await pages<ChannelList>(options, '/v1/channels', wanted, print, ({ channels }) =>
@@ -31,11 +31,11 @@ export async function channels(options: ListOptions, pattern: string | undefined
 export interface ConnectionOptions extends ListOptions {
   readonly id?: string;
   readonly node?: string;
-  /** A user, as the node knows clients; `user` is the login of this command. */
+  /** Filters by the client's user ID. The `user` option holds the API credentials instead. */
   readonly userId?: string;
   readonly channel?: string;
   readonly address?: string;
-  /** Closes them instead of listing them. */
+  /** Closes the matching connections instead of listing them. */
   readonly close?: boolean;
   readonly reason?: string;
 }
@@ -45,25 +45,25 @@ export async function connections(options: ConnectionOptions, print: Print): Pro
   const wanted = { c: id, node, user: options.userId, channel, address };
   if (close) {
     if ((id ?? options.userId ?? channel ?? address) === undefined)
-      throw new CommandError(EXIT.usage, 'say whom to close: --id, --user-id, --channel or --address');
-    // Rather a variable of a shell that is not set than the wish to close more.
+      throw new CommandError(EXIT.usage, '--close requires a filter: --id, --user-id, --channel or --address');
+    // An empty filter is most likely an unset shell variable, and ignoring it would close too many connections.
     if (Object.values(wanted).includes(''))
       throw new CommandError(
         EXIT.usage,
-        'one of --id, --user-id, --node, --channel and --address is empty: nobody was closed',
+        'no connections were closed because --id, --user-id, --node, --channel or --address is empty',
       );
     const answer = await call<ConnectionsClosed>(options, '/v1/connections/close', {
       ...wanted,
       reason,
     });
     if (options.json) return print(JSON.stringify(answer));
-    const silent = answer.unconfirmed?.length ? `; no answer from ${answer.unconfirmed.join(', ')}` : '';
+    const silent = answer.unconfirmed?.length ? `; no response from ${answer.unconfirmed.join(', ')}` : '';
     return print(`closed ${answer.closed}${silent}`);
   }
   await pages<ConnectionList>(options, '/v1/connections', wanted, print, ({ connections }) =>
     listOf(
       'connections',
-      ['ID', 'NODE', 'USER', 'ADDRESS', 'PROTOCOL', 'SINCE', 'WAITING', 'CHANNELS'],
+      ['ID', 'NODE', 'USER', 'ADDRESS', 'PROTOCOL', 'AGE', 'BUFFERED', 'CHANNELS'],
       connections.map(({ channels = [], ...one }) => [
         one.id,
         one.node,
@@ -72,7 +72,7 @@ export async function connections(options: ConnectionOptions, print: Print): Pro
         one.protocol ?? '?',
         one.seconds === undefined ? '?' : spell(one.seconds),
         one.waitingBytes === undefined ? '?' : `${one.waitingBytes} B`,
-        `${channels.join(' ')}${one.subscriptions > channels.length ? ` … ${one.subscriptions} in all` : ''}`,
+        `${channels.join(' ')}${one.subscriptions > channels.length ? ` … (${one.subscriptions} total)` : ''}`,
       ]),
     ),
   );
@@ -81,10 +81,10 @@ export async function connections(options: ConnectionOptions, print: Print): Pro
 const listOf = (what: string, head: readonly string[], rows: readonly (readonly string[])[]): string =>
   rows.length === 0 ? `No ${what}.` : table(head, rows);
 
-/** For a shell: people copy it, and it is a name that anybody may have chosen. */
+/** Quotes a cursor for the shell. Users copy it into a command, and it can contain an untrusted channel name. */
 const quoted = (text: string): string => `'${escapeControlChars(text).replaceAll("'", "'\\''")}'`;
 
-/** Asks for one page, or for all, and says what is missing. */
+/** Prints one page or all pages, and reports any nodes that did not respond. */
 async function pages<Page extends { next: string | null; matching: Readonly<Record<string, number | null>> }>(
   options: ListOptions,
   path: string,
@@ -101,17 +101,17 @@ async function pages<Page extends { next: string | null; matching: Readonly<Reco
     if (first || options.json) print(text);
     else if (text.includes('\n')) print(text.slice(text.indexOf('\n') + 1));
     const silent = Object.keys(page.matching ?? {}).filter((node) => page.matching[node] === null);
-    if (silent.length > 0 && !options.json) print(`Not all is here: no answer from ${silent.join(', ')}.`);
+    if (silent.length > 0 && !options.json) print(`The list is incomplete: no response from ${silent.join(', ')}.`);
     if (typeof page.next !== 'string') return;
     if (!options.all) {
-      if (!options.json) print(`There is more: --all, or --after ${quoted(page.next)}`);
+      if (!options.json) print(`More results are available: use --all or --after ${quoted(page.next)}`);
       return;
     }
     after = page.next;
   }
 }
 
-/** What happened lately, the last one at the bottom, where one looks first. */
+/** Prints recent events, newest last. */
 export async function events(options: AskOptions & { readonly limit: number }, print: Print): Promise<void> {
   const found = await call<readonly EventReport[]>(options, `/v1/events?limit=${options.limit}`);
   if (options.json) return print(JSON.stringify(found));
@@ -119,13 +119,13 @@ export async function events(options: AskOptions & { readonly limit: number }, p
     const { member, cure, ...others } = fields;
     const said = Object.entries(others)
       .filter(([, value]) => value !== null && value !== '')
-      .map(([name, value]) => `${name}: ${textOf(value)}`);
+      .map(([name, value]) => `${name === 'why' ? 'cause' : name}: ${textOf(value)}`);
     const first = text.replace(/\.$/, '');
     const happened = [times > 1 ? `${first} (${times} times)` : first, ...said].join(', ');
     const what = cure === undefined ? happened : `${happened}. ${textOf(cure)}`;
     return [at.replace('T', ' ').slice(0, -1), event, String(member ?? nodes[0] ?? '?'), what];
   });
-  print(rows.length === 0 ? 'Nothing happened yet.' : table(['TIME (UTC)', 'EVENT', 'NODE', 'WHAT'], rows));
+  print(rows.length === 0 ? 'No events.' : table(['TIME (UTC)', 'EVENT', 'NODE', 'MESSAGE'], rows));
 }
 
 const textOf = (value: unknown): string => (typeof value === 'string' ? value : JSON.stringify(value));

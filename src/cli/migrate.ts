@@ -1,6 +1,8 @@
 /**
- * `lumesh migrate connmix.yaml > lumesh.yaml`: CONNMIX' configuration as ours, with a comment at each key that is not as it was, and on
- * standard error what every script that it names would not find. Nothing is written before all of it has been read and checked.
+ * `lumesh migrate connmix.yaml > lumesh.yaml`: converts a CONNMIX configuration and adds a comment to each changed key.
+ * It also reports, on standard error, any unsupported functions that the scripts use. Nothing is printed until the
+ * whole file is validated.
+ *
  * A Centrifugo 6 configuration is recognized by its sections and converted by centrifugo-config.ts.
  */
 import { randomBytes } from 'node:crypto';
@@ -18,10 +20,10 @@ import { comment } from './yaml-comments.js';
 type Print = (text: string) => void;
 
 interface Kept {
-  /** In our file: `servers.0.port`. */
+  /** The path in the lumesh configuration, such as `servers.0.port`. */
   readonly path: string;
   readonly value: unknown;
-  /** In theirs, as it is written there. */
+  /** The path as written in the source file. */
   readonly from: string;
   readonly line: number;
   readonly why: string | undefined;
@@ -39,7 +41,7 @@ interface Leaf {
   readonly line: number;
 }
 
-/** `print` gets the file, `tell` what is to be said of it. `folder`: where the new file will be, for the paths in it. */
+/** Sends the converted file to `print` and diagnostics to `printError`. Script paths are made relative to `folder`. */
 export async function migrate(file: string, print: Print, tell: Print, folder = process.cwd()): Promise<void> {
   if (file.endsWith('.toml')) throw unreadable(file, 'TOML is not supported; convert the file to JSON or YAML');
   const leaves = read(file);
@@ -52,17 +54,18 @@ export async function migrate(file: string, print: Print, tell: Print, folder = 
   const { checkScript } = await import('../node/check-script.js');
   const said: string[] = [];
   let failed = 0;
-  // Without an entry it is one of ours.
+  // A listener without an entry uses a bundled script.
   const servers = config.servers.filter(({ entry }) => entry !== '');
   for (const server of servers) {
     const { problem, missing } = await checkScript(config.lua, server, resolve(folder, server.entry));
     if (problem !== null) failed++;
-    said.push(problem === null ? `${server.entry}: loads` : `${server.entry}: ${problem}`);
-    for (const name of missing) said.push(`  ${name} is not there`);
+    said.push(problem === null ? `${server.entry}: loaded successfully` : `${server.entry}: ${problem}`);
+    for (const name of missing) said.push(`  ${name} is not available`);
   }
   print(written(file, kept, dropped));
   for (const line of said) tell(line);
-  if (failed > 0) throw new CommandError(EXIT.refused, `${failed} of ${servers.length} scripts do not load, see above`);
+  if (failed > 0)
+    throw new CommandError(EXIT.refused, `${failed} of ${servers.length} scripts failed to load; see the errors above`);
 }
 
 function migrateCentrifugo(file: string, leaves: readonly Leaf[], print: Print, tell: Print): void {
@@ -92,7 +95,7 @@ function migrateCentrifugo(file: string, leaves: readonly Leaf[], print: Print, 
   for (const line of report) tell(line);
 }
 
-/** Every value of the file with its path and line. */
+/** Returns every value in the file with its path and line number. */
 function read(file: string): Leaf[] {
   const lines = new LineCounter();
   const document = parsed(file, lines);
@@ -107,7 +110,7 @@ function read(file: string): Leaf[] {
     const node = isAlias(given) ? given.resolve(document) : given;
     const at = isNode(node) && node.range ? lines.linePos(node.range[0]).line : line;
     const value = isNode(node) ? node.toJS(document) : node;
-    // `options` of a server are a list of their own making; everything else is looked at key by key.
+    // A server's `options` list is copied as a whole. Everything else is converted key by key.
     if (path.at(-1) === 'options' || value === null || typeof value !== 'object') {
       leaves.push({ path: path.join('.'), value, line: at });
     } else if (isMap(node)) {
@@ -129,7 +132,7 @@ function read(file: string): Leaf[] {
 function parsed(file: string, lineCounter: LineCounter): Document {
   try {
     const document = parseDocument(readFileSync(file, 'utf8'), { lineCounter });
-    // Fails where an alias stands for nothing.
+    // This throws if an alias has no anchor.
     document.toJS();
     return document;
   } catch (error) {
@@ -152,13 +155,13 @@ function translate(leaves: readonly Leaf[], from: string, folder: string): { kep
   const kept: Kept[] = [];
   const dropped: Dropped[] = [];
   for (const { path: written, value, line } of leaves) {
-    // Before 1.0.3 there was one Redis, and no list of them.
+    // Before 1.0.3, CONNMIX had a single Redis server instead of a list.
     const path = today(written).replace(/^engine\.luavm\.redis\.(?!\d)/, 'engine.luavm.redis.0.');
     const indexes = path.match(/(?<=\.)\d+(?=\.)/g) ?? [];
     const key = path.replace(/\.\d+(?=\.)/g, '.*');
     const rule = Object.hasOwn(KEYS, key) ? KEYS[key] : undefined;
     if (isEmpty(value)) continue;
-    const outcome = rule?.(value, around) ?? { dropped: 'not a key of CONNMIX 1.0, and none of lumesh' };
+    const outcome = rule?.(value, around) ?? { dropped: 'not a known CONNMIX 1.0 key' };
     if ('dropped' in outcome) dropped.push({ from: written, value, why: outcome.dropped });
     else {
       const to = indexes.reduce((text, index) => text.replace('*', index), outcome.to);
@@ -168,12 +171,12 @@ function translate(leaves: readonly Leaf[], from: string, folder: string): { kep
   return { kept: [...together(kept, from, folder), ...additions(kept)], dropped };
 }
 
-/** An empty `password:` or `users:` says nothing. */
+/** Returns true for an empty value, such as `password:` or `users:`, which needs no conversion. */
 function isEmpty(value: unknown): boolean {
   return value === null || value === '' || (Array.isArray(value) && value.length === 0);
 }
 
-/** What depends on more than one key: the shortest time of all servers, and where the scripts are from here. */
+/** Keeps only the shortest reload interval of all servers, and makes script paths relative to the output directory. */
 function together(kept: readonly Kept[], from: string, folder: string): Kept[] {
   const seconds = kept.filter(({ path }) => path === 'lua.reloadSeconds');
   const least = seconds.reduce<Kept | null>((a, b) => (a === null || Number(b.value) < Number(a.value) ? b : a), null);
@@ -182,17 +185,15 @@ function together(kept: readonly Kept[], from: string, folder: string): Kept[] {
     .map((one) => {
       if (!/^servers\.\d+\.entry$/.test(one.path)) return one;
       const entry = String(one.value);
-      // CONNMIX starts from the folder above conf/.
+      // CONNMIX resolves paths from the parent of conf/.
       const found = [from, resolve(from, '..'), folder].map((base) => resolve(base, entry)).find(existsSync);
-      if (found === undefined) return { ...one, why: 'not found: put the script there, seen from this file' };
+      if (found === undefined) return { ...one, why: 'script not found; the path is relative to this file' };
       const path = relative(folder, found);
-      return path === entry
-        ? one
-        : { ...one, value: path, why: `was ${entry}; paths start from the folder of this file` };
+      return path === entry ? one : { ...one, value: path, why: `was ${entry}; paths are relative to this file` };
     });
 }
 
-/** What our file needs and theirs has not. */
+/** Returns the settings that lumesh requires but the source file lacks. */
 function additions(kept: readonly Kept[]): Kept[] {
   const add = (path: string, value: unknown, why: string): Kept => ({ path, value, from: '', line: 0, why });
   const added: Kept[] = [];
@@ -200,18 +201,24 @@ function additions(kept: readonly Kept[]): Kept[] {
   const bind = has('cluster.bind')?.value;
   if (bind !== undefined && !/^(localhost|127\.|::1)/.test(String(bind))) {
     const secret = randomBytes(24).toString('base64url');
-    added.push(add('cluster.secret', secret, 'made up just now: peers prove it to each other. The same on all nodes'));
+    added.push(
+      add(
+        'cluster.secret',
+        secret,
+        'randomly generated; nodes use it to authenticate each other, so it must be the same on all nodes',
+      ),
+    );
   }
   for (const { path } of kept) {
     const server = /^servers\.\d+(?=\.entry$)/.exec(path)?.[0];
     if (server !== undefined && !has(`${server}.protocol`)) {
-      added.push(add(`${server}.protocol`, 'socket', 'before 1.0.3 every protocol was in Lua'));
+      added.push(add(`${server}.protocol`, 'socket', 'before CONNMIX 1.0.3, all protocols were implemented in Lua'));
     }
   }
   return added;
 }
 
-/** Our own checks, with their key and line for what is wrong. */
+/** Validates the converted settings and reports errors with the source file's keys and line numbers. */
 function check(kept: readonly Kept[], file: string): Config {
   try {
     return loadConfig({ settings: treeOf(kept) }).config;
@@ -221,7 +228,7 @@ function check(kept: readonly Kept[], file: string): Config {
       const one = kept.find((one) => one.path === path || path.startsWith(`${one.path}.`));
       return one === undefined || one.line === 0 ? `  ${path}: ${text}` : `  line ${one.line}: ${one.from}: ${text}`;
     });
-    throw new CommandError(EXIT.usage, `${file} cannot be translated, nothing was written:\n${texts.join('\n')}`);
+    throw new CommandError(EXIT.usage, `cannot convert ${file}; nothing was written:\n${texts.join('\n')}`);
   }
 }
 
@@ -244,8 +251,8 @@ function written(file: string, kept: readonly Kept[], dropped: readonly Dropped[
   const whys = new Map(kept.flatMap(({ path, why }) => (why === undefined ? [] : [[path, why] as const])));
   comment(document.contents, '', whys);
   const head = [
-    `# Made of ${file} by \`lumesh migrate\`. Settings that are not here have their defaults: lumesh config print.`,
-    ...(dropped.length > 0 ? ['#', '# Not taken over:'] : []),
+    `# Converted from ${file} by \`lumesh migrate\`. Other settings use their defaults; see \`lumesh config print\`.`,
+    ...(dropped.length > 0 ? ['#', '# Not converted:'] : []),
     ...dropped.map(({ from, value, why }) => `#   ${from}: ${shown(from, value)} (${why})`),
   ];
   return `${head.join('\n')}\n\n${document.toString({ lineWidth: 0 }).trimEnd()}`;

@@ -1,4 +1,4 @@
-/** The command line: its commands, their options, and how their failures are shown (docs/operations.md). */
+/** Defines the CLI's commands and options and reports their errors (docs/reference/cli.md). */
 import { Command, CommanderError, InvalidArgumentError, Option } from 'commander';
 import { ConfigError } from '../config/errors.js';
 import { configurationDoc } from '../config/generate-docs.js';
@@ -18,10 +18,10 @@ const tell = (text: string) => void process.stderr.write(`${text}\n`);
 
 const A_DAY = 86_400;
 
-/** Options of `sim` that say which runs there are. */
+/** Options of `sim` that select the runs. */
 const OF_A_RUN = ['seeds', 'from', 'seed', 'nodes', 'profile', 'patterns', 'history', 'presence', 'without'];
 
-// What a command needs is imported when it runs: a node starts without what its clients need, and these without the node.
+// Commands are imported on demand, so that a node does not load client code and client commands do not load the node.
 const ask = () => import('./api-commands.js');
 const lists = () => import('./list-commands.js');
 
@@ -37,14 +37,17 @@ export async function run(args: readonly string[]): Promise<number> {
   }
 }
 
-/** `lumesh config print | head`: who reads us has seen enough. On a full disk the output is not what was asked for. */
+/**
+ * Exits quietly if the reader closed the pipe, as in `lumesh config print | head`. Other write errors, such as a full
+ * disk, are failures.
+ */
 function endWithReader(error: NodeJS.ErrnoException): void {
   if (error.code === 'EPIPE') process.exit(EXIT.done);
-  process.stderr.write(`lumesh: standard output cannot be written: ${error.message}\n`);
+  process.stderr.write(`lumesh: cannot write to standard output: ${error.message}\n`);
   process.exit(EXIT.refused);
 }
 
-/** Says on standard error what went wrong, and gives the exit code. */
+/** Prints an error to standard error and returns the exit code. */
 function explain(error: unknown): number {
   if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT.done : EXIT.usage;
   const [code, text] = wordsOf(error);
@@ -54,8 +57,7 @@ function explain(error: unknown): number {
 
 function wordsOf(error: unknown): readonly [number, string] {
   if (error instanceof CommandError) return [error.code, error.message];
-  if (error instanceof ConfigError)
-    return [EXIT.usage, `the configuration cannot be used, nothing was started:\n${error.message}`];
+  if (error instanceof ConfigError) return [EXIT.usage, `invalid configuration:\n${error.message}`];
   if (error instanceof InvariantError) return [EXIT.bug, error.message];
   return [EXIT.bug, error instanceof Error ? (error.stack ?? error.message) : String(error)];
 }
@@ -67,33 +69,35 @@ function program(): Command {
     .exitOverride()
     // An unknown option is echoed with its value, which may be a password.
     .configureOutput({ outputError: (text, write) => write(redactUrls(text).replace(/(option '--[\w-]+)=.*'/, "$1'")) })
-    .showHelpAfterError('(lumesh --help lists the commands)');
+    .showHelpAfterError('(run lumesh --help for usage)');
   nodes(root);
   clients(root);
   monitoring(root);
   configuration(root);
   root
     .command('sim')
-    .description('try the mesh in the simulator: thousands of seeded runs with faults, every guarantee checked')
-    .option('--seeds <n>', 'how many seeds', atLeastOne, 1000)
-    .option('--from <s>', 'the first of these seeds', count, 1)
+    .description('run the deterministic cluster simulator with injected faults and check every guarantee')
+    .option('--seeds <n>', 'number of seeds to run', atLeastOne, 1000)
+    .option('--from <s>', 'first seed to run', count, 1)
     .addOption(
       new Option('--seed <s>', 'replay one seed and print its transcript')
         .argParser(count)
         .conflicts(['seeds', 'from']),
     )
-    .option('--nodes <n>', 'nodes in each run, instead of what the seed draws', atLeastOne)
-    .option('--profile <name>', 'one kind of trouble (mixed, races, rolling, …), instead of what the seed draws')
-    .option('--patterns', 'clients subscribe to patterns as well, in every seed and not only where it says so')
-    .option('--no-patterns', 'they never do')
-    .option('--history', 'some channels have a history as well, in every seed and not only in the profiles for that')
-    .option('--no-history', 'none ever has')
-    .option('--presence', 'the mesh knows who is on some channels, in every seed and not only in the profiles for that')
-    .option('--no-presence', 'it never does')
+    .option('--nodes <n>', 'number of nodes in each run (default: chosen by the seed)', atLeastOne)
+    .option('--profile <name>', 'fault profile, such as mixed, races or rolling (default: chosen by the seed)')
+    .option('--patterns', 'enable pattern subscriptions in every run')
+    .option('--no-patterns', 'disable pattern subscriptions in every run')
+    .option('--history', 'enable channel history in every run')
+    .option('--no-history', 'disable channel history in every run')
+    .option('--presence', 'enable presence in every run')
+    .option('--no-presence', 'disable presence in every run')
     .addOption(
-      new Option('--rules', 'show for each rule of the protocol that some seed fails without it').conflicts(OF_A_RUN),
+      new Option('--rules', 'verify that disabling each protocol rule makes at least one seed fail').conflicts(
+        OF_A_RUN,
+      ),
     )
-    .option('--without <rule>', 'leave one rule of the protocol out: some seed must then fail')
+    .option('--without <rule>', 'disable one protocol rule, which should make a seed fail')
     .action(async (options) => (await import('./simulate.js')).simulate(options, print));
   root
     .command('migrate')
@@ -114,15 +118,15 @@ function program(): Command {
 
 function nodes(root: Command): void {
   withConfigFile(root.command('start'))
-    .description('run one node')
-    .option('--set <path=value>', 'set one setting, such as cluster.port=6788 (repeatable)', collect, [])
-    .option('--workers <n>', 'run so many nodes that share the client and API ports', atLeastOne, 1)
+    .description('start a node')
+    .option('--set <path=value>', 'override a setting, such as cluster.port=6788 (repeatable)', collect, [])
+    .option('--workers <n>', 'number of node processes that share the client and API ports', atLeastOne, 1)
     .action(async (file, options) =>
       (await import('./start.js')).start({ ...options, config: configFile(file, options.config) }),
     );
   withConfigFile(root.command('demo'))
-    .description('run three nodes on this machine and print what to try')
-    .option('--nodes <n>', 'how many nodes', count, 3)
+    .description('start a local demo cluster and print commands to try')
+    .option('--nodes <n>', 'number of nodes', count, 3)
     .action((file, options) => demo(options.nodes, print, configFile(file, options.config)));
 }
 
@@ -137,48 +141,51 @@ function apiCommands(root: Command): (name: string, does: string) => Command {
   const api = readVariable(process.env, 'LUMESH_API') || 'http://127.0.0.1:6789';
   return (name, does) =>
     trust(root.command(name).description(does))
-      .addOption(new Option('--api <url>', 'the node to ask').default(api, redactUrls(api)))
-      .option('--user <name:password>', 'login (or LUMESH_USER)')
-      .option('--timeout <seconds>', 'how long the node may take to answer', seconds, 10)
-      .option('--json', 'for machines');
+      .addOption(new Option('--api <url>', "URL of a node's API (or set LUMESH_API)").default(api, redactUrls(api)))
+      .option('--user <name:password>', 'API credentials (or set LUMESH_USER)')
+      .option('--timeout <seconds>', 'time to wait for a response', seconds, 10)
+      .option('--json', 'print JSON');
 }
 
 function clients(root: Command): void {
   const client = apiCommands(root);
-  client('publish', 'publish to everybody on a channel')
-    .argument('<channel>')
-    .argument('<data>', 'the message; - reads it from standard input')
+  client('publish', 'publish a message to a channel')
+    .argument('<channel>', 'channel name')
+    .argument('<data>', 'the message, or - to read it from standard input')
     .action(async (name, data, options) => (await ask()).publish(options, name, data, print));
-  client('trace', 'publish one message and print which way it goes, with times')
-    .argument('<channel>')
+  client('trace', 'publish a trace message and print each routing step with its time')
+    .argument('<channel>', 'channel name')
     .action(async (name, options) => (await ask()).trace(options, name, print));
-  client('send', 'send to one client by its id')
-    .argument('<client-id>')
-    .argument('<data>', 'the message; - reads it from standard input')
+  client('send', 'send a message to one client')
+    .argument('<client-id>', 'client ID, as listed by lumesh connections')
+    .argument('<data>', 'the message, or - to read it from standard input')
     .action(async (id, data, options) => (await ask()).send(options, id, data, print));
-  client('subscribe', 'print what arrives on channels')
-    .argument('<channel...>')
-    .option('--patterns', 'the channels are patterns: * stands for any run of characters, as in "room.*"')
-    .option('--raw', 'print messages as they are, control characters included')
-    .option('--since <position>', 'on a channel with history: what came after it first; "-20": the last 20')
+  client('subscribe', 'subscribe to channels and print their messages')
+    .argument('<channel...>', 'channel names')
+    .option('--patterns', 'treat the channels as patterns in which * matches any characters, as in "room.*"')
+    .option('--raw', 'do not escape control characters in messages')
+    .option('--since <position>', 'replay the history after this position first; "-20" replays the last 20 messages')
     .action(async (names, options) => (await import('./subscribe.js')).subscribe(options, names, print, tell));
-  client('history', 'print what is kept of a channel, each message behind its position')
-    .argument('<channel>')
-    .option('--limit <n>', 'how many at most', atLeastOne, 100)
-    .option('--since <position>', 'what came after it, instead of the newest; "0" is the beginning')
-    .option('--reverse', 'newest first')
-    .option('--raw', 'print messages as they are, control characters included')
+  client('history', "print a channel's stored messages with their positions")
+    .argument('<channel>', 'channel name')
+    .option('--limit <n>', 'maximum number of messages', atLeastOne, 100)
+    .option(
+      '--since <position>',
+      'start after this position instead of showing the latest messages; "0" is the beginning',
+    )
+    .option('--reverse', 'print the newest message first')
+    .option('--raw', 'do not escape control characters in messages')
     .action(async (name, options) => (await ask()).history(options, name, print));
-  client('members', 'show the nodes of the mesh').action(async (options) => (await ask()).members(options, print));
-  client('events', 'show what happened lately: members that died, scripts that were refused, bounds that were hit')
-    .option('--limit <n>', 'how many', atLeastOne, 50)
+  client('members', 'list the nodes in the cluster').action(async (options) => (await ask()).members(options, print));
+  client('events', 'list recent events, such as node failures, script errors and exceeded limits')
+    .option('--limit <n>', 'maximum number of events', atLeastOne, 50)
     .action(async (options) => (await lists()).events(options, print));
-  client('channel', 'explain where a publish to a channel would go')
-    .argument('<name>')
+  client('channel', "show a channel's subscribers, owners and publish route")
+    .argument('<name>', 'channel name')
     .action(async (name, options) => (await ask()).channel(options, name, print));
-  client('presence', 'show who is on a channel with presence')
-    .argument('<name>')
-    .option('--limit <n>', 'how many at most', atLeastOne, 1000)
+  client('presence', 'list the clients present on a channel')
+    .argument('<name>', 'channel name')
+    .option('--limit <n>', 'maximum number of clients', atLeastOne, 1000)
     .action(async (name, options) => (await ask()).presence(options, name, print));
 }
 
@@ -186,51 +193,53 @@ function monitoring(root: Command): void {
   const client = apiCommands(root);
   const list = (name: string, does: string) =>
     client(name, does)
-      .option('--limit <n>', 'how many at once', atLeastOne, 100)
-      .option('--after <last>', 'go on behind that one')
-      .option('--all', 'all of them, page by page');
-  list('channels', 'list the channels that have subscribers anywhere in the mesh')
-    .argument('[names]', 'what their names begin with, or a pattern such as "*1001*"')
+      .option('--limit <n>', 'number of entries per page', atLeastOne, 100)
+      .option('--after <last>', 'continue after this entry')
+      .option('--all', 'fetch all pages');
+  list('channels', 'list the channels that have subscribers on any node')
+    .argument('[names]', 'a name prefix, or a pattern such as "*1001*"')
     .action(async (pattern, options) => (await lists()).channels(options, pattern, print));
-  list('connections', 'list the clients that are connected anywhere in the mesh, or close them')
-    .option('--id <client-id>', 'only the one with that id')
-    .option('--node <name>', 'only on that node')
-    .option('--user-id <id>', 'only the connections of that user')
+  list('connections', 'list or close client connections on all nodes')
+    .option('--id <client-id>', 'filter by client ID')
+    .option('--node <name>', 'filter by node')
+    .option('--user-id <id>', 'filter by user ID')
     .addOption(new Option('--of <id>', 'former name of --user-id').hideHelp().conflicts('userId'))
-    .option('--channel <name>', 'only those that get what is published there')
-    .option('--address <pattern>', 'only from there, such as "10.0.*"')
-    .addOption(new Option('--close', 'close them').conflicts(['limit', 'after']))
-    .option('--reason <text>', 'what they are told when they are closed')
+    .option('--channel <name>', 'filter by a channel that the client receives')
+    .option('--address <pattern>', 'filter by remote address, such as "10.0.*"')
+    .addOption(
+      new Option('--close', 'close the matching connections instead of listing them').conflicts(['limit', 'after']),
+    )
+    .option('--reason <text>', 'close reason to send to the clients')
     .action(async (options) =>
       (await lists()).connections({ ...options, userId: options.userId ?? options.of }, print),
     );
-  client('top', 'watch the mesh: rates of each node, the busiest channels, the slowest links')
+  client('top', 'show live node statistics, the busiest channels and the slowest links')
     .option('--interval <seconds>', 'time between updates', seconds, 2)
     .addOption(
       new Option('--every <seconds>', 'former name of --interval').argParser(seconds).hideHelp().conflicts('interval'),
     )
-    .option('--once', 'one look, as text')
+    .option('--once', 'print one snapshot and exit')
     .action(async (options) =>
       (await import('./top.js')).top({ ...options, interval: options.every ?? options.interval }, print),
     );
-  trust(root.command('connect').description('be a WebSocket client: send what is typed, print what arrives'))
-    .argument('<url>', 'such as ws://127.0.0.1:6790')
-    .option('--raw', 'print messages as they are, control characters included')
-    .option('--wait <seconds>', 'for the connection, and for answers when the input has ended', seconds, 10)
+  trust(root.command('connect').description('open a WebSocket, send each input line and print received messages'))
+    .argument('<url>', 'WebSocket URL, such as ws://127.0.0.1:6790')
+    .option('--raw', 'do not escape control characters in messages')
+    .option('--wait <seconds>', 'time to wait for the connection, and for replies after the input ends', seconds, 10)
     .action(async (url, options) => (await import('./connect.js')).connect(url, options, print, tell));
 }
 
 function trust(command: Command): Command {
   return command
-    .option('--cacert <file>', 'PEM file of the authority that signed the node’s certificate')
-    .addOption(new Option('--insecure', 'accept any certificate').conflicts('cacert'));
+    .option('--cacert <file>', "PEM file of the CA that signed the node's certificate")
+    .addOption(new Option('--insecure', 'skip TLS certificate verification').conflicts('cacert'));
 }
 
 function configuration(root: Command): void {
-  const config = root.command('config').description('look at the configuration');
+  const config = root.command('config').description('print or check the configuration, or hash a password');
   withConfigFile(config.command('print'))
-    .description('every setting with value, source, unit, bounds and doc')
-    .option('--set <path=value>', 'set one setting (repeatable)', collect, [])
+    .description('print every setting with its value, source, range and description')
+    .option('--set <path=value>', 'override a setting (repeatable)', collect, [])
     .option('--json', 'print JSON')
     .action((given, options) => {
       const file = configFile(given, options.config);
@@ -238,7 +247,7 @@ function configuration(root: Command): void {
     });
   withConfigFile(config.command('check'))
     .description('check the configuration and load its scripts, without starting a node')
-    .option('--set <path=value>', 'set one setting (repeatable)', collect, [])
+    .option('--set <path=value>', 'override a setting (repeatable)', collect, [])
     .action(async (given, options) => {
       const file = configFile(given, options.config);
       if (file === undefined)
@@ -247,12 +256,15 @@ function configuration(root: Command): void {
     });
   config
     .command('docs', { hidden: true })
-    .description('write docs/configuration.md to standard output')
+    .description('print the configuration reference as Markdown')
     .action(() => void process.stdout.write(configurationDoc()));
   config
     .command('hash')
-    .description('print the hash of a password for access.users')
-    .argument('[password]', 'shows in the list of processes; without it, or with -, it is read from standard input')
+    .description('hash a password for access.users')
+    .argument(
+      '[password]',
+      'the password; omit it or use - to read standard input, which keeps it out of the process list',
+    )
     .action(async (given) => print(hashPassword(given === undefined || given === '-' ? await readSecret() : given)));
 }
 
@@ -271,9 +283,9 @@ function atLeastOne(value: string): number {
   return number;
 }
 
-/** A timer of more than 24 days would fire at once. */
+/** Limits the value to one day, because a Node.js timer of more than 24 days fires immediately. */
 function seconds(value: string): number {
   const number = atLeastOne(value);
-  if (number > A_DAY) throw new InvalidArgumentError('expected at most a day, 86400');
+  if (number > A_DAY) throw new InvalidArgumentError('expected at most 86400 (one day)');
   return number;
 }

@@ -1,13 +1,13 @@
-/** Reads a password from standard input, so that it is in no list of processes and no history of a shell. */
+/** Reads a password from standard input, which keeps it out of the process list and the shell history. */
 import { createInterface } from 'node:readline';
 import { Writable } from 'node:stream';
 import { CommandError, EXIT } from './exit.js';
 
-/** The first line; at a terminal it is asked for, and not shown. */
+/** Returns the first non-empty line. On a terminal, prompts for it without echoing. */
 export async function readSecret(): Promise<string> {
   const atTerminal = process.stdin.isTTY === true;
   const nowhere = new Writable({ write: (_chunk, _encoding, done) => done() });
-  // At a terminal, readline turns the echo off and echoes itself: to nowhere.
+  // On a terminal, readline disables echo and writes the input to `output` instead, which discards it.
   const lines = createInterface({ input: process.stdin, output: nowhere, terminal: atTerminal });
   if (atTerminal) process.stderr.write('Password: ');
   try {

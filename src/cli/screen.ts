@@ -1,9 +1,13 @@
-/** A terminal that one view has to itself, drawn anew every so often, until q or Ctrl-C. What stood there before comes back. */
+/**
+ * A full-screen terminal view that refreshes periodically until the user presses q or Ctrl-C, then restores the screen.
+ */
 import { constants } from 'node:os';
 import { setTimeout as pause } from 'node:timers/promises';
 import { EXIT } from './exit.js';
 
-/** Another screen, without a cursor, where no line goes on in the next one: some letters are wider than others. */
+/**
+ * Switches to the alternate screen, hides the cursor and disables line wrapping, which wide characters could trigger.
+ */
 const ENTER = '\x1b[?1049h\x1b[?25l\x1b[?7l';
 const LEAVE = '\x1b[?7h\x1b[?25h\x1b[?1049l';
 const HOME = '\x1b[H';
@@ -12,15 +16,15 @@ const CLEAR_BELOW = '\x1b[J';
 const CTRL_C = '\x03';
 const ESCAPE = '\x1b';
 
-/** `look` gives the text for so many rows. What it throws ends the view and is thrown on; so does nothing else but the process's end. */
+/** Draws the text that `render` returns for the terminal's height. Runs until the process exits or `render` throws. */
 export async function watchOnScreen(everyMs: number, look: (rows: number) => Promise<string>): Promise<never> {
   const { stdin: input, stdout: output } = process;
   const leave = (): void => void output.write(LEAVE);
   process.once('exit', leave);
-  // At once, also while a node is awaited that does not answer.
+  // Exit immediately, even while a request is pending.
   const pressed = (bytes: Buffer): void => {
     const keys = bytes.toString();
-    // Other keys begin with an Escape.
+    // Match Escape exactly, because the sequences of other keys also start with it.
     if (keys === ESCAPE || ['q', 'Q', CTRL_C].includes(keys[0])) process.exit(EXIT.done);
   };
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
@@ -41,7 +45,7 @@ export async function watchOnScreen(everyMs: number, look: (rows: number) => Pro
   }
 }
 
-/** Over what was there, so that nothing flickers. */
+/** Overwrites the screen without clearing it first, to avoid flicker. */
 function draw(text: string): void {
   const { rows, columns } = process.stdout;
   const lines = text.split('\n').slice(0, rows - 1);

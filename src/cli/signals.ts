@@ -1,24 +1,27 @@
 /**
- * SIGTERM and SIGINT, from the first moment of the process. The first wish is to leave, one that comes a second or more later is to
- * end at once: a terminal, npm and a service manager may each pass on the same wish, within milliseconds. Imports nothing of ours,
- * because loading takes time and PID 1 of a container has no default action: what it does not listen for is ignored.
+ * Handles SIGTERM and SIGINT from the start of the process. The first signal starts a graceful shutdown, and another
+ * signal at least one second later forces an exit. The delay is needed because a terminal, npm and a service manager
+ * can each forward the same signal.
+ *
+ * This module imports no other lumesh code, so it loads quickly: PID 1 in a container ignores signals until it has a
+ * handler.
  */
 import { isatty } from 'node:tty';
 
 export interface ShutdownHandlers {
-  /** Asked to leave, politely. Called once. */
+  /** Starts a graceful shutdown. Called once. */
   leave(): void;
-  /** Asked again, by somebody who has waited. */
+  /** Exits immediately. Called for a repeated signal. */
   endNow(): void;
 }
 
-/** Two signals within this are one wish. */
+/** Signals within this interval count as one request. */
 const AGAIN_MS = 1000;
 
 let wishes: ShutdownHandlers | null = null;
 let askedAt: number | null = null;
 
-/** Listens from now on. Until somebody says otherwise the process just ends, with the code that `codeOf` names for the signal. */
+/** Installs the signal handlers. Until `onSignals` is called, a signal exits with the code that `codeOf` returns. */
 export function listenForSignals(codeOf: (signal: 'SIGINT' | 'SIGTERM') => number): void {
   for (const signal of ['SIGINT', 'SIGTERM'] as const) {
     process.on(signal, () => {
@@ -28,12 +31,12 @@ export function listenForSignals(codeOf: (signal: 'SIGINT' | 'SIGTERM') => numbe
   }
 }
 
-/** Who fulfils the wishes from now on. */
+/** Sets the shutdown handlers. */
 export function onSignals(by: ShutdownHandlers): void {
   wishes = by;
 }
 
-/** SIGHUP asks for the configuration to be read again; but a terminal says it, too, when it is closed, and that is a wish to leave. */
+/** Calls `reload` on SIGHUP, unless the signal means that the terminal was closed. In that case, shuts down. */
 export function onHangup(reload: () => void): void {
   const atTerminal = isatty(0);
   process.on('SIGHUP', () => {
@@ -42,7 +45,7 @@ export function onHangup(reload: () => void): void {
   });
 }
 
-/** The same wish by another way than a signal: whoever forked this process is gone. */
+/** Requests a shutdown without a signal, for example because the parent process has exited. */
 export function requestShutdown(): void {
   if (wishes !== null) ask(wishes);
 }

@@ -1,23 +1,23 @@
-/** `lumesh sim`: the simulator as a tool. */
+/** `lumesh sim`: runs the simulator from the command line. */
 import { runRules } from '../sim/rule-necessity.js';
 import { runSim, type SimOptions } from '../sim/run-seeds.js';
 import { CommandError, EXIT } from './exit.js';
 
 interface SimulateOptions extends SimOptions {
-  /** Show for each rule that some seed fails without it. */
+  /** Verifies that disabling each rule makes at least one seed fail. */
   readonly rules?: boolean;
 }
 
-/** Seeds tried for each rule. */
+/** Maximum number of seeds to try for each rule. */
 const RULE_TRIES = 500;
 
-/** Fails with exit code 1 when a seed fails, and 2 for a rule that there is not. */
+/** Throws a CommandError with exit code 1 if a seed fails, or 2 for an unknown rule or profile. */
 export function simulate(options: SimulateOptions, print: (text: string) => void): void {
   const outcome = options.rules ? runRules(RULE_TRIES, print) : runSim(options, print);
   if (outcome === 'unknown-rule')
-    throw new CommandError(EXIT.usage, `there is no rule "${options.without}"; the known ones are listed above`);
+    throw new CommandError(EXIT.usage, `unknown rule "${options.without}"; the valid rules are listed above`);
   if (outcome === 'unknown-profile')
-    throw new CommandError(EXIT.usage, `there is no profile "${options.profile}"; the known ones are listed above`);
+    throw new CommandError(EXIT.usage, `unknown profile "${options.profile}"; the valid profiles are listed above`);
   if (outcome === 'failed')
-    throw new CommandError(EXIT.refused, 'a guarantee was broken; the command above replays it');
+    throw new CommandError(EXIT.refused, 'a guarantee was violated; run the command above to replay the failure');
 }

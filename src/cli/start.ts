@@ -1,4 +1,4 @@
-/** `lumesh start`: one node in this process, or a supervisor of several. */
+/** `lumesh start`: runs one node in this process, or a supervisor for several workers. */
 import { type Loaded, loadConfig, type Origins } from '../config/load.js';
 import { watchConfig } from '../config/watch.js';
 import { type RunningNode, StartError } from '../node/running-node.js';
@@ -13,10 +13,10 @@ export interface StartOptions {
   readonly workers: number;
 }
 
-/** Set in the environment of a node that shares its ports, by the supervisor. */
+/** The supervisor sets this variable to the number of workers. */
 const { [SHARING]: sharing, ...env } = process.env;
 
-/** Runs until a signal ends it. Throws before anything has started when the configuration cannot be used. */
+/** Runs until a signal stops the node. Throws before starting anything if the configuration is invalid. */
 export async function start(options: StartOptions): Promise<void> {
   const origins: Origins = { file: options.config, env, flags: options.set };
   const loaded = loadConfig(origins);
@@ -24,7 +24,7 @@ export async function start(options: StartOptions): Promise<void> {
   const life = new Life();
   onSignals({
     leave: () => life.leave(),
-    // Of a supervised node the supervisor decides it: a signal to the whole group is one wish, and comes to each twice.
+    // A worker leaves forced exits to the supervisor, because a signal to the process group reaches each worker twice.
     endNow: () => sharing === undefined && process.exit(EXIT.refused),
   });
   process.on('disconnect', requestShutdown);
@@ -48,22 +48,23 @@ export async function start(options: StartOptions): Promise<void> {
     if (error instanceof StartError) throw new CommandError(EXIT.usage, error.message);
     throw error;
   } finally {
-    // Whoever forked us hears the rest from our exit code; an open IPC channel would keep us alive. Our own disconnect is no wish to end.
+    // An open IPC channel would keep the process alive. Remove the listener first, so that closing it does not request
+    // a shutdown.
     process.off('disconnect', requestShutdown);
     if (process.connected) process.disconnect();
   }
 }
 
-/** A node that nobody could use yet need not be waited for; how long it may take to tell its peers. */
+/** How long a node that is not ready yet may take to notify its peers before the process exits. */
 const LEAVE_EARLY_MS = 2000;
 
-/** A node from its making to its end, which may be asked for at any moment. */
+/** Runs a node from startup to shutdown. A shutdown can be requested at any stage. */
 class Life {
   private node: RunningNode | null = null;
   private isReady = false;
   private leaving = false;
 
-  /** Ends when the node has been closed; fails when it cannot open its clients' ports. */
+  /** Resolves when the node has closed. Rejects if it cannot open its client ports or another process takes its ID. */
   async of(node: RunningNode): Promise<void> {
     this.node = node;
     try {
@@ -79,11 +80,14 @@ class Life {
     if (by !== null)
       throw new CommandError(
         EXIT.replaced,
-        `the name ${node.addresses.id} is taken by another process, at ${by.address}`,
+        `node ID ${node.addresses.id} is in use by another process at ${by.address}; give each node a unique node.id`,
       );
   }
 
-  /** Leaves the mesh politely. What is only being built has told nobody of itself: that just ends. */
+  /**
+   * Leaves the cluster gracefully. If the node has not been created yet, no peer knows it, so the process exits
+   * immediately.
+   */
   leave(): void {
     if (this.node === null) process.exit(EXIT.done);
     if (!this.isReady) setTimeout(() => process.exit(EXIT.done), LEAVE_EARLY_MS).unref();
@@ -92,22 +96,25 @@ class Life {
   }
 }
 
-/** What nobody caught is a bug: one clear line, and an end that whoever restarts processes can see. */
+/** Logs an uncaught exception and exits with a code that a service manager can detect. */
 function endOnBugs(node: RunningNode): void {
   process.on('uncaughtException', (error) => {
-    node.log.error('this is a bug; the process ends', { error: error.message, stack: error.stack });
+    node.log.error('exiting after an uncaught exception; please report this bug', {
+      error: error.message,
+      stack: error.stack,
+    });
     process.exit(EXIT.bug);
   });
 }
 
-/** Live settings are taken over on SIGHUP and when a file changes; a broken one changes nothing, and the log says why. */
+/** Reloads live settings on SIGHUP or when a file changes. An invalid configuration is logged and not applied. */
 function takeOverChanges(origins: Origins, loaded: Loaded, node: RunningNode): void {
   const { reload } = watchConfig(
     origins,
     loaded,
     (changed) => node.reload(changed),
     ({ problems }) =>
-      node.log.error('the changed configuration cannot be used, the running one stays', {
+      node.log.error('configuration reload failed; keeping the current configuration', {
         event: 'settings_refused',
         problems,
       }),

@@ -1,4 +1,4 @@
-/** `lumesh subscribe`: prints what is published on channels, as it comes. */
+/** `lumesh subscribe`: prints the messages published to channels as they arrive. */
 import { escapeControlChars } from '../observability/escape-control-chars.js';
 import { address, login, patience, readSaid, unreachable } from './api-client.js';
 import { type AskOptions, textOf } from './api-commands.js';
@@ -9,15 +9,15 @@ type Print = (text: string) => void;
 
 export interface SubscribeOptions extends AskOptions {
   readonly patterns?: boolean;
-  /** Messages as they are, whatever they do to a terminal. */
+  /** Prints messages without escaping control characters. */
   readonly raw?: boolean;
-  /** Of one channel with history: what came after that position comes first. */
+  /** Replays the history after this position first. Requires a single channel. */
   readonly since?: string;
 }
 
 /**
- * Prints one line per message, `channel<TAB>data`, until the node closes the connection. `names`: channels, or patterns of them. With
- * `since` the position stands before them.
+ * Prints each message as `channel<TAB>data` until the node closes the connection. `names` are channels or patterns.
+ * With `since`, each line starts with the message's position.
  */
 export async function subscribe(
   options: SubscribeOptions,
@@ -27,14 +27,15 @@ export async function subscribe(
 ): Promise<void> {
   const { since, patterns } = options;
   if (since !== undefined && (patterns || names.length !== 1))
-    throw new CommandError(EXIT.usage, '--since is the position of one channel: name one');
+    throw new CommandError(EXIT.usage, '--since requires exactly one channel and cannot be used with --patterns');
   const request = patterns
     ? { m: 'mesh.psubscribe', p: { p: names } }
     : { m: 'mesh.subscribe', p: { c: names, ...(since === undefined ? {} : { since: { [names[0]]: since } }) } };
   const began = (result: unknown): void => {
     const { history } = result as { history?: Record<string, { recovered?: boolean; reason?: string }> };
     const { recovered, reason } = history?.[names[0]] ?? {};
-    if (recovered === false) tell(`not everything since ${since} is there (${reason}); from here on it is live`);
+    if (recovered === false)
+      tell(`cannot recover all messages since ${since} (${reason}); continuing with live messages`);
   };
   const arrived = (p: Readonly<Record<string, unknown>>): void => {
     if (options.json) return print(JSON.stringify(p));
@@ -46,7 +47,7 @@ export async function subscribe(
     tell(
       channel === undefined
         ? 'messages may have been missed'
-        : `messages of ${escapeControlChars(`${channel}`)} were missed`,
+        : `messages on ${escapeControlChars(`${channel}`)} were missed`,
     );
   const heard = (data: Buffer): void => {
     const { e, p, r } = readSaid(data.toString());

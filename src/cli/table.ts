@@ -1,10 +1,10 @@
-/** Tables for people: columns as wide as they need to be, numbers under each other. */
+/** Formats text tables with fitted column widths and right-aligned numbers. */
 import { escapeControlChars } from '../observability/escape-control-chars.js';
 
-/** A number with its unit, or that there is none. */
+/** Matches a number with an optional unit, or a placeholder for a missing value. */
 const NUMBER = /^(\d[\d.]*( [A-Za-z%]+)?|[?-]|)$/;
 
-/** Lines of a table; every row has as many cells as `head`. */
+/** Formats a table. Every row must have as many cells as `head`. */
 export function table(head: readonly string[], rows: readonly (readonly string[])[]): string {
   const cells = rows.map((row) => row.map(escapeControlChars));
   const columns = head.map((title, i) => ({
@@ -19,7 +19,7 @@ export function table(head: readonly string[], rows: readonly (readonly string[]
   return [line(head), ...cells.map(line)].join('\n');
 }
 
-/** 3 h 12 min, 45 s */
+/** Formats a duration, such as "45 s" or "3 h 12 min". */
 export function spell(seconds: number): string {
   if (seconds < 60) return `${seconds} s`;
   const minutes = Math.floor(seconds / 60);

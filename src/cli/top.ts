@@ -1,4 +1,4 @@
-/** `lumesh top`: the mesh as it goes, in a terminal: rates of each node, the busiest channels, the slowest links. */
+/** `lumesh top`: a live terminal view of node rates, the busiest channels and the slowest links. */
 
 import type { LinkReport, NodeReport, TrafficReport } from '../node/admin/reports.js';
 import { call } from './api-client.js';
@@ -7,9 +7,9 @@ import { watchOnScreen } from './screen.js';
 import { table } from './table.js';
 
 export interface TopOptions extends AskOptions {
-  /** Seconds between two looks. */
+  /** Seconds between updates. */
   readonly interval: number;
-  /** One look, as text. */
+  /** Prints one snapshot and exits. */
   readonly once?: boolean;
 }
 
@@ -19,7 +19,7 @@ interface Reading {
   readonly links: readonly LinkReport[];
 }
 
-/** Lines for the heads of the three tables and the space between them. */
+/** Lines reserved for the three table headers and the gaps between the tables. */
 const AROUND = 8;
 const ROWS_AT_ONCE = 20;
 
@@ -31,7 +31,7 @@ export async function top(options: TopOptions, print: (text: string) => void): P
     before = now;
     return text;
   };
-  // Rates need two readings, and channels are counted only from the first one on.
+  // Rates need two samples, and the nodes count channel traffic only after the first request.
   if (options.once || options.json || !process.stdout.isTTY) {
     before = await read(options);
     await new Promise((resolve) => setTimeout(resolve, options.interval * 1000));
@@ -50,7 +50,9 @@ async function read(options: TopOptions): Promise<Reading> {
   return { nodes, channels, links };
 }
 
-/** Two readings as text of about so many rows: nodes first, the rest shared between channels and links. */
+/**
+ * Renders two samples in about `rows` lines. All nodes are listed, and channels and links share the remaining lines.
+ */
 function frame(before: Reading, now: Reading, rows: number): string {
   const { nodes, channels, links } = now;
   const room = Math.max(6, rows - AROUND - nodes.length);
@@ -59,7 +61,7 @@ function frame(before: Reading, now: Reading, rows: number): string {
   return [
     nodesTable(before.nodes, nodes),
     busiest.length === 0
-      ? 'No messages in the last seconds.'
+      ? 'No recent messages.'
       : table(
           ['BUSIEST CHANNELS', 'PUBLISHES/S', 'DELIVERIES/S'],
           busiest.map((one) => [one.channel, short(one.publishes), short(one.deliveries)]),
@@ -69,13 +71,13 @@ function frame(before: Reading, now: Reading, rows: number): string {
 }
 
 function nodesTable(before: readonly NodeReport[], nodes: readonly NodeReport[]): string {
-  // Together they fit a terminal of 80 columns.
+  // These columns fit an 80-column terminal.
   const head = ['NODE', 'STATE', 'CLIENTS', 'PUBLISHES/S', 'DELIVERIES/S', 'DROPS/S', 'CPU', 'MEMORY', 'LOOP'];
   const rows = nodes.map((node) => {
     const { nodeId, state, role, connections, figures } = node;
     const known = [nodeId, !role || role === 'full' ? state : role, `${connections ?? '?'}`];
     const earlier = before.find((one) => one.nodeId === nodeId)?.figures;
-    // A process that was replaced in between began anew.
+    // A node that restarted between the samples has reset its counters.
     if (!figures || !earlier || figures.seconds <= earlier.seconds) return [...known, '', '', '', '', '', ''];
     const seconds = figures.seconds - earlier.seconds;
     const rate = (now: number, last: number): string => short((now - last) / seconds);
@@ -96,7 +98,7 @@ function linksTable(links: readonly LinkReport[]): string {
   return table(
     ['SLOWEST LINKS', 'ROUND TRIP', 'QUEUE', 'DROPPED'],
     links.map(({ from, to, state, through, roundTripMs, queueBytes, dropped }) => [
-      `${from} → ${to}${through ? ` through ${through}` : ''}`,
+      `${from} → ${to}${through ? ` via ${through}` : ''}`,
       state === 'open' ? `${roundTripMs?.toFixed(1) ?? '?'} ms` : state,
       measurement(queueBytes, 'B'),
       `${dropped ?? '?'}`,
@@ -104,7 +106,7 @@ function linksTable(links: readonly LinkReport[]): string {
   );
 }
 
-/** Those that are closed come first. */
+/** Sorts links by descending round-trip time, with closed links first. */
 const slower = (a: LinkReport, b: LinkReport): number => weight(b) - weight(a);
 const weight = ({ state, roundTripMs }: LinkReport): number =>
   state === 'open' ? (roundTripMs ?? 0) : Number.MAX_VALUE;

@@ -1,6 +1,6 @@
 /**
- * A command's WebSocket connection. It is opened in time or not at all; while it lasts it is asked now and then whether anybody is
- * still there; and when it is over nothing of it keeps the process.
+ * The WebSocket client for CLI commands. It enforces a connection timeout, pings the server to detect a dead
+ * connection, and leaves no timers or sockets open when it ends.
  */
 import { text } from 'node:stream/consumers';
 import { WebSocket } from 'ws';
@@ -8,26 +8,26 @@ import { escapeControlChars } from '../observability/escape-control-chars.js';
 import { firstLine, readSaid, type TrustOptions, trust } from './api-client.js';
 import { CommandError } from './exit.js';
 
-/** There was no close frame. */
+/** The connection closed without a close frame. */
 const BROKEN = 1006;
 const MAX_UNREAD_BYTES = 64 * 1024 * 1024;
 
 export interface WebSocketTarget extends TrustOptions {
   readonly headers?: Readonly<Record<string, string>>;
-  /** Seconds that it may take to take the connection, and to answer later. */
+  /** Timeout in seconds for the handshake, the first response and each ping. */
   readonly patience: number;
 }
 
 export interface SessionHandlers {
-  /** It is open. What is returned is sent, and something must come in time. */
+  /** Called when the socket opens. A returned string is sent, and a response must then arrive within the timeout. */
   begun(socket: WebSocket): string | undefined;
-  /** What this throws ends the conversation and is thrown on. */
+  /** Called for each message. An exception ends the session and rejects its promise. */
   heard(data: Buffer, isBinary: boolean): void;
 }
 
 /**
- * Fulfilled with a close code and its words when it has been closed, by whichever side. Rejected when it did not come about or was not
- * answered: with a node's no, or what else is in the way.
+ * Resolves with the close code and a description when either side closes the connection. Rejects if the handshake
+ * fails, the request times out or a handler throws.
  */
 export function runWebSocketSession(
   url: string | URL,
@@ -42,7 +42,7 @@ export function runWebSocketSession(
       reject(error);
       socket.terminate();
     };
-    const late = setTimeout(() => fail(new Error(`no answer within ${patience} s`)), patienceMs);
+    const late = setTimeout(() => fail(new Error(`timed out after ${patience} s`)), patienceMs);
     socket.on('error', fail);
     socket.on('unexpected-response', (_, answer) => {
       const said = (body: string) =>
@@ -50,7 +50,7 @@ export function runWebSocketSession(
       void text(answer).then(said, fail);
     });
     socket.on('open', () => {
-      // After an error there is a close, which says it.
+      // From here on, the close event that follows an error reports the failure.
       socket.off('error', fail).on('error', () => undefined);
       watch(socket, patienceMs);
       const question = begun(socket);
@@ -68,12 +68,12 @@ export function runWebSocketSession(
     });
     socket.on('close', (code, reason) => {
       clearTimeout(late);
-      resolve([code, code === BROKEN ? 'broken off' : `${code} ${escapeControlChars(reason.toString())}`.trim()]);
+      resolve([code, code === BROKEN ? 'connection lost' : `${code} ${escapeControlChars(reason.toString())}`.trim()]);
     });
   });
 }
 
-/** A node's own no to the connection; null when something else refused it. */
+/** Returns the API error in a rejected handshake's body, or null if the body is not an API error. */
 function refusalIn(body: string): CommandError | null {
   try {
     readSaid(body);
@@ -83,26 +83,29 @@ function refusalIn(body: string): CommandError | null {
   return null;
 }
 
-/** A process that stands still, or whose machine is gone, closes nothing: without an answer to a ping it is over. */
+/** Terminates the connection if a ping gets no response, because a hung process or a lost host sends no close frame. */
 function watch(socket: WebSocket, everyMs: number): void {
   let isThere = true;
   const heard = (): void => {
     isThere = true;
   };
   const look = (): void => {
-    // Its answer would not be read either.
+    // A paused socket cannot read the pong.
     if (socket.isPaused) return heard();
     if (!isThere) return socket.terminate();
     isThere = false;
     socket.ping();
   };
-  // Where we stood still ourselves, what came meanwhile is read first.
+  // If this process was stalled, setImmediate lets it read pending input before the check.
   const timer = setInterval(() => setImmediate(look), everyMs);
   const over = (): void => clearInterval(timer);
   socket.on('pong', heard).on('message', heard).on('close', over);
 }
 
-/** `lumesh subscribe … | less`: of what nobody reads yet, so much waits here; the rest at the node, which has a bound for it, too. */
+/**
+ * Pauses the socket while standard output is backed up, as in `lumesh subscribe … | less`. Further messages then queue
+ * on the node, which has its own limit.
+ */
 function waitForReader(socket: WebSocket): void {
   const { stdout } = process;
   if (stdout.writableLength < MAX_UNREAD_BYTES || socket.isPaused) return;

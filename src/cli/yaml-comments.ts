@@ -1,7 +1,7 @@
-/** Comments in the YAML files that commands write. */
+/** Adds comments to generated YAML files. */
 import { isMap, isNode, isScalar, isSeq } from 'yaml';
 
-/** Puts each text before its key; `path` is that of `node`, with a dot at its end. */
+/** Places each text in a comment above its key. `path` is the path of `node`, with a trailing dot. */
 export function comment(node: unknown, path: string, texts: ReadonlyMap<string, string>): void {
   if (isSeq(node)) node.items.forEach((item, i) => comment(item, `${path}${i}.`, texts));
   if (!isMap(node)) return;

@@ -1,4 +1,4 @@
-/** Rules that look at more than one setting. Each names the setting to change and says what to set. */
+/** Validation rules that involve more than one setting. Each error names the setting to change. */
 import { validateProxy } from '../net/trusted-proxies.js';
 import { nearest } from './errors.js';
 import { HOST_PORT } from './fields.js';
@@ -9,7 +9,7 @@ export interface ConfigViolation {
   readonly text: string;
 }
 
-/** Every broken rule of a configuration that fits the schema. */
+/** Returns all rule violations in a configuration that has passed schema validation. */
 export function crossValidate(config: Config): ConfigViolation[] {
   const broken: ConfigViolation[] = [];
   const say = (path: string, text: string) => broken.push({ path, text });
@@ -24,20 +24,23 @@ export function crossValidate(config: Config): ConfigViolation[] {
   return broken;
 }
 
-/** A pattern that an earlier one of the list has taken everything from is a mistake. */
+/** Rejects a pattern that can never apply because an earlier pattern matches all its channels. */
 function histories({ history }: Config, say: Say): void {
   const before: string[] = [];
   history.forEach(({ channels }, i) => {
     channels.forEach((pattern, j) => {
       const taken = before.find((one) => covers(one, pattern));
       if (taken !== undefined)
-        say(`history.${i}.channels.${j}`, `no channel is left for "${pattern}": "${taken}" comes before it`);
+        say(
+          `history.${i}.channels.${j}`,
+          `"${pattern}" never applies, because the earlier pattern "${taken}" matches all its channels`,
+        );
     });
     before.push(...channels);
   });
 }
 
-/** Every channel of `other` is one of `pattern`: its stars are within stars. */
+/** Returns true if `pattern` matches every channel that `other` matches. */
 function covers(pattern: string, other: string): boolean {
   const parts = pattern.split(/\*+/).map((part) => part.replace(/[\\^$.+?()[\]{}|/]/g, String.raw`\$&`));
   return new RegExp(`^${parts.join('.*')}$`, 'u').test(other);
@@ -45,7 +48,7 @@ function covers(pattern: string, other: string): boolean {
 
 type Say = (path: string, text: string) => void;
 
-/** True for addresses that only this machine reaches. */
+/** Returns true for a loopback address. */
 export function isLoopback(address: string): boolean {
   return address === 'localhost' || address === '::1' || /^127(\.[0-9]{1,3}){3}$/.test(address);
 }
@@ -53,7 +56,7 @@ export function isLoopback(address: string): boolean {
 function peers({ cluster }: Config, say: Say): void {
   const { cert, key, ca } = cluster.tls;
   const tls = [cert, key, ca].filter((file) => file !== '').length;
-  if (tls !== 0 && tls !== 3) say('cluster.tls', 'mutual TLS needs all of cert, key and ca');
+  if (tls !== 0 && tls !== 3) say('cluster.tls', 'mutual TLS requires cert, key and ca');
   if (!isLoopback(cluster.bind) && cluster.secret === '' && tls !== 3) {
     say(
       'cluster.secret',
@@ -61,7 +64,7 @@ function peers({ cluster }: Config, say: Say): void {
     );
   }
   if (cluster.previousSecret !== '' && cluster.secret === '') {
-    say('cluster.previousSecret', 'goes with the new one: set cluster.secret (or secretFile), too');
+    say('cluster.previousSecret', 'requires a current secret; also set cluster.secret or cluster.secretFile');
   }
   if (cluster.advertise !== '' && !HOST_PORT.test(cluster.advertise)) {
     say('cluster.advertise', `"${cluster.advertise}" is not host:port`);
@@ -73,28 +76,31 @@ function backEnds({ api, access }: Config, say: Say): void {
   if (!isLoopback(api.bind) && access.users.length === 0 && !api.insecure) {
     say(
       'api.bind',
-      `"${api.bind}" lets everybody publish: set access.users, or api.insecure: true where the network is trusted`,
+      `"${api.bind}" would let anyone publish: set access.users, or api.insecure: true if the network is trusted`,
     );
   }
   const names = new Set<string>();
   access.users.forEach((user, i) => {
-    if (names.has(user.username)) say(`access.users.${i}.username`, `"${user.username}" is there twice`);
+    if (names.has(user.username)) say(`access.users.${i}.username`, `duplicate user name "${user.username}"`);
     names.add(user.username);
     const given = [user.password, user.passwordHash].filter((secret) => secret !== '').length;
     if (given !== 1) say(`access.users.${i}`, `"${user.username}" needs either password or passwordHash`);
   });
 }
 
-/** Options of a server that name the key of its clients' tokens. */
+/** Listener options that set a key for verifying client tokens. */
 const TOKEN_KEYS = ['token_hmac_secret', 'token_rsa_public_key', 'token_ecdsa_public_key'] as const;
 
-/** Other names are the scripts' own; but one that is nearly a key's leaves the server without that key, open to everybody. */
+/**
+ * Rejects a likely misspelling of a token key option, which would leave the listener without authentication. Scripts
+ * can define any other option.
+ */
 function tokenKeys(options: Config['servers'][number]['options'], at: string, say: Say): void {
   const known: readonly string[] = TOKEN_KEYS;
   if (options.some(({ name }) => known.includes(name))) return;
   options.forEach(({ name }, i) => {
     const meant = /^token_.*(?<!_file)$/.test(name) ? nearest(name, TOKEN_KEYS) : null;
-    if (meant !== null) say(`${at}.options.${i}.name`, `"${name}" is no key of tokens; did you mean "${meant}"?`);
+    if (meant !== null) say(`${at}.options.${i}.name`, `"${name}" is not a token key option; did you mean "${meant}"?`);
   });
 }
 
@@ -110,12 +116,12 @@ function clients({ servers, lua }: Config, say: Say): void {
     if (server.maxBackpressureBytes < server.maxPayloadBytes) {
       say(
         `servers.${i}.maxBackpressureBytes`,
-        `must be at least maxPayloadBytes (${server.maxPayloadBytes}), or its largest message could never be sent`,
+        `must be at least maxPayloadBytes (${server.maxPayloadBytes}), or the largest messages could never be sent`,
       );
     }
     server.options.forEach(({ value }, at) => {
       if (Number.isInteger(value) && !Number.isSafeInteger(value))
-        say(`servers.${i}.options.${at}.value`, 'a number this long loses digits: put it into quotes');
+        say(`servers.${i}.options.${at}.value`, 'this number is too large to represent exactly; put it in quotes');
     });
     const path = server.options.find((option) => option.name === 'path')?.value;
     if (path !== undefined && !String(path).startsWith('/'))
@@ -123,20 +129,21 @@ function clients({ servers, lua }: Config, say: Say): void {
   });
   const names = lua.redis.map((server) => server.name);
   names.forEach((name, i) => {
-    if (names.indexOf(name) !== i) say(`lua.redis.${i}.name`, `"${name}" is there twice`);
+    if (names.indexOf(name) !== i) say(`lua.redis.${i}.name`, `duplicate name "${name}"`);
   });
   lua.redis.forEach(({ sentinels, sentinelMaster, cluster, db }, i) => {
-    if (sentinels.length > 0 && cluster.length > 0) say(`lua.redis.${i}.cluster`, 'set either sentinels or cluster');
+    if (sentinels.length > 0 && cluster.length > 0)
+      say(`lua.redis.${i}.cluster`, 'set either sentinels or cluster, not both');
     if (sentinels.length > 0 && sentinelMaster === '')
-      say(`lua.redis.${i}.sentinelMaster`, 'sentinels need the name of the primary');
-    if (cluster.length > 0 && db !== 0) say(`lua.redis.${i}.db`, `a Redis Cluster has database 0 only, not ${db}`);
+      say(`lua.redis.${i}.sentinelMaster`, 'is required when sentinels is set');
+    if (cluster.length > 0 && db !== 0) say(`lua.redis.${i}.db`, `Redis Cluster supports only database 0, not ${db}`);
   });
 }
 
-/** What a frame holds beside a payload, with room to spare. */
+/** Bytes reserved in each peer frame for fields other than the payload. */
 const FRAME_ROOM = 4096;
 
-/** Bytes of the largest payload that fits a frame. */
+/** Returns the size in bytes of the largest payload that fits in a peer frame. */
 export function largestPayload({ cluster }: Config): number {
   return cluster.maxFrameBytes - FRAME_ROOM;
 }
@@ -147,7 +154,7 @@ function frames(config: Config, say: Say): void {
     if (bytes <= largestPayload(config)) return;
     say(
       path,
-      `must be at least ${FRAME_ROOM} under cluster.maxFrameBytes (${cluster.maxFrameBytes}), or raise that one`,
+      `must be at least ${FRAME_ROOM} below cluster.maxFrameBytes (${cluster.maxFrameBytes}); lower it or raise that limit`,
     );
   };
   must('api.maxBodyBytes', api.maxBodyBytes);
@@ -158,7 +165,7 @@ function ports({ cluster, api, servers }: Config, say: Say): void {
   const taken = new Map<number, string>();
   const claim = (path: string, port: number) => {
     const owner = taken.get(port);
-    if (port !== 0 && owner) say(path, `${port} is also ${owner}`);
+    if (port !== 0 && owner) say(path, `port ${port} is already used by ${owner}`);
     else taken.set(port, path);
   };
   claim('cluster.port', cluster.port);
@@ -188,5 +195,5 @@ function pemFiles({ cluster, api, servers }: Config, say: Say): void {
 }
 
 function tlsPair(path: string, tls: { cert: string; key: string }, say: Say): void {
-  if ((tls.cert === '') !== (tls.key === '')) say(path, 'TLS needs both cert and key');
+  if ((tls.cert === '') !== (tls.key === '')) say(path, 'TLS requires both cert and key');
 }

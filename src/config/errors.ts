@@ -1,4 +1,4 @@
-/** What is wrong with a configuration, all of it at once, each with path, value and what was expected. */
+/** Configuration errors. Each gives the setting's path, its source, the invalid value and what was expected. */
 import type { z } from 'zod';
 import type { Stamps } from './file-poller.js';
 import { expectedOf, mayHoldSecret, metaOf, schemaAt } from './introspection.js';
@@ -7,14 +7,14 @@ import { documentedPath } from './renamed.js';
 import { unitHint } from './scalars.js';
 
 export interface Problem {
-  /** `servers.0.port`; empty for the whole file. */
+  /** The setting's path, such as `servers.0.port`. Empty if the error concerns the whole file. */
   readonly path: string;
-  /** Where the value came from: the file's name, `LUMESH_…`, `--set`. */
+  /** The source of the value: a file name, a `LUMESH_…` variable or `--set`. */
   readonly source: string;
   readonly text: string;
 }
 
-/** A configuration that cannot be used. Nothing has been started. */
+/** Thrown for an invalid configuration. `problems` lists every error that was found. */
 export class ConfigError extends Error {
   readonly problems: readonly Problem[];
 
@@ -36,12 +36,12 @@ export class ConfigError extends Error {
   }
 }
 
-/** "unknown setting; nearest known: replicas" */
+/** Returns the error text for an unknown key, with the closest known key if there is one. */
 export function unknownKey(key: string, known: readonly string[]): string {
   const near = nearest(key, known);
   return near
     ? `unknown setting; did you mean "${near}"?`
-    : `unknown setting; known here: ${known.join(', ') || 'none'}`;
+    : `unknown setting; valid keys: ${known.join(', ') || 'none'}`;
 }
 
 /** Cuts a key off where it stops being a name: `password:abc`, with its space missing, is read as one key. */
@@ -49,7 +49,7 @@ export function safeKey(key: string): string {
   return key.replace(/([^\w.-]).+/s, '$1…');
 }
 
-/** Turns zod's issues into ours; `input` is what was validated, to show the values that are wrong. */
+/** Converts zod issues to configuration errors. `input` is the validated object, used to quote the invalid values. */
 export function fromZod(
   issues: readonly z.core.$ZodIssue[],
   input: unknown,
@@ -83,7 +83,7 @@ export function fromZod(
     const isEmpty = issue.code === 'too_small' && isText;
     const isFraction = issue.code === 'invalid_type' && issue.expected === 'int';
     const hint = isText || isFraction ? unitHint(metaOf(type).unit) : '';
-    const expected = isEmpty ? 'text that is not empty' : `${expectedOf(type)}${hint}`;
+    const expected = isEmpty ? 'a non-empty string' : `${expectedOf(type)}${hint}`;
     const wanted =
       issue.code === 'invalid_format' && issue.message && !issue.message.startsWith('Invalid') ? issue.message : null;
     problems.push({
@@ -95,7 +95,7 @@ export function fromZod(
   return problems;
 }
 
-/** The known word with the fewest edits, when it is near enough to be meant. */
+/** Returns the known word with the smallest edit distance, or null if none is close enough to be a typo. */
 export function nearest(word: string, known: readonly string[]): string | null {
   let best: string | null = null;
   let least = Math.max(2, Math.floor(word.length / 3)) + 1;
@@ -109,7 +109,7 @@ export function nearest(word: string, known: readonly string[]): string | null {
   return best;
 }
 
-/** Levenshtein's edit distance, one row at a time. */
+/** Computes the Levenshtein distance, one row at a time. */
 function distance(a: string, b: string): number {
   let row = Array.from({ length: b.length + 1 }, (_, i) => i);
   for (let i = 1; i <= a.length; i++) {

@@ -1,13 +1,16 @@
 /**
- * Whether files have changed: by their times and sizes, looked at now and then, because notifications of the operating system do not
- * come through the symbolic links that Kubernetes swaps, nor from every network file system.
+ * Detects file changes by polling size, modification time and inode. File system notifications miss the symbolic link
+ * swaps that Kubernetes uses, and do not work on every network file system.
  */
 import { statSync } from 'node:fs';
 
-/** Path → what the file is known by. */
+/** Maps each path to its stamp. */
 export type Stamps = ReadonlyMap<string, string>;
 
-/** Changes when the file does; "" when it is not there, else why it cannot be looked at. Symbolic links are followed anew each time. */
+/**
+ * Returns a string that changes when the file does: "" if the file is missing, or the error code if stat fails. Follows
+ * symbolic links.
+ */
 export function stampOf(path: string): string {
   try {
     const { size, mtimeNs, ino } = statSync(path, { bigint: true });
@@ -23,13 +26,13 @@ export function isEmpty(path: string): boolean {
 }
 
 export class FilePoller {
-  /** What the files were at the last look. */
+  /** The stamps at the previous poll. */
   private lately = '';
 
   /**
-   * The files as they are now, where one is not what it was when it was read and all are what they were at the last look; else null.
-   * Most programs write a file in place, and half of a file is often a whole one: a script without some of its callbacks, a
-   * configuration without its users.
+   * Returns the current stamps if they differ from `read` and have not changed since the previous poll, and null
+   * otherwise. The wait avoids loading a half-written file, which can still be valid: a script without some callbacks,
+   * or a configuration without its users.
    */
   since(read: Stamps): Stamps | null {
     const now = new Map([...read.keys()].map((path) => [path, stampOf(path)]));

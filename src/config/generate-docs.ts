@@ -1,4 +1,4 @@
-/** Writes docs/reference/configuration.md from the schema, so that the two cannot differ (test/config/generate-docs.test.ts compares them). */
+/** Generates docs/reference/configuration.md from the schema. A test checks that the committed file is current. */
 
 import { type Setting, settings } from './introspection.js';
 import { documentedPath } from './renamed.js';
@@ -32,7 +32,7 @@ servers:
 The table is written by \`npm run docs\` from \`src/config/schema.ts\`. \`0\` in a path stands for any item of the list.
 `;
 
-/** The whole document. */
+/** Returns the configuration reference as Markdown. */
 export function configurationDoc(): string {
   const groups = new Map<string, Setting[]>();
   for (const setting of settings()) {
@@ -41,7 +41,7 @@ export function configurationDoc(): string {
   }
   const parts = [...groups].map(
     ([group, rows]) =>
-      `## ${group}\n\n| setting | default | expected | what it does |\n|---|---|---|---|\n${rows.map(row).join('\n')}\n`,
+      `## ${group}\n\n| Setting | Default | Type | Description |\n|---|---|---|---|\n${rows.map(row).join('\n')}\n`,
   );
   return `${HEAD}\n${parts.join('\n')}`;
 }

@@ -1,4 +1,4 @@
-/** The settings of channels whose latest messages are kept (docs/history.md). */
+/** The history settings (docs/history.md). */
 import * as z from 'zod';
 import { integer } from './fields.js';
 
@@ -7,15 +7,12 @@ const rule = z.strictObject({
     .array(
       z
         .string()
-        .regex(
-          /^[^\s\p{Cc}]{1,255}$/u,
-          'a pattern of channels such as room.*, without white space or control characters',
-        ),
+        .regex(/^[^\s\p{Cc}]{1,255}$/u, 'a channel pattern such as room.*, without white space or control characters'),
     )
     .min(1)
-    .meta({ doc: 'Patterns of channels, in which * stands for any characters.' }),
+    .meta({ doc: 'Channel patterns that this policy applies to. `*` matches any characters.' }),
   size: integer(
-    'Messages kept of a channel; 0: none, for presence alone. Raising it costs memory on each keeper, lowering it clients that were away longer.',
+    'Maximum number of messages stored for each channel. A larger history lets clients recover after longer disconnections but uses more memory on each replica. Use 0 for presence without history.',
     100,
     0,
     100000,
@@ -24,16 +21,21 @@ const rule = z.strictObject({
   presence: z
     .boolean()
     .default(false)
-    .meta({ doc: 'The mesh knows who is on these channels, and tells who comes and who goes (docs/history.md).' }),
-  ttlSeconds: z.number().min(0.1).max(31_536_000).default(300).meta({ doc: 'A message is kept so long.', unit: 's' }),
+    .meta({ doc: 'Track which clients are on these channels, and send join and leave events.' }),
+  ttlSeconds: z
+    .number()
+    .min(0.1)
+    .max(31_536_000)
+    .default(300)
+    .meta({ doc: 'How long each message is stored.', unit: 's' }),
 });
 
 export const history = z.array(rule).default([]).meta({
-  doc: 'Channels whose latest messages are kept, so that clients that come back get what they missed. The first entry that matches a channel counts. The same on all nodes.',
+  doc: 'History policies. Matching channels store their recent messages, so that reconnecting clients can recover what they missed. The first matching policy applies. Must be the same on all nodes.',
 });
 
 export const historyBytes = integer(
-  'Memory for the kept messages of a node, all copies together; beyond it the channels that were longest without a message lose theirs. 0: a quarter of the memory that the process may use, at most 256 MB.',
+  'Memory limit for all history on this node, including replicas. Above it, the channels that have been idle longest lose their messages. 0 means 25% of the memory available to the process, up to 256 MB.',
   0,
   0,
   1_099_511_627_776,
@@ -41,7 +43,7 @@ export const historyBytes = integer(
 );
 
 export const historyMetaTtlSeconds = integer(
-  'A channel without messages and subscribers keeps its position so long; clients that come back later are not told what they missed.',
+  'How long a channel without messages or subscribers keeps its position. Clients that reconnect later cannot recover.',
   3600,
   1,
   31_536_000,

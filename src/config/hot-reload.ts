@@ -1,6 +1,5 @@
 /**
- * Which settings of a changed configuration a running node takes over, and which need a restart: by the schema's own word on each
- * setting (`live`).
+ * Applies the `live` settings of a changed configuration to a running node, and lists the changes that need a restart.
  */
 import type { z } from 'zod';
 import { type ConfigViolation, crossValidate } from './cross-validation.js';
@@ -10,8 +9,9 @@ import { documentedPath } from './renamed.js';
 import { type Config, schema } from './schema.js';
 
 /**
- * Writes the live settings of `after` into `running`, where the parts of a node read them. A group (`access`, `cluster` …) that
- * would break a rule together with what waits for a restart stays as it was; the broken rules are returned.
+ * Copies the live settings of `after` into `running`, which the node's components read. A section such as `access` or
+ * `cluster` is left unchanged if its new values would conflict with settings that need a restart. Returns those
+ * violations.
  */
 export function applyReloadable(running: Config, after: Config): ConfigViolation[] {
   const refused: ConfigViolation[] = [];
@@ -25,7 +25,7 @@ export function applyReloadable(running: Config, after: Config): ConfigViolation
   return refused;
 }
 
-/** What items of a list are known by, whatever their order: Redis servers, webhooks. */
+/** Keys that identify list items, such as Redis servers and webhooks, regardless of their order. */
 const KNOWN_BY = ['name', 'url'];
 
 function take(type: z.ZodType, key: string, into: Tree, from: Tree): void {
@@ -51,14 +51,17 @@ function takeAll(group: z.ZodObject, into: Tree, from: Tree): void {
   for (const [key, child] of Object.entries(group.shape)) take(child as z.ZodType, key, into, from);
 }
 
-/** Paths of the settings that differ and are not taken over while running, such as `lua.cpuLimitMs`; of a longer or shorter list, the list's. */
+/**
+ * Returns the paths of changed settings that are not live, such as `lua.cpuLimitMs`. If a list's length changed,
+ * returns the list's path.
+ */
 export function settingsNeedingRestart(before: Config, after: Config): string[] {
   const found: string[] = [];
   compare(schema, '', before, after, found, (type) => !isLive(type));
   return found;
 }
 
-/** Paths of all settings that differ. */
+/** Returns the paths of all changed settings. */
 export function differences(before: Config, after: Config): string[] {
   const found: string[] = [];
   compare(schema, '', before, after, found, () => true);

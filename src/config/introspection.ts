@@ -1,25 +1,25 @@
-/** Reads the schema itself: which settings there are, of what type, with which bounds. For printing, docs and error texts. */
+/** Inspects the schema for its settings, types and ranges. Used by `config print`, the reference and error messages. */
 import type { z } from 'zod';
 import type { SettingDoc } from './fields.js';
 import { DOCUMENTED_NAMES } from './renamed.js';
 import { schema } from './schema.js';
 
-/** One leaf of the configuration; `path` has `0` in the place of list items: `servers.0.port`. */
+/** One setting. In `path`, `0` stands for any list index, as in `servers.0.port`. */
 export interface Setting extends SettingDoc {
   readonly path: string;
-  /** In words: "integer 0 to 65535", "one of close, drop", "list of text". */
+  /** A description of the accepted values, such as "integer 0 to 65535" or "one of close, drop". */
   readonly expected: string;
   readonly fallback: unknown;
 }
 
-/** All settings in the order of the schema. */
+/** Returns all settings in schema order. */
 export function settings(): Setting[] {
   const found: Setting[] = [];
   collect(schema, '', undefined, found);
   return found;
 }
 
-/** The schema node at a path, or the deepest one on the way there with the part that is not known. */
+/** Returns the schema node at a path. For an unknown path, returns the deepest existing node and the unknown key. */
 export function schemaAt(path: readonly (string | number)[]): {
   /** With its default and metadata. */
   type: z.ZodType;
@@ -83,14 +83,17 @@ export function mayHoldSecret(type: z.ZodType): boolean {
   return isObject(node) && Object.values(node.shape).some(mayHoldSecret);
 }
 
-/** What a list holds where nobody sets it. Through text, because structuredClone would keep what its items share. */
+/**
+ * Returns a copy of a list's default items. It is copied through JSON because structuredClone would preserve objects
+ * shared between items.
+ */
 export function defaultItems(path: readonly string[]): unknown[] {
   const parent = schemaAt(path.slice(0, -1)).node;
   const list = isObject(parent) ? (parent.shape[path[path.length - 1]] as z.ZodType).safeParse(undefined) : undefined;
   return list?.success && Array.isArray(list.data) ? JSON.parse(JSON.stringify(list.data)) : [];
 }
 
-/** What a schema node accepts, in words. */
+/** Describes the values that a schema node accepts. */
 export function expectedOf(type: z.ZodType): string {
   const node = unwrap(type);
   if (isNumber(node)) return `${node.format === 'safeint' ? 'integer' : 'number'} ${node.minValue} to ${node.maxValue}`;
@@ -98,7 +101,7 @@ export function expectedOf(type: z.ZodType): string {
   if (isArray(node)) return `list of ${expectedOf(node.element as z.ZodType)}`;
   if (isObject(node)) return `settings ${documentedNames(node).join(', ')}`;
   if (node.def.type === 'boolean') return 'true or false';
-  if (node.def.type === 'union') return 'text, number or true/false';
+  if (node.def.type === 'union') return 'text, number or boolean';
   return 'text';
 }
 
@@ -120,13 +123,13 @@ const AROUND_A_TYPE: readonly string[] = ['default', 'prefault', 'optional'];
 /** The documented name of each renamed setting, by its schema node. */
 const DOCUMENTED = new Map([...DOCUMENTED_NAMES].map(([path, name]) => [schemaAt(path.split('.')).type, name]));
 
-/** Takes defaults off: what is left says the type. */
+/** Removes the default and optional wrappers from a type. */
 export function unwrap(type: z.ZodType): z.ZodType {
   const def = type.def as { type: string; innerType?: z.ZodType };
   return AROUND_A_TYPE.includes(def.type) && def.innerType ? unwrap(def.innerType) : type;
 }
 
-/** `within`: a list or group that is live as a whole. */
+/** Collects the settings under `type`. `within` is true inside a list or section that is live as a whole. */
 function collect(type: z.ZodType, path: string, within: boolean | undefined, into: Setting[]): void {
   const meta = metaOf(type);
   const live = meta.live ?? within;

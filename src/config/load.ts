@@ -1,6 +1,6 @@
 /**
- * Reads a configuration: YAML file < environment < flags, then the secrets' files, the schema and the rules. Either a whole,
- * valid configuration comes out or a ConfigError with every problem; no default ever replaces a wrong value.
+ * Loads the configuration. Flags override the environment, which overrides the YAML file. Secret files are then read
+ * and the result is validated. An invalid value is always an error and never falls back to the default.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { isIPv6 } from 'node:net';
@@ -25,11 +25,11 @@ export type { DeepPartial } from './renamed.js';
 
 export interface Loaded {
   readonly config: Config;
-  /** Where each given setting came from, by path; a setting that is not here has its default. */
+  /** The source of each explicitly set value, by path. Other settings have their defaults. */
   readonly sources: ReadonlyMap<string, string>;
-  /** Folder that relative paths of the configuration start from. */
+  /** The base directory for relative paths. */
   readonly folder: string;
-  /** Everything that was read for it, and the certificates that it names: a change of one of them is a change of the configuration. */
+  /** The configuration file, secret files and certificates. A change to any of them triggers a reload. */
   readonly files: Stamps;
   /** The absolute path of the configuration file, if there is one. */
   readonly file?: string;
@@ -38,22 +38,38 @@ export interface Loaded {
 }
 
 export interface Origins {
-  /** YAML file; undefined for none. */
+  /** The YAML file, if any. */
   readonly file?: string;
   readonly env?: Environment;
-  /** `path=value` of each --set. */
+  /** The `path=value` argument of each `--set` flag. */
   readonly flags?: readonly string[];
-  /** Settings given by a program instead of a file. */
+  /** Settings passed to `createNode` instead of a file. */
   readonly settings?: Settings;
 }
 
-/** Variables that start with LUMESH_ and are no settings. */
+/** LUMESH_ variables that are not settings. */
 const OTHER_VARIABLES = new Set(['LUMESH_USER', 'LUMESH_API', 'LUMESH_CONFIG']);
 
-/** Options of the bundled scripts that are booleans. The values of other options reach the script as they are written. */
-const BOOLEAN_OPTIONS: ReadonlySet<unknown> = new Set(['client_publish']);
+/** Listener options that are booleans. The values of other options reach the script as they are written. */
+const BOOLEAN_OPTIONS: ReadonlySet<unknown> = new Set([
+  'client_publish',
+  'inherit_clients',
+  'allow_anonymous_connect_without_token',
+  'allow_subscribe_for_anonymous',
+  'allow_publish_for_anonymous',
+  'proxy_include_connection_meta',
+  'proxy_allow_empty_response',
+]);
 
-/** Loads and checks. Throws ConfigError with all problems. */
+/** Options of a Centrifugo listener that take either a boolean or channel patterns. The adapter validates the patterns. */
+const BOOLEAN_OR_PATTERN_OPTIONS: ReadonlySet<unknown> = new Set([
+  'delta',
+  'cache_recovery',
+  'auto_cache_recover',
+  'force_push_join_leave',
+]);
+
+/** Loads and validates the configuration. Throws a ConfigError that lists every problem. */
 export function loadConfig(origins: Origins): Loaded {
   const files = new Map<string, string>();
   const watch = (path: string) => void files.set(path, stampOf(path));
@@ -106,7 +122,7 @@ class Layers {
     try {
       const text = decodeText(readFileSync(file));
       // An empty file is probably still being written. A file with only a comment selects all defaults.
-      if (text.trim() === '') return fail('is empty, expected settings as "name: value"');
+      if (text.trim() === '') return fail('the file is empty; expected settings as "name: value"');
       given = parseYaml(text) ?? {};
     } catch (error) {
       const { message } = error as Error;
@@ -169,7 +185,8 @@ class Layers {
    */
   private keepsEmpty(path: readonly string[]): boolean {
     const { type, node } = schemaAt(path);
-    if (node.def.type === 'union') return kindOf(this.sources.get([...path.slice(0, -1), 'name'].join('.'))) === PREFIX;
+    if (node.def.type === 'union')
+      return sourceKind(this.sources.get([...path.slice(0, -1), 'name'].join('.'))) === PREFIX;
     const dotted = path.join('.');
     const hasFile = Object.keys(this.env).some(
       (name) => readVariable(this.env, name) !== '' && pathOfVariable(name)?.join('.') === `${dotted}File`,
@@ -198,7 +215,7 @@ class Layers {
       }
       group = group[key] as Tree;
     }
-    if (text !== '') replaceTwin(group, path, source, this.sources);
+    if (text !== '') removeCompanion(group, path, source, this.sources);
     group[path[path.length - 1]] = value;
     const below = `${path.join('.')}.`;
     for (const known of [...this.sources.keys()]) if (known.startsWith(below)) this.sources.delete(known);
@@ -244,18 +261,26 @@ function completeSeeds({ cluster }: Tree): void {
 function convertBooleanOptions({ servers }: Tree, report: NormalizeContext['report']): void {
   for (const [i, server] of Array.isArray(servers) ? servers.entries() : []) {
     for (const [k, option] of Array.isArray(server?.options) ? (server.options as unknown[]).entries() : []) {
-      if (!isTree(option) || !BOOLEAN_OPTIONS.has(option.name) || option.value === undefined) continue;
-      option.value = option.value === '' ? false : parseBoolean(option.value);
-      if (option.value === undefined)
+      if (!isTree(option) || option.value === undefined) continue;
+      // An empty value means false, except for inherit_clients, where false would turn the shared authentication off.
+      const value = option.value === '' && option.name !== 'inherit_clients' ? false : parseBoolean(option.value);
+      if (server.protocol === 'centrifuge' && BOOLEAN_OR_PATTERN_OPTIONS.has(option.name))
+        option.value = value ?? option.value;
+      if (!BOOLEAN_OPTIONS.has(option.name)) continue;
+      option.value = value;
+      if (value === undefined)
         report(['servers', `${i}`, 'options', `${k}`, 'value'], `the option ${option.name} must be true or false`);
     }
   }
 }
 
-const kindOf = (source = ''): string => /^(LUMESH_|--set)/.exec(source)?.[0] ?? 'file';
+const sourceKind = (source = ''): string => /^(LUMESH_|--set)/.exec(source)?.[0] ?? 'file';
 
-/** A secret and the file that holds it are one setting: where a later source names one of them, an earlier one's other is over. */
-function replaceTwin(
+/**
+ * A secret and its `…File` companion are one setting, so setting either one removes the other if it came from an
+ * earlier source.
+ */
+function removeCompanion(
   group: Record<string, unknown>,
   path: readonly string[],
   source: string,
@@ -265,7 +290,7 @@ function replaceTwin(
   const twin = name.endsWith('File') ? name.slice(0, -'File'.length) : `${name}File`;
   const dotted = [...path.slice(0, -1), twin].join('.');
   const its = sources.get(dotted);
-  if (its === undefined || kindOf(its) === kindOf(source)) return;
+  if (its === undefined || sourceKind(its) === sourceKind(source)) return;
   delete group[twin];
   sources.delete(dotted);
 }
@@ -275,7 +300,7 @@ function certificateFiles({ cluster, api, servers }: Config): string[] {
   return [cluster.tls.ca, ...pairs.flatMap(({ cert, key }) => [cert, key])].filter((file) => file !== '');
 }
 
-/** The source of a setting below a path, or else of the nearest one above it. */
+/** Returns the source of a setting below `path`, or else of its nearest ancestor. */
 function nearestSource(path: string, sources: ReadonlyMap<string, string>): string | undefined {
   const near = [...sources].filter(([known]) => known.startsWith(`${path}.`) || path.startsWith(`${known}.`));
   return near.sort(([a], [b]) => a.length - b.length).at(-1)?.[1];

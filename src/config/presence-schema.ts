@@ -1,34 +1,36 @@
-/** The settings of channels whose rule in `history` says `presence: true` (docs/history.md). */
+/** The presence settings, which apply to channels whose history policy has `presence: true` (docs/presence.md). */
 import * as z from 'zod';
 import { integer, liveFile, SECRET_FILE, secret } from './fields.js';
 
 const webhook = z.strictObject({
   url: z
-    .url({ protocol: /^https?$/, error: 'a URL of http or https' })
-    .meta({ doc: 'Told by POST who came and who went.' }),
-  secret: secret('Signs what is sent (docs/history.md). Empty: it is not signed.', true),
+    .url({ protocol: /^https?$/, error: 'an http or https URL' })
+    .meta({ doc: 'URL that receives join and leave events in POST requests.' }),
+  secret: secret('Secret for signing the requests. If empty, requests are not signed.', true),
   secretFile: liveFile(SECRET_FILE),
-  timeoutSeconds: z.number().min(0.1).max(300).default(10).meta({ doc: 'A request may take so long.', unit: 's' }),
+  timeoutSeconds: z.number().min(0.1).max(300).default(10).meta({ doc: 'Timeout for each request.', unit: 's' }),
   giveUpSeconds: z.number().min(0).max(86_400).default(300).meta({
-    doc: 'A request that fails is tried again, ever more slowly, for so long; then it is given up and counted.',
+    doc: 'How long to retry a failed request with exponential backoff. After that, the request is dropped and counted in the metrics.',
     unit: 's',
   }),
 });
 
 export const presence = z.strictObject({
   graceSeconds: z.number().min(0).max(3600).default(0).meta({
-    doc: 'A user whose client goes counts as there for so long: who reconnects within it has never been away.',
+    doc: 'How long a user stays present after disconnecting. A user who reconnects within this time causes no leave or join event.',
     unit: 's',
   }),
   changesUpTo: integer(
-    'With more members than that on a channel, single changes are sent to nobody. Raising it costs traffic: members times changes.',
+    'Individual join and leave events are not sent for channels with more members than this. Event traffic grows with the number of members times the number of changes.',
     1000,
     0,
     1_000_000,
     'members',
   ),
-  listed: integer('Members in one answer to who is there.', 10_000, 1, 1_000_000, 'members'),
-  webhooks: z.array(webhook).max(16).default([]).meta({ doc: 'Told who comes and who goes, once for the whole mesh.' }),
+  listed: integer('Maximum number of members in one presence response.', 10_000, 1, 1_000_000, 'members'),
+  webhooks: z.array(webhook).max(16).default([]).meta({
+    doc: 'Webhooks that receive join and leave events. Each event is sent by one node for the whole cluster.',
+  }),
 });
 
 export type WebhookConfig = z.infer<typeof webhook>;

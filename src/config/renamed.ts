@@ -23,7 +23,9 @@ export function documentedPath(path: string): string {
   return name === undefined ? path : path.replace(/[^.]+$/, name);
 }
 
-/** The same shape with every part optional, down to list items; undefined is as good as left out. */
+/**
+ * Makes every property optional, recursively and including list items. `undefined` is the same as an omitted property.
+ */
 export type DeepPartial<T> = T extends readonly (infer Item)[]
   ? DeepPartial<Item>[]
   : T extends object

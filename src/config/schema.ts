@@ -1,7 +1,7 @@
 /**
- * Every setting of a node: type, default, bounds, unit and doc, in the shape of the YAML file. The one place where a setting
- * is declared; `lumesh config print`, docs/configuration.md and the error texts are made from it. Rules that look at more
- * than one setting are in cross-validation.ts, reading the sources in load.ts.
+ * Declares every setting with its type, default, range, unit and description, in the structure of the YAML file.
+ * `lumesh config print`, the configuration reference and validation errors are generated from it. Rules that involve
+ * several settings are in cross-validation.ts.
  */
 import * as z from 'zod';
 import { access, api } from './api-schema.js';
@@ -24,43 +24,40 @@ import { idempotency } from './idempotency-schema.js';
 import { presence } from './presence-schema.js';
 
 const cluster = z.strictObject({
-  name: text('Nodes of another name are refused.', 'lumesh'),
+  name: text('Cluster name. Nodes with a different cluster name are rejected.', 'lumesh'),
   secret: secret(
-    'Shared secret of all nodes. Required when `bind` is not loopback, unless mutual TLS is set. A new one holds for links that are opened from then on.',
+    'Shared secret that nodes use to authenticate each other. Required if `bind` is not a loopback address, unless mutual TLS is configured. A changed secret applies to new connections.',
     true,
   ),
   secretFile: liveFile(SECRET_FILE),
-  previousSecret: secret(
-    'Accepted as well, while `secret` is being changed from node to node (docs/security.md). Empty: none.',
-    true,
-  ),
-  previousSecretFile: liveFile(`${SECRET_FILE} An empty file: none.`),
-  bind: text('Address on which peers are awaited.', '127.0.0.1'),
-  port: port('Port on which peers are awaited.', 6788),
+  previousSecret: secret('A second accepted secret, for rotating `secret` one node at a time.', true),
+  previousSecretFile: liveFile(`${SECRET_FILE} The file may be empty.`),
+  bind: text('Address on which to listen for other nodes.', '127.0.0.1'),
+  port: port('Port on which to listen for other nodes.', 6788),
   advertise: text(
-    'host:port that peers use, IPv6 in brackets. Empty: `bind`, or this host’s first address of that family when it is 0.0.0.0 or ::.',
+    'The host:port that other nodes connect to, with IPv6 addresses in brackets. Defaults to `bind`, or to the host’s first address of that family if `bind` is 0.0.0.0 or ::.',
     '',
   ),
   seeds: z.array(hostPort()).default([]).meta({
     doc: 'Nodes to join through, as host:port; without a port, `cluster.port` is used. A name is resolved repeatedly to all its addresses. Empty: start a new cluster.',
   }),
   beginAlone: z.enum(['auto', 'always', 'never']).default('auto').meta({
-    doc: 'When a node with seeds may begin a mesh by itself. auto: when every seed was resolved, and refused the connection or is the node itself. always, for the first node of a cold start: also when seeds cannot be resolved or do not answer for 10 s. never: only together with another node.',
+    doc: 'When a node that has seeds may start a new cluster. `auto`: if every seed resolves and either refuses the connection or is this node. `always`: also if seeds do not resolve or respond for 10 s; use it for the first node of a cold start. `never`: only together with another node.',
   }),
   profile: z.enum(['local', 'lan', 'wan']).default('lan').meta({
-    doc: 'Timings of failure detection: local finds a silent host within 3 s, lan within 10 s, wan tolerates slow links. With each of them a publish waits 2 s for its counts; a node that has not answered by then is named as unconfirmed.',
+    doc: 'Failure detection timing. `local` detects an unresponsive host within 3 s, `lan` within 10 s, and `wan` tolerates slow links. In every profile, a publish waits 2 s for delivery counts and reports slower nodes as unconfirmed.',
   }),
   ring: z
     .strictObject({
       replicateAllUpTo: integer(
-        'Up to so many members, every node knows all interest and a publish takes one hop. Raising it costs memory and traffic on every node, lowering it a look-up on cold channels. The same on all nodes.',
+        'Up to this cluster size, every node knows all subscriptions and a publish takes one hop. Larger clusters look up inactive channels on their owners. A higher value uses more memory and traffic on every node. Must be the same on all nodes.',
         8,
         0,
         1024,
         'members',
       ),
       replicas: integer(
-        'Owners of a channel above that size. Every owner must acknowledge a subscribe. The same on all nodes.',
+        'Number of owners for each channel in clusters larger than `replicateAllUpTo`. Every owner must acknowledge a subscription. Must be the same on all nodes.',
         3,
         1,
         16,
@@ -69,22 +66,22 @@ const cluster = z.strictObject({
     })
     .prefault({}),
   queueBytes: integer(
-    'Bound of what waits for one peer; beyond it messages to that peer are refused, counted, and it is told.',
+    'Maximum number of bytes queued for one peer. Further messages are dropped and counted, and the peer is notified of the gap.',
     16777216,
     65536,
     1073741824,
     'bytes',
   ),
   maxFrameBytes: integer(
-    'Largest frame between two nodes; must be over every maxPayloadBytes and maxBodyBytes. The same on all nodes.',
+    'Maximum size of a frame between nodes. Must exceed every `maxPayloadBytes` and `api.maxBodyBytes`, and be the same on all nodes.',
     16777216,
     65536,
     1073741824,
     'bytes',
   ),
-  queueFrames: integer('Bound of the number of frames that wait for one peer.', 65536, 256, 16777216, 'frames'),
+  queueFrames: integer('Maximum number of frames queued for one peer.', 65536, 256, 16777216, 'frames'),
   maxPatterns: integer(
-    'Patterns that may have a subscriber on this node; one more is refused. Every node keeps those of all nodes: raising it costs memory and, for patterns that begin alike, time of every publish.',
+    'Maximum number of distinct patterns with subscribers on this node. Every node stores the patterns of all nodes, so more patterns use more memory, and many patterns with the same prefix slow down publishing.',
     10000,
     0,
     1000000,
@@ -92,91 +89,100 @@ const cluster = z.strictObject({
   ),
   tls: z
     .strictObject({
-      cert: file('PEM file of this node’s certificate for mutual TLS between peers. Empty: no TLS.'),
-      key: file('PEM file of the private key of `cert`.'),
-      ca: file('PEM file of the authority that signed all nodes’ certificates.'),
+      cert: file('PEM file with this node’s certificate for mutual TLS between nodes. If empty, TLS is disabled.'),
+      key: file('PEM file with the private key for `cert`.'),
+      ca: file('PEM file with the CA certificate that signed all node certificates.'),
     })
     .prefault({}),
 });
 
 const option = z.strictObject({
-  name: z.string().min(1).meta({ doc: 'Name for mix.server.option.' }),
-  value: z.union([z.string(), z.number(), z.boolean()]).meta({ doc: 'What mix.server.option(name) returns.' }),
+  name: z.string().min(1).meta({ doc: 'Option name, as passed to `mix.server.option`.' }),
+  value: z
+    .union([z.string(), z.number(), z.boolean()])
+    .meta({ doc: 'Option value, as returned by `mix.server.option`.' }),
   valueFile: z.string().optional().meta({
-    doc: 'A file that holds the value, for keys of tokens and other secrets; blank lines around it are ignored. Instead of `value`.',
+    doc: 'File to read `value` from, for token keys and other secrets. Surrounding blank lines are ignored.',
   }),
 });
 
 const server = z.strictObject({
-  port: port('Port of the clients.', 6790),
-  bind: text('Address of the clients’ port.', '0.0.0.0'),
+  port: port('Port on which to listen for clients.', 6790),
+  bind: text('Address on which to listen for clients.', '0.0.0.0'),
   protocol: z
     .enum(['websocket', 'socket', 'centrifuge'])
     .default('websocket')
     .meta({
-      doc: 'websocket; tcp (formerly socket, which is also accepted): raw TCP with a protocol written in Lua; centrifuge: for clients of Centrifugo (docs/centrifugo.md).',
+      doc: 'Client protocol: `websocket`, `tcp` (raw TCP with a protocol written in Lua) or `centrifuge` (Centrifugo clients). `socket`, the former name of `tcp`, is also accepted.',
       shownAs: { socket: 'tcp' },
     }),
   entry: text(
-    'Lua file with the callbacks, relative to the configuration file’s folder. Empty: the one that ships for the protocol, lua/entry.websocket.lua and so on.',
+    'Lua script that defines the callbacks, relative to the configuration file. If empty, the bundled script for the protocol is used, such as `lua/entry.websocket.lua`.',
     '',
   ),
   options: z
     .array(option)
     .default([{ name: 'path', value: '/' }])
-    .meta({ doc: 'Read by mix.server.option; `path` is the URL path served.' }),
+    .meta({
+      doc: 'Listener options, which scripts read with `mix.server.option`. The `path` option sets the URL path.',
+    }),
   idleTimeoutSeconds: integer(
-    'No byte from the client for so long closes it; pings are answered, and sent when half of it is over. 0: never, and a WebSocket client that was closed keeps its socket until it closes its side, too. Slow is not silent: see minBytesPerSecond.',
+    'Close a client that sends nothing for this long. The node sends a ping after half of this time. `minBytesPerSecond` extends the timeout for slow clients. 0 disables the timeout; a closed WebSocket then stays open until the client also closes it.',
     60,
     0,
     86400,
     's',
   ),
   minBytesPerSecond: integer(
-    'A client that is slower is taken for silent: the idle timeout is longer by the time in which what it was sent can be read at this rate, and from 8 s on at least half of it and the time in which its largest message can be sent. Lowering it keeps lost clients longer.',
+    'Slowest transfer rate to allow for. The idle timeout is extended by the time needed to read the data sent to the client at this rate. An idle timeout of 8 s or more is also at least half its value plus the time needed to upload the largest message. A lower rate keeps dead connections open longer.',
     8192,
     1,
     1073741824,
     'bytes/s',
   ),
   maxPayloadBytes: integer(
-    'Largest message of a client; a larger one closes it with 1009.',
+    'Maximum size of a message from a client. A larger message closes the connection with code 1009.',
     65536,
     16,
     134217728,
     'bytes',
   ),
   maxBackpressureBytes: integer(
-    'Bound of what waits for one client. Raising it costs memory, lowering it loses slow clients earlier.',
+    'Maximum number of bytes buffered for one client. A higher limit tolerates slower clients but uses more memory.',
     1048576,
     1024,
     1073741824,
     'bytes',
   ),
-  onSlow: z
-    .enum(['close', 'drop'])
-    .default('close')
-    .meta({ doc: 'A client over its bound is closed with 1013, or its messages are dropped and counted.' }),
-  maxConnections: integer('Connections at the same time; one more is refused.', 100000, 1, 10000000, 'connections'),
+  onSlow: z.enum(['close', 'drop']).default('close').meta({
+    doc: 'Action when a client exceeds `maxBackpressureBytes`: `close` disconnects it with code 1013, and `drop` discards and counts its messages.',
+  }),
+  maxConnections: integer(
+    'Maximum number of concurrent connections. Further connections are rejected.',
+    100000,
+    1,
+    10000000,
+    'connections',
+  ),
   maxSubscriptions: integer(
-    'Channels and patterns one connection may be subscribed to.',
+    'Maximum number of channel and pattern subscriptions for one connection.',
     10000,
     1,
     10000000,
     'subscriptions',
   ),
   maxPatterns: integer(
-    'Patterns among them, so that no connection takes all of cluster.maxPatterns.',
+    'Maximum number of pattern subscriptions for one connection. It keeps one client from exhausting `cluster.maxPatterns`.',
     1000,
     0,
     1000000,
     'patterns',
   ),
   origins: z.array(origin()).default([]).meta({
-    doc: 'Origins whose web pages may connect to a websocket server; a request without an Origin is no web page’s and may. Empty: all. Set it where cookies are the login.',
+    doc: 'Origins whose web pages may connect. Requests without an `Origin` header are always allowed. If empty, all origins are allowed. Set it if you authenticate clients with cookies.',
   }),
   maxHeaderBytes: integer(
-    'Largest head of an upgrade request, all headers together; a larger one is answered 431, or closed. uWebSockets.js has one bound for the whole process: the largest of all servers.',
+    'Maximum total size of an upgrade request’s headers. A larger request gets status 431 or is closed. uWebSockets.js has one limit for each process, so the largest value of all listeners applies.',
     16384,
     1024,
     1048576,
@@ -188,73 +194,99 @@ const server = z.strictObject({
 const addresses = (doc: string) => z.array(hostPort()).default([]).meta({ doc });
 
 const redis = z.strictObject({
-  name: z.string().min(1).default('default').meta({ doc: 'Name for mix.redis.connection.' }),
+  name: z.string().min(1).default('default').meta({ doc: 'Connection name, as passed to `mix.redis.connection`.' }),
   addr: hostPort()
     .default('localhost:6379')
-    .meta({ doc: 'host:port of the Redis server. Not used where sentinels or cluster are set.' }),
-  sentinels: addresses('host:port of Redis Sentinels: they are asked for the primary at every connection.'),
-  sentinelMaster: text('Name by which the sentinels know the primary.', 'mymaster'),
-  sentinelUsername: text('User of the sentinels’ ACLs.', ''),
-  sentinelPassword: secret('Password of the sentinels.', true),
+    .meta({ doc: 'The Redis server’s host:port. Not used if `sentinels` or `cluster` is set.' }),
+  sentinels: addresses(
+    'The host:port of each Redis Sentinel. They are asked for the current primary on every connection attempt.',
+  ),
+  sentinelMaster: text('Name of the primary in the Sentinel configuration.', 'mymaster'),
+  sentinelUsername: text('ACL user name for the Sentinels.', ''),
+  sentinelPassword: secret('Password for the Sentinels.', true),
   sentinelPasswordFile: liveFile(SECRET_FILE),
-  cluster: addresses('host:port of some nodes of a Redis Cluster; the others are found through them.'),
-  username: text('User of Redis ACLs.', ''),
-  password: secret('Password of the Redis user. A new one holds for connections that are opened from then on.', true),
+  cluster: addresses('The host:port of one or more Redis Cluster nodes. The other nodes are discovered automatically.'),
+  username: text('Redis ACL user name.', ''),
+  password: secret('Redis password. A changed password applies to new connections.', true),
   passwordFile: liveFile(SECRET_FILE),
   tls: flag(
-    'Speak TLS, with sentinels too. Who signed the server’s certificate must be trusted, see docs/security.md.',
+    'Use TLS for Redis and Sentinel connections. Node.js must trust the CA that signed the server’s certificate.',
     false,
   ),
-  db: integer('Database number; a cluster has 0 only.', 0, 0, 65535),
-  poolSize: integer('Connections kept open; of a cluster, to each of its nodes.', 4, 1, 1024, 'connections'),
+  db: integer('Database number. Redis Cluster supports only 0.', 0, 0, 65535),
+  poolSize: integer(
+    'Number of connections in the pool. With Redis Cluster, each node has its own pool.',
+    4,
+    1,
+    1024,
+    'connections',
+  ),
   timeoutSeconds: integer(
-    'A command without an answer for so long fails; longer than any blocking command that scripts use. 0: never.',
+    'Command timeout. Set it higher than the timeout of any blocking command that scripts use. 0 disables it.',
     30,
     0,
     86400,
     's',
   ),
-  maxPending: integer('Commands that may wait for an answer; one more fails at once.', 10000, 1, 10000000, 'commands'),
+  maxPending: integer(
+    'Maximum number of commands awaiting a reply. Further commands fail immediately.',
+    10000,
+    1,
+    10000000,
+    'commands',
+  ),
 });
 
 const http = z.strictObject({
-  connections: integer('Connections kept to one origin.', 64, 1, 10000, 'connections'),
-  maxPending: integer('Requests of one VM under way or waiting; one more fails at once.', 1000, 1, 1000000, 'requests'),
-  maxResponseBytes: integer('Largest body of a response; a larger one fails.', 4194304, 1024, 268435456, 'bytes'),
+  connections: integer('Maximum number of HTTP connections to one origin.', 64, 1, 10000, 'connections'),
+  maxPending: integer(
+    'Maximum number of active and queued HTTP requests in one Lua VM. Further requests fail immediately.',
+    1000,
+    1,
+    1000000,
+    'requests',
+  ),
+  maxResponseBytes: integer(
+    'Maximum size of an HTTP response body. A larger response fails the request.',
+    4194304,
+    1024,
+    268435456,
+    'bytes',
+  ),
 });
 
 const lua = z.strictObject({
   dialect: z.enum(['connmix', 'lua54']).default('connmix').meta({
-    doc: 'connmix: scripts of CONNMIX run as they are (JSON null is nil, whole floats are written without ".0", "%d" cuts fractions off, names of Lua 5.1). lua54: plain Lua 5.4, JSON null in tables is mix.null.',
+    doc: '`connmix` runs CONNMIX scripts unchanged: JSON null is `nil`, integral floats print without ".0", "%d" truncates fractions, and Lua 5.1 names are available. `lua54` is standard Lua 5.4, with JSON null in tables as `mix.null`.',
   }),
-  cpuLimitMs: integer('A callback that runs so long without waiting is stopped.', 1000, 1, 600000, 'ms'),
-  memoryLimitMb: integer('Memory of one VM; a callback that takes it further is stopped.', 256, 4, 2048, 'MB'),
+  cpuLimitMs: integer('Abort a callback that runs for this long without yielding.', 1000, 1, 600000, 'ms'),
+  memoryLimitMb: integer('Memory limit for one Lua VM. A callback that exceeds it is aborted.', 256, 4, 2048, 'MB'),
   reloadSeconds: z
     .number()
     .min(0)
     .max(3600)
     .default(2)
-    .meta({ doc: 'Changed scripts are noticed within so long; 0: never.', unit: 's' }),
+    .meta({ doc: 'Maximum time to detect and reload a changed script. 0 disables reloading.', unit: 's' }),
   pendingMessages: integer(
-    'Messages of one connection that may queue while its callback waits; beyond it reading from that client pauses.',
+    'Maximum number of messages queued for one connection while its callback is suspended. At the limit, the node pauses reading from that client.',
     1000,
     1,
     1000000,
     'messages',
   ),
   waitingCallbacks: integer(
-    'Callbacks that may wait at once in one VM; one more fails with an error.',
+    'Maximum number of suspended callbacks in one Lua VM. Further callbacks fail with an error.',
     100000,
     1,
     10000000,
     'callbacks',
   ),
   farewellSeconds: z.number().min(0).max(600).default(5).meta({
-    doc: 'When the node leaves and its clients are closed, their callbacks may go on waiting for so long: an on_close that asks Redis or a back end. What has not ended then is given up, and the log says so.',
+    doc: 'How long to wait at shutdown for the callbacks of closed connections, such as an `on_close` that calls Redis or a backend. Callbacks that are still pending are then abandoned and logged.',
     unit: 's',
   }),
   contextBytes: integer(
-    'What the context of one connection may keep; beyond it setting is an error. All connections of a server share memoryLimitMb.',
+    'Maximum size of one connection’s context. Setting a value beyond it is an error. All connections of a listener share `memoryLimitMb`.',
     65536,
     256,
     1073741824,
@@ -263,31 +295,31 @@ const lua = z.strictObject({
   queue: z
     .strictObject({
       maxBytes: integer(
-        'What all topics of mix.queue keep together, values that consumers did not acknowledge included; beyond it a push is an error.',
+        'Maximum total size of all `mix.queue` topics, including unacknowledged values. A push beyond it fails.',
         67108864,
         65536,
         17179869184,
         'bytes',
       ),
-      topicSize: integer('Values one topic of mix.queue keeps.', 2000, 1, 10000000, 'values'),
-      maxTopics: integer('Topics of mix.queue on this node.', 100, 1, 1000000, 'topics'),
+      topicSize: integer('Maximum number of values in one `mix.queue` topic.', 2000, 1, 10000000, 'values'),
+      maxTopics: integer('Maximum number of `mix.queue` topics on this node.', 100, 1, 1000000, 'topics'),
     })
     .prefault({}),
-  redis: z.array(redis).default([]).meta({ doc: 'Redis servers for mix.redis.' }),
+  redis: z.array(redis).default([]).meta({ doc: 'Redis servers that scripts can use through `mix.redis`.' }),
   http: http.prefault({}),
 });
 
-/** The whole configuration of a node. */
+/** The schema of a node's configuration. */
 export const schema = z.strictObject({
   node: z
     .strictObject({
       id: z
         .string()
         .max(128)
-        .regex(/^[^\s\p{Control}\p{Surrogate}]*$/u, 'a name without white space and control characters')
+        .regex(/^[^\s\p{Control}\p{Surrogate}]*$/u, 'a name without white space or control characters')
         .default('')
         .meta({
-          doc: 'Name of the node, stable across restarts. Empty: host name and port, or a random part where the port is 0.',
+          doc: 'Unique node ID, which should stay the same across restarts. Defaults to the host name and cluster port, with a random suffix instead if the port is 0.',
         }),
     })
     .prefault({}),
@@ -298,14 +330,14 @@ export const schema = z.strictObject({
   servers: z
     .array(server)
     .default(() => [server.parse({}), server.parse({ port: 6791, protocol: 'centrifuge' })])
-    .meta({ doc: 'Ports for clients, each with its own script.' }),
+    .meta({ doc: 'Client listeners, each with its own port and script.' }),
   history,
   historyBytes,
   historyMetaTtlSeconds,
   presence: presence.prefault({}),
   idempotency: idempotency.prefault({}),
   waitingBytes: integer(
-    'Memory for what waits for all clients of a node together; beyond it those for whom most waits are cut off, regardless of slowConsumerPolicy. And as much again for what clients and back ends have sent of requests and messages that are not whole, or that scripts do not take; beyond it those that began first are refused. 0: a quarter of the memory that the process may use.',
+    'Memory limit for the send buffers of all clients on this node. Above it, the clients with the largest buffers are disconnected, regardless of `slowConsumerPolicy`. The same limit applies separately to partial or unprocessed input from clients and backends, where the oldest is rejected first. 0 means 25% of the memory available to the process.',
     0,
     0,
     1_099_511_627_776,
@@ -317,27 +349,27 @@ export const schema = z.strictObject({
     .min(0)
     .max(3600)
     .default(10)
-    .meta({ doc: 'Time over which clients are closed when the node leaves.', unit: 's', live: true }),
+    .meta({ doc: 'Period over which client connections are gradually closed at shutdown.', unit: 's', live: true }),
   acceptWhileDrainingSeconds: z.number().min(0).max(3600).default(0).meta({
-    doc: 'How long a node that is told to leave still takes new clients, after readiness turned to 503 and before drainSeconds begin: as long as load balancers take to notice. 0 where nobody is in front.',
+    doc: 'How long to keep accepting clients at shutdown, after `/readyz` starts returning 503 and before `drainSeconds` begins. Set it to the time that your load balancer needs to remove the node, or 0 if there is none.',
     unit: 's',
     live: true,
   }),
   trustedProxies: z.array(z.string()).default([]).meta({
-    doc: 'Addresses, or networks such as 10.0.0.0/8, of proxies in front of this node. X-Forwarded-For (else Forwarded) and the PROXY protocol give a client’s address when they come from one of these; from others they are ignored.',
+    doc: 'Addresses or networks (such as 10.0.0.0/8) of trusted proxies. For connections from these, the client address is taken from `X-Forwarded-For`, `Forwarded` or the PROXY protocol. These are ignored from other sources.',
   }),
   logging: z
     .strictObject({
       level: z
         .enum(['debug', 'info', 'warn', 'error'])
         .default('info')
-        .meta({ doc: 'Lines below it are not written.', live: true }),
+        .meta({ doc: 'Minimum level of messages to log.', live: true }),
       format: z
         .enum(['auto', 'json', 'pretty'])
         .default('auto')
-        .meta({ doc: 'json for machines, pretty for people. auto: pretty on a terminal, else json.', live: true }),
+        .meta({ doc: 'Log format. `auto` selects `pretty` on a terminal and `json` otherwise.', live: true }),
       events: integer(
-        'Events kept in memory for `/v1/events` and the console; the oldest go first.',
+        'Number of recent events kept in memory for `/v1/events` and the console.',
         1000,
         0,
         100000,
@@ -347,7 +379,7 @@ export const schema = z.strictObject({
     .prefault({}),
 });
 
-/** All settings with their values: docs/configuration.md. */
+/** A node's complete configuration, with defaults applied. See docs/reference/configuration.md. */
 export type Config = z.infer<typeof schema>;
 export type ApiConfig = Config['api'];
 export type AccessConfig = Config['access'];

@@ -6,7 +6,7 @@ import type { Tree } from './normalize.js';
 import { decodeSecret } from './text-file.js';
 
 export interface SecretFileContext {
-  /** The folder that relative paths start from. */
+  /** The base directory for relative paths. */
   readonly folder: string;
   watch(file: string): void;
   report(path: readonly string[], text: string): void;

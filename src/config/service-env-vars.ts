@@ -1,18 +1,18 @@
 /**
- * Variables that Kubernetes makes of Services and Docker of links. Their names begin with the Service's or the alias', so those of
- * something called lumesh look like settings. Only what has exactly one of their shapes, in name and value, is told apart; all else
- * is a setting, perhaps a mistyped one. Source: Kubernetes' "Discovering services" (pkg/kubelet/envvars/envvars.go), Docker's
- * "Legacy container links".
+ * Recognizes the variables that Kubernetes creates for Services and Docker creates for links. If the Service or link is
+ * named lumesh, they start with LUMESH_ and look like settings. A variable is ignored only if both its name and its
+ * value match, so misspelled settings are still reported. See "Discovering services" in the Kubernetes docs and "Legacy
+ * container links" in the Docker docs.
  */
 
 const HOST = /^[^\s/]+$/;
 const NUMBER = /^[0-9]{1,5}$/;
 const ADDRESS = /^(tcp|udp|sctp):\/\/[^\s/]+:[0-9]{1,5}$/;
 const PROTOCOL = /^(tcp|udp|sctp)$/;
-/** Docker: who links, and as what. */
+/** A Docker link name: /container/alias. */
 const LINK = /^\/[^/\s]+\/[^/\s]+$/;
 
-/** Ends of names, and what then stands in the variable. */
+/** Pairs of a name suffix and the value format that goes with it. */
 const SHAPES: readonly (readonly [RegExp, RegExp])[] = [
   [/_SERVICE_HOST$/, HOST],
   [/_SERVICE_PORT(_[A-Z0-9_]+)?$/, NUMBER],
@@ -21,13 +21,16 @@ const SHAPES: readonly (readonly [RegExp, RegExp])[] = [
   [/_PORT_[0-9]+_(TCP|UDP|SCTP)_PROTO$/, PROTOCOL],
   [/_PORT_[0-9]+_(TCP|UDP|SCTP)_PORT$/, NUMBER],
   [/_PORT_[0-9]+_(TCP|UDP|SCTP)_ADDR$/, HOST],
-  // Docker, for a range of ports.
+  // Docker uses these for port ranges.
   [/(_PORT|_PORT_[0-9]+_(TCP|UDP|SCTP))_(START|END)$/, ADDRESS],
   [/_PORT_[0-9]+_(TCP|UDP|SCTP)_PORT_(START|END)$/, NUMBER],
   [/_NAME$/, LINK],
 ];
 
-/** Whether a variable is one of a Service or a link; `env` has the others, which tell whose variables a link passes on (`LUMESH_ENV_…`). */
+/**
+ * Returns true if a Service or link created the variable. `env` is needed to recognize the `LUMESH_ENV_…` variables
+ * that a link copies from the linked container.
+ */
 export function isLinkVariable(
   name: string,
   value: string,

@@ -1,4 +1,4 @@
-/** Loads a configuration again whenever a file changes that was read for it, secrets and certificates included. */
+/** Reloads the configuration when its file, a secret file or a certificate changes. */
 import { setSharedInterval } from '../runtime/timers.js';
 import { ConfigError } from './errors.js';
 import { FilePoller } from './file-poller.js';
@@ -7,7 +7,7 @@ import { type Loaded, loadConfig, type Origins } from './load.js';
 const LOOK_MS = 1000;
 
 export interface Followed {
-  /** Loads at once, as SIGHUP asks for. */
+  /** Reloads immediately, as on SIGHUP. */
   reload(): void;
   stop(): void;
 }
@@ -27,7 +27,7 @@ export function watchConfig(
       take(changed);
     } catch (error) {
       if (!(error instanceof ConfigError)) throw error;
-      // The mistake may be mended in a file that only the refused version names.
+      // Also watch the files that only the rejected version refers to, because the fix may be in one of them.
       files = new Map([...files, ...error.files]);
       refuse(error);
     }

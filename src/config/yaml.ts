@@ -9,7 +9,10 @@ export class NumberLiteral {
   ) {}
 }
 
-/** YAML reads `0123` as 123, but it may be an unquoted secret. It stays text, and is refused where a number belongs. */
+/**
+ * YAML reads `0123` as 123, but it may be an unquoted secret. This tag keeps it as a string, which numeric settings
+ * reject.
+ */
 const LEADING_ZERO = {
   tag: 'tag:yaml.org,2002:str',
   default: true,

@@ -1,7 +1,7 @@
 /**
- * What the API port has for browsers: the client library of pages (`/centrifuge.js`, docs/centrifugo.md), and the console, a static
- * page at "/" with its parts under "/console/". Plain files beside this one, read once; they load nothing from anywhere else and talk to
- * the API of the node that served them, like any back end.
+ * Static files on the API port: the console at "/", its assets under "/console/", and the Centrifugo browser client at
+ * `/centrifuge.js`. The files are read once at startup. The console loads no external resources and uses the same API
+ * as any backend.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -18,7 +18,7 @@ const FOLDER = packagePath('src/console/assets');
 const TYPES = { html: 'text/html', css: 'text/css', js: 'text/javascript', svg: 'image/svg+xml' } as const;
 const PARTS = readdirSync(FOLDER).filter((name) => name !== 'index.html');
 
-/** Centrifugo's client for a script tag, as its package has it. */
+/** The browser bundle from the `centrifuge` package. */
 const CLIENT = join(dirname(createRequire(import.meta.url).resolve('centrifuge')), '../dist/centrifuge.js');
 
 const assets: ReadonlyMap<string, ConsoleAsset> = new Map([
@@ -33,7 +33,7 @@ function read(name: string): ConsoleAsset {
   return { type: `${type}; charset=utf-8`, body: readFileSync(join(FOLDER, name)) };
 }
 
-/** The file of the console at a URL path; null when there is none. */
+/** Returns the static file for a URL path, or null if there is none. */
 export function consoleAsset(path: string): ConsoleAsset | null {
   return assets.get(path) ?? null;
 }

@@ -1,4 +1,4 @@
-/** The client commands against real nodes. */
+/** Tests the API commands against real nodes. */
 import { execFile } from 'node:child_process';
 import { PassThrough, Readable } from 'node:stream';
 import t from 'tap';
@@ -21,19 +21,19 @@ async function published(channel: string, text: string): Promise<string> {
   return said;
 }
 
-/** What a command prints. */
+/** Runs a command and returns the lines that it prints. */
 async function printed(command: (print: (text: string) => void) => Promise<void>): Promise<string[]> {
   const said: string[] = [];
   await command((text) => said.push(text));
   return said;
 }
 
-t.test('members shows every node, as the one that is asked sees it, and who has gone', async (t) => {
+t.test('members: lists live and departed nodes as seen by the queried node', async (t) => {
   const third = await startNode('node-3', { cluster: { seeds: [nodes[0].addresses.peers] } });
   await third.close();
   const [table, gone] = await printed((print) => members(second, print));
-  t.match(table, /^NODE .*\n(.*\n)*node-1 +(alive|suspect).*\n(.*\n)*node-2 \(asked\) +alive/);
-  t.match(gone, /^node-3 is gone \(left, \d+ s ago\): it said goodbye$/);
+  t.match(table, /^NODE .*\n(.*\n)*node-1 +(alive|suspect).*\n(.*\n)*node-2 \(self\) +alive/);
+  t.match(gone, /^node-3 is no longer a member \(left, \d+ s ago\): it said goodbye$/);
   const [happened] = await printed((print) => events({ ...second, limit: 50 }, print));
   t.match(happened, /^TIME .*\n(.*\n)*.* joined +node-3 .*\n(.*\n)*.* left +node-3 +member left, address: /);
 });
@@ -42,13 +42,13 @@ for (const [kind, names, options] of [
   ['channels', ['a.1', 'a.2'], {}],
   ['patterns', ['b.*', 'none'], { patterns: true }],
 ] as const) {
-  t.test(`subscribe prints what is published on ${kind}, on any node, until its own one ends`, async (t) => {
+  t.test(`subscribe: prints messages for ${kind} from any node until its own node shuts down`, async (t) => {
     const node = await startNode(`node-${kind}`, { cluster: { seeds: [nodes[0].addresses.peers] } });
     const printed = new PassThrough({ objectMode: true });
     const lines = printed[Symbol.asyncIterator]();
     const ended = subscribe({ api: `http://${node.addresses.api}`, ...options }, names, (line) => printed.write(line));
     const [channel] = names[0];
-    // It says nothing when it is subscribed.
+    // The command prints no confirmation, so publish until it has subscribed.
     while ((await published(`${channel}.1`, 'Hello')).startsWith('success 0,'));
     t.equal((await lines.next()).value, `${channel}.1\tHello`);
     await post(nodes[1], '/v1/mesh/publish', { c: `${channel}.2`, d: 'AP8=', t: 'binary' });
@@ -60,7 +60,7 @@ for (const [kind, names, options] of [
   });
 }
 
-/** Runs a command as a shell does, with that on its standard input. */
+/** Runs a command in a child process with the given standard input. */
 function piped(input: string | Buffer, ...args: string[]): Promise<{ out: string; err: string }> {
   return new Promise((resolve) => {
     const child = execFile(process.execPath, [MAIN, ...args], (_, out, err) => resolve({ out, err }));
@@ -68,18 +68,18 @@ function piped(input: string | Buffer, ...args: string[]): Promise<{ out: string
   });
 }
 
-t.test('a conversation that is piped in gets all its answers before connect ends', async (t) => {
+t.test('connect: waits for the replies to piped input before it exits', async (t) => {
   const lines = ['{"op":"subscribe","channel":"piped"}', '{"op":"publish","channel":"piped","data":"x\\u001b[2J\\ny"}'];
   const { out, err } = await piped(lines.join('\n'), 'connect', `ws://${nodes[0].addresses.clients[0]}`);
-  t.same(out.trim().split('\n').sort(), [
+  t.strictSame(out.trim().split('\n').sort(), [
     'x\\x1b[2J\\ny',
     '{"op":"publish","success":1,"fail":0}',
     '{"op":"subscribe","channel":"piped","success":true}',
   ]);
-  t.match(err, /^connected to .*\nclosed \(1000\)\n$/, 'what is no message is not on standard output');
+  t.match(err, /^connected to .*\nclosed \(1000\)\n$/, 'status lines go to standard error');
 });
 
-t.test('a conversation on a channel that never falls silent ends all the same', async (t) => {
+t.test('connect: exits after --wait even if messages keep arriving', async (t) => {
   let going = true;
   const load = (async () => {
     while (going) await published('never-silent', 'x');
@@ -91,7 +91,7 @@ t.test('a conversation on a channel that never falls silent ends all the same', 
   t.match(err, /\nclosed \(1000\)\n$/);
 });
 
-t.test('subscribe tells of messages that were missed, and takes none for a message', async (t) => {
+t.test('subscribe: reports gaps separately from messages', async (t) => {
   const node = await startNode('node-gap', { cluster: { seeds: [nodes[0].addresses.peers] } });
   const [shown, told, json]: string[][] = [[], [], []];
   const api = `http://${node.addresses.api}`;
@@ -108,23 +108,23 @@ t.test('subscribe tells of messages that were missed, and takes none for a messa
   node.mesh.notifyGap('gap');
   node.mesh.notifyGap(null);
   await Promise.all([...ended.map((one) => t.rejects(one, { code: 3 })), node.close()]);
-  t.same(new Set(shown), new Set(['gap\tHello']));
-  t.same(told, ['messages of gap were missed', 'messages may have been missed']);
-  t.same(json.slice(-2), ['{"e":"gap","p":{"c":"gap"}}', '{"e":"gap","p":{}}']);
+  t.strictSame(new Set(shown), new Set(['gap\tHello']));
+  t.strictSame(told, ['messages on gap were missed', 'messages may have been missed']);
+  t.strictSame(json.slice(-2), ['{"e":"gap","p":{"c":"gap"}}', '{"e":"gap","p":{}}']);
 });
 
-t.test('publish reads what it sends from standard input, to the last byte, whatever it is', async (t) => {
+t.test('publish: sends standard input byte for byte, as text or binary', async (t) => {
   const client = await Client.open(nodes[0].addresses.clients[0]);
   await client.ask({ op: 'subscribe', channel: 'stdin' });
   const bytes = Buffer.from('two\nlines\n');
   const { out } = await piped(bytes, 'publish', 'stdin', '-', '--json', '--api', second.api);
   t.equal(out, '{"s":1,"f":0}\n');
-  t.same(await client.next(), { data: bytes, binary: false });
+  t.strictSame(await client.next(), { data: bytes, binary: false });
   client.close();
-  t.same(await payloadOf('-', Readable.from([Buffer.from([0, 255, 254])])), { d: 'AP/+', t: 'binary' });
+  t.strictSame(await payloadOf('-', Readable.from([Buffer.from([0, 255, 254])])), { d: 'AP/+', t: 'binary' });
 });
 
-t.test('what a message would do to the terminal is shown, unless it is asked for; JSON has it exactly', async (t) => {
+t.test('subscribe: escapes control characters unless --raw or --json is set', async (t) => {
   const evil = '\u001b]0;owned\u0007 two\r\nlines\t{"a":"\\\\n"} \u202e';
   const node = await startNode('node-evil', { cluster: { seeds: [nodes[0].addresses.peers] } });
   const ways = [{}, { raw: true }, { json: true }].map((way) => {
@@ -135,23 +135,23 @@ t.test('what a message would do to the terminal is shown, unless it is asked for
   while (!(await published('evil', evil)).startsWith('success 3,'));
   t.equal(await ways[0].next(), 'evil\t\\x1b]0;owned\\x07 two\\r\\nlines\t{"a":"\\\\n"} \\u202e');
   t.equal(await ways[1].next(), `evil\t${evil}`);
-  t.same(JSON.parse(await ways[2].next()), { c: 'evil', t: 'text', d: evil });
+  t.strictSame(JSON.parse(await ways[2].next()), { c: 'evil', t: 'text', d: evil });
   await Promise.all([...ways.map(({ ended }) => t.rejects(ended, { code: 3 })), node.close()]);
 });
 
-t.test('a traced message is a message, and every node on its way is named with its time', async (t) => {
+t.test('trace: delivers the message and prints each routing step with its time', async (t) => {
   const clients = await Promise.all(nodes.map((node) => Client.open(node.addresses.clients[0])));
   for (const client of clients) await client.ask({ op: 'subscribe', channel: 'traced' });
   const lines = await printed((print) => trace(second, 'traced', print));
   for (const client of clients) t.equal(await client.text(), '{"lumesh":"trace"}');
-  t.match(lines[0], /^ +\d+\.\d\d ms {2}is sent to node-1$/);
-  t.match(lines[1], /^ +\d+\.\d\d ms {2}node-2 has delivered it: 1$/);
-  t.match(lines[2], /^ +\d+\.\d\d ms {2}node-1 has delivered it: 1$/);
-  t.same(lines.slice(3), ['success 2, fail 0']);
+  t.match(lines[0], /^ +\d+\.\d\d ms {2}sent to node-1$/);
+  t.match(lines[1], /^ +\d+\.\d\d ms {2}delivered by node-2: 1$/);
+  t.match(lines[2], /^ +\d+\.\d\d ms {2}delivered by node-1: 1$/);
+  t.strictSame(lines.slice(3), ['success 2, fail 0']);
   for (const client of clients) client.close();
 });
 
-t.test('top shows the rates of nodes and channels, and the links', async (t) => {
+t.test('top: shows node rates, channel rates and links', async (t) => {
   const client = await Client.open(nodes[0].addresses.clients[0]);
   await client.ask({ op: 'subscribe', channel: 'busy' });
   let going = true;
@@ -161,7 +161,7 @@ t.test('top shows the rates of nodes and channels, and the links', async (t) => 
   const channelsOf = async () =>
     (await printed((print) => top({ ...second, interval: 1, once: true }, print))).join('\n');
   let text = '';
-  // Channels are counted from the first look on, and told when a window of two seconds is over.
+  // Channel rates are measured from the first request and reported after a two-second window.
   while (!text.includes('busy')) text = await channelsOf();
   going = false;
   await load;
@@ -173,25 +173,25 @@ t.test('top shows the rates of nodes and channels, and the links', async (t) => 
   client.close();
 });
 
-t.test('channels and connections are listed, page by page or all, and can be closed', async (t) => {
+t.test('channels and connections: list one page or all pages, and close connections', async (t) => {
   const client = await Client.open(nodes[0].addresses.clients[0]);
   for (const channel of ['list:1', "list:2'", 'list:3']) await client.ask({ op: 'subscribe', channel });
   const page = { ...second, limit: 2 };
   const [first, more] = await printed((print) => channels(page, 'list:', print));
   t.match(first, /^CHANNEL +SUBSCRIBERS +NODES\nlist:1 +1 +1\nlist:2' +1 +1$/);
-  t.equal(more, "There is more: --all, or --after 'list:2'\\'''", 'to be copied into a shell');
+  t.equal(more, "More results are available: use --all or --after 'list:2'\\'''", 'the cursor is quoted for the shell');
   const all = await printed((print) => channels({ ...page, all: true }, '*st:*', print));
   t.match(all.join('\n'), /list:1 .*\nlist:2' .*\nlist:3 .*$/);
   const [table] = await printed((print) => connections({ ...page, channel: 'list:3' }, print));
   const [, id] = /\n(\d+) +node-1 +- +127\S+ +websocket .* list:1 list:2' list:3$/.exec(table) ?? [];
-  t.same(await printed((print) => connections({ ...page, id, close: true, reason: 'bye' }, print)), ['closed 1']);
-  t.same(await client.closed, { code: 1000, reason: 'bye' });
-  t.same(await printed((print) => channels(page, 'list:', print)), ['No channels.']);
+  t.strictSame(await printed((print) => connections({ ...page, id, close: true, reason: 'bye' }, print)), ['closed 1']);
+  t.strictSame(await client.closed, { code: 1000, reason: 'bye' });
+  t.strictSame(await printed((print) => channels(page, 'list:', print)), ['No channels.']);
   await t.rejects(
     connections({ ...page, close: true }, () => {}),
     { code: 2, message: /--id, --user-id/ },
   );
-  // As --user-id ann --channel "$CHANNEL" has it where that variable is not set.
+  // This happens with --user-id ann --channel "$CHANNEL" if the variable is unset.
   await t.rejects(
     connections({ ...page, close: true, userId: 'ann', channel: '' }, () => {}),
     { code: 2, message: /is empty/ },

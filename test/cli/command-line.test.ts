@@ -23,7 +23,7 @@ function lumesh(...args: string[]): { code: number | null; out: string; err: str
   return { code: status, out: stdout, err: stderr };
 }
 
-/** Runs a command in this process; its code and what it said on standard error. */
+/** Runs a command in this process and returns its exit code and standard error. */
 async function runHere(t: Test, ...args: string[]): Promise<{ code: number; err: string }> {
   const written = t.capture(process.stderr, 'write', () => true);
   const code = await run(args);
@@ -34,7 +34,7 @@ async function runHere(t: Test, ...args: string[]): Promise<{ code: number; err:
   return { code, err };
 }
 
-t.test('wrong usage ends with 2 and says what is known', async (t) => {
+t.test('CLI: exits with 2 and explains invalid usage', async (t) => {
   t.match(await runHere(t, 'strat'), { code: 2, err: /unknown command 'strat'/ });
   t.match(await runHere(t, 'publish', 'c'), { code: 2, err: /missing required argument 'data'/ });
   t.match(await runHere(t, 'demo', '--nodes', 'many'), { code: 2, err: /expected a whole number/ });
@@ -43,15 +43,15 @@ t.test('wrong usage ends with 2 and says what is known', async (t) => {
   t.match(await runHere(t, 'start', '--workers', '0'), { code: 2, err: /expected 1 or more/ });
   t.match(await runHere(t, 'sim', '--seeds', '0'), { code: 2, err: /expected 1 or more/ });
   t.match(await runHere(t, 'members', '--user', 'ann'), { code: 2, err: /must be name:password/ });
-  t.match(await runHere(t, 'members', '--timeout', '9999999'), { code: 2, err: /expected at most a day/ });
+  t.match(await runHere(t, 'members', '--timeout', '9999999'), { code: 2, err: /expected at most 86400/ });
   const { code, err } = await runHere(t, 'members', '--api', 'http://ann:hunter2@127.0.0.1:1');
   t.equal(code, 2);
-  t.match(err, /a login goes into --user/);
+  t.match(err, /pass credentials with --user/);
   t.notMatch(err, /hunter2/);
 });
 
-t.test('of two wishes that contradict each other none is passed over in silence', async (t) => {
-  t.match(await runHere(t, 'start', 'a.yaml', '--config', 'b.yaml'), { code: 2, err: /a\.yaml, or --config b\.yaml/ });
+t.test('CLI: rejects conflicting options', async (t) => {
+  t.match(await runHere(t, 'start', 'a.yaml', '--config', 'b.yaml'), { code: 2, err: /a\.yaml and --config b\.yaml/ });
   for (const [command, ...options] of [
     ['connections', '--of', 'ann', '--user-id', 'ann'],
     ['top', '--every', '1', '--interval', '1'],
@@ -64,7 +64,7 @@ t.test('of two wishes that contradict each other none is passed over in silence'
     t.match(await runHere(t, command, ...options), { code: 2, err: /cannot be used with/ }, options.join(' '));
 });
 
-t.test('a broken configuration ends with 2, every problem named, and nothing started', async (t) => {
+t.test('CLI: exits with 2 and lists every error in an invalid configuration', async (t) => {
   const file = join(folder, 'broken.yaml');
   writeFileSync(file, 'cluster: { port: 70000 }\nservers: [{ onSlow: wait }]\n');
   for (const { code, err } of [await runHere(t, 'config', 'check', file), lumesh('start', file)]) {
@@ -74,7 +74,7 @@ t.test('a broken configuration ends with 2, every problem named, and nothing sta
   }
 });
 
-t.test('config print shows value and source of every setting, and no secret', async (t) => {
+t.test('config print: shows the value and source of every setting and hides secrets', async (t) => {
   const { code, out } = lumesh(
     'config',
     'print',
@@ -98,31 +98,28 @@ t.test('config print shows value and source of every setting, and no secret', as
     rows.find((row) => row.path === 'cluster.port'),
     { value: 6788, source: 'default' },
   );
-  t.ok(rows.find((row) => row.path === 'maxBufferedBytes')?.here, 'also what follows from the memory there is');
+  t.ok(rows.find((row) => row.path === 'maxBufferedBytes')?.here, 'limits derived from available memory are shown');
   t.notMatch(out, /hunter2/);
 });
 
-t.test(
-  'config print is a file of settings that can be used, and asks for the secrets that it leaves out',
-  async (t) => {
-    const file = join(folder, 'printed.yaml');
-    const settings = ['--set', 'api.port=7000', '--set', 'node.id=0123'];
-    writeFileSync(file, lumesh('config', 'print', ...settings).out);
-    const [before, after] = [settings, ['--config', file]].map((args) =>
-      JSON.parse(lumesh('config', 'print', '--json', ...args).out).map(
-        ({ path, value }: { path: string; value: unknown }) => [path, value],
-      ),
-    );
-    t.same(after, before);
-    const { out } = lumesh('config', 'print', '--set', 'access.users=[{username: ann, password: hunter2}]');
-    t.notMatch(out, /hunter2/);
-    t.match(out, /not shown: access\.users\.0\.password\n$/);
-    writeFileSync(file, out);
-    t.match(lumesh('config', 'check', file), { code: 2, err: /access\.users\.0/ });
-  },
-);
+t.test('config print: produces a loadable file that lists the omitted secrets', async (t) => {
+  const file = join(folder, 'printed.yaml');
+  const settings = ['--set', 'api.port=7000', '--set', 'node.id=0123'];
+  writeFileSync(file, lumesh('config', 'print', ...settings).out);
+  const [before, after] = [settings, ['--config', file]].map((args) =>
+    JSON.parse(lumesh('config', 'print', '--json', ...args).out).map(
+      ({ path, value }: { path: string; value: unknown }) => [path, value],
+    ),
+  );
+  t.strictSame(after, before);
+  const { out } = lumesh('config', 'print', '--set', 'access.users=[{username: ann, password: hunter2}]');
+  t.notMatch(out, /hunter2/);
+  t.match(out, /not shown: access\.users\.0\.password\n$/);
+  writeFileSync(file, out);
+  t.match(lumesh('config', 'check', file), { code: 2, err: /access\.users\.0/ });
+});
 
-/** The port of a server that closes with the test. */
+/** Starts an HTTP server that closes when the test ends, and returns its port. */
 async function serve(t: Test, answer: RequestListener): Promise<number> {
   const server = createServer(answer);
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
@@ -130,18 +127,18 @@ async function serve(t: Test, answer: RequestListener): Promise<number> {
   return (server.address() as AddressInfo).port;
 }
 
-t.test('a node that cannot be reached ends with 3 and the reason', async (t) => {
+t.test('CLI: exits with 3 and the cause if the node is unreachable', async (t) => {
   const port = await claimPort();
   for (const args of [
     ['members', '--api', `http://127.0.0.1:${port}`],
     ['subscribe', 'c', '--api', `127.0.0.1:${port}`],
     ['connect', `ws://127.0.0.1:${port}`],
   ]) {
-    t.match(await runHere(t, ...args), { code: 3, err: /cannot be reached \(ECONNREFUSED\)/ });
+    t.match(await runHere(t, ...args), { code: 3, err: /cannot reach \S+ \(ECONNREFUSED\)/ });
   }
 });
 
-t.test('a node that takes connections and answers nothing ends commands with 3 after their time', async (t) => {
+t.test('CLI: exits with 3 after the timeout if the node accepts connections but never responds', async (t) => {
   const server = createTcpServer((socket) => socket.on('error', () => undefined).resume());
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   t.teardown(() => server.close());
@@ -151,24 +148,24 @@ t.test('a node that takes connections and answers nothing ends commands with 3 a
     ['subscribe', 'c', '--timeout', '1', '--api', `http://${place}`],
     ['connect', '--wait', '1', `ws://${place}`],
   ]) {
-    t.match(await runHere(t, ...args), { code: 3, err: /cannot be reached \(no answer within 1 s\)/ }, args[0]);
+    t.match(await runHere(t, ...args), { code: 3, err: /cannot reach \S+ \(timed out after 1 s\)/ }, args[0]);
   }
 });
 
-/** Runs a command as a process of its own, which ends only when nothing keeps it. */
+/** Runs a command in a child process, so that a leaked handle would prevent it from exiting. */
 async function alone(t: Test, ...args: string[]): Promise<{ code: unknown; said: string }> {
   const running = new Running(spawn(process.execPath, [MAIN, ...args], { stdio: ['pipe', 'pipe', 'pipe'] }), false);
   t.teardown(() => running.child.kill('SIGKILL'));
   return { code: await running.ended, said: running.said };
 }
 
-t.test('a node that stands still after it took a WebSocket keeps no command', async (t) => {
+t.test('CLI: exits if the node hangs after accepting a WebSocket', async (t) => {
   const answers: string[] = [];
   const server = new WebSocketServer({ port: 0, host: '127.0.0.1', autoPong: false }).on(
     'connection',
     (socket, { socket: stream }) => {
       for (const answer of answers) socket.send(answer);
-      // Not even a close is answered.
+      // Ignore all input, including close frames.
       stream.removeAllListeners('data').resume();
     },
   );
@@ -179,13 +176,13 @@ t.test('a node that stands still after it took a WebSocket keeps no command', as
   });
   const place = `127.0.0.1:${(server.address() as AddressInfo).port}`;
   const subscribe = ['subscribe', 'c', '--timeout', '1', '--api', place];
-  t.match(await alone(t, ...subscribe), { code: 3, said: /no answer within 1 s/ });
+  t.match(await alone(t, ...subscribe), { code: 3, said: /timed out after 1 s/ });
   answers.push('{"E":null,"r":{"s":true},"i":1}');
-  t.match(await alone(t, ...subscribe), { code: 3, said: /the node closed the connection \(broken off\)/ });
-  t.match(await alone(t, 'connect', '--wait', '1', `ws://${place}`), { code: 3, said: /closed \(broken off\)/ });
+  t.match(await alone(t, ...subscribe), { code: 3, said: /the node closed the connection \(connection lost\)/ });
+  t.match(await alone(t, 'connect', '--wait', '1', `ws://${place}`), { code: 3, said: /closed \(connection lost\)/ });
 });
 
-t.test('connect ends well where the other side closes without a code', async (t) => {
+t.test('connect: exits with 0 if the server closes without a status code', async (t) => {
   const server = new WebSocketServer({ port: 0, host: '127.0.0.1' }).on('connection', (socket) => socket.close());
   await once(server, 'listening');
   t.teardown(() => server.close());
@@ -193,16 +190,16 @@ t.test('connect ends well where the other side closes without a code', async (t)
   t.match(await alone(t, 'connect', place), { code: 0, said: /closed \(1005\)/ });
 });
 
-t.test('a WebSocket that is no API is told as what it is', async (t) => {
+t.test('subscribe: reports a WebSocket server that is not a lumesh API', async (t) => {
   const server = new WebSocketServer({ port: 0, host: '127.0.0.1' }).on('connection', (socket) => socket.send('hello'));
   await once(server, 'listening');
   t.teardown(() => server.close());
   const { port } = server.address() as AddressInfo;
   const said = await runHere(t, 'subscribe', 'c', '--api', `127.0.0.1:${port}`);
-  t.match(said, { code: 3, err: /its answer is no JSON: hello/ });
+  t.match(said, { code: 3, err: /the response is not JSON: hello/ });
 });
 
-t.test('a certificate is believed when its authority is named, or when any will do', async (t) => {
+t.test('CLI: accepts an untrusted certificate only with --cacert or --insecure', async (t) => {
   const file = (name: string) => fileURLToPath(new URL(`../api/fixtures/first.${name}.pem`, import.meta.url));
   const answer: RequestListener = (_, response) => response.end('{"E":{"c":102,"m":"a login is needed"}}');
   const server = createHttpsServer({ cert: readFileSync(file('cert')), key: readFileSync(file('key')) }, answer);
@@ -212,35 +209,35 @@ t.test('a certificate is believed when its authority is named, or when any will 
   t.match(await runHere(t, ...ask), { code: 3, err: /SELF_SIGNED.*--cacert FILE/ });
   for (const how of [['--cacert', file('cert')], ['--insecure']])
     t.match(await runHere(t, ...ask, ...how), { code: 1, err: /a login is needed/ }, how[0]);
-  t.match(await runHere(t, ...ask, '--cacert', join(folder, 'none')), { code: 2, err: /--cacert .* cannot be read/ });
+  t.match(await runHere(t, ...ask, '--cacert', join(folder, 'none')), { code: 2, err: /cannot read --cacert/ });
   const plain = ask.map((word) => word.replace('https', 'http'));
-  t.match(await runHere(t, ...plain), { code: 3, err: /does it want https/ });
+  t.match(await runHere(t, ...plain), { code: 3, err: /may require TLS; try https:/ });
   const signed = (end: string) => readFileSync(new URL(`../peer-transport/tls/node-a.${end}`, import.meta.url));
   server.setSecureContext({ cert: signed('crt'), key: signed('key') });
   t.match(
     await runHere(t, ...ask),
     { code: 3, err: /LEAF_SIGNATURE.*--cacert FILE/ },
-    'nor is one of an own authority',
+    'a certificate from a private CA is also rejected',
   );
 });
 
-t.test('a server that is something else is shown by what it says', async (t) => {
+t.test('CLI: quotes the response of a server that is not a lumesh node', async (t) => {
   const port = await serve(t, ({ headers }, response) =>
     response.writeHead(headers.upgrade ? 404 : 426).end('this is a teapot\n'),
   );
   t.match(await runHere(t, 'connect', `ws://127.0.0.1:${port}`), { code: 3, err: /\(404 this is a teapot\)/ });
   t.match(await runHere(t, 'members', '--api', `http://127.0.0.1:${port}`), {
     code: 3,
-    err: /no JSON: this is a teapot/,
+    err: /not JSON: this is a teapot/,
   });
   const search = await serve(t, (_, response) => response.end('{"name":"search","ok":true}'));
   t.match(await runHere(t, 'members', '--api', `http://127.0.0.1:${search}`), {
     code: 3,
-    err: /none of a node: {"name":"search","ok":true}/,
+    err: /not from a lumesh API: {"name":"search","ok":true}/,
   });
 });
 
-t.test('a reader that has seen enough ends a command without a complaint', async (t) => {
+t.test('CLI: exits quietly when the reader closes the pipe', async (t) => {
   const { stdout, stderr } = spawnSync('sh', ['-c', `"${process.execPath}" "${MAIN}" config print | head -n 1`], {
     encoding: 'utf8',
   });
@@ -248,7 +245,7 @@ t.test('a reader that has seen enough ends a command without a complaint', async
   t.equal(stderr, '');
 });
 
-t.test('a no of the mesh ends with 1 and its reason; the login is sent', async (t) => {
+t.test('CLI: sends credentials, and exits with 1 and the message on an API error', async (t) => {
   let authorization: string | undefined;
   const port = await serve(t, (request, response) => {
     authorization = request.headers.authorization;
@@ -256,11 +253,11 @@ t.test('a no of the mesh ends with 1 and its reason; the login is sent', async (
     response.end('{"E":{"c":401,"m":"there is no connection 7"}}');
   });
   const said = await runHere(t, 'send', '7', 'x', '--api', `http://127.0.0.1:${port}`, '--user', 'ann:secret');
-  t.same(said, { code: 1, err: 'lumesh: error 401: there is no connection 7\n' });
+  t.strictSame(said, { code: 1, err: 'lumesh: error 401: there is no connection 7\n' });
   t.equal(authorization, `Basic ${Buffer.from('ann:secret').toString('base64')}`);
 });
 
-t.test('config hash reads the password from standard input, where no list of processes shows it', async (t) => {
+t.test('config hash: reads the password from standard input', async (t) => {
   for (const args of [
     ['config', 'hash'],
     ['config', 'hash', '-'],
@@ -274,7 +271,7 @@ t.test('config hash reads the password from standard input, where no list of pro
   t.match(await runHere(t, 'config', 'hash', ''), { code: 2, err: /the password is empty/ });
 });
 
-t.test('config hash asks at a terminal, and does not show what is typed', { skip: noTerminal() }, async (t) => {
+t.test('config hash: prompts on a terminal without echoing the password', { skip: noTerminal() }, async (t) => {
   const terminal = spawn('script', ['-qec', `"${process.execPath}" "${MAIN}" config hash`, '/dev/null']);
   let shown = '';
   terminal.stdout.on('data', (chunk) => {
@@ -288,7 +285,7 @@ t.test('config hash asks at a terminal, and does not show what is typed', { skip
 });
 
 t.test(
-  'top gives the terminal back at a key and at a signal, also while a node does not answer',
+  'top: restores the terminal on a key press or signal, even if the node is not responding',
   { skip: noTerminal() },
   async (t) => {
     const server = createTcpServer((socket) => socket.on('error', () => undefined).resume());
@@ -303,12 +300,12 @@ t.test(
       if (end === 'SIGTERM') for (const shell of childrenOf(terminal.child)) process.kill(shell, end);
       else terminal.child.stdin?.write(end);
       t.equal(await terminal.ended, end === 'SIGTERM' ? 143 : 0, end);
-      t.ok(terminal.said.endsWith('\x1b[?7h\x1b[?25h\x1b[?1049l'), 'what stood there before comes back');
+      t.ok(terminal.said.endsWith('\x1b[?7h\x1b[?25h\x1b[?1049l'), 'the original screen is restored');
     }
   },
 );
 
-t.test('a node leaves when its terminal is closed', { skip: noTerminal() }, async (t) => {
+t.test('start: shuts down when its terminal is closed', { skip: noTerminal() }, async (t) => {
   const api = await claimPort();
   const flags = [...ALONE, `api.port=${api}`].map((flag) => `--set '${flag}'`).join(' ');
   const line = `exec "${process.execPath}" "${MAIN}" start ${flags}`;
@@ -320,7 +317,7 @@ t.test('a node leaves when its terminal is closed', { skip: noTerminal() }, asyn
   await until(async () => (await status(`127.0.0.1:${api}`, '/healthz')) === 0);
 });
 
-/** Why there is no terminal to be had for a test; false when there is. */
+/** Returns the reason to skip tests that need a pseudo-terminal, or false if one is available. */
 function noTerminal(): string | false {
   const { status } = spawnSync('script', ['-qec', 'true', '/dev/null']);
   return status === 0 ? false : 'needs the script of util-linux';

@@ -1,4 +1,4 @@
-/** `lumesh demo`, which `npm start` runs, where it cannot do what it should; test/examples/readme.test.ts has the rest. */
+/** Tests the edge cases of `lumesh demo`. test/examples/readme.test.ts covers normal use. */
 import { spawn } from 'node:child_process';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
@@ -6,10 +6,10 @@ import t from 'tap';
 import { claimPorts } from '../ports.js';
 import { MAIN } from '../program.js';
 import { until } from '../until.js';
-import { Running } from './running.js';
+import { childrenOf, Running } from './running.js';
 
-t.test('a port that is taken is named with its setting, and all nodes end with code 2', async (t) => {
-  // Those of the first node; the others' are 10 and 20 higher.
+t.test('demo: exits with 2 and names the setting if a port is in use', async (t) => {
+  // These are the first node's ports. The other nodes use ports 10 and 20 higher.
   const [peers, api, grpc, redis, clients, centrifuge] = (await claimPorts(26)) as [number, ...number[]];
   const taken = createServer();
   await new Promise<void>((resolve) => taken.listen(clients + 10, '127.0.0.1', resolve));
@@ -27,10 +27,10 @@ t.test('a port that is taken is named with its setting, and all nodes end with c
   t.teardown(() => demo.child.kill('SIGKILL'));
   t.equal(await demo.ended, 2);
   t.match(demo.said, `servers.0: port ${clients + 10} on 127.0.0.1 is taken by another process`);
-  t.match(demo.said, 'node 2 did not start');
+  t.match(demo.said, 'node-2 failed to start');
 });
 
-t.test('port 0 is any free one for each node, but for the peers’', async (t) => {
+t.test('demo: accepts port 0 for every port except cluster.port', async (t) => {
   const [peers] = (await claimPorts(11)) as [number, ...number[]];
   const names = ['API_PORT', 'API_GRPCPORT', 'API_REDISPORT', 'SERVERS_0_PORT', 'SERVERS_1_PORT'];
   const env = { PATH: process.env.PATH, ...Object.fromEntries(names.map((name) => [`LUMESH_${name}`, '0'])) };
@@ -39,13 +39,15 @@ t.test('port 0 is any free one for each node, but for the peers’', async (t) =
   const demo = start({ LUMESH_CLUSTER_PORT: `${peers}` });
   t.teardown(() => demo.child.kill('SIGKILL'));
   await until(() => demo.said.includes('2 nodes are ready'), 'both are ready');
+  const pids = [...demo.said.matchAll(/^ {2}node-\d {2}PID (\d+) /gm)].map(([, pid]) => Number(pid));
+  t.strictSame(pids, childrenOf(demo.child), 'the process IDs are printed');
   demo.child.kill('SIGTERM');
   t.equal(await demo.ended, 0);
 
-  // As a terminal does that is closed. 'ended' means that nobody writes to the pipe any more, the node included.
+  // Simulate a closed terminal. `ended` resolves only when the node has also exited and closed the shared pipe.
   const alone = start({ LUMESH_CLUSTER_PORT: `${peers}` }, 1);
   t.teardown(() => alone.child.kill('SIGKILL'));
-  await until(() => alone.said.includes('1 nodes are ready'), 'it is ready');
+  await until(() => alone.said.includes('1 node is ready'), 'it is ready');
   alone.child.kill('SIGHUP');
   t.equal(await alone.ended, 'SIGHUP');
 

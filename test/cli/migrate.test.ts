@@ -1,4 +1,4 @@
-/** `lumesh migrate`: a configuration of CONNMIX becomes one of ours, and what is wrong with it is said by key and line. */
+/** Tests the conversion of CONNMIX configurations by `lumesh migrate`. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
@@ -76,7 +76,7 @@ const ROOMS = `return { join = function(conn) conn:enter("x") os.execute("ls") r
   count = function(...) return #arg end }`;
 const TCP = 'function protocol_input(buf) return buf:length() end local function n(_, arg) return arg.n end';
 
-/** The files of a test, and what `migrate` prints, tells and throws for them. */
+/** Writes the files, runs `migrate`, and returns its output, diagnostics and error. */
 async function migrated(t: Test, files: Readonly<Record<string, string>>, file = 'conf/connmix.yaml') {
   const nested: Record<string, Record<string, string>> = {};
   for (const [path, text] of Object.entries(files)) {
@@ -101,7 +101,7 @@ async function migrated(t: Test, files: Readonly<Record<string, string>>, file =
   return { folder, printed, told, error };
 }
 
-t.test('a file of today becomes one that starts a node, with a word at everything that is not as it was', async (t) => {
+t.test('migrate: converts a CONNMIX 1.0.3 file to a valid configuration and comments on each change', async (t) => {
   const { folder, printed, told, error } = await migrated(t, {
     'conf/connmix.yaml': TODAY,
     'lua/chat.lua': CHAT,
@@ -126,24 +126,24 @@ t.test('a file of today becomes one that starts a node, with a word at everythin
   });
   t.match(text, /# was 0\.0\.0\.0; without access\.users.*\n +bind: 127\.0\.0\.1/);
   t.match(text, /# was readTimeout\n +idleTimeoutSeconds: 60/);
-  t.match(text, /^# {3}logging\.filename: "logs\/a\.log" \(the log goes/m);
-  t.match(text, /^# {3}engine\.surprise: 1 \(not a key/m);
-  t.match(text, /^# {3}constructor: 1 \(not a key/m);
+  t.match(text, /^# {3}logging\.filename: "logs\/a\.log" \(logs go/m);
+  t.match(text, /^# {3}engine\.surprise: 1 \(not a known/m);
+  t.match(text, /^# {3}constructor: 1 \(not a known/m);
   t.match(text, /^# {3}licenses\.activationCode: … \(/m);
   t.notMatch(text, /TOPSECRET/);
   writeFileSync(join(folder, 'lumesh.yaml'), text);
   t.equal(loadConfig({ file: join(folder, 'lumesh.yaml') }).config.servers.length, 2);
-  t.same(told, [
-    'lua/chat.lua: loads',
-    '  chat.lua:8: mix.nothing.here is not there',
-    '  rooms.lua:1: os.execute is not there',
-    '  rooms.lua:1: conn:enter is not there',
-    '  rooms.lua:2: arg is not there',
-    'lua/tcp.lua: loads',
+  t.strictSame(told, [
+    'lua/chat.lua: loaded successfully',
+    '  chat.lua:8: mix.nothing.here is not available',
+    '  rooms.lua:1: os.execute is not available',
+    '  rooms.lua:1: conn:enter is not available',
+    '  rooms.lua:2: arg is not available',
+    'lua/tcp.lua: loaded successfully',
   ]);
 });
 
-t.test('a file of before 1.0.3, with underscores and one Redis, does too', async (t) => {
+t.test('migrate: converts a file from before 1.0.3, with snake case keys and a single Redis server', async (t) => {
   const { printed, error } = await migrated(t, {
     'conf/connmix.yaml': `
 center:
@@ -180,34 +180,31 @@ engine:
     },
     servers: [{ port: 7790, protocol: 'socket' }],
   });
-  t.match(printed[0], /# was engine\.centerRegistry: 10\.0\.0\.9:6786; there is no centre/);
-  t.match(printed[0], /full: "block" \(a push/);
+  t.match(printed[0], /# was engine\.centerRegistry: 10\.0\.0\.9:6786; lumesh has no center/);
+  t.match(printed[0], /full: "block" \(pushing/);
 });
 
-t.test(
-  'scripts are found beside the file, above it or here; one that does not load is told after the file',
-  async (t) => {
-    const server = 'engine:\n  servers:\n    - port: 1\n      protocol: websocket\n      entry: ';
-    const beside = await migrated(t, { 'conf/connmix.yaml': `${server}chat.lua\n`, 'conf/chat.lua': 'print(1)' });
-    t.match(beside.printed[0], /# was chat\.lua; paths start from.*\n +entry: conf\/chat\.lua/);
-    const broken = await migrated(t, { 'conf/connmix.yaml': `${server}lua/a.lua\n`, 'lua/a.lua': 'print(1)\nend' });
-    t.equal(broken.printed.length, 1);
-    t.match(broken.told[0], /^lua\/a\.lua: .*a\.lua:2: /);
-    t.match(broken.error, { code: 1, message: /1 of 1 scripts do not load/ });
-    const nowhere = await migrated(t, { 'conf/connmix.yaml': `${server}lua/none.lua\n` });
-    t.match(nowhere.printed[0], /# not found: put the script there/);
-    t.match(nowhere.error, { code: 1 });
-  },
-);
+t.test('migrate: finds scripts in the usual directories and reports those that fail to load', async (t) => {
+  const server = 'engine:\n  servers:\n    - port: 1\n      protocol: websocket\n      entry: ';
+  const beside = await migrated(t, { 'conf/connmix.yaml': `${server}chat.lua\n`, 'conf/chat.lua': 'print(1)' });
+  t.match(beside.printed[0], /# was chat\.lua; paths are relative.*\n +entry: conf\/chat\.lua/);
+  const broken = await migrated(t, { 'conf/connmix.yaml': `${server}lua/a.lua\n`, 'lua/a.lua': 'print(1)\nend' });
+  t.equal(broken.printed.length, 1);
+  t.match(broken.told[0], /^lua\/a\.lua: .*a\.lua:2: /);
+  t.match(broken.error, { code: 1, message: /1 of 1 scripts failed to load/ });
+  const nowhere = await migrated(t, { 'conf/connmix.yaml': `${server}lua/none.lua\n` });
+  t.match(nowhere.printed[0], /# script not found/);
+  t.match(nowhere.error, { code: 1 });
+});
 
-t.test('an alias is what it stands for', async (t) => {
+t.test('migrate: resolves YAML aliases', async (t) => {
   const yaml = 'engine:\n  meshPoint: &here\n    port: 0\n    bind: 127.0.0.1\n  apiServer: *here\n';
   const { printed, told, error } = await migrated(t, { 'conf/connmix.yaml': yaml });
   t.match(parse(printed[0]), { cluster: { port: 0 }, api: { port: 0, bind: '127.0.0.1' } });
-  t.same([told, error], [[], null], 'no script is named, so none is missed');
+  t.strictSame([told, error], [[], null], 'no script errors are reported if the file names no scripts');
 });
 
-t.test('what cannot be read is told by key and line, and nothing is written', async (t) => {
+t.test('migrate: reports invalid input with its key and line and writes nothing', async (t) => {
   const rows: readonly (readonly [yaml: string, message: RegExp])[] = [
     ['a: [1, 2\nb: 3', /line 2: .*nothing was written/],
     ['a: *b', /Unresolved alias.*nothing was written/],
@@ -225,20 +222,20 @@ t.test('what cannot be read is told by key and line, and nothing is written', as
   ];
   for (const [yaml, message] of rows) {
     const { printed, error } = await migrated(t, { 'conf/connmix.yaml': yaml });
-    t.same(printed, [], yaml);
+    t.strictSame(printed, [], yaml);
     t.match(error, { code: 2, message }, yaml);
   }
   t.match((await migrated(t, { 'conf/a': '' })).error, { code: 2, message: /no such file/ });
   t.match((await migrated(t, { 'conf/a': '' }, 'conf')).error, { code: 2, message: /directory/ });
 });
 
-t.test('our own file may leave a password, the users or a group empty, but no number', async (t) => {
+t.test('loadConfig: accepts an empty password, user list or section, but not an empty number', async (t) => {
   const file = join(
     t.testdir({ 'a.yaml': 'access:\n  users:\nlua:\n  redis:\n    - name: x\n      password:\napi:\n' }),
     'a.yaml',
   );
   const { config } = loadConfig({ file });
-  t.same([config.access.users, config.lua.redis[0]?.password], [[], '']);
+  t.strictSame([config.access.users, config.lua.redis[0]?.password], [[], '']);
   writeFileSync(file, 'api:\n  port:\n');
   t.throws(() => loadConfig({ file }), { message: /api\.port: null is not allowed, expected integer/ });
 });

@@ -1,4 +1,4 @@
-/** A running process whose configuration file changes. */
+/** Tests configuration reloads in a running process. */
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { renameSync, writeFileSync } from 'node:fs';
@@ -10,12 +10,12 @@ import { MAIN } from '../program.js';
 const users = 'users: [{ username: ann, password: secret }]';
 const ann = { authorization: `Basic ${Buffer.from('ann:secret').toString('base64')}` };
 
-/** A ready node that reads a file; how to change that file, what it wrote to its log, and what its API answers. */
+/** Starts a node from a file. Returns helpers to change the file, read the log and call the API. */
 async function running(t: Test) {
   const file = join(t.testdir({}), 'lumesh.yaml');
   const change = (live: string) => {
     const rest = 'cluster: { port: 0 }\napi: { port: 0, grpcPort: 0, redisPort: 0 }\nservers: []\ndrainSeconds: 0\n';
-    // In one step: the node looks at the file whenever it likes.
+    // Replace the file atomically, because the node can read it at any time.
     writeFileSync(`${file}.new`, rest + live);
     renameSync(`${file}.new`, file);
   };
@@ -37,7 +37,7 @@ async function running(t: Test) {
     change,
     child,
     status,
-    /** The next line that has this text, among those that were not yet asked for. */
+    /** Waits for the next unread log entry that contains `text`. */
     async line(text: string): Promise<string> {
       const pattern = new RegExp(`^.*${text}.*(\n {4}.*)*\n(?=.|$)`, 'm');
       for (;;) {
@@ -53,7 +53,7 @@ async function running(t: Test) {
   };
 }
 
-t.test('level, format and users of a changed file are taken over, and nothing of a broken one', async (t) => {
+t.test('start: reloads the log level, log format and users, and ignores an invalid file', async (t) => {
   const { file, change, child, line, rest, status } = await running(t);
   t.match(JSON.parse(await line('ready')), { level: 30, msg: 'ready' });
   t.equal(await status(), 200);
@@ -62,29 +62,33 @@ t.test('level, format and users of a changed file are taken over, and nothing of
   t.match(
     await line('configuration taken over'),
     /^\[[0-9:.]+\] .*INFO.*: .*configuration taken over/,
-    'without a signal',
+    'the change is detected without a signal',
   );
   t.equal(await status(), 401);
   t.equal(await status(ann), 200);
 
   writeFileSync(file, '');
   child.kill('SIGHUP');
-  t.match(await line('the running one stays'), /is empty, expected settings/, 'as an editor may leave it for a moment');
+  t.match(
+    await line('keeping the current configuration'),
+    /is empty; expected settings/,
+    'an empty file, as left briefly by an editor, is rejected',
+  );
   t.equal(await status(), 401);
 
   change('logging: { level: loud, format: json }\naccess: { users: [] }\n');
   child.kill('SIGHUP');
-  const why = await line('the running one stays');
-  t.match(why, /^\[[0-9:.]+\] .*ERROR.*: .*the changed configuration cannot be used, the running one stays/);
+  const why = await line('keeping the current configuration');
+  t.match(why, /^\[[0-9:.]+\] .*ERROR.*: .*configuration reload failed; keeping the current configuration/);
   t.equal(await status(), 401);
   t.equal(await status(ann), 200);
 
   change('logging: { level: warn }\n');
   child.kill('SIGHUP');
   while ((await status()) === 401) await new Promise(setImmediate);
-  t.notMatch(rest(), 'configuration taken over', 'which is a line of level info');
+  t.notMatch(rest(), 'configuration taken over', 'the info message is suppressed at level warn');
   change('clustr: {}\n');
   child.kill('SIGHUP');
-  t.match(JSON.parse(await line('"path":"clustr"')), { level: 50, msg: /the running one stays/ });
+  t.match(JSON.parse(await line('"path":"clustr"')), { level: 50, msg: /keeping the current configuration/ });
   t.equal(await status(), 200);
 });

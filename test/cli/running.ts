@@ -1,10 +1,10 @@
-/** `lumesh start` as processes of their own, as an operator runs it: what it says, what it answers, how it ends. */
+/** Helpers that run `lumesh start` in a child process and observe its output, API and exit status. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync, openSync, readFileSync } from 'node:fs';
 import type { Test } from 'tap';
 import { MAIN } from '../program.js';
 
-/** Settings of a node that is by itself and on free ports. */
+/** Settings for a single node on free ports. */
 export const ALONE = [
   'cluster.port=0',
   'cluster.profile=local',
@@ -16,14 +16,14 @@ export const ALONE = [
 ];
 
 export interface RunOptions {
-  /** Beside `start` and the settings. */
+  /** Extra command-line arguments. */
   readonly args?: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
-  /** A file that standard output goes to instead. */
+  /** Redirects standard output to this file. */
   readonly stdout?: string;
-  /** Runs it by another program. */
+  /** A wrapper command that runs the node. */
   readonly under?: readonly string[];
-  /** A process group of its own, that the test can signal as a terminal does. */
+  /** Starts a new process group, which the test can signal as a terminal would. */
   readonly group?: boolean;
 }
 
@@ -40,10 +40,10 @@ export interface Line extends Readonly<Record<string, unknown>> {
   readonly msg: string;
 }
 
-/** A started process. It is killed when the test ends. */
+/** A child process and its captured output. */
 export class Running {
   said = '';
-  /** Fulfilled when it has ended and all that it said is here. */
+  /** Resolves when the process has exited and all its output has been read. */
   readonly ended: Promise<number | NodeJS.Signals>;
   private saidAll = false;
   private readonly waiting = new Set<() => void>();
@@ -67,18 +67,18 @@ export class Running {
     );
   }
 
-  /** The process has ended. */
+  /** True if the process has exited. */
   get isOver(): boolean {
     return this.child.exitCode !== null || this.child.signalCode !== null;
   }
 
-  /** Lines of the log so far. */
+  /** Returns the JSON log lines written so far. */
   lines(): Line[] {
     const found = this.said.split('\n').slice(0, -1);
     return found.filter((line) => line.startsWith('{')).map((line) => JSON.parse(line) as Line);
   }
 
-  /** The log's line that fits, as soon as it is there. */
+  /** Waits for a log line that matches the predicate. */
   async line(fits: (line: Line) => boolean): Promise<Line> {
     for (;;) {
       const found = this.lines().find(fits);
@@ -88,7 +88,7 @@ export class Running {
     }
   }
 
-  /** As a terminal or a service manager does: to the whole group, if it has one of its own. */
+  /** Sends a signal to the process, or to its whole group if it has its own. */
   signal(name: NodeJS.Signals): void {
     const pid = this.child.pid as number;
     process.kill(this.group ? -pid : pid, name);
@@ -100,7 +100,7 @@ export class Running {
   }
 }
 
-/** Starts it; the settings are flags. */
+/** Starts a node with each setting as a `--set` flag. The node is killed when the test ends. */
 export function run(t: Test, settings: readonly string[], options: RunOptions = {}): Running {
   const { args = [], env = {}, stdout, under = [], group = false } = options;
   const line = [...under, process.execPath, MAIN, 'start', ...args, ...settings.flatMap((flag) => ['--set', flag])];
@@ -119,13 +119,13 @@ export function run(t: Test, settings: readonly string[], options: RunOptions = 
   return running;
 }
 
-/** The children of a process, by the kernel's own list, oldest first; none when it has ended. */
+/** Returns the PIDs of a process's children from /proc, oldest first. The list is empty if the process has exited. */
 export function childrenOf({ pid }: ChildProcess): number[] {
   const list = `/proc/${pid}/task/${pid}/children`;
   return existsSync(list) ? readFileSync(list, 'utf8').split(' ').filter(Boolean).map(Number) : [];
 }
 
-/** Tells a process that may end by itself at any time; false when it has. */
+/** Sends a signal. Returns false if the process has already exited. */
 export function tell(pid: number, signal: NodeJS.Signals): boolean {
   try {
     return process.kill(pid, signal);
@@ -134,7 +134,7 @@ export function tell(pid: number, signal: NodeJS.Signals): boolean {
   }
 }
 
-/** Status of a page of the API port; 0 where nobody answers. */
+/** Returns the HTTP status of a path on the API port, or 0 if the request fails. */
 export async function status(api: string, path: string): Promise<number> {
   try {
     return (await fetch(`http://${api}${path}`)).status;

@@ -1,4 +1,4 @@
-/** Secrets in files, mounted as Kubernetes does it: a changed one is taken over without a restart or a signal. */
+/** Tests that secret files, mounted as in Kubernetes, are reloaded without a restart or signal. */
 import { join } from 'node:path';
 import t from 'tap';
 import { until } from '../until.js';
@@ -7,7 +7,7 @@ import { ALONE, run } from './running.js';
 
 const login = (password: string) => ({ authorization: `Basic ${Buffer.from(`ann:${password}`).toString('base64')}` });
 
-t.test('passwords and the cluster’s secrets change while the node runs', async (t) => {
+t.test('start: reloads passwords and cluster secrets from changed files', async (t) => {
   const folder = t.testdir({});
   const one = { cluster: 'first-secret-of-the-cluster\n', before: '', api: 'one\n' };
   const secrets = new Volume(join(folder, 'secret'), one);
@@ -21,17 +21,17 @@ access: { users: [{ username: ann, passwordFile: ../secret/api }] }`,
   const { api, peers } = await first.line(({ msg }) => msg === 'ready');
   const status = async (password: string) =>
     (await fetch(`http://127.0.0.1:${api}/v1/version`, { headers: login(password) })).status;
-  t.same([await status('one'), await status('two')], [200, 401]);
+  t.strictSame([await status('one'), await status('two')], [200, 401]);
 
   secrets.put({ cluster: 'second-secret-of-the-cluster\n', before: 'first-secret-of-the-cluster\n', api: 'two\n' });
   await first.line(({ msg }) => msg === 'configuration taken over');
-  t.same([await status('one'), await status('two')], [401, 200]);
+  t.strictSame([await status('one'), await status('two')], [401, 200]);
   t.notOk(
     first.lines().some((line) => line.restartNeededFor),
-    'nothing of it needs a restart',
+    'no restart is needed',
   );
 
-  // Nodes with the old secret, with the new one, and with both join it; in either way they meet.
+  // A node with only the old secret and a node with both secrets can each join.
   const join2 = (id: string, settings: readonly string[]) =>
     run(t, [`node.id=${id}`, ...ALONE, 'servers=', `cluster.seeds=${peers}`, ...settings]);
   const others = [
@@ -49,18 +49,18 @@ access: { users: [{ username: ann, passwordFile: ../secret/api }] }`,
   others[0].signal('SIGTERM');
   t.equal(await others[0].ended, 0);
 
-  // The old one is over: whoever has nothing newer is refused, and named.
+  // After the old secret is removed, a node that still uses it is rejected and logged.
   secrets.put({ cluster: 'second-secret-of-the-cluster\n', before: '', api: 'two\n' });
   await until(() => first.lines().filter(({ msg }) => msg === 'configuration taken over').length === 2);
   join2('late', ['cluster.secret=first-secret-of-the-cluster']);
   t.match(await first.line(({ msg }) => msg === 'peer refused'), { why: /does not know the cluster secret/ });
   t.notOk((await nodes()).some(({ nodeId }) => nodeId === 'late'));
 
-  // A file that cannot be changes nothing.
+  // An invalid secret file leaves the running configuration unchanged.
   secrets.put({ cluster: '', before: 'x', api: 'two\n' });
-  t.match(await first.line(({ msg }) => /the running one stays/.test(msg)), {
+  t.match(await first.line(({ msg }) => /keeping the current configuration/.test(msg)), {
     problems: [{ path: 'cluster.secretFile' }],
   });
   t.equal(await status('two'), 200);
-  t.notMatch(first.said, /secret-of-the-cluster/, 'no secret in the log');
+  t.notMatch(first.said, /secret-of-the-cluster/, 'the log contains no secret');
 });

@@ -1,4 +1,7 @@
-/** What must not end a process, and what must: signals from the first moment, as PID 1, while it joins, twice; a log on a full disk. */
+/**
+ * Tests signal handling (during startup, as PID 1, while joining, and repeated) and logging to a blocked or full
+ * output.
+ */
 import { spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
@@ -13,12 +16,12 @@ const UNSHARE = ['unshare', '--user', '--map-root-user', '--pid', '--fork'];
 const canUnshare = spawnSync(UNSHARE[0], [...UNSHARE.slice(1), 'true']).status === 0;
 
 t.test(
-  'PID 1 of a container ends at a signal that comes while it starts',
+  'start: exits on a signal during startup as PID 1 of a container',
   {
     skip: canUnshare ? false : 'unshare (util-linux) cannot make a PID namespace here',
   },
   async (t) => {
-    // What PID 1 does not listen for is ignored, so it is told again; only a handler of its own can end it.
+    // PID 1 ignores signals until it installs a handler, so keep sending them.
     const running = run(t, ALONE, { under: UNSHARE });
     let told = 0;
     await until(() => {
@@ -27,16 +30,16 @@ t.test(
     });
     t.equal(await running.ended, 0);
     t.ok(told > 0);
-    t.same(
+    t.strictSame(
       running.lines().filter(({ msg }) => msg === 'ready'),
       [],
-      'before it was ready',
+      'the node exits before it is ready',
     );
   },
 );
 
-t.test('a node that is still joining leaves at once', async (t) => {
-  // A seed that takes the connection and says nothing.
+t.test('start: exits immediately on SIGTERM while still joining', async (t) => {
+  // A seed that accepts the connection but never responds.
   const seed = createServer(() => undefined).listen(0, '127.0.0.1');
   await new Promise((resolve) => seed.once('listening', resolve));
   t.teardown(() => seed.close());
@@ -50,7 +53,7 @@ t.test('a node that is still joining leaves at once', async (t) => {
 });
 
 for (const signal of ['SIGINT', 'SIGTERM'] as const) {
-  t.test(`${signal} that arrives twice, as from a terminal and from npm, is one wish`, async (t) => {
+  t.test(`start: treats a duplicate ${signal}, as from a terminal and npm, as one request`, async (t) => {
     const running = run(t, ALONE);
     const { clients } = await running.line(({ msg }) => msg === 'ready');
     const client = await Client.open((clients as string[])[0]);
@@ -62,7 +65,7 @@ for (const signal of ['SIGINT', 'SIGTERM'] as const) {
   });
 }
 
-t.test('a log that cannot be written is counted and ends nobody', async (t) => {
+t.test('start: keeps running and counts dropped lines if the log cannot be written', async (t) => {
   const [api] = await claimPorts(1);
   const running = run(t, [...ALONE, `api.port=${api}`], { stdout: '/dev/full' });
   await until(async () => (await status(`127.0.0.1:${api}`, '/readyz')) === 200);
@@ -70,14 +73,14 @@ t.test('a log that cannot be written is counted and ends nobody', async (t) => {
   t.match(metrics, /^lumesh_log_lines_dropped_total [1-9][0-9]*$/m);
   running.signal('SIGTERM');
   t.equal(await running.ended, 0);
-  t.equal(running.said, '', 'nothing on standard error');
+  t.equal(running.said, '', 'standard error is empty');
 });
 
 const TERMINAL = ['bash', '-c', 'exec script -qec "exec $(printf "%q " "$@")" /dev/null', 'bash'];
 const hasTerminal = spawnSync(TERMINAL[0], [...TERMINAL.slice(1), 'true']).status === 0;
 
 t.test(
-  'a terminal that stands still does not stop the node whose log it shows',
+  'start: keeps running while the terminal that shows its log is stopped',
   { skip: hasTerminal ? false : 'needs bash, and the script of util-linux' },
   async (t) => {
     const entry = join(t.testdir({ 'entry.lua': '-- says nothing' }), 'entry.lua');
@@ -86,7 +89,7 @@ t.test(
     const { api } = await terminal.line(({ msg }) => msg === 'ready');
     const [node] = childrenOf(terminal.child);
     terminal.signal('SIGSTOP');
-    // Far more than a terminal holds for its reader, and than a node keeps for one.
+    // Log more than the terminal's buffer and the node's log buffer can hold.
     writeFileSync(entry, 'for _ = 1, 200 do print(string.rep("x", 10000)) end');
     const metrics = async () => (await fetch(`http://127.0.0.1:${api}/metrics`)).text();
     await until(async () => /^lumesh_log_lines_dropped_total [1-9]/m.test(await metrics()), 'lines are dropped');
@@ -98,7 +101,7 @@ t.test(
 );
 
 t.test(
-  'a node that is told to leave is not ready at once, takes new clients for a while, then closes all with 1012',
+  'start: on SIGTERM, fails readiness, accepts clients for the configured time, then closes them with 1012',
   async (t) => {
     const file = join(t.testdir({}), 'lumesh.yaml');
     writeFileSync(file, 'acceptWhileDrainingSeconds: 3600\n');
@@ -114,7 +117,7 @@ t.test(
     t.match(await early.ask({ op: 'publish', channel: 'c', data: 'still here' }), { success: 1, fail: 0 });
     t.equal(await late.text(), 'still here');
 
-    // The rest of the time is not waited for.
+    // Reloading a shorter period ends the wait early.
     writeFileSync(file, 'acceptWhileDrainingSeconds: 0\n');
     running.signal('SIGHUP');
     t.match(await early.closed, { code: 1012 });

@@ -1,4 +1,4 @@
-/** `--workers`: nodes that share the ports, as one machine to whoever uses them; any of them may die. */
+/** Tests `--workers`: several nodes share the ports, appear as one server and are replaced when they die. */
 import { writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import t, { type Test } from 'tap';
@@ -8,7 +8,7 @@ import { claimPorts } from '../ports.js';
 import { until } from '../until.js';
 import { ALONE, childrenOf, type Running, run, status, tell } from './running.js';
 
-/** A machine of two nodes that are both ready; their first port is the default script's, the second one's pushes to the queue. */
+/** Two ready workers. The first client port runs the default script, and the second pushes messages to the queue. */
 interface Machine {
   readonly running: Running;
   readonly api: string;
@@ -17,7 +17,7 @@ interface Machine {
 
 const TWO = { args: ['--workers', '2'], group: true } as const;
 
-/** A script that pushes what it is sent to the queue, and says the reason when it cannot. */
+/** A script that pushes each message to the queue and replies with any error. */
 const PUSHES = `
 function on_message(msg)
   local length, err = mix.queue.push("jobs", msg["data"])
@@ -26,14 +26,14 @@ end`;
 
 async function machine(t: Test, settings: readonly string[]): Promise<Machine> {
   const running = run(t, ['node.id=w', ...ALONE, ...settings], TWO);
-  const said = (await running.line(({ msg }) => / nodes share /.test(msg))) as unknown as Omit<Machine, 'running'>;
+  const said = (await running.line(({ msg }) => / workers share /.test(msg))) as unknown as Omit<Machine, 'running'>;
   await until(async () => (await status(said.api, '/readyz')) === 200);
   return { running, api: said.api, clients: said.clients };
 }
 
-/** The process of a node, as the supervisor's log names it last. */
+/** Returns the PID that the supervisor last logged for a worker. */
 function pidOf(running: Running, node: string): number {
-  const said = running.lines().filter((line) => line.msg === 'a node is ready' && line.node === node);
+  const said = running.lines().filter((line) => line.msg === 'worker is ready' && line.node === node);
   return said.at(-1)?.pid as number;
 }
 
@@ -48,7 +48,7 @@ async function nodesOf(api: string): Promise<NodeRow[]> {
   return ((await (await fetch(`http://${api}/v1/nodes`)).json()) as { r: NodeRow[] }).r;
 }
 
-/** Clients of one port until each of the nodes has one: the kernel spreads them as it likes. */
+/** Opens clients until each worker has at least one, because the kernel decides how to distribute them. */
 async function spread(api: string, port: string): Promise<Client[]> {
   const open: Client[] = [];
   await until(async () => {
@@ -59,7 +59,9 @@ async function spread(api: string, port: string): Promise<Client[]> {
   return open;
 }
 
-/** A back end of the WebSocket API: what it got, and how it says more. */
+/**
+ * Connects a backend to the WebSocket API. Returns the queue messages it receives and a function that sends requests.
+ */
 async function backEnd(api: string) {
   const socket = new WebSocket(`ws://${api}/ws/v1`);
   const got: { n: string; d: string; q?: number }[] = [];
@@ -82,7 +84,7 @@ async function backEnd(api: string) {
   };
 }
 
-t.test('two nodes that share the ports are one machine to whoever uses them, and any of them may die', async (t) => {
+t.test('Supervisor: two workers appear as one server and are replaced when they die', async (t) => {
   const folder = t.testdir({ 'push.lua': PUSHES });
   const [peers, grpc, redis] = await claimPorts(3);
   const second = [`servers.1.entry=${folder}/push.lua`, 'servers.1.port=0', 'servers.1.bind=127.0.0.1'];
@@ -92,16 +94,16 @@ t.test('two nodes that share the ports are one machine to whoever uses them, and
     `api.grpcPort=${grpc}`,
     `api.redisPort=${redis}`,
   ]);
-  await t.test('one mesh, one answer', (t) => oneAnswer(t, shared));
-  await t.test('one queue', (t) => oneQueue(t, shared));
+  await t.test('the API reports on both workers', (t) => oneAnswer(t, shared));
+  await t.test('the workers share one queue', (t) => oneQueue(t, shared));
   for (const node of ['w.2', 'w']) {
-    await t.test(`${node} dies and is replaced`, (t) => replaced(t, shared, node, [peers, grpc]));
+    await t.test(`${node} is replaced after it is killed`, (t) => replaced(t, shared, node, [peers, grpc]));
   }
-  await t.test('a signal to all of them ends them politely, once', (t) => leave(t, shared));
+  await t.test('a signal to the process group shuts each worker down gracefully, once', (t) => leave(t, shared));
 });
 
 async function oneAnswer(t: Test, { running, api, clients }: Machine): Promise<void> {
-  t.same(
+  t.strictSame(
     (await nodesOf(api)).map(({ nodeId, self }) => [nodeId, self]),
     [
       ['w', true],
@@ -114,7 +116,7 @@ async function oneAnswer(t: Test, { running, api, clients }: Machine): Promise<v
   t.equal(await response.text(), `{"E":null,"r":{"s":${connections.length},"f":0}}`);
   for (const client of connections) t.equal(await client.text(), 'hello');
 
-  // Whichever of the nodes a scrape reaches: each request is a connection of its own.
+  // Use a new connection for each request, so that the scrapes reach both workers.
   const headers = { connection: 'close' };
   for (let i = 0; i < 8; i++) {
     const version = (await (await fetch(`http://${api}/v1/version`, { headers })).json()) as { r: object };
@@ -122,7 +124,7 @@ async function oneAnswer(t: Test, { running, api, clients }: Machine): Promise<v
     const text = await (await fetch(`http://${api}/metrics`, { headers })).text();
     t.equal(text.match(/^# TYPE lumesh_connections /gm)?.length, 1);
     const shown = [...text.matchAll(/^lumesh_connections\{node="(w|w\.2)",protocol="websocket"\} ([0-9]+)$/gm)];
-    t.same(
+    t.strictSame(
       shown.map(([, node]) => node),
       ['w', 'w.2'],
     );
@@ -153,12 +155,16 @@ async function oneQueue(t: Test, { api, clients }: Machine): Promise<void> {
   const all = await backEnd(api);
   t.match(await all.say('queue.pop', { t: ['jobs'] }), { r: { s: true } });
   await until(() => all.got.length >= 40);
-  t.same(all.got.map(({ d }) => d).sort(), jobs(0, 40));
-  t.same(new Set(all.got.map(({ n }) => n)), new Set(['w', 'w.2']), 'each with the node that it came from');
+  t.strictSame(all.got.map(({ d }) => d).sort(), jobs(0, 40));
+  t.strictSame(
+    new Set(all.got.map(({ n }) => n)),
+    new Set(['w', 'w.2']),
+    'each message names the node that it came from',
+  );
   t.match(await all.say('queue.unpop', {}), { r: { s: true } });
   all.socket.terminate();
 
-  // Several that acknowledge share the values; what one had and did not finish goes to the others.
+  // Acknowledging consumers share the messages. Unacknowledged messages are redelivered when a consumer disconnects.
   const lazy = await Promise.all(Array.from({ length: 6 }, () => backEnd(api)));
   for (const one of lazy) t.match(await one.say('queue.pop', { t: ['jobs'], k: 2 }), { r: { s: true } });
   await push(40, 80);
@@ -167,7 +173,7 @@ async function oneQueue(t: Test, { api, clients }: Machine): Promise<void> {
   const diligent = await backEnd(api);
   t.match(await diligent.say('queue.pop', { t: ['jobs'], k: 100 }), { r: { s: true } });
   await until(() => new Set(diligent.got.map(({ d }) => d)).size >= 40);
-  t.same(diligent.got.map(({ d }) => d).sort(), jobs(40, 80));
+  t.strictSame(diligent.got.map(({ d }) => d).sort(), jobs(40, 80));
   t.match(await diligent.say('queue.ack', { q: diligent.got.map(({ q }) => q) }), { r: { s: true } });
   diligent.socket.terminate();
   await until(async () => {
@@ -178,13 +184,15 @@ async function oneQueue(t: Test, { api, clients }: Machine): Promise<void> {
   for (const pusher of pushers) pusher.close();
 }
 
-/** Named with its signal, not ready meanwhile, and everything as before afterwards, its ports for peers and gRPC included. */
+/**
+ * Kills a worker. Checks that the signal is logged, readiness fails until the worker is replaced, and its ports reopen.
+ */
 async function replaced(t: Test, { running, api }: Machine, node: string, ports: readonly number[]): Promise<void> {
   const before = pidOf(running, node);
   process.kill(before, 'SIGKILL');
-  const died = await running.line((line) => line.msg === 'a node ended and is started again' && line.node === node);
+  const died = await running.line((line) => line.msg === 'worker exited; restarting it' && line.node === node);
   t.match(died, { with: 'SIGKILL', level: 50 });
-  // The one that lives answers, and hears that the other one is not there until it is.
+  // The surviving worker serves requests, and reports not ready until the replacement is up.
   const meanwhile = new Set<number>();
   const published = new Set<number>();
   const publish = { method: 'POST', body: '{"c":"c","d":"hello"}', headers: { connection: 'close' } };
@@ -193,17 +201,17 @@ async function replaced(t: Test, { running, api }: Machine, node: string, ports:
     published.add((await fetch(`http://${api}/v1/mesh/publish`, publish)).status);
     return pidOf(running, node) !== before;
   });
-  t.ok(meanwhile.has(503), 'not ready');
-  t.same([...published], [200], 'and takes all publishes');
+  t.ok(meanwhile.has(503), 'readiness fails during the restart');
+  t.strictSame([...published], [200], 'every publish succeeds during the restart');
   await until(async () => (await status(api, '/readyz')) === 200);
   await until(async () => (await nodesOf(api)).filter(({ state }) => state === 'alive').length === 2);
-  t.same(
+  t.strictSame(
     (await nodesOf(api)).map(({ nodeId, self }) => [nodeId, self]),
     [
       ['w', true],
       ['w.2', true],
     ],
-    'one mesh',
+    'both workers are in one cluster',
   );
   for (const port of ports) t.ok(await answers(port));
 }
@@ -218,7 +226,7 @@ function answers(port: number): Promise<boolean> {
   });
 }
 
-/** As a terminal's Ctrl-C does: to the parent and to each node, and the parent passes it on. */
+/** Signals the supervisor and all workers, as Ctrl-C does. The supervisor also forwards the signal. */
 async function leave(t: Test, { running, api, clients }: Machine): Promise<void> {
   const before = running.lines().length;
   const connections = await spread(api, clients[0]);
@@ -226,21 +234,21 @@ async function leave(t: Test, { running, api, clients }: Machine): Promise<void>
   for (const client of connections) t.match(await client.closed, { code: 1012 });
   t.equal(await running.ended, 0);
   const left = running.lines().slice(before);
-  t.equal(left.filter(({ msg }) => msg === 'left the mesh').length, 2, 'each once');
+  t.equal(left.filter(({ msg }) => msg === 'left the mesh').length, 2, 'each worker leaves once');
 }
 
-t.test('a stop while the others start is polite', async (t) => {
+t.test('Supervisor: shuts down gracefully while workers are still starting', async (t) => {
   const running = run(t, ['node.id=w', ...ALONE], TWO);
-  await running.line(({ msg }) => msg === 'a node is ready');
+  await running.line(({ msg }) => msg === 'worker is ready');
   await until(() => childrenOf(running.child).length === 2);
   running.signal('SIGTERM');
   t.equal(await running.ended, 0);
   t.ok(running.lines().some(({ msg, node }) => msg === 'left the mesh' && node === 'w'));
 });
 
-t.test('one that is killed while it starts is started again; again and again ends all, with the reason', async (t) => {
+t.test('Supervisor: restarts a worker that is killed during startup, and stops after five crashes', async (t) => {
   const running = run(t, ['node.id=w', ...ALONE], TWO);
-  await running.line(({ msg }) => msg === 'a node is ready');
+  await running.line(({ msg }) => msg === 'worker is ready');
   const first = pidOf(running, 'w');
   const killed = new Set<number>();
   await until(() => {
@@ -250,59 +258,62 @@ t.test('one that is killed while it starts is started again; again and again end
     return running.isOver;
   });
   t.equal(await running.ended, 1);
-  t.match(running.said, /lumesh: w\.2 ended 5 times in a row, the last time with SIGKILL/);
-  const again = running.lines().filter(({ msg }) => msg === 'a node ended and is started again');
-  t.same(
+  t.match(running.said, /lumesh: w\.2 exited 5 times in a row, most recently with SIGKILL/);
+  const again = running.lines().filter(({ msg }) => msg === 'worker exited; restarting it');
+  t.strictSame(
     again.map(({ node, inMs }) => [node, inMs]),
     [250, 500, 1000, 2000].map((ms) => ['w.2', ms]),
   );
   t.ok(
     running.lines().some(({ msg, node }) => msg === 'left the mesh' && node === 'w'),
-    'the other one left politely',
+    'the other worker left gracefully',
   );
 });
 
-t.test('one that dies when its files are broken leaves the others be, and comes back with those of then', async (t) => {
-  const [first, second] = await claimPorts(2);
-  const entry = 'function on_message(msg) mix.websocket():send("here") end';
-  const server = (port: number) => `  - { port: ${port}, bind: 127.0.0.1, entry: entry.lua }\n`;
-  const folder = t.testdir({ 'entry.lua': entry, 'lumesh.yaml': `servers:\n${server(first)}${server(second)}` });
-  const own = ALONE.filter((setting) => !setting.startsWith('servers'));
-  const running = run(t, ['node.id=w', ...own], {
-    args: [...TWO.args, '--config', `${folder}/lumesh.yaml`],
-    group: true,
-  });
-  await running.line(({ msg }) => / nodes share /.test(msg));
-  writeFileSync(`${folder}/entry.lua`, 'function on_message(');
-  const before = pidOf(running, 'w.2');
-  process.kill(before, 'SIGKILL');
-  const ended = await running.line((line) => line.node === 'w.2' && line.with === 'code 2');
-  t.match(ended, { inMs: 5000 }, 'which is no death that ends all at the fifth time');
+t.test(
+  'Supervisor: retries a worker with an invalid script until the files are fixed, without stopping the others',
+  async (t) => {
+    const [first, second] = await claimPorts(2);
+    const entry = 'function on_message(msg) mix.websocket():send("here") end';
+    const server = (port: number) => `  - { port: ${port}, bind: 127.0.0.1, entry: entry.lua }\n`;
+    const folder = t.testdir({ 'entry.lua': entry, 'lumesh.yaml': `servers:\n${server(first)}${server(second)}` });
+    const own = ALONE.filter((setting) => !setting.startsWith('servers'));
+    const running = run(t, ['node.id=w', ...own], {
+      args: [...TWO.args, '--config', `${folder}/lumesh.yaml`],
+      group: true,
+    });
+    await running.line(({ msg }) => / workers share /.test(msg));
+    writeFileSync(`${folder}/entry.lua`, 'function on_message(');
+    const before = pidOf(running, 'w.2');
+    process.kill(before, 'SIGKILL');
+    const ended = await running.line((line) => line.node === 'w.2' && line.with === 'code 2');
+    t.match(ended, { inMs: 5000 }, 'the failure uses the fixed delay and does not count as a crash');
 
-  writeFileSync(`${folder}/entry.lua`, entry);
-  writeFileSync(`${folder}/lumesh.yaml`, `servers:\n${server(first)}`);
-  await until(() => pidOf(running, 'w.2') !== before);
-  process.kill(pidOf(running, 'w'), 'SIGTERM');
-  await until(async () => !(await answers(second)));
-  t.ok(await answers(first), 'each has the servers that the file names now');
-});
+    writeFileSync(`${folder}/entry.lua`, entry);
+    writeFileSync(`${folder}/lumesh.yaml`, `servers:\n${server(first)}`);
+    await until(() => pidOf(running, 'w.2') !== before);
+    process.kill(pidOf(running, 'w'), 'SIGTERM');
+    await until(async () => !(await answers(second)));
+    t.ok(await answers(first), 'restarted workers use the current list of servers');
+  },
+);
 
-t.test('one that stands still when all are to leave is ended', async (t) => {
+t.test('Supervisor: kills a hung worker during shutdown', async (t) => {
   const { running } = await machine(t, []);
   process.kill(pidOf(running, 'w.2'), 'SIGSTOP');
   process.kill(running.child.pid as number, 'SIGTERM');
   t.equal(await running.ended, 1);
-  t.match(running.said, /lumesh: w\.2 ended with SIGKILL while it left/);
+  t.match(running.said, /lumesh: w\.2 exited with SIGKILL during shutdown/);
   t.ok(running.lines().some(({ msg, node }) => msg === 'left the mesh' && node === 'w'));
 });
 
-t.test('what cannot start at all ends all, with the code of wrong usage', async (t) => {
+t.test('Supervisor: exits with 2 if the first worker cannot start', async (t) => {
   const running = run(t, [...ALONE, 'servers.0.entry=no/such/file.lua'], TWO);
   t.equal(await running.ended, 2);
   t.match(running.said, /no\/such\/file\.lua/);
 });
 
-t.test('calls that a frozen node has not taken yet are answered by another one, or end, when it dies', async (t) => {
+t.test('Supervisor: reassigns or closes API connections queued for a frozen worker when it dies', async (t) => {
   const { running, api } = await machine(t, []);
   const frozen = pidOf(running, 'w.2');
   process.kill(frozen, 'SIGSTOP');
@@ -316,14 +327,14 @@ t.test('calls that a frozen node has not taken yet are answered by another one, 
       )
       .finally(() => over++);
   for (let i = 0; i < 20; i++) void call();
-  // By turns: half of them are not for the frozen one.
+  // With round-robin distribution, half of the requests go to the healthy worker.
   await until(() => answered === 10);
   process.kill(frozen, 'SIGKILL');
   await until(() => over === 20);
-  t.ok(answered >= 19, `${answered} of 20 are answered`);
+  t.ok(answered >= 19, `${answered} of 20 requests got a response`);
 });
 
-t.test('one that is frozen gets no calls; when its name is taken meanwhile, the machine ends', async (t) => {
+t.test('Supervisor: routes around a frozen worker, and exits with 4 if another process takes its ID', async (t) => {
   const [peers] = await claimPorts(1);
   const { running, api } = await machine(t, [`cluster.port=${peers}`]);
   const frozen = pidOf(running, 'w.2');
@@ -338,6 +349,6 @@ t.test('one that is frozen gets no calls; when its name is taken meanwhile, the 
   await until(async () => (await Promise.all([isAnswered(), isAnswered()])).every((one) => one));
   process.kill(frozen, 'SIGCONT');
   t.equal(await running.ended, 4);
-  t.match(running.said, /lumesh: the name w\.2 is taken by another process/);
+  t.match(running.said, /lumesh: node ID w\.2 is in use by another process/);
   t.notOk(other.isOver);
 });

@@ -1,4 +1,4 @@
-/** What the schema says of itself: which settings are live, and which of its defaults the core says as well. */
+/** Tests which settings can be reloaded, and that the schema's defaults match the core's. */
 import t from 'tap';
 import { applyReloadable, differences, settingsNeedingRestart } from '../../src/config/hot-reload.js';
 import { type Config, schema } from '../../src/config/schema.js';
@@ -15,8 +15,8 @@ function changed(change: (config: Config) => void): string[] {
   return settingsNeedingRestart(BEFORE, after);
 }
 
-t.test('a restart is needed for what the schema does not call live, and each setting is named', async (t) => {
-  t.same(
+t.test('settingsNeedingRestart: lists each changed setting that is not live', async (t) => {
+  t.strictSame(
     changed((config) => {
       config.drainSeconds = 1;
       config.logging.level = 'debug';
@@ -27,7 +27,7 @@ t.test('a restart is needed for what the schema does not call live, and each set
     }),
     [],
   );
-  t.same(
+  t.strictSame(
     changed((config) => {
       config.cluster.ring.replicas = 5;
       config.servers[0].onSlow = 'drop';
@@ -39,7 +39,7 @@ t.test('a restart is needed for what the schema does not call live, and each set
   );
 });
 
-t.test('a running node takes over exactly what needs no restart', async (t) => {
+t.test('applyReloadable: applies only the live settings', async (t) => {
   const settings = {
     drainSeconds: 1,
     cluster: { secret: 'new', seeds: ['a:1'] },
@@ -55,51 +55,53 @@ t.test('a running node takes over exactly what needs no restart', async (t) => {
   const running = structuredClone(BEFORE);
   const [redis] = running.lua.redis;
   const after = schema.parse(settings);
-  t.same(applyReloadable(running, after), []);
-  t.same(differences(BEFORE, running), ['cluster.secret', 'access.users', 'lua.redis.0.password', 'drainSeconds']);
+  t.strictSame(applyReloadable(running, after), []);
+  t.strictSame(differences(BEFORE, running), [
+    'cluster.secret',
+    'access.users',
+    'lua.redis.0.password',
+    'drainSeconds',
+  ]);
   const expected = structuredClone(BEFORE);
   expected.drainSeconds = 1;
   expected.cluster.secret = 'new';
   expected.access.users = after.access.users;
   expected.lua.redis[0].password = 'two';
-  t.same(running, expected);
-  t.equal(running.lua.redis[0], redis, 'scripts hold this very object');
+  t.strictSame(running, expected);
+  t.equal(running.lua.redis[0], redis, 'the object that scripts reference is updated in place');
 });
 
-t.test('a webhook is signed with its new secret, wherever it stands in the list', async (t) => {
+t.test("applyReloadable: updates a webhook's secret even if the list is reordered", async (t) => {
   const hooks = (...webhooks: object[]) => schema.parse({ presence: { webhooks } });
   const [one, two] = [{ url: 'http://one.example/' }, { url: 'http://two.example/', secret: 'old' }];
   const running = hooks(one, two);
   applyReloadable(running, hooks({ ...two, secret: 'new' }, one));
-  t.same(running, hooks(one, { ...two, secret: 'new' }));
-  t.same(settingsNeedingRestart(running, hooks(one, { ...two, secret: 'newer' })), []);
+  t.strictSame(running, hooks(one, { ...two, secret: 'new' }));
+  t.strictSame(settingsNeedingRestart(running, hooks(one, { ...two, secret: 'newer' })), []);
 });
 
-t.test(
-  'a group that would break a rule with what waits for a restart stays as it is; the others are taken over',
-  async (t) => {
-    const running = schema.parse({ cluster: { bind: '0.0.0.0', secret: 'old' } });
-    const after = schema.parse({ drainSeconds: 1 });
-    t.match(applyReloadable(running, after), [{ path: 'cluster.secret' }]);
-    t.equal(running.cluster.secret, 'old');
-    t.equal(running.drainSeconds, 1);
-  },
-);
+t.test('applyReloadable: skips a section that would become invalid and applies the others', async (t) => {
+  const running = schema.parse({ cluster: { bind: '0.0.0.0', secret: 'old' } });
+  const after = schema.parse({ drainSeconds: 1 });
+  t.match(applyReloadable(running, after), [{ path: 'cluster.secret' }]);
+  t.equal(running.cluster.secret, 'old');
+  t.equal(running.drainSeconds, 1);
+});
 
-t.test('what is kept in memory follows from how much there is, unless the configuration says it', (t) => {
+t.test('memoryBounds: derives limits from available memory unless they are configured', (t) => {
   const small = 256 * 2 ** 20;
-  t.same(memoryBounds(schema.parse({}), small), { historyBytes: small / 4, waitingBytes: small / 4 });
+  t.strictSame(memoryBounds(schema.parse({}), small), { historyBytes: small / 4, waitingBytes: small / 4 });
   t.equal(memoryBounds(schema.parse({}), 2 ** 36).historyBytes, 2 ** 28);
   const given = { historyBytes: 2 ** 29, waitingBytes: 2 ** 30 };
-  t.same(memoryBounds(schema.parse(given), small), given);
+  t.strictSame(memoryBounds(schema.parse(given), small), given);
   t.end();
 });
 
-t.test('the core and the schema agree on the defaults that both must say', async (t) => {
+t.test('schema: has the same defaults as the core', async (t) => {
   const config = schema.parse({});
   const { history, tuning } = meshSettings(config, memoryBounds(config, 2 ** 30));
-  t.same(history, []);
-  // What follows from the memory that there is.
+  t.strictSame(history, []);
+  // This limit is derived from available memory.
   const { subscriptionBytes, ...said } = tuning ?? {};
   t.ok(subscriptionBytes);
   t.match(DEFAULTS, said);

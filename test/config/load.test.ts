@@ -13,7 +13,7 @@ function yaml(text: string): string {
   return file;
 }
 
-/** The problems that loading ends with, as "path: text". */
+/** Returns the load errors as "path: text" strings. */
 function problemsOf(origins: Origins): string[] {
   try {
     loadConfig(origins);
@@ -24,17 +24,17 @@ function problemsOf(origins: Origins): string[] {
   }
 }
 
-t.test('without any source the defaults of docs/configuration.md hold', async (t) => {
+t.test('loadConfig: uses the defaults if there are no sources', async (t) => {
   const { config, sources } = loadConfig({});
   t.equal(config.cluster.port, 6788);
   t.equal(config.api.port, 6789);
   t.equal(config.servers[0].port, 6790);
-  t.equal(config.servers[0].entry, '', 'the one that ships');
-  t.same(config.servers[0].options, [{ name: 'path', value: '/' }]);
+  t.equal(config.servers[0].entry, '', 'the bundled script is used');
+  t.strictSame(config.servers[0].options, [{ name: 'path', value: '/' }]);
   t.equal(sources.size, 0);
 });
 
-t.test('a flag beats the environment, which beats the file, and each source is remembered', async (t) => {
+t.test('loadConfig: flags override the environment, which overrides the file, and sources are recorded', async (t) => {
   const file = yaml('cluster: { port: 1, name: of-file }\napi: { port: 2 }\nservers: [{ port: 3 }]\n');
   const env = {
     LUMESH_CLUSTER_PORT: '11',
@@ -48,38 +48,38 @@ t.test('a flag beats the environment, which beats the file, and each source is r
   t.equal(config.api.port, 2);
   t.equal(config.servers[0].port, 13);
   t.equal(config.cluster.ring.replicateAllUpTo, 5);
-  t.same(config.cluster.seeds, ['a:1', 'b:2']);
+  t.strictSame(config.cluster.seeds, ['a:1', 'b:2']);
   t.equal(sources.get('cluster.port'), '--set');
   t.equal(sources.get('servers.0.port'), 'LUMESH_SERVERS_0_PORT');
   t.equal(sources.get('api.port'), file);
 });
 
-t.test('lists, and what is within something that was given as a whole, have their source as well', (t) => {
+t.test('loadConfig: records the source of lists and of values nested in a flag', (t) => {
   const file = yaml('cluster:\n  seeds: [a:1]\n');
   const { sources } = loadConfig({ file, flags: ['servers=[{port: 7000}]'] });
   const paths = ['cluster.seeds', 'servers.0.port', 'servers.0.bind'];
-  t.same(
+  t.strictSame(
     paths.map((path) => sources.get(path)),
     [file, '--set', undefined],
   );
   t.end();
 });
 
-t.test('a port that no address can have is refused wherever a host has one', async (t) => {
+t.test('loadConfig: rejects an invalid port in any host:port setting', async (t) => {
   for (const port of ['0', '65536', '99999', '07']) {
     const address = `a:${port}`;
     const problems = problemsOf({
       flags: [`cluster.seeds=${address}`, `lua.redis=[{ addr: "${address}" }]`],
     });
     t.equal(problems.length, 2, port);
-    t.match(problems[0], /is not allowed, expected host:port with a port of 1 to 65535/);
+    t.match(problems[0], /is not allowed, expected host:port with a port from 1 to 65535/);
     t.match(problemsOf({ flags: [`cluster.advertise=${address}`] }), [/is not host:port/]);
   }
   const { cluster } = loadConfig({ flags: ['cluster.seeds=a:1,[::1]:65535'] }).config;
-  t.same(cluster.seeds, ['a:1', '[::1]:65535']);
+  t.strictSame(cluster.seeds, ['a:1', '[::1]:65535']);
 });
 
-t.test('digits that are no number, and secrets, stay as they are written', async (t) => {
+t.test('loadConfig: preserves leading zeros, long numbers and special characters in option values', async (t) => {
   const value = (origins: Parameters<typeof loadConfig>[0]) => loadConfig(origins).config.servers[0].options[0].value;
   const file = (text: string) => ({ file: yaml(`servers: [{ options: [{ name: secret, value: ${text} }] }]`) });
   const env = (text: string) => ({
@@ -96,19 +96,19 @@ t.test('digits that are no number, and secrets, stay as they are written', async
   t.match(problemsOf({ file: yaml('api: { port: 06789 }') }), [/"06789" is not allowed, expected integer/]);
 });
 
-t.test('a structure can be given as one flag', async (t) => {
+t.test('loadConfig: accepts a YAML structure as a flag value', async (t) => {
   const { config } = loadConfig({ flags: ['servers.0.options=[{name: path, value: /ws}]', 'servers.0.port=7000'] });
-  t.same(config.servers[0].options, [{ name: 'path', value: '/ws' }]);
-  t.match(config.servers[1], { port: 6791, protocol: 'centrifuge' }, 'the other item of the default list stays');
+  t.strictSame(config.servers[0].options, [{ name: 'path', value: '/ws' }]);
+  t.match(config.servers[1], { port: 6791, protocol: 'centrifuge' }, 'the other default server is kept');
   const { servers } = loadConfig({ flags: ['servers.1.options.0.value=/other'] }).config;
-  t.same(
+  t.strictSame(
     servers.map(({ options }) => options[0].value),
     ['/', '/other'],
-    'what both have by default is not one thing',
+    'default servers do not share their options',
   );
 });
 
-t.test('every problem is reported at once, with path, value, expectation and the nearest known key', async (t) => {
+t.test('loadConfig: reports all errors at once, with the path, value, expected type and closest key', async (t) => {
   const file = yaml(
     'clustr: {}\ncluster: { port: x, ring: { replica: 3 } }\nlogging: { level: loud }\nservers: [{ prot: 1 }]\n',
   );
@@ -117,7 +117,7 @@ t.test('every problem is reported at once, with path, value, expectation and the
     flags: ['api.prt=1', 'nonsense'],
     env: { LUMESH_API_PROT: '1', LUMESH_CLUSTR_SEEDS: 'a:1' },
   });
-  t.same(problems.sort(), [
+  t.strictSame(problems.sort(), [
     'LUMESH_API_PROT: unknown variable; did you mean LUMESH_API_PORT?',
     'LUMESH_CLUSTR_SEEDS: unknown variable; did you mean LUMESH_CLUSTER_SEEDS?',
     'api.prt: unknown setting; did you mean "port"?',
@@ -130,7 +130,7 @@ t.test('every problem is reported at once, with path, value, expectation and the
   ]);
 });
 
-t.test('each problem says where its setting was given, also if that was a part of it', async (t) => {
+t.test('loadConfig: names the source of each error, including errors about a whole section', async (t) => {
   const file = yaml('api: { bind: 0.0.0.0 }\n');
   t.throws(() => loadConfig({ file, flags: ['access.users.0.username=ann', 'api.tls.cert=a'] }), {
     message: /^ {2}api\.tls: .* \[--set\]\n {2}access\.users\.0: .* \[--set\]$/,
@@ -138,19 +138,19 @@ t.test('each problem says where its setting was given, also if that was a part o
   t.throws(() => loadConfig({ file }), { message: `[${file}]` });
 });
 
-t.test('a node has a name that its peers can read', async (t) => {
+t.test('loadConfig: rejects a node ID with white space, control characters or lone surrogates', async (t) => {
   const problems = (id: string) => problemsOf({ settings: { node: { id } } });
   for (const id of ['__proto__', 'é', '😀', 'a:1'])
-    t.same(loadConfig({ settings: { node: { id } } }).config.node.id, id);
+    t.strictSame(loadConfig({ settings: { node: { id } } }).config.node.id, id);
   for (const id of ['a b', '\0', '\ud800']) t.match(problems(id), [/node.id: .*expected a name without white space/]);
 });
 
-t.test('what every object has is no setting', async (t) => {
+t.test('loadConfig: does not treat Object.prototype properties as settings', async (t) => {
   const problems = problemsOf({ file: yaml('api: { toStringFile: x }'), flags: ['constructor.x=1', 'api.valueOf=1'] });
   t.match(problems.sort(), [/^api.toStringFile: unknown/, /^api.valueOf: unknown/, /^constructor.x: unknown/]);
 });
 
-t.test('rules across settings name what to set', async (t) => {
+t.test('crossValidate: each error names the setting to change', async (t) => {
   const problems = problemsOf({
     flags: [
       'cluster.bind=0.0.0.0',
@@ -169,7 +169,7 @@ t.test('rules across settings name what to set', async (t) => {
   );
   t.match(
     problems.find((p) => p.startsWith('api.grpcPort')),
-    /6789 is also api.port/,
+    /port 6789 is already used by api.port/,
   );
   t.match(
     problems.find((p) => p.startsWith('trustedProxies.1')),
@@ -181,7 +181,7 @@ t.test('rules across settings name what to set', async (t) => {
   );
   t.match(
     problems.find((p) => p.startsWith('servers.0.options.0.value')),
-    /loses digits: put it into quotes/,
+    /too large to represent exactly; put it in quotes/,
   );
   t.match(
     problems.find((p) => p.startsWith('access.users.0')),
@@ -194,7 +194,7 @@ t.test('rules across settings name what to set', async (t) => {
   t.match(problemsOf({ flags: ['api.bind=0.0.0.0'] })[0], /set access.users, or api.insecure/);
 });
 
-t.test('a secret can come from a file, and never from two places', async (t) => {
+t.test('loadConfig: reads a secret from a file and rejects setting both forms in one source', async (t) => {
   writeFileSync(join(folder, 'secret'), 'from-file\n');
   const { config } = loadConfig({ file: yaml('cluster: { secretFile: secret }') });
   t.equal(config.cluster.secret, 'from-file');
@@ -211,17 +211,17 @@ t.test('a secret can come from a file, and never from two places', async (t) => 
   const empty = { LUMESH_CLUSTER_SECRETFILE: '' };
   t.equal(loadConfig({ file: yaml('cluster: { secret: x }'), env: empty }).config.cluster.secret, 'x');
   const users = problemsOf({ file: yaml('access: { users: [{ username: ann, passwordFile: missing }] }') });
-  t.equal(users.length, 1, 'that it is missing is not told twice');
+  t.equal(users.length, 1, 'a missing file is reported once');
 });
 
-/** What a secret of that group cannot be without. */
+/** Other variables that a secret in each section requires. */
 const NEEDS: Readonly<Record<string, object>> = {
   access: { LUMESH_ACCESS_USERS_0_USERNAME: 'ann' },
   presence: { LUMESH_PRESENCE_WEBHOOKS_0_URL: 'http://127.0.0.1/' },
   servers: { LUMESH_SERVERS_0_OPTIONS_1_NAME: 'token_hmac_secret' },
 };
 
-t.test('a list and the password of one of its items are variables in any order', async (t) => {
+t.test('loadConfig: merges variables for a list and for one of its items in either order', async (t) => {
   const list = { LUMESH_LUA_REDIS: '[{ name: a, addr: "redis:6379" }, { name: b }]' };
   const password = { LUMESH_LUA_REDIS_0_PASSWORD: 'open' };
   for (const env of [
@@ -231,12 +231,12 @@ t.test('a list and the password of one of its items are variables in any order',
     t.match(loadConfig({ env }).config.lua.redis, [{ name: 'a', password: 'open' }, { name: 'b' }]);
 });
 
-t.test('every secret has a twin for its file, and a variable of the environment', async (t) => {
+t.test('schema: every secret has a File companion and an environment variable', async (t) => {
   const file = join(folder, 'any-secret');
   writeFileSync(file, 'of the file\n');
   const all = settings();
   const secrets = all.filter(({ secret }) => secret).map(({ path }) => path);
-  // Behind the option that the default server has.
+  // Use option 1, because the default server already has an option 0.
   for (const path of [...secrets, 'servers.0.options.1.value']) {
     const twin = `${path.replace('options.1', 'options.0')}File`;
     t.ok(
@@ -257,93 +257,93 @@ t.test('every secret has a twin for its file, and a variable of the environment'
   }
 });
 
-t.test('a wrong secret is not shown', async (t) => {
+t.test('loadConfig: does not show an invalid secret', async (t) => {
   t.notMatch(problemsOf({ file: yaml('cluster: { secret: [hunter2] }') }).join(), /hunter2/);
 });
 
-t.test('a file that is missing, empty, no YAML or no mapping says so', async (t) => {
+t.test('loadConfig: reports a file that is missing, empty, invalid YAML or not a mapping', async (t) => {
   t.match(problemsOf({ file: join(folder, 'nowhere.yaml') })[0], /no such file/);
   t.match(problemsOf({ file: yaml('a: [') })[0], /cannot be read at line/);
   t.match(problemsOf({ file: yaml('[1]') })[0], /expected settings/);
-  t.match(problemsOf({ file: yaml(' \n') })[0], /is empty, expected settings/);
+  t.match(problemsOf({ file: yaml(' \n') })[0], /is empty; expected settings/);
   t.equal(loadConfig({ file: yaml('# nothing but defaults\n') }).sources.size, 0);
 });
 
-t.test('the lines of a file may end as on any system', async (t) => {
+t.test('loadConfig: accepts LF, CRLF and CR line endings', async (t) => {
   for (const end of ['\n', '\r\n', '\r']) {
     const text = ['# Ours', 'node:', '  id: a', 'drainSeconds: 5', ''].join(end);
     const { config } = loadConfig({ file: yaml(text) });
-    t.same([config.node.id, config.drainSeconds], ['a', 5], JSON.stringify(end));
+    t.strictSame([config.node.id, config.drainSeconds], ['a', 5], JSON.stringify(end));
   }
 });
 
-t.test('every setting has a doc, and every number a range', async (t) => {
+t.test('schema: every setting has a description and every number has a range', async (t) => {
   for (const setting of settings()) {
-    t.ok(setting.doc.length > 10, `${setting.path} has a doc`);
+    t.ok(setting.doc.length > 10, `${setting.path} has a description`);
     if (/number|integer/.test(setting.expected))
-      t.notMatch(setting.expected, /Infinity|null|-?9007/, `${setting.path} is bounded`);
+      t.notMatch(setting.expected, /Infinity|null|-?9007/, `${setting.path} has a finite range`);
   }
-});
-
-t.test('a Redis of Sentinels or a cluster has what it needs, and its password may be in a file', async (t) => {
-  writeFileSync(join(folder, 'sentinel'), 'of the file\n');
-  const redis = (settings: string) => ({ file: yaml(`lua: { redis: [{ ${settings} }] }`) });
-  const { config } = loadConfig(redis('sentinels: [a:1, "[::1]:2"], sentinelPasswordFile: sentinel'));
-  t.match(config.lua.redis[0], {
-    sentinels: ['a:1', '[::1]:2'],
-    sentinelMaster: 'mymaster',
-    sentinelPassword: 'of the file',
-  });
-  t.match(problemsOf(redis('sentinels: [a:1], cluster: [b:1]')), [/^lua\.redis\.0\.cluster: set either/]);
-  t.match(problemsOf(redis('sentinels: [a:1], sentinelMaster: ""')), [/^lua\.redis\.0\.sentinelMaster: /]);
-  t.match(problemsOf(redis('cluster: [b:1], db: 2')), [/^lua\.redis\.0\.db: .* not 2/]);
-  t.match(problemsOf(redis('cluster: [nonsense]')), [/^lua\.redis\.0\.cluster\.0: .*host:port/]);
 });
 
 t.test(
-  'lists of host:port are taken as they are, also when the first begins with a bracket; YAML stays possible',
+  'loadConfig: validates Redis Sentinel and Cluster settings and reads the Sentinel password from a file',
   async (t) => {
-    const seeds = (text: string) => loadConfig({ env: { LUMESH_CLUSTER_SEEDS: text } }).config.cluster.seeds;
-    t.same(seeds('[fd00::11]:6788'), ['[fd00::11]:6788']);
-    t.same(seeds('[::1]:1, [::1]:2'), ['[::1]:1', '[::1]:2']);
-    t.same(loadConfig({ flags: ['cluster.seeds=[::1]:1,a:2'] }).config.cluster.seeds, ['[::1]:1', 'a:2']);
-    t.same(seeds('["[::1]:1", "a:2"]'), ['[::1]:1', 'a:2']);
-    t.same(seeds('[a:1, b:2]'), ['a:1', 'b:2']);
-    t.strictSame(seeds('[fd00::11]'), ['[fd00::11]:6788']);
+    writeFileSync(join(folder, 'sentinel'), 'of the file\n');
+    const redis = (settings: string) => ({ file: yaml(`lua: { redis: [{ ${settings} }] }`) });
+    const { config } = loadConfig(redis('sentinels: [a:1, "[::1]:2"], sentinelPasswordFile: sentinel'));
+    t.match(config.lua.redis[0], {
+      sentinels: ['a:1', '[::1]:2'],
+      sentinelMaster: 'mymaster',
+      sentinelPassword: 'of the file',
+    });
+    t.match(problemsOf(redis('sentinels: [a:1], cluster: [b:1]')), [/^lua\.redis\.0\.cluster: set either/]);
+    t.match(problemsOf(redis('sentinels: [a:1], sentinelMaster: ""')), [/^lua\.redis\.0\.sentinelMaster: /]);
+    t.match(problemsOf(redis('cluster: [b:1], db: 2')), [/^lua\.redis\.0\.db: .* not 2/]);
+    t.match(problemsOf(redis('cluster: [nonsense]')), [/^lua\.redis\.0\.cluster\.0: .*host:port/]);
   },
 );
 
-t.test('a mistyped key of tokens does not open a server to everybody', (t) => {
+t.test('loadConfig: parses seeds as a comma-separated list, including bracketed IPv6, or as YAML', async (t) => {
+  const seeds = (text: string) => loadConfig({ env: { LUMESH_CLUSTER_SEEDS: text } }).config.cluster.seeds;
+  t.strictSame(seeds('[fd00::11]:6788'), ['[fd00::11]:6788']);
+  t.strictSame(seeds('[::1]:1, [::1]:2'), ['[::1]:1', '[::1]:2']);
+  t.strictSame(loadConfig({ flags: ['cluster.seeds=[::1]:1,a:2'] }).config.cluster.seeds, ['[::1]:1', 'a:2']);
+  t.strictSame(seeds('["[::1]:1", "a:2"]'), ['[::1]:1', 'a:2']);
+  t.strictSame(seeds('[a:1, b:2]'), ['a:1', 'b:2']);
+  t.strictSame(seeds('[fd00::11]'), ['[fd00::11]:6788']);
+});
+
+t.test('crossValidate: rejects a misspelled token key option, which would disable authentication', (t) => {
   const problems = (...names: string[]) =>
     problemsOf({ settings: { servers: [{ port: 6790, options: names.map((name) => ({ name, value: 'x' })) }] } });
   t.match(problems('subscribe', 'token_hmac_secrt'), [
-    /servers\.0\.options\.1\.name: "token_hmac_secrt" is no key of tokens; did you mean "token_hmac_secret"\?/,
+    /servers\.0\.options\.1\.name: "token_hmac_secrt" is not a token key option; did you mean "token_hmac_secret"\?/,
   ]);
   for (const own of [['token_hmac_secret', 'token_hmac_secret_old'], ['token_url'], ['secret']])
-    t.same(problems(...own), [], String(own));
+    t.strictSame(problems(...own), [], String(own));
   t.end();
 });
 
-t.test('a rule of history that no channel is left for is named, with the one before it', async (t) => {
+t.test('crossValidate: rejects a history pattern that an earlier pattern shadows', async (t) => {
   const taken = (...channels: string[]) =>
     problemsOf({ settings: { history: channels.map((one) => ({ channels: [one] })) } }).length;
   t.match(problemsOf({ settings: { history: [{ channels: ['room*'] }, { channels: ['a', 'room.*'] }] } }), [
-    /history\.1\.channels\.1: no channel is left for "room\.\*": "room\*" comes before it/,
+    /history\.1\.channels\.1: "room\.\*" never applies, because the earlier pattern "room\*" matches/,
   ]);
   for (const [one, other] of ['* a', 'a a', '*.chat room.*.chat', 'a+(b)* a+(b)c'].map((text) => text.split(' ')))
-    t.equal(taken(one!, other!), 1, `${one} has all of ${other}`);
+    t.equal(taken(one!, other!), 1, `${one} shadows ${other}`);
   for (const [one, other] of ['room.* room*', 'a.b axb', 'room.*.chat *.chat'].map((text) => text.split(' ')))
-    t.equal(taken(one!, other!), 0, `${one} leaves some of ${other}`);
+    t.equal(taken(one!, other!), 0, `${one} does not shadow ${other}`);
 });
 
-t.test('every configuration that a document shows can be used as it stands', async (t) => {
+t.test('loadConfig: accepts every YAML example in the docs', async (t) => {
   const docs = new URL('../../docs/', import.meta.url);
   const secret = join(folder, 'secret');
   writeFileSync(secret, '0123456789abcdef0123456789abcdef');
   let shown = 0;
   for (const name of readdirSync(docs).filter((file) => file.endsWith('.md'))) {
     for (const [, text = ''] of readFileSync(new URL(name, docs), 'utf8').matchAll(/^```yaml\n([\s\S]*?)^```$/gm)) {
-      t.same(problemsOf({ file: yaml(text.replace(/\/run\/secrets\/\w+/g, secret)) }), [], `${name}: ${text}`);
+      t.strictSame(problemsOf({ file: yaml(text.replace(/\/run\/secrets\/\w+/g, secret)) }), [], `${name}: ${text}`);
       shown++;
     }
   }

@@ -1,10 +1,10 @@
-/** Variables that Kubernetes and Docker put into a container, beside those of its author. */
+/** Tests that variables injected by Kubernetes and Docker are not read as settings. */
 import t from 'tap';
 import { ConfigError } from '../../src/config/errors.js';
 import { loadConfig } from '../../src/config/load.js';
 import { serviceVariables } from '../deploy/service-variables.js';
 
-t.test('those of Services are passed over, also where a setting has the same name', async (t) => {
+t.test('loadConfig: ignores Kubernetes Service variables, even if a setting has the same name', async (t) => {
   const env: Record<string, string> = {
     ...serviceVariables('lumesh', '10.96.7.1', [
       { name: 'clients', port: 6790 },
@@ -20,10 +20,10 @@ t.test('those of Services are passed over, also where a setting has the same nam
   const { config } = loadConfig({ env });
   t.equal(config.cluster.port, 6788);
   t.equal(config.api.port, 6789);
-  t.equal(config.api.grpcPort, 7000, 'a setting is a setting');
+  t.equal(config.api.grpcPort, 7000, 'real settings still apply');
 });
 
-t.test('those of Docker links are passed over', async (t) => {
+t.test('loadConfig: ignores Docker link variables', async (t) => {
   const env = {
     LUMESH_NAME: '/web/lumesh',
     LUMESH_PORT: 'tcp://172.17.0.5:6787',
@@ -41,7 +41,7 @@ t.test('those of Docker links are passed over', async (t) => {
   t.equal(loadConfig({ env }).config.cluster.secret, '');
 });
 
-t.test('nothing else is: a mistyped setting is refused, and so is a setting with another value', async (t) => {
+t.test('loadConfig: rejects misspelled or invalid variables that only resemble Service variables', async (t) => {
   for (const [name, value] of [
     ['LUMESH_CLUSTER_PROT', '6788'],
     ['LUMESH_PORT', '6788'],

@@ -67,6 +67,44 @@ t.test('loadConfig: common spellings give the same result as the clean form', as
     for (const spelling of spellings) t.strictSame(load(spelling), load(clean), JSON.stringify(spelling).slice(0, 120));
 });
 
+t.test('loadConfig: every boolean listener option accepts the same spellings', async (t) => {
+  const read = (name: string, value: string | number, protocol: 'centrifuge' | 'websocket' = 'centrifuge') =>
+    loadConfig({ settings: { servers: [{ protocol, options: [{ name, value }] }] } }).config.servers[0].options.find(
+      (option) => option.name === name,
+    )?.value;
+  const booleans = [
+    'client_publish',
+    'inherit_clients',
+    'allow_anonymous_connect_without_token',
+    'allow_subscribe_for_anonymous',
+    'allow_publish_for_anonymous',
+    'proxy_include_connection_meta',
+    'proxy_allow_empty_response',
+  ];
+  const patterns = ['delta', 'cache_recovery', 'auto_cache_recover', 'force_push_join_leave'];
+  for (const name of [...booleans, ...patterns]) {
+    t.strictSame(
+      ['TRUE', 'yes', 'On', 1].map((value) => read(name, value)),
+      [true, true, true, true],
+      name,
+    );
+    t.strictSame(
+      ['False', 'no', 'off', 0].map((value) => read(name, value)),
+      [false, false, false, false],
+      name,
+    );
+  }
+  for (const name of booleans)
+    t.throws(() => read(name, 'maybe'), { message: `the option ${name} must be true or false` });
+  for (const name of patterns) t.equal(read(name, 'room.* news'), 'room.* news');
+  t.throws(
+    () => read('inherit_clients', ''),
+    { message: /must be true or false/ },
+    'an empty value cannot turn authentication off',
+  );
+  t.equal(read('delta', 1, 'websocket'), 1, 'a script on another protocol keeps its own option');
+});
+
 t.test('loadConfig: an ambiguous or invalid value is refused with its cause', async (t) => {
   const cases: readonly (readonly [Input, RegExp])[] = [
     ['api: { tracing: maybe }', /api\.tracing: "maybe" is not allowed, expected true or false/],

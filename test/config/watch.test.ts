@@ -1,4 +1,4 @@
-/** What is taken for a change of a configuration. */
+/** Tests which file changes trigger a configuration reload. */
 import { renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
@@ -7,7 +7,7 @@ import { watchConfig } from '../../src/config/watch.js';
 
 const USERS = 'access: { users: [{ username: ann, passwordFile: password }] }\n';
 
-/** A followed configuration, and a function that looks at its files as often as a second does. */
+/** Watches a configuration with a fake timer. Returns helpers to edit the files and advance the time. */
 function followed(t: Test) {
   const folder = t.testdir({ 'lumesh.yaml': USERS, password: 'one\n' });
   const due: (() => void)[] = [];
@@ -30,7 +30,7 @@ function followed(t: Test) {
   return {
     write: (name: string, text: string) => writeFileSync(join(folder, name), text),
     rename: (from: string, to: string) => renameSync(join(folder, from), join(folder, to)),
-    /** What came of it. */
+    /** Advances the time and returns the results of any reloads. */
     look(seconds = 1): string[] {
       for (let i = 0; i < 4 * seconds; i++) for (const fn of due) fn();
       return said.splice(0);
@@ -38,41 +38,41 @@ function followed(t: Test) {
   };
 }
 
-t.test('half a configuration is not taken while the rest of it is being written', async (t) => {
+t.test('watchConfig: waits until the files have stopped changing', async (t) => {
   const { write, look } = followed(t);
-  t.same(look(3), []);
+  t.strictSame(look(3), []);
   write('lumesh.yaml', '# users follow\n');
-  t.same(look(), []);
+  t.strictSame(look(), []);
   write('lumesh.yaml', `# users follow\n${USERS}`);
-  t.same(look(), []);
+  t.strictSame(look(), []);
   write('password', 'two\n');
-  t.same(look(), []);
-  t.same(look(3), ['two']);
+  t.strictSame(look(), []);
+  t.strictSame(look(3), ['two']);
 });
 
-t.test('a certificate that is renewed is a change, though what names it stays', async (t) => {
+t.test('watchConfig: reloads when a certificate is renewed at the same path', async (t) => {
   const { write, look } = followed(t);
   const [cert, key] = ['cert.pem', 'key.pem'].map((name) => join(t.testdirName, name));
   write('cert.pem', 'old');
   write('lumesh.yaml', `${USERS}api: { tls: { cert: ${cert}, key: ${key} } }\n`);
-  t.same(look(3), ['one']);
+  t.strictSame(look(3), ['one']);
   write('cert.pem', 'new');
-  t.same(look(3), ['one']);
-  t.same(look(3), []);
+  t.strictSame(look(3), ['one']);
+  t.strictSame(look(3), []);
 });
 
-t.test('a secret whose file was emptied stays', async (t) => {
+t.test('watchConfig: keeps a secret if its file becomes empty', async (t) => {
   const { write, look } = followed(t);
   write('password', '\n');
   t.match(look(3), [/password cannot be read: it is empty/]);
   write('password', 'two\n');
-  t.same(look(3), ['two']);
+  t.strictSame(look(3), ['two']);
 });
 
-t.test('what a refused configuration misses may come later', async (t) => {
+t.test('watchConfig: reloads when a file that a rejected configuration needs appears', async (t) => {
   const { write, rename, look } = followed(t);
   write('lumesh.yaml', USERS.replace('passwordFile: password', 'passwordFile: other'));
   t.match(look(3), [/the file cannot be read/]);
   rename('password', 'other');
-  t.same(look(3), ['one']);
+  t.strictSame(look(3), ['one']);
 });

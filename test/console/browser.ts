@@ -1,4 +1,4 @@
-/** A real browser for the console's tests: Debian's chromium, driven by playwright-core. Without its windows a page costs a third. */
+/** Starts Chromium with playwright-core for the console tests. Prefers the headless shell, which is cheaper to run. */
 import { existsSync } from 'node:fs';
 import { type Browser, chromium } from 'playwright-core';
 

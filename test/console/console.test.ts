@@ -1,6 +1,6 @@
 /**
- * The console in a real browser, before a real mesh: one node in this process, and one in its own, which dies and comes back.
- * SCREENSHOTS=folder keeps a picture of every page in three sizes, light and dark.
+ * Tests the console in a real browser against a cluster of one in-process node and one child process, which is killed
+ * and restarted. Set SCREENSHOTS to a directory to save every page at several sizes and in both themes.
  */
 import type { Browser, Page } from 'playwright-core';
 import t, { type Test } from 'tap';
@@ -14,12 +14,12 @@ import { until } from '../until.js';
 import { browserPath, startBrowser } from './browser.js';
 
 const KEPT = [{ channels: ['kept.*'], presence: true }];
-/** How many tables are wider than their place. */
+/** A browser expression that counts the tables that overflow their container. */
 const CUT_OFF =
   "[...document.querySelectorAll('article:not([hidden]) .frame')].filter((f) => f.scrollWidth > f.clientWidth).length";
 const PAGES = ['overview', 'nodes', 'channels', 'connections', 'queues', 'lua', 'drops', 'events', 'live'];
 
-/** A script whose clients can make trouble. */
+/** A script that lets clients subscribe, push to a queue and trigger errors. */
 const ENTRY = `
 function on_message(msg)
   local conn, request = mix.websocket(), mix.json_decode(msg.data)
@@ -30,7 +30,7 @@ function on_message(msg)
   if request.fail then error(request.fail) end
 end`;
 
-t.test('the page and all it asks for are served, and nothing else', async (t) => {
+t.test('consoleAsset: serves the page and the files it references, and no other paths', async (t) => {
   const asked = new Set(['/']);
   for (const path of asked) {
     const asset = consoleAsset(path);
@@ -45,18 +45,22 @@ t.test('the page and all it asks for are served, and nothing else', async (t) =>
   }
   for (const path of asked) {
     const text = String(consoleAsset(path)?.body);
-    t.notMatch(text, /https?:\/\/(?!www\.w3\.org)/, `${path} loads nothing from anywhere else`);
-    t.notMatch(text, /innerHTML|outerHTML|insertAdjacentHTML|eval\(|new Function/, `${path} makes no markup of text`);
+    t.notMatch(text, /https?:\/\/(?!www\.w3\.org)/, `${path} loads no external resources`);
+    t.notMatch(
+      text,
+      /innerHTML|outerHTML|insertAdjacentHTML|eval\(|new Function/,
+      `${path} never parses text as HTML or code`,
+    );
   }
   t.notMatch(String(consoleAsset('/')?.body), /<script(?![^>]*src=)|\son\w+=|style="/);
 });
 
 if (browserPath === null) {
-  t.pass('no chromium on this machine, the console was not tried in a browser', { skip: true });
+  t.pass('browser tests skipped: Chromium is not installed', { skip: true });
 } else {
   const browser = await startBrowser();
   t.teardown(() => browser.close());
-  t.test('in a browser', (t) => inBrowser(t, browser));
+  t.test('Console in a browser', (t) => inBrowser(t, browser));
 }
 
 async function inBrowser(t: Test, browser: Browser): Promise<void> {
@@ -80,7 +84,7 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
   let other = start();
   await other.line(({ msg }) => msg === 'ready');
 
-  /** Opens the console of a node; `complaints` is all that the browser has to say. */
+  /** Opens a node's console. `complaints` collects browser errors, warnings and requests to other hosts. */
   const open = async (
     t: Test,
     at: string,
@@ -102,13 +106,13 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
       if (new URL(request.url()).host !== at) complaints.push(`asked for ${request.url()}`);
     });
     await page.goto(`http://${at}/`);
-    // A key pressed before the first picture may be lost in the browser.
+    // The browser can lose a key press that comes before the first render.
     await page.locator('#overview h1').waitFor();
     return { page, complaints };
   };
 
-  t.test('every page shows the mesh, and fits the screen, large and small, light and dark', async (t) => {
-    // What a machine of a cloud is called by itself.
+  t.test('Console: every page shows cluster data and fits large and small screens', async (t) => {
+    // A typical default node name on a cloud host.
     const host = await startNode('ip-10-0-112-34.eu-central-1.compute.internal:6788', {
       cluster: { seeds: [node.addresses.peers] },
     });
@@ -117,12 +121,12 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
     await client.text();
     const shown: Record<string, string> = {
       overview: 'node-1: error in a script.',
-      nodes: 'Round trips',
+      nodes: 'Round-trip times',
       channels: 'user:zoe',
       connections: 'zoe',
-      queues: 'nobody',
+      queues: 'none',
       lua: 'entry.lua:8: out of tea',
-      drops: 'every message and connection was served',
+      drops: 'No unexpected drops.',
       events: 'member joined',
       live: 'Not listening.',
     };
@@ -144,17 +148,17 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
         await page.locator(`nav a[href="#${name}"]`).click();
         await page.locator(`#${name}`).getByText(shown[name]!).first().waitFor();
         t.ok((await page.evaluate<number>('document.documentElement.scrollWidth')) <= width, `${name} at ${width}`);
-        t.equal(await page.evaluate(CUT_OFF), 0, `${name} at ${width}: every column is seen`);
+        t.equal(await page.evaluate(CUT_OFF), 0, `${name} at ${width}: no table overflows`);
         if (process.env.SCREENSHOTS)
           await page.screenshot({ path: `${process.env.SCREENSHOTS}/${name}-${width}-${scheme}.png`, fullPage: true });
       }
-      t.same(complaints, []);
+      t.strictSame(complaints, []);
     }
     client.close();
     await host.close();
   });
 
-  t.test('ten thousand channels are searched and turned page by page; one is explained', async (t) => {
+  t.test('Channels page: searches and paginates 10,000 channels and shows the details of one', async (t) => {
     await subscribeTo(
       node,
       Array.from({ length: 10_000 }, (_, i) => `many:${String(i).padStart(5, '0')}`),
@@ -162,7 +166,7 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
     const { page, complaints } = await open(t, node.addresses.api);
     const rows = page.locator('#channels tbody tr');
     await page.keyboard.press('3');
-    await page.getByText('node-1 10,0').waitFor();
+    await page.getByText('node-1: 10,0').waitFor();
     await page.keyboard.press('/');
     await page.keyboard.type('many:0');
     await rows.first().getByText('many:00000').waitFor();
@@ -175,15 +179,15 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
     await page.locator('#channels h1').getByText('many:07770').waitFor();
     t.match(
       await page.locator('#channels').innerText(),
-      /1 subscriber.*node-1\s+1.*has subscribers itself.*no history/s,
+      /1 subscriber.*node-1\s+1.*Has local subscribers.*no history/s,
     );
     await page.getByRole('link', { name: 'Channels', exact: true }).last().click();
     await rows.first().getByText('many:00777').waitFor();
-    t.equal(await page.getByRole('searchbox').inputValue(), '*777*', 'what the list is narrowed by is still seen');
-    t.same(complaints, []);
+    t.equal(await page.getByRole('searchbox').inputValue(), '*777*', 'the search box keeps its text');
+    t.strictSame(complaints, []);
   });
 
-  t.test('a channel with history shows what is kept, by whom, and who is there', async (t) => {
+  t.test("Channels page: shows a channel's history, replicas and presence", async (t) => {
     const client = await Client.open(node.addresses.clients[0]);
     client.send({ user: 'zoe', channels: ['kept.1'] });
     await client.text();
@@ -192,13 +196,13 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
     await page.goto(`http://${node.addresses.api}/#channels/kept.1`);
     await page.locator('#channels').getByText('remember me').waitFor();
     const shown = await page.locator('#channels').innerText();
-    t.match(shown, /Kept by node-\d \(1 message, gives the positions\), node-\d \(1 message\); \d+ bytes each/);
-    t.match(shown, /1 client there/i);
-    t.same(complaints, []);
+    t.match(shown, /Replicas: node-\d \(1 message, leader\), node-\d \(1 message\); \d+ bytes each/);
+    t.match(shown, /1 client present/i);
+    t.strictSame(complaints, []);
     client.close();
   });
 
-  t.test('what is published is heard, and what is in it stays text; errors are shown in the API’s words', async (t) => {
+  t.test('Live page: shows published messages as plain text and displays API errors', async (t) => {
     const { page, complaints } = await open(t, node.addresses.api);
     await page.keyboard.press('9');
     await page.fill('#listen-channels', 'news room.*');
@@ -209,21 +213,21 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
     await page.fill('#publish-channel', 'room.7');
     await page.fill('#publish-data', evil);
     await page.getByRole('button', { name: 'Publish' }).click();
-    await page.getByText('1 subscriber got it.').waitFor();
+    await page.getByText('Delivered to 1 subscriber.').waitFor();
     t.equal(await page.locator('#messages pre').innerText(), evil);
     t.equal(await page.title(), 'Live · node-1 · lumesh');
-    t.same(complaints, []);
+    t.strictSame(complaints, []);
     await page.fill('#publish-channel', 'not a channel');
     await page.getByRole('button', { name: 'Publish' }).click();
     await page.getByText('a channel must not contain white space').waitFor();
   });
 
-  t.test('a page that is come to again shows what its address says, whatever was typed there', async (t) => {
+  t.test("Console: a link's channel replaces text that was typed on an earlier visit", async (t) => {
     const { page, complaints } = await open(t, node.addresses.api);
     await page.goto(`http://${node.addresses.api}/#channels/100%`);
     await page.locator('#channels h1').getByText('100%').waitFor();
     for (const [link, field] of [
-      ['Its clients', page.getByLabel('Channel')],
+      ['View connections', page.getByLabel('Channel')],
       ['Listen and publish', page.locator('#publish-channel')],
     ] as const) {
       for (const typed of ['other', '']) {
@@ -233,10 +237,10 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
         await field.fill(typed);
       }
     }
-    t.same(complaints, []);
+    t.strictSame(complaints, []);
   });
 
-  t.test('all connections of a user are closed with two clicks', async (t) => {
+  t.test('Connections page: closes all connections of a user after confirmation', async (t) => {
     const clients = await Promise.all([1, 2].map(() => Client.open(node.addresses.clients[0])));
     for (const client of clients) {
       client.send({ user: 'bob' });
@@ -246,44 +250,41 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
     await page.keyboard.press('4');
     await page.getByLabel('User').fill('bob');
     await page.getByRole('button', { name: 'Close all 2' }).dblclick();
-    await page.getByRole('button', { name: 'Really?' }).waitFor();
+    await page.getByRole('button', { name: 'Confirm' }).waitFor();
     await page.getByLabel('Address').fill('127.*');
     await page.getByRole('button', { name: 'Close all 2' }).click();
-    await page.getByRole('button', { name: 'Really?' }).click();
+    await page.getByRole('button', { name: 'Confirm' }).click();
     await page.getByText('2 connections closed.').waitFor();
     for (const client of clients) t.match(await client.closed, { code: 1000, reason: 'closed by the operator' });
-    t.same(complaints, []);
+    t.strictSame(complaints, []);
   });
 
-  t.test(
-    'a node that dies is told of, its own page says that it is cut off, and both go on when it is back',
-    async (t) => {
-      const { page: mine } = await open(t, node.addresses.api);
-      const { page: its } = await open(t, `127.0.0.1:${api}`);
-      await its.keyboard.press('9');
-      await its.fill('#listen-channels', 'after');
-      await its.click('#listen-button');
-      await its.getByText('Listening to after.').waitFor();
-      other.signal('SIGKILL');
-      await mine.getByText(/^node-2 died \d+ s ago: /).waitFor();
-      await mine.locator('#overview .events').getByText('member dead').waitFor();
-      await its.getByText(/^node-2 does not answer since/).waitFor();
-      t.equal(
-        await its.getByRole('link', { name: 'look from node-1' }).getAttribute('href'),
-        `//${node.addresses.api}/#live`,
-      );
-      other = start();
-      await other.line(({ msg }) => msg === 'ready');
-      await its.locator('#trouble').waitFor({ state: 'hidden' });
-      await its.getByText('Listening to after.').waitFor();
-      await publishFrom(mine, 'after', 'Hello again');
-      await its.locator('#messages').getByText('Hello again').waitFor();
-      await mine.keyboard.press('1');
-      await mine.getByText(/^node-2 died/).waitFor({ state: 'hidden' });
-    },
-  );
+  t.test("Console: reports a dead node, warns on that node's own page, and recovers after a restart", async (t) => {
+    const { page: mine } = await open(t, node.addresses.api);
+    const { page: its } = await open(t, `127.0.0.1:${api}`);
+    await its.keyboard.press('9');
+    await its.fill('#listen-channels', 'after');
+    await its.click('#listen-button');
+    await its.getByText('Listening to after.').waitFor();
+    other.signal('SIGKILL');
+    await mine.getByText(/^node-2 died \d+ s ago: /).waitFor();
+    await mine.locator('#overview .events').getByText('member dead').waitFor();
+    await its.getByText(/^node-2 has not responded since/).waitFor();
+    t.equal(
+      await its.getByRole('link', { name: 'Switch to node-1' }).getAttribute('href'),
+      `//${node.addresses.api}/#live`,
+    );
+    other = start();
+    await other.line(({ msg }) => msg === 'ready');
+    await its.locator('#trouble').waitFor({ state: 'hidden' });
+    await its.getByText('Listening to after.').waitFor();
+    await publishFrom(mine, 'after', 'Hello again');
+    await its.locator('#messages').getByText('Hello again').waitFor();
+    await mine.keyboard.press('1');
+    await mine.getByText(/^node-2 died/).waitFor({ state: 'hidden' });
+  });
 
-  t.test('with users the browser asks for a login, which then holds for the live stream, too', async (t) => {
+  t.test('Console: prompts for credentials when users are configured and reuses them for the WebSocket', async (t) => {
     const users = [{ username: 'ann', password: 'right', roles: ['read'] }];
     const { url, api } = await live(t, { users, metrics: 'users', asset: consoleAsset });
     const context = await browser.newContext({ httpCredentials: { username: 'ann', password: 'right' } });
@@ -298,10 +299,14 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
     const named = await browser.newPage();
     t.teardown(() => named.close());
     await named.goto(url.replace('//', '//ann:right@'));
-    await named.getByText('1 node, all well.').waitFor();
+    await named.getByText('1 node, healthy.').waitFor();
     const refused = await fetch(url);
     t.equal(refused.status, 401);
-    t.match(refused.headers.get('www-authenticate'), /^Basic /, 'so the browser asks');
+    t.match(
+      refused.headers.get('www-authenticate'),
+      /^Basic /,
+      'the challenge makes the browser prompt for credentials',
+    );
 
     api.reloadAccess(accessOf({ users: [{ ...users[0], password: 'new' }] }));
     await page.getByText('Your login is no longer valid.').waitFor();
@@ -309,7 +314,7 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
     let asked = 0;
     page.on('request', () => asked++);
     await page.clock.runFor(60_000);
-    t.equal(asked, 0, 'the browser would ask for a login each time');
+    t.equal(asked, 0, 'polling stops after a 401, so the browser does not prompt repeatedly');
   });
 }
 
@@ -318,7 +323,7 @@ async function publishFrom(page: Page, channel: string, text: string): Promise<v
   await page.fill('#publish-channel', channel);
   await page.fill('#publish-data', text);
   await page.getByRole('button', { name: 'Publish' }).click();
-  await page.getByText('1 subscriber got it.').waitFor();
+  await page.getByText('Delivered to 1 subscriber.').waitFor();
 }
 
 async function subscribeTo({ mesh }: RunningNode, channels: readonly string[]): Promise<void> {

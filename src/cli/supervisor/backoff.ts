@@ -1,11 +1,11 @@
-/** When a process that died is started again, and when that is given up: numbers only. */
+/** Computes the restart delay for a crashed worker, and decides when to stop restarting it. */
 
-/** Waits of a place whose process died before it had lived long: doubling from the first to the last. */
+/** The delay starts at FIRST_MS and doubles after each crash, up to LAST_MS. */
 const FIRST_MS = 250;
 const LAST_MS = 10_000;
-/** After a process was ready for so long, its earlier deaths count no more. */
+/** The crash count resets after a worker has been ready for this long. */
 const LONG_MS = 60_000;
-/** After so many deaths in a row, none of them after a long life, the process is not started again. */
+/** A worker is not restarted after this many consecutive crashes. */
 export const MAX_CRASHES = 5;
 
 export class Backoff {
@@ -16,7 +16,7 @@ export class Backoff {
     this.readyAt = now;
   }
 
-  /** Milliseconds until the next start; null when there should be none. */
+  /** Records a crash. Returns the restart delay in milliseconds, or null if the worker should not be restarted. */
   died(now: number): number | null {
     if (this.readyAt !== null && now - this.readyAt >= LONG_MS) this.deaths = 0;
     this.readyAt = null;

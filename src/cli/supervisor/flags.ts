@@ -1,11 +1,11 @@
-/** What differs between the nodes of a machine: names, ports of their own, and whom they join. */
+/** Computes the settings that differ between workers: node ID, private ports and seeds. */
 import type { Config } from '../../config/schema.js';
 import type { Addresses } from '../../node/running-node.js';
 import type { WorkerSlot } from './worker-slot.js';
 
 /**
- * Settings for the next process of a place, as flags. The first node has the configuration's own ports for peers and gRPC; those that
- * it chose itself stay for the processes that replace it, because others have learned them.
+ * Returns the `--set` values for a slot's next process. The first worker uses the configured cluster, gRPC and Redis
+ * ports. If it chose free ports, its replacements reuse them, because other processes already know them.
  */
 export function flagsOf(place: WorkerSlot, places: readonly WorkerSlot[], config: Config, apiPort: number): string[] {
   const first = places[0].addresses;
@@ -13,7 +13,7 @@ export function flagsOf(place: WorkerSlot, places: readonly WorkerSlot[], config
   if (first === null) return [api];
   const up = places.filter(({ state, addresses }) => state === 'ready' && addresses !== null);
   const joins = up.map(({ addresses }) => (addresses as Addresses).peers);
-  // The file may have fewer servers by now, or more: its own ports are left to it.
+  // Pin only the ports that were chosen automatically, because the file's list of servers may have changed.
   const chosen = config.servers.flatMap(({ port }, k) =>
     port === 0 && k < first.clients.length ? [`servers.${k}.port=${portOf(first.clients[k])}`] : [],
   );
@@ -26,7 +26,7 @@ export function flagsOf(place: WorkerSlot, places: readonly WorkerSlot[], config
       // A port that is disabled, or that was taken, has no address.
       ...(first.grpc === '' ? [] : [`api.grpcPort=${portOf(first.grpc)}`]),
       ...(first.redis === '' ? [] : [`api.redisPort=${portOf(first.redis)}`]),
-      // Looks for the mesh outside of this machine, too, as long as it lives.
+      // The first worker also keeps the configured seeds, which connect this machine to the rest of the cluster.
       `cluster.seeds=${[...config.cluster.seeds, ...joins].join(',')}`,
     ];
   }

@@ -1,34 +1,36 @@
-/** What the processes of a machine say to each other over the channel that fork makes: a node to the one that started it, and back. */
+/** The IPC messages between the supervisor and its workers. */
 import type { Addresses } from '../../node/running-node.js';
 import type { Sibling, SiblingState } from '../../node/workers/worker-group.js';
 
-/** Set in the environment of a node that shares its ports: how many do. */
+/** The environment variable that marks a process as a worker. Its value is the number of workers. */
 export const SHARING = 'LUMESH_INTERNAL_SHARING';
 
-/** A node is ready. Also what `lumesh demo` and tests wait for. */
+/** Sent when a node is ready. `lumesh demo` and the tests also wait for it. */
 export interface Report {
   readonly kind: 'ready';
   readonly addresses: Addresses;
 }
 
-/** What a node says to the supervisor of its machine. */
+/** A message from a worker to the supervisor. */
 export type WorkerMessage =
   | Report
-  /** How the node is: said from when it takes connections, at each change, and now and then as a sign of life. */
+  /**
+   * The worker's state. Sent once the worker accepts connections, then on every change and periodically as a heartbeat.
+   */
   | ({ readonly kind: 'state' } & SiblingState)
-  /** For one of the others: passed on as it is, in order; dropped when that one is gone. */
+  /** A message for another worker. The supervisor forwards it in order, or drops it if that worker has exited. */
   | { readonly kind: 'to'; readonly to: string; readonly op: string; readonly body: unknown };
 
-/** What the supervisor says to a node. */
+/** A message from the supervisor to a worker. */
 export type SupervisorMessage =
   | {
       readonly kind: 'siblings';
-      /** The machine's name: that of its first node. */
+      /** The machine's name, which is the first worker's node ID. */
       readonly machine: string;
-      /** Those that live and are ready or were, in their order; `you` is among them once it is ready. */
+      /** The running workers that have become ready, in slot order. Includes the recipient once it is ready. */
       readonly siblings: readonly Sibling[];
       readonly you: string;
-      /** Why the others are not ready, each with its name. */
+      /** The reasons why other workers are not ready, each with the worker's name. */
       readonly reasons: readonly string[];
     }
   | { readonly kind: 'from'; readonly from: string; readonly op: string; readonly body: unknown };

@@ -1,7 +1,10 @@
 /**
- * `start --workers N`: starts N nodes that share the client ports, hands them the connections of the API port, replaces those that
- * die or stand still, passes on what they say to each other, and ends them together. It reads no traffic itself. A node is started once
- * another one is up that it can join; where none is, one begins and the others wait for it, so that the machine never holds two meshes.
+ * `start --workers N`: runs N nodes that share the client ports. The supervisor distributes API connections, replaces
+ * workers that exit or hang, relays messages between workers and shuts them down together. It does not read client
+ * traffic.
+ *
+ * A worker starts only when a ready worker exists for it to join. If none does, one worker starts and the rest wait, so
+ * the machine never forms two clusters.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import type { Config } from '../../config/schema.js';
@@ -17,9 +20,9 @@ import { type Report, SHARING, type WorkerMessage } from './ipc-messages.js';
 import { WorkerSlot } from './worker-slot.js';
 
 const MAIN = packagePath('dist/main.js');
-/** How often it is looked who has fallen silent. */
+/** Interval between heartbeat checks. */
 const LOOK_MS = 1000;
-/** How soon a node is started again that cannot start with the files as they are now. */
+/** Restart delay for a worker that failed because its configuration or a script is invalid. */
 const MENDED_MS = 5000;
 
 export interface Started {
@@ -28,7 +31,7 @@ export interface Started {
   readonly workers: number;
 }
 
-/** Runs until all nodes have ended; fails when one cannot start, or dies again and again. */
+/** Runs until all workers have exited. Throws if a worker cannot start or crashes repeatedly. */
 export async function supervise(options: Started, config: Config): Promise<void> {
   const log = createLog(config.logging, { supervisor: true });
   const supervisor = new Supervisor(options, config, log);
@@ -81,11 +84,11 @@ class Supervisor {
     if (this.failure !== null) throw this.failure;
   }
 
-  /** All leave politely, once. */
+  /** Starts a graceful shutdown of all workers. Later calls have no effect. */
   leave(): void {
     if (this.leaving) return;
     this.leaving = true;
-    this.log.info('all nodes of this machine leave', {});
+    this.log.info('shutting down all workers', {});
     for (const place of this.places) {
       clearTimeout(place.timer);
       if (place.child === null) place.state = 'ended';
@@ -94,7 +97,10 @@ class Supervisor {
     this.endIfOver();
   }
 
-  /** Whoever does not listen yet would end, and reads the changed files anyway. */
+  /**
+   * Forwards SIGHUP. Skips workers that are still starting: the signal could kill them, and they read the new files
+   * anyway.
+   */
   reload(): void {
     for (const { child, said } of this.places) if (said !== null) child?.kill('SIGHUP');
   }
@@ -103,12 +109,12 @@ class Supervisor {
     for (const { child } of this.places) child?.kill('SIGKILL');
   }
 
-  /** A process that stands still serves nobody, keeps the machine from being ready, and hears no wish to leave. */
+  /** Kills hung workers, which serve no clients, keep the machine from being ready and ignore shutdown requests. */
   private look(): void {
     for (const place of this.places) {
       place.looked();
       if (place.child === null || !(this.leaving ? place.isSilent : place.isStuck)) continue;
-      this.log.error('a node gives no sign of life and is killed', { node: place.nodeId });
+      this.log.error('killing a worker that stopped sending heartbeats', { node: place.nodeId });
       place.child.kill('SIGKILL');
     }
     this.tellAll();
@@ -124,7 +130,9 @@ class Supervisor {
     }
   }
 
-  /** By turns, those that are joining, leave or do not answer only when there is nobody else. */
+  /**
+   * Picks a worker round-robin. Workers that are joining, leaving or unresponsive are used only if there is no other.
+   */
   private nextForApi(): ChildProcess | null {
     const taking = this.places.filter(({ said, child }) => said !== null && child?.connected);
     const able = taking.filter((place) => place.state === 'ready' && !place.said?.leaving && !place.isSilent);
@@ -132,7 +140,7 @@ class Supervisor {
     return from.length === 0 ? null : from[this.turn++ % from.length].child;
   }
 
-  /** Starts those that wait and may. The first must have been ready once: it has the ports that the others share. */
+  /** Starts the waiting workers. The first worker must have been ready once, because it determines the shared ports. */
   private fill(): void {
     const [first] = this.places;
     for (const place of this.places) {
@@ -156,7 +164,7 @@ class Supervisor {
     child.on('message', (message) => this.heard(place, child, message as WorkerMessage));
     child.once('exit', (code, signal) => this.ended(place, signal ?? `code ${code}`, code));
     child.once('error', (error) => {
-      // Where it could not even be made there is no exit.
+      // No exit event follows if the process could not be spawned.
       if (child.pid === undefined) this.ended(place, error.message, null);
     });
   }
@@ -177,46 +185,51 @@ class Supervisor {
     place.state = 'ready';
     place.addresses = addresses;
     place.backoff.ready(performance.now());
-    this.log.info('a node is ready', { node: addresses.id, pid: place.child?.pid });
+    this.log.info('worker is ready', { node: addresses.id, pid: place.child?.pid });
     this.fill();
     if (!this.places.every(({ state }) => state === 'ready')) return;
     const { clients, api } = this.places[0].addresses as Report['addresses'];
-    this.log.info(`${this.places.length} nodes share ${clients.join(', ')} and ${api}`, { clients, api });
+    this.log.info(`${this.places.length} workers share ${clients.join(', ')} and ${api}`, { clients, api });
     if (!this.allReady && process.connected) process.send?.({ kind: 'ready', addresses: this.places[0].addresses });
     this.allReady = true;
   }
 
   private ended(place: WorkerSlot, how: string, code: number | null): void {
     const { nodeId } = place;
-    // A process that was asked before it could listen, or when it had left and listened no more, is ended by the signal itself.
+    // A signal that arrives before the handlers are installed, or after they are removed, terminates the worker. That
+    // is a clean exit.
     const politely = code === 0 || how === 'SIGTERM' || how === 'SIGINT';
     place.ended(how);
     if (this.leaving) {
       place.state = 'ended';
       if (!politely) {
-        this.log.error('a node ended badly', { node: nodeId, with: how });
-        this.failure ??= new CommandError(EXIT.refused, `${nodeId} ended with ${how} while it left`);
+        this.log.error('worker exited abnormally', { node: nodeId, with: how });
+        this.failure ??= new CommandError(EXIT.refused, `${nodeId} exited with ${how} during shutdown`);
       }
       this.endIfOver();
       return;
     }
     if (code === EXIT.usage && place.addresses === null) {
-      this.fail(place, new CommandError(code, `${nodeId} did not start; its log says why`));
+      this.fail(place, new CommandError(code, `${nodeId} failed to start; see its log for the cause`));
       return;
     }
-    // The others refuse a new process of that name, so the machine would never be ready again.
+    // Peers would reject a new process with this ID, so the machine could never become ready again.
     if (code === EXIT.replaced) {
-      this.fail(place, new CommandError(code, `the name ${nodeId} is taken by another process; its log says by which`));
+      this.fail(
+        place,
+        new CommandError(code, `node ID ${nodeId} is in use by another process; see the worker's log for its address`),
+      );
       return;
     }
-    // The others run with the files of before, and go on until somebody has mended them: a configuration, a script.
+    // An invalid configuration or script does not count as a crash. The other workers keep running until the files are
+    // fixed.
     const restMs = code === EXIT.usage ? MENDED_MS : place.backoff.died(performance.now());
     if (restMs === null) {
-      const text = `${nodeId} ended ${MAX_CRASHES} times in a row, the last time with ${how}; its log may say why`;
+      const text = `${nodeId} exited ${MAX_CRASHES} times in a row, most recently with ${how}; see its log for the cause`;
       this.fail(place, new CommandError(EXIT.refused, text));
       return;
     }
-    this.log[code === 0 ? 'info' : 'error']('a node ended and is started again', {
+    this.log[code === 0 ? 'info' : 'error']('worker exited; restarting it', {
       node: nodeId,
       with: how,
       inMs: restMs,
@@ -230,9 +243,9 @@ class Supervisor {
     this.tellAll();
   }
 
-  /** The machine cannot be kept as it was asked for: the others leave, and whoever started this decides. */
+  /** Shuts down the remaining workers after an unrecoverable failure, and leaves any restart to the service manager. */
   private fail(place: WorkerSlot, failure: CommandError): void {
-    this.log.error('the nodes of this machine end', { why: failure.message });
+    this.log.error('supervisor is stopping after a worker failure', { why: failure.message });
     this.failure = failure;
     place.state = 'ended';
     this.leave();
@@ -242,7 +255,7 @@ class Supervisor {
     if (this.places.every(({ state }) => state === 'ended')) this.end();
   }
 
-  /** Each node hears who the others are and why they are not ready, when that has changed. */
+  /** Sends each worker the list of ready workers and the reasons why others are not ready, if they changed. */
   private tellAll(): void {
     const up = this.places.filter(({ state }) => state === 'ready');
     const siblings = up.map(({ key, nodeId }) => ({ key, nodeId }));

@@ -1,12 +1,15 @@
-/** A node's end of the channel to the supervisor of its machine: whom it shares its ports with, and words from and to those. */
+/**
+ * A worker's side of the IPC channel. Tracks the sibling workers and exchanges messages with them through the
+ * supervisor.
+ */
 import type { Sibling, SiblingState, WorkerGroup } from '../../node/workers/worker-group.js';
 import type { SupervisorMessage, WorkerMessage } from './ipc-messages.js';
 
-/** How often it is looked whether this node is ready. */
+/** Interval between checks of this worker's state. */
 const LOOK_MS = 100;
-/** A sign of life after so many looks without a change. */
+/** A heartbeat is sent after this many checks without a state change. */
 const LOOKS_PER_SIGN = 10;
-/** How long an answer of another node is awaited. */
+/** Timeout for a request to another worker. */
 const ANSWER_MS = 3000;
 
 const ASK = 'ask';
@@ -25,7 +28,7 @@ export class SupervisedNode implements WorkerGroup {
   machine = '';
   private you = '';
   private siblings: readonly Sibling[] = [];
-  private othersReasons: readonly string[] = ['the other nodes of this machine are not known yet'];
+  private othersReasons: readonly string[] = ['waiting for the list of workers from the supervisor'];
   private lastId = 0;
   private readonly changed: (() => void)[] = [];
   private readonly told = new Map<string, (from: string, body: unknown) => void>();
@@ -34,7 +37,7 @@ export class SupervisedNode implements WorkerGroup {
 
   constructor() {
     process.on('message', (message) => {
-      // Connections of the API port are announced by a text.
+      // String messages carry API connections and are handled elsewhere.
       if (typeof message === 'object') this.heard(message as SupervisorMessage);
     });
     this.onTold(ASK, (from, body) => void this.answer(from, body as Question));
@@ -111,7 +114,7 @@ export class SupervisedNode implements WorkerGroup {
   }
 
   private say(said: WorkerMessage): void {
-    // The supervisor may be gone: then this node is about to leave.
+    // If the supervisor has exited, this worker is about to shut down.
     if (process.connected) process.send?.(said, undefined, undefined, () => undefined);
   }
 }

@@ -1,36 +1,39 @@
-/** One of the nodes that `--workers` asks for: the process that runs it now, what it said last, and how it ended before. */
+/** Tracks one of the `--workers` slots: its current process, last reported state and last exit status. */
 import type { ChildProcess } from 'node:child_process';
 import type { Addresses } from '../../node/running-node.js';
 import type { SiblingState } from '../../node/workers/worker-group.js';
 import { Backoff } from './backoff.js';
 import type { SupervisorMessage } from './ipc-messages.js';
 
-/** waiting: to be started as soon as it may; resting: after a death; ended: for good. */
+/** `waiting` starts as soon as possible, `resting` is in its restart delay, and `ended` is never restarted. */
 export type PlaceState = 'waiting' | 'starting' | 'ready' | 'resting' | 'ended';
 
-/** After so many looks without a sign of life a node counts as not ready; and after so many it is held to stand still for good. */
+/** Numbers of checks without a heartbeat after which a worker counts as not ready (SILENT) and as hung (STUCK). */
 const SILENT = 10;
 const STUCK = 60;
 
 export class WorkerSlot {
   state: PlaceState = 'waiting';
   child: ChildProcess | null = null;
-  /** Names the process that runs now. */
+  /** Identifies the current process. */
   key = '';
-  /** Addresses of the last process that was ready; null before the first one. */
+  /** Addresses of the last process that became ready, or null if none has. */
   addresses: Addresses | null = null;
   readonly backoff = new Backoff();
-  /** Starts it again when it has rested. */
+  /** The restart timer. */
   timer: NodeJS.Timeout | undefined;
   private starts = 0;
-  /** What the process said of itself; null until it takes connections of the API port. */
+  /** The last state that the process reported, or null until it accepts API connections. */
   said: SiblingState | null = null;
-  /** Since the last sign of life. No clock tells it: that would go on where the whole machine was paused, and all of them be silent. */
+  /**
+   * Checks since the last heartbeat. A clock would keep running while the whole machine is suspended, making every
+   * worker look hung.
+   */
   private looks = 0;
   private howItEnded = '';
   private lastTold = '';
 
-  /** `index` counts from 1. */
+  /** `index` starts at 1. */
   constructor(
     readonly index: number,
     private readonly name: string,
@@ -54,7 +57,7 @@ export class WorkerSlot {
     this.said = said;
   }
 
-  /** Called once a second. */
+  /** Counts a heartbeat check. Called once a second. */
   looked(): void {
     this.looks++;
   }
@@ -67,24 +70,24 @@ export class WorkerSlot {
     return this.looks > STUCK;
   }
 
-  /** `how`: a signal or a code, in words. */
+  /** Records an exit. `how` is a signal name or a text such as "code 1". */
   ended(how: string): void {
     this.child = null;
     this.said = null;
     this.howItEnded = how;
   }
 
-  /** Why the machine is not ready because of this node, in words; empty when it is. */
+  /** Returns the reasons why this worker keeps the machine from being ready. */
   problems(): string[] {
     const { nodeId } = this;
-    if (this.state === 'resting') return [`${nodeId} ended with ${this.howItEnded} and is started again soon`];
-    if (this.state === 'ready' && this.isSilent) return [`${nodeId} does not answer`];
+    if (this.state === 'resting') return [`${nodeId} exited with ${this.howItEnded} and will be restarted`];
+    if (this.state === 'ready' && this.isSilent) return [`${nodeId} is not responding`];
     const reasons = this.said?.reasons ?? [];
     if (this.state !== 'ready' && reasons.length === 0) return [`${nodeId} is starting`];
     return reasons.map((reason) => `${nodeId}: ${reason}`);
   }
 
-  /** Says it to the process, unless that is what it said last. */
+  /** Sends a message unless it is the same as the previous one. */
   tellOnce(told: SupervisorMessage): void {
     const text = JSON.stringify(told);
     if (text === this.lastTold) return;
@@ -92,7 +95,7 @@ export class WorkerSlot {
     this.tell(told);
   }
 
-  /** Lost when the process is gone. */
+  /** Sends a message, or drops it if the process has exited. */
   tell(told: SupervisorMessage): void {
     if (this.child?.connected) this.child.send(told, () => undefined);
   }

@@ -1,6 +1,6 @@
 /**
- * The console's beginning: which page is shown, and a look at the mesh every two seconds, as long as somebody looks. When the node
- * does not answer, the page says since when, keeps what it has, and goes on by itself.
+ * The console's entry point. Routes between pages and polls the cluster every two seconds while the tab is visible. If
+ * the node stops responding, the page shows a warning, keeps the last data and retries.
  */
 import { call } from './api.js';
 import { channels } from './channels.js';
@@ -14,25 +14,28 @@ import { lua } from './lua.js';
 import { nodes } from './nodes.js';
 import { overview } from './overview.js';
 import { queues } from './queues.js';
-import { EVERY_MS, look, mesh } from './store.js';
+import { mesh, POLL_INTERVAL_MS, poll } from './store.js';
 
-/** Each fills its own part of the page at every look; the third argument is true when somebody has just come to it. */
+/**
+ * Each function renders its page after every poll. The third argument is true if the user has just navigated to the
+ * page.
+ */
 const PAGES = { overview, nodes, channels, connections, queues, lua, drops, events, live };
 const NAMES = Object.keys(PAGES);
 
 let node = '';
 let lostAt = null;
 let timer;
-/** The address whose page was shown last: coming back to a page is not staying there. */
+/** The URL hash that was rendered last, used to distinguish navigation from a refresh. */
 let shown = null;
 
-/** `#channels/user%3A1001` → the page, and what of it. */
-function place() {
+/** Splits a hash such as `#channels/user%3A1001` into the page name and its argument. */
+function currentRoute() {
   const [name, ...rest] = location.hash.slice(1).split('/');
   return { name: NAMES.includes(name) ? name : 'overview', what: decoded(rest.join('/')) };
 }
 
-/** Who types an address by hand may write a "%" as it is. */
+/** Tolerates an unescaped "%" in a URL that was typed by hand. */
 function decoded(text) {
   try {
     return decodeURIComponent(text);
@@ -41,14 +44,14 @@ function decoded(text) {
   }
 }
 
-/** Tabs, bookmarks and screen readers tell pages by it. */
-function entitle() {
+/** Sets the document title, which identifies the page in tabs, bookmarks and screen readers. */
+function updateTitle() {
   const page = document.querySelector('nav [aria-current]').firstChild.data;
   document.title = [page, ...(node === '' ? [] : [node]), 'lumesh'].join(' · ');
 }
 
-function turn() {
-  const { name } = place();
+function selectPage() {
+  const { name } = currentRoute();
   for (const page of NAMES) byId(page).hidden = page !== name;
   for (const link of document.querySelectorAll('nav a')) {
     const isHere = link.hash === `#${name}`;
@@ -56,46 +59,46 @@ function turn() {
     else link.removeAttribute('aria-current');
     if (isHere) link.scrollIntoView({ block: 'nearest', inline: 'nearest' });
   }
-  entitle();
+  updateTitle();
 }
 
-async function show() {
+async function refresh() {
   clearTimeout(timer);
   if (!document.hidden) {
     try {
-      // After a while it may be back as a newer version.
-      if (node === '' || lostAt !== null) await introduce();
-      await look();
+      // After an outage, the node may be running a different version.
+      if (node === '' || lostAt !== null) await loadNodeInfo();
+      await poll();
       const { hash } = location;
-      const { name, what } = place();
+      const { name, what } = currentRoute();
       await PAGES[name](byId(name), what, hash !== shown);
       if (hash === location.hash) shown = hash;
-      found();
+      clearError();
     } catch (error) {
-      lost(error);
-      // At each further look the browser would ask for a login.
+      showError(error);
+      // Stop polling, or the browser would prompt for credentials on every poll.
       if (error.status === 401) return;
     }
   }
   clearTimeout(timer);
-  timer = setTimeout(show, EVERY_MS);
+  timer = setTimeout(refresh, POLL_INTERVAL_MS);
 }
 
-async function introduce() {
+async function loadNodeInfo() {
   const { node: name, nodes = [], version } = await call('/v1/version');
   node = name;
   byId('node').textContent = nodes.length > 1 ? `${name} (${nodes.length} nodes)` : name;
   byId('version').textContent = version;
-  entitle();
+  updateTitle();
 }
 
-function found() {
+function clearError() {
   lostAt = null;
   byId('trouble').hidden = true;
   document.body.classList.remove('stale');
 }
 
-function lost(error) {
+function showError(error) {
   const box = byId('trouble');
   box.hidden = false;
   if (error.status !== 0)
@@ -108,13 +111,13 @@ function lost(error) {
   const others = mesh.living.filter(({ self, api }) => !self && api !== '');
   draw(
     box,
-    `${node || 'The node'} does not answer since ${time(lostAt)}. What you see is from before; it goes on by itself when the node is back.`,
-    ...others.map(({ nodeId, api }) => element('a', { href: `//${api}/${location.hash}` }, `look from ${nodeId}`)),
+    `${node || 'The node'} has not responded since ${time(lostAt)}. The data below is out of date and will refresh when the node is back.`,
+    ...others.map(({ nodeId, api }) => element('a', { href: `//${api}/${location.hash}` }, `Switch to ${nodeId}`)),
   );
 }
 
-/** Digits turn to a page, the slash to the first field of it. */
-function pressed(event) {
+/** Handles keyboard shortcuts: a digit selects a page, and "/" focuses the page's first input. */
+function onKeyDown(event) {
   if (event.ctrlKey || event.metaKey || event.altKey || event.target.matches('input, textarea')) {
     if (event.key === 'Escape') event.target.blur();
     return;
@@ -122,15 +125,15 @@ function pressed(event) {
   document.querySelectorAll('nav a')[Number(event.key) - 1]?.click();
   if (event.key !== '/') return;
   event.preventDefault();
-  byId(place().name).querySelector('input')?.focus();
+  byId(currentRoute().name).querySelector('input')?.focus();
 }
 
 addEventListener('hashchange', () => {
-  turn();
+  selectPage();
   scrollTo(0, 0);
-  show();
+  refresh();
 });
-addEventListener('keydown', pressed);
-document.addEventListener('visibilitychange', () => document.hidden || show());
-turn();
-show();
+addEventListener('keydown', onKeyDown);
+document.addEventListener('visibilitychange', () => document.hidden || refresh());
+selectPage();
+refresh();

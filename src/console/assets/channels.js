@@ -1,30 +1,30 @@
-/** All channels of the mesh, a page at a time; and one of them, explained. */
+/** The Channels page: a paginated list of the cluster's channels, and the details of one channel. */
 import { call, withQuery } from './api.js';
 import { card, draw, element, table } from './dom.js';
 import { count, plural, time } from './format.js';
 import { mesh } from './store.js';
 
 const PAGE = 100;
-/** What was searched for, and the beginnings of the pages before this one. */
-const asked = { text: '', after: '', earlier: [] };
+/** The search text, the current page cursor and the cursors of the previous pages. */
+const query = { text: '', after: '', earlier: [] };
 
-const WHY = {
-  'subscribers here': 'has subscribers itself',
-  interest: 'said that it has subscribers',
-  lease: 'is in the answer that this node holds on lease',
-  pattern: 'has subscribers of a pattern that matches',
-  'other view': 'sees other members at the moment, so it is asked to be sure',
-  'no sync mark': 'has not finished telling its interest, so it is asked to be sure',
-  'no owner answered': 'is a member, and no owner answered who could say more',
+const ROUTE_REASONS = {
+  'subscribers here': 'Has local subscribers',
+  interest: 'Registered interest in the channel',
+  lease: 'Listed in a cached lookup result (lease)',
+  pattern: 'Has subscribers to a matching pattern',
+  'other view': 'Has a different membership view, so it may have subscribers',
+  'no sync mark': 'Has not finished syncing its subscriptions',
+  'no owner answered': 'No owner responded, so all members receive the message',
 };
 
 export async function channels(root, name) {
   root.dataset.at = name;
-  if (name !== '') return one(root, name);
-  const { text, after } = asked;
+  if (name !== '') return details(root, name);
+  const { text, after } = query;
   const wanted = text.includes('*') ? { match: text } : { prefix: text };
   const list = await call(withQuery('/v1/channels', { ...wanted, after, limit: PAGE }));
-  if (text !== asked.text || after !== asked.after || root.dataset.at !== '') return;
+  if (text !== query.text || after !== query.after || root.dataset.at !== '') return;
   listen(root);
   const rows = list.channels.map(({ channel, subscribers, nodes }) => [
     linkTo(channel),
@@ -36,12 +36,12 @@ export async function channels(root, name) {
     element('h1', {}, 'Channels'),
     search(),
     card(
-      'With subscribers',
+      'Channels with subscribers',
       matching(list.matching),
       table(
         ['Channel', ['Subscribers', 'number'], ['Nodes', 'number']],
         rows,
-        text === '' ? 'Nobody subscribes to a channel yet.' : 'No channel of such a name has subscribers.',
+        text === '' ? 'No channels have subscribers.' : 'No matching channels have subscribers.',
       ),
       pager(list.next),
     ),
@@ -51,13 +51,13 @@ export async function channels(root, name) {
 const linkTo = (channel) => element('a', { href: `#channels/${encodeURIComponent(channel)}`, class: 'mono' }, channel);
 
 function search() {
-  const hint = 'Beginning of a name, or a pattern: *1001*';
+  const hint = 'Search by prefix, or by a pattern such as *1001*';
   return element('input', {
     type: 'search',
     'data-search': true,
     'aria-label': hint,
     placeholder: hint,
-    value: asked.text,
+    value: query.text,
     autocomplete: 'off',
     spellcheck: 'false',
   });
@@ -66,48 +66,48 @@ function search() {
 function listen(root) {
   root.oninput ??= ({ target }) => {
     if (target.dataset.search === undefined) return;
-    Object.assign(asked, { text: target.value.trim(), after: '', earlier: [] });
+    Object.assign(query, { text: target.value.trim(), after: '', earlier: [] });
     channels(root, '').catch(() => {});
   };
   root.onclick ??= ({ target }) => {
     const { turn } = target.dataset;
     if (turn === undefined) return;
-    if (turn === 'back') asked.after = asked.earlier.pop() ?? '';
+    if (turn === 'back') query.after = query.earlier.pop() ?? '';
     else {
-      asked.earlier.push(asked.after);
-      asked.after = turn.slice(1);
+      query.earlier.push(query.after);
+      query.after = turn.slice(1);
     }
     channels(root, '').catch(() => {});
   };
 }
 
 function pager(next) {
-  if (next === null && asked.earlier.length === 0) return null;
+  if (next === null && query.earlier.length === 0) return null;
   const turn = (text, to, off) => element('button', { type: 'button', 'data-turn': to, disabled: off }, text);
-  const place = `from ${count(asked.earlier.length * PAGE + 1)} on`;
+  const place = `Page ${count(query.earlier.length + 1)}`;
   return element(
     'nav',
     { class: 'pager', 'aria-label': 'Pages' },
-    turn('Back', 'back', asked.earlier.length === 0),
+    turn('Back', 'back', query.earlier.length === 0),
     element('span', { class: 'quiet' }, place),
-    // A name may be "back".
+    // The ">" prefix distinguishes a channel named "back" from the Back button.
     turn('Next', `>${next}`, next === null),
   );
 }
 
-/** A channel with subscribers on two nodes is counted on both. */
+/** Formats the channel count of each node. A channel with subscribers on two nodes counts on both. */
 function matching(counts) {
   const known = Object.entries(counts).filter(([, number]) => number !== null);
-  const silent = Object.keys(counts).length - known.length;
-  const text = known.map(([node, number]) => `${node} ${count(number)}`).join(' · ');
-  return silent > 0 ? `${text} · ${plural(silent, 'node')} did not answer` : text;
+  const unresponsive = Object.keys(counts).length - known.length;
+  const text = known.map(([node, number]) => `${node}: ${count(number)}`).join(' · ');
+  return unresponsive > 0 ? `${text} · ${plural(unresponsive, 'node')} did not respond` : text;
 }
 
-async function one(root, name) {
+async function details(root, name) {
   const at = `/v1/channels/${encodeURIComponent(name)}`;
   const report = await call(at);
-  const kept = report.history ? await call(`${at}/history?limit=20&reverse=true`) : null;
-  const there = report.presence ? await call(`${at}/presence?limit=50`) : null;
+  const stored = report.history ? await call(`${at}/history?limit=20&reverse=true`) : null;
+  const present = report.presence ? await call(`${at}/presence?limit=50`) : null;
   if (root.dataset.at !== name) return;
   const { subscribers, patterns, owners, route, lookup } = report;
   const nodes = Object.entries(subscribers);
@@ -121,54 +121,58 @@ async function one(root, name) {
       'p',
       { class: 'actions' },
       element('a', { class: 'button', href: `#live/${encodeURIComponent(name)}` }, 'Listen and publish'),
-      element('a', { class: 'button', href: `#connections/channel=${encodeURIComponent(name)}` }, 'Its clients'),
+      element('a', { class: 'button', href: `#connections/channel=${encodeURIComponent(name)}` }, 'View connections'),
     ),
     element(
       'div',
       { class: 'halves' },
       card(
         plural(sum, 'subscriber'),
-        nodes.length > known.length ? `without ${plural(nodes.length - known.length, 'node')} that did not answer` : '',
+        nodes.length > known.length
+          ? `Excludes ${plural(nodes.length - known.length, 'node')} that did not respond`
+          : '',
         table(
           ['Node', ['Subscribers', 'number']],
           nodes.map(([id, number]) => [id, count(number)]),
-          'Nobody subscribes.',
+          'No subscribers.',
         ),
         patterns.length === 0
           ? null
           : element(
               'p',
               {},
-              'Subscribers of these patterns get it as well: ',
+              'Matching pattern subscriptions: ',
               element('span', { class: 'mono' }, patterns.join(' ')),
             ),
       ),
       card(
-        'A publish now',
-        lookup?.answeredBy ? `as ${lookup.answeredBy} answers` : '',
+        'Publish route',
+        lookup?.answeredBy ? `Looked up on ${lookup.answeredBy}` : '',
         table(
-          ['Goes to', 'Because it'],
-          route.map(({ nodeId, why }) => [nodeId, WHY[why] ?? why]),
-          'It goes to nobody.',
+          ['Node', 'Reason'],
+          route.map(({ nodeId, why }) => [nodeId, element('span', { class: 'wrap' }, ROUTE_REASONS[why] ?? why)]),
+          'A publish would not be sent to any node.',
         ),
-        element('p', { class: 'quiet' }, `Owners, who know its interest: ${owners.join(', ')}.`),
+        element('p', { class: 'quiet' }, `Directory owners: ${owners.join(', ')}.`),
       ),
     ),
-    kept === null ? element('p', { class: 'quiet' }, 'This channel has no history.') : history(kept, report.history),
-    there === null ? null : presence(there),
+    stored === null
+      ? element('p', { class: 'quiet' }, 'This channel has no history.')
+      : history(stored, report.history),
+    present === null ? null : presence(present),
   );
 }
 
 function presence({ clients, users, members, complete }) {
   const rows = members.map(({ client, user, info }) => [
     element('span', { class: 'mono' }, client),
-    user || 'nobody in particular',
+    user || 'anonymous',
     info === null ? '' : element('span', { class: 'mono quiet' }, JSON.stringify(info)),
   ]);
   return card(
-    `${plural(clients, 'client')} there`,
-    `${plural(users, 'user')}${complete ? '' : `, ${count(rows.length)} clients are shown`}`,
-    table(['Client', 'User', 'Tells'], rows, 'Nobody is there.'),
+    `${plural(clients, 'client')} present`,
+    `${plural(users, 'user')}${complete ? '' : `; showing the first ${count(rows.length)} clients`}`,
+    table(['Client', 'User', 'Info'], rows, 'No clients are present.'),
   );
 }
 
@@ -179,14 +183,18 @@ function history({ position, messages }, { keepers, bytes }) {
   ]);
   return card(
     'History',
-    `newest position ${position}, seen ${time(mesh.past.at(-1)?.at ?? Date.now())}`,
-    table(['Position', 'Message'], rows, 'It is empty.'),
-    element('p', { class: 'quiet' }, `Kept by ${keepers.map(keeping).join(', ')}; ${count(bytes)} bytes each.`),
+    `Latest position ${position} at ${time(mesh.past.at(-1)?.at ?? Date.now())}`,
+    table(['Position', 'Message'], rows, 'The history is empty.'),
+    element(
+      'p',
+      { class: 'quiet' },
+      `Replicas: ${keepers.map(describeReplica).join(', ')}; ${count(bytes)} bytes each.`,
+    ),
   );
 }
 
-/** The first keeper gives the positions. */
-function keeping({ nodeId, messages }, place) {
-  const has = messages === null ? 'no answer' : plural(messages, 'message');
-  return `${nodeId} (${has}${place === 0 ? ', gives the positions' : ''})`;
+/** Describes one replica. The first replica is the leader. */
+function describeReplica({ nodeId, messages }, place) {
+  const has = messages === null ? 'no response' : plural(messages, 'message');
+  return `${nodeId} (${has}${place === 0 ? ', leader' : ''})`;
 }

@@ -1,11 +1,11 @@
-/** One number of the mesh over the last minutes, stacked by node, with its scale. */
+/** Draws one cluster metric over the last few minutes as an area chart, stacked by node. */
 import { drawing, element } from './dom.js';
 import { mesh, shadeOf } from './store.js';
 
 const [WIDTH, HEIGHT] = [300, 56];
-const MOST_MINUTES = 5;
+const MAX_MINUTES = 5;
 
-/** `name`: one of the series of mesh.past; `show` makes text of a value. */
+/** `name` selects a series of `mesh.past`, and `show` formats a value. */
 export function chart(title, name, show) {
   const { past } = mesh;
   const sums = past.map((reading) => [...reading[name].values()].reduce((sum, one) => sum + one, 0));
@@ -28,10 +28,10 @@ export function chart(title, name, show) {
   );
 }
 
-/** As long as the page has looked, at most. */
-const minutes = () => Math.min(MOST_MINUTES, Math.ceil((Date.now() - mesh.past[0].at + 1) / 60_000));
+/** Returns the chart's time span, which grows with the time that the page has been open. */
+const minutes = () => Math.min(MAX_MINUTES, Math.ceil((Date.now() - mesh.past[0].at + 1) / 60_000));
 
-/** Nodes on top of each other, so that the upper edge is the mesh. */
+/** Stacks the nodes' series, so the top edge is the cluster total. */
 function area(name, top) {
   const names = [...new Set(mesh.past.flatMap((reading) => [...reading[name].keys()]))].sort();
   const now = Date.now();

@@ -1,4 +1,6 @@
-/** The clients of the whole mesh: found by user, channel, address and node, and closed. */
+/**
+ * The Connections page: lists the cluster's clients, filters them by user, channel, address or node, and closes them.
+ */
 import { call, withQuery } from './api.js';
 import { card, draw, element, table } from './dom.js';
 import { age, bytes, count, plural } from './format.js';
@@ -7,30 +9,30 @@ const PAGE = 100;
 const FIELDS = [
   ['user', 'User'],
   ['channel', 'Channel'],
-  ['address', 'Address, as in 10.0.*'],
+  ['address', 'Address (such as 10.0.*)'],
   ['node', 'Node'],
 ];
-const asked = { user: '', channel: '', address: '', node: '' };
+const filters = { user: '', channel: '', address: '', node: '' };
 let after = '';
-let said = '';
-/** What was asked to be closed once. */
-let sure = '';
+let statusText = '';
+/** The close target that is awaiting confirmation. */
+let confirming = '';
 
-/** `preset`: `channel=name`, from another page. */
+/** `preset` is a filter from another page's link, such as `channel=name`. */
 export async function connections(root, preset, isNew) {
   listen(root);
-  if (isNew) sure = '';
+  if (isNew) confirming = '';
   if (isNew && preset !== '') {
     const [name, value] = preset.split(/=(.*)/s);
-    for (const key of Object.keys(asked)) asked[key] = key === name ? value : '';
+    for (const key of Object.keys(filters)) filters[key] = key === name ? value : '';
     after = '';
-    for (const input of root.querySelectorAll('input')) input.value = asked[input.name];
+    for (const input of root.querySelectorAll('input')) input.value = filters[input.name];
   }
-  const query = { ...asked };
+  const query = { ...filters };
   const list = await call(withQuery('/v1/connections', { ...query, after, limit: PAGE }));
-  if (Object.keys(query).some((key) => query[key] !== asked[key])) return;
+  if (Object.keys(query).some((key) => query[key] !== filters[key])) return;
   const all = Object.values(list.matching).reduce((sum, number) => sum + (number ?? 0), 0);
-  const narrow = asked.user + asked.channel + asked.address !== '';
+  const narrow = filters.user + filters.channel + filters.address !== '';
   draw(
     root,
     element('h1', {}, 'Connections'),
@@ -42,18 +44,18 @@ export async function connections(root, preset, isNew) {
           'label',
           {},
           text,
-          element('input', { name, value: asked[name], autocomplete: 'off', spellcheck: 'false' }),
+          element('input', { name, value: filters[name], autocomplete: 'off', spellcheck: 'false' }),
         ),
       ),
     ),
-    element('p', { class: 'result', role: 'status' }, said),
+    element('p', { class: 'result', role: 'status' }, statusText),
     card(
-      plural(all, 'client'),
-      narrow && all > 0 ? closer('all', `Close ${all === 1 ? 'it' : `all ${count(all)}`}`) : '',
+      plural(all, 'connection'),
+      narrow && all > 0 ? closeButton('all', all === 1 ? 'Close connection' : `Close all ${count(all)}`) : '',
       table(
-        ['User', 'Address', 'Node', ['Connected', 'number'], ['Waiting', 'number'], 'Channels', ''],
+        ['User', 'Address', 'Node', ['Connected', 'number'], ['Buffered', 'number'], 'Channels', ''],
         list.connections.map(row),
-        'No client fits.',
+        'No matching connections.',
       ),
       list.next === null && after === '' ? null : pager(list.next),
     ),
@@ -71,15 +73,15 @@ function row({ id, node, user, protocol, address, seconds, waitingBytes, subscri
     age(seconds),
     waitingBytes === 0 ? '–' : bytes(waitingBytes),
     element('span', { class: 'mono wrap' }, channels.join(' ') + more),
-    closer(id, 'Close'),
+    closeButton(id, 'Close'),
   ];
 }
 
-const closer = (what, text) =>
+const closeButton = (what, text) =>
   element(
     'button',
-    { type: 'button', class: 'small', 'data-close': what, 'data-sure': sure === what },
-    sure === what ? 'Really?' : text,
+    { type: 'button', class: 'small', 'data-close': what, 'data-sure': confirming === what },
+    confirming === what ? 'Confirm' : text,
   );
 
 function pager(next) {
@@ -87,38 +89,39 @@ function pager(next) {
   return element(
     'nav',
     { class: 'pager' },
-    turn('From the start', '', after === ''),
+    turn('First page', '', after === ''),
     turn('Next', next ?? '', next === null),
   );
 }
 
 function listen(root) {
-  const again = () => connections(root, '').catch(() => {});
+  const refresh = () => connections(root, '').catch(() => {});
   root.onsubmit ??= (event) => event.preventDefault();
   root.oninput ??= ({ target }) => {
-    asked[target.name] = target.value.trim();
+    filters[target.name] = target.value.trim();
     after = '';
-    sure = '';
-    again();
+    confirming = '';
+    refresh();
   };
   root.onclick ??= async ({ target, detail }) => {
     const { close, turn } = target.dataset;
-    // A double click has not read the question.
+    // A double click must not count as confirmation.
     if (close !== undefined && detail > 1) return;
     if (turn !== undefined) after = turn;
-    // The second click means it.
-    if (close !== undefined && sure === close) said = await closed(close === 'all' ? asked : { c: close });
-    sure = close === sure ? '' : (close ?? '');
-    if (turn !== undefined || close !== undefined) again();
+    // The second click confirms.
+    if (close !== undefined && confirming === close)
+      statusText = await closeConnections(close === 'all' ? filters : { c: close });
+    confirming = close === confirming ? '' : (close ?? '');
+    if (turn !== undefined || close !== undefined) refresh();
   };
 }
 
-async function closed(filter) {
+async function closeConnections(filter) {
   try {
-    const answer = await call('/v1/connections/close', { ...filter, reason: 'closed by the operator' });
-    const silent = answer.unconfirmed.length > 0 ? ` No answer from ${answer.unconfirmed.join(', ')}.` : '';
-    return `${plural(answer.closed, 'connection')} closed.${silent}`;
-  } catch (refusal) {
-    return refusal.message;
+    const result = await call('/v1/connections/close', { ...filter, reason: 'closed by the operator' });
+    const unconfirmed = result.unconfirmed.length > 0 ? ` No response from ${result.unconfirmed.join(', ')}.` : '';
+    return `${plural(result.closed, 'connection')} closed.${unconfirmed}`;
+  } catch (error) {
+    return error.message;
   }
 }

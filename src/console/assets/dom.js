@@ -1,8 +1,10 @@
-/** Building and updating elements. No text ever becomes markup. */
+/** Helpers for creating and updating DOM elements. Text is never parsed as HTML. */
 
 const SVG = 'http://www.w3.org/2000/svg';
 
-/** element('li', { class: 'x' }, 'text', other) ; null children and attributes are left out. */
+/**
+ * Creates an element, as in `element('li', { class: 'x' }, 'text', child)`. Null children and attributes are omitted.
+ */
 export function element(name, attributes = {}, ...children) {
   return fill(document.createElement(name), attributes, children);
 }
@@ -11,35 +13,36 @@ export function drawing(name, attributes = {}, ...children) {
   return fill(document.createElementNS(SVG, name), attributes, children);
 }
 
-function fill(made, attributes, children) {
+function fill(created, attributes, children) {
   for (const [key, value] of Object.entries(attributes)) {
-    if (value !== null && value !== undefined && value !== false) made.setAttribute(key, value === true ? '' : value);
+    if (value !== null && value !== undefined && value !== false)
+      created.setAttribute(key, value === true ? '' : value);
   }
-  made.append(...children.flat().filter((child) => child !== null && child !== undefined && child !== ''));
-  return made;
+  created.append(...children.flat().filter((child) => child !== null && child !== undefined && child !== ''));
+  return created;
 }
 
 export const byId = (id) => document.getElementById(id);
 
 /**
- * Makes what is in `target` into these children. What is there already stays and is changed only where it differs, so that focus,
- * selection and scrolling survive a look every two seconds.
+ * Updates the children of `target` to match `children`. Existing nodes are patched in place, so focus, selection and
+ * scroll position survive each refresh.
  */
 export function draw(target, ...children) {
-  adapt(
+  patchChildren(
     target,
     children.flat().filter((child) => child !== null),
   );
 }
 
-function adapt(target, wanted) {
-  const there = [...target.childNodes];
+function patchChildren(target, wanted) {
+  const existing = [...target.childNodes];
   wanted.forEach((child, i) => {
-    if (i >= there.length) target.append(child);
-    else if (typeof child === 'string') morph(there[i], document.createTextNode(child));
-    else morph(there[i], child);
+    if (i >= existing.length) target.append(child);
+    else if (typeof child === 'string') morph(existing[i], document.createTextNode(child));
+    else morph(existing[i], child);
   });
-  for (const extra of there.slice(wanted.length)) extra.remove();
+  for (const extra of existing.slice(wanted.length)) extra.remove();
 }
 
 function morph(old, fresh) {
@@ -48,20 +51,20 @@ function morph(old, fresh) {
     if (old.data !== fresh.data) old.data = fresh.data;
     return;
   }
-  // Whether a fold is open is its reader's.
+  // Keep the `open` attribute, which the user controls on a <details> element.
   for (const { name } of [...old.attributes])
     if (name !== 'open' && !fresh.hasAttribute(name)) old.removeAttribute(name);
   for (const { name, value } of fresh.attributes) if (old.getAttribute(name) !== value) old.setAttribute(name, value);
-  adapt(old, [...fresh.childNodes]);
+  patchChildren(old, [...fresh.childNodes]);
 }
 
-/** A table; `columns` are titles, or [title, class]. Each row is a list of cells, or { class, cells }. */
-export function table(columns, rows, empty = 'Nothing.') {
+/** Creates a table. Each column is a title or [title, class]. Each row is an array of cells or { class, cells }. */
+export function table(columns, rows, empty = 'No data.') {
   const heads = columns.map((column) => (Array.isArray(column) ? column : [column, null]));
   if (rows.length === 0) return element('p', { class: 'empty' }, empty);
   const body = rows.map((row) => {
     const { cells, ...attributes } = Array.isArray(row) ? { cells: row } : row;
-    const made = cells.map((cell, i) =>
+    const created = cells.map((cell, i) =>
       element(
         'td',
         { class: heads[i][1], 'data-label': heads[i][0] },
@@ -71,7 +74,7 @@ export function table(columns, rows, empty = 'Nothing.') {
           .map(textual),
       ),
     );
-    return element('tr', attributes, made);
+    return element('tr', attributes, created);
   });
   const head = heads.map(([title, kind]) =>
     title === '' ? element('td') : element('th', { scope: 'col', class: kind }, title),
@@ -88,12 +91,12 @@ export function table(columns, rows, empty = 'Nothing.') {
   );
 }
 
-/** How a table gives way on small screens (components.css). */
+/** Returns the class that selects the table's small-screen layout in components.css. */
 const widthOf = (columns) => (columns <= 3 ? 'few' : columns > 10 ? 'many' : null);
 
 const textual = (cell) => (typeof cell === 'number' ? String(cell) : cell);
 
-/** A part of a page with its title; `aside` stands at its other end. */
+/** Creates a titled section. `aside` appears at the right end of the header. */
 export function card(title, aside, ...children) {
   const head = element(
     'header',
@@ -104,9 +107,12 @@ export function card(title, aside, ...children) {
   return element('section', { class: 'card' }, head, ...children);
 }
 
+/** Creates a node name. Short names stay on one line instead of breaking at a hyphen. */
+export const nodeName = (name) => element('b', { class: name.length <= 20 ? 'nowrap' : null }, name);
+
 export const dot = (tone) => element('i', { class: `dot ${tone}`, 'aria-hidden': 'true' });
 
-/** Text of the documents: `code`, and links as their words. */
+/** Renders a subset of Markdown: backticks become <code>, and links become their text. */
 export function prose(text) {
   const parts = text.replace(/\[([^\]]+)\]\([^)]+\)/g, '$1').split('`');
   return parts.map((part, i) => (i % 2 === 1 ? element('code', {}, part) : part));

@@ -1,5 +1,5 @@
-/** What the mesh dropped, why, and what to do about it. */
-import { page } from './api.js';
+/** The Drops page: dropped messages and connections by reason, with the suggested fix. */
+import { fetchJson } from './api.js';
 import { card, draw, element, prose, table } from './dom.js';
 import { count } from './format.js';
 import { mesh } from './store.js';
@@ -7,7 +7,7 @@ import { mesh } from './store.js';
 let reasons = null;
 
 export async function drops(root) {
-  reasons ??= await page('/console/drops.json');
+  reasons ??= await fetchJson('/console/drops.json');
   const sums = new Map();
   for (const { nodeId, figures } of mesh.living) {
     for (const [reason, number] of Object.entries(figures?.drops ?? {})) {
@@ -21,27 +21,23 @@ export async function drops(root) {
   }));
   const rowOf = ({ reason, nodes, sum }) => [
     element('b', {}, reason.replaceAll('_', ' ')),
-    [count(sum), element('small', {}, nodes.map(([id, one]) => `${id} ${count(one)}`).join(' · '))],
-    element('span', { class: 'wrap' }, prose(reasons[reason]?.what ?? 'The log says more.')),
+    [count(sum), element('small', {}, nodes.map(([id, one]) => `${id}: ${count(one)}`).join(' · '))],
+    element('span', { class: 'wrap' }, prose(reasons[reason]?.what ?? 'See the log for details.')),
     element('span', { class: 'wrap' }, prose(reasons[reason]?.cure ?? '')),
   ];
-  const columns = ['Reason', ['Times', 'number'], 'What happened', 'What to do'];
+  const columns = ['Reason', ['Count', 'number'], 'Description', 'Suggested fix'];
   const byNumber = all.sort((a, b) => b.sum - a.sum);
   const isRoutine = ({ reason }) => reasons[reason]?.routine === true;
   draw(
     root,
     element('h1', {}, 'Drops'),
     card(
-      'To look at',
-      'since each node started',
-      table(
-        columns,
-        byNumber.filter((one) => !isRoutine(one)).map(rowOf),
-        'Nothing: every message and connection was served.',
-      ),
+      'Needs attention',
+      'Since each node started',
+      table(columns, byNumber.filter((one) => !isRoutine(one)).map(rowOf), 'No unexpected drops.'),
     ),
     byNumber.some(isRoutine)
-      ? card('Routine', 'happens on any healthy node', table(columns, byNumber.filter(isRoutine).map(rowOf)))
+      ? card('Routine', 'Expected on a healthy node', table(columns, byNumber.filter(isRoutine).map(rowOf)))
       : null,
   );
 }

@@ -1,27 +1,28 @@
-/** What happened lately in the whole mesh. */
+/** The Events page: recent events from all nodes. */
 import { call } from './api.js';
-import { card, dot, draw, element, prose } from './dom.js';
+import { card, dot, draw, element, nodeName, prose } from './dom.js';
 import { time } from './format.js';
 
-const MOST = 500;
+const MAX_EVENTS = 500;
 const TONES = { info: 'off', warn: 'warn', error: 'bad' };
-let only = '';
+const FIELD_LABELS = { why: 'cause', cure: 'hint' };
+let selected = '';
 
 export async function events(root) {
-  const all = await call(`/v1/events?limit=${MOST}`);
+  const all = await call(`/v1/events?limit=${MAX_EVENTS}`);
   const names = [...new Set(all.map(({ event }) => event))].sort();
-  // Newer ones may have pushed them all out.
-  if (!names.includes(only)) only = '';
+  // Reset the filter if newer events have displaced all events of the selected type.
+  if (!names.includes(selected)) selected = '';
   const choice = (name, text) =>
     element(
       'button',
-      { type: 'button', class: 'chip', 'data-event': name, 'aria-pressed': String(only === name) },
+      { type: 'button', class: 'chip', 'data-event': name, 'aria-pressed': String(selected === name) },
       text,
     );
   root.onclick ??= ({ target }) => {
     const picked = target.closest('[data-event]')?.dataset.event;
     if (picked === undefined) return;
-    only = picked;
+    selected = picked;
     events(root).catch(() => {});
   };
   draw(
@@ -33,12 +34,12 @@ export async function events(root) {
       choice('', 'all'),
       names.map((name) => choice(name, name.replaceAll('_', ' '))),
     ),
-    card('What happened', 'the newest first', eventRows(all.filter(({ event }) => only === '' || event === only))),
+    card('Recent events', 'Newest first', eventRows(all.filter(({ event }) => selected === '' || event === selected))),
   );
 }
 
 export function eventRows(list) {
-  if (list.length === 0) return element('p', { class: 'empty' }, 'Nothing happened yet.');
+  if (list.length === 0) return element('p', { class: 'empty' }, 'No events.');
   return element(
     'ol',
     { class: 'events' },
@@ -47,16 +48,18 @@ export function eventRows(list) {
       const tone = event === 'joined' || event === 'ready' || event === 'cleared' ? 'good' : TONES[level];
       const details = Object.entries(others)
         .filter(([, value]) => value !== null && value !== '')
-        .map(([name, value]) => element('span', {}, element('i', {}, `${name} `), prose(textOf(value))));
+        .map(([name, value]) =>
+          element('span', {}, element('i', {}, `${FIELD_LABELS[name] ?? name}: `), prose(textOf(value))),
+        );
       return element(
         'li',
         {},
         element('time', { datetime: at, title: at }, time(at)),
         dot(tone),
-        element('b', {}, member ?? nodes[0]),
-        element('span', { class: 'what' }, prose(times > 1 ? `${text}, ${times} times` : text)),
+        nodeName(member ?? nodes[0]),
+        element('span', { class: 'what' }, prose(times > 1 ? `${text.replace(/\.$/, '')} (${times} times)` : text)),
         element('span', { class: 'details' }, details),
-        member ? element('small', {}, `seen by ${nodes.join(', ')}`) : null,
+        member ? element('small', {}, `reported by ${nodes.join(', ')}`) : null,
       );
     }),
   );

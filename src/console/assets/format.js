@@ -1,10 +1,10 @@
-/** Numbers and times as people read them. */
+/** Formats numbers, sizes and times for display. */
 
 const grouped = new Intl.NumberFormat('en');
 const short = new Intl.NumberFormat('en', { notation: 'compact', maximumFractionDigits: 1 });
 const clock = new Intl.DateTimeFormat('en-GB', { hour: '2-digit', minute: '2-digit', second: '2-digit' });
 
-/** Unknown is a dash. */
+/** Formats a count, or a dash if it is unknown. */
 export const count = (value) =>
   value === null || value === undefined
     ? '–'
@@ -12,7 +12,7 @@ export const count = (value) =>
       ? grouped.format(Math.round(value))
       : short.format(value);
 
-/** Per second: small rates keep a digit. */
+/** Formats a rate per second. Rates below 10 keep one decimal place. */
 export function rate(value) {
   if (value === null || value === undefined) return '–';
   return value > 0 && value < 10 ? value.toFixed(1) : count(value);
@@ -31,7 +31,7 @@ export function duration(ms) {
   return ms < 1000 ? `${Math.round(ms)} ms` : age(ms / 1000);
 }
 
-/** 12 s, 5 min, 3 h 20 min, 4 days */
+/** Formats a duration, such as "12 s", "5 min", "3 h 20 min" or "4 days". */
 export function age(seconds) {
   if (seconds < 60) return `${Math.floor(seconds)} s`;
   const minutes = Math.floor(seconds / 60);

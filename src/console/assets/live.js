@@ -1,14 +1,17 @@
-/** Listening to channels over the WebSocket API, and publishing. It goes on while other pages are looked at, and when the node is back. */
+/**
+ * The Live page: subscribes to channels over the WebSocket API and publishes messages. The subscription stays open on
+ * other pages and reconnects after an outage.
+ */
 import { call } from './api.js';
 import { byId, card, element } from './dom.js';
 import { count, plural } from './format.js';
 
-/** Messages kept on the page; older ones are forgotten. */
-const KEPT = 200;
-const LONGEST = 4000;
-const AGAIN_MS = 2000;
-/** The API's error for what may work a moment later. */
-const NOT_NOW = 104;
+/** Maximum number of messages on the page. The oldest are removed first. */
+const MAX_MESSAGES = 200;
+const MAX_MESSAGE_LENGTH = 4000;
+const RECONNECT_MS = 2000;
+/** The API error code for a temporary failure. */
+const TEMPORARY_ERROR = 104;
 
 const clock = new Intl.DateTimeFormat('en-GB', {
   hour: '2-digit',
@@ -17,10 +20,10 @@ const clock = new Intl.DateTimeFormat('en-GB', {
   fractionalSecondDigits: 3,
 });
 
-/** What is listened to: { names, patterns, socket, heard }; null while nothing is. */
+/** The active subscription as { names, patterns, socket, received }, or null. */
 let listening = null;
-/** Messages of this frame, newest last; they are drawn together, however many come. */
-let fresh = [];
+/** Messages received since the last animation frame, oldest first. They are rendered in one batch. */
+let pending = [];
 
 export async function live(root, channel, isNew) {
   if (root.childElementCount === 0) build(root);
@@ -44,7 +47,7 @@ function build(root) {
         'label',
         { class: 'choice' },
         element('input', { type: 'checkbox', id: 'listen-patterns', name: 'patterns' }),
-        'patterns, as in room.*',
+        'Patterns (such as room.*)',
       ),
       element('button', { id: 'listen-button', class: 'main' }, 'Listen'),
     ),
@@ -63,7 +66,7 @@ function build(root) {
         'label',
         { class: 'choice' },
         element('input', { type: 'checkbox', name: 'binary' }),
-        'binary, written as base64',
+        'Binary (Base64-encoded)',
       ),
       element('button', { class: 'main' }, 'Publish'),
     ),
@@ -87,7 +90,11 @@ function build(root) {
     event.preventDefault();
     if (listening !== null) return stop('Not listening.');
     const form = new FormData(listen);
-    listening = { names: form.get('channels').trim().split(/\s+/), patterns: form.get('patterns') !== null, heard: 0 };
+    listening = {
+      names: form.get('channels').trim().split(/\s+/),
+      patterns: form.get('patterns') !== null,
+      received: 0,
+    };
     toggle(true);
     open();
   });
@@ -95,45 +102,45 @@ function build(root) {
 }
 
 function open() {
-  const mine = listening;
-  if (mine === null) return;
-  const method = mine.patterns ? 'mesh.psubscribe' : 'mesh.subscribe';
+  const subscription = listening;
+  if (subscription === null) return;
+  const method = subscription.patterns ? 'mesh.psubscribe' : 'mesh.subscribe';
   const socket = new WebSocket(`${location.protocol === 'https:' ? 'wss' : 'ws'}://${location.host}/ws/v1`);
-  mine.socket = socket;
-  if (mine.heard === 0) say('Connecting …');
+  subscription.socket = socket;
+  if (subscription.received === 0) setStatus('Connecting …');
   let subscribed = false;
   socket.onopen = () =>
-    socket.send(JSON.stringify({ m: method, p: { [mine.patterns ? 'p' : 'c']: mine.names }, i: 1 }));
+    socket.send(JSON.stringify({ m: method, p: { [subscription.patterns ? 'p' : 'c']: subscription.names }, i: 1 }));
   socket.onmessage = ({ data }) => {
     const message = JSON.parse(data);
-    if (message.e === method) arrived(message.p);
-    else if (message.e === 'gap') missed(message.p);
-    // It is up again, but not ready yet.
-    else if (message.E?.c === NOT_NOW) socket.close();
+    if (message.e === method) onMessage(message.p);
+    else if (message.e === 'gap') onGap(message.p);
+    // The node has restarted but is not ready yet.
+    else if (message.E?.c === TEMPORARY_ERROR) socket.close();
     else if (message.i === 1 && message.E !== null) stop(message.E.m, true);
     else if (message.i === 1) {
       subscribed = true;
-      say(`Listening to ${mine.names.join(', ')}. This page counts as a subscriber.`);
+      setStatus(`Listening to ${subscription.names.join(', ')}. This page counts as a subscriber.`);
     }
   };
   socket.onclose = ({ code }) => {
-    if (listening !== mine) return;
+    if (listening !== subscription) return;
     if (code === 1008) return stop('The login is no longer valid. Reload the page to log in again.', true);
-    say(
+    setStatus(
       subscribed
-        ? 'Cut off. What was published meanwhile is missed. Trying again …'
-        : 'The node does not answer. Trying again …',
+        ? 'Disconnected. Messages published in the meantime will be missed. Reconnecting …'
+        : 'The node is not responding. Retrying …',
       true,
     );
-    setTimeout(() => openAgain(mine), AGAIN_MS);
+    setTimeout(() => reconnect(subscription), RECONNECT_MS);
   };
 }
 
-/** A browser does not tell why it has no WebSocket; a call does. */
-async function openAgain(mine) {
-  if (listening !== mine) return;
-  const { status } = await call('/v1/version').catch((refusal) => refusal);
-  if (listening !== mine) return;
+/** Checks the credentials over HTTP first, because browsers do not report why a WebSocket handshake failed. */
+async function reconnect(subscription) {
+  if (listening !== subscription) return;
+  const { status } = await call('/v1/version').catch((error) => error);
+  if (listening !== subscription) return;
   if (status === 401) stop('The login is no longer valid. Reload the page to log in again.', true);
   else open();
 }
@@ -143,7 +150,7 @@ function stop(text, bad = false) {
   listening = null;
   open?.close();
   toggle(false);
-  say(text, bad);
+  setStatus(text, bad);
 }
 
 function toggle(on) {
@@ -152,28 +159,29 @@ function toggle(on) {
   byId('listen-patterns').disabled = on;
 }
 
-function say(text, bad = false) {
+function setStatus(text, bad = false) {
   byId('listen-state').textContent = text;
   byId('listen-state').className = bad ? 'bad-text' : 'quiet';
 }
 
-function arrived(message) {
-  listening.heard++;
-  if (fresh.push({ ...message, at: new Date() }) === 1) requestAnimationFrame(show);
-  if (fresh.length > KEPT) fresh.splice(1, 1);
+function onMessage(message) {
+  listening.received++;
+  if (pending.push({ ...message, at: new Date() }) === 1) requestAnimationFrame(show);
+  if (pending.length > MAX_MESSAGES) pending.splice(1, 1);
 }
 
-function missed({ c }) {
-  const text = c === undefined ? 'Messages may have been missed.' : `Messages of ${c} were missed.`;
+function onGap({ c }) {
+  const text = c === undefined ? 'Messages may have been missed.' : `Messages on ${c} were missed.`;
   const at = element('time', {}, clock.format(new Date()));
   byId('messages').prepend(element('li', { class: 'bad-text' }, at, text));
 }
 
 function show() {
   const list = byId('messages');
-  const drawn = fresh.reverse().map(({ c, d, t, at }) => {
-    const text = d.length > LONGEST ? `${d.slice(0, LONGEST)}… (${count(d.length)} characters)` : d;
-    const kind = t === 'binary' ? element('small', {}, 'binary, as base64') : null;
+  const drawn = pending.reverse().map(({ c, d, t, at }) => {
+    const text =
+      d.length > MAX_MESSAGE_LENGTH ? `${d.slice(0, MAX_MESSAGE_LENGTH)}… (${count(d.length)} characters)` : d;
+    const kind = t === 'binary' ? element('small', {}, 'binary (Base64)') : null;
     return element(
       'li',
       {},
@@ -183,12 +191,12 @@ function show() {
       element('pre', {}, text),
     );
   });
-  fresh = [];
+  pending = [];
   list.prepend(...drawn);
-  while (list.childElementCount > KEPT) list.lastElementChild.remove();
-  // It may have been cut off since they came.
+  while (list.childElementCount > MAX_MESSAGES) list.lastElementChild.remove();
+  // The socket may have closed since these messages arrived.
   if (listening?.socket.readyState === WebSocket.OPEN)
-    say(`Listening to ${listening.names.join(', ')}: ${plural(listening.heard, 'message')} so far.`);
+    setStatus(`Listening to ${listening.names.join(', ')}: ${plural(listening.received, 'message')} received.`);
 }
 
 async function publish(event) {
@@ -200,13 +208,13 @@ async function publish(event) {
   try {
     const t = form.get('binary') ? 'binary' : 'text';
     const { s, f, u } = await call('/v1/mesh/publish', { c: form.get('channel').trim(), d: form.get('data'), t });
-    const got = s === 0 ? 'Nobody got it' : `${plural(s, 'subscriber')} got it`;
-    const lost = f > 0 ? `, ${count(f)} could not` : s === 0 ? ': nobody subscribes to that channel' : '';
-    const silent = u?.length > 0 ? ` No word in time from ${u.join(', ')}.` : '';
-    result.textContent = `${got}${lost}.${silent}`;
+    const got = s === 0 ? 'Not delivered' : `Delivered to ${plural(s, 'subscriber')}`;
+    const lost = f > 0 ? `; failed for ${count(f)}` : s === 0 ? ': the channel has no subscribers' : '';
+    const unconfirmed = u?.length > 0 ? ` Not confirmed in time by ${u.join(', ')}.` : '';
+    result.textContent = `${got}${lost}.${unconfirmed}`;
     result.className = f > 0 ? 'result warn-text' : 'result';
-  } catch (refusal) {
-    result.textContent = refusal.message;
+  } catch (error) {
+    result.textContent = error.message;
     result.className = 'result bad-text';
   } finally {
     button.disabled = false;

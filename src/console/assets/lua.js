@@ -1,6 +1,6 @@
-/** The Lua scripts of all nodes: which version runs where, how they do, and what went wrong in them. */
+/** The Lua page: each node's script versions, statistics and recent errors. */
 import { call } from './api.js';
-import { card, dot, draw, element, table } from './dom.js';
+import { card, dot, draw, element, nodeName, table } from './dom.js';
 import { age, bytes, count, plural, time } from './format.js';
 
 export async function lua(root) {
@@ -19,27 +19,31 @@ export async function lua(root) {
         list.sort((a, b) => (a.node < b.node ? -1 : 1)),
       ),
     ),
-    servers.size === 0 ? element('p', { class: 'empty' }, 'No server has a script.') : null,
+    servers.size === 0 ? element('p', { class: 'empty' }, 'No listener has a script.') : null,
   );
 }
 
 function server(name, list) {
   const versions = new Set(list.map(({ version }) => version));
-  const aside = versions.size === 1 ? `version ${[...versions][0]} everywhere` : `${versions.size} versions`;
+  const aside = versions.size === 1 ? `Version ${[...versions][0]} on all nodes` : `${versions.size} versions`;
   const columns = [
     'Node',
     'Version',
     ['Callbacks', 'number'],
-    ['Waiting', 'number'],
+    ['Suspended', 'number'],
     ['Timers', 'number'],
     ['Errors', 'number'],
     'Memory',
   ];
   const rows = list.map((one) => [
-    element('b', {}, one.node),
+    nodeName(one.node),
     [
       element('span', { class: versions.size > 1 ? 'mono warn-text' : 'mono' }, one.version),
-      element('small', {}, `for ${age(one.seconds)}${one.reloads > 0 ? `, ${plural(one.reloads, 'reload')}` : ''}`),
+      element(
+        'small',
+        {},
+        `loaded ${age(one.seconds)} ago${one.reloads > 0 ? `, ${plural(one.reloads, 'reload')}` : ''}`,
+      ),
     ],
     count(one.callbacks),
     count(one.waiting),
@@ -60,7 +64,7 @@ function server(name, list) {
       element(
         'p',
         { class: 'note bad' },
-        element('b', {}, `Changed files do not load on ${one.node}; the version above stays.`),
+        element('b', {}, `Script reload failed on ${one.node}; the previous version is still running.`),
         element('pre', {}, one.refused),
       ),
     ),

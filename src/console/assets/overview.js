@@ -1,4 +1,4 @@
-/** The first page: how the mesh is, at a glance. */
+/** The Overview page: a summary of the cluster's health and traffic. */
 import { call } from './api.js';
 import { chart } from './chart.js';
 import { card, draw, element, prose, table } from './dom.js';
@@ -8,10 +8,13 @@ import { nodeTable } from './nodes.js';
 import { mesh, stateOf, toneOf } from './store.js';
 import { pairsOf, topology } from './topology.js';
 
-/** What is to be looked at; events about members are told by their states and links, which say how it is now. */
-const LATELY_MS = 600_000;
-const TOLD = 4;
-const OF_MEMBERS = ['dead', 'detour', 'gap'];
+/**
+ * The health banner shows warnings from this period. It omits membership events, because node and link states are more
+ * current.
+ */
+const RECENT_MS = 600_000;
+const MAX_PROBLEMS = 4;
+const MEMBERSHIP_EVENTS = ['dead', 'detour', 'gap'];
 
 export async function overview(root) {
   const [links, traffic, events] = await Promise.all([
@@ -34,31 +37,31 @@ export async function overview(root) {
     element(
       'div',
       { class: 'halves' },
-      card('Links', 'round trips between nodes', topology(links)),
-      card('Busiest channels', 'over two seconds', busiest(traffic)),
+      card('Links', 'Round-trip time between nodes', topology(links)),
+      card('Busiest channels', 'Last 2 seconds', busiest(traffic)),
     ),
-    card('Nodes', element('a', { href: '#nodes' }, 'all about them'), nodeTable(mesh.nodes, true)),
-    card('Lately', element('a', { href: '#events' }, 'all events'), eventRows(events.slice(0, 8))),
+    card('Nodes', element('a', { href: '#nodes' }, 'Details'), nodeTable(mesh.nodes, true)),
+    card('Recent events', element('a', { href: '#events' }, 'All events'), eventRows(events.slice(0, 8))),
   );
 }
 
-/** One sentence that says whether there is anything to do. */
+/** Returns the health banner, which lists current problems or reports that all nodes are healthy. */
 function health(links, events) {
-  const troubled = mesh.living.filter((node) => toneOf(node) !== 'good');
+  const unhealthy = mesh.living.filter((node) => toneOf(node) !== 'good');
   const died = mesh.gone.filter(({ state, gone }) => state === 'dead' && gone.seconds < 600);
   const lines = [
-    ...troubled.map(
+    ...unhealthy.map(
       (node) => `${node.nodeId} is ${stateOf(node)}${node.reasons?.length ? `: ${node.reasons.join(', ')}` : ''}.`,
     ),
     ...died.map(({ nodeId, gone }) => `${nodeId} died ${age(gone.seconds)} ago: ${gone.why}.`),
   ];
   for (const { a, b, through } of pairsOf(links))
-    if (through !== null) lines.push(`${a} and ${b} reach each other only through ${through}.`);
+    if (through !== null) lines.push(`${a} and ${b} have no direct link; traffic is relayed by ${through}.`);
   const alive = plural(mesh.living.length, 'node');
-  const recent = lately(events);
-  if (lines.length === 0 && recent.length > 0) lines.push(`${alive} alive. In the last ten minutes:`);
+  const recent = recentProblems(events);
+  if (lines.length === 0 && recent.length > 0) lines.push(`${alive} alive. Problems in the last 10 minutes:`);
   lines.push(...recent);
-  const good = `${alive}, all well.`;
+  const good = mesh.living.length === 1 ? '1 node, healthy.' : `${alive}, all healthy.`;
   return element(
     'p',
     { class: `health ${lines.length === 0 ? 'good' : died.length > 0 ? 'bad' : 'warn'}`, role: 'status' },
@@ -66,17 +69,19 @@ function health(links, events) {
   );
 }
 
-/** One line for each kind of trouble: errors before warnings, the newest first. */
-function lately(events) {
-  const since = Date.now() - LATELY_MS;
-  const troubles = new Map();
+/** Returns one line for each distinct problem: errors before warnings, then newest first. */
+function recentProblems(events) {
+  const since = Date.now() - RECENT_MS;
+  const problems = new Map();
   const worstFirst = [...events].sort((a, b) => (b.level === 'error') - (a.level === 'error'));
   for (const { at, event, level, text, nodes } of worstFirst) {
-    if (level === 'info' || OF_MEMBERS.includes(event) || Date.parse(at) < since) continue;
-    troubles.set(text, new Set([...(troubles.get(text) ?? []), ...nodes]));
+    if (level === 'info' || MEMBERSHIP_EVENTS.includes(event) || Date.parse(at) < since) continue;
+    problems.set(text, new Set([...(problems.get(text) ?? []), ...nodes]));
   }
-  const lines = [...troubles].map(([text, nodes]) => `${[...nodes].join(', ')}: ${text.replace(/\.$/, '')}.`);
-  return lines.length <= TOLD ? lines : [...lines.slice(0, TOLD), `And ${lines.length - TOLD} more: see the events.`];
+  const lines = [...problems].map(([text, nodes]) => `${[...nodes].join(', ')}: ${text.replace(/\.$/, '')}.`);
+  return lines.length <= MAX_PROBLEMS
+    ? lines
+    : [...lines.slice(0, MAX_PROBLEMS), `See the Events page for ${lines.length - MAX_PROBLEMS} more.`];
 }
 
 function busiest(traffic) {
@@ -86,5 +91,5 @@ function busiest(traffic) {
     rate(deliveries),
   ]);
   const columns = ['Channel', ['Publishes/s', 'number'], ['Deliveries/s', 'number']];
-  return table(columns, rows, 'No messages in the last seconds.');
+  return table(columns, rows, 'No recent messages.');
 }

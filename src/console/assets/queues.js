@@ -1,4 +1,4 @@
-/** What scripts pushed for back ends (mix.queue), and whether anybody takes it. */
+/** The Queues page: messages that scripts pushed with mix.queue, and their consumers. */
 import { call } from './api.js';
 import { card, draw, element, table } from './dom.js';
 import { age, count } from './format.js';
@@ -15,14 +15,14 @@ export async function queues(root) {
       count(waiting),
       waiting === 0 ? '–' : element('span', { class: seconds > OLD_SECONDS ? 'warn-text' : null }, age(seconds)),
       count(unacknowledged),
-      consumers === 0 && waiting > 0 ? element('span', { class: 'bad-text' }, 'nobody') : count(consumers),
+      consumers === 0 && waiting > 0 ? element('span', { class: 'bad-text' }, 'none') : count(consumers),
     ]);
   const columns = [
     'Topic',
     'Node',
-    ['Waiting', 'number'],
+    ['Queued', 'number'],
     ['Oldest', 'number'],
-    ['Not acknowledged', 'number'],
+    ['Unacknowledged', 'number'],
     ['Consumers', 'number'],
   ];
   draw(
@@ -30,8 +30,8 @@ export async function queues(root) {
     element('h1', {}, 'Queues'),
     card(
       'Topics',
-      'what mix.queue.push gave, until a back end has taken it',
-      table(columns, rows, 'Nothing waits, and nobody consumes.'),
+      'Messages from mix.queue.push that no backend has consumed yet',
+      table(columns, rows, 'No queued messages or consumers.'),
     ),
   );
 }

@@ -1,25 +1,31 @@
-/** What the page knows of the mesh: asked every two seconds, with rates from two answers, and the last five minutes for charts. */
+/**
+ * Holds the cluster state. It is polled every two seconds, rates are computed from consecutive samples, and five
+ * minutes of samples are kept for the charts.
+ */
 import { call } from './api.js';
 
-export const EVERY_MS = 2000;
-/** What charts show. */
-const KEPT_MS = 300_000;
-const SUMS = ['publishes', 'deliveries', 'received'];
+export const POLL_INTERVAL_MS = 2000;
+/** The longest time span of a chart. */
+const CHART_SPAN_MS = 300_000;
+const COUNTERS = ['publishes', 'deliveries', 'received'];
 
 export const mesh = {
-  /** Living members first, this node among them, then those that are gone; as /v1/nodes gives them. */
+  /** Live members, including this node, followed by departed ones. Each item is in the format of /v1/nodes. */
   nodes: [],
   living: [],
   gone: [],
-  /** nodeId → { publishes, deliveries, received, drops, cpu } per second; missing until there are two answers. */
+  /**
+   * Maps each node ID to { publishes, deliveries, received, drops, cpu } per second. A node is absent until it has two
+   * samples.
+   */
   rates: new Map(),
-  /** [{ at, connections: Map, publishes: Map, deliveries: Map, drops: Map }], oldest first. */
+  /** Chart samples as { at, connections: Map, publishes: Map, deliveries: Map, drops: Map }, oldest first. */
   past: [],
 };
 
 let before = new Map();
 
-export async function look() {
+export async function poll() {
   const nodes = await call('/v1/nodes?gone=true');
   const now = new Map(nodes.filter(({ figures }) => figures).map(({ nodeId, figures }) => [nodeId, figures]));
   mesh.living = nodes.filter(({ gone }) => !gone);
@@ -35,14 +41,14 @@ export async function look() {
     deliveries: of('deliveries'),
     drops: of('drops'),
   });
-  while (mesh.past[0].at < Date.now() - KEPT_MS) mesh.past.shift();
+  while (mesh.past[0].at < Date.now() - CHART_SPAN_MS) mesh.past.shift();
 }
 
-/** Null where the process was replaced in between. */
+/** Returns null if there is no earlier sample or the node restarted between the samples. */
 function ratesOf(now, earlier) {
   const seconds = now.seconds - (earlier?.seconds ?? Number.POSITIVE_INFINITY);
   if (!(seconds > 0)) return null;
-  const rates = Object.fromEntries(SUMS.map((name) => [name, (now[name] - earlier[name]) / seconds]));
+  const rates = Object.fromEntries(COUNTERS.map((name) => [name, (now[name] - earlier[name]) / seconds]));
   return {
     ...rates,
     drops: (total(now.drops) - total(earlier.drops)) / seconds,
@@ -52,7 +58,7 @@ function ratesOf(now, earlier) {
 
 export const total = (counts) => Object.values(counts).reduce((sum, one) => sum + one, 0);
 
-/** A tone for a member's state, wherever it is shown. */
+/** Returns the CSS class for a member's state. */
 export function toneOf({ gone, state, role, reasons }) {
   if (gone) return state === 'left' ? 'off' : 'bad';
   if (role !== 'full' || reasons?.length > 0 || !/^(alive)$/.test(state))
@@ -61,11 +67,11 @@ export function toneOf({ gone, state, role, reasons }) {
 }
 
 export function stateOf({ gone, state, role }) {
-  if (gone) return state === 'left' ? 'has left' : 'dead';
+  if (gone) return state === 'left' ? 'left' : 'dead';
   return role === 'full' ? state : role;
 }
 
-/** The same shade for a node in every chart. */
+/** Returns the CSS class that gives a node the same color in every chart. */
 export function shadeOf(nodeId) {
   const names = mesh.nodes.map((node) => node.nodeId).sort();
   return `shade-${(names.indexOf(nodeId) + 6) % 6}`;

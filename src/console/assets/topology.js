@@ -1,17 +1,17 @@
-/** The mesh drawn: who reaches whom, and how fast. */
+/** Draws the cluster topology with the round-trip time of each link. */
 import { drawing, element } from './dom.js';
 import { duration, plural } from './format.js';
 import { mesh, stateOf, toneOf } from './store.js';
 
 const [WIDTH, HEIGHT] = [440, 290];
-/** With more nodes than this only links that are slow or broken are drawn. */
+/** Above this number of nodes, only slow or broken links are drawn. */
 const ALL_LINKS = 16;
 const LABELLED = 5;
 const SLOW_MS = 50;
-/** Characters of a name beside its circle. */
-const LONGEST = 14;
+/** Maximum length of a node label, in characters. */
+const MAX_LABEL_LENGTH = 14;
 
-/** `links` as /v1/links gives them. */
+/** `links` is the result of /v1/links. */
 export function topology(links) {
   const nodes = [...mesh.nodes]
     .filter(({ gone }) => !gone || gone.seconds < 600)
@@ -19,7 +19,7 @@ export function topology(links) {
   const places = new Map(nodes.map(({ nodeId }, i) => [nodeId, placeOf(i, nodes.length)]));
   const pairs = pairsOf(links).filter(({ a, b }) => places.has(a) && places.has(b));
   const shown = nodes.length > ALL_LINKS ? pairs.filter(({ tone }) => tone !== 'good') : pairs;
-  const label = `${nodes.length} nodes, ${pairs.filter(({ tone }) => tone === 'bad').length} links broken`;
+  const label = `${nodes.length} nodes, ${pairs.filter(({ tone }) => tone === 'bad').length} broken links`;
   return element(
     'div',
     { class: 'topology' },
@@ -32,7 +32,10 @@ export function topology(links) {
   );
 }
 
-/** On an ellipse, the first one at the top; two side by side. Three have nobody at the bottom, so they are moved down. */
+/**
+ * Places nodes on an ellipse, starting at the top. Two nodes are placed side by side, and three are shifted down to
+ * center them.
+ */
 function placeOf(i, all) {
   if (all <= 2) return { x: all === 1 ? WIDTH / 2 : WIDTH * (0.22 + 0.56 * i), y: HEIGHT / 2, side: 0, down: true };
   const angle = -Math.PI / 2 + (2 * Math.PI * i) / all;
@@ -41,7 +44,7 @@ function placeOf(i, all) {
   return { x: WIDTH / 2 + side * 128, y: middle + up * radius, side, down: up > -0.2 };
 }
 
-/** Both directions as one line: broken where one is, slow as the slower one. */
+/** Merges both directions of each link. A pair is broken if either direction is, and has the higher round-trip time. */
 export function pairsOf(links) {
   const pairs = new Map();
   for (const { from, to, state, through, roundTripMs } of links) {
@@ -58,26 +61,30 @@ export function pairsOf(links) {
 
 function linkOf({ a, b, tone, ms, through }, places, all) {
   const [from, to] = [places.get(a), places.get(b)];
-  const said = tone === 'bad' ? 'no link' : through ? `through ${through}` : duration(ms);
-  // Off the middle, where lines of four and more nodes cross.
+  const caption = tone === 'bad' ? 'no link' : through ? `via ${through}` : duration(ms);
+  // With four or more nodes, lines cross in the middle, so place the label off center.
   const at = all > 3 ? 0.36 : 0.5;
   const text =
     all <= LABELLED || tone !== 'good'
-      ? drawing('text', { x: from.x + (to.x - from.x) * at, y: from.y + (to.y - from.y) * at + 4, class: 'mark' }, said)
+      ? drawing(
+          'text',
+          { x: from.x + (to.x - from.x) * at, y: from.y + (to.y - from.y) * at + 4, class: 'mark' },
+          caption,
+        )
       : null;
   return drawing(
     'g',
     { class: `link ${tone}` },
-    drawing('line', { x1: from.x, y1: from.y, x2: to.x, y2: to.y }, drawing('title', {}, `${a} – ${b}: ${said}`)),
+    drawing('line', { x1: from.x, y1: from.y, x2: to.x, y2: to.y }, drawing('title', {}, `${a} – ${b}: ${caption}`)),
     text,
   );
 }
 
-/** Of a host's name without its domain; pods' names begin alike. */
+/** Shortens a long name by removing its domain or port, then its middle, because pod names share a prefix. */
 function short(name) {
-  if (name.length <= LONGEST) return name;
+  if (name.length <= MAX_LABEL_LENGTH) return name;
   const host = name.replace(/(\.[a-z].*|:\d+)$/i, '');
-  return host.length <= LONGEST ? host : `${host.slice(0, 7)}…${host.slice(-6)}`;
+  return host.length <= MAX_LABEL_LENGTH ? host : `${host.slice(0, 7)}…${host.slice(-6)}`;
 }
 
 function nodeOf(node, { x, y, side, down }, all) {
@@ -85,7 +92,7 @@ function nodeOf(node, { x, y, side, down }, all) {
   const anchor = side > 0.3 ? 'start' : side < -0.3 ? 'end' : 'middle';
   const beside = anchor === 'start' ? 16 : anchor === 'end' ? -16 : 0;
   const below = anchor === 'middle' ? (down ? 28 : -26) : -1;
-  const said = node.gone ? stateOf(node) : plural(connections ?? 0, 'client');
+  const caption = node.gone ? stateOf(node) : plural(connections ?? 0, 'client');
   return drawing(
     'g',
     { class: `node ${toneOf(node)}${self ? ' self' : ''}` },
@@ -97,6 +104,6 @@ function nodeOf(node, { x, y, side, down }, all) {
     drawing('text', { x: x + beside, y: y + below, 'text-anchor': anchor, class: 'name' }, short(nodeId)),
     all > ALL_LINKS
       ? null
-      : drawing('text', { x: x + beside, y: y + below + 15, 'text-anchor': anchor, class: 'said' }, said),
+      : drawing('text', { x: x + beside, y: y + below + 15, 'text-anchor': anchor, class: 'caption' }, caption),
   );
 }

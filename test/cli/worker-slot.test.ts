@@ -1,9 +1,9 @@
-/** What the supervisor of `--workers` holds of a node that gives no sign of life; workers.test.ts has the processes. */
+/** Tests how WorkerSlot detects an unresponsive worker. workers.test.ts uses real processes. */
 import type { ChildProcess } from 'node:child_process';
 import t from 'tap';
 import { WorkerSlot } from '../../src/cli/supervisor/worker-slot.js';
 
-t.test('a node that is silent is not ready, and after a minute it is held to stand still for good', async (t) => {
+t.test('WorkerSlot: is not ready after 10 missed heartbeats and is stuck after 60', async (t) => {
   const place = new WorkerSlot(2, 'w.2');
   const look = (times: number) => {
     for (let i = 0; i < times; i++) place.looked();
@@ -13,9 +13,9 @@ t.test('a node that is silent is not ready, and after a minute it is held to sta
   look(50);
   place.heard({ reasons: [], leaving: false });
   look(10);
-  t.same(place.problems(), []);
+  t.strictSame(place.problems(), []);
   look(1);
-  t.same(place.problems(), ['w.2 does not answer']);
+  t.strictSame(place.problems(), ['w.2 is not responding']);
   look(49);
   t.notOk(place.isStuck);
   look(1);
