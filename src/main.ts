@@ -16,16 +16,16 @@ if (Number.parseInt(process.versions.node, 10) < 20) {
  * These commands run until they are stopped, so an early signal exits with 0. Other commands exit with 128 plus the
  * signal number.
  */
-const runsUntilAsked = ['start', 'demo'].includes(process.argv[2]);
-if (runsUntilAsked || process.pid === 1) {
-  listenForSignals((signal) => (runsUntilAsked ? 0 : 128 + constants.signals[signal]));
+const isLongRunning = ['start', 'demo'].includes(process.argv[2]);
+if (isLongRunning || process.pid === 1) {
+  listenForSignals((signal) => (isLongRunning ? 0 : 128 + constants.signals[signal]));
 }
 // Ignore SIGHUP during startup. Its default action would end the process, and the configuration is about to be read
 // anyway.
 if (process.argv[2] === 'start') process.on('SIGHUP', () => undefined);
 
 // Set the flag early, because V8 11 (Node.js 20) crashes if it changes between two idle collections.
-if (runsUntilAsked) limitIdleGc();
+if (isLongRunning) limitIdleGc();
 
 const { run } = await import('./cli/program.js');
 process.exitCode = await run(process.argv.slice(2));

@@ -23,10 +23,10 @@ export interface ClientOptions extends TrustOptions {
   readonly timeout?: number;
 }
 
-export const patience = ({ timeout = 10 }: ClientOptions): number => timeout;
+export const timeoutSeconds = ({ timeout = 10 }: ClientOptions): number => timeout;
 
 /** An API response or event. */
-interface Said {
+interface ApiEnvelope {
   readonly E?: { readonly c: number; readonly m: string } | null;
   readonly r?: unknown;
   readonly e?: string;
@@ -35,9 +35,9 @@ interface Said {
 
 /** Calls the API and returns the result. Throws a CommandError if the call fails or the node is unreachable. */
 export async function call<Result>(options: ClientOptions, path: string, body?: unknown): Promise<Result> {
-  const url = address(options, path);
-  const dispatcher = trusting(options);
-  const headers: Record<string, string> = { ...login(options) };
+  const url = apiUrl(options, path);
+  const dispatcher = dispatcherFor(options);
+  const headers: Record<string, string> = { ...authHeaders(options) };
   if (body !== undefined) headers['content-type'] = 'application/json';
   try {
     const response = await fetch(url, {
@@ -45,24 +45,24 @@ export async function call<Result>(options: ClientOptions, path: string, body?: 
       headers,
       body: body === undefined ? undefined : JSON.stringify(body),
       dispatcher,
-      signal: AbortSignal.timeout(patience(options) * 1000),
+      signal: AbortSignal.timeout(timeoutSeconds(options) * 1000),
     });
-    return readSaid(await response.text()).r as Result;
+    return parseEnvelope(await response.text()).r as Result;
   } catch (error) {
     throw unreachable(options, error);
   }
 }
 
 /** Parses an API envelope. Throws a CommandError for an API error, and a plain Error if the text is not an envelope. */
-export function readSaid(text: string): Said {
-  const said = text.startsWith('{') ? (JSON.parse(text) as Said) : null;
-  if (said?.E) throw new CommandError(EXIT.refused, `error ${said.E.c}: ${escapeControlChars(said.E.m)}`);
-  if (said !== null && (said.E === null || said.e !== undefined)) return said;
-  throw new Error(`the response is not ${said === null ? 'JSON' : 'from a lumesh API'}: ${firstLine(text)}`);
+export function parseEnvelope(text: string): ApiEnvelope {
+  const envelope = text.startsWith('{') ? (JSON.parse(text) as ApiEnvelope) : null;
+  if (envelope?.E) throw new CommandError(EXIT.refused, `error ${envelope.E.c}: ${escapeControlChars(envelope.E.m)}`);
+  if (envelope !== null && (envelope.E === null || envelope.e !== undefined)) return envelope;
+  throw new Error(`the response is not ${envelope === null ? 'JSON' : 'from a lumesh API'}: ${firstLine(text)}`);
 }
 
 /** Returns the TLS options for `--cacert` and `--insecure`. */
-export function trust({ cacert, insecure }: TrustOptions): { rejectUnauthorized?: boolean; ca?: Buffer } {
+export function tlsOptions({ cacert, insecure }: TrustOptions): { rejectUnauthorized?: boolean; ca?: Buffer } {
   if (insecure) return { rejectUnauthorized: false };
   try {
     return cacert === undefined ? {} : { ca: readFileSync(cacert) };
@@ -72,11 +72,11 @@ export function trust({ cacert, insecure }: TrustOptions): { rejectUnauthorized?
 }
 
 /** Returns a dispatcher with custom TLS options, or undefined to use the default. */
-function trusting(options: TrustOptions): Dispatcher | undefined {
-  return options.insecure || options.cacert !== undefined ? new Agent({ connect: trust(options) }) : undefined;
+function dispatcherFor(options: TrustOptions): Dispatcher | undefined {
+  return options.insecure || options.cacert !== undefined ? new Agent({ connect: tlsOptions(options) }) : undefined;
 }
 
-export function address({ api }: ClientOptions, path: string): URL {
+export function apiUrl({ api }: ClientOptions, path: string): URL {
   const text = api.includes('://') ? api : `http://${api}`;
   if (!/^https?:\/\//.test(text) || !URL.canParse(text))
     throw new CommandError(EXIT.usage, `invalid API address "${api}"; expected http://host:port`);
@@ -90,7 +90,7 @@ export function address({ api }: ClientOptions, path: string): URL {
   return new URL(path, origin);
 }
 
-export function login(options: ClientOptions): Record<string, string> {
+export function authHeaders(options: ClientOptions): Record<string, string> {
   const user = options.user ?? readVariable(process.env, 'LUMESH_USER');
   if (user && !user.includes(':')) throw new CommandError(EXIT.usage, '--user (or LUMESH_USER) must be name:password');
   return user ? { authorization: `Basic ${Buffer.from(user).toString('base64')}` } : {};
@@ -99,8 +99,8 @@ export function login(options: ClientOptions): Record<string, string> {
 /** Converts a connection failure to a CommandError. An existing CommandError is returned unchanged. */
 export function unreachable(options: ClientOptions, error: unknown): CommandError {
   if (error instanceof CommandError) return error;
-  const late = error instanceof Error && error.name === 'TimeoutError';
-  const cause = late ? `timed out after ${patience(options)} s` : causeOf(error);
+  const timedOut = error instanceof Error && error.name === 'TimeoutError';
+  const cause = timedOut ? `timed out after ${timeoutSeconds(options)} s` : causeOf(error);
   const hint = hintOf(options.api, cause) ?? 'check that a node is running, or set --api';
   return new CommandError(EXIT.unreachable, `cannot reach ${options.api} (${cause}); ${hint}`);
 }

@@ -8,16 +8,16 @@ import type { ChannelReport, NodeReport } from '../node/admin/reports.js';
 import { escapeControlChars } from '../observability/escape-control-chars.js';
 import { type ClientOptions, call } from './api-client.js';
 import { CommandError, EXIT } from './exit.js';
-import { spell, table } from './table.js';
+import { formatDuration, table } from './table.js';
 
 type Print = (text: string) => void;
 
-export interface AskOptions extends ClientOptions {
+export interface ApiCommandOptions extends ClientOptions {
   /** Prints the node's responses as JSON, one per line. */
   readonly json?: boolean;
 }
 
-export async function publish(options: AskOptions, channel: string, text: string, print: Print): Promise<void> {
+export async function publish(options: ApiCommandOptions, channel: string, text: string, print: Print): Promise<void> {
   const payload = await payloadOf(text);
   const result = await call<{ s: number; f: number; u?: string[] }>(options, '/v1/mesh/publish', {
     c: channel,
@@ -27,30 +27,30 @@ export async function publish(options: AskOptions, channel: string, text: string
   print(`success ${result.s}, fail ${result.f}${result.u ? `, not confirmed by ${result.u.join(', ')}` : ''}`);
 }
 
-interface Traced {
+interface TraceResult {
   readonly s: number;
   readonly f: number;
   readonly way: readonly { ms: number; what: string; node: string | null; success: number; fail: number }[];
 }
 
 /** Publishes a trace message and prints one line for each routing step. */
-export async function trace(options: AskOptions, channel: string, print: Print): Promise<void> {
-  const traced = await call<Traced>(options, '/v1/mesh/trace', { c: channel });
+export async function trace(options: ApiCommandOptions, channel: string, print: Print): Promise<void> {
+  const traced = await call<TraceResult>(options, '/v1/mesh/trace', { c: channel });
   if (options.json) return print(JSON.stringify(traced));
   for (const { ms, what, node, success, fail } of traced.way) {
-    const words: Readonly<Record<string, string>> = {
+    const labels: Readonly<Record<string, string>> = {
       asked: 'lookup sent to an owner',
       answered: 'lookup completed',
       sent: `sent to ${node}`,
       delivered: `delivered by ${node}: ${success}${fail > 0 ? `, failed: ${fail}` : ''}`,
       silent: `${node} did not confirm`,
     };
-    print(`${ms.toFixed(2).padStart(9)} ms  ${words[what] ?? what}`);
+    print(`${ms.toFixed(2).padStart(9)} ms  ${labels[what] ?? what}`);
   }
   print(`success ${traced.s}, fail ${traced.f}`);
 }
 
-export async function send(options: AskOptions, clientId: string, text: string, print: Print): Promise<void> {
+export async function send(options: ApiCommandOptions, clientId: string, text: string, print: Print): Promise<void> {
   const result = await call(options, '/v1/mesh/send', { c: clientId, ...(await payloadOf(text)) });
   print(options.json ? JSON.stringify(result) : 'sent');
 }
@@ -69,19 +69,19 @@ export async function payloadOf(text: string, input: Readable = process.stdin): 
  * Formats a message for the terminal. Binary data becomes Base64, and control characters are escaped unless `raw` is
  * set.
  */
-export function textOf({ t, d }: Record<string, unknown>, { raw }: { readonly raw?: boolean }): string {
+export function formatMessage({ t, d }: Record<string, unknown>, { raw }: { readonly raw?: boolean }): string {
   const text = t === 'binary' ? `base64:${d}` : String(d);
   return raw ? text : escapeControlChars(text);
 }
 
-export interface HistoryOptions extends AskOptions {
+export interface HistoryOptions extends ApiCommandOptions {
   readonly raw?: boolean;
   readonly since?: string;
   readonly limit: number;
   readonly reverse?: boolean;
 }
 
-interface HistoryAnswer {
+interface HistoryResponse {
   readonly position: string;
   readonly recovered: boolean;
   readonly reason?: string;
@@ -96,16 +96,16 @@ export async function history(options: HistoryOptions, name: string, print: Prin
     reverse: `${reverse}`,
     ...(since === undefined ? {} : { since }),
   });
-  const kept = await call<HistoryAnswer>(options, `/v1/channels/${encodeURIComponent(name)}/history?${query}`);
-  if (options.json) return print(JSON.stringify(kept));
-  if (!kept.recovered) {
-    const text = `cannot recover all messages since ${since} (${kept.reason}); the current position is ${kept.position}`;
+  const result = await call<HistoryResponse>(options, `/v1/channels/${encodeURIComponent(name)}/history?${query}`);
+  if (options.json) return print(JSON.stringify(result));
+  if (!result.recovered) {
+    const text = `cannot recover all messages since ${since} (${result.reason}); the current position is ${result.position}`;
     throw new CommandError(EXIT.refused, text);
   }
-  for (const message of kept.messages) print(`${message.position}\t${textOf(message, options)}`);
+  for (const message of result.messages) print(`${message.position}\t${formatMessage(message, options)}`);
 }
 
-export async function members(options: AskOptions, print: Print): Promise<void> {
+export async function members(options: ApiCommandOptions, print: Print): Promise<void> {
   const all = await call<readonly NodeReport[]>(options, '/v1/nodes?gone=true');
   if (options.json) return print(JSON.stringify(all));
   // Older nodes omit fields that were added later, such as `gone`.
@@ -131,19 +131,22 @@ export async function members(options: AskOptions, print: Print): Promise<void> 
     String(node.connections ?? '?'),
     String(node.channels ?? '?'),
     milliseconds(node.link?.roundTripMs),
-    node.link?.lastCanaryMs == null ? '-' : `${spell(Math.round(node.link.lastCanaryMs / 1000))} ago`,
+    node.link?.lastCanaryMs == null ? '-' : `${formatDuration(Math.round(node.link.lastCanaryMs / 1000))} ago`,
     node.link?.queueBytes === undefined ? '-' : `${node.link.queueBytes} B`,
     String(node.link?.dropped ?? '-'),
     node.link?.digest?.slice(0, 8) ?? '-',
   ]);
   print(table(head, rows));
-  for (const { nodeId, reasons } of nodes) for (const why of reasons ?? []) print(`${nodeId} is not ready: ${why}`);
+  for (const { nodeId, reasons } of nodes)
+    for (const reason of reasons ?? []) print(`${nodeId} is not ready: ${reason}`);
   for (const { nodeId, state, gone } of all)
     if (gone)
-      print(`${nodeId} is no longer a member (${state}, ${spell(gone.seconds)} ago): ${escapeControlChars(gone.why)}`);
+      print(
+        `${nodeId} is no longer a member (${state}, ${formatDuration(gone.seconds)} ago): ${escapeControlChars(gone.why)}`,
+      );
 }
 
-export async function channel(options: AskOptions, name: string, print: Print): Promise<void> {
+export async function channel(options: ApiCommandOptions, name: string, print: Print): Promise<void> {
   const report = await call<ChannelReport>(options, `/v1/channels/${encodeURIComponent(name)}`);
   if (options.json) return print(JSON.stringify(report));
   const nodes = new Set([...Object.keys(report.subscribers), ...report.owners, ...report.route.map((to) => to.nodeId)]);
@@ -170,21 +173,21 @@ export async function channel(options: AskOptions, name: string, print: Print): 
 }
 
 export async function presence(
-  options: AskOptions & { readonly limit?: number },
+  options: ApiCommandOptions & { readonly limit?: number },
   name: string,
   print: Print,
 ): Promise<void> {
   const path = `/v1/channels/${encodeURIComponent(name)}/presence?limit=${options.limit ?? 1000}`;
-  const there = await call<PresenceAnswer>(options, path);
-  if (options.json) return print(JSON.stringify(there));
-  const rows = there.members.map(({ client, user, info }) => [
+  const result = await call<PresenceAnswer>(options, path);
+  if (options.json) return print(JSON.stringify(result));
+  const rows = result.members.map(({ client, user, info }) => [
     client,
     escapeControlChars(user || '-'),
     info === null ? '' : escapeControlChars(JSON.stringify(info)),
   ]);
   if (rows.length > 0) print(table(['CLIENT', 'USER', 'INFO'], rows));
-  const shown = there.complete ? '' : `; showing the first ${rows.length}`;
-  print(`${there.clients} clients, ${there.users} users${shown}`);
+  const shown = result.complete ? '' : `; showing the first ${rows.length}`;
+  print(`${result.clients} clients, ${result.users} users${shown}`);
 }
 
 function milliseconds(value: number | null | undefined): string {

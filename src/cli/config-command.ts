@@ -44,7 +44,7 @@ function renameKey(document: Document, path: readonly string[], name: string): v
     if (isScalar(key) && key.value === path.at(-1)) key.value = name;
 }
 
-function notesOf({ doc, expected, unit, live, source, here }: Shown): string {
+function notesOf({ doc, expected, unit, live, source, here }: SettingRow): string {
   const notes = [expected, unit, live ? 'live' : ''].filter(Boolean).join(', ');
   const lines = [doc, `${notes} [${source}]`];
   return [
@@ -53,7 +53,7 @@ function notesOf({ doc, expected, unit, live, source, here }: Shown): string {
   ].join('\n');
 }
 
-interface Shown {
+interface SettingRow {
   readonly path: string;
   readonly value: unknown;
   /** The effective value on this machine, for a limit that is derived from available memory. */
@@ -66,8 +66,8 @@ interface Shown {
 }
 
 /** Yields every setting. A setting inside a list is yielded once for each item. */
-function* shown({ config, sources, secretPaths }: Loaded): Generator<Shown> {
-  const bounds: Readonly<Record<string, number>> = { ...memoryBounds(config, memoryFor(1)) };
+function* shown({ config, sources, secretPaths }: Loaded): Generator<SettingRow> {
+  const limits: Readonly<Record<string, number>> = { ...memoryBounds(config, memoryFor(1)) };
   for (const { path, expected, unit, doc, live, secret, shownAs } of settings()) {
     for (const full of expand(path.split('.'), config, [])) {
       const value = valueAt(full, config);
@@ -76,7 +76,7 @@ function* shown({ config, sources, secretPaths }: Loaded): Generator<Shown> {
       const isSecret = secret || hasLogin || isSecretOption(full, config, secretPaths);
       yield {
         path: dotted,
-        here: value === 0 ? bounds[dotted] : undefined,
+        here: value === 0 ? limits[dotted] : undefined,
         value: value && isSecret ? SECRET : (shownAs?.[String(value)] ?? value),
         source: sources.get(dotted) ?? 'default',
         expected,

@@ -27,82 +27,82 @@ const NO_CODE = 1005;
  * Runs until the server closes the connection, or the input ends and its replies have arrived. `printError` receives
  * status lines.
  */
-export async function connect(url: string, options: ConnectOptions, print: Print, tell: Print): Promise<void> {
+export async function connect(url: string, options: ConnectOptions, print: Print, printError: Print): Promise<void> {
   if (!/^wss?:\/\/[^#]+$/.test(url) || !URL.canParse(url))
     throw new CommandError(EXIT.usage, `invalid WebSocket URL "${url}"; expected ws://host:port/path`);
-  let answers: Answers | undefined;
-  const begun = (socket: WebSocket): undefined => {
-    tell(`connected to ${redactUrls(url)}; type a line to send it`);
-    const waiting = new Answers(options.wait * 1000, () => socket.close(NORMAL));
-    answers = waiting;
+  let replies: ReplyTracker | undefined;
+  const onOpen = (socket: WebSocket): undefined => {
+    printError(`connected to ${redactUrls(url)}; type a line to send it`);
+    const tracker = new ReplyTracker(options.wait * 1000, () => socket.close(NORMAL));
+    replies = tracker;
     const lines = createInterface({ input: process.stdin });
     lines.on('line', (line) => {
       if (line === '') return;
       socket.send(line);
-      waiting.asked();
+      tracker.onSent();
     });
-    lines.on('close', () => waiting.thatWasAll());
+    lines.on('close', () => tracker.onInputEnd());
   };
-  const heard = (data: Buffer, isBinary: boolean): void => {
+  const onMessage = (data: Buffer, isBinary: boolean): void => {
     const text = isBinary ? `base64:${data.toString('base64')}` : data.toString();
     print(options.raw ? text : escapeControlChars(text));
-    answers?.came();
+    replies?.onReceived();
   };
   let closed: readonly [code: number, words: string];
   try {
-    closed = await runWebSocketSession(url, { ...options, patience: options.wait }, { begun, heard });
+    closed = await runWebSocketSession(url, { ...options, timeoutSeconds: options.wait }, { onOpen, onMessage });
   } catch (error) {
     if (error instanceof CommandError) throw error;
     const cause = causeOf(error);
-    const why = [cause, hintOf(url, cause)].filter(Boolean).join('; ');
-    throw new CommandError(EXIT.unreachable, `cannot reach ${url} (${why})`);
+    const detail = [cause, hintOf(url, cause)].filter(Boolean).join('; ');
+    throw new CommandError(EXIT.unreachable, `cannot reach ${url} (${detail})`);
   }
-  answers?.stop();
+  replies?.stop();
   process.stdin.pause();
-  const [code, words] = closed;
-  if (code !== NORMAL && code !== NO_CODE) throw new CommandError(EXIT.unreachable, `closed (${words})`);
-  tell(`closed (${words})`);
+  const [code, description] = closed;
+  if (code !== NORMAL && code !== NO_CODE) throw new CommandError(EXIT.unreachable, `closed (${description})`);
+  printError(`closed (${description})`);
 }
 
 /**
  * Decides when to close after piped input ends: when one message has arrived for each line sent, or after a timeout.
  * The timeout is needed because some protocols do not reply to every line and a busy channel is never idle.
  */
-class Answers {
-  private open = 0;
+class ReplyTracker {
+  private pending = 0;
   private ended = false;
   /** The time at which to close even if messages are still arriving. */
-  private end = 0;
+  private deadline = 0;
   private timer: NodeJS.Timeout | undefined;
 
   constructor(
-    private readonly longestMs: number,
-    private readonly over: () => void,
+    private readonly timeoutMs: number,
+    private readonly onDone: () => void,
   ) {}
 
-  asked(): void {
-    this.open++;
+  onSent(): void {
+    this.pending++;
   }
 
-  came(): void {
-    this.open--;
-    if (this.ended) this.waitFor();
+  onReceived(): void {
+    this.pending--;
+    if (this.ended) this.schedule();
   }
 
-  thatWasAll(): void {
+  onInputEnd(): void {
     this.ended = true;
-    this.end = performance.now() + this.longestMs;
-    this.waitFor();
+    this.deadline = performance.now() + this.timeoutMs;
+    this.schedule();
   }
 
   stop(): void {
     clearTimeout(this.timer);
   }
 
-  private waitFor(): void {
+  private schedule(): void {
     clearTimeout(this.timer);
     const now = performance.now();
-    if (this.open >= 0) this.end = now + this.longestMs;
-    this.timer = setTimeout(this.over, this.open > 0 ? this.longestMs : Math.min(QUIET_MS, this.end - now));
+    if (this.pending >= 0) this.deadline = now + this.timeoutMs;
+    this.timer = setTimeout(this.onDone, this.pending > 0 ? this.timeoutMs : Math.min(QUIET_MS, this.deadline - now));
   }
 }

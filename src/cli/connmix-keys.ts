@@ -4,12 +4,12 @@
  */
 
 /** The result of converting one value. */
-export type Outcome =
+export type KeyConversion =
   | { readonly to: string; readonly value?: unknown; readonly why?: string }
   /** The key has no equivalent, for the given reason. */
   | { readonly dropped: string };
 
-export interface Around {
+export interface ConversionContext {
   /** Whether the file defines API users. */
   readonly hasUsers: boolean;
   /** Whether this is a single-host installation, with the CONNMIX center on the same machine. */
@@ -18,7 +18,7 @@ export interface Around {
   readonly peersPort: number;
 }
 
-type Rule = (value: unknown, around: Around) => Outcome;
+type Rule = (value: unknown, around: ConversionContext) => KeyConversion;
 
 const as =
   (to: string): Rule =>
@@ -106,19 +106,19 @@ export const KEYS: Readonly<Record<string, Rule>> = {
 };
 
 /** Keys that were renamed in CONNMIX 1.0.3, after conversion to camel case. */
-const OLD: readonly (readonly [RegExp, string])[] = [
+const RENAMED_KEYS: readonly (readonly [RegExp, string])[] = [
   [/^center\.server\./, 'center.apiServer.'],
   [/^(engine\.servers\.\d+)\.bytecodeExpires$/, '$1.byteCodeExpires'],
 ];
 
 /** Converts a key to its CONNMIX 1.0.3 spelling, such as `engine.mesh_point.port` to `engine.meshPoint.port`. */
-export function today(path: string): string {
+export function currentKeyName(path: string): string {
   const camel = path.replace(/_([a-z])/g, (_, letter: string) => letter.toUpperCase());
-  return OLD.reduce((text, [old, now]) => text.replace(old, now), camel);
+  return RENAMED_KEYS.reduce((text, [old, now]) => text.replace(old, now), camel);
 }
 
 /** Uses the registry's host as a seed, because that machine probably also runs a node. */
-function registry(value: unknown, { isSingle, peersPort }: Around): Outcome {
+function registry(value: unknown, { isSingle, peersPort }: ConversionContext): KeyConversion {
   if (isSingle) return { dropped: NO_CENTER };
   const host = String(value).replace(/:\d+$/, '');
   return {

@@ -26,42 +26,42 @@ export async function demo(nodes: number, print: Print, file?: string): Promise<
       'cluster.port must not be 0 in the demo, because the nodes use it to find each other',
     );
   print(`starting ${nodes} ${nodes === 1 ? 'node' : 'nodes'} …`);
-  const family = new Family(nodes, config, print, file === undefined ? [] : [file]);
-  onSignals({ leave: () => family.leave(), endNow: () => family.leave('SIGKILL') });
+  const processes = new DemoCluster(nodes, config, print, file === undefined ? [] : [file]);
+  onSignals({ leave: () => processes.leave(), forceExit: () => processes.leave('SIGKILL') });
   try {
-    const reports = await family.begin();
-    if (!family.leaving)
+    const reports = await processes.start();
+    if (!processes.leaving)
       print(
-        whatToTry(
+        instructions(
           reports.map((report) => report.addresses),
-          family.pids(),
+          processes.pids(),
         ),
       );
   } catch (error) {
-    const wanted = family.leaving;
-    family.leave();
-    await family.ended;
-    if (!wanted) throw error;
+    const wasStopping = processes.leaving;
+    processes.leave();
+    await processes.ended;
+    if (!wasStopping) throw error;
   }
   const keys = createInterface({ input: process.stdin });
-  keys.on('line', (line) => family.startAgain(Number(line.trim())));
-  keys.on('close', () => family.goOnAlone());
-  const failed = await family.ended;
+  keys.on('line', (line) => processes.restart(Number(line.trim())));
+  keys.on('close', () => processes.onInputClosed());
+  const failed = await processes.ended;
   keys.close();
   process.stdin.pause();
   if (failed !== null) throw new CommandError(EXIT.refused, `a node exited with ${failed}`);
 }
 
 /** The demo's node processes. The user can restart a node that has exited. */
-class Family {
+class DemoCluster {
   leaving = false;
   /** True once standard input has closed, after which no node can be restarted. */
-  private alone = false;
+  private inputClosed = false;
   /** Resolves when all nodes have exited, with the first abnormal exit status, or null if there was none. */
   readonly ended: Promise<string | null>;
   private readonly nodes: (ChildProcess | null)[] = [];
   private failed: string | null = null;
-  private over: (failed: string | null) => void = () => undefined;
+  private resolveEnded: (failed: string | null) => void = () => undefined;
 
   constructor(
     private readonly size: number,
@@ -70,12 +70,12 @@ class Family {
     private readonly fileArguments: readonly string[],
   ) {
     this.ended = new Promise((resolve) => {
-      this.over = resolve;
+      this.resolveEnded = resolve;
     });
   }
 
   /** Starts all nodes. Rejects if any of them exits before it is ready. */
-  begin(): Promise<Report[]> {
+  start(): Promise<Report[]> {
     return Promise.all(Array.from({ length: this.size }, (_, index) => this.launch(index, index === 0 ? [] : [0])));
   }
 
@@ -87,17 +87,17 @@ class Family {
     if (!this.leaving) this.print('shutting down …');
     this.leaving = true;
     for (const node of this.nodes) node?.kill(signal);
-    this.look();
+    this.checkFinished();
   }
 
   /** Lets the demo exit once all nodes have exited. */
-  goOnAlone(): void {
-    this.alone = true;
-    this.look();
+  onInputClosed(): void {
+    this.inputClosed = true;
+    this.checkFinished();
   }
 
   /** Restarts a node if it has exited. Node numbers start at 1. */
-  startAgain(number: number): void {
+  restart(number: number): void {
     const index = number - 1;
     if (this.leaving || this.nodes[index] !== null) return;
     this.print(`restarting node-${number} …`);
@@ -127,23 +127,23 @@ class Family {
       });
       child.once('exit', (code, signal) => {
         this.nodes[index] = null;
-        if (ready) this.lost(index, signal ?? `code ${code}`);
+        if (ready) this.onExit(index, signal ?? `code ${code}`);
         reject(new CommandError(code ?? EXIT.refused, `node-${index + 1} failed to start; see the error above`));
-        this.look();
+        this.checkFinished();
       });
     });
   }
 
   /** Records and reports a node's exit. */
-  private lost(index: number, how: string): void {
-    if (how !== 'code 0' && (this.leaving || this.alone)) this.failed ??= how;
+  private onExit(index: number, status: string): void {
+    if (status !== 'code 0' && (this.leaving || this.inputClosed)) this.failed ??= status;
     if (this.leaving) return;
-    const offer = this.alone ? '' : ` Type ${index + 1} and press Enter to restart it.`;
-    this.print(`node-${index + 1} exited (${how}).${offer}`);
+    const hint = this.inputClosed ? '' : ` Type ${index + 1} and press Enter to restart it.`;
+    this.print(`node-${index + 1} exited (${status}).${hint}`);
   }
 
-  private look(): void {
-    if ((this.leaving || this.alone) && this.nodes.every((node) => node === null)) this.over(this.failed);
+  private checkFinished(): void {
+    if ((this.leaving || this.inputClosed) && this.nodes.every((node) => node === null)) this.resolveEnded(this.failed);
   }
 }
 
@@ -152,15 +152,15 @@ const MAIN = packagePath('dist/main.js');
 function flagsOf(index: number, seeds: readonly number[], config: Config): string[] {
   const { cluster, api, servers } = config;
   /** Port 0 selects a free port, so it is not shifted. */
-  const moved = (port: number): number => (port === 0 ? 0 : port + index * PORT_STEP);
+  const shifted = (port: number): number => (port === 0 ? 0 : port + index * PORT_STEP);
   const flags = [
     `node.id=node-${index + 1}`,
-    `cluster.port=${moved(cluster.port)}`,
+    `cluster.port=${shifted(cluster.port)}`,
     `cluster.seeds=${seeds.map((seed) => `127.0.0.1:${cluster.port + seed * PORT_STEP}`).join(',')}`,
-    `api.port=${moved(api.port)}`,
-    `api.grpcPort=${moved(api.grpcPort)}`,
-    `api.redisPort=${moved(api.redisPort)}`,
-    ...servers.flatMap(({ port }, k) => [`servers.${k}.bind=127.0.0.1`, `servers.${k}.port=${moved(port)}`]),
+    `api.port=${shifted(api.port)}`,
+    `api.grpcPort=${shifted(api.grpcPort)}`,
+    `api.redisPort=${shifted(api.redisPort)}`,
+    ...servers.flatMap(({ port }, k) => [`servers.${k}.bind=127.0.0.1`, `servers.${k}.port=${shifted(port)}`]),
     'cluster.profile=local',
     'drainSeconds=1',
     // The demo reports node exits itself, and other events are visible in the console.
@@ -170,7 +170,7 @@ function flagsOf(index: number, seeds: readonly number[], config: Config): strin
   return flags.flatMap((flag) => ['--set', flag]);
 }
 
-function whatToTry(nodes: readonly Report['addresses'][], pids: readonly (number | undefined)[]): string {
+function instructions(nodes: readonly Report['addresses'][], pids: readonly (number | undefined)[]): string {
   const first = nodes[0];
   const last = nodes[nodes.length - 1];
   const clients = nodes.map(

@@ -3,13 +3,13 @@
 import type { ChannelList, ConnectionList, ConnectionsClosed, EventReport } from '../node/admin/reports.js';
 import { escapeControlChars } from '../observability/escape-control-chars.js';
 import { call } from './api-client.js';
-import type { AskOptions } from './api-commands.js';
+import type { ApiCommandOptions } from './api-commands.js';
 import { CommandError, EXIT } from './exit.js';
-import { spell, table } from './table.js';
+import { formatDuration, table } from './table.js';
 
 type Print = (text: string) => void;
 
-export interface ListOptions extends AskOptions {
+export interface ListOptions extends ApiCommandOptions {
   readonly limit: number;
   readonly after?: string;
   /** Fetches all pages. */
@@ -18,8 +18,8 @@ export interface ListOptions extends AskOptions {
 
 /** Lists channels. In `pattern`, `*` matches any characters; a pattern without `*` is a prefix. */
 export async function channels(options: ListOptions, pattern: string | undefined, print: Print): Promise<void> {
-  const wanted = pattern === undefined ? {} : pattern.includes('*') ? { match: pattern } : { prefix: pattern };
-  await pages<ChannelList>(options, '/v1/channels', wanted, print, ({ channels }) =>
+  const filter = pattern === undefined ? {} : pattern.includes('*') ? { match: pattern } : { prefix: pattern };
+  await printPages<ChannelList>(options, '/v1/channels', filter, print, ({ channels }) =>
     listOf(
       'channels',
       ['CHANNEL', 'SUBSCRIBERS', 'NODES'],
@@ -42,25 +42,25 @@ export interface ConnectionOptions extends ListOptions {
 
 export async function connections(options: ConnectionOptions, print: Print): Promise<void> {
   const { id, node, channel, address, close, reason } = options;
-  const wanted = { c: id, node, user: options.userId, channel, address };
+  const filter = { c: id, node, user: options.userId, channel, address };
   if (close) {
     if ((id ?? options.userId ?? channel ?? address) === undefined)
       throw new CommandError(EXIT.usage, '--close requires a filter: --id, --user-id, --channel or --address');
     // An empty filter is most likely an unset shell variable, and ignoring it would close too many connections.
-    if (Object.values(wanted).includes(''))
+    if (Object.values(filter).includes(''))
       throw new CommandError(
         EXIT.usage,
         'no connections were closed because --id, --user-id, --node, --channel or --address is empty',
       );
-    const answer = await call<ConnectionsClosed>(options, '/v1/connections/close', {
-      ...wanted,
+    const result = await call<ConnectionsClosed>(options, '/v1/connections/close', {
+      ...filter,
       reason,
     });
-    if (options.json) return print(JSON.stringify(answer));
-    const silent = answer.unconfirmed?.length ? `; no response from ${answer.unconfirmed.join(', ')}` : '';
-    return print(`closed ${answer.closed}${silent}`);
+    if (options.json) return print(JSON.stringify(result));
+    const unresponsive = result.unconfirmed?.length ? `; no response from ${result.unconfirmed.join(', ')}` : '';
+    return print(`closed ${result.closed}${unresponsive}`);
   }
-  await pages<ConnectionList>(options, '/v1/connections', wanted, print, ({ connections }) =>
+  await printPages<ConnectionList>(options, '/v1/connections', filter, print, ({ connections }) =>
     listOf(
       'connections',
       ['ID', 'NODE', 'USER', 'ADDRESS', 'PROTOCOL', 'AGE', 'BUFFERED', 'CHANNELS'],
@@ -70,7 +70,7 @@ export async function connections(options: ConnectionOptions, print: Print): Pro
         one.user || '-',
         one.address ?? '?',
         one.protocol ?? '?',
-        one.seconds === undefined ? '?' : spell(one.seconds),
+        one.seconds === undefined ? '?' : formatDuration(one.seconds),
         one.waitingBytes === undefined ? '?' : `${one.waitingBytes} B`,
         `${channels.join(' ')}${one.subscriptions > channels.length ? ` … (${one.subscriptions} total)` : ''}`,
       ]),
@@ -85,23 +85,24 @@ const listOf = (what: string, head: readonly string[], rows: readonly (readonly 
 const quoted = (text: string): string => `'${escapeControlChars(text).replaceAll("'", "'\\''")}'`;
 
 /** Prints one page or all pages, and reports any nodes that did not respond. */
-async function pages<Page extends { next: string | null; matching: Readonly<Record<string, number | null>> }>(
+async function printPages<Page extends { next: string | null; matching: Readonly<Record<string, number | null>> }>(
   options: ListOptions,
   path: string,
-  wanted: Readonly<Record<string, string | undefined>>,
+  filter: Readonly<Record<string, string | undefined>>,
   print: Print,
   show: (page: Page) => string,
 ): Promise<void> {
   let after = options.after ?? '';
   for (let first = true; ; first = false) {
     const query = new URLSearchParams({ limit: `${options.limit}`, after });
-    for (const [name, value] of Object.entries(wanted)) if (value !== undefined) query.set(name, value);
+    for (const [name, value] of Object.entries(filter)) if (value !== undefined) query.set(name, value);
     const page = await call<Page>(options, `${path}?${query}`);
     const text = options.json ? JSON.stringify(page) : show(page);
     if (first || options.json) print(text);
     else if (text.includes('\n')) print(text.slice(text.indexOf('\n') + 1));
-    const silent = Object.keys(page.matching ?? {}).filter((node) => page.matching[node] === null);
-    if (silent.length > 0 && !options.json) print(`The list is incomplete: no response from ${silent.join(', ')}.`);
+    const unresponsive = Object.keys(page.matching ?? {}).filter((node) => page.matching[node] === null);
+    if (unresponsive.length > 0 && !options.json)
+      print(`The list is incomplete: no response from ${unresponsive.join(', ')}.`);
     if (typeof page.next !== 'string') return;
     if (!options.all) {
       if (!options.json) print(`More results are available: use --all or --after ${quoted(page.next)}`);
@@ -112,17 +113,17 @@ async function pages<Page extends { next: string | null; matching: Readonly<Reco
 }
 
 /** Prints recent events, newest last. */
-export async function events(options: AskOptions & { readonly limit: number }, print: Print): Promise<void> {
+export async function events(options: ApiCommandOptions & { readonly limit: number }, print: Print): Promise<void> {
   const found = await call<readonly EventReport[]>(options, `/v1/events?limit=${options.limit}`);
   if (options.json) return print(JSON.stringify(found));
   const rows = [...found].reverse().map(({ at, event, text, times, nodes = [], fields = {} }) => {
     const { member, cure, ...others } = fields;
-    const said = Object.entries(others)
+    const details = Object.entries(others)
       .filter(([, value]) => value !== null && value !== '')
       .map(([name, value]) => `${name === 'why' ? 'cause' : name}: ${textOf(value)}`);
     const first = text.replace(/\.$/, '');
-    const happened = [times > 1 ? `${first} (${times} times)` : first, ...said].join(', ');
-    const what = cure === undefined ? happened : `${happened}. ${textOf(cure)}`;
+    const summary = [times > 1 ? `${first} (${times} times)` : first, ...details].join(', ');
+    const what = cure === undefined ? summary : `${summary}. ${textOf(cure)}`;
     return [at.replace('T', ' ').slice(0, -1), event, String(member ?? nodes[0] ?? '?'), what];
   });
   print(rows.length === 0 ? 'No events.' : table(['TIME (UTC)', 'EVENT', 'NODE', 'MESSAGE'], rows));

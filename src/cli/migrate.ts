@@ -13,13 +13,13 @@ import { ConfigError } from '../config/errors.js';
 import { loadConfig } from '../config/load.js';
 import type { Config } from '../config/schema.js';
 import { convertCentrifugoConfig, isCentrifugoConfig, isOldCentrifugoConfig } from './centrifugo-config.js';
-import { type Around, isSingle, KEYS, today } from './connmix-keys.js';
+import { type ConversionContext, currentKeyName, isSingle, KEYS } from './connmix-keys.js';
 import { CommandError, EXIT } from './exit.js';
 import { comment } from './yaml-comments.js';
 
 type Print = (text: string) => void;
 
-interface Kept {
+interface ConvertedSetting {
   /** The path in the lumesh configuration, such as `servers.0.port`. */
   readonly path: string;
   readonly value: unknown;
@@ -29,7 +29,7 @@ interface Kept {
   readonly why: string | undefined;
 }
 
-interface Dropped {
+interface DroppedSetting {
   readonly from: string;
   readonly value: unknown;
   readonly why: string;
@@ -42,33 +42,33 @@ interface Leaf {
 }
 
 /** Sends the converted file to `print` and diagnostics to `printError`. Script paths are made relative to `folder`. */
-export async function migrate(file: string, print: Print, tell: Print, folder = process.cwd()): Promise<void> {
+export async function migrate(file: string, print: Print, printError: Print, folder = process.cwd()): Promise<void> {
   if (file.endsWith('.toml')) throw unreadable(file, 'TOML is not supported; convert the file to JSON or YAML');
   const leaves = read(file);
   const paths = leaves.map(({ path }) => path);
-  if (isCentrifugoConfig(paths)) return migrateCentrifugo(file, leaves, print, tell);
+  if (isCentrifugoConfig(paths)) return migrateCentrifugo(file, leaves, print, printError);
   if (isOldCentrifugoConfig(paths))
     throw unreadable(file, 'this configuration is for Centrifugo 5 or earlier; upgrade it to version 6 first');
   const { kept, dropped } = translate(leaves, dirname(file), folder);
   const config = check(kept, file);
   const { checkScript } = await import('../node/check-script.js');
-  const said: string[] = [];
+  const diagnostics: string[] = [];
   let failed = 0;
   // A listener without an entry uses a bundled script.
   const servers = config.servers.filter(({ entry }) => entry !== '');
   for (const server of servers) {
     const { problem, missing } = await checkScript(config.lua, server, resolve(folder, server.entry));
     if (problem !== null) failed++;
-    said.push(problem === null ? `${server.entry}: loaded successfully` : `${server.entry}: ${problem}`);
-    for (const name of missing) said.push(`  ${name} is not available`);
+    diagnostics.push(problem === null ? `${server.entry}: loaded successfully` : `${server.entry}: ${problem}`);
+    for (const name of missing) diagnostics.push(`  ${name} is not available`);
   }
   print(written(file, kept, dropped));
-  for (const line of said) tell(line);
+  for (const line of diagnostics) printError(line);
   if (failed > 0)
     throw new CommandError(EXIT.refused, `${failed} of ${servers.length} scripts failed to load; see the errors above`);
 }
 
-function migrateCentrifugo(file: string, leaves: readonly Leaf[], print: Print, tell: Print): void {
+function migrateCentrifugo(file: string, leaves: readonly Leaf[], print: Print, printError: Print): void {
   const { settings, dropped, warnings } = convertCentrifugoConfig(
     new Map(leaves.map(({ path, value }) => [path, value])),
   );
@@ -92,7 +92,7 @@ function migrateCentrifugo(file: string, leaves: readonly Leaf[], print: Print, 
     .join('\n')
     .replace(/^(?=.)/gm, ' ');
   print(document.toString({ lineWidth: 0 }).trimEnd());
-  for (const line of report) tell(line);
+  for (const line of report) printError(line);
 }
 
 /** Returns every value in the file with its path and line number. */
@@ -144,31 +144,35 @@ function unreadable(file: string, what: string): CommandError {
   return new CommandError(EXIT.usage, `${file}: ${what}; nothing was written`);
 }
 
-function translate(leaves: readonly Leaf[], from: string, folder: string): { kept: Kept[]; dropped: Dropped[] } {
-  const byPath = new Map(leaves.map((leaf) => [today(leaf.path), leaf]));
+function translate(
+  leaves: readonly Leaf[],
+  from: string,
+  folder: string,
+): { kept: ConvertedSetting[]; dropped: DroppedSetting[] } {
+  const byPath = new Map(leaves.map((leaf) => [currentKeyName(leaf.path), leaf]));
   const value = (path: string) => byPath.get(path)?.value;
-  const around: Around = {
+  const context: ConversionContext = {
     hasUsers: leaves.some(({ path }) => /^access\.users\.\d/.test(path)),
     isSingle: isSingle(value('engine.centerRegistry')),
     peersPort: Number(value('engine.meshPoint.port') ?? 6788),
   };
-  const kept: Kept[] = [];
-  const dropped: Dropped[] = [];
+  const kept: ConvertedSetting[] = [];
+  const dropped: DroppedSetting[] = [];
   for (const { path: written, value, line } of leaves) {
     // Before 1.0.3, CONNMIX had a single Redis server instead of a list.
-    const path = today(written).replace(/^engine\.luavm\.redis\.(?!\d)/, 'engine.luavm.redis.0.');
+    const path = currentKeyName(written).replace(/^engine\.luavm\.redis\.(?!\d)/, 'engine.luavm.redis.0.');
     const indexes = path.match(/(?<=\.)\d+(?=\.)/g) ?? [];
     const key = path.replace(/\.\d+(?=\.)/g, '.*');
     const rule = Object.hasOwn(KEYS, key) ? KEYS[key] : undefined;
     if (isEmpty(value)) continue;
-    const outcome = rule?.(value, around) ?? { dropped: 'not a known CONNMIX 1.0 key' };
+    const outcome = rule?.(value, context) ?? { dropped: 'not a known CONNMIX 1.0 key' };
     if ('dropped' in outcome) dropped.push({ from: written, value, why: outcome.dropped });
     else {
       const to = indexes.reduce((text, index) => text.replace('*', index), outcome.to);
       kept.push({ path: to, value: outcome.value ?? value, from: written, line, why: outcome.why });
     }
   }
-  return { kept: [...together(kept, from, folder), ...additions(kept)], dropped };
+  return { kept: [...reconcile(kept, from, folder), ...additions(kept)], dropped };
 }
 
 /** Returns true for an empty value, such as `password:` or `users:`, which needs no conversion. */
@@ -177,9 +181,12 @@ function isEmpty(value: unknown): boolean {
 }
 
 /** Keeps only the shortest reload interval of all servers, and makes script paths relative to the output directory. */
-function together(kept: readonly Kept[], from: string, folder: string): Kept[] {
+function reconcile(kept: readonly ConvertedSetting[], from: string, folder: string): ConvertedSetting[] {
   const seconds = kept.filter(({ path }) => path === 'lua.reloadSeconds');
-  const least = seconds.reduce<Kept | null>((a, b) => (a === null || Number(b.value) < Number(a.value) ? b : a), null);
+  const least = seconds.reduce<ConvertedSetting | null>(
+    (a, b) => (a === null || Number(b.value) < Number(a.value) ? b : a),
+    null,
+  );
   return kept
     .filter((one) => one.path !== 'lua.reloadSeconds' || one === least)
     .map((one) => {
@@ -194,9 +201,15 @@ function together(kept: readonly Kept[], from: string, folder: string): Kept[] {
 }
 
 /** Returns the settings that lumesh requires but the source file lacks. */
-function additions(kept: readonly Kept[]): Kept[] {
-  const add = (path: string, value: unknown, why: string): Kept => ({ path, value, from: '', line: 0, why });
-  const added: Kept[] = [];
+function additions(kept: readonly ConvertedSetting[]): ConvertedSetting[] {
+  const add = (path: string, value: unknown, why: string): ConvertedSetting => ({
+    path,
+    value,
+    from: '',
+    line: 0,
+    why,
+  });
+  const added: ConvertedSetting[] = [];
   const has = (path: string) => kept.find((one) => one.path === path);
   const bind = has('cluster.bind')?.value;
   if (bind !== undefined && !/^(localhost|127\.|::1)/.test(String(bind))) {
@@ -219,7 +232,7 @@ function additions(kept: readonly Kept[]): Kept[] {
 }
 
 /** Validates the converted settings and reports errors with the source file's keys and line numbers. */
-function check(kept: readonly Kept[], file: string): Config {
+function check(kept: readonly ConvertedSetting[], file: string): Config {
   try {
     return loadConfig({ settings: treeOf(kept) }).config;
   } catch (error) {
@@ -232,7 +245,7 @@ function check(kept: readonly Kept[], file: string): Config {
   }
 }
 
-function treeOf(kept: readonly Kept[]): Record<string, unknown> {
+function treeOf(kept: readonly ConvertedSetting[]): Record<string, unknown> {
   const tree: Record<string, unknown> = {};
   for (const { path, value } of kept) {
     const parts = path.split('.');
@@ -246,10 +259,10 @@ function treeOf(kept: readonly Kept[]): Record<string, unknown> {
   return tree;
 }
 
-function written(file: string, kept: readonly Kept[], dropped: readonly Dropped[]): string {
+function written(file: string, kept: readonly ConvertedSetting[], dropped: readonly DroppedSetting[]): string {
   const document = new Document(treeOf(kept));
-  const whys = new Map(kept.flatMap(({ path, why }) => (why === undefined ? [] : [[path, why] as const])));
-  comment(document.contents, '', whys);
+  const comments = new Map(kept.flatMap(({ path, why }) => (why === undefined ? [] : [[path, why] as const])));
+  comment(document.contents, '', comments);
   const head = [
     `# Converted from ${file} by \`lumesh migrate\`. Other settings use their defaults; see \`lumesh config print\`.`,
     ...(dropped.length > 0 ? ['#', '# Not converted:'] : []),

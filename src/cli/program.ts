@@ -14,26 +14,26 @@ import { readSecret } from './read-password.js';
 
 const print = (text: string) => void process.stdout.write(`${text}\n`);
 
-const tell = (text: string) => void process.stderr.write(`${text}\n`);
+const printError = (text: string) => void process.stderr.write(`${text}\n`);
 
-const A_DAY = 86_400;
+const DAY_SECONDS = 86_400;
 
 /** Options of `sim` that select the runs. */
-const OF_A_RUN = ['seeds', 'from', 'seed', 'nodes', 'profile', 'patterns', 'history', 'presence', 'without'];
+const SIM_RUN_OPTIONS = ['seeds', 'from', 'seed', 'nodes', 'profile', 'patterns', 'history', 'presence', 'without'];
 
 // Commands are imported on demand, so that a node does not load client code and client commands do not load the node.
-const ask = () => import('./api-commands.js');
-const lists = () => import('./list-commands.js');
+const loadApiCommands = () => import('./api-commands.js');
+const loadListCommands = () => import('./list-commands.js');
 
 /** Runs one command line and returns its exit code. */
 export async function run(args: readonly string[]): Promise<number> {
-  process.stdout.on('error', endWithReader);
+  process.stdout.on('error', onStdoutError);
   process.stderr.on('error', () => undefined);
   try {
     await program().parseAsync(args, { from: 'user' });
     return EXIT.done;
   } catch (error) {
-    return explain(error);
+    return reportError(error);
   }
 }
 
@@ -41,21 +41,21 @@ export async function run(args: readonly string[]): Promise<number> {
  * Exits quietly if the reader closed the pipe, as in `lumesh config print | head`. Other write errors, such as a full
  * disk, are failures.
  */
-function endWithReader(error: NodeJS.ErrnoException): void {
+function onStdoutError(error: NodeJS.ErrnoException): void {
   if (error.code === 'EPIPE') process.exit(EXIT.done);
   process.stderr.write(`lumesh: cannot write to standard output: ${error.message}\n`);
   process.exit(EXIT.refused);
 }
 
 /** Prints an error to standard error and returns the exit code. */
-function explain(error: unknown): number {
+function reportError(error: unknown): number {
   if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT.done : EXIT.usage;
-  const [code, text] = wordsOf(error);
+  const [code, text] = describeError(error);
   process.stderr.write(`lumesh: ${redactUrls(text)}\n`);
   return code;
 }
 
-function wordsOf(error: unknown): readonly [number, string] {
+function describeError(error: unknown): readonly [number, string] {
   if (error instanceof CommandError) return [error.code, error.message];
   if (error instanceof ConfigError) return [EXIT.usage, `invalid configuration:\n${error.message}`];
   if (error instanceof InvariantError) return [EXIT.bug, error.message];
@@ -94,7 +94,7 @@ function program(): Command {
     .option('--no-presence', 'disable presence in every run')
     .addOption(
       new Option('--rules', 'verify that disabling each protocol rule makes at least one seed fail').conflicts(
-        OF_A_RUN,
+        SIM_RUN_OPTIONS,
       ),
     )
     .option('--without <rule>', 'disable one protocol rule, which should make a seed fail')
@@ -107,7 +107,7 @@ function program(): Command {
     .action(async (given, options) => {
       const file = fileArgument(given, options.config);
       if (file === undefined) throw new CommandError(EXIT.usage, 'migrate needs a file: lumesh migrate connmix.yaml');
-      await (await import('./migrate.js')).migrate(file, print, tell);
+      await (await import('./migrate.js')).migrate(file, print, printError);
     });
   root
     .command('version')
@@ -137,10 +137,10 @@ function withConfigFile(command: Command): Command {
 }
 
 /** Returns a function that adds a command which calls a node's API. */
-function apiCommands(root: Command): (name: string, does: string) => Command {
+function apiCommands(root: Command): (name: string, description: string) => Command {
   const api = readVariable(process.env, 'LUMESH_API') || 'http://127.0.0.1:6789';
-  return (name, does) =>
-    trust(root.command(name).description(does))
+  return (name, description) =>
+    withTlsOptions(root.command(name).description(description))
       .addOption(new Option('--api <url>', "URL of a node's API (or set LUMESH_API)").default(api, redactUrls(api)))
       .option('--user <name:password>', 'API credentials (or set LUMESH_USER)')
       .option('--timeout <seconds>', 'time to wait for a response', seconds, 10)
@@ -152,20 +152,20 @@ function clients(root: Command): void {
   client('publish', 'publish a message to a channel')
     .argument('<channel>', 'channel name')
     .argument('<data>', 'the message, or - to read it from standard input')
-    .action(async (name, data, options) => (await ask()).publish(options, name, data, print));
+    .action(async (name, data, options) => (await loadApiCommands()).publish(options, name, data, print));
   client('trace', 'publish a trace message and print each routing step with its time')
     .argument('<channel>', 'channel name')
-    .action(async (name, options) => (await ask()).trace(options, name, print));
+    .action(async (name, options) => (await loadApiCommands()).trace(options, name, print));
   client('send', 'send a message to one client')
     .argument('<client-id>', 'client ID, as listed by lumesh connections')
     .argument('<data>', 'the message, or - to read it from standard input')
-    .action(async (id, data, options) => (await ask()).send(options, id, data, print));
+    .action(async (id, data, options) => (await loadApiCommands()).send(options, id, data, print));
   client('subscribe', 'subscribe to channels and print their messages')
     .argument('<channel...>', 'channel names')
     .option('--patterns', 'treat the channels as patterns in which * matches any characters, as in "room.*"')
     .option('--raw', 'do not escape control characters in messages')
     .option('--since <position>', 'replay the history after this position first; "-20" replays the last 20 messages')
-    .action(async (names, options) => (await import('./subscribe.js')).subscribe(options, names, print, tell));
+    .action(async (names, options) => (await import('./subscribe.js')).subscribe(options, names, print, printError));
   client('history', "print a channel's stored messages with their positions")
     .argument('<channel>', 'channel name')
     .option('--limit <n>', 'maximum number of messages', atLeastOne, 100)
@@ -175,30 +175,32 @@ function clients(root: Command): void {
     )
     .option('--reverse', 'print the newest message first')
     .option('--raw', 'do not escape control characters in messages')
-    .action(async (name, options) => (await ask()).history(options, name, print));
-  client('members', 'list the nodes in the cluster').action(async (options) => (await ask()).members(options, print));
+    .action(async (name, options) => (await loadApiCommands()).history(options, name, print));
+  client('members', 'list the nodes in the cluster').action(async (options) =>
+    (await loadApiCommands()).members(options, print),
+  );
   client('events', 'list recent events, such as node failures, script errors and exceeded limits')
     .option('--limit <n>', 'maximum number of events', atLeastOne, 50)
-    .action(async (options) => (await lists()).events(options, print));
+    .action(async (options) => (await loadListCommands()).events(options, print));
   client('channel', "show a channel's subscribers, owners and publish route")
     .argument('<name>', 'channel name')
-    .action(async (name, options) => (await ask()).channel(options, name, print));
+    .action(async (name, options) => (await loadApiCommands()).channel(options, name, print));
   client('presence', 'list the clients present on a channel')
     .argument('<name>', 'channel name')
     .option('--limit <n>', 'maximum number of clients', atLeastOne, 1000)
-    .action(async (name, options) => (await ask()).presence(options, name, print));
+    .action(async (name, options) => (await loadApiCommands()).presence(options, name, print));
 }
 
 function monitoring(root: Command): void {
   const client = apiCommands(root);
-  const list = (name: string, does: string) =>
-    client(name, does)
+  const list = (name: string, description: string) =>
+    client(name, description)
       .option('--limit <n>', 'number of entries per page', atLeastOne, 100)
       .option('--after <last>', 'continue after this entry')
       .option('--all', 'fetch all pages');
   list('channels', 'list the channels that have subscribers on any node')
     .argument('[names]', 'a name prefix, or a pattern such as "*1001*"')
-    .action(async (pattern, options) => (await lists()).channels(options, pattern, print));
+    .action(async (pattern, options) => (await loadListCommands()).channels(options, pattern, print));
   list('connections', 'list or close client connections on all nodes')
     .option('--id <client-id>', 'filter by client ID')
     .option('--node <name>', 'filter by node')
@@ -211,7 +213,7 @@ function monitoring(root: Command): void {
     )
     .option('--reason <text>', 'close reason to send to the clients')
     .action(async (options) =>
-      (await lists()).connections({ ...options, userId: options.userId ?? options.of }, print),
+      (await loadListCommands()).connections({ ...options, userId: options.userId ?? options.of }, print),
     );
   client('top', 'show live node statistics, the busiest channels and the slowest links')
     .option('--interval <seconds>', 'time between updates', seconds, 2)
@@ -222,14 +224,16 @@ function monitoring(root: Command): void {
     .action(async (options) =>
       (await import('./top.js')).top({ ...options, interval: options.every ?? options.interval }, print),
     );
-  trust(root.command('connect').description('open a WebSocket, send each input line and print received messages'))
+  withTlsOptions(
+    root.command('connect').description('open a WebSocket, send each input line and print received messages'),
+  )
     .argument('<url>', 'WebSocket URL, such as ws://127.0.0.1:6790')
     .option('--raw', 'do not escape control characters in messages')
     .option('--wait <seconds>', 'time to wait for the connection, and for replies after the input ends', seconds, 10)
-    .action(async (url, options) => (await import('./connect.js')).connect(url, options, print, tell));
+    .action(async (url, options) => (await import('./connect.js')).connect(url, options, print, printError));
 }
 
-function trust(command: Command): Command {
+function withTlsOptions(command: Command): Command {
   return command
     .option('--cacert <file>', "PEM file of the CA that signed the node's certificate")
     .addOption(new Option('--insecure', 'skip TLS certificate verification').conflicts('cacert'));
@@ -252,7 +256,7 @@ function configuration(root: Command): void {
       const file = configFile(given, options.config);
       if (file === undefined)
         throw new CommandError(EXIT.usage, 'no configuration file to check: name one, or create ./lumesh.yaml');
-      await checkConfig({ file, env: process.env, flags: options.set }, print, tell);
+      await checkConfig({ file, env: process.env, flags: options.set }, print, printError);
     });
   config
     .command('docs', { hidden: true })
@@ -286,6 +290,6 @@ function atLeastOne(value: string): number {
 /** Limits the value to one day, because a Node.js timer of more than 24 days fires immediately. */
 function seconds(value: string): number {
   const number = atLeastOne(value);
-  if (number > A_DAY) throw new InvalidArgumentError('expected at most 86400 (one day)');
+  if (number > DAY_SECONDS) throw new InvalidArgumentError('expected at most 86400 (one day)');
   return number;
 }

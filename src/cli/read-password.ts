@@ -6,9 +6,9 @@ import { CommandError, EXIT } from './exit.js';
 /** Returns the first non-empty line. On a terminal, prompts for it without echoing. */
 export async function readSecret(): Promise<string> {
   const atTerminal = process.stdin.isTTY === true;
-  const nowhere = new Writable({ write: (_chunk, _encoding, done) => done() });
+  const discard = new Writable({ write: (_chunk, _encoding, done) => done() });
   // On a terminal, readline disables echo and writes the input to `output` instead, which discards it.
-  const lines = createInterface({ input: process.stdin, output: nowhere, terminal: atTerminal });
+  const lines = createInterface({ input: process.stdin, output: discard, terminal: atTerminal });
   if (atTerminal) process.stderr.write('Password: ');
   try {
     for await (const line of lines) if (line !== '') return line;

@@ -17,12 +17,12 @@ const CTRL_C = '\x03';
 const ESCAPE = '\x1b';
 
 /** Draws the text that `render` returns for the terminal's height. Runs until the process exits or `render` throws. */
-export async function watchOnScreen(everyMs: number, look: (rows: number) => Promise<string>): Promise<never> {
+export async function watchOnScreen(intervalMs: number, render: (rows: number) => Promise<string>): Promise<never> {
   const { stdin: input, stdout: output } = process;
-  const leave = (): void => void output.write(LEAVE);
-  process.once('exit', leave);
+  const restore = (): void => void output.write(LEAVE);
+  process.once('exit', restore);
   // Exit immediately, even while a request is pending.
-  const pressed = (bytes: Buffer): void => {
+  const onKey = (bytes: Buffer): void => {
     const keys = bytes.toString();
     // Match Escape exactly, because the sequences of other keys also start with it.
     if (keys === ESCAPE || ['q', 'Q', CTRL_C].includes(keys[0])) process.exit(EXIT.done);
@@ -31,17 +31,17 @@ export async function watchOnScreen(everyMs: number, look: (rows: number) => Pro
     process.once(signal, () => process.exit(128 + constants.signals[signal]));
   output.write(ENTER);
   if (input.isTTY) input.setRawMode(true);
-  input.on('data', pressed);
+  input.on('data', onKey);
   try {
     for (;;) {
-      draw(await look(output.rows));
-      await pause(everyMs);
+      draw(await render(output.rows));
+      await pause(intervalMs);
     }
   } finally {
-    input.off('data', pressed).pause();
+    input.off('data', onKey).pause();
     if (input.isTTY) input.setRawMode(false);
-    process.off('exit', leave);
-    leave();
+    process.off('exit', restore);
+    restore();
   }
 }
 

@@ -12,28 +12,28 @@ export interface ShutdownHandlers {
   /** Starts a graceful shutdown. Called once. */
   leave(): void;
   /** Exits immediately. Called for a repeated signal. */
-  endNow(): void;
+  forceExit(): void;
 }
 
 /** Signals within this interval count as one request. */
-const AGAIN_MS = 1000;
+const REPEAT_MS = 1000;
 
-let wishes: ShutdownHandlers | null = null;
-let askedAt: number | null = null;
+let handlers: ShutdownHandlers | null = null;
+let requestedAt: number | null = null;
 
 /** Installs the signal handlers. Until `onSignals` is called, a signal exits with the code that `codeOf` returns. */
 export function listenForSignals(codeOf: (signal: 'SIGINT' | 'SIGTERM') => number): void {
   for (const signal of ['SIGINT', 'SIGTERM'] as const) {
     process.on(signal, () => {
-      if (wishes === null) process.exit(codeOf(signal));
-      ask(wishes);
+      if (handlers === null) process.exit(codeOf(signal));
+      dispatch(handlers);
     });
   }
 }
 
 /** Sets the shutdown handlers. */
-export function onSignals(by: ShutdownHandlers): void {
-  wishes = by;
+export function onSignals(target: ShutdownHandlers): void {
+  handlers = target;
 }
 
 /** Calls `reload` on SIGHUP, unless the signal means that the terminal was closed. In that case, shuts down. */
@@ -47,13 +47,13 @@ export function onHangup(reload: () => void): void {
 
 /** Requests a shutdown without a signal, for example because the parent process has exited. */
 export function requestShutdown(): void {
-  if (wishes !== null) ask(wishes);
+  if (handlers !== null) dispatch(handlers);
 }
 
-function ask(by: ShutdownHandlers): void {
+function dispatch(target: ShutdownHandlers): void {
   const now = performance.now();
-  if (askedAt === null) {
-    askedAt = now;
-    by.leave();
-  } else if (now - askedAt >= AGAIN_MS) by.endNow();
+  if (requestedAt === null) {
+    requestedAt = now;
+    target.leave();
+  } else if (now - requestedAt >= REPEAT_MS) target.forceExit();
 }

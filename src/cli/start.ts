@@ -21,11 +21,11 @@ export async function start(options: StartOptions): Promise<void> {
   const origins: Origins = { file: options.config, env, flags: options.set };
   const loaded = loadConfig(origins);
   if (options.workers > 1) return (await import('./supervisor/supervisor.js')).supervise(options, loaded.config);
-  const life = new Life();
+  const lifecycle = new NodeLifecycle();
   onSignals({
-    leave: () => life.leave(),
+    leave: () => lifecycle.leave(),
     // A worker leaves forced exits to the supervisor, because a signal to the process group reaches each worker twice.
-    endNow: () => sharing === undefined && process.exit(EXIT.refused),
+    forceExit: () => sharing === undefined && process.exit(EXIT.refused),
   });
   process.on('disconnect', requestShutdown);
   const { createNodeFrom } = await import('../node/index.js');
@@ -41,9 +41,9 @@ export async function start(options: StartOptions): Promise<void> {
         'no configuration file is in use; settings have their defaults unless a variable or flag sets them',
       );
     else node.log.info('using configuration file', { file: loaded.file });
-    takeOverChanges(origins, loaded, node);
-    endOnBugs(node);
-    await life.of(node);
+    reloadOnChange(origins, loaded, node);
+    exitOnUncaughtException(node);
+    await lifecycle.run(node);
   } catch (error) {
     if (error instanceof StartError) throw new CommandError(EXIT.usage, error.message);
     throw error;
@@ -59,13 +59,13 @@ export async function start(options: StartOptions): Promise<void> {
 const LEAVE_EARLY_MS = 2000;
 
 /** Runs a node from startup to shutdown. A shutdown can be requested at any stage. */
-class Life {
+class NodeLifecycle {
   private node: RunningNode | null = null;
   private isReady = false;
   private leaving = false;
 
   /** Resolves when the node has closed. Rejects if it cannot open its client ports or another process takes its ID. */
-  async of(node: RunningNode): Promise<void> {
+  async run(node: RunningNode): Promise<void> {
     this.node = node;
     try {
       await node.ready;
@@ -97,7 +97,7 @@ class Life {
 }
 
 /** Logs an uncaught exception and exits with a code that a service manager can detect. */
-function endOnBugs(node: RunningNode): void {
+function exitOnUncaughtException(node: RunningNode): void {
   process.on('uncaughtException', (error) => {
     node.log.error('exiting after an uncaught exception; please report this bug', {
       error: error.message,
@@ -108,7 +108,7 @@ function endOnBugs(node: RunningNode): void {
 }
 
 /** Reloads live settings on SIGHUP or when a file changes. An invalid configuration is logged and not applied. */
-function takeOverChanges(origins: Origins, loaded: Loaded, node: RunningNode): void {
+function reloadOnChange(origins: Origins, loaded: Loaded, node: RunningNode): void {
   const { reload } = watchConfig(
     origins,
     loaded,

@@ -1,13 +1,13 @@
 /** `lumesh subscribe`: prints the messages published to channels as they arrive. */
 import { escapeControlChars } from '../observability/escape-control-chars.js';
-import { address, login, patience, readSaid, unreachable } from './api-client.js';
-import { type AskOptions, textOf } from './api-commands.js';
+import { apiUrl, authHeaders, parseEnvelope, timeoutSeconds, unreachable } from './api-client.js';
+import { type ApiCommandOptions, formatMessage } from './api-commands.js';
 import { CommandError, EXIT } from './exit.js';
 import { runWebSocketSession } from './websocket-client.js';
 
 type Print = (text: string) => void;
 
-export interface SubscribeOptions extends AskOptions {
+export interface SubscribeOptions extends ApiCommandOptions {
   readonly patterns?: boolean;
   /** Prints messages without escaping control characters. */
   readonly raw?: boolean;
@@ -23,7 +23,7 @@ export async function subscribe(
   options: SubscribeOptions,
   names: readonly string[],
   print: Print,
-  tell: Print = () => {},
+  printError: Print = () => {},
 ): Promise<void> {
   const { since, patterns } = options;
   if (since !== undefined && (patterns || names.length !== 1))
@@ -31,40 +31,40 @@ export async function subscribe(
   const request = patterns
     ? { m: 'mesh.psubscribe', p: { p: names } }
     : { m: 'mesh.subscribe', p: { c: names, ...(since === undefined ? {} : { since: { [names[0]]: since } }) } };
-  const began = (result: unknown): void => {
+  const onSubscribed = (result: unknown): void => {
     const { history } = result as { history?: Record<string, { recovered?: boolean; reason?: string }> };
     const { recovered, reason } = history?.[names[0]] ?? {};
     if (recovered === false)
-      tell(`cannot recover all messages since ${since} (${reason}); continuing with live messages`);
+      printError(`cannot recover all messages since ${since} (${reason}); continuing with live messages`);
   };
-  const arrived = (p: Readonly<Record<string, unknown>>): void => {
+  const onPublication = (p: Readonly<Record<string, unknown>>): void => {
     if (options.json) return print(JSON.stringify(p));
     print(
-      `${since === undefined ? '' : `${p.position ?? '-'}\t`}${escapeControlChars(`${p.c}`)}\t${textOf(p, options)}`,
+      `${since === undefined ? '' : `${p.position ?? '-'}\t`}${escapeControlChars(`${p.c}`)}\t${formatMessage(p, options)}`,
     );
   };
-  const missed = (channel: unknown): void =>
-    tell(
+  const onGap = (channel: unknown): void =>
+    printError(
       channel === undefined
         ? 'messages may have been missed'
         : `messages on ${escapeControlChars(`${channel}`)} were missed`,
     );
-  const heard = (data: Buffer): void => {
-    const { e, p, r } = readSaid(data.toString());
-    if (p === undefined) began(r);
-    else if (e !== 'gap') arrived(p);
+  const onMessage = (data: Buffer): void => {
+    const { e, p, r } = parseEnvelope(data.toString());
+    if (p === undefined) onSubscribed(r);
+    else if (e !== 'gap') onPublication(p);
     else if (options.json) print(JSON.stringify({ e, p }));
-    else missed(p.c);
+    else onGap(p.c);
   };
-  const url = address(options, '/ws/v1');
+  const url = apiUrl(options, '/ws/v1');
   url.protocol = url.protocol.replace('http', 'ws');
-  const partner = { ...options, headers: login(options), patience: patience(options) };
+  const target = { ...options, headers: authHeaders(options), timeoutSeconds: timeoutSeconds(options) };
   try {
-    const [, words] = await runWebSocketSession(url, partner, {
-      begun: () => JSON.stringify({ i: 1, ...request }),
-      heard,
+    const [, description] = await runWebSocketSession(url, target, {
+      onOpen: () => JSON.stringify({ i: 1, ...request }),
+      onMessage,
     });
-    throw new CommandError(EXIT.unreachable, `the node closed the connection (${words})`);
+    throw new CommandError(EXIT.unreachable, `the node closed the connection (${description})`);
   } catch (error) {
     throw unreachable(options, error);
   }

@@ -2,30 +2,30 @@
 
 import type { LinkReport, NodeReport, TrafficReport } from '../node/admin/reports.js';
 import { call } from './api-client.js';
-import type { AskOptions } from './api-commands.js';
+import type { ApiCommandOptions } from './api-commands.js';
 import { watchOnScreen } from './screen.js';
 import { table } from './table.js';
 
-export interface TopOptions extends AskOptions {
+export interface TopOptions extends ApiCommandOptions {
   /** Seconds between updates. */
   readonly interval: number;
   /** Prints one snapshot and exits. */
   readonly once?: boolean;
 }
 
-interface Reading {
+interface Sample {
   readonly nodes: readonly NodeReport[];
   readonly channels: readonly TrafficReport[];
   readonly links: readonly LinkReport[];
 }
 
 /** Lines reserved for the three table headers and the gaps between the tables. */
-const AROUND = 8;
-const ROWS_AT_ONCE = 20;
+const RESERVED_LINES = 8;
+const SNAPSHOT_ROWS = 20;
 
 export async function top(options: TopOptions, print: (text: string) => void): Promise<void> {
-  let before: Reading = { nodes: [], channels: [], links: [] };
-  const look = async (rows: number): Promise<string> => {
+  let before: Sample = { nodes: [], channels: [], links: [] };
+  const render = async (rows: number): Promise<string> => {
     const now = await read(options);
     const text = frame(before, now, rows);
     before = now;
@@ -35,13 +35,13 @@ export async function top(options: TopOptions, print: (text: string) => void): P
   if (options.once || options.json || !process.stdout.isTTY) {
     before = await read(options);
     await new Promise((resolve) => setTimeout(resolve, options.interval * 1000));
-    const text = await look(ROWS_AT_ONCE);
+    const text = await render(SNAPSHOT_ROWS);
     return print(options.json ? JSON.stringify(before) : text);
   }
-  await watchOnScreen(options.interval * 1000, look);
+  await watchOnScreen(options.interval * 1000, render);
 }
 
-async function read(options: TopOptions): Promise<Reading> {
+async function read(options: TopOptions): Promise<Sample> {
   const [nodes, channels, links] = await Promise.all([
     call<readonly NodeReport[]>(options, '/v1/nodes'),
     call<readonly TrafficReport[]>(options, '/v1/traffic'),
@@ -53,11 +53,11 @@ async function read(options: TopOptions): Promise<Reading> {
 /**
  * Renders two samples in about `rows` lines. All nodes are listed, and channels and links share the remaining lines.
  */
-function frame(before: Reading, now: Reading, rows: number): string {
+function frame(before: Sample, now: Sample, rows: number): string {
   const { nodes, channels, links } = now;
-  const room = Math.max(6, rows - AROUND - nodes.length);
-  const slowest = [...links].sort(slower).slice(0, Math.min(links.length, Math.floor(room / 2)));
-  const busiest = channels.slice(0, Math.max(3, room - slowest.length));
+  const available = Math.max(6, rows - RESERVED_LINES - nodes.length);
+  const slowest = [...links].sort(slower).slice(0, Math.min(links.length, Math.floor(available / 2)));
+  const busiest = channels.slice(0, Math.max(3, available - slowest.length));
   return [
     nodesTable(before.nodes, nodes),
     busiest.length === 0

@@ -5,24 +5,24 @@
 import { text } from 'node:stream/consumers';
 import { WebSocket } from 'ws';
 import { escapeControlChars } from '../observability/escape-control-chars.js';
-import { firstLine, readSaid, type TrustOptions, trust } from './api-client.js';
+import { firstLine, parseEnvelope, type TrustOptions, tlsOptions } from './api-client.js';
 import { CommandError } from './exit.js';
 
 /** The connection closed without a close frame. */
-const BROKEN = 1006;
+const ABNORMAL_CLOSURE = 1006;
 const MAX_UNREAD_BYTES = 64 * 1024 * 1024;
 
 export interface WebSocketTarget extends TrustOptions {
   readonly headers?: Readonly<Record<string, string>>;
   /** Timeout in seconds for the handshake, the first response and each ping. */
-  readonly patience: number;
+  readonly timeoutSeconds: number;
 }
 
 export interface SessionHandlers {
   /** Called when the socket opens. A returned string is sent, and a response must then arrive within the timeout. */
-  begun(socket: WebSocket): string | undefined;
+  onOpen(socket: WebSocket): string | undefined;
   /** Called for each message. An exception ends the session and rejects its promise. */
-  heard(data: Buffer, isBinary: boolean): void;
+  onMessage(data: Buffer, isBinary: boolean): void;
 }
 
 /**
@@ -31,52 +31,55 @@ export interface SessionHandlers {
  */
 export function runWebSocketSession(
   url: string | URL,
-  { patience, headers, ...trusted }: WebSocketTarget,
-  { begun, heard }: SessionHandlers,
+  { timeoutSeconds, headers, ...trusted }: WebSocketTarget,
+  { onOpen, onMessage }: SessionHandlers,
 ): Promise<readonly [code: number, words: string]> {
-  const patienceMs = patience * 1000;
-  const socket = new WebSocket(url, { ...trust(trusted), headers });
+  const timeoutMs = timeoutSeconds * 1000;
+  const socket = new WebSocket(url, { ...tlsOptions(trusted), headers });
   return new Promise((resolve, reject) => {
     const fail = (error: unknown): void => {
-      clearTimeout(late);
+      clearTimeout(deadline);
       reject(error);
       socket.terminate();
     };
-    const late = setTimeout(() => fail(new Error(`timed out after ${patience} s`)), patienceMs);
+    const deadline = setTimeout(() => fail(new Error(`timed out after ${timeoutSeconds} s`)), timeoutMs);
     socket.on('error', fail);
-    socket.on('unexpected-response', (_, answer) => {
-      const said = (body: string) =>
-        fail(refusalIn(body) ?? new Error(`${answer.statusCode} ${firstLine(body)}`.trim()));
-      void text(answer).then(said, fail);
+    socket.on('unexpected-response', (_, response) => {
+      const onBody = (body: string) =>
+        fail(parseApiError(body) ?? new Error(`${response.statusCode} ${firstLine(body)}`.trim()));
+      void text(response).then(onBody, fail);
     });
     socket.on('open', () => {
       // From here on, the close event that follows an error reports the failure.
       socket.off('error', fail).on('error', () => undefined);
-      watch(socket, patienceMs);
-      const question = begun(socket);
-      if (question === undefined) clearTimeout(late);
-      else socket.send(question);
+      watch(socket, timeoutMs);
+      const request = onOpen(socket);
+      if (request === undefined) clearTimeout(deadline);
+      else socket.send(request);
     });
     socket.on('message', (data: Buffer, isBinary) => {
-      clearTimeout(late);
+      clearTimeout(deadline);
       try {
-        heard(data, isBinary);
+        onMessage(data, isBinary);
       } catch (error) {
         fail(error);
       }
       waitForReader(socket);
     });
     socket.on('close', (code, reason) => {
-      clearTimeout(late);
-      resolve([code, code === BROKEN ? 'connection lost' : `${code} ${escapeControlChars(reason.toString())}`.trim()]);
+      clearTimeout(deadline);
+      resolve([
+        code,
+        code === ABNORMAL_CLOSURE ? 'connection lost' : `${code} ${escapeControlChars(reason.toString())}`.trim(),
+      ]);
     });
   });
 }
 
 /** Returns the API error in a rejected handshake's body, or null if the body is not an API error. */
-function refusalIn(body: string): CommandError | null {
+function parseApiError(body: string): CommandError | null {
   try {
-    readSaid(body);
+    parseEnvelope(body);
   } catch (error) {
     if (error instanceof CommandError) return error;
   }
@@ -84,22 +87,22 @@ function refusalIn(body: string): CommandError | null {
 }
 
 /** Terminates the connection if a ping gets no response, because a hung process or a lost host sends no close frame. */
-function watch(socket: WebSocket, everyMs: number): void {
-  let isThere = true;
-  const heard = (): void => {
-    isThere = true;
+function watch(socket: WebSocket, intervalMs: number): void {
+  let isAlive = true;
+  const markAlive = (): void => {
+    isAlive = true;
   };
-  const look = (): void => {
+  const check = (): void => {
     // A paused socket cannot read the pong.
-    if (socket.isPaused) return heard();
-    if (!isThere) return socket.terminate();
-    isThere = false;
+    if (socket.isPaused) return markAlive();
+    if (!isAlive) return socket.terminate();
+    isAlive = false;
     socket.ping();
   };
   // If this process was stalled, setImmediate lets it read pending input before the check.
-  const timer = setInterval(() => setImmediate(look), everyMs);
-  const over = (): void => clearInterval(timer);
-  socket.on('pong', heard).on('message', heard).on('close', over);
+  const timer = setInterval(() => setImmediate(check), intervalMs);
+  const stop = (): void => clearInterval(timer);
+  socket.on('pong', markAlive).on('message', markAlive).on('close', stop);
 }
 
 /**

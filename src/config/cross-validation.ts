@@ -11,27 +11,27 @@ export interface ConfigViolation {
 
 /** Returns all rule violations in a configuration that has passed schema validation. */
 export function crossValidate(config: Config): ConfigViolation[] {
-  const broken: ConfigViolation[] = [];
-  const say = (path: string, text: string) => broken.push({ path, text });
-  peers(config, say);
-  backEnds(config, say);
-  clients(config, say);
-  frames(config, say);
-  ports(config, say);
-  histories(config, say);
-  proxies(config, say);
-  pemFiles(config, say);
-  return broken;
+  const violations: ConfigViolation[] = [];
+  const report = (path: string, text: string) => violations.push({ path, text });
+  peers(config, report);
+  backends(config, report);
+  clients(config, report);
+  frames(config, report);
+  ports(config, report);
+  histories(config, report);
+  proxies(config, report);
+  pemFiles(config, report);
+  return violations;
 }
 
 /** Rejects a pattern that can never apply because an earlier pattern matches all its channels. */
-function histories({ history }: Config, say: Say): void {
+function histories({ history }: Config, report: Reporter): void {
   const before: string[] = [];
   history.forEach(({ channels }, i) => {
     channels.forEach((pattern, j) => {
       const taken = before.find((one) => covers(one, pattern));
       if (taken !== undefined)
-        say(
+        report(
           `history.${i}.channels.${j}`,
           `"${pattern}" never applies, because the earlier pattern "${taken}" matches all its channels`,
         );
@@ -46,45 +46,45 @@ function covers(pattern: string, other: string): boolean {
   return new RegExp(`^${parts.join('.*')}$`, 'u').test(other);
 }
 
-type Say = (path: string, text: string) => void;
+type Reporter = (path: string, text: string) => void;
 
 /** Returns true for a loopback address. */
 export function isLoopback(address: string): boolean {
   return address === 'localhost' || address === '::1' || /^127(\.[0-9]{1,3}){3}$/.test(address);
 }
 
-function peers({ cluster }: Config, say: Say): void {
+function peers({ cluster }: Config, report: Reporter): void {
   const { cert, key, ca } = cluster.tls;
   const tls = [cert, key, ca].filter((file) => file !== '').length;
-  if (tls !== 0 && tls !== 3) say('cluster.tls', 'mutual TLS requires cert, key and ca');
+  if (tls !== 0 && tls !== 3) report('cluster.tls', 'mutual TLS requires cert, key and ca');
   if (!isLoopback(cluster.bind) && cluster.secret === '' && tls !== 3) {
-    say(
+    report(
       'cluster.secret',
       `"${cluster.bind}" is reachable from other machines: set cluster.secret (or secretFile), or cluster.tls`,
     );
   }
   if (cluster.previousSecret !== '' && cluster.secret === '') {
-    say('cluster.previousSecret', 'requires a current secret; also set cluster.secret or cluster.secretFile');
+    report('cluster.previousSecret', 'requires a current secret; also set cluster.secret or cluster.secretFile');
   }
   if (cluster.advertise !== '' && !HOST_PORT.test(cluster.advertise)) {
-    say('cluster.advertise', `"${cluster.advertise}" is not host:port`);
+    report('cluster.advertise', `"${cluster.advertise}" is not host:port`);
   }
 }
 
-function backEnds({ api, access }: Config, say: Say): void {
-  tlsPair('api.tls', api.tls, say);
+function backends({ api, access }: Config, report: Reporter): void {
+  tlsPair('api.tls', api.tls, report);
   if (!isLoopback(api.bind) && access.users.length === 0 && !api.insecure) {
-    say(
+    report(
       'api.bind',
       `"${api.bind}" would let anyone publish: set access.users, or api.insecure: true if the network is trusted`,
     );
   }
   const names = new Set<string>();
   access.users.forEach((user, i) => {
-    if (names.has(user.username)) say(`access.users.${i}.username`, `duplicate user name "${user.username}"`);
+    if (names.has(user.username)) report(`access.users.${i}.username`, `duplicate user name "${user.username}"`);
     names.add(user.username);
     const given = [user.password, user.passwordHash].filter((secret) => secret !== '').length;
-    if (given !== 1) say(`access.users.${i}`, `"${user.username}" needs either password or passwordHash`);
+    if (given !== 1) report(`access.users.${i}`, `"${user.username}" needs either password or passwordHash`);
   });
 }
 
@@ -95,77 +95,79 @@ const TOKEN_KEYS = ['token_hmac_secret', 'token_rsa_public_key', 'token_ecdsa_pu
  * Rejects a likely misspelling of a token key option, which would leave the listener without authentication. Scripts
  * can define any other option.
  */
-function tokenKeys(options: Config['servers'][number]['options'], at: string, say: Say): void {
+function tokenKeys(options: Config['servers'][number]['options'], at: string, report: Reporter): void {
   const known: readonly string[] = TOKEN_KEYS;
   if (options.some(({ name }) => known.includes(name))) return;
   options.forEach(({ name }, i) => {
-    const meant = /^token_.*(?<!_file)$/.test(name) ? nearest(name, TOKEN_KEYS) : null;
-    if (meant !== null) say(`${at}.options.${i}.name`, `"${name}" is not a token key option; did you mean "${meant}"?`);
+    const suggestion = /^token_.*(?<!_file)$/.test(name) ? nearest(name, TOKEN_KEYS) : null;
+    if (suggestion !== null)
+      report(`${at}.options.${i}.name`, `"${name}" is not a token key option; did you mean "${suggestion}"?`);
   });
 }
 
-function clients({ servers, lua }: Config, say: Say): void {
+function clients({ servers, lua }: Config, report: Reporter): void {
   servers.forEach((server, i) => {
-    tlsPair(`servers.${i}.tls`, server.tls, say);
+    tlsPair(`servers.${i}.tls`, server.tls, report);
     if (server.protocol === 'socket' && server.origins.length > 0)
-      say(
+      report(
         `servers.${i}.origins`,
         'is not enforced with protocol socket; remove it and check the Origin header in the script',
       );
-    tokenKeys(server.options, `servers.${i}`, say);
+    tokenKeys(server.options, `servers.${i}`, report);
     if (server.maxBackpressureBytes < server.maxPayloadBytes) {
-      say(
+      report(
         `servers.${i}.maxBackpressureBytes`,
         `must be at least maxPayloadBytes (${server.maxPayloadBytes}), or the largest messages could never be sent`,
       );
     }
     server.options.forEach(({ value }, at) => {
       if (Number.isInteger(value) && !Number.isSafeInteger(value))
-        say(`servers.${i}.options.${at}.value`, 'this number is too large to represent exactly; put it in quotes');
+        report(`servers.${i}.options.${at}.value`, 'this number is too large to represent exactly; put it in quotes');
     });
     const path = server.options.find((option) => option.name === 'path')?.value;
     if (path !== undefined && !String(path).startsWith('/'))
-      say(`servers.${i}.options`, `the option "path" must start with "/": "${path}"`);
+      report(`servers.${i}.options`, `the option "path" must start with "/": "${path}"`);
   });
   const names = lua.redis.map((server) => server.name);
   names.forEach((name, i) => {
-    if (names.indexOf(name) !== i) say(`lua.redis.${i}.name`, `duplicate name "${name}"`);
+    if (names.indexOf(name) !== i) report(`lua.redis.${i}.name`, `duplicate name "${name}"`);
   });
   lua.redis.forEach(({ sentinels, sentinelMaster, cluster, db }, i) => {
     if (sentinels.length > 0 && cluster.length > 0)
-      say(`lua.redis.${i}.cluster`, 'set either sentinels or cluster, not both');
+      report(`lua.redis.${i}.cluster`, 'set either sentinels or cluster, not both');
     if (sentinels.length > 0 && sentinelMaster === '')
-      say(`lua.redis.${i}.sentinelMaster`, 'is required when sentinels is set');
-    if (cluster.length > 0 && db !== 0) say(`lua.redis.${i}.db`, `Redis Cluster supports only database 0, not ${db}`);
+      report(`lua.redis.${i}.sentinelMaster`, 'is required when sentinels is set');
+    if (cluster.length > 0 && db !== 0)
+      report(`lua.redis.${i}.db`, `Redis Cluster supports only database 0, not ${db}`);
   });
 }
 
 /** Bytes reserved in each peer frame for fields other than the payload. */
-const FRAME_ROOM = 4096;
+const FRAME_OVERHEAD = 4096;
 
 /** Returns the size in bytes of the largest payload that fits in a peer frame. */
 export function largestPayload({ cluster }: Config): number {
-  return cluster.maxFrameBytes - FRAME_ROOM;
+  return cluster.maxFrameBytes - FRAME_OVERHEAD;
 }
 
-function frames(config: Config, say: Say): void {
+function frames(config: Config, report: Reporter): void {
   const { cluster, api, servers } = config;
   const must = (path: string, bytes: number) => {
     if (bytes <= largestPayload(config)) return;
-    say(
+    report(
       path,
-      `must be at least ${FRAME_ROOM} below cluster.maxFrameBytes (${cluster.maxFrameBytes}); lower it or raise that limit`,
+      `must be at least ${FRAME_OVERHEAD} below cluster.maxFrameBytes (${cluster.maxFrameBytes}); lower it or raise that limit`,
     );
   };
   must('api.maxBodyBytes', api.maxBodyBytes);
   for (const [i, server] of servers.entries()) must(`servers.${i}.maxPayloadBytes`, server.maxPayloadBytes);
 }
 
-function ports({ cluster, api, servers }: Config, say: Say): void {
+function ports({ cluster, api, servers }: Config, report: Reporter): void {
   const taken = new Map<number, string>();
   const claim = (path: string, port: number) => {
     const owner = taken.get(port);
-    if (port !== 0 && owner) say(path, `port ${port} is already used by ${owner}`);
+    if (port !== 0 && owner) report(path, `port ${port} is already used by ${owner}`);
     else taken.set(port, path);
   };
   claim('cluster.port', cluster.port);
@@ -175,25 +177,25 @@ function ports({ cluster, api, servers }: Config, say: Say): void {
   for (const [i, server] of servers.entries()) claim(`servers.${i}.port`, server.port);
 }
 
-function proxies({ trustedProxies }: Config, say: Say): void {
+function proxies({ trustedProxies }: Config, report: Reporter): void {
   for (const [i, text] of trustedProxies.entries()) {
     const problem = validateProxy(text);
-    if (problem !== null) say(`trustedProxies.${i}`, problem);
+    if (problem !== null) report(`trustedProxies.${i}`, problem);
   }
 }
 
 /** A private key that is given in place of its file name would otherwise appear in the error about the missing file. */
-function pemFiles({ cluster, api, servers }: Config, say: Say): void {
+function pemFiles({ cluster, api, servers }: Config, report: Reporter): void {
   const groups = { cluster, api, ...Object.fromEntries(servers.map((server, i) => [`servers.${i}`, server])) };
   for (const [path, { tls }] of Object.entries(groups)) {
     for (const [name, file] of Object.entries(tls)) {
       // LS0tLS1CRUdJT is the Base64 form of the same marker.
       if (/-----BEGIN|^LS0tLS1CRUdJT/.test(String(file)))
-        say(`${path}.tls.${name}`, 'expected the name of a PEM file, not its content');
+        report(`${path}.tls.${name}`, 'expected the name of a PEM file, not its content');
     }
   }
 }
 
-function tlsPair(path: string, tls: { cert: string; key: string }, say: Say): void {
-  if ((tls.cert === '') !== (tls.key === '')) say(path, 'TLS requires both cert and key');
+function tlsPair(path: string, tls: { cert: string; key: string }, report: Reporter): void {
+  if ((tls.cert === '') !== (tls.key === '')) report(path, 'TLS requires both cert and key');
 }

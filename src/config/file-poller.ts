@@ -27,7 +27,7 @@ export function isEmpty(path: string): boolean {
 
 export class FilePoller {
   /** The stamps at the previous poll. */
-  private lately = '';
+  private previous = '';
 
   /**
    * Returns the current stamps if they differ from `read` and have not changed since the previous poll, and null
@@ -37,8 +37,8 @@ export class FilePoller {
   since(read: Stamps): Stamps | null {
     const now = new Map([...read.keys()].map((path) => [path, stampOf(path)]));
     const stamps = [...now.values()].join();
-    const isStill = stamps === this.lately;
-    this.lately = stamps;
-    return isStill && stamps !== [...read.values()].join() ? now : null;
+    const isStable = stamps === this.previous;
+    this.previous = stamps;
+    return isStable && stamps !== [...read.values()].join() ? now : null;
   }
 }

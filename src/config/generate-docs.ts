@@ -5,13 +5,14 @@ import { documentedPath } from './renamed.js';
 
 const HEAD = `# Configuration
 
-One YAML file, then the environment, then flags; the later one wins. \`lumesh start\` without any of them runs with the defaults.
+lumesh reads its settings from a YAML file, environment variables and command-line flags. Flags override variables, and variables override the file.
+Every setting has a default, so \`lumesh start\` also runs without any configuration.
 
 \`\`\`yaml
 cluster:
-  bind: 0.0.0.0                      # else only nodes of this machine can join
+  bind: 0.0.0.0                      # accept nodes from other machines
   seeds: [10.0.0.1:6788, 10.0.0.2:6788]
-  secret: "…"                        # the same on all: openssl rand -hex 32
+  secret: "…"                        # the same on all nodes; generate it with openssl rand -hex 32
 servers:
   - port: 6790
 \`\`\`
@@ -20,16 +21,17 @@ servers:
 - Values in the file may contain \`\${NAME}\` and \`\${NAME:-default}\`; write \`$\${\` for a literal \`\${\`. An unset variable is an error.
 - Durations may have a unit (\`10s\`, \`5m\`, \`1h\`), and so may sizes (\`64MB\`, \`2MiB\`; both are powers of 1024).
 - A variable's name is the setting's path in upper case, such as \`LUMESH_CLUSTER_SEEDS=a:6788,b:6788\` or \`LUMESH_DRAIN_SECONDS=5\`. An empty
-  variable is unset. An index selects a list item, or an item of the default list: \`LUMESH_SERVERS_0_PORT=7000\`.
-- Without \`servers\` there are two: WebSocket on 6790, and clients of Centrifugo on 6791 ([Centrifugo compatibility](../compatibility/centrifugo.md)).
-- Flags: \`--set cluster.seeds=a:6788,b:6788 --set servers.0.port=7000\`.
-- \`lumesh config print\` shows every setting with its value and where it came from, as a file to begin with; \`lumesh config check FILE\` checks the settings and loads the scripts.
-- Unknown settings, wrong types and broken rules are reported all at once; the process exits with 2 and nothing has started.
-- Every secret has a \`…File\` twin that names a file with it (of the two the later source wins), keys of tokens in \`servers.0.options.0.valueFile\`. Secrets are never printed or logged.
-- *live* settings are taken over on SIGHUP or when the file changes; a broken file changes nothing and the log says why.
-- Relative paths start at the configuration file's folder, without a file at the working directory.
+  variable counts as unset. An index selects a list item, or an item of the default list: \`LUMESH_SERVERS_0_PORT=7000\`.
+- If \`servers\` is not set, the node opens two listeners: WebSocket on port 6790 and Centrifugo on port 6791 ([Centrifugo compatibility](../compatibility/centrifugo.md)).
+- A flag sets one setting by its path: \`--set cluster.seeds=a:6788,b:6788 --set servers.0.port=7000\`.
+- \`lumesh config print\` shows every setting with its value and source, as YAML that you can use as a starting point. \`lumesh config check FILE\` checks the settings and loads the scripts.
+- If any settings are unknown, invalid or in conflict, the node lists all errors and exits with code 2 without starting.
+- Every secret can be read from a file with the matching \`…File\` setting, or with \`valueFile\` for a listener option. If different sources set both forms, the source with the higher precedence wins. Secrets are never printed or logged.
+- Settings marked *live* are reloaded on SIGHUP or when the file changes. If the new file is invalid, the node logs the errors and keeps its current settings.
+- Boolean settings and listener options accept \`true\`, \`yes\`, \`on\` or \`1\`, and \`false\`, \`no\`, \`off\` or \`0\`.
+- Relative paths are resolved from the configuration file's directory, or from the working directory if there is no file. TLS files are always resolved from the working directory.
 
-The table is written by \`npm run docs\` from \`src/config/schema.ts\`. \`0\` in a path stands for any item of the list.
+\`npm run docs\` generates this page from \`src/config/schema.ts\`. In the tables, \`0\` in a path stands for any list index.
 `;
 
 /** Returns the configuration reference as Markdown. */

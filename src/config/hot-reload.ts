@@ -16,39 +16,39 @@ import { type Config, schema } from './schema.js';
 export function applyReloadable(running: Config, after: Config): ConfigViolation[] {
   const refused: ConfigViolation[] = [];
   for (const [group, type] of Object.entries(schema.shape)) {
-    const tried = structuredClone(running);
-    take(type, group, tried, after);
-    const broken = crossValidate(tried);
-    if (broken.length === 0) take(type, group, running, after);
-    refused.push(...broken);
+    const candidate = structuredClone(running);
+    applyLive(type, group, candidate, after);
+    const violations = crossValidate(candidate);
+    if (violations.length === 0) applyLive(type, group, running, after);
+    refused.push(...violations);
   }
   return refused;
 }
 
 /** Keys that identify list items, such as Redis servers and webhooks, regardless of their order. */
-const KNOWN_BY = ['name', 'url'];
+const IDENTITY_KEYS = ['name', 'url'];
 
-function take(type: z.ZodType, key: string, into: Tree, from: Tree): void {
+function applyLive(type: z.ZodType, key: string, into: Tree, from: Tree): void {
   if (isLive(type)) {
     into[key] = from[key];
     return;
   }
   const node = unwrap(type);
-  if (isObject(node)) takeAll(node, into[key] as Tree, from[key] as Tree);
+  if (isObject(node)) applyGroup(node, into[key] as Tree, from[key] as Tree);
   else if (isArray(node)) {
     const item = unwrap(node.element as z.ZodType);
     if (!isObject(item)) return;
-    const id = KNOWN_BY.find((one) => one in item.shape);
+    const id = IDENTITY_KEYS.find((one) => one in item.shape);
     if (id === undefined) return;
     for (const own of into[key] as Tree[]) {
       const same = (from[key] as Tree[]).find((other) => other[id] === own[id]);
-      if (same !== undefined) takeAll(item, own, same);
+      if (same !== undefined) applyGroup(item, own, same);
     }
   }
 }
 
-function takeAll(group: z.ZodObject, into: Tree, from: Tree): void {
-  for (const [key, child] of Object.entries(group.shape)) take(child as z.ZodType, key, into, from);
+function applyGroup(group: z.ZodObject, into: Tree, from: Tree): void {
+  for (const [key, child] of Object.entries(group.shape)) applyLive(child as z.ZodType, key, into, from);
 }
 
 /**
@@ -68,19 +68,26 @@ export function differences(before: Config, after: Config): string[] {
   return found;
 }
 
-type Which = (type: z.ZodType) => boolean;
+type SettingFilter = (type: z.ZodType) => boolean;
 
-function compare(type: z.ZodType, path: string, before: unknown, after: unknown, into: string[], which: Which): void {
-  if (!which(type)) return;
+function compare(
+  type: z.ZodType,
+  path: string,
+  before: unknown,
+  after: unknown,
+  into: string[],
+  include: SettingFilter,
+): void {
+  if (!include(type)) return;
   const node = unwrap(type);
   if (isObject(node)) {
     for (const [key, child] of Object.entries(node.shape)) {
       const at = path === '' ? key : `${path}.${key}`;
-      compare(child as z.ZodType, at, (before as Tree)[key], (after as Tree)[key], into, which);
+      compare(child as z.ZodType, at, (before as Tree)[key], (after as Tree)[key], into, include);
     }
   } else if (isArray(node) && isObject(unwrap(node.element as z.ZodType)) && sameLength(before, after)) {
     for (const [i, item] of (before as unknown[]).entries()) {
-      compare(node.element as z.ZodType, `${path}.${i}`, item, (after as unknown[])[i], into, which);
+      compare(node.element as z.ZodType, `${path}.${i}`, item, (after as unknown[])[i], into, include);
     }
   } else if (JSON.stringify(before) !== JSON.stringify(after)) into.push(documentedPath(path));
 }

@@ -4,7 +4,7 @@ import { integer } from './fields.js';
 
 export const idempotency = z.strictObject({
   windowSeconds: integer(
-    'For this long after a publish with an idempotency key, another publish to the channel with the same key is not delivered.',
+    'How long an idempotency key is remembered. During this time, another publish to the channel with the same key is not delivered.',
     300,
     1,
     86_400,

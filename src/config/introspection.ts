@@ -118,7 +118,7 @@ export function isEnum(node: z.ZodType): node is z.ZodEnum {
   return node.def.type === 'enum';
 }
 
-const AROUND_A_TYPE: readonly string[] = ['default', 'prefault', 'optional'];
+const WRAPPER_TYPES: readonly string[] = ['default', 'prefault', 'optional'];
 
 /** The documented name of each renamed setting, by its schema node. */
 const DOCUMENTED = new Map([...DOCUMENTED_NAMES].map(([path, name]) => [schemaAt(path.split('.')).type, name]));
@@ -126,7 +126,7 @@ const DOCUMENTED = new Map([...DOCUMENTED_NAMES].map(([path, name]) => [schemaAt
 /** Removes the default and optional wrappers from a type. */
 export function unwrap(type: z.ZodType): z.ZodType {
   const def = type.def as { type: string; innerType?: z.ZodType };
-  return AROUND_A_TYPE.includes(def.type) && def.innerType ? unwrap(def.innerType) : type;
+  return WRAPPER_TYPES.includes(def.type) && def.innerType ? unwrap(def.innerType) : type;
 }
 
 /** Collects the settings under `type`. `within` is true inside a list or section that is live as a whole. */

@@ -196,7 +196,7 @@ class Layers {
 
   private addTree(given: object, source: string, expands: (text: string) => boolean): void {
     this.tree = normalize(schema, given, [], this.context(source, expands)) as Tree;
-    note(this.tree, [], source, this.sources);
+    recordSources(this.tree, [], source, this.sources);
   }
 
   private set(path: readonly string[], text: string, source: string): void {
@@ -219,7 +219,7 @@ class Layers {
     group[path[path.length - 1]] = value;
     const below = `${path.join('.')}.`;
     for (const known of [...this.sources.keys()]) if (known.startsWith(below)) this.sources.delete(known);
-    note(value, path, source, this.sources);
+    recordSources(value, path, source, this.sources);
   }
 
   private context(source: string, expands: (text: string) => boolean): NormalizeContext {
@@ -238,10 +238,10 @@ class Layers {
 }
 
 /** Records the source of a value and of each of its parts. */
-function note(value: unknown, path: readonly string[], source: string, sources: Map<string, string>): void {
+function recordSources(value: unknown, path: readonly string[], source: string, sources: Map<string, string>): void {
   if (path.length > 0) sources.set(path.join('.'), source);
   if (value === null || typeof value !== 'object' || schemaAt(path).unknown !== null) return;
-  for (const [key, child] of Object.entries(value)) note(child, [...path, key], source, sources);
+  for (const [key, child] of Object.entries(value)) recordSources(child, [...path, key], source, sources);
 }
 
 /** Splits comma-separated seeds, and gives a seed without a port this node's own `cluster.port`. */
@@ -287,11 +287,11 @@ function removeCompanion(
   sources: Map<string, string>,
 ): void {
   const name = path[path.length - 1];
-  const twin = name.endsWith('File') ? name.slice(0, -'File'.length) : `${name}File`;
-  const dotted = [...path.slice(0, -1), twin].join('.');
-  const its = sources.get(dotted);
-  if (its === undefined || sourceKind(its) === sourceKind(source)) return;
-  delete group[twin];
+  const companion = name.endsWith('File') ? name.slice(0, -'File'.length) : `${name}File`;
+  const dotted = [...path.slice(0, -1), companion].join('.');
+  const companionSource = sources.get(dotted);
+  if (companionSource === undefined || sourceKind(companionSource) === sourceKind(source)) return;
+  delete group[companion];
   sources.delete(dotted);
 }
 

@@ -4,9 +4,9 @@ import { ConfigError } from './errors.js';
 import { FilePoller } from './file-poller.js';
 import { type Loaded, loadConfig, type Origins } from './load.js';
 
-const LOOK_MS = 1000;
+const POLL_INTERVAL_MS = 1000;
 
-export interface Followed {
+export interface ConfigWatcher {
   /** Reloads immediately, as on SIGHUP. */
   reload(): void;
   stop(): void;
@@ -15,28 +15,28 @@ export interface Followed {
 export function watchConfig(
   origins: Origins,
   loaded: Loaded,
-  take: (changed: Loaded) => void,
-  refuse: (error: ConfigError) => void,
-): Followed {
+  onReload: (changed: Loaded) => void,
+  onError: (error: ConfigError) => void,
+): ConfigWatcher {
   const changes = new FilePoller();
   let { files } = loaded;
   const reload = (): void => {
     try {
       const changed = loadConfig(origins);
       files = changed.files;
-      take(changed);
+      onReload(changed);
     } catch (error) {
       if (!(error instanceof ConfigError)) throw error;
       // Also watch the files that only the rejected version refers to, because the fix may be in one of them.
       files = new Map([...files, ...error.files]);
-      refuse(error);
+      onError(error);
     }
   };
-  const look = (): void => {
+  const poll = (): void => {
     const now = changes.since(files);
     if (now === null) return;
     files = now;
     reload();
   };
-  return { reload, stop: setSharedInterval(LOOK_MS, look) };
+  return { reload, stop: setSharedInterval(POLL_INTERVAL_MS, poll) };
 }

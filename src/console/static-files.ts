@@ -16,7 +16,7 @@ export interface ConsoleAsset {
 
 const FOLDER = packagePath('src/console/assets');
 const TYPES = { html: 'text/html', css: 'text/css', js: 'text/javascript', svg: 'image/svg+xml' } as const;
-const PARTS = readdirSync(FOLDER).filter((name) => name !== 'index.html');
+const FILES = readdirSync(FOLDER).filter((name) => name !== 'index.html');
 
 /** The browser bundle from the `centrifuge` package. */
 const CLIENT = join(dirname(createRequire(import.meta.url).resolve('centrifuge')), '../dist/centrifuge.js');
@@ -24,7 +24,7 @@ const CLIENT = join(dirname(createRequire(import.meta.url).resolve('centrifuge')
 const assets: ReadonlyMap<string, ConsoleAsset> = new Map([
   ['/', read('index.html')],
   ['/centrifuge.js', { type: 'text/javascript; charset=utf-8', body: readFileSync(CLIENT) }],
-  ...PARTS.map((name) => [`/console/${name}`, read(name)] as const),
+  ...FILES.map((name) => [`/console/${name}`, read(name)] as const),
   ['/console/drops.json', { type: 'application/json', body: Buffer.from(JSON.stringify(DROPS)) }],
 ]);
 

@@ -14,18 +14,18 @@ t.teardown(() => Promise.all(nodes.map((node) => node.close())));
 const second = { api: `http://${nodes[1].addresses.api}` };
 
 async function published(channel: string, text: string): Promise<string> {
-  let said = '';
+  let output = '';
   await publish(second, channel, text, (line) => {
-    said = line;
+    output = line;
   });
-  return said;
+  return output;
 }
 
 /** Runs a command and returns the lines that it prints. */
 async function printed(command: (print: (text: string) => void) => Promise<void>): Promise<string[]> {
-  const said: string[] = [];
-  await command((text) => said.push(text));
-  return said;
+  const output: string[] = [];
+  await command((text) => output.push(text));
+  return output;
 }
 
 t.test('members: lists live and departed nodes as seen by the queried node', async (t) => {
@@ -80,27 +80,27 @@ t.test('connect: waits for the replies to piped input before it exits', async (t
 });
 
 t.test('connect: exits after --wait even if messages keep arriving', async (t) => {
-  let going = true;
+  let isRunning = true;
   const load = (async () => {
-    while (going) await published('never-silent', 'x');
+    while (isRunning) await published('never-silent', 'x');
   })();
   const subscribe = '{"op":"subscribe","channel":"never-silent"}';
   const { err } = await piped(subscribe, 'connect', '--wait', '1', `ws://${nodes[0].addresses.clients[0]}`);
-  going = false;
+  isRunning = false;
   await load;
   t.match(err, /\nclosed \(1000\)\n$/);
 });
 
 t.test('subscribe: reports gaps separately from messages', async (t) => {
   const node = await startNode('node-gap', { cluster: { seeds: [nodes[0].addresses.peers] } });
-  const [shown, told, json]: string[][] = [[], [], []];
+  const [shown, warnings, json]: string[][] = [[], [], []];
   const api = `http://${node.addresses.api}`;
   const ended = [
     subscribe(
       { api },
       ['gap'],
       (line) => shown.push(line),
-      (line) => told.push(line),
+      (line) => warnings.push(line),
     ),
     subscribe({ api, json: true }, ['gap'], (line) => json.push(line)),
   ];
@@ -109,7 +109,7 @@ t.test('subscribe: reports gaps separately from messages', async (t) => {
   node.mesh.notifyGap(null);
   await Promise.all([...ended.map((one) => t.rejects(one, { code: 3 })), node.close()]);
   t.strictSame(new Set(shown), new Set(['gap\tHello']));
-  t.strictSame(told, ['messages on gap were missed', 'messages may have been missed']);
+  t.strictSame(warnings, ['messages on gap were missed', 'messages may have been missed']);
   t.strictSame(json.slice(-2), ['{"e":"gap","p":{"c":"gap"}}', '{"e":"gap","p":{}}']);
 });
 
@@ -154,16 +154,16 @@ t.test('trace: delivers the message and prints each routing step with its time',
 t.test('top: shows node rates, channel rates and links', async (t) => {
   const client = await Client.open(nodes[0].addresses.clients[0]);
   await client.ask({ op: 'subscribe', channel: 'busy' });
-  let going = true;
+  let isRunning = true;
   const load = (async () => {
-    while (going) await published('busy', 'x');
+    while (isRunning) await published('busy', 'x');
   })();
   const channelsOf = async () =>
     (await printed((print) => top({ ...second, interval: 1, once: true }, print))).join('\n');
   let text = '';
   // Channel rates are measured from the first request and reported after a two-second window.
   while (!text.includes('busy')) text = await channelsOf();
-  going = false;
+  isRunning = false;
   await load;
   t.match(text, /^NODE +STATE .*\nnode-1 +alive +1 +0 +[1-9].*\nnode-2 +alive +0 +[1-9]/);
   t.match(text, /\nBUSIEST CHANNELS +PUBLISHES\/S +DELIVERIES\/S\nbusy +[1-9]/);

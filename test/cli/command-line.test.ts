@@ -13,7 +13,7 @@ import { run } from '../../src/cli/program.js';
 import { claimPort } from '../ports.js';
 import { MAIN } from '../program.js';
 import { until } from '../until.js';
-import { ALONE, childrenOf, Running, status, tell } from './running.js';
+import { ALONE, childrenOf, Running, status, trySignal } from './running.js';
 
 const folder = t.testdir({});
 
@@ -153,7 +153,7 @@ t.test('CLI: exits with 3 after the timeout if the node accepts connections but 
 });
 
 /** Runs a command in a child process, so that a leaked handle would prevent it from exiting. */
-async function alone(t: Test, ...args: string[]): Promise<{ code: unknown; said: string }> {
+async function runInChild(t: Test, ...args: string[]): Promise<{ code: unknown; said: string }> {
   const running = new Running(spawn(process.execPath, [MAIN, ...args], { stdio: ['pipe', 'pipe', 'pipe'] }), false);
   t.teardown(() => running.child.kill('SIGKILL'));
   return { code: await running.ended, said: running.said };
@@ -176,10 +176,13 @@ t.test('CLI: exits if the node hangs after accepting a WebSocket', async (t) => 
   });
   const place = `127.0.0.1:${(server.address() as AddressInfo).port}`;
   const subscribe = ['subscribe', 'c', '--timeout', '1', '--api', place];
-  t.match(await alone(t, ...subscribe), { code: 3, said: /timed out after 1 s/ });
+  t.match(await runInChild(t, ...subscribe), { code: 3, said: /timed out after 1 s/ });
   answers.push('{"E":null,"r":{"s":true},"i":1}');
-  t.match(await alone(t, ...subscribe), { code: 3, said: /the node closed the connection \(connection lost\)/ });
-  t.match(await alone(t, 'connect', '--wait', '1', `ws://${place}`), { code: 3, said: /closed \(connection lost\)/ });
+  t.match(await runInChild(t, ...subscribe), { code: 3, said: /the node closed the connection \(connection lost\)/ });
+  t.match(await runInChild(t, 'connect', '--wait', '1', `ws://${place}`), {
+    code: 3,
+    said: /closed \(connection lost\)/,
+  });
 });
 
 t.test('connect: exits with 0 if the server closes without a status code', async (t) => {
@@ -187,7 +190,7 @@ t.test('connect: exits with 0 if the server closes without a status code', async
   await once(server, 'listening');
   t.teardown(() => server.close());
   const place = `ws://127.0.0.1:${(server.address() as AddressInfo).port}`;
-  t.match(await alone(t, 'connect', place), { code: 0, said: /closed \(1005\)/ });
+  t.match(await runInChild(t, 'connect', place), { code: 0, said: /closed \(1005\)/ });
 });
 
 t.test('subscribe: reports a WebSocket server that is not a lumesh API', async (t) => {
@@ -312,7 +315,7 @@ t.test('start: shuts down when its terminal is closed', { skip: noTerminal() }, 
   const terminal = new Running(spawn('script', ['-qec', line, '/dev/null']), false);
   await until(async () => (await status(`127.0.0.1:${api}`, '/readyz')) === 200);
   const [node] = childrenOf(terminal.child);
-  t.teardown(() => tell(node, 'SIGKILL'));
+  t.teardown(() => trySignal(node, 'SIGKILL'));
   terminal.child.kill('SIGKILL');
   await until(async () => (await status(`127.0.0.1:${api}`, '/healthz')) === 0);
 });

@@ -7,7 +7,7 @@ import { CommandError } from '../../src/cli/exit.js';
 import { migrate } from '../../src/cli/migrate.js';
 import { loadConfig } from '../../src/config/load.js';
 
-const TODAY = `
+const CURRENT_CONFIG = `
 logging:
   filename: logs/a.log
   level: debug # as in the original, comments are anywhere
@@ -103,7 +103,7 @@ async function migrated(t: Test, files: Readonly<Record<string, string>>, file =
 
 t.test('migrate: converts a CONNMIX 1.0.3 file to a valid configuration and comments on each change', async (t) => {
   const { folder, printed, told, error } = await migrated(t, {
-    'conf/connmix.yaml': TODAY,
+    'conf/connmix.yaml': CURRENT_CONFIG,
     'lua/chat.lua': CHAT,
     'lua/rooms.lua': ROOMS,
     'lua/tcp.lua': TCP,

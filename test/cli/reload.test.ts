@@ -26,9 +26,9 @@ async function running(t: Test) {
     env: { PATH: process.env.PATH },
   });
   t.teardown(() => child.kill('SIGKILL'));
-  let said = '';
+  let output = '';
   child.stdout?.on('data', (bytes) => {
-    said += bytes;
+    output += bytes;
   });
   const [{ addresses }] = await once(child, 'message');
   const status = async (headers = {}) => (await fetch(`http://${addresses.api}/v1/version`, { headers })).status;
@@ -41,15 +41,15 @@ async function running(t: Test) {
     async line(text: string): Promise<string> {
       const pattern = new RegExp(`^.*${text}.*(\n {4}.*)*\n(?=.|$)`, 'm');
       for (;;) {
-        const found = pattern.exec(said);
+        const found = pattern.exec(output);
         if (found) {
-          said = said.slice(found.index + found[0].length);
+          output = output.slice(found.index + found[0].length);
           return found[0];
         }
         await once(child.stdout as Readable, 'data');
       }
     },
-    rest: () => said,
+    rest: () => output,
   };
 }
 
@@ -78,8 +78,8 @@ t.test('start: reloads the log level, log format and users, and ignores an inval
 
   change('logging: { level: loud, format: json }\naccess: { users: [] }\n');
   child.kill('SIGHUP');
-  const why = await line('keeping the current configuration');
-  t.match(why, /^\[[0-9:.]+\] .*ERROR.*: .*configuration reload failed; keeping the current configuration/);
+  const entry = await line('keeping the current configuration');
+  t.match(entry, /^\[[0-9:.]+\] .*ERROR.*: .*configuration reload failed; keeping the current configuration/);
   t.equal(await status(), 401);
   t.equal(await status(ann), 200);
 

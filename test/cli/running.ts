@@ -45,7 +45,7 @@ export class Running {
   said = '';
   /** Resolves when the process has exited and all its output has been read. */
   readonly ended: Promise<number | NodeJS.Signals>;
-  private saidAll = false;
+  private outputEnded = false;
   private readonly waiting = new Set<() => void>();
 
   constructor(
@@ -55,14 +55,14 @@ export class Running {
     for (const stream of [child.stdout, child.stderr]) {
       stream?.on('data', (bytes: Buffer) => {
         this.said += bytes;
-        this.look();
+        this.wakeWaiters();
       });
     }
     this.ended = new Promise((resolve) =>
       child.once('close', (code, signal) => {
-        this.saidAll = true;
+        this.outputEnded = true;
         resolve(code ?? (signal as NodeJS.Signals));
-        this.look();
+        this.wakeWaiters();
       }),
     );
   }
@@ -79,11 +79,11 @@ export class Running {
   }
 
   /** Waits for a log line that matches the predicate. */
-  async line(fits: (line: Line) => boolean): Promise<Line> {
+  async line(matches: (line: Line) => boolean): Promise<Line> {
     for (;;) {
-      const found = this.lines().find(fits);
+      const found = this.lines().find(matches);
       if (found !== undefined) return found;
-      if (this.saidAll) throw new Error(`ended with ${await this.ended}:\n${this.said}`);
+      if (this.outputEnded) throw new Error(`ended with ${await this.ended}:\n${this.said}`);
       await new Promise<void>((resolve) => this.waiting.add(resolve));
     }
   }
@@ -94,7 +94,7 @@ export class Running {
     process.kill(this.group ? -pid : pid, name);
   }
 
-  private look(): void {
+  private wakeWaiters(): void {
     for (const wake of this.waiting) wake();
     this.waiting.clear();
   }
@@ -126,7 +126,7 @@ export function childrenOf({ pid }: ChildProcess): number[] {
 }
 
 /** Sends a signal. Returns false if the process has already exited. */
-export function tell(pid: number, signal: NodeJS.Signals): boolean {
+export function trySignal(pid: number, signal: NodeJS.Signals): boolean {
   try {
     return process.kill(pid, signal);
   } catch {

@@ -10,7 +10,7 @@ import t from 'tap';
 import { Client } from '../node/cluster.js';
 import { claimPorts } from '../ports.js';
 import { until } from '../until.js';
-import { ALONE, childrenOf, run, status, tell } from './running.js';
+import { ALONE, childrenOf, run, status, trySignal } from './running.js';
 
 const UNSHARE = ['unshare', '--user', '--map-root-user', '--pid', '--fork'];
 const canUnshare = spawnSync(UNSHARE[0], [...UNSHARE.slice(1), 'true']).status === 0;
@@ -23,13 +23,13 @@ t.test(
   async (t) => {
     // PID 1 ignores signals until it installs a handler, so keep sending them.
     const running = run(t, ALONE, { under: UNSHARE });
-    let told = 0;
+    let signalsSent = 0;
     await until(() => {
-      for (const inner of childrenOf(running.child)) if (tell(inner, 'SIGTERM')) told++;
+      for (const inner of childrenOf(running.child)) if (trySignal(inner, 'SIGTERM')) signalsSent++;
       return running.isOver;
     });
     t.equal(await running.ended, 0);
-    t.ok(told > 0);
+    t.ok(signalsSent > 0);
     t.strictSame(
       running.lines().filter(({ msg }) => msg === 'ready'),
       [],
@@ -93,7 +93,7 @@ t.test(
     writeFileSync(entry, 'for _ = 1, 200 do print(string.rep("x", 10000)) end');
     const metrics = async () => (await fetch(`http://127.0.0.1:${api}/metrics`)).text();
     await until(async () => /^lumesh_log_lines_dropped_total [1-9]/m.test(await metrics()), 'lines are dropped');
-    tell(node, 'SIGTERM');
+    trySignal(node, 'SIGTERM');
     await until(async () => (await status(`127.0.0.1:${api}`, '/healthz')) === 0, 'it has ended');
     terminal.signal('SIGCONT');
     t.equal(await terminal.ended, 0);

@@ -6,7 +6,7 @@ import { WebSocket } from 'ws';
 import { Client } from '../node/cluster.js';
 import { claimPorts } from '../ports.js';
 import { until } from '../until.js';
-import { ALONE, childrenOf, type Running, run, status, tell } from './running.js';
+import { ALONE, childrenOf, type Running, run, status, trySignal } from './running.js';
 
 /** Two ready workers. The first client port runs the default script, and the second pushes messages to the queue. */
 interface Machine {
@@ -26,15 +26,15 @@ end`;
 
 async function machine(t: Test, settings: readonly string[]): Promise<Machine> {
   const running = run(t, ['node.id=w', ...ALONE, ...settings], TWO);
-  const said = (await running.line(({ msg }) => / workers share /.test(msg))) as unknown as Omit<Machine, 'running'>;
-  await until(async () => (await status(said.api, '/readyz')) === 200);
-  return { running, api: said.api, clients: said.clients };
+  const entry = (await running.line(({ msg }) => / workers share /.test(msg))) as unknown as Omit<Machine, 'running'>;
+  await until(async () => (await status(entry.api, '/readyz')) === 200);
+  return { running, api: entry.api, clients: entry.clients };
 }
 
 /** Returns the PID that the supervisor last logged for a worker. */
 function pidOf(running: Running, node: string): number {
-  const said = running.lines().filter((line) => line.msg === 'worker is ready' && line.node === node);
-  return said.at(-1)?.pid as number;
+  const entry = running.lines().filter((line) => line.msg === 'worker is ready' && line.node === node);
+  return entry.at(-1)?.pid as number;
 }
 
 interface NodeRow {
@@ -62,7 +62,7 @@ async function spread(api: string, port: string): Promise<Client[]> {
 /**
  * Connects a backend to the WebSocket API. Returns the queue messages it receives and a function that sends requests.
  */
-async function backEnd(api: string) {
+async function connectBackend(api: string) {
   const socket = new WebSocket(`ws://${api}/ws/v1`);
   const got: { n: string; d: string; q?: number }[] = [];
   const answers: unknown[] = [];
@@ -75,7 +75,7 @@ async function backEnd(api: string) {
   return {
     socket,
     got,
-    async say(m: string, p: unknown) {
+    async request(m: string, p: unknown) {
       const before = answers.length;
       socket.send(JSON.stringify({ m, p, i: 1 }));
       await until(() => answers.length > before);
@@ -94,15 +94,15 @@ t.test('Supervisor: two workers appear as one server and are replaced when they 
     `api.grpcPort=${grpc}`,
     `api.redisPort=${redis}`,
   ]);
-  await t.test('the API reports on both workers', (t) => oneAnswer(t, shared));
-  await t.test('the workers share one queue', (t) => oneQueue(t, shared));
+  await t.test('the API reports on both workers', (t) => checkSharedApi(t, shared));
+  await t.test('the workers share one queue', (t) => checkSharedQueue(t, shared));
   for (const node of ['w.2', 'w']) {
-    await t.test(`${node} is replaced after it is killed`, (t) => replaced(t, shared, node, [peers, grpc]));
+    await t.test(`${node} is replaced after it is killed`, (t) => checkReplacement(t, shared, node, [peers, grpc]));
   }
   await t.test('a signal to the process group shuts each worker down gracefully, once', (t) => leave(t, shared));
 });
 
-async function oneAnswer(t: Test, { running, api, clients }: Machine): Promise<void> {
+async function checkSharedApi(t: Test, { running, api, clients }: Machine): Promise<void> {
   t.strictSame(
     (await nodesOf(api)).map(({ nodeId, self }) => [nodeId, self]),
     [
@@ -140,7 +140,7 @@ async function oneAnswer(t: Test, { running, api, clients }: Machine): Promise<v
   await until(async () => (await nodesOf(api)).every(({ connections }) => connections === 0));
 }
 
-async function oneQueue(t: Test, { api, clients }: Machine): Promise<void> {
+async function checkSharedQueue(t: Test, { api, clients }: Machine): Promise<void> {
   const pushers = await spread(api, clients[1]);
   const push = async (from: number, to: number) => {
     for (let i = from; i < to; i++) {
@@ -152,8 +152,8 @@ async function oneQueue(t: Test, { api, clients }: Machine): Promise<void> {
   const jobs = (from: number, to: number) => Array.from({ length: to - from }, (_, i) => `job ${from + i}`).sort();
   await push(0, 40);
 
-  const all = await backEnd(api);
-  t.match(await all.say('queue.pop', { t: ['jobs'] }), { r: { s: true } });
+  const all = await connectBackend(api);
+  t.match(await all.request('queue.pop', { t: ['jobs'] }), { r: { s: true } });
   await until(() => all.got.length >= 40);
   t.strictSame(all.got.map(({ d }) => d).sort(), jobs(0, 40));
   t.strictSame(
@@ -161,20 +161,20 @@ async function oneQueue(t: Test, { api, clients }: Machine): Promise<void> {
     new Set(['w', 'w.2']),
     'each message names the node that it came from',
   );
-  t.match(await all.say('queue.unpop', {}), { r: { s: true } });
+  t.match(await all.request('queue.unpop', {}), { r: { s: true } });
   all.socket.terminate();
 
   // Acknowledging consumers share the messages. Unacknowledged messages are redelivered when a consumer disconnects.
-  const lazy = await Promise.all(Array.from({ length: 6 }, () => backEnd(api)));
-  for (const one of lazy) t.match(await one.say('queue.pop', { t: ['jobs'], k: 2 }), { r: { s: true } });
+  const lazy = await Promise.all(Array.from({ length: 6 }, () => connectBackend(api)));
+  for (const one of lazy) t.match(await one.request('queue.pop', { t: ['jobs'], k: 2 }), { r: { s: true } });
   await push(40, 80);
   await until(() => lazy.every(({ got }) => got.length === 2));
   for (const one of lazy) one.socket.close();
-  const diligent = await backEnd(api);
-  t.match(await diligent.say('queue.pop', { t: ['jobs'], k: 100 }), { r: { s: true } });
+  const diligent = await connectBackend(api);
+  t.match(await diligent.request('queue.pop', { t: ['jobs'], k: 100 }), { r: { s: true } });
   await until(() => new Set(diligent.got.map(({ d }) => d)).size >= 40);
   t.strictSame(diligent.got.map(({ d }) => d).sort(), jobs(40, 80));
-  t.match(await diligent.say('queue.ack', { q: diligent.got.map(({ q }) => q) }), { r: { s: true } });
+  t.match(await diligent.request('queue.ack', { q: diligent.got.map(({ q }) => q) }), { r: { s: true } });
   diligent.socket.terminate();
   await until(async () => {
     const text = await (await fetch(`http://${api}/metrics`)).text();
@@ -187,7 +187,12 @@ async function oneQueue(t: Test, { api, clients }: Machine): Promise<void> {
 /**
  * Kills a worker. Checks that the signal is logged, readiness fails until the worker is replaced, and its ports reopen.
  */
-async function replaced(t: Test, { running, api }: Machine, node: string, ports: readonly number[]): Promise<void> {
+async function checkReplacement(
+  t: Test,
+  { running, api }: Machine,
+  node: string,
+  ports: readonly number[],
+): Promise<void> {
   const before = pidOf(running, node);
   process.kill(before, 'SIGKILL');
   const died = await running.line((line) => line.msg === 'worker exited; restarting it' && line.node === node);
@@ -253,7 +258,7 @@ t.test('Supervisor: restarts a worker that is killed during startup, and stops a
   const killed = new Set<number>();
   await until(() => {
     for (const pid of killed.size === 5 ? [] : childrenOf(running.child)) {
-      if (pid !== first && !killed.has(pid) && tell(pid, 'SIGKILL')) killed.add(pid);
+      if (pid !== first && !killed.has(pid) && trySignal(pid, 'SIGKILL')) killed.add(pid);
     }
     return running.isOver;
   });

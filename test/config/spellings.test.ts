@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import t from 'tap';
 import { pathOfVariable } from '../../src/config/environment.js';
 import { settings } from '../../src/config/introspection.js';
+import { loadConfig } from '../../src/config/load.js';
 import { type Input, loaderIn } from './loading.js';
 
 const folder = t.testdir({});

@@ -8,7 +8,7 @@ import { watchConfig } from '../../src/config/watch.js';
 const USERS = 'access: { users: [{ username: ann, passwordFile: password }] }\n';
 
 /** Watches a configuration with a fake timer. Returns helpers to edit the files and advance the time. */
-function followed(t: Test) {
+function watched(t: Test) {
   const folder = t.testdir({ 'lumesh.yaml': USERS, password: 'one\n' });
   const due: (() => void)[] = [];
   const later = (fn: () => void) => {
@@ -17,13 +17,13 @@ function followed(t: Test) {
   };
   const real = t.intercept(globalThis, 'setInterval', { value: later });
   const origins = { file: join(folder, 'lumesh.yaml') };
-  const said: string[] = [];
+  const results: string[] = [];
   const passwords = ({ config }: Loaded) => config.access.users.map(({ password }) => password).join() || 'nobody';
   const { stop } = watchConfig(
     origins,
     loadConfig(origins),
-    (changed) => said.push(passwords(changed)),
-    ({ problems }) => said.push(problems[0].text),
+    (changed) => results.push(passwords(changed)),
+    ({ problems }) => results.push(problems[0].text),
   );
   real.restore();
   t.teardown(stop);
@@ -33,13 +33,13 @@ function followed(t: Test) {
     /** Advances the time and returns the results of any reloads. */
     look(seconds = 1): string[] {
       for (let i = 0; i < 4 * seconds; i++) for (const fn of due) fn();
-      return said.splice(0);
+      return results.splice(0);
     },
   };
 }
 
 t.test('watchConfig: waits until the files have stopped changing', async (t) => {
-  const { write, look } = followed(t);
+  const { write, look } = watched(t);
   t.strictSame(look(3), []);
   write('lumesh.yaml', '# users follow\n');
   t.strictSame(look(), []);
@@ -51,7 +51,7 @@ t.test('watchConfig: waits until the files have stopped changing', async (t) => 
 });
 
 t.test('watchConfig: reloads when a certificate is renewed at the same path', async (t) => {
-  const { write, look } = followed(t);
+  const { write, look } = watched(t);
   const [cert, key] = ['cert.pem', 'key.pem'].map((name) => join(t.testdirName, name));
   write('cert.pem', 'old');
   write('lumesh.yaml', `${USERS}api: { tls: { cert: ${cert}, key: ${key} } }\n`);
@@ -62,7 +62,7 @@ t.test('watchConfig: reloads when a certificate is renewed at the same path', as
 });
 
 t.test('watchConfig: keeps a secret if its file becomes empty', async (t) => {
-  const { write, look } = followed(t);
+  const { write, look } = watched(t);
   write('password', '\n');
   t.match(look(3), [/password cannot be read: it is empty/]);
   write('password', 'two\n');
@@ -70,7 +70,7 @@ t.test('watchConfig: keeps a secret if its file becomes empty', async (t) => {
 });
 
 t.test('watchConfig: reloads when a file that a rejected configuration needs appears', async (t) => {
-  const { write, rename, look } = followed(t);
+  const { write, rename, look } = watched(t);
   write('lumesh.yaml', USERS.replace('passwordFile: password', 'passwordFile: other'));
   t.match(look(3), [/the file cannot be read/]);
   rename('password', 'other');

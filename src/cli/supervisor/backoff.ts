@@ -4,12 +4,12 @@
 const FIRST_MS = 250;
 const LAST_MS = 10_000;
 /** The crash count resets after a worker has been ready for this long. */
-const LONG_MS = 60_000;
+const STABLE_MS = 60_000;
 /** A worker is not restarted after this many consecutive crashes. */
 export const MAX_CRASHES = 5;
 
 export class Backoff {
-  private deaths = 0;
+  private crashes = 0;
   private readyAt: number | null = null;
 
   ready(now: number): void {
@@ -18,10 +18,10 @@ export class Backoff {
 
   /** Records a crash. Returns the restart delay in milliseconds, or null if the worker should not be restarted. */
   died(now: number): number | null {
-    if (this.readyAt !== null && now - this.readyAt >= LONG_MS) this.deaths = 0;
+    if (this.readyAt !== null && now - this.readyAt >= STABLE_MS) this.crashes = 0;
     this.readyAt = null;
-    this.deaths++;
-    if (this.deaths >= MAX_CRASHES) return null;
-    return Math.min(FIRST_MS * 2 ** (this.deaths - 1), LAST_MS);
+    this.crashes++;
+    if (this.crashes >= MAX_CRASHES) return null;
+    return Math.min(FIRST_MS * 2 ** (this.crashes - 1), LAST_MS);
   }
 }

@@ -7,18 +7,18 @@ import type { WorkerSlot } from './worker-slot.js';
  * Returns the `--set` values for a slot's next process. The first worker uses the configured cluster, gRPC and Redis
  * ports. If it chose free ports, its replacements reuse them, because other processes already know them.
  */
-export function flagsOf(place: WorkerSlot, places: readonly WorkerSlot[], config: Config, apiPort: number): string[] {
-  const first = places[0].addresses;
+export function flagsOf(slot: WorkerSlot, slots: readonly WorkerSlot[], config: Config, apiPort: number): string[] {
+  const first = slots[0].addresses;
   const api = `api.port=${apiPort}`;
   if (first === null) return [api];
-  const up = places.filter(({ state, addresses }) => state === 'ready' && addresses !== null);
+  const up = slots.filter(({ state, addresses }) => state === 'ready' && addresses !== null);
   const joins = up.map(({ addresses }) => (addresses as Addresses).peers);
   // Pin only the ports that were chosen automatically, because the file's list of servers may have changed.
   const chosen = config.servers.flatMap(({ port }, k) =>
     port === 0 && k < first.clients.length ? [`servers.${k}.port=${portOf(first.clients[k])}`] : [],
   );
   const shared = [api, ...chosen];
-  if (place.index === 1) {
+  if (slot.index === 1) {
     return [
       ...shared,
       `node.id=${first.id}`,
@@ -32,7 +32,7 @@ export function flagsOf(place: WorkerSlot, places: readonly WorkerSlot[], config
   }
   return [
     ...shared,
-    `node.id=${first.id}.${place.index}`,
+    `node.id=${first.id}.${slot.index}`,
     'cluster.port=0',
     'cluster.advertise=',
     `cluster.seeds=${(joins.length > 0 ? joins : config.cluster.seeds).join(',')}`,

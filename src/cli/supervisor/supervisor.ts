@@ -21,24 +21,24 @@ import { WorkerSlot } from './worker-slot.js';
 
 const MAIN = packagePath('dist/main.js');
 /** Interval between heartbeat checks. */
-const LOOK_MS = 1000;
+const CHECK_INTERVAL_MS = 1000;
 /** Restart delay for a worker that failed because its configuration or a script is invalid. */
-const MENDED_MS = 5000;
+const CONFIG_RETRY_MS = 5000;
 
-export interface Started {
+export interface SupervisorOptions {
   readonly config?: string;
   readonly set: readonly string[];
   readonly workers: number;
 }
 
 /** Runs until all workers have exited. Throws if a worker cannot start or crashes repeatedly. */
-export async function supervise(options: Started, config: Config): Promise<void> {
+export async function supervise(options: SupervisorOptions, config: Config): Promise<void> {
   const log = createLog(config.logging, { supervisor: true });
   const supervisor = new Supervisor(options, config, log);
   onSignals({
     leave: () => supervisor.leave(),
-    endNow: () => {
-      supervisor.endNow();
+    forceExit: () => {
+      supervisor.killAll();
       process.exit(EXIT.refused);
     },
   });
@@ -53,22 +53,22 @@ export async function supervise(options: Started, config: Config): Promise<void>
 }
 
 class Supervisor {
-  private readonly places: readonly WorkerSlot[];
+  private readonly slots: readonly WorkerSlot[];
   private leaving = false;
   private failure: CommandError | null = null;
   private allReady = false;
   private api: SharedPort | null = null;
   private end: () => void = () => undefined;
 
-  private turn = 0;
+  private nextIndex = 0;
 
   constructor(
-    private readonly options: Started,
+    private readonly options: SupervisorOptions,
     private readonly config: Config,
     private readonly log: NodeLog,
   ) {
     const name = (i: number) => (i === 1 ? config.node.id || 'node 1' : `${config.node.id || 'node'}.${i}`);
-    this.places = Array.from({ length: options.workers }, (_, i) => new WorkerSlot(i + 1, name(i + 1)));
+    this.slots = Array.from({ length: options.workers }, (_, i) => new WorkerSlot(i + 1, name(i + 1)));
   }
 
   async run(): Promise<void> {
@@ -76,8 +76,8 @@ class Supervisor {
       this.end = resolve;
     });
     this.api = await this.openApi();
-    const timer = setInterval(() => this.look(), LOOK_MS);
-    this.fill();
+    const timer = setInterval(() => this.checkWorkers(), CHECK_INTERVAL_MS);
+    this.startWaiting();
     await ended;
     clearInterval(timer);
     this.api.close();
@@ -89,12 +89,12 @@ class Supervisor {
     if (this.leaving) return;
     this.leaving = true;
     this.log.info('shutting down all workers', {});
-    for (const place of this.places) {
-      clearTimeout(place.timer);
-      if (place.child === null) place.state = 'ended';
-      else place.child.kill('SIGTERM');
+    for (const slot of this.slots) {
+      clearTimeout(slot.timer);
+      if (slot.child === null) slot.state = 'ended';
+      else slot.child.kill('SIGTERM');
     }
-    this.endIfOver();
+    this.finishIfDone();
   }
 
   /**
@@ -102,22 +102,22 @@ class Supervisor {
    * anyway.
    */
   reload(): void {
-    for (const { child, said } of this.places) if (said !== null) child?.kill('SIGHUP');
+    for (const { child, reportedState: said } of this.slots) if (said !== null) child?.kill('SIGHUP');
   }
 
-  endNow(): void {
-    for (const { child } of this.places) child?.kill('SIGKILL');
+  killAll(): void {
+    for (const { child } of this.slots) child?.kill('SIGKILL');
   }
 
   /** Kills hung workers, which serve no clients, keep the machine from being ready and ignore shutdown requests. */
-  private look(): void {
-    for (const place of this.places) {
-      place.looked();
-      if (place.child === null || !(this.leaving ? place.isSilent : place.isStuck)) continue;
-      this.log.error('killing a worker that stopped sending heartbeats', { node: place.nodeId });
-      place.child.kill('SIGKILL');
+  private checkWorkers(): void {
+    for (const slot of this.slots) {
+      slot.countCheck();
+      if (slot.child === null || !(this.leaving ? slot.isSilent : slot.isStuck)) continue;
+      this.log.error('killing a worker that stopped sending heartbeats', { node: slot.nodeId });
+      slot.child.kill('SIGKILL');
     }
-    this.tellAll();
+    this.broadcastState();
   }
 
   private async openApi(): Promise<SharedPort> {
@@ -134,136 +134,138 @@ class Supervisor {
    * Picks a worker round-robin. Workers that are joining, leaving or unresponsive are used only if there is no other.
    */
   private nextForApi(): ChildProcess | null {
-    const taking = this.places.filter(({ said, child }) => said !== null && child?.connected);
-    const able = taking.filter((place) => place.state === 'ready' && !place.said?.leaving && !place.isSilent);
-    const from = able.length > 0 ? able : taking;
-    return from.length === 0 ? null : from[this.turn++ % from.length].child;
+    const accepting = this.slots.filter(({ reportedState: said, child }) => said !== null && child?.connected);
+    const healthy = accepting.filter(
+      (slot) => slot.state === 'ready' && !slot.reportedState?.leaving && !slot.isSilent,
+    );
+    const from = healthy.length > 0 ? healthy : accepting;
+    return from.length === 0 ? null : from[this.nextIndex++ % from.length].child;
   }
 
   /** Starts the waiting workers. The first worker must have been ready once, because it determines the shared ports. */
-  private fill(): void {
-    const [first] = this.places;
-    for (const place of this.places) {
-      if (this.leaving || place.state !== 'waiting' || (place !== first && first.addresses === null)) continue;
-      const canJoin = this.places.some(({ state }) => state === 'ready');
-      if (canJoin || !this.places.some(({ state }) => state === 'starting')) this.launch(place);
+  private startWaiting(): void {
+    const [first] = this.slots;
+    for (const slot of this.slots) {
+      if (this.leaving || slot.state !== 'waiting' || (slot !== first && first.addresses === null)) continue;
+      const canJoin = this.slots.some(({ state }) => state === 'ready');
+      if (canJoin || !this.slots.some(({ state }) => state === 'starting')) this.launch(slot);
     }
   }
 
-  private launch(place: WorkerSlot): void {
+  private launch(slot: WorkerSlot): void {
     const { config, set } = this.options;
-    const flags = [...set, ...flagsOf(place, this.places, this.config, this.api?.port ?? 0)].flatMap((flag) => [
+    const flags = [...set, ...flagsOf(slot, this.slots, this.config, this.api?.port ?? 0)].flatMap((flag) => [
       '--set',
       flag,
     ]);
     const file = config ? ['--config', config] : [];
     const child = fork(MAIN, ['start', ...file, ...flags], {
-      env: { ...process.env, [SHARING]: String(this.places.length) },
+      env: { ...process.env, [SHARING]: String(this.slots.length) },
     });
-    place.started(child);
-    child.on('message', (message) => this.heard(place, child, message as WorkerMessage));
-    child.once('exit', (code, signal) => this.ended(place, signal ?? `code ${code}`, code));
+    slot.started(child);
+    child.on('message', (message) => this.onMessage(slot, child, message as WorkerMessage));
+    child.once('exit', (code, signal) => this.ended(slot, signal ?? `code ${code}`, code));
     child.once('error', (error) => {
       // No exit event follows if the process could not be spawned.
-      if (child.pid === undefined) this.ended(place, error.message, null);
+      if (child.pid === undefined) this.ended(slot, error.message, null);
     });
   }
 
-  private heard(place: WorkerSlot, child: ChildProcess, said: WorkerMessage): void {
-    if (place.child !== child) return;
+  private onMessage(slot: WorkerSlot, child: ChildProcess, said: WorkerMessage): void {
+    if (slot.child !== child) return;
     if (said.kind === 'to') {
-      const to = this.places.find(({ key, child }) => key === said.to && child !== null);
-      to?.tell({ kind: 'from', from: place.key, op: said.op, body: said.body });
+      const to = this.slots.find(({ key, child }) => key === said.to && child !== null);
+      to?.send({ kind: 'from', from: slot.key, op: said.op, body: said.body });
       return;
     }
-    if (said.kind === 'ready') this.ready(place, said);
-    else place.heard(said);
-    this.tellAll();
+    if (said.kind === 'ready') this.ready(slot, said);
+    else slot.onState(said);
+    this.broadcastState();
   }
 
-  private ready(place: WorkerSlot, { addresses }: Report): void {
-    place.state = 'ready';
-    place.addresses = addresses;
-    place.backoff.ready(performance.now());
-    this.log.info('worker is ready', { node: addresses.id, pid: place.child?.pid });
-    this.fill();
-    if (!this.places.every(({ state }) => state === 'ready')) return;
-    const { clients, api } = this.places[0].addresses as Report['addresses'];
-    this.log.info(`${this.places.length} workers share ${clients.join(', ')} and ${api}`, { clients, api });
-    if (!this.allReady && process.connected) process.send?.({ kind: 'ready', addresses: this.places[0].addresses });
+  private ready(slot: WorkerSlot, { addresses }: Report): void {
+    slot.state = 'ready';
+    slot.addresses = addresses;
+    slot.backoff.ready(performance.now());
+    this.log.info('worker is ready', { node: addresses.id, pid: slot.child?.pid });
+    this.startWaiting();
+    if (!this.slots.every(({ state }) => state === 'ready')) return;
+    const { clients, api } = this.slots[0].addresses as Report['addresses'];
+    this.log.info(`${this.slots.length} workers share ${clients.join(', ')} and ${api}`, { clients, api });
+    if (!this.allReady && process.connected) process.send?.({ kind: 'ready', addresses: this.slots[0].addresses });
     this.allReady = true;
   }
 
-  private ended(place: WorkerSlot, how: string, code: number | null): void {
-    const { nodeId } = place;
+  private ended(slot: WorkerSlot, status: string, code: number | null): void {
+    const { nodeId } = slot;
     // A signal that arrives before the handlers are installed, or after they are removed, terminates the worker. That
     // is a clean exit.
-    const politely = code === 0 || how === 'SIGTERM' || how === 'SIGINT';
-    place.ended(how);
+    const isClean = code === 0 || status === 'SIGTERM' || status === 'SIGINT';
+    slot.ended(status);
     if (this.leaving) {
-      place.state = 'ended';
-      if (!politely) {
-        this.log.error('worker exited abnormally', { node: nodeId, with: how });
-        this.failure ??= new CommandError(EXIT.refused, `${nodeId} exited with ${how} during shutdown`);
+      slot.state = 'ended';
+      if (!isClean) {
+        this.log.error('worker exited abnormally', { node: nodeId, with: status });
+        this.failure ??= new CommandError(EXIT.refused, `${nodeId} exited with ${status} during shutdown`);
       }
-      this.endIfOver();
+      this.finishIfDone();
       return;
     }
-    if (code === EXIT.usage && place.addresses === null) {
-      this.fail(place, new CommandError(code, `${nodeId} failed to start; see its log for the cause`));
+    if (code === EXIT.usage && slot.addresses === null) {
+      this.fail(slot, new CommandError(code, `${nodeId} failed to start; see its log for the cause`));
       return;
     }
     // Peers would reject a new process with this ID, so the machine could never become ready again.
     if (code === EXIT.replaced) {
       this.fail(
-        place,
+        slot,
         new CommandError(code, `node ID ${nodeId} is in use by another process; see the worker's log for its address`),
       );
       return;
     }
     // An invalid configuration or script does not count as a crash. The other workers keep running until the files are
     // fixed.
-    const restMs = code === EXIT.usage ? MENDED_MS : place.backoff.died(performance.now());
-    if (restMs === null) {
-      const text = `${nodeId} exited ${MAX_CRASHES} times in a row, most recently with ${how}; see its log for the cause`;
-      this.fail(place, new CommandError(EXIT.refused, text));
+    const delayMs = code === EXIT.usage ? CONFIG_RETRY_MS : slot.backoff.died(performance.now());
+    if (delayMs === null) {
+      const text = `${nodeId} exited ${MAX_CRASHES} times in a row, most recently with ${status}; see its log for the cause`;
+      this.fail(slot, new CommandError(EXIT.refused, text));
       return;
     }
     this.log[code === 0 ? 'info' : 'error']('worker exited; restarting it', {
       node: nodeId,
-      with: how,
-      inMs: restMs,
+      with: status,
+      inMs: delayMs,
     });
-    place.state = 'resting';
-    place.timer = setTimeout(() => {
-      place.state = 'waiting';
-      this.fill();
-    }, restMs);
-    this.fill();
-    this.tellAll();
+    slot.state = 'resting';
+    slot.timer = setTimeout(() => {
+      slot.state = 'waiting';
+      this.startWaiting();
+    }, delayMs);
+    this.startWaiting();
+    this.broadcastState();
   }
 
   /** Shuts down the remaining workers after an unrecoverable failure, and leaves any restart to the service manager. */
-  private fail(place: WorkerSlot, failure: CommandError): void {
+  private fail(slot: WorkerSlot, failure: CommandError): void {
     this.log.error('supervisor is stopping after a worker failure', { why: failure.message });
     this.failure = failure;
-    place.state = 'ended';
+    slot.state = 'ended';
     this.leave();
   }
 
-  private endIfOver(): void {
-    if (this.places.every(({ state }) => state === 'ended')) this.end();
+  private finishIfDone(): void {
+    if (this.slots.every(({ state }) => state === 'ended')) this.end();
   }
 
   /** Sends each worker the list of ready workers and the reasons why others are not ready, if they changed. */
-  private tellAll(): void {
-    const up = this.places.filter(({ state }) => state === 'ready');
+  private broadcastState(): void {
+    const up = this.slots.filter(({ state }) => state === 'ready');
     const siblings = up.map(({ key, nodeId }) => ({ key, nodeId }));
-    for (const place of this.places) {
-      const others = this.places.filter((other) => other !== place);
+    for (const slot of this.slots) {
+      const others = this.slots.filter((other) => other !== slot);
       const reasons = others.flatMap((other) => other.problems());
-      const machine = this.places[0].nodeId;
-      place.tellOnce({ kind: 'siblings', machine, siblings, you: place.key, reasons });
+      const machine = this.slots[0].nodeId;
+      slot.sendIfChanged({ kind: 'siblings', machine, siblings, you: slot.key, reasons });
     }
   }
 }

@@ -6,53 +6,55 @@ import type { Sibling, SiblingState, WorkerGroup } from '../../node/workers/work
 import type { SupervisorMessage, WorkerMessage } from './ipc-messages.js';
 
 /** Interval between checks of this worker's state. */
-const LOOK_MS = 100;
+const CHECK_INTERVAL_MS = 100;
 /** A heartbeat is sent after this many checks without a state change. */
-const LOOKS_PER_SIGN = 10;
+const CHECKS_PER_HEARTBEAT = 10;
 /** Timeout for a request to another worker. */
-const ANSWER_MS = 3000;
+const REQUEST_TIMEOUT_MS = 3000;
 
 const ASK = 'ask';
 const ANSWER = 'answer';
-interface Question {
+interface WorkerRequest {
   readonly id: number;
   readonly op: string;
   readonly body: unknown;
 }
-interface Answer {
+interface WorkerResponse {
   readonly id: number;
   readonly body: unknown;
 }
 
 export class SupervisedNode implements WorkerGroup {
   machine = '';
-  private you = '';
+  private ownKey = '';
   private siblings: readonly Sibling[] = [];
   private othersReasons: readonly string[] = ['waiting for the list of workers from the supervisor'];
   private lastId = 0;
   private readonly changed: (() => void)[] = [];
-  private readonly told = new Map<string, (from: string, body: unknown) => void>();
-  private readonly asked = new Map<string, (body: unknown) => unknown>();
-  private readonly open = new Map<number, (body: unknown) => void>();
+  private readonly messageHandlers = new Map<string, (from: string, body: unknown) => void>();
+  private readonly requestHandlers = new Map<string, (body: unknown) => unknown>();
+  private readonly pending = new Map<number, (body: unknown) => void>();
 
   constructor() {
     process.on('message', (message) => {
       // String messages carry API connections and are handled elsewhere.
-      if (typeof message === 'object') this.heard(message as SupervisorMessage);
+      if (typeof message === 'object') this.onMessage(message as SupervisorMessage);
     });
-    this.onTold(ASK, (from, body) => void this.answer(from, body as Question));
-    this.onTold(ANSWER, (_from, body) => this.open.get((body as Answer).id)?.((body as Answer).body));
+    this.onTold(ASK, (from, body) => void this.respond(from, body as WorkerRequest));
+    this.onTold(ANSWER, (_from, body) =>
+      this.pending.get((body as WorkerResponse).id)?.((body as WorkerResponse).body),
+    );
   }
 
   nodeIds(): readonly string[] {
     return this.siblings.map(({ nodeId }) => nodeId);
   }
   others(): readonly Sibling[] {
-    return this.siblings.filter(({ key }) => key !== this.you);
+    return this.siblings.filter(({ key }) => key !== this.ownKey);
   }
   primary(): Sibling | null {
     const [first] = this.siblings;
-    return first === undefined || first.key === this.you ? null : first;
+    return first === undefined || first.key === this.ownKey ? null : first;
   }
   reasons(): readonly string[] {
     return this.othersReasons;
@@ -61,13 +63,13 @@ export class SupervisedNode implements WorkerGroup {
     this.changed.push(fn);
   }
   tell(to: string, op: string, body: unknown): void {
-    this.say({ kind: 'to', to, op, body });
+    this.post({ kind: 'to', to, op, body });
   }
   onTold(op: string, fn: (from: string, body: unknown) => void): void {
-    this.told.set(op, fn);
+    this.messageHandlers.set(op, fn);
   }
   onAsked(op: string, fn: (body: unknown) => unknown): void {
-    this.asked.set(op, fn);
+    this.requestHandlers.set(op, fn);
   }
 
   ask(key: string, op: string, body: unknown): Promise<unknown> {
@@ -75,46 +77,46 @@ export class SupervisedNode implements WorkerGroup {
     return new Promise((resolve) => {
       const end = (answer: unknown) => {
         clearTimeout(timer);
-        this.open.delete(id);
+        this.pending.delete(id);
         resolve(answer);
       };
-      const timer = setTimeout(() => end(null), ANSWER_MS);
-      this.open.set(id, end);
-      this.tell(key, ASK, { id, op, body } satisfies Question);
+      const timer = setTimeout(() => end(null), REQUEST_TIMEOUT_MS);
+      this.pending.set(id, end);
+      this.tell(key, ASK, { id, op, body } satisfies WorkerRequest);
     });
   }
 
   report(state: () => SiblingState): void {
-    let said = '';
-    let looks = 0;
-    const look = () => {
+    let lastSent = '';
+    let checks = 0;
+    const check = () => {
       const now = state();
       const text = JSON.stringify(now);
-      if (text === said && ++looks < LOOKS_PER_SIGN) return;
-      said = text;
-      looks = 0;
-      this.say({ kind: 'state', ...now });
+      if (text === lastSent && ++checks < CHECKS_PER_HEARTBEAT) return;
+      lastSent = text;
+      checks = 0;
+      this.post({ kind: 'state', ...now });
     };
-    setInterval(look, LOOK_MS).unref();
-    look();
+    setInterval(check, CHECK_INTERVAL_MS).unref();
+    check();
   }
 
-  private heard(told: SupervisorMessage): void {
-    if (told.kind === 'from') return this.told.get(told.op)?.(told.from, told.body);
-    this.machine = told.machine;
-    this.you = told.you;
-    this.siblings = told.siblings;
-    this.othersReasons = told.reasons;
+  private onMessage(message: SupervisorMessage): void {
+    if (message.kind === 'from') return this.messageHandlers.get(message.op)?.(message.from, message.body);
+    this.machine = message.machine;
+    this.ownKey = message.you;
+    this.siblings = message.siblings;
+    this.othersReasons = message.reasons;
     for (const fn of this.changed) fn();
   }
 
-  private async answer(from: string, { id, op, body }: Question): Promise<void> {
-    const answer = await this.asked.get(op)?.(body);
-    this.tell(from, ANSWER, { id, body: answer ?? null } satisfies Answer);
+  private async respond(from: string, { id, op, body }: WorkerRequest): Promise<void> {
+    const answer = await this.requestHandlers.get(op)?.(body);
+    this.tell(from, ANSWER, { id, body: answer ?? null } satisfies WorkerResponse);
   }
 
-  private say(said: WorkerMessage): void {
+  private post(message: WorkerMessage): void {
     // If the supervisor has exited, this worker is about to shut down.
-    if (process.connected) process.send?.(said, undefined, undefined, () => undefined);
+    if (process.connected) process.send?.(message, undefined, undefined, () => undefined);
   }
 }

@@ -6,14 +6,14 @@ import { Backoff } from './backoff.js';
 import type { SupervisorMessage } from './ipc-messages.js';
 
 /** `waiting` starts as soon as possible, `resting` is in its restart delay, and `ended` is never restarted. */
-export type PlaceState = 'waiting' | 'starting' | 'ready' | 'resting' | 'ended';
+export type SlotState = 'waiting' | 'starting' | 'ready' | 'resting' | 'ended';
 
 /** Numbers of checks without a heartbeat after which a worker counts as not ready (SILENT) and as hung (STUCK). */
 const SILENT = 10;
 const STUCK = 60;
 
 export class WorkerSlot {
-  state: PlaceState = 'waiting';
+  state: SlotState = 'waiting';
   child: ChildProcess | null = null;
   /** Identifies the current process. */
   key = '';
@@ -24,14 +24,14 @@ export class WorkerSlot {
   timer: NodeJS.Timeout | undefined;
   private starts = 0;
   /** The last state that the process reported, or null until it accepts API connections. */
-  said: SiblingState | null = null;
+  reportedState: SiblingState | null = null;
   /**
    * Checks since the last heartbeat. A clock would keep running while the whole machine is suspended, making every
    * worker look hung.
    */
-  private looks = 0;
-  private howItEnded = '';
-  private lastTold = '';
+  private missedChecks = 0;
+  private exitStatus = '';
+  private lastSent = '';
 
   /** `index` starts at 1. */
   constructor(
@@ -45,58 +45,58 @@ export class WorkerSlot {
 
   started(child: ChildProcess): void {
     this.child = child;
-    this.looks = 0;
+    this.missedChecks = 0;
     this.key = `${this.index}.${++this.starts}`;
     this.state = 'starting';
-    this.said = null;
-    this.lastTold = '';
+    this.reportedState = null;
+    this.lastSent = '';
   }
 
-  heard(said: SiblingState): void {
-    this.looks = 0;
-    this.said = said;
+  onState(state: SiblingState): void {
+    this.missedChecks = 0;
+    this.reportedState = state;
   }
 
   /** Counts a heartbeat check. Called once a second. */
-  looked(): void {
-    this.looks++;
+  countCheck(): void {
+    this.missedChecks++;
   }
 
   get isSilent(): boolean {
-    return this.looks > SILENT;
+    return this.missedChecks > SILENT;
   }
 
   get isStuck(): boolean {
-    return this.looks > STUCK;
+    return this.missedChecks > STUCK;
   }
 
   /** Records an exit. `how` is a signal name or a text such as "code 1". */
-  ended(how: string): void {
+  ended(status: string): void {
     this.child = null;
-    this.said = null;
-    this.howItEnded = how;
+    this.reportedState = null;
+    this.exitStatus = status;
   }
 
   /** Returns the reasons why this worker keeps the machine from being ready. */
   problems(): string[] {
     const { nodeId } = this;
-    if (this.state === 'resting') return [`${nodeId} exited with ${this.howItEnded} and will be restarted`];
+    if (this.state === 'resting') return [`${nodeId} exited with ${this.exitStatus} and will be restarted`];
     if (this.state === 'ready' && this.isSilent) return [`${nodeId} is not responding`];
-    const reasons = this.said?.reasons ?? [];
+    const reasons = this.reportedState?.reasons ?? [];
     if (this.state !== 'ready' && reasons.length === 0) return [`${nodeId} is starting`];
     return reasons.map((reason) => `${nodeId}: ${reason}`);
   }
 
   /** Sends a message unless it is the same as the previous one. */
-  tellOnce(told: SupervisorMessage): void {
-    const text = JSON.stringify(told);
-    if (text === this.lastTold) return;
-    this.lastTold = text;
-    this.tell(told);
+  sendIfChanged(message: SupervisorMessage): void {
+    const text = JSON.stringify(message);
+    if (text === this.lastSent) return;
+    this.lastSent = text;
+    this.send(message);
   }
 
   /** Sends a message, or drops it if the process has exited. */
-  tell(told: SupervisorMessage): void {
-    if (this.child?.connected) this.child.send(told, () => undefined);
+  send(message: SupervisorMessage): void {
+    if (this.child?.connected) this.child.send(message, () => undefined);
   }
 }

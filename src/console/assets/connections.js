@@ -53,7 +53,7 @@ export async function connections(root, preset, isNew) {
       plural(all, 'connection'),
       narrow && all > 0 ? closeButton('all', all === 1 ? 'Close connection' : `Close all ${count(all)}`) : '',
       table(
-        ['User', 'Address', 'Node', ['Connected', 'number'], ['Buffered', 'number'], 'Channels', ''],
+        ['Client', 'Address', 'Node', ['Connected', 'number'], ['Buffered', 'number'], 'Channels', ''],
         list.connections.map(row),
         'No matching connections.',
       ),
@@ -68,7 +68,8 @@ function row({ id, node, user, protocol, address, seconds, waitingBytes, subscri
     user === ''
       ? element('span', { class: 'mono quiet' }, id)
       : [element('b', {}, user), element('small', { class: 'mono' }, id)],
-    [address, protocol === 'websocket' ? null : element('small', {}, protocol)],
+    // Port 0 means that the client's port is unknown.
+    [address.replace(/:0$/, ''), protocol === 'websocket' ? null : element('small', {}, protocol)],
     node,
     age(seconds),
     waitingBytes === 0 ? '–' : bytes(waitingBytes),

@@ -15,7 +15,7 @@ export const count = (value) =>
 /** Formats a rate per second. Rates below 10 keep one decimal place. */
 export function rate(value) {
   if (value === null || value === undefined) return '–';
-  return value > 0 && value < 10 ? value.toFixed(1) : count(value);
+  return value > 0 && value < 9.95 ? value.toFixed(1) : count(value);
 }
 
 export function bytes(value) {

@@ -76,8 +76,8 @@ function memoryOf(figures, brief) {
   if (!figures) return '–';
   const { memoryBytes, bounds } = figures;
   if (brief || !bounds) return bytes(memoryBytes);
-  const limits = `history limit ${bytes(bounds.historyBytes)}, buffer limit ${bytes(bounds.waitingBytes)}`;
-  return [bytes(memoryBytes), element('small', {}, limits)];
+  const limit = (name, value) => element('small', {}, `${name} limit ${bytes(value).replace(' ', '\u00a0')}`);
+  return [bytes(memoryBytes), limit('history', bounds.historyBytes), limit('buffer', bounds.waitingBytes)];
 }
 
 /** Returns the view digest that most members report. */
