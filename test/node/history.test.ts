@@ -228,13 +228,13 @@ t.test('operators see what is kept, by whom, and follow a channel from a positio
   t.match(lines.splice(0), [`${last}\to3\\x1b[2J`, /\to2$/]);
   await t.rejects(
     history({ ...options, since: 'b-1:3' }, 'room.o', print),
-    /not everything since b-1:3 is there \(unknown_epoch\)/,
+    /cannot recover all messages since b-1:3 \(unknown_epoch\)/,
   );
   await channel(options, 'room.o', print);
   const keeper = String.raw`node-\d \(3 messages\)`;
   t.match(
     lines.splice(0).join('\n'),
-    new RegExp(`Its history stands at ${last}, kept by ${keeper}, ${keeper}, ${keeper}`),
+    new RegExp(`History position: ${last}; replicas: ${keeper}, ${keeper}, ${keeper}`),
   );
 
   const told: string[] = [];
@@ -245,6 +245,6 @@ t.test('operators see what is kept, by whom, and follow a channel from a positio
   t.match(lines.splice(0), [/:2\troom.o\to2$/, `${last}\troom.o\to3\\x1b[2J`]);
   follow('b-1:3');
   await until(() => told.length === 1);
-  t.match(told[0], /not everything since b-1:3 is there \(unknown_epoch\); from here on it is live/);
+  t.match(told[0], /cannot recover all messages since b-1:3 \(unknown_epoch\); continuing with live messages/);
   await t.rejects(subscribe({ ...options, since: first }, ['a', 'b'], print), { code: 2, message: /name one/ });
 });
