@@ -1,5 +1,6 @@
-# Three nodes of one mesh: `docker compose up --build`. Works with docker-compose 1.29 and with the compose plugin.
-# Scripts are mounted: edit lua/entry.websocket.lua and all nodes run it two seconds later, without a restart.
+# A three-node cluster: `docker compose up --build`. Works with docker-compose 1.29 and with the Compose plugin.
+# The scripts are mounted from the host. If you edit lua/entry.websocket.lua, all nodes reload it within about two
+# seconds.
 x-node: &node
   image: lumesh
   build: .
@@ -9,16 +10,17 @@ x-node: &node
     - ./lua:/app/lua:ro
   networks:
     mesh:
-      aliases: [lumesh] # one name, resolved to all nodes: the seeds
+      aliases: [lumesh] # this name resolves to all nodes and serves as the seed
 
 x-environment: &environment
   LUMESH_CLUSTER_BIND: 0.0.0.0
   LUMESH_CLUSTER_SEEDS: lumesh:6788
   LUMESH_CLUSTER_SECRET: ${LUMESH_CLUSTER_SECRET:-only for trying it out}
-  # The API is published on this machine's loopback only, so it needs no users here. Elsewhere: set access.users.
+  # The API is published only on the host's loopback interface, so it runs without authentication. If you publish it
+  # more widely, set access.users.
   LUMESH_API_BIND: 0.0.0.0
   LUMESH_API_INSECURE: "true"
-  LUMESH_API_HOSTS: lumesh,node-1,node-2,node-3 # as what your own containers call them: http://lumesh:6789
+  LUMESH_API_HOSTS: lumesh,node-1,node-2,node-3 # the host names that other containers use, as in http://lumesh:6789
 
 services:
   node-1:

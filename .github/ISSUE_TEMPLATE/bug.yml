@@ -1,29 +1,29 @@
-name: Something is wrong
-description: A message that was lost or counted wrongly, a crash, an answer that the documents do not promise
+name: Bug report
+description: Report a lost message, a wrong count, a crash, or behavior that differs from the documentation
 labels: [bug]
 body:
   - type: textarea
     id: seen
     attributes:
       label: What happened, and what did you expect?
-      description: With the command, request or script that shows it, as short as you can make it.
+      description: Include the shortest command, request or script that reproduces the problem.
     validations:
       required: true
   - type: textarea
     id: where
     attributes:
-      label: Where
-      description: Output of `lumesh --version`, `node --version`, the operating system, and how many nodes there are.
+      label: Environment
+      description: The output of `lumesh --version` and `node --version`, your operating system, and the number of nodes.
     validations:
       required: true
   - type: textarea
     id: configuration
     attributes:
       label: Configuration
-      description: Output of `lumesh config print`. Secrets are not printed.
+      description: The output of `lumesh config print`, which omits secrets.
       render: text
   - type: textarea
     id: log
     attributes:
-      label: Log lines of the nodes around that time
+      label: Node logs from around the time of the problem
       render: text

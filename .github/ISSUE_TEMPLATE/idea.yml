@@ -1,15 +1,15 @@
-name: Something is missing
-description: What you want to do with lumesh and cannot
+name: Feature request
+description: Suggest a feature or an improvement
 labels: [idea]
 body:
   - type: textarea
     id: need
     attributes:
       label: What do you want to do?
-      description: The situation first, the wished-for feature second.
+      description: Describe your use case, then the feature that you propose.
     validations:
       required: true
   - type: textarea
     id: now
     attributes:
-      label: How do you do it now?
+      label: What workaround do you use today?

@@ -34,7 +34,7 @@ jobs:
       - run: node dist/main.js sim --seeds 300
 
   docs:
-    name: the site of the documents, and the library's types
+    name: documentation site and library reference
     runs-on: ubuntu-24.04
     timeout-minutes: 10
     steps:
@@ -51,7 +51,7 @@ jobs:
           path: site
 
   full:
-    name: everything, as .ci/run does
+    name: full test suite
     needs: fast
     runs-on: ubuntu-24.04
     timeout-minutes: 40

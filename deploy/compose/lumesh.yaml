@@ -1,8 +1,8 @@
-# For secure.yml beside it: everything that others reach is encrypted and asks who is there.
+# Configuration for secure.yml. The API and the client listener use TLS, and every port requires authentication.
 cluster:
   bind: 0.0.0.0
   secretFile: /run/secrets/lumesh/cluster
-  previousSecretFile: /run/secrets/lumesh/previous # empty, but while the secret is being changed (docs/security.md)
+  previousSecretFile: /run/secrets/lumesh/previous # empty except during secret rotation (docs/security.md)
 api:
   bind: 0.0.0.0
   tls: { cert: /run/secrets/lumesh/cert.pem, key: /run/secrets/lumesh/key.pem }

@@ -1,5 +1,9 @@
-# As many nodes as you like: `docker compose -f deploy/compose/scale.yml up --build --scale node=5`, also while they run.
-# Each takes the next free ports of the machine: clients 6790 to 6809, API 6900 to 6919. `docker compose ps` shows which.
+# Runs any number of nodes. You can change the number while they run:
+#
+#   docker compose -f deploy/compose/scale.yml up --build --scale node=5
+#
+# Each node takes the next free host ports: 6790 to 6809 for clients and 6900 to 6919 for the API. `docker compose ps`
+# lists them.
 services:
   node:
     image: lumesh
@@ -10,12 +14,12 @@ services:
       - ../../lua:/app/lua:ro
     environment:
       LUMESH_CLUSTER_BIND: 0.0.0.0
-      LUMESH_CLUSTER_SEEDS: node:6788 # the service's name stands for all its containers
+      LUMESH_CLUSTER_SEEDS: node:6788 # the service name resolves to all of its containers
       LUMESH_CLUSTER_SECRET: ${LUMESH_CLUSTER_SECRET:-only for trying it out}
-      # The API is published on this machine's loopback only, so it needs no users here.
+      # The API is published only on the host's loopback interface, so it runs without authentication.
       LUMESH_API_BIND: 0.0.0.0
       LUMESH_API_INSECURE: "true"
-      LUMESH_API_HOSTS: node # as what your own containers call them: http://node:6789
+      LUMESH_API_HOSTS: node # the host name that other containers use: http://node:6789
     ports:
       - "6790-6809:6790"
       - "127.0.0.1:6900-6919:6789"

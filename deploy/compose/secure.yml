@@ -1,13 +1,17 @@
-# One node a machine, with TLS, users and secrets: for servers that others reach. In this folder, once for the whole mesh:
+# Runs one node per host with TLS and authentication. Create the secrets in this folder, once for the whole cluster:
 #
 #   mkdir -pm 700 secrets && openssl rand -hex 32 > secrets/cluster && openssl rand -hex 32 > secrets/api && touch secrets/previous
 #   openssl rand -hex 32 > secrets/tokens   # your backend signs client tokens with this secret
 #   openssl req -x509 -newkey rsa:2048 -nodes -days 365 -subj /CN=localhost -addext subjectAltName=DNS:localhost \
-#     -keyout secrets/key.pem -out secrets/cert.pem   # or your own
+#     -keyout secrets/key.pem -out secrets/cert.pem   # or use your own certificate
 #   chown -R 1000 secrets
 #
-# and on each machine: LUMESH_CLUSTER_SEEDS=10.0.0.1:6788,10.0.0.2:6788 LUMESH_CLUSTER_ADVERTISE=10.0.0.1:6788 docker compose -f deploy/compose/secure.yml up --build
-# A back end then calls https://…:6789 as user `back-end` with the text in secrets/api.
+# Copy them to each host and start its node:
+#
+#   LUMESH_CLUSTER_SEEDS=10.0.0.1:6788,10.0.0.2:6788 LUMESH_CLUSTER_ADVERTISE=10.0.0.1:6788 \
+#     docker compose -f deploy/compose/secure.yml up --build
+#
+# Backends call https://HOST:6789 as the user `back-end`, with the password in secrets/api.
 services:
   node:
     image: lumesh
@@ -23,14 +27,15 @@ services:
       - ./secrets:/run/secrets/lumesh:ro
       - ../../lua:/app/lua:ro
     ports: ["6788:6788", "6789:6789", "6790:6790"]
-    # A node writes to no disk and needs no rights.
+    # A node writes no files and needs no privileges.
     read_only: true
     cap_drop: [ALL]
     security_opt: ["no-new-privileges:true"]
     healthcheck:
-      # The image's own asks over HTTP; here the API speaks TLS, with a certificate that names another host than this one.
+      # The image's health check uses plain HTTP. This one uses HTTPS and skips certificate verification, because the
+      # certificate is not issued for 127.0.0.1.
       test: ["CMD-SHELL", "NODE_NO_WARNINGS=1 NODE_TLS_REJECT_UNAUTHORIZED=0 node -e \"fetch('https://127.0.0.1:6789/readyz').then((r) => process.exit(r.ok ? 0 : 1), () => process.exit(1))\""]
-      # Each look starts a Node.js, which takes 0.2 s of CPU.
+      # The interval is long because each check starts a Node.js process.
       interval: 15s
       timeout: 3s
       start_period: 20s

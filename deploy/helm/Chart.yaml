@@ -1,8 +1,8 @@
 apiVersion: v2
 name: lumesh
-description: A mesh of nodes that hold long-lived connections, and deliver what is published on any of them
+description: A clustered pub/sub gateway for WebSocket, SSE and TCP clients
 type: application
-# Both are the version of package.json; test/deploy keeps them equal.
+# Both must match the version in package.json. A test in test/deploy checks this.
 version: 0.2.0
 appVersion: 0.2.0
 kubeVersion: ">=1.20.0-0"

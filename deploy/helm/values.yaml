@@ -2,17 +2,19 @@
 #   --set secrets.cluster=$(openssl rand -hex 32) --set secrets.api=$(openssl rand -hex 32) \
 #   --set secrets.clientToken=$(openssl rand -hex 32)
 
-# How many nodes. Each uses one core.
+# Number of nodes. Each node uses one CPU core.
 replicas: 3
 
-# What the repository's Dockerfile builds, in your registry. Without a tag: the version of the chart's lumesh.
+# The image built from the repository's Dockerfile and pushed to your registry. The tag defaults to the chart's
+# appVersion.
 image:
   repository: lumesh
   tag: ""
   pullPolicy: IfNotPresent
 
-# What the nodes prove to each other that they are of one mesh with, and the password of the API's user `back-end`. Both are required.
-# While the first is being changed, the one before it is `previousCluster`: docs/security.md, "Secrets".
+# `cluster` is the shared secret that nodes use to authenticate each other. `api` is the password of the API user
+# `back-end`. Both are required. To rotate the cluster secret, put the old value in `previousCluster`
+# (docs/security.md).
 secrets:
   cluster: ""
   previousCluster: ""
@@ -20,17 +22,18 @@ secrets:
   # The HMAC secret of client tokens, for every listener. To use another kind of key, or a key in an existing Secret, set
   # `config.clients.token` instead, for example { hmacSecretFile: /etc/lumesh-secret/client-token-secret }.
   clientToken: ""
-  # A Secret of yours instead, with the keys cluster-secret, previous-cluster-secret and api-password. What else it has are files, too:
-  # /etc/lumesh-secret/NAME for `valueFile` of a server's options, or for `tls`.
+  # The name of an existing Secret to use instead. It must have the keys cluster-secret, previous-cluster-secret and
+  # api-password. Every key is mounted as /etc/lumesh-secret/KEY, so you can refer to additional keys in `tls` or in the
+  # `valueFile` of a listener option.
   existing: ""
 
 # The chart refuses to install a listener that has no token key, no connect proxy and no custom script. Set this to true to accept
 # such a listener. Anyone who reaches it can subscribe to every channel that `config.clients.subscribe` allows, by default all.
 allowAnonymousClients: false
 
-# Settings of the nodes, as in docs/reference/configuration.md. Where peers meet, the secrets and the user `back-end` are there already; ports but
-# those of servers stay as they are, and so does `access.metrics`, since probes have no login.
-# A change restarts one node after the other, and their clients connect again.
+# Node settings (docs/reference/configuration.md). The chart adds the seeds, the secrets and the user `back-end`. Only
+# the ports in `servers` can be changed. `access.metrics` must stay open, because probes do not authenticate. Changing a
+# setting restarts the nodes one at a time, and their clients reconnect.
 config:
   # Rules for every listener, for example { subscribe: ["news.*", "user:{user}"], publish: ["room.*"] }.
   # clients: {}
@@ -42,24 +45,28 @@ config:
     - port: 6791
       protocol: centrifuge
       entry: /app/lua/entry.centrifuge.lua
-  # Still takes clients for so long after readiness turned to 503: until every kube-proxy and load balancer has heard of it.
+  # How long a node keeps accepting clients after /readyz starts to return 503. This gives kube-proxy and load balancers
+  # time to stop routing to it.
   acceptWhileDrainingSeconds: 5
   drainSeconds: 20
 
-# Lua of your own: each is a file in /scripts, for `entry` above. Running nodes take a change over without a restart.
+# Custom Lua scripts. Each key is mounted as a file in /scripts for use as an `entry` above. Nodes reload changed
+# scripts without a restart.
 #   scripts: { entry.lua: "function on_message(msg) … end" }
 scripts: {}
 
-# The way in for clients: the ports of `config.servers`. Back ends use the Service NAME-api, which stays within the cluster.
+# The Service for clients, which exposes the ports in `config.servers`. Backends use the cluster-internal Service
+# RELEASE-api.
 service:
   type: ClusterIP
   annotations: {}
 
-# One process uses one core. Memory: about 4 KB per idle connection, plus the VMs (lua.memoryLimitMb) and queues to peers.
+# A node uses one CPU core. It needs about 4 KB of memory per idle connection, plus the Lua VMs (lua.memoryLimitMb) and
+# the peer send queues.
 resources:
   requests: { cpu: "1", memory: 512Mi }
   limits: { memory: 1Gi }
 
-# Anything else that a pod's spec may have: nodeSelector, tolerations, imagePullSecrets, priorityClassName … What the chart says itself,
-# such as securityContext, is changed by it.
+# Additional pod spec fields, such as nodeSelector, tolerations, imagePullSecrets or priorityClassName. They override
+# the chart's own values, such as securityContext.
 pod: {}

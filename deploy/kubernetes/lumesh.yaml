@@ -1,8 +1,9 @@
-# A mesh of three nodes:  kubectl apply -f lumesh.yaml        (with Helm: ../helm, which makes the same)
+# A three-node cluster. The Helm chart in ../helm creates the same resources.
 #
-# A StatefulSet, because a node keeps its name over restarts. Nodes find each other through the headless service lumesh-nodes, which
-# also lists pods that are not ready yet: a mesh that waited for readiness before it meets would never become ready.
-# Before use: push the image of the repository's Dockerfile to your registry, and change the two secrets.
+# Push the image built from the repository's Dockerfile to your registry, replace the two secrets, and run `kubectl
+# apply -f lumesh.yaml`.
+#
+# The nodes run in a StatefulSet so that they keep their IDs across restarts.
 apiVersion: v1
 kind: Secret
 metadata:
@@ -19,10 +20,10 @@ metadata:
 data:
   lumesh.yaml: |
     cluster:
-      bind: 0.0.0.0 # in an IPv6 or dual-stack cluster: "::", here and below
+      bind: 0.0.0.0 # in an IPv6 or dual-stack cluster, use "::" here and below
       seeds: ["lumesh-nodes:6788"]
       secretFile: /etc/lumesh-secret/cluster-secret
-      # While the secret is being changed: the one before it. Empty: none.
+      # Holds the old secret during secret rotation, and is empty otherwise.
       previousSecretFile: /etc/lumesh-secret/previous-cluster-secret
     api:
       bind: 0.0.0.0
@@ -40,11 +41,13 @@ data:
       - port: 6791
         protocol: centrifuge
         entry: /app/lua/entry.centrifuge.lua
-    # Still takes clients for so long after readiness turned to 503: until every kube-proxy and load balancer has heard of it.
+    # How long a node keeps accepting clients after /readyz starts to return 503. This gives kube-proxy and load
+    # balancers time to stop routing to it.
     acceptWhileDrainingSeconds: 5
     drainSeconds: 20
 ---
-# Peers, by pod. publishNotReadyAddresses: see above.
+# Headless Service for peer discovery. It includes pods that are not ready, because a node must join the cluster before
+# it can become ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -58,7 +61,8 @@ spec:
     - { name: peers, port: 6788 }
     - { name: api, port: 6789 }
 ---
-# Clients: ready nodes only. Whoever makes this one reachable from outside does not open the API with it.
+# Service for clients. It routes only to ready nodes. It is separate from the API Service, so you can expose it without
+# exposing the API.
 apiVersion: v1
 kind: Service
 metadata:
@@ -70,7 +74,7 @@ spec:
     - { name: clients-6790, port: 6790 }
     - { name: clients-6791, port: 6791 }
 ---
-# Back ends: ready nodes only, and any of them answers for the whole mesh.
+# Service for backends. It routes only to ready nodes, and any node can serve requests for the whole cluster.
 apiVersion: v1
 kind: Service
 metadata:
@@ -104,10 +108,12 @@ spec:
         prometheus.io/port: "6789"
         prometheus.io/path: /metrics
     spec:
-      # SIGTERM begins the drain: readiness turns to 503, new clients are taken for acceptWhileDrainingSeconds, then the node leaves the
-      # mesh and clients are closed over drainSeconds. Give it the time of both, and some.
+      # SIGTERM starts the drain. /readyz returns 503, the node accepts new clients for acceptWhileDrainingSeconds, and
+      # then it leaves the cluster and closes its clients over drainSeconds. The grace period must exceed the sum of
+      # both.
       terminationGracePeriodSeconds: 60
-      # A node reads its settings from variables; those that Kubernetes makes of Services say nothing that it needs.
+      # A node reads settings from LUMESH_* variables, and does not need the ones that Kubernetes generates for
+      # Services.
       enableServiceLinks: false
       automountServiceAccountToken: false
       securityContext:
@@ -127,13 +133,13 @@ spec:
           image: lumesh:latest
           args: ["start", "--config", "/etc/lumesh/lumesh.yaml"]
           env:
-            # The pod's name: lumesh-0, lumesh-1 …, the same after a restart.
+            # The pod name (lumesh-0, lumesh-1 and so on) is stable across restarts.
             - name: LUMESH_NODE_ID
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
             - name: POD_IP
               valueFrom: { fieldRef: { fieldPath: status.podIP } }
             - name: LUMESH_CLUSTER_ADVERTISE
-              # Brackets for IPv6; an IPv4 address may have them.
+              # The brackets are required for IPv6 and allowed for IPv4.
               value: "[$(POD_IP)]:6788"
           ports:
             - { name: clients-6790, containerPort: 6790 }
@@ -142,8 +148,9 @@ spec:
             - { name: peers, containerPort: 6788 }
             - { name: grpc, containerPort: 6787 }
             - { name: redis, containerPort: 6786 }
-          # Ready is: joined, scripts loaded, a message echoed over each link, not draining. One late answer takes no clients from a node; a pod
-          # that is deleted leaves its Services at once, whatever a probe says. With api.tls each of the three probes wants `scheme: HTTPS`.
+          # A node is ready when it has joined, has loaded its scripts, has verified each peer link and is not draining.
+          # The failure threshold keeps one slow response from removing the node from its Services. A deleted pod is
+          # removed immediately, regardless of probes. If you set api.tls, add `scheme: HTTPS` to all three probes.
           readinessProbe:
             httpGet: { path: /readyz, port: api }
             periodSeconds: 2
@@ -158,7 +165,8 @@ spec:
             periodSeconds: 1
             failureThreshold: 60
           resources:
-            # One process uses one core. Memory: about 4 KB per idle connection, plus the VMs (lua.memoryLimitMb) and queues to peers.
+            # A node uses one CPU core. It needs about 4 KB of memory per idle connection, plus the Lua VMs
+            # (lua.memoryLimitMb) and the peer send queues.
             requests: { cpu: "1", memory: 512Mi }
             limits: { memory: 1Gi }
           securityContext:
@@ -174,7 +182,7 @@ spec:
         - name: secret
           secret: { secretName: lumesh, defaultMode: 0440 }
 ---
-# Voluntary disruptions (node drains, upgrades) take one node of the mesh at a time.
+# Limits voluntary disruptions (node drains, upgrades) to one pod at a time.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

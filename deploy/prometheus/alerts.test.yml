@@ -1,9 +1,9 @@
-# promtool test rules alerts.test.yml
-# Each alert is raised by what it is for, and by nothing that a mesh does on a good day.
+# Checks that each alert fires on its condition and stays silent on a healthy cluster.
+# Run with `promtool test rules alerts.test.yml`.
 rule_files: [alerts.yml]
 evaluation_interval: 15s
 tests:
-  - name: a good day, with one node that has two workers, a restart, and a lonely publish that took long
+  - name: no alert fires on a healthy cluster with two workers, a restart and a single slow publish
     interval: 15s
     input_series:
       - { series: 'up{job="lumesh", instance="a"}', values: "1x10 0 0 1x50" }
@@ -36,7 +36,7 @@ tests:
       - { alertname: LumeshCallsRefused, eval_time: 10m }
       - { alertname: LumeshCertificateEnds, eval_time: 10m }
 
-  - name: a bad one
+  - name: every alert fires on its condition
     interval: 15s
     input_series:
       - { series: 'up{job="lumesh", instance="a"}', values: "0x60" }
@@ -57,47 +57,47 @@ tests:
     alert_rule_test:
       - alertname: LumeshNodeDown
         eval_time: 10m
-        exp_alerts: [{ exp_labels: { job: lumesh, instance: a }, exp_annotations: { summary: a does not answer } }]
+        exp_alerts: [{ exp_labels: { job: lumesh, instance: a }, exp_annotations: { summary: a is not responding to scrapes } }]
       - alertname: LumeshViewsDiffer
         eval_time: 10m
         exp_alerts:
-          - exp_annotations: { summary: "nodes disagree about who is alive: a partition, or a link that works one way only" }
+          - exp_annotations: { summary: "Nodes disagree about cluster membership; check for a network partition or a one-way link" }
       - alertname: LumeshGaps
         eval_time: 10m
-        exp_alerts: [{ exp_labels: { instance: b }, exp_annotations: { summary: b may have missed messages of a peer } }]
+        exp_alerts: [{ exp_labels: { instance: b }, exp_annotations: { summary: b may have missed messages from a peer } }]
       - alertname: LumeshDrops
         eval_time: 10m
-        exp_alerts: [{ exp_labels: { instance: b, reason: slow_consumer }, exp_annotations: { summary: "b drops: slow_consumer" } }]
+        exp_alerts: [{ exp_labels: { instance: b, reason: slow_consumer }, exp_annotations: { summary: "b is dropping messages or connections: slow_consumer" } }]
       - alertname: LumeshPublishSlow
         eval_time: 10m
-        exp_alerts: [{ exp_annotations: { summary: one publish in a hundred takes more than 250 ms } }]
+        exp_alerts: [{ exp_annotations: { summary: The p99 publish latency is above 250 ms } }]
       - alertname: LumeshPeerQueueGrows
         eval_time: 10m
-        exp_alerts: [{ exp_labels: { instance: b, peer: c }, exp_annotations: { summary: b cannot send to c as fast as it should } }]
+        exp_alerts: [{ exp_labels: { instance: b, peer: c }, exp_annotations: { summary: The send queue from b to c is above 8 MiB } }]
       - alertname: LumeshQueueNotConsumed
         eval_time: 10m
-        exp_alerts: [{ exp_labels: { instance: b, topic: login }, exp_annotations: { summary: nobody consumes topic login of b } }]
+        exp_alerts: [{ exp_labels: { instance: b, topic: login }, exp_annotations: { summary: Queue topic login on b is not being consumed } }]
       - alertname: LumeshLuaErrors
         eval_time: 10m
-        exp_alerts: [{ exp_labels: { instance: b, callback: on_message }, exp_annotations: { summary: on_message fails on b } }]
+        exp_alerts: [{ exp_labels: { instance: b, callback: on_message }, exp_annotations: { summary: Lua callback on_message is failing on b } }]
       - alertname: LumeshLoopBlocked
         eval_time: 10m
         exp_alerts:
           - exp_labels: { job: lumesh, instance: b }
-            exp_annotations: { summary: "b is late by more than 100 ms: too busy, or it does not get CPU or memory" }
+            exp_annotations: { summary: "b has an event loop lag above 100 ms; it is overloaded or short of CPU or memory" }
       - alertname: LumeshWebhookFails
         eval_time: 10m
-        exp_alerts: [{ exp_labels: { instance: b }, exp_annotations: { summary: a webhook does not take what b tells it } }]
+        exp_alerts: [{ exp_labels: { instance: b }, exp_annotations: { summary: Webhook requests from b are failing } }]
       - alertname: LumeshCallsRefused
         eval_time: 10m
         exp_alerts:
-          - { exp_labels: { instance: b, kind: forbidden }, exp_annotations: { summary: "b refuses calls of back ends: forbidden" } }
+          - { exp_labels: { instance: b, kind: forbidden }, exp_annotations: { summary: "b is rejecting API requests: forbidden" } }
       - alertname: LumeshCertificateEnds
         eval_time: 10m
         exp_alerts:
-          - { exp_labels: { instance: b, cert: api.pem }, exp_annotations: { summary: api.pem of b ends in 1d 0h 0m 0s } }
+          - { exp_labels: { instance: b, cert: api.pem }, exp_annotations: { summary: Certificate api.pem on b expires in 1d 0h 0m 0s } }
 
-  - name: two nodes that reach each other only through the third
+  - name: LumeshViewsDiffer fires if two nodes can reach each other only through a third
     interval: 15s
     input_series:
       - { series: 'lumesh_peers{instance="a", state="alive"}', values: "2x60" }
@@ -107,4 +107,4 @@ tests:
       - alertname: LumeshViewsDiffer
         eval_time: 10m
         exp_alerts:
-          - exp_annotations: { summary: "nodes disagree about who is alive: a partition, or a link that works one way only" }
+          - exp_annotations: { summary: "Nodes disagree about cluster membership; check for a network partition or a one-way link" }

@@ -1,5 +1,6 @@
-# Alert rules, explained in docs/monitoring.md. Adjust the thresholds to your traffic. The job is called `lumesh` in
-# prometheus.yml: where yours has another name, as with Kubernetes' annotations, write that one here.
+# Alert rules, explained in docs/monitoring.md. Adjust the thresholds to your traffic. The rules assume that the scrape
+# job is named `lumesh`, as in prometheus.yml. If yours has another name, for example with Kubernetes annotations,
+# change it here.
 groups:
   - name: lumesh
     rules:
@@ -7,61 +8,61 @@ groups:
         expr: up{job="lumesh"} == 0
         for: 1m
         annotations:
-          summary: "{{ $labels.instance }} does not answer"
+          summary: "{{ $labels.instance }} is not responding to scrapes"
       - alert: LumeshViewsDiffer
-        # By node, because an instance with --workers has several.
+        # Grouped by node, because an instance started with --workers runs several nodes.
         expr: max(sum by (instance, node) (lumesh_peers{state="alive"})) != min(sum by (instance, node) (lumesh_peers{state="alive"}))
         for: 2m
         annotations:
-          summary: "nodes disagree about who is alive: a partition, or a link that works one way only"
+          summary: "Nodes disagree about cluster membership; check for a network partition or a one-way link"
       - alert: LumeshGaps
         expr: increase(lumesh_gaps_total[5m]) > 0
         annotations:
-          summary: "{{ $labels.instance }} may have missed messages of a peer"
+          summary: "{{ $labels.instance }} may have missed messages from a peer"
       - alert: LumeshDrops
-        # Clients that go without a word are no news: a phone in a tunnel is enough.
+        # The excluded reasons are routine: mobile clients often disappear without closing the connection.
         expr: sum by (instance, reason) (rate(lumesh_drops_total{reason!~"unsent|closed|idle_timeout"}[5m])) > 1
         for: 5m
         annotations:
-          summary: "{{ $labels.instance }} drops: {{ $labels.reason }}"
+          summary: "{{ $labels.instance }} is dropping messages or connections: {{ $labels.reason }}"
       - alert: LumeshPublishSlow
         expr: histogram_quantile(0.99, sum by (le) (rate(lumesh_publish_seconds_bucket[5m]))) > 0.25
         for: 5m
         annotations:
-          summary: "one publish in a hundred takes more than 250 ms"
+          summary: "The p99 publish latency is above 250 ms"
       - alert: LumeshPeerQueueGrows
         expr: max by (instance, peer) (lumesh_peer_queue_bytes) > 8388608
         for: 1m
         annotations:
-          summary: "{{ $labels.instance }} cannot send to {{ $labels.peer }} as fast as it should"
+          summary: "The send queue from {{ $labels.instance }} to {{ $labels.peer }} is above 8 MiB"
       - alert: LumeshQueueNotConsumed
         expr: max by (instance, topic) (lumesh_queue_age_seconds) > 60
         for: 1m
         annotations:
-          summary: "nobody consumes topic {{ $labels.topic }} of {{ $labels.instance }}"
+          summary: "Queue topic {{ $labels.topic }} on {{ $labels.instance }} is not being consumed"
       - alert: LumeshLuaErrors
         expr: sum by (instance, callback) (rate(lumesh_lua_errors_total[5m])) > 0.1
         for: 5m
         annotations:
-          summary: "{{ $labels.callback }} fails on {{ $labels.instance }}"
+          summary: "Lua callback {{ $labels.callback }} is failing on {{ $labels.instance }}"
       - alert: LumeshLoopBlocked
         expr: nodejs_eventloop_lag_p99_seconds{job="lumesh"} > 0.1
         for: 5m
         annotations:
-          summary: "{{ $labels.instance }} is late by more than 100 ms: too busy, or it does not get CPU or memory"
+          summary: "{{ $labels.instance }} has an event loop lag above 100 ms; it is overloaded or short of CPU or memory"
       - alert: LumeshWebhookFails
         expr: sum by (instance) (rate(lumesh_webhook_requests_total{outcome!="delivered"}[2m])) > 0
         for: 5m
         annotations:
-          summary: "a webhook does not take what {{ $labels.instance }} tells it"
+          summary: "Webhook requests from {{ $labels.instance }} are failing"
       - alert: LumeshCallsRefused
-        # A back end with an old key publishes nothing, and perhaps nobody reads its log.
+        # A backend with an outdated key cannot publish, which may otherwise go unnoticed.
         expr: sum by (instance, kind) (rate(lumesh_api_errors_total{kind=~"not_authorised|forbidden"}[5m])) > 0.1
         for: 5m
         annotations:
-          summary: "{{ $labels.instance }} refuses calls of back ends: {{ $labels.kind }}"
+          summary: "{{ $labels.instance }} is rejecting API requests: {{ $labels.kind }}"
       - alert: LumeshCertificateEnds
-        # A week; less where certificates live for days only.
+        # One week. Lower this if you use short-lived certificates.
         expr: min by (instance, cert) (lumesh_certificate_ends_seconds) < 604800
         annotations:
-          summary: "{{ $labels.cert }} of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}"
+          summary: "Certificate {{ $labels.cert }} on {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"

@@ -1,4 +1,4 @@
-{{/* The pod of a node. ../../kubernetes/lumesh.yaml is the same without Helm, and says why each line is there. */}}
+{{/* The pod spec of a node. The comments in ../../kubernetes/lumesh.yaml explain these fields. */}}
 {{- define "lumesh.pod" -}}
 {{- $secure := dig "api" "tls" "cert" "" .Values.config }}
 terminationGracePeriodSeconds: {{ add .Values.config.acceptWhileDrainingSeconds .Values.config.drainSeconds (dig "lua" "shutdownGraceSeconds" (dig "lua" "farewellSeconds" 5 .Values.config) .Values.config) 30 }}

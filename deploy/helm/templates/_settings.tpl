@@ -1,20 +1,20 @@
-{{/* The nodes' lumesh.yaml: how they meet, and over it what values.yaml says. */}}
+{{/* Renders lumesh.yaml: the chart's discovery and secret settings, overridden by `config` from the values. */}}
 {{- define "lumesh.settings" -}}
 {{- $cluster := dict
   "bind" "0.0.0.0"
   "seeds" (list (printf "%s-nodes:6788" .Release.Name))
   "secretFile" "/etc/lumesh-secret/cluster-secret"
   "previousSecretFile" "/etc/lumesh-secret/previous-cluster-secret" }}
-{{- $backEnd := dict "username" "back-end" "passwordFile" "/etc/lumesh-secret/api-password" "roles" (list "read" "write") }}
-{{- $users := concat (list $backEnd) (dig "access" "users" list .Values.config) }}
-{{- $ours := dict "cluster" $cluster "api" (dict "bind" "0.0.0.0") }}
+{{- $backend := dict "username" "back-end" "passwordFile" "/etc/lumesh-secret/api-password" "roles" (list "read" "write") }}
+{{- $users := concat (list $backend) (dig "access" "users" list .Values.config) }}
+{{- $defaults := dict "cluster" $cluster "api" (dict "bind" "0.0.0.0") }}
 {{- if .Values.secrets.clientToken }}
 {{- if .Values.secrets.existing }}
 {{- fail "secrets.clientToken cannot be combined with secrets.existing: put the key into that Secret and set config.clients.token.hmacSecretFile" }}
 {{- end }}
-{{- $_ := set $ours "clients" (dict "token" (dict "hmacSecretFile" "/etc/lumesh-secret/client-token-secret")) }}
+{{- $_ := set $defaults "clients" (dict "token" (dict "hmacSecretFile" "/etc/lumesh-secret/client-token-secret")) }}
 {{- end }}
-{{- $settings := mustMergeOverwrite $ours (deepCopy .Values.config) (dict "access" (dict "users" $users)) }}
+{{- $settings := mustMergeOverwrite $defaults (deepCopy .Values.config) (dict "access" (dict "users" $users)) }}
 {{- if not .Values.allowAnonymousClients }}{{ include "lumesh.requireAuthentication" $settings }}{{ end }}
 {{- toYaml $settings }}
 {{- end }}
@@ -33,7 +33,7 @@
 {{- end }}
 {{- end }}
 
-{{/* The Secret that holds them, of this chart or of somebody else. */}}
+{{/* The name of the Secret: secrets.existing, or the one that this chart creates. */}}
 {{- define "lumesh.secret" -}}
 {{- .Values.secrets.existing | default .Release.Name }}
 {{- end }}

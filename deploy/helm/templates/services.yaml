@@ -1,4 +1,5 @@
-# Peers, by pod. publishNotReadyAddresses: a mesh that waited for readiness before it meets would never become ready.
+# Headless Service for peer discovery. It includes pods that are not ready, because a node must join the cluster before
+# it can become ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -12,7 +13,7 @@ spec:
     - { name: peers, port: 6788 }
     - { name: api, port: 6789 }
 ---
-# Clients: ready nodes only.
+# Service for clients. It routes only to ready nodes.
 apiVersion: v1
 kind: Service
 metadata:
@@ -30,7 +31,7 @@ spec:
     - { name: clients-{{ .port }}, port: {{ .port }} }
     {{- end }}
 ---
-# Back ends: ready nodes only, and any of them answers for the whole mesh.
+# Service for backends. It routes only to ready nodes, and any node can serve requests for the whole cluster.
 apiVersion: v1
 kind: Service
 metadata:
