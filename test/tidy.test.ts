@@ -60,6 +60,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   console: ['core', 'runtime'],
   sim: SHARED,
   ...Object.fromEntries(SERVICES.map((part) => [part, SHARED])),
+  adapters: [...SHARED, 'gateway', 'api', 'scripting'],
 };
 
 /** The part of src/ that a path belongs to: its folder, or its file name at the top. */

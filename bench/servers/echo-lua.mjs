@@ -1,14 +1,14 @@
 /** The gateway with a script whose on_message sends each message back: limits on, as configured by default. Uses the built code. */
 
 import { schema } from '../../dist/src/config/schema.js';
-import { createGateway } from '../../dist/src/gateway/gateway.js';
+import { Gateway } from '../../dist/src/gateway/gateway.js';
 import { createClock, createRandom } from '../../dist/src/runtime/clock.js';
 import { createScript } from '../../dist/src/scripting/script.js';
 
 let id = 0;
 const meter = { count() {}, observe() {} };
 const log = { debug() {}, info() {}, warn: console.error, error: console.error };
-const gateway = createGateway({
+const gateway = new Gateway({
   clock: createClock(),
   random: createRandom(),
   meter,

@@ -1,5 +1,5 @@
 /** The gateway alone, with the same protocol as bare.mjs and one channel: what delivery itself costs. Uses the built code. */
-import { createGateway } from '../../dist/src/gateway/gateway.js';
+import { Gateway } from '../../dist/src/gateway/gateway.js';
 import { createClock, createRandom } from '../../dist/src/runtime/clock.js';
 
 const audience = { channel: 'c', subscribers: new Set(), fanoutState: null };
@@ -7,7 +7,7 @@ let id = 0;
 const sums = new Map();
 const meter = { count: (name, by = 1) => sums.set(name, (sums.get(name) ?? 0) + by), observe() {} };
 const log = { debug() {}, info() {}, warn: console.error, error: console.error };
-const gateway = createGateway({
+const gateway = new Gateway({
   clock: createClock(),
   random: createRandom(),
   meter,

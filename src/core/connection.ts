@@ -1,4 +1,4 @@
-/** A client's connection on its node: the gateway has it, and scripts, doors and the API work with it. */
+/** A client's connection on its node: the gateway has it, and scripts, adapters and the API work with it. */
 import type { Message, SubscribeOutcome } from './message.js';
 import type { Subscriber } from './ports.js';
 
@@ -29,7 +29,7 @@ export interface Connection extends Subscriber {
   /** The script's own notes on this connection; the gateway never looks. */
   scriptState: unknown;
   /** Who has to know of its subscriptions; null where the mesh alone does. */
-  readonly door: AdapterSession | null;
+  readonly adapter?: AdapterSession | null;
   /**
    * Its messages of that channel are what the script makes of them (`publication`), or their bytes. To be set before it subscribes;
    * forgotten when it leaves the channel.
@@ -49,7 +49,7 @@ export interface Connection extends Subscriber {
   resume(): void;
 }
 
-/** What a door keeps for a connection. Subscribing goes through it, so that its client is told. */
+/** What an adapter keeps for a connection. Subscribing goes through it, so that its client is told. */
 export interface AdapterSession {
   /** `done` is called once, perhaps at once. */
   subscribe(channel: string, done: (outcome: SubscribeOutcome) => void): void;
@@ -68,12 +68,12 @@ export interface ChannelView {
   dropped?(): void;
 }
 
-/** A connection of a websocket server, with what a door needs of it beside. */
+/** A connection of a websocket server, with what an adapter needs of it beside. */
 export interface FramedConnection extends Connection {
-  door: AdapterSession | null;
+  adapter: AdapterSession | null;
   /** Sets the view of a channel before subscribing to it. Null removes the view after unsubscribing. */
   setView(channel: string, view: ChannelView | null): void;
-  /** Writes a frame as it is, where `send` puts bytes into the door's idiom. `data` may be lent. */
+  /** Writes a frame as it is, where `send` puts bytes into the adapter's idiom. `data` may be lent. */
   write(data: Uint8Array, binary: boolean): SendOutcome;
   /** The same, for messages that the client had missed: beyond the bound of what may wait for it, as `replay`. */
   writeMissed(data: Uint8Array, binary: boolean): void;

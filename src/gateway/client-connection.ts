@@ -8,7 +8,7 @@ import type { ListenerContext } from './listener-context.js';
 
 export abstract class ClientConnection<Script extends ServerScript> extends Session {
   scriptState: unknown = null;
-  door: AdapterSession | null = null;
+  adapter: AdapterSession | null = null;
   user = '';
   info = '';
   /** Number of the idle sweep in which the connection was last known to live. */

@@ -9,6 +9,7 @@ import { TrustedProxies } from '../net/trusted-proxies.js';
 import { type Closable, closeGradually } from './drain.js';
 import { Fanout } from './fanout.js';
 import type { Subscribe, TcpHandler, WebSocketHandler } from './handlers.js';
+import type { ServerOptions } from './listener-context.js';
 import { ReadThrottle } from './read-throttle.js';
 import { TcpListener } from './tcp/listener.js';
 import { allowHeads } from './uws.js';
@@ -71,132 +72,137 @@ export interface Listening {
   readonly port: number;
 }
 
-export interface Gateway {
-  /** Opens a server of protocol `websocket`. Fails with a MeshError that names port and reason. */
-  listenWebSocket(config: ServerConfig, script: WebSocketHandler): Promise<Listening>;
-  /** The same for protocol `socket`. */
-  listenSocket(config: ServerConfig, script: TcpHandler): Promise<Listening>;
-  readonly sockets: LocalDelivery;
-  readonly outflow: OutputThrottle;
-  /** The node-wide limit of send buffers, which the API listeners share. */
-  readonly outbound: OutboundBudget;
-  /** A connection of this node. */
-  connection(id: string): Connection | undefined;
-  /** All of them, server by server. */
-  connections(): Iterable<Connection>;
-  /** Open connections. */
-  count(): number;
-  /** Open connections by protocol, for the gauge. */
-  counts(): ReadonlyMap<string, number>;
-  /** Messages of that channel, with a history, were missed here that cannot be had any more. */
-  missed(channel: string): void;
-  /** Reads the certificates again, for new connections. Files that can't be used change nothing, and the log says why. */
-  reloadTls(): boolean;
-  /** Takes no new clients until `resume`; those there are stay. */
-  pause(): void;
-  resume(): void;
-  /**
-   * Takes no new clients, closes those there are with 1012 over so many seconds, in random order, and `others` among them. Done when
-   * all clients of the gateway are gone.
-   */
-  drain(seconds: number, others?: readonly Closable[]): Promise<void>;
-  /** Ends everything at once. */
-  close(): void;
-}
-
 /** What is over maxHeaderBytes by so little is answered 431; the library closes beyond it. */
 const HEAD_ROOM = 4096;
 /** After the last close was sent, how long drain waits for clients that don't finish the closing handshake. */
 const FAREWELL_MS = 3000;
 
-export function createGateway(options: GatewayOptions): Gateway {
-  const { clock, random, log, share = false, maxHeaderBytes = 0, waitingBytes = Number.POSITIVE_INFINITY } = options;
-  const turn = new WriteBatcher(clock);
-  if (!allowHeads(maxHeaderBytes + HEAD_ROOM))
-    log.warn('heads of requests are bounded lower: an earlier node of this process said so', { maxHeaderBytes });
-  const servers: Server[] = [];
-  const intake = new ReadThrottle(clock, turn, () => sources(servers));
-  const outboundBudget = new OutboundBudget(waitingBytes, clock);
-  outboundBudget.track(() => connectionsOf(servers));
-  const proxies = new TrustedProxies(options.trustedProxies ?? []);
-  const common = {
-    unfinished: new InboundBudget(),
-    ...options,
-    share,
-    turn,
-    intake,
-    outboundBudget,
-    waitingBytes,
-    proxies,
-  };
-  const open = async (server: Server): Promise<Listening> => {
+export class Gateway {
+  readonly sockets: LocalDelivery;
+  readonly outflow: OutputThrottle;
+  /** The node-wide limit of send buffers, which the API listeners share. */
+  readonly outbound: OutboundBudget;
+  private readonly servers: Server[] = [];
+  private readonly shared: Omit<ServerOptions<unknown>, 'config' | 'script'>;
+
+  constructor(options: GatewayOptions) {
+    const { clock, log, share = false, maxHeaderBytes = 0, waitingBytes = Number.POSITIVE_INFINITY } = options;
+    const turn = new WriteBatcher(clock);
+    if (!allowHeads(maxHeaderBytes + HEAD_ROOM))
+      log.warn('heads of requests are bounded lower: an earlier node of this process said so', { maxHeaderBytes });
+    this.outflow = turn;
+    this.sockets = new Fanout(turn, options.meter, () => this.ids());
+    this.outbound = new OutboundBudget(waitingBytes, clock);
+    this.outbound.track(() => this.connections());
+    const intake = new ReadThrottle(clock, turn, () => sources(this.servers));
+    const proxies = new TrustedProxies(options.trustedProxies ?? []);
+    this.shared = {
+      unfinished: new InboundBudget(),
+      ...options,
+      share,
+      turn,
+      intake,
+      outboundBudget: this.outbound,
+      waitingBytes,
+      proxies,
+    };
+  }
+
+  /** Opens a WebSocket listener. Rejects with a MeshError that names the port and the cause. */
+  async listenWebSocket(config: ServerConfig, script: WebSocketHandler): Promise<Listening> {
+    return this.open(new WebSocketListener({ ...this.shared, config, script }));
+  }
+
+  /** Opens a TCP listener. Rejects like `listenWebSocket`. */
+  async listenSocket(config: ServerConfig, script: TcpHandler): Promise<Listening> {
+    return this.open(new TcpListener({ ...this.shared, config, script }));
+  }
+
+  private async open(server: Server): Promise<Listening> {
     try {
       await server.open();
     } catch (error) {
       server.close();
       throw error;
     }
-    servers.push(server);
+    this.servers.push(server);
     return server;
-  };
-  const count = () => [...kindsOf(servers)].reduce((sum, { connections }) => sum + connections.size, 0);
-  return {
-    listenWebSocket: async (config, script) => open(new WebSocketListener({ ...common, config, script })),
-    listenSocket: async (config, script) => open(new TcpListener({ ...common, config, script })),
-    sockets: new Fanout(turn, options.meter, () => idsOf(servers)),
-    outflow: turn,
-    outbound: outboundBudget,
-    connection(id) {
-      for (const { connections } of kindsOf(servers)) if (connections.has(id)) return connections.get(id);
-      return undefined;
-    },
-    connections: () => connectionsOf(servers),
-    count,
-    counts: () => countsOf(servers),
-    missed(channel) {
-      for (const server of servers) server.missed?.(channel);
-    },
-    reloadTls: () => reloadCertificates(servers, log),
-    pause() {
-      for (const server of servers) server.pause();
-    },
-    resume() {
-      for (const server of servers) {
-        if (!server.resume()) log.error('client port lost while it was closed', { port: server.port });
-      }
-    },
-    async drain(seconds, others = []) {
-      for (const server of servers) server.stopListening();
-      await closeGradually([...connectionsOf(servers), ...others], seconds, clock, random);
-      await gone(count, clock, () => this.close());
-    },
-    close() {
-      for (const server of servers) server.close();
-    },
-  };
-}
-
-/** What has connections: the servers, and those of them that have clients over plain HTTP, once more for these. */
-function* kindsOf(servers: readonly Server[]): Iterable<Kind> {
-  for (const server of servers) {
-    yield server;
-    yield* server.others ?? [];
   }
-}
 
-function* connectionsOf(servers: readonly Server[]): Iterable<Connection & Closable & BufferedConnection> {
-  for (const { connections } of kindsOf(servers)) yield* connections.values();
-}
+  /** Yields the connections of each listener, grouped by transport. */
+  private *kinds(): Iterable<Kind> {
+    for (const server of this.servers) {
+      yield server;
+      yield* server.others ?? [];
+    }
+  }
 
-function* idsOf(servers: readonly Server[]): Iterable<string> {
-  for (const { connections } of kindsOf(servers)) yield* connections.keys();
-}
+  private *ids(): Iterable<string> {
+    for (const { connections } of this.kinds()) yield* connections.keys();
+  }
 
-function countsOf(servers: readonly Server[]): Map<string, number> {
-  const counts = new Map<string, number>();
-  for (const { protocol, connections } of kindsOf(servers))
-    counts.set(protocol, (counts.get(protocol) ?? 0) + connections.size);
-  return counts;
+  connection(id: string): Connection | undefined {
+    for (const { connections } of this.kinds()) if (connections.has(id)) return connections.get(id);
+    return undefined;
+  }
+
+  *connections(): Iterable<Connection & Closable & BufferedConnection> {
+    for (const { connections } of this.kinds()) yield* connections.values();
+  }
+
+  /** Returns the number of open connections. */
+  count(): number {
+    return [...this.kinds()].reduce((sum, { connections }) => sum + connections.size, 0);
+  }
+
+  /** Returns the number of open connections by protocol. */
+  counts(): ReadonlyMap<string, number> {
+    const counts = new Map<string, number>();
+    for (const { protocol, connections } of this.kinds())
+      counts.set(protocol, (counts.get(protocol) ?? 0) + connections.size);
+    return counts;
+  }
+
+  /** Notifies the listeners that this node missed messages of a channel and cannot recover them from history. */
+  missed(channel: string): void {
+    for (const server of this.servers) server.missed?.(channel);
+  }
+
+  /** Reloads the certificates for new connections. Returns false, and logs the cause, if a listener kept its old one. */
+  reloadTls(): boolean {
+    return reloadCertificates(this.servers, this.shared.log);
+  }
+
+  /** Stops accepting connections until `resume`. Existing connections stay open. */
+  pause(): void {
+    for (const server of this.servers) server.pause();
+  }
+
+  resume(): void {
+    for (const server of this.servers) {
+      if (!server.resume()) this.shared.log.error('client port lost while it was closed', { port: server.port });
+    }
+  }
+
+  /**
+   * Stops accepting connections, then closes the existing ones and `others` with code 1012, in random order over `seconds`.
+   * Resolves when the gateway has no connections left.
+   */
+  async drain(seconds: number, others: readonly Closable[] = []): Promise<void> {
+    const { clock, random } = this.shared;
+    for (const server of this.servers) server.stopListening();
+    await closeGradually([...this.connections(), ...others], seconds, clock, random);
+    await gone(
+      () => this.count(),
+      clock,
+      () => this.close(),
+    );
+  }
+
+  /** Closes all listeners and connections immediately. */
+  close(): void {
+    for (const server of this.servers) server.close();
+  }
 }
 
 /** Clients whose reading can be stopped by the intake. */

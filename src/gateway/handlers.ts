@@ -1,4 +1,4 @@
-/** What the client servers ask of others: of the scripts, and of doors. What they offer is core/connection.ts; node/ connects the two. */
+/** What the client servers ask of others: of the scripts, and of adapters. What they offer is core/connection.ts; node/ connects the two. */
 import type { Connection, ContextStore, FramedConnection, HandshakeRequest } from '../core/connection.js';
 import type { ClientSubscribeOptions, Message, SubscribeOutcome } from '../core/message.js';
 import type { CloseReason } from './close-reasons.js';
@@ -12,7 +12,7 @@ export interface MessageEncoder {
 }
 
 /**
- * How a protocol above WebSocket words what does not come from its own door: messages of channels, messages to one client, and ends.
+ * How a protocol above WebSocket words what does not come from its own adapter: messages of channels, messages to one client, and ends.
  * One for each format on the wire, shared by all connections that have it.
  */
 export interface Codec extends MessageEncoder {
@@ -41,7 +41,7 @@ export type Subscribe = (
 
 export type HandshakeVerdict =
   /**
-   * `protocol` is the subprotocol chosen, one of those that the client offered; without it none is named. `idiom`: of a door's
+   * `protocol` is the subprotocol chosen, one of those that the client offered; without it none is named. `idiom`: of an adapter's
    * clients; `first`: what such a client said with its request's URL, handled as its first message.
    */
   | { readonly accept: true; readonly protocol?: string; readonly idiom?: Codec; readonly first?: Uint8Array }
@@ -54,26 +54,37 @@ export interface ServerScript extends ContextStore {
   publication(message: Message): Message | null;
 }
 
-/** Plain HTTP beside WebSocket, for clients of a door that cannot have that. */
-export interface HttpClients {
-  /** Paths of requests whose answers go on for as long as their client stays. They are let in by `handshake`, with a StreamIdiom. */
-  readonly streams: readonly string[];
-  /** Where such clients speak, on any node. */
-  readonly messages: string;
-  /** `done` is called once, with the status of the answer. */
-  said(body: Uint8Array, contentType: string, done: (status: number) => void): void;
+/** An HTTP endpoint on a WebSocket listener's port. The listener applies its origin and header limits first. */
+export interface HttpRoute {
+  /** A path that ends in `/*` matches every path with that prefix. */
+  readonly path: string;
+  /** In lower case. Other methods are answered with 405. */
+  readonly methods: readonly string[];
+  /** A larger body is answered with 413. The default is the listener's `maxPayloadBytes`. */
+  readonly maxBodyBytes?: number;
+  /** Must call `respond` once, which may be after the client has disconnected. */
+  serve(request: HandshakeRequest, body: Uint8Array, respond: (status: number, json?: string) => void): void;
 }
 
-/** What a websocket server asks of its script, or of the door whose clients it has. Calls never throw; an error of a script is the script's to log and count. */
+/** The plain HTTP that an adapter serves on its WebSocket port. */
+export interface HttpEndpoints {
+  /** Paths of streaming responses. `handshake` admits these clients and must choose a StreamIdiom. */
+  readonly streams: readonly string[];
+  readonly routes: readonly HttpRoute[];
+}
+
+/** What a websocket server asks of its script, or of the adapter whose clients it has. Calls never throw; an error of a script is the script's to log and count. */
 export interface WebSocketHandler extends ServerScript {
-  /** URL paths served, where it is not just the configured one. */
+  /** Returns the WebSocket paths, if they differ from the configured one. A path that ends in `/*` matches by prefix. */
   paths?(configured: string): readonly string[];
   /** Absent where there is none. */
-  http?(configured: string): HttpClients;
+  http?(configured: string): HttpEndpoints;
   /** Clients on that channel missed messages that cannot be had any more. */
   missed?(channel: string): void;
   /** `done` is called exactly once, perhaps before handshake returns. The connection is not open yet: sends fail until then. */
   handshake(connection: FramedConnection, request: HandshakeRequest, done: (verdict: HandshakeVerdict) => void): void;
+  /** Runs after the WebSocket upgrade and before the first message, so that the adapter can send a greeting or close. */
+  opened?(connection: FramedConnection): void;
   /** A client asks for server-sent events of these channels. As `handshake`; absent where there are none. */
   events?(
     connection: FramedConnection,

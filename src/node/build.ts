@@ -1,11 +1,14 @@
 /**
  * Makes every part of a node and connects it to the roles that it asks for, from the inside out: links, mesh, scripts, API. Nothing is
- * joined yet, and no client is let in. Other protocols are put in by index.ts.
+ * joined yet, and no client is let in. Other protocols are registered in src/adapters/index.ts.
  */
 import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
+import type { NodeContext } from '../adapters/adapter.js';
 import { createDiscovery } from '../adapters/connmix/discovery.js';
+import { ADAPTERS } from '../adapters/index.js';
 import { type Api, createApi } from '../api/api.js';
+import type { Backplane } from '../api/backplane.js';
 import { Queue } from '../api/queue/queue.js';
 import { shareQueue } from '../api/queue/worker-sharing.js';
 import type { Loaded } from '../config/load.js';
@@ -14,7 +17,7 @@ import { consoleAsset } from '../console/static-files.js';
 import { Mesh } from '../core/mesh/mesh.js';
 import type { Clock } from '../core/ports.js';
 import { InboundBudget } from '../flow-control/inbound-budget.js';
-import { createGateway, type Gateway } from '../gateway/gateway.js';
+import { Gateway } from '../gateway/gateway.js';
 import { createLog, type NodeLog } from '../observability/log.js';
 import { createMetrics, type Metrics } from '../observability/prometheus.js';
 import { createResolver } from '../peer-transport/resolver.js';
@@ -23,7 +26,6 @@ import { createClock, createRandom } from '../runtime/clock.js';
 import { setSharedInterval } from '../runtime/timers.js';
 import { version } from '../runtime/version.js';
 import type { Script } from '../scripting/script.js';
-import { createApiDoors, createHttpDoors } from './adapters/index.js';
 import { EventLog } from './admin/event-log.js';
 import type { SelfReport } from './admin/node-list.js';
 import { createReports } from './admin/reports.js';
@@ -41,7 +43,7 @@ import type { NodeOptions } from './running-node.js';
 import { createScriptHost, subscribeClient } from './script-host.js';
 import { loadScripts } from './scripts.js';
 import { collectStats, logStall, type OwnFigures } from './stats.js';
-import { createSubscribing, type SubscriptionDispatch } from './subscription-dispatch.js';
+import { createSubscribing } from './subscription-dispatch.js';
 import { traced, tracedScripts } from './tracing.js';
 import { aggregateWorkers } from './workers/backplane.js';
 
@@ -68,6 +70,7 @@ export interface NodeParts extends MeshParts {
   readonly figures: OwnFigures;
   readonly certificates: CertificateMonitor;
   readonly api: Api;
+  readonly adapterContext: NodeContext;
   readonly openPort: PortOpener;
   readonly state: NodeState;
 }
@@ -119,7 +122,10 @@ export async function build(loaded: Loaded, options: NodeOptions, takedown: Clea
     figures,
     state: { open: false, leaving: false },
   };
-  const api = await buildApi(parts, subscribing, queue, options);
+  const backplane = buildBackplane(parts, queue, options);
+  const onClose = (cleanup: () => void): void => takedown.add(cleanup);
+  const adapterContext = { config, mesh, gateway, backplane, subscribing, clock, log, meter: metrics, onClose };
+  const api = await buildApi(adapterContext, unfinished, queue, options);
   takedown.add(() => tellLeft(queue, log));
   takedown.add(() => api.close());
   const openPort = createPortOpener(loaded, log);
@@ -127,7 +133,7 @@ export async function build(loaded: Loaded, options: NodeOptions, takedown: Clea
     await api.listen(openPort);
     mesh.setApiAddress(`${reachable(config.api.bind)}:${api.httpPort}`);
   }
-  return { ...parts, api, openPort };
+  return { ...parts, api, adapterContext, openPort };
 }
 
 /** Warns of values of the queue that nobody has acknowledged: they go with the process. */
@@ -148,7 +154,7 @@ async function buildMesh(config: Config, options: NodeOptions, takedown: Cleanup
   const random = createRandom();
   const bounds = memoryBounds(config, memoryFor(options.processes ?? 1));
   const unfinished = new InboundBudget(bounds.waitingBytes, { log, meter: metrics });
-  const gateway = createGateway({
+  const gateway = new Gateway({
     clock,
     random,
     log,
@@ -209,13 +215,12 @@ function defaultName(port: number): string {
   return `${hostname()}:${port === 0 ? randomBytes(6).toString('hex') : port}`;
 }
 
-function buildApi(
-  parts: Omit<NodeParts, 'api' | 'openPort'>,
-  subscribing: SubscriptionDispatch,
+function buildBackplane(
+  parts: Omit<NodeParts, 'api' | 'adapterContext' | 'openPort'>,
   queue: Queue,
-  { share, siblings }: NodeOptions,
-): Promise<Api> {
-  const { config, mesh, gateway, reach, log, metrics: meter, figures, state } = parts;
+  { siblings }: NodeOptions,
+): Backplane {
+  const { mesh, gateway, reach, log, metrics: meter, figures, state } = parts;
   const reasons = (): string[] => notReadyReasons(parts);
   const self = (): SelfReport => {
     const { channels, subscriptions } = mesh.counts();
@@ -233,7 +238,16 @@ function buildApi(
     siblings.report(() => ({ reasons: reasons(), leaving: state.leaving }));
   }
   const given = { log, meter, version, notReadyReasons: reasons, metrics: () => meter.text() };
-  const backplane = createBackplane(mesh, reach, { ...createReports(parts, queue, self), ...given });
+  return createBackplane(mesh, reach, { ...createReports(parts, queue, self), ...given });
+}
+
+function buildApi(
+  node: NodeContext,
+  unfinished: InboundBudget,
+  queue: Queue,
+  { share, siblings }: NodeOptions,
+): Promise<Api> {
+  const { config, mesh, gateway, backplane } = node;
   const shared = siblings === undefined ? backplane : aggregateWorkers(backplane, siblings);
   return createApi({
     api: config.api,
@@ -242,10 +256,10 @@ function buildApi(
     queue,
     outflow: gateway.outflow,
     outbound: gateway.outbound,
-    unfinished: parts.unfinished,
+    unfinished,
     asset: consoleAsset,
-    httpAdapters: createHttpDoors({ mesh, backplane, gateway, subscribing }),
-    adapters: (entranceOf) => createApiDoors({ config, mesh, log, meter }, entranceOf),
+    httpAdapters: ADAPTERS.flatMap((adapter) => adapter.httpApi?.(node) ?? []),
+    adapters: (host) => ADAPTERS.flatMap((adapter) => adapter.apiListener?.(node, host) ?? []),
     trustedProxies: config.trustedProxies,
     discovery: createDiscovery({
       version,

@@ -1,5 +1,6 @@
 /** Looks at a script before there is a node: whether it loads, and which names of the function library it uses that are not there. */
 import { dirname } from 'node:path';
+import { clientProtocol } from '../adapters/index.js';
 import type { ClientsConfig } from '../config/clients-schema.js';
 import type { Problem } from '../config/errors.js';
 import type { Loaded } from '../config/load.js';
@@ -60,8 +61,7 @@ async function problemOf(
     if (!callbacks.some((name) => script.defines(name)))
       host.log.warn(`the script defines no callback; expected a global function named one of ${callbacks.join(', ')}`);
     script.close();
-    // A Centrifugo listener validates its keys and rules when it opens. The other listeners do so in access.lua.
-    if (server.protocol === 'centrifuge') void script.access.listener.policy;
+    clientProtocol(server).validate?.(server, script);
     return null;
   } catch (error) {
     if (error instanceof MeshError) return error.message;

@@ -4,8 +4,8 @@
  */
 import { bootOfClientId } from '../core/client-id.js';
 import type { Mesh } from '../core/mesh/mesh.js';
+import { readAnswer } from '../core/mesh/scatter-gather.js';
 import type { CallOutcome, RpcOutcome } from '../core/message.js';
-import { readAnswer } from './scatter-gather.js';
 
 /** The connections of this node. */
 export interface LocalConnections {

@@ -1,6 +1,8 @@
 /** Logs the address and access mode of each client listener, and warns about one that undermines the others. */
 import { isIPv6 } from 'node:net';
-import { booleanOption, KEY_OPTIONS } from '../access/listener-options.js';
+import { KEY_OPTIONS } from '../access/listener-options.js';
+import type { AccessMode } from '../adapters/adapter.js';
+import { clientProtocol } from '../adapters/index.js';
 import { isLoopback } from '../config/cross-validation.js';
 import type { ServerConfig } from '../config/schema.js';
 import type { Log } from '../core/ports.js';
@@ -12,16 +14,13 @@ export interface OpenListener {
   readonly script: Script;
 }
 
-/** `script` means that the listener's own script decides who may connect. */
-type AccessMode = 'token' | 'token or anonymous' | 'connect proxy' | 'script' | 'anonymous';
-
 /** Returns the addresses that the listeners are bound to. */
 export function logListeners(listeners: readonly OpenListener[], log: Log): string[] {
   const described = listeners.map(({ server, port, script }) => ({
     isLocal: isLoopback(server.bind),
     address: `${isIPv6(server.bind) ? `[${server.bind}]` : server.bind}:${port}`,
     protocol: server.protocol,
-    access: accessMode(server, script),
+    access: (clientProtocol(server).accessMode ?? scriptAccessMode)(script),
     subscribe: script.access.listener.options.get('subscribe')?.value,
     publish: script.access.listener.options.get('publish')?.value,
   }));
@@ -39,17 +38,7 @@ export function logListeners(listeners: readonly OpenListener[], log: Log): stri
   return described.map(({ address }) => address);
 }
 
-function accessMode({ protocol }: ServerConfig, script: Script): AccessMode {
-  const { listener, usage } = script.access;
-  const isSet = (name: string): boolean => Boolean(listener.options.get(name)?.value);
-  const hasKey = KEY_OPTIONS.some(isSet);
-  if (protocol !== 'centrifuge') {
-    if (hasKey) return 'token';
-    return usage.usesAccessModule || usage.sources.has('access.lua') ? 'anonymous' : 'script';
-  }
-  const isOptional = booleanOption(listener.options, 'allow_anonymous_connect_without_token');
-  if (hasKey) return isOptional ? 'token or anonymous' : 'token';
-  if (isSet('connect_proxy')) return 'connect proxy';
-  // The bundled script defines on_connect for any proxy, but only to collect headers.
-  return script.defines('on_connect') && !usage.sources.has('proxies.lua') ? 'script' : 'anonymous';
+function scriptAccessMode({ access: { listener, usage } }: Script): AccessMode {
+  if (KEY_OPTIONS.some((name) => listener.options.get(name)?.value)) return 'token';
+  return usage.usesAccessModule || usage.sources.has('access.lua') ? 'anonymous' : 'script';
 }

@@ -2,10 +2,10 @@
  * A node's life after it was built: joins the mesh, opens the clients' ports once it is ready, and closes when it is told to or when
  * its name was taken.
  */
+
+import { clientProtocol } from '../adapters/index.js';
 import { channelOfPresenceStream } from '../core/presence-stream-name.js';
 import { MeshError } from '../errors.js';
-import type { ClientDoorParts } from './adapters/deps.js';
-import { listenForClients } from './adapters/index.js';
 import { reachable } from './advertise.js';
 import type { NodeParts } from './build.js';
 import type { CleanupStack } from './cleanup-stack.js';
@@ -58,7 +58,7 @@ export function run(parts: NodeParts, takedown: CleanupStack): RunningNode {
     closedEarly = reject;
     mesh.start(config.cluster.seeds, resolve);
   })
-    .then(() => openClients({ ...parts, takedown }, clients))
+    .then(() => openClients(parts, clients))
     .catch(async (error) => {
       await close();
       throw error;
@@ -83,7 +83,7 @@ function addressesOf({ config, mesh, api }: NodeParts, clients: readonly string[
 }
 
 /** Opens the clients' ports, now that the mesh takes their publishes. */
-async function openClients(parts: NodeParts & ClientDoorParts, clients: string[]) {
+async function openClients(parts: NodeParts, clients: string[]) {
   const { config, scripts, log, mesh, api, state } = parts;
   const listeners: OpenListener[] = [];
   for (const [i, server] of config.servers.entries()) {
@@ -96,7 +96,7 @@ async function openClients(parts: NodeParts & ClientDoorParts, clients: string[]
     }
     try {
       await parts.openPort(`servers.${i}.port`, async () => {
-        const { port } = await listenForClients(parts, server, scripts[i]);
+        const { port } = await clientProtocol(server).listen(parts.adapterContext, server, scripts[i]);
         clients.push(`${reachable(server.bind)}:${port}`);
         listeners.push({ server, port, script: scripts[i] });
       });

@@ -1,4 +1,4 @@
-/** Takes connections on channels and off them, for scripts and the API: as the mesh does it, but that clients of a door are told. */
+/** Takes connections on channels and off them, for scripts and the API: as the mesh does it, but that clients of an adapter are told. */
 
 import type { Connection } from '../core/connection.js';
 import type { Mesh } from '../core/mesh/mesh.js';
@@ -7,18 +7,18 @@ import type { Subscriber } from '../core/ports.js';
 export type SubscriptionDispatch = Pick<Mesh, 'subscribe' | 'unsubscribe' | 'unsubscribeAll'>;
 
 export function createSubscribing(mesh: SubscriptionDispatch): SubscriptionDispatch {
-  const doorOf = (subscriber: Subscriber) => (subscriber as Connection).door;
+  const adapterOf = (subscriber: Subscriber) => (subscriber as Connection).adapter;
   return {
     subscribe(subscriber, channel, done, options) {
-      const door = doorOf(subscriber);
-      if (door) door.subscribe(channel, done);
+      const adapter = adapterOf(subscriber);
+      if (adapter) adapter.subscribe(channel, done);
       else mesh.subscribe(subscriber, channel, done, options);
     },
     unsubscribe: (subscriber, channel) =>
-      doorOf(subscriber)?.unsubscribe(channel) ?? mesh.unsubscribe(subscriber, channel),
+      adapterOf(subscriber)?.unsubscribe(channel) ?? mesh.unsubscribe(subscriber, channel),
     unsubscribeAll(subscriber, kind) {
-      const door = doorOf(subscriber);
-      if (door) door.unsubscribeAll();
+      const adapter = adapterOf(subscriber);
+      if (adapter) adapter.unsubscribeAll();
       else mesh.unsubscribeAll(subscriber, kind);
     },
   };

@@ -7,7 +7,7 @@ import { formatClientId } from '../../src/core/client-id.js';
 import type { Connection, ContextStore, HandshakeRequest } from '../../src/core/connection.js';
 import type { Message } from '../../src/core/message.js';
 import type { ChannelSubscribers, Clock, Log, LogFields, Meter, Subscriber } from '../../src/core/ports.js';
-import { createGateway, type Gateway } from '../../src/gateway/gateway.js';
+import { Gateway } from '../../src/gateway/gateway.js';
 import type { HandshakeVerdict, Subscribe, WebSocketHandler } from '../../src/gateway/handlers.js';
 import { Arrivals } from '../arrivals.js';
 
@@ -160,7 +160,7 @@ export function setup(share = false, waitingBytes?: number): Setup {
   let counter = 0;
   const unsubscribed: Subscriber[] = [];
   const subscribes = new Arrivals<Parameters<Subscribe>>();
-  const gateway = createGateway({
+  const gateway = new Gateway({
     clock,
     random: { fraction: () => 0.5, uint32: () => 7 },
     meter: counts,

@@ -38,12 +38,11 @@ t.test('a trusted proxy says whom it speaks for, whole or in pieces', async (t) 
   t.equal(text, 'you are 198.51.100.9:56324\ngot hello\n');
 });
 
-t.test('a trusted proxy that connects, says nothing and leaves is gone', async (t) => {
-  const { port } = await served(t, ENTRY, SOCKET, ['127.0.0.1']);
-  const socket = connect({ port, host: '127.0.0.1', allowHalfOpen: true }).resume();
-  socket.end();
-  await new Promise((resolve) => socket.once('end', resolve));
-  t.pass();
+t.test('PROXY protocol: a trusted proxy that leaves without sending a header leaves no connection', async (t) => {
+  const { port, gateway } = await served(t, ENTRY, SOCKET, ['127.0.0.1']);
+  t.equal(await exchange(port, '', { finish: true }), '', 'on_connect does not run');
+  t.equal(gateway.count(), 0);
+  t.equal(await exchange(port, `${V1}hello\n`), 'you are 198.51.100.9:56324\ngot hello\n', 'the next client is served');
 });
 
 t.test('one that waits for the first word gets it', async (t) => {

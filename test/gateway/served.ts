@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { ServerConfig } from '../../src/config/schema.js';
 import { schema } from '../../src/config/schema.js';
-import { createGateway, type Gateway } from '../../src/gateway/gateway.js';
+import { Gateway } from '../../src/gateway/gateway.js';
 import { createClock, createRandom } from '../../src/runtime/clock.js';
 import { createScript } from '../../src/scripting/script.js';
 import { FakeHost } from '../scripting/fake-host.js';
@@ -37,7 +37,7 @@ export async function served(
   writeFileSync(entry, lua);
   const host = new FakeHost();
   let last = 0;
-  const gateway = createGateway({
+  const gateway = new Gateway({
     clock: createClock(),
     random: createRandom(),
     meter: host.meter,
@@ -54,8 +54,7 @@ export async function served(
     gateway.close();
     script.close();
   });
-  const listening = config.protocol === 'socket' ? gateway.listenSocket : gateway.listenWebSocket;
-  const { port } = await listening(config, script);
+  const { port } = await gateway[config.protocol === 'socket' ? 'listenSocket' : 'listenWebSocket'](config, script);
   const logged = () => host.lines.map(({ message }) => message);
   const line = async (text: string) => {
     while (!logged().some((one) => one.includes(text))) await new Promise((resolve) => setImmediate(resolve));

@@ -1,6 +1,6 @@
 import t from 'tap';
+import { ScatterGather } from '../../src/core/mesh/scatter-gather.js';
 import type { RpcOutcome } from '../../src/core/message.js';
-import { ScatterGather } from '../../src/node/scatter-gather.js';
 
 type Answerer = (body: Uint8Array, reply: (ok: boolean, body: Uint8Array) => void) => void;
 

@@ -34,7 +34,7 @@ type Verdict = {
   readonly first?: Uint8Array;
 };
 
-export interface DoorSettings extends Pick<ServerConfig, 'options' | 'idleTimeoutSeconds'> {
+export interface CentrifugeSettings extends Pick<ServerConfig, 'options' | 'idleTimeoutSeconds'> {
   readonly access: ClientAccess;
   readonly version: string;
   /** Only this machine can connect: who may subscribe need not be said. */
@@ -47,7 +47,7 @@ export class CentrifugeAdapter {
   private readonly eventClients: SseAuthorizer;
 
   /** Throws a MeshError when a key of the options cannot be used. */
-  constructor({ options, access, idleTimeoutSeconds, version, isLoopback }: DoorSettings, deps: AdapterDeps) {
+  constructor({ options, access, idleTimeoutSeconds, version, isLoopback }: CentrifugeSettings, deps: AdapterDeps) {
     // Twice within the idle timeout: who answers is heard of in time.
     const pingSeconds =
       idleTimeoutSeconds > 0 ? Math.min(PING_SECONDS, Math.max(1, Math.floor(idleTimeoutSeconds / 2.2))) : PING_SECONDS;
@@ -89,7 +89,7 @@ export class CentrifugeAdapter {
     const client = new Client(socket, format, request.headers, this.surroundings);
     client.transport = transportName(request);
     if (emulated) client.session = `${socket.id}.${this.secret()}`;
-    socket.door = client;
+    socket.adapter = client;
     this.parts.plan(client);
     done({ accept: true, protocol, idiom: format, first });
   }
@@ -112,7 +112,7 @@ export class CentrifugeAdapter {
   /** Subscribers of a channel missed messages that cannot be had any more: they subscribe again, or connect again, and are told so. */
   missed(channel: string, subscribers: Iterable<object>): void {
     for (const socket of [...subscribers]) {
-      const client = 'door' in socket ? socket.door : null;
+      const client = 'adapter' in socket ? socket.adapter : null;
       if (!(client instanceof Client)) continue;
       if (client.subscriptions.get(channel)?.isAsked === false) client.end(DISCONNECTS.insufficientState);
       else this.surroundings.subscriptions.take(client, channel, UNSUBSCRIBES.insufficientState);
@@ -120,11 +120,11 @@ export class CentrifugeAdapter {
   }
 
   message(socket: Socket, data: Uint8Array): void {
-    (socket.door as Client).receive(data);
+    (socket.adapter as Client).receive(data);
   }
 
   closed(socket: Socket, error: string | null): void {
-    if (socket.door instanceof Client) socket.door.closed(error);
+    if (socket.adapter instanceof Client) socket.adapter.closed(error);
     else this.parts.script.closed(socket, error);
   }
 

@@ -5,11 +5,11 @@
 import { clientFields, recordDrop } from '../../core/drop-reasons.js';
 import type { SubscribeOutcome } from '../../core/message.js';
 import type { Clock, Log, Meter } from '../../core/ports.js';
+import type { SubscribeBuffer } from '../subscribe-buffer.js';
 import { DISCONNECTS, type DisconnectCode, type ErrorCode, endOf, endOfError, errorOf } from './codes.js';
 import type { Headers, Script, Socket } from './deps.js';
 import { type Grant, PLAIN } from './grant.js';
 import { type Asked, callHook, type Deny, disconnects, type HookResult } from './hook-result.js';
-import type { SubscribeBuffer } from './subscribe-buffer.js';
 import type { CommitSubscribe, Expirable, SubscribeParams, Subscription } from './subscription.js';
 import type { TimerEntry } from './timer-wheel.js';
 import type { ProtocolCodec } from './wire/codec.js';
@@ -86,7 +86,7 @@ export class Client implements Expirable, TimerEntry {
   private unblock: (() => void) | null = null;
   private running = false;
   private paused = false;
-  /** How this door ended it, for the script. */
+  /** How this adapter ended it, for the script. */
   private ended: DisconnectCode | null = null;
   /** Tells the script of its end, when all that came before is handled. */
   private farewell: (() => void) | null = null;

@@ -1,4 +1,4 @@
-/** What the parts of one server of this door share. */
+/** What the parts of one server of this adapter share. */
 
 import type { Client } from './client.js';
 import type { AdapterDeps } from './deps.js';

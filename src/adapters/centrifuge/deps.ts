@@ -1,12 +1,12 @@
-/** What the door asks of the node. node/adapters/centrifuge.ts connects them; the shapes are those of gateway/handlers.ts, core/mesh/mesh.ts and scripting/script.ts. */
+/** The subset of a node that the adapter uses. */
 import type { FramedConnection } from '../../core/connection.js';
 import type { Mesh as WholeMesh } from '../../core/mesh/mesh.js';
 import type { Clock, Log, Meter, Random, Subscriber } from '../../core/ports.js';
 
 /** A client's socket. */
 export interface Socket extends Omit<Subscriber, 'isOpen'>, Pick<FramedConnection, OfLine> {
-  /** The door's own notes: its Client. */
-  door: unknown;
+  /** The adapter's own notes: its Client. */
+  adapter: unknown;
 }
 
 type OfLine =
@@ -32,16 +32,16 @@ export type Answer = null | boolean | number | Buffer | ReadonlyMap<string, null
 
 export type Headers = readonly (readonly [string, string])[];
 
-export interface Script {
+export interface Script<Client = Socket> {
   /** Before anything is asked about a client. */
-  begin(socket: Socket): void;
+  begin(socket: Client): void;
   /** From here on `on_disconnect` is called at its end. */
-  letIn(socket: Socket): void;
+  letIn(socket: Client): void;
   defines(callback: string): boolean;
   /** Whether one more command of that client may be carried out in this turn of the event loop: others have theirs, too. */
-  mayGoOn(socket: Socket): boolean;
+  mayGoOn(socket: Client): boolean;
   ask(
-    socket: Socket,
+    socket: Client,
     question: {
       readonly name: string;
       readonly args: readonly unknown[];
@@ -52,7 +52,7 @@ export interface Script {
       done(answers: readonly Answer[] | null): void;
     },
   ): void;
-  closed(socket: Socket, error: string | null): void;
+  closed(socket: Client, error: string | null): void;
 }
 
 export interface AdapterDeps {

@@ -5,6 +5,7 @@
 
 import { isUtf8 } from 'node:buffer';
 import { bootOfClientId } from '../../core/client-id.js';
+import type { HandshakeRequest } from '../../core/connection.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 import { depthProblem } from '../../core/util/bigint-json.js';
 import { Client } from './client.js';
@@ -20,14 +21,15 @@ const UNAVAILABLE = 503;
 export class Emulation {
   constructor(
     private readonly mesh: Pick<Mesh, 'request' | 'handle'>,
-    /** What the door keeps for a connection of this node. */
-    private readonly doorOf: (id: string) => unknown,
+    /** What the adapter keeps for a connection of this node. */
+    private readonly adapterOf: (id: string) => unknown,
   ) {
     mesh.handle(QUESTION, (body, reply) => reply(this.hear(body), new Uint8Array()));
   }
 
   /** `done` is called once, with an HTTP status. */
-  said(body: Uint8Array, contentType: string, done: (status: number) => void): void {
+  serve({ headers }: HandshakeRequest, body: Uint8Array, done: (status: number) => void): void {
+    const contentType = headers.find(([name]) => name === 'content-type')?.[1];
     const said = contentType === 'application/octet-stream' ? readSaid(body) : readJsonSaid(body);
     if (said === null) return done(BAD_REQUEST);
     const boot = bootOfClientId(idOf(said.session));
@@ -42,7 +44,7 @@ export class Emulation {
   private hear(body: Uint8Array): boolean {
     const end = body.indexOf(0x0a);
     const session = Buffer.from(body.subarray(0, end)).toString();
-    const client = this.doorOf(idOf(session));
+    const client = this.adapterOf(idOf(session));
     if (!(client instanceof Client) || client.session !== session) return false;
     client.hear(body.subarray(end + 1));
     return true;

@@ -1,5 +1,5 @@
 /**
- * `GET /sse` on a server of this door. The gateway serves it as on any other server (docs/history.md); here is decided who may follow which
+ * `GET /sse` on a server of this adapter. The gateway serves it as on any other server (docs/history.md); here is decided who may follow which
  * channels, by the tokens and callbacks that decide over a subscribe, and when that is over. The client comes back by itself then, and is
  * asked about anew.
  */

@@ -6,6 +6,7 @@ import { validateChannelName } from '../../core/channel-name.js';
 import type { Position, Since, SubscribeOutcome } from '../../core/message.js';
 import type { PresenceIdentity } from '../../core/ports.js';
 import { presenceStreamOf } from '../../core/presence-stream-name.js';
+import { SubscribeBuffer } from '../subscribe-buffer.js';
 import type { ChannelOptions } from './channel-options.js';
 import type { Client } from './client.js';
 import { DISCONNECTS, type DisconnectCode, ERRORS, type ErrorCode, UNSUBSCRIBES } from './codes.js';
@@ -13,7 +14,6 @@ import type { AdapterContext } from './context.js';
 import { type Delivery, planDelivery } from './delivery.js';
 import type { Grant } from './grant.js';
 import { infoText, presencePush } from './presence.js';
-import { SubscribeBuffer } from './subscribe-buffer.js';
 import {
   type CommitSubscribe,
   type Expirable,

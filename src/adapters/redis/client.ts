@@ -3,8 +3,10 @@
  * the mesh keeps their order; every other command waits until those before it are answered, and those behind it wait for it.
  */
 import type { Socket } from 'node:net';
+import { ANONYMOUS, type Principal, type Role } from '../../api/auth/authenticator.js';
 import { recordDrop } from '../../core/drop-reasons.js';
 import { MeshError } from '../../errors.js';
+import type { Schedulable } from '../../flow-control/fair-scheduler.js';
 import type { InboundSource } from '../../flow-control/inbound-budget.js';
 import type { SendLimit } from '../../flow-control/session.js';
 import { type Endpoint, plainIp } from '../../net/address.js';
@@ -16,7 +18,6 @@ import {
   SAID,
   type Transaction,
 } from './commands/types.js';
-import type { Busy, Caller, Role } from './deps.js';
 import { type OutputBatcher, OutputBuffer } from './output-buffer.js';
 import type { PushCache } from './push-cache.js';
 import { ReplyQueue } from './reply-queue.js';
@@ -50,9 +51,9 @@ const MIN_BYTES_PER_MS = 16;
 /** What somebody may send who has not logged in: as in Redis. */
 const STRANGERS: RequestBounds = { maxArguments: 10, maxBulk: 16 * 1024, maxRequest: 64 * 1024 };
 
-export class Client implements CommandClient, Busy, InboundSource {
+export class Client implements CommandClient, Schedulable, InboundSource {
   name = '';
-  caller: Caller | null;
+  caller: Principal | null;
   replies: 'on' | 'off' | 'skip' = 'on';
   transaction: Transaction | null = null;
   lastCommand = 'NULL';
@@ -80,7 +81,7 @@ export class Client implements CommandClient, Busy, InboundSource {
   /** Takes no more requests; `isInputOver`: none will come, but those that came are still handled. */
   private ends = false;
   private isInputOver = false;
-  /** When the request that is being read began, or bytes last came of it; milliseconds of the door's clock. */
+  /** When the request that is being read began, or bytes last came of it; milliseconds of the adapter's clock. */
   heardAt = 0;
   /** It was ended, and is cut then if it still has not gone: one that does not read would stay for ever, and keep a place. */
   cutAt = Number.POSITIVE_INFINITY;
@@ -92,7 +93,7 @@ export class Client implements CommandClient, Busy, InboundSource {
     readonly shell: ClientShell,
     private readonly socket: Socket,
   ) {
-    this.caller = shell.entrance.open ? { name: '' } : null;
+    this.caller = shell.entrance.open ? ANONYMOUS : null;
     this.output = new OutputBuffer(shell.outputs, socket, shell.sendLimit, this);
     const gaveUp = (reason: string): void => this.gaveUp(reason);
     const listener = { output: this.output, pushes: shell.pushes, gaveUp };

@@ -1,6 +1,6 @@
 /**
  * Redis' patterns over bytes: `*`, `?`, `[abc]`, `[^a]`, `[a-z]` and `\x`. The mesh knows `*` only, so a pattern is subscribed to
- * as a coarser one, and the door asks this file which of the messages that come the pattern really means.
+ * as a coarser one, and the adapter asks this file which of the messages that come the pattern really means.
  */
 import { characterAt, isOrdinary, isPlain } from './channel-escaping.js';
 

@@ -1,5 +1,5 @@
 /**
- * The Redis door of a node: its port, and who is connected to it. A program that uses Redis for PUBLISH and SUBSCRIBE points its
+ * The Redis adapter of a node: its port, and who is connected to it. A program that uses Redis for PUBLISH and SUBSCRIBE points its
  * URL here and has a mesh. docs/redis.md says command by command what is served.
  */
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
@@ -11,13 +11,13 @@ import { KEEP_ALIVE_MS, portError } from '../../net/listen.js';
 import { setSharedInterval } from '../../runtime/timers.js';
 import { Client, type ClientShell } from './client.js';
 import { COMMANDS } from './commands/index.js';
-import type { DoorDeps } from './deps.js';
+import type { RedisDeps } from './deps.js';
 import { OutputBatcher } from './output-buffer.js';
 import { PubSubQueries } from './pubsub-queries.js';
 import { PushCache } from './push-cache.js';
 import { SubscriptionCounts } from './subscription-counts.js';
 
-export interface DoorSettings {
+export interface RedisSettings {
   readonly bind: string;
   readonly port: number;
   /** Bytes of a request. */
@@ -54,8 +54,8 @@ export class RedisListener {
   private lastId = 0;
 
   constructor(
-    private readonly settings: DoorSettings,
-    private readonly deps: DoorDeps,
+    private readonly settings: RedisSettings,
+    private readonly deps: RedisDeps,
   ) {
     const { maxBodyBytes, maxBackpressureBytes, maxSubscriptions, maxPatterns, isCluster } = settings;
     const registry = new SubscriptionCounts();
@@ -110,7 +110,7 @@ export class RedisListener {
       this.server.once('error', failed);
       this.server.listen(port, bind, () => {
         this.server.off('error', failed);
-        this.server.on('error', (error) => this.deps.log.error('the Redis door failed', { reason: error.message }));
+        this.server.on('error', (error) => this.deps.log.error('Redis listener failed', { reason: error.message }));
         this.port = (this.server.address() as AddressInfo).port;
         resolve();
       });

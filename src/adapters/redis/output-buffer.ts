@@ -23,7 +23,7 @@ const NOTHING = new Uint8Array(0);
 const EMPTY: Row = { before: 0, piece: NOTHING, bytes: 0, longer: 0, joined: null };
 
 /**
- * The outputs of all clients of a door. Those that were written to in this turn have a row each, by its number: to note a number
+ * The outputs of all clients of an adapter. Those that were written to in this turn have a row each, by its number: to note a number
  * costs a third of what a reference does, which the collector has to hear of.
  */
 export class OutputBatcher {

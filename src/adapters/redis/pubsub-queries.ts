@@ -1,5 +1,5 @@
 /**
- * What PUBSUB asks of the whole mesh: every node's door answers for its node. Questions and answers are JSON; channels go by the
+ * What PUBSUB asks of the whole mesh: every node's adapter answers for its node. Questions and answers are JSON; channels go by the
  * mesh's names, patterns as the bytes that clients wrote (base64).
  */
 import { isPatternName } from '../../core/pattern.js';
@@ -51,7 +51,7 @@ export class PubSubQueries {
     });
   }
 
-  /** How many different patterns the clients of all doors are subscribed to. */
+  /** How many different patterns the clients of all adapters are subscribed to. */
   patterns(done: Done<number>): void {
     this.askAll({ of: 'patterns' }, (error, answers) => done(error, namesOf(answers).length));
   }

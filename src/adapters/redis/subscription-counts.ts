@@ -1,4 +1,4 @@
-/** What the clients of this node's door are subscribed to, as PUBSUB asks: which patterns, which shard channels, and how often. */
+/** What the clients of this node's adapter are subscribed to, as PUBSUB asks: which patterns, which shard channels, and how often. */
 import type { Subscription } from './subscription.js';
 
 export class SubscriptionCounts {

@@ -1,6 +1,7 @@
 /** One subscription of a client: what the mesh hands its messages to. Those that come before the client was told of it wait. */
 import type { Message } from '../../core/message.js';
 import type { Subscriber } from '../../core/ports.js';
+import { PendingMessages } from '../subscribe-buffer.js';
 import { bytesOf } from './channel-escaping.js';
 import type { Glob } from './glob.js';
 import type { OutputBuffer } from './output-buffer.js';
@@ -22,7 +23,7 @@ export class Subscription implements Subscriber {
   isConfirmed = false;
   /** A pattern of the mesh matches more than one of Redis may mean. */
   wants?: (message: Message) => boolean;
-  private held: Message[] | null = null;
+  private held: PendingMessages | null = null;
   private readonly output: OutputBuffer;
   private readonly pushes: PushCache;
 
@@ -49,13 +50,12 @@ export class Subscription implements Subscriber {
   onMessage(message: Message): boolean {
     if (this.isConfirmed)
       return this.output.write(this.pushes.encode(this.kind, this.bytes, message, this.output.protocol));
-    this.held ??= [];
-    if (this.held.length >= MAX_HELD) {
-      this.listener.gaveUp('subscribe_backlog');
-      return false;
-    }
-    this.held.push(message);
-    return true;
+    this.held ??= new PendingMessages(
+      MAX_HELD,
+      () => 1,
+      (reason) => this.listener.gaveUp(reason),
+    );
+    return this.held.hold(this.name, message);
   }
 
   /** The client has been told: what waited goes to it, and from now on all that comes. */
@@ -63,6 +63,6 @@ export class Subscription implements Subscriber {
     this.isConfirmed = true;
     const { held } = this;
     this.held = null;
-    for (const message of held ?? []) this.onMessage(message);
+    for (const message of held?.release(this.name) ?? []) this.onMessage(message);
   }
 }

@@ -14,7 +14,6 @@ import type { ClientAddressResolver } from './client-address.js';
 import { rateLimitKey } from './counted-as.js';
 import { oneSecond, RateLimit } from './rate-limit.js';
 
-const TRANSPORTS = ['http', 'websocket', 'grpc', 'redis'] as const;
 const LOOPBACK = /^(localhost|127(\.[0-9]{1,3}){3}|\[::1\])$/;
 /** What no site can give itself: an address, a name that every browser takes for this machine, or nothing (HTTP/1.0). */
 const ADDRESS = /^([0-9]{1,3}(\.[0-9]{1,3}){3}|\[[0-9a-f:.%]+\]|localhost|)$/;
@@ -22,7 +21,8 @@ const ADDRESS = /^([0-9]{1,3}(\.[0-9]{1,3}){3}|\[[0-9a-f:.%]+\]|localhost|)$/;
 /** One line for all wrong logins of so long. */
 const WRONG_LOGINS_MS = 1000;
 
-export type Transport = (typeof TRANSPORTS)[number];
+/** The `transport` label of API metrics: `http`, `websocket`, `grpc`, or the name that an adapter chose. */
+export type Transport = string;
 
 /** For who is connected to a node that drains, or wants to be. */
 export const leaving = (): MeshError => new MeshError('not_ready', 'this node is draining', 1);
@@ -37,7 +37,7 @@ export class RequestGuard {
   private lastHost = '';
   private readonly rate: RateLimit;
   /** Calls of this turn, by transport; counting each by itself would cost as much as reading it. */
-  private readonly calls = { http: 0, websocket: 0, grpc: 0, redis: 0 };
+  private readonly calls: Record<Transport, number> = {};
   private callsWait = false;
   /** Since the last line about them in the log, and when that was. */
   private wrongLogins = 0;
@@ -98,7 +98,7 @@ export class RequestGuard {
     role: Role,
     own: TokenBucket | null = null,
   ): MeshError | null {
-    this.calls[transport]++;
+    this.calls[transport] = (this.calls[transport] ?? 0) + 1;
     if (!this.callsWait) this.countLater();
     const forbidden = this.access.refusal(caller, role);
     if (forbidden?.kind === 'forbidden') this.wrongLogin(caller.name, address, forbidden.message);
@@ -127,7 +127,7 @@ export class RequestGuard {
     this.callsWait = true;
     setImmediate(() => {
       this.callsWait = false;
-      for (const transport of TRANSPORTS) {
+      for (const transport of Object.keys(this.calls)) {
         const calls = this.calls[transport];
         if (calls > 0) this.backplane.meter.count('api_requests_total', calls, transport);
         this.calls[transport] = 0;

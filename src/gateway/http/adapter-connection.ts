@@ -1,4 +1,4 @@
-/** A client of a door that hears by an HTTP answer, frame after frame, and speaks by requests of its own, which may come to any node. */
+/** A client of an adapter that hears by an HTTP answer, frame after frame, and speaks by requests of its own, which may come to any node. */
 import type { SendOutcome } from '../../core/connection.js';
 import type { Message } from '../../core/message.js';
 import type { CloseReason } from '../close-reasons.js';
@@ -40,7 +40,7 @@ export class HttpStreamConnection extends StreamConnection {
     if (this.isOpen) this.put(bufferOf(data), false);
   }
 
-  /** Its door does that. */
+  /** Its adapter does that. */
   ping(): void {}
 
   protected farewell(ending: CloseReason): Buffer {

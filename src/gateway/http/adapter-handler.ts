@@ -1,10 +1,10 @@
 /**
- * Plain HTTP on a websocket server whose door offers it: streams for clients that cannot have a WebSocket, and the requests by which
+ * Plain HTTP on a websocket server whose adapter offers it: streams for clients that cannot have a WebSocket, and the requests by which
  * these speak. Who cannot come in now ends without an answer, and tries again.
  */
 import type { HttpRequest, HttpResponse, TemplatedApp } from 'uWebSockets.js';
 import { endpointText } from '../../net/address.js';
-import type { HandshakeVerdict, HttpClients, StreamIdiom, WebSocketHandler } from '../handlers.js';
+import type { HandshakeVerdict, HttpEndpoints, HttpRoute, StreamIdiom, WebSocketHandler } from '../handlers.js';
 import type { ListenerContext, ServerOptions } from '../listener-context.js';
 import { headRefusal, originRefusal, remoteOf, requestOf } from '../websocket/handshake.js';
 import { HttpStreamConnection } from './adapter-connection.js';
@@ -19,7 +19,7 @@ export class HttpStreamHandler {
   readonly connections = new Map<string, HttpStreamConnection>();
 
   constructor(
-    private readonly http: HttpClients,
+    private readonly http: HttpEndpoints,
     private readonly options: ServerOptions<WebSocketHandler>,
     private readonly shared: ListenerContext<WebSocketHandler>,
     /** No client may come in now. */
@@ -33,8 +33,13 @@ export class HttpStreamHandler {
   /** What answers requests, by path. */
   get routes(): readonly (readonly [string, Serve])[] {
     const open: Serve = (...asked) => this.open(...asked);
-    const hear: Serve = (_app, res, req) => this.hear(res, req);
-    return [...this.paths.map((path) => [path, open] as const), [this.http.messages, hear]];
+    return [
+      ...this.paths.map((path) => [path, open] as const),
+      ...this.http.routes.map((route): [string, Serve] => [
+        route.path,
+        (_app, res, req) => this.serve(route, res, req),
+      ]),
+    ];
   }
 
   /** The head of an answer; null where there is nothing to answer any more. */
@@ -75,7 +80,7 @@ export class HttpStreamHandler {
       this.shared.script.handshake(stream, request, (verdict) => this.decide(stream, verdict, res, head, body));
     };
     if (request.method === 'GET') begin(null);
-    else this.read(res, req, head, remoteAddress, begin);
+    else this.read(res, req, head, remoteAddress, this.shared.maxPayload, begin);
   }
 
   private decide(
@@ -95,31 +100,36 @@ export class HttpStreamHandler {
     if (first !== undefined) this.shared.script.message(stream, first, false);
   }
 
-  // ── one speaks ──
-
-  private hear(res: HttpResponse, req: HttpRequest): void {
-    const head = this.enter(res, req, ['post']);
+  private serve(route: HttpRoute, res: HttpResponse, req: HttpRequest): void {
+    const head = this.enter(res, req, route.methods);
     if (head === null) return;
-    const contentType = req.getHeader('content-type');
-    this.read(res, req, head, this.addressOf(res, req), (body) => {
+    const request = requestOf(req, this.addressOf(res, req));
+    this.read(res, req, head, request.remoteAddress, route.maxBodyBytes ?? this.shared.maxPayload, (body) => {
       this.shared.countReceived();
       let over = false;
       res.onAborted(() => {
         over = true;
       });
-      this.http.said(body, contentType, (status) => {
-        if (!over) answer(this.shared, res, status, head);
+      route.serve(request, body, (status, json) => {
+        if (!over) answer(this.shared, res, status, head, json);
       });
     });
   }
 
-  private read(res: HttpResponse, req: HttpRequest, head: Head, address: string, done: (body: Buffer) => void): void {
+  private read(
+    res: HttpResponse,
+    req: HttpRequest,
+    head: Head,
+    address: string,
+    maxBytes: number,
+    done: (body: Buffer) => void,
+  ): void {
     const read = (body: Buffer | null): void => {
       if (body !== null) return done(body);
-      const why = `A message may have ${this.shared.maxPayload} bytes.`;
+      const why = `A message may have ${maxBytes} bytes.`;
       this.shared.refused(address, { status: 413, body: why, drop: 'too_large' });
       answer(this.shared, res, 413, head);
     };
-    readBody(res, req, this.shared.maxPayload, read, this.shared.unfinished);
+    readBody(res, req, maxBytes, read, this.shared.unfinished);
   }
 }

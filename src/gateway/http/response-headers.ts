@@ -51,11 +51,12 @@ export function refuseStream(res: HttpResponse, status: number, body: string, he
   });
 }
 
-/** Sends a response without a body. */
-export function answer(shared: Answering, res: HttpResponse, status: number, head: Head): void {
+/** Sends a response with a JSON body, or with none. */
+export function answer(shared: Answering, res: HttpResponse, status: number, head: Head, json?: string): void {
   res.cork(() => {
     res.writeStatus(`${status} ${STATUS_CODES[status] ?? ''}`);
     for (const [name, value] of head) res.writeHeader(name, value);
-    res.end(undefined, shared.endsWithAnswer());
+    if (json !== undefined) res.writeHeader('content-type', 'application/json');
+    res.end(json, shared.endsWithAnswer());
   });
 }

@@ -69,7 +69,7 @@ export class WebSocketConnection
   /** Null before the handshake's end and after the close. */
   private ws: WebSocket<Attached> | null = null;
   private held: InboundBuffer | null = null;
-  /** How often it was paused and not resumed: a door and its script both may. */
+  /** How often it was paused and not resumed: an adapter and its script both may. */
   private pauses = 0;
   /** The socket is gone, and messages that came before are still to be handled. */
   private gone: { readonly error: string | null } | null = null;

@@ -196,6 +196,7 @@ export class Handshake {
     });
     taken.length = 0;
     this.tell.opened();
+    this.connection.shared.script.opened?.(this.connection);
     if (first !== undefined) this.connection.shared.script.message(this.connection, first, false);
   }
 

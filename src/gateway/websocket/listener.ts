@@ -63,7 +63,7 @@ export class WebSocketListener {
   /** Its clients over plain HTTP. */
   readonly others: readonly (SseHandler | HttpStreamHandler)[];
   private readonly streams: SseHandler;
-  private readonly doorStreams: HttpStreamHandler | null;
+  private readonly adapterHttp: HttpStreamHandler | null;
   private readonly config: ServerConfig;
   /** The real port, once open. */
   port: number;
@@ -95,8 +95,8 @@ export class WebSocketListener {
     const isClosed = (address: string): boolean => this.draining || this.isFull(address);
     this.streams = new SseHandler(options, this.shared, isClosed);
     const http = options.script.http?.(path);
-    this.doorStreams = http ? new HttpStreamHandler(http, options, this.shared, isClosed) : null;
-    this.others = this.doorStreams === null ? [this.streams] : [this.streams, this.doorStreams];
+    this.adapterHttp = http ? new HttpStreamHandler(http, options, this.shared, isClosed) : null;
+    this.others = this.adapterHttp === null ? [this.streams] : [this.streams, this.adapterHttp];
     this.app = this.createApp();
     this.stopSweep = sweepIdle(
       options.clock,
@@ -140,7 +140,7 @@ export class WebSocketListener {
       on('get', EVENTS_PATH, serveEvents);
       on('options', EVENTS_PATH, serveEvents);
     }
-    for (const [path, serve] of this.doorStreams?.routes ?? []) on('any', path, serve);
+    for (const [path, serve] of this.adapterHttp?.routes ?? []) on('any', path, serve);
     on('any', '/*', (_app, res, req) => this.refusePlain(res, req));
     return app;
   }
@@ -187,7 +187,7 @@ export class WebSocketListener {
   private upgrade(app: TemplatedApp, res: HttpResponse, req: HttpRequest, context: us_socket_context_t): void {
     const url = req.getUrl();
     const address = endpointText(remoteOf(res, req, this.options.proxies));
-    if (!this.paths.includes(url))
+    if (!this.servesWebSocket(url))
       return this.turnAway(res, address, { status: 404, body: this.notHere(url), drop: null });
     if (this.draining) return refuse(res, LEAVING.status, LEAVING.body);
     if (this.isFull(address)) return refuse(res, 503, this.full.body);
@@ -204,6 +204,14 @@ export class WebSocketListener {
     this.handshakes.add(handshake);
     const decide = (verdict: HandshakeVerdict): void => handshake.decide(verdict);
     this.shared.tell(() => handshake.isOver || this.shared.script.handshake(connection, request, decide), 1);
+  }
+
+  private servesWebSocket(url: string): boolean {
+    return this.paths.some(
+      (path) =>
+        path === url ||
+        (this.options.script.paths !== undefined && path.endsWith('/*') && url.startsWith(path.slice(0, -1))),
+    );
   }
 
   private turnAway(res: HttpResponse, address: string, refusal: HttpRejection): void {
@@ -232,12 +240,12 @@ export class WebSocketListener {
 
   private refusePlain(res: HttpResponse, req: HttpRequest): void {
     const url = req.getUrl();
-    if (!this.paths.includes(url)) return refuseAny(res, req, 404, this.notHere(url));
+    if (!this.servesWebSocket(url)) return refuseAny(res, req, 404, this.notHere(url));
     refuseAny(res, req, 426, `${url} speaks WebSocket only: send an upgrade request.\n`, ['upgrade', 'websocket']);
   }
 
   private notHere(url: string): string {
-    const plain = [this.options.script.events ? [EVENTS_PATH] : [], this.doorStreams?.paths ?? []].flat();
+    const plain = [this.options.script.events ? [EVENTS_PATH] : [], this.adapterHttp?.paths ?? []].flat();
     const also = plain.length > 0 ? `, HTTP at ${plain.join(' and ')}` : '';
     return `Nothing is at ${url.slice(0, 200)}: this server speaks WebSocket at ${this.paths.join(' and ')}${also}.\n`;
   }

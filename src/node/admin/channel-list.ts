@@ -1,9 +1,9 @@
 /** The channels of the whole mesh, a page at a time: every node gives the first of its own, which together have the first of all. */
 import type { ChannelList, ChannelQuery } from '../../api/backplane.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
+import { ScatterGather } from '../../core/mesh/scatter-gather.js';
 import { isPatternName, patternName, patternOf } from '../../core/pattern.js';
 import { forEachBatched } from '../../runtime/for-each-batched.js';
-import { ScatterGather } from '../scatter-gather.js';
 import { TopK } from './top-k.js';
 
 type Row = readonly [channel: string, subscribers: number];

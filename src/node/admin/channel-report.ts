@@ -3,9 +3,9 @@ import type { ChannelReport, Reports } from '../../api/backplane.js';
 import type { StreamReport } from '../../core/history/history.js';
 import { formatPosition } from '../../core/history/position.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
+import { type Answers, ScatterGather } from '../../core/mesh/scatter-gather.js';
 import type { ChannelExplanation } from '../../core/mesh-status.js';
 import { explainLookup } from '../../core/routing/explain.js';
-import { type Answers, ScatterGather } from '../scatter-gather.js';
 
 /** What one node says of a channel, with its copy of the history; of an older version without that. */
 type Said = ChannelExplanation & { readonly history?: StreamReport | null };

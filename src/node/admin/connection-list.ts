@@ -11,11 +11,11 @@ import type {
 } from '../../api/backplane.js';
 import type { Connection } from '../../core/connection.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
+import { ScatterGather } from '../../core/mesh/scatter-gather.js';
 import { patternName, patternOf } from '../../core/pattern.js';
 import type { Subscriber } from '../../core/ports.js';
 import { forEachBatched } from '../../runtime/for-each-batched.js';
 import { hostOf } from '../advertise.js';
-import { ScatterGather } from '../scatter-gather.js';
 import { TopK } from './top-k.js';
 
 export interface Clients {

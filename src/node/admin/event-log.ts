@@ -5,10 +5,10 @@
 import type { EventReport } from '../../api/backplane.js';
 import type { EventName } from '../../core/events.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
+import { ScatterGather } from '../../core/mesh/scatter-gather.js';
 import type { LogFields } from '../../core/ports.js';
 import type { NodeLog } from '../../observability/log.js';
 import type { NodeEvent } from '../running-node.js';
-import { ScatterGather } from '../scatter-gather.js';
 import { DropLogLimiter } from './drop-log-limiter.js';
 
 type Level = EventReport['level'];

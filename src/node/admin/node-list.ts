@@ -1,8 +1,8 @@
 /** The members of the mesh with what each says of itself, and the links between them. */
 import type { LinkReport, NodeReport, Reports } from '../../api/backplane.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
+import { type Answers, gatherRows, ScatterGather } from '../../core/mesh/scatter-gather.js';
 import type { DepartedMember, PeerReport } from '../../core/mesh-status.js';
-import { type Answers, gatherRows, ScatterGather } from '../scatter-gather.js';
 
 /** What a node says of itself to the others. */
 export type SelfReport = {

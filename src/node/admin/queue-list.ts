@@ -3,7 +3,7 @@
 import type { QueueReport } from '../../api/backplane.js';
 import type { Queue } from '../../api/queue/queue.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
-import { gatherRows } from '../scatter-gather.js';
+import { gatherRows } from '../../core/mesh/scatter-gather.js';
 
 /** Returns what asks all nodes; also makes this node answer. */
 export function listQueues(mesh: Mesh, queue: Queue): (done: (queues: readonly QueueReport[]) => void) => void {

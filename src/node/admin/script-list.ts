@@ -2,8 +2,8 @@
 import type { ScriptReport } from '../../api/backplane.js';
 import type { Config } from '../../config/schema.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
+import { gatherRows } from '../../core/mesh/scatter-gather.js';
 import type { Script } from '../../scripting/script.js';
-import { gatherRows } from '../scatter-gather.js';
 
 /** Returns what asks all nodes; also makes this node answer. `scripts` in the order of `servers`. */
 export function listScripts(

@@ -125,7 +125,7 @@ t.test('who publishes in one frame and goes has published it all, and the script
   const socket = node.connected();
   const commands = Array.from({ length: 1000 }, (_, i) => ({ id: i + 2, publish: { channel: 'c', data: i } }));
   node.say(socket, ...commands, { id: 2000, subscribe: { channel: 'c' } });
-  node.door.closed(socket, 'gone');
+  node.adapter.closed(socket, 'gone');
   t.same(node.ends, []);
   while (node.ends.length === 0) await new Promise((resolve) => setImmediate(resolve));
   t.equal(node.published.length, 1000);
@@ -171,7 +171,7 @@ t.test('so does what comes on the channels of a connect before the answer to it'
   const early = node.open();
   node.on('slow').clear();
   node.say(early, { id: 1, connect: {} });
-  node.door.closed(early, null);
+  node.adapter.closed(early, null);
   t.same([...node.on('quick'), ...node.on('slow')], [socket], 'who goes meanwhile leaves nobody there');
 });
 
@@ -197,12 +197,12 @@ t.test('who missed messages for good is to subscribe again, or to connect again'
     push: { channel, unsubscribe: { code: 2500, reason: 'insufficient state' } },
   });
   node.say(socket, { id: 2, subscribe: { channel: 'a' } });
-  node.door.missed('a', node.on('a'));
+  node.adapter.missed('a', node.on('a'));
   t.same([socket.said(), socket.end], [[ended('a')], null]);
   node.say(socket, { id: 3, subscribe: { channel: 'slow' } });
-  node.door.missed('slow', node.on('slow'));
+  node.adapter.missed('slow', node.on('slow'));
   t.same(socket.said(), [{ id: 3, subscribe: {} }, ended('slow')], 'also while the mesh is asked');
-  node.door.missed('given', node.on('given'));
+  node.adapter.missed('given', node.on('given'));
   t.same(socket.end, { code: 3010, reason: 'insufficient state' });
 });
 
@@ -258,7 +258,7 @@ t.test('who publishes to its channel and goes is still taken for a subscriber', 
   const socket = node.connected();
   const commands = Array.from({ length: 1000 }, (_, i) => ({ id: i + 3, publish: { channel: 'c', data: i } }));
   node.say(socket, { id: 2, subscribe: { channel: 'c' } }, ...commands);
-  node.door.closed(socket, null);
+  node.adapter.closed(socket, null);
   while (node.ends.length === 0) await new Promise((resolve) => setImmediate(resolve));
   t.equal(node.published.length, 1000);
 });
@@ -341,7 +341,7 @@ t.test('a subscription that a back end has made ends when it said', async (t) =>
   const node = new FakeNode();
   const socket = node.connected();
   const grant = { ...PLAIN, expireAt: node.now + 3 };
-  (socket.door as Client).subscribe('short', (outcome) => t.ok(outcome.ok), grant);
+  (socket.adapter as Client).subscribe('short', (outcome) => t.ok(outcome.ok), grant);
   t.match(socket.said(), [{ push: { channel: 'short', subscribe: {} } }]);
   await node.clock.advance(5_000);
   t.match(socket.said(), [{ push: { channel: 'short', unsubscribe: { code: 2501 } } }]);
@@ -354,7 +354,7 @@ t.test(
     const node: FakeNode = new FakeNode({ on_connect: () => [new Map([['expire_at', node.now + seconds]])] });
     const follow = (): FakeSocket => {
       const socket = new FakeSocket('7');
-      node.door.events(socket, { requestUri: '/sse', headers: [] }, [], ({ accept }) => t.ok(accept));
+      node.adapter.events(socket, { requestUri: '/sse', headers: [] }, [], ({ accept }) => t.ok(accept));
       return socket;
     };
     const stays = follow();
@@ -364,7 +364,7 @@ t.test(
     t.equal(stays.end, null);
     await node.clock.advance(3_000);
     t.match(stays.end, { code: 3005 });
-    const { parts } = node.door as unknown as { parts: { agenda: { lists: Map<number, unknown> } } };
+    const { parts } = node.adapter as unknown as { parts: { agenda: { lists: Map<number, unknown> } } };
     t.same([...parts.agenda.lists], []);
   },
 );
@@ -432,14 +432,14 @@ t.test('protobuf that is cut or garbled ends only its own connection, with a rea
   const other = node.connected();
   const endAfter = (bytes: Uint8Array) => {
     const socket = node.open('/connection/websocket?format=protobuf');
-    node.door.message(socket, bytes);
+    node.adapter.message(socket, bytes);
     return socket.end;
   };
   const named = Buffer.from(whole);
   named[whole.indexOf('x')] = 0xff;
   t.match(endAfter(named), { code: 3501, reason: /not UTF-8/ });
   const json = node.connected();
-  node.door.message(json, Buffer.from('{"id":2,"subscribe":{"channel":"\xff"}}', 'latin1'));
+  node.adapter.message(json, Buffer.from('{"id":2,"subscribe":{"channel":"\xff"}}', 'latin1'));
   t.match(json.end, { code: 3501, reason: /not UTF-8/ });
   const between = [frames[0].length, frames[0].length + frames[1].length, whole.length];
   for (let length = 1; length <= whole.length; length++) {

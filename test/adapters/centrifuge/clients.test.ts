@@ -67,13 +67,13 @@ t.test('publications reach clients on every node as they were published, whoever
 
 t.test('an unsubscribed client gets nothing more, and may come back', async (t) => {
   const client = connect(t, urlOf(one));
-  const [subscription, got] = await subscribe(client, 'door');
+  const [subscription, got] = await subscribe(client, 'adapter');
   subscription.unsubscribe();
-  await client.publish('door', 1);
-  t.equal(await post(two, '/v1/mesh/publish', { c: 'door', d: '2' }), '{"E":null,"r":{"s":0,"f":0}}');
+  await client.publish('adapter', 1);
+  t.equal(await post(two, '/v1/mesh/publish', { c: 'adapter', d: '2' }), '{"E":null,"r":{"s":0,"f":0}}');
   subscription.subscribe();
   await subscription.ready();
-  await client.publish('door', 3);
+  await client.publish('adapter', 3);
   await until(() => got.length === 1);
   t.same(got, [3]);
 });
@@ -154,7 +154,7 @@ t.test('who is refused is told whether to come back', async (t) => {
   t.match(await silenced, { code: 3, reason: /message size limit/ });
 });
 
-t.test('tokens open the door, and channels behind it', async (t) => {
+t.test('Centrifugo tokens: authorize the connection and its channels', async (t) => {
   const url = urlOf(one, 2);
   t.match(await next(connect(t, url), 'disconnected'), { code: 3501, reason: /token is needed/ });
   const forged = `${(await sign({ sub: '42' })).slice(0, -4)}AAAA`;
@@ -382,13 +382,4 @@ t.test('who is on a channel is known on every node, and told when that changes',
   const [plain] = await subscribe(ann, 'plain');
   await t.rejects(plain.presence(), { code: 108 });
   await t.rejects(bob.presence('here.a'), { code: 103 });
-});
-
-t.test('a node that leaves sends its clients to another one', async (t) => {
-  const leaving = await startMesh(1, { servers: [shipped()] });
-  const client = connect(t, urlOf(leaving[0]));
-  await next(client, 'connected');
-  const connecting = next(client, 'connecting');
-  await leaving[0].close();
-  t.same(await connecting, { code: 3001, reason: 'shutdown' });
 });

@@ -1,7 +1,7 @@
-/** Everything around a door, so that it can be tested with bytes in and bytes out: sockets, a mesh of one, and callbacks in JavaScript. */
+/** Everything around an adapter, so that it can be tested with bytes in and bytes out: sockets, a mesh of one, and callbacks in JavaScript. */
 import { ClientAccess } from '../../../src/access/client-access.js';
 import { mergeOptions } from '../../../src/access/listener-options.js';
-import { CentrifugeAdapter, type DoorSettings } from '../../../src/adapters/centrifuge/adapter.js';
+import { CentrifugeAdapter, type CentrifugeSettings } from '../../../src/adapters/centrifuge/adapter.js';
 import type { Answer, Mesh, Script, Socket } from '../../../src/adapters/centrifuge/deps.js';
 import type { Message, Position, SubscribeOutcome } from '../../../src/core/message.js';
 import type { Subscriber } from '../../../src/core/ports.js';
@@ -14,7 +14,7 @@ type Question = Parameters<Script['ask']>[1];
 export type Callbacks = Readonly<Record<string, (request: Record<string, unknown>) => readonly Answer[]>>;
 
 export class FakeSocket implements Socket {
-  door: unknown = null;
+  adapter: unknown = null;
   readonly remoteAddress = '127.0.0.1:1';
   isOpen = true;
   user = '';
@@ -73,7 +73,7 @@ export class FakeNode {
   /** Who is on which channel. The first subscribe to `slow` is answered when `answer` is called. */
   private readonly subscriberCounts = new Map<string, Set<Subscriber>>();
   private readonly waiting = new Map<Subscriber, (outcome: SubscribeOutcome) => void>();
-  readonly door: CentrifugeAdapter;
+  readonly adapter: CentrifugeAdapter;
   /** Answers each question for the history of `slow`. */
   readonly reads: (() => void)[] = [];
   /** When it began, in seconds since 1970. */
@@ -85,10 +85,10 @@ export class FakeNode {
   constructor(
     callbacks: Callbacks = {},
     options: Readonly<Record<string, string>> = {},
-    more: Partial<DoorSettings> = {},
+    more: Partial<CentrifugeSettings> = {},
   ) {
     const listed = Object.entries(options).map(([name, value]) => ({ name, value }));
-    const settings: DoorSettings = {
+    const settings: CentrifugeSettings = {
       options: listed,
       access: new ClientAccess(mergeOptions({ protocol: 'centrifuge', options: listed }), new Lines(), this.counts),
       idleTimeoutSeconds: 60,
@@ -96,7 +96,7 @@ export class FakeNode {
       isLoopback: true,
       ...more,
     };
-    this.door = new CentrifugeAdapter(settings, {
+    this.adapter = new CentrifugeAdapter(settings, {
       clock: this.clock,
       log: new Lines(),
       meter: this.counts,
@@ -113,14 +113,14 @@ export class FakeNode {
 
   open(requestUri = '/connection/websocket'): FakeSocket {
     const socket = new FakeSocket(String(++this.last));
-    this.door.handshake(socket, { requestUri, headers: [] }, () => undefined);
+    this.adapter.handshake(socket, { requestUri, headers: [] }, () => undefined);
     return socket;
   }
 
   /** The gateway, too, hands nothing over from a socket that is ending. */
   say(socket: FakeSocket, ...lines: (string | object)[]): unknown[] {
     const text = lines.map((line) => (typeof line === 'string' ? line : JSON.stringify(line))).join('\n');
-    if (socket.isOpen) this.door.message(socket, Buffer.from(text));
+    if (socket.isOpen) this.adapter.message(socket, Buffer.from(text));
     return socket.said();
   }
 

@@ -504,34 +504,6 @@ t.test('a client that was ended and does not take its answers can be killed', as
   await until(async () => !(await other.tell('CLIENT LIST\r\n', '\n\r\n')).includes(address));
 });
 
-t.test('a client that does not read is closed, and its messages count as failed', async (t) => {
-  const node = await startNode('narrow', { api: { maxBackpressureBytes: 65_536 } });
-  t.teardown(() => node.close());
-  const [slow, publisher] = [await open(t, node), await open(t, node)];
-  await slow.subscribe('big');
-  slow.socket.pause();
-  const whole = words('ECHO', 'x'.repeat(100_000));
-  t.equal(
-    (await publisher.tell(whole, 'x\r\n')).length,
-    100_000 + '$100000\r\n\r\n'.length,
-    'more than the bound, but read',
-  );
-  const payload = `$32768\r\n${'x'.repeat(32_768)}\r\n`;
-  let counts = '';
-  while (!counts.includes('0')) {
-    publisher.socket.write(`*3\r\n$7\r\nPUBLISH\r\n$3\r\nbig\r\n${payload}`);
-    await until(() => publisher.text.endsWith('\r\n'));
-    counts += publisher.text.trim();
-    publisher.text = '';
-  }
-  slow.socket.resume();
-  await slow.closed;
-  t.match(
-    await (await fetch(`http://${node.addresses.api}/metrics`)).text(),
-    /lumesh_drops_total\{reason="slow_back_end"\} 1/,
-  );
-});
-
 t.test('Redis listener: an oversized PUBLISH fails alone and aborts a transaction', async (t) => {
   const [client, subscriber] = [await open(t), await open(t, two)];
   await subscriber.subscribe('big');

@@ -1,7 +1,8 @@
 /** SUBSCRIBE commands whose reply the client does not wait for. The mesh is a stub, so the test decides when each is confirmed. */
 import t, { type Test } from 'tap';
-import type { Entrance, Mesh } from '../../../src/adapters/redis/deps.js';
+import type { Mesh } from '../../../src/adapters/redis/deps.js';
 import { RedisListener } from '../../../src/adapters/redis/listener.js';
+import type { AdapterHost } from '../../../src/api/adapter-host.js';
 import type { SubscribeOutcome } from '../../../src/core/message.js';
 import type { Subscriber } from '../../../src/core/ports.js';
 import { MeshError } from '../../../src/errors.js';
@@ -13,7 +14,7 @@ import { Raw, words } from './raw.js';
 const reply = (verb: string, name: string, count: number): string =>
   `*3\r\n$${verb.length}\r\n${verb}\r\n$${name.length}\r\n${name}\r\n:${count}\r\n`;
 
-async function start(t: Test, overrides: Partial<Entrance> = {}) {
+async function start(t: Test, overrides: Partial<AdapterHost> = {}) {
   const subscribers = new Map<string, Subscriber>();
   const pending: ((outcome: SubscribeOutcome) => void)[] = [];
   const mesh = {
@@ -25,7 +26,7 @@ async function start(t: Test, overrides: Partial<Entrance> = {}) {
     },
     unsubscribe: (_: Subscriber, name: string) => subscribers.delete(name),
   } as unknown as Mesh;
-  const entrance: Entrance = {
+  const entrance: AdapterHost = {
     shares: new FairScheduler(() => 0),
     outbound: { track() {}, gave() {} },
     accept: (socket, taken) => taken(socket, { ip: '127.0.0.1', port: 1 }),
@@ -43,16 +44,16 @@ async function start(t: Test, overrides: Partial<Entrance> = {}) {
     maxSubscriptions: 4,
     maxPatterns: 4,
   };
-  const door = new RedisListener(
+  const adapter = new RedisListener(
     { bind: '127.0.0.1', port: 0, isEnabled: true, isCluster: false, patienceMs: 60_000, ...limits },
     { mesh, entrance, log: quietLog(), meter: { count() {}, observe() {} } },
   );
-  await door.listen();
-  t.teardown(() => door.close(0));
+  await adapter.listen();
+  t.teardown(() => adapter.close(0));
   const confirmAll = (): void => {
     for (const done of pending.splice(0).reverse()) done({ ok: true, degraded: false });
   };
-  return { client: await Raw.open(t, `127.0.0.1:${door.port}`), subscribers, confirmAll };
+  return { client: await Raw.open(t, `127.0.0.1:${adapter.port}`), subscribers, confirmAll };
 }
 
 t.test(

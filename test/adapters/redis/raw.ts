@@ -1,4 +1,4 @@
-/** A connection to the Redis door that keeps what came, as latin1 text. */
+/** A connection to the Redis adapter that keeps what came, as latin1 text. */
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import type { Test } from 'tap';

@@ -63,7 +63,7 @@ function comparable(text: string): string {
     .replace(new RegExp(`(${matched.source})+`, 'g'), (all) => all.match(matched)!.sort().join(''));
 }
 
-t.test('what Redis answers, the door answers', { skip: missing('redis-server', '--version') }, async (t) => {
+t.test('what Redis answers, the adapter answers', { skip: missing('redis-server', '--version') }, async (t) => {
   const port = await claimPort();
   const server = await startRedis(port);
   t.teardown(() => server.kill());

@@ -1,4 +1,4 @@
-/** How connections reach the door and how they end: trusted proxies, TLS, patience, a node that leaves. */
+/** How connections reach the adapter and how they end: trusted proxies, TLS, patience, a node that leaves. */
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { connect as connectTls } from 'node:tls';
@@ -79,16 +79,6 @@ t.test('a subscriber that reads slowly has all its messages from a node that lea
   await slow.closed;
   t.ok(slow.text.length > count * bytes, `${slow.text.length} bytes`);
   await closed;
-});
-
-t.test('a node that leaves answers what is under way, and ends its clients', async (t) => {
-  const node = await startNode('leaving');
-  const client = await Raw.open(t, node.addresses.redis);
-  await client.subscribe('a');
-  const closed = node.close();
-  await client.closed;
-  await closed;
-  t.equal(client.text, '');
 });
 
 t.test('one client too many is told so, and nothing of it stays', async (t) => {

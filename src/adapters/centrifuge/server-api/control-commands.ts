@@ -33,7 +33,7 @@ export interface Connected {
   readonly id: string;
   readonly user: string;
   readonly isOpen: boolean;
-  readonly door: unknown;
+  readonly adapter?: unknown;
   close(code: number, reason: string): void;
 }
 
@@ -54,7 +54,7 @@ export function applyCommand<Connection extends Connected>(
   subscribing: Subscribing<Connection>,
   done: (problem: string | null) => void,
 ): void {
-  const client = connection.door instanceof Client ? connection.door : null;
+  const client = connection.adapter instanceof Client ? connection.adapter : null;
   switch (order.act) {
     case 'subscribe': {
       const told = (outcome: SubscribeOutcome): void => done(outcome.ok ? null : outcome.reason);

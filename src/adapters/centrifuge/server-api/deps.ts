@@ -1,4 +1,4 @@
-/** What the server API asks of the node. node/adapters/centrifuge-api.ts connects it. */
+/** What the server API asks of the node. index.ts connects it. */
 import type { Mesh } from '../../../core/mesh/mesh.js';
 import type { PublishResult } from '../../../core/message.js';
 import type { ControlCommand } from './control-commands.js';

@@ -1,6 +1,6 @@
 /**
  * One format of the protocol on the wire, shared by all connections that use it: reads commands, writes replies, and words for the
- * gateway what does not pass through this door (messages of channels, messages to one client, ends). A message is encoded once for
+ * gateway what does not pass through this adapter (messages of channels, messages to one client, ends). A message is encoded once for
  * all who get it in the same format.
  */
 import type { Message } from '../../../core/message.js';

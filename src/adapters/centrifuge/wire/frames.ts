@@ -1,5 +1,5 @@
 /**
- * What clients and this door say to each other, in the words of the protocol, whichever its format is on the wire. Source: the
+ * What clients and this adapter say to each other, in the words of the protocol, whichever its format is on the wire. Source: the
  * protocol's definition, https://github.com/centrifugal/protocol (client.proto); what is not served is left out.
  */
 import type { Payload } from './payload.js';

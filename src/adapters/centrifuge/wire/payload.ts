@@ -1,5 +1,5 @@
 /**
- * What people send, as this door passes it on: bytes that stay as they are, with the word whether they are text. JSON clients see text
+ * What people send, as this adapter passes it on: bytes that stay as they are, with the word whether they are text. JSON clients see text
  * that is JSON as that value, other text as a string, and binary as a string in base64.
  */
 import { isUtf8 } from 'node:buffer';

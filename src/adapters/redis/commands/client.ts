@@ -1,6 +1,7 @@
 /** CLIENT: what a client says of itself and asks of its connection. */
+
+import { ANONYMOUS, type Role } from '../../../api/auth/authenticator.js';
 import { endpointText } from '../../../net/address.js';
-import type { Role } from '../deps.js';
 import { failure, type Line, OK, type Reply, Verbatim } from '../resp/encoder.js';
 import { type Answer, type Command, type CommandClient, SAID } from './types.js';
 
@@ -96,11 +97,11 @@ function described(client: CommandClient): string {
 
 /** What concerns other clients needs a role; null: the client has it. */
 function refusal({ shell, caller, ip }: CommandClient, role: Role): Line | null {
-  const refused = shell.entrance.refusal(caller ?? { name: '' }, ip, role);
+  const refused = shell.entrance.refusal(caller ?? ANONYMOUS, ip, role);
   return refused === null ? null : failure(`NOPERM ${refused.message}`);
 }
 
-/** Of this node's door. */
+/** Of this node's adapter. */
 function list(client: CommandClient, args: readonly string[]): Reply {
   const refused = refusal(client, 'read');
   if (refused !== null) return refused;

@@ -1,4 +1,4 @@
-/** The commands of the door, in one table. Names, arguments and answers are those of Redis 7.4 (https://redis.io/docs/latest/commands/). */
+/** The commands of the adapter, in one table. Names, arguments and answers are those of Redis 7.4 (https://redis.io/docs/latest/commands/). */
 
 import { LOGIN } from './auth.js';
 import { CLIENT } from './client.js';

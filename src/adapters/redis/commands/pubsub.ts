@@ -126,7 +126,7 @@ function ask(client: CommandClient, [, subcommand, ...args]: Buffer[], answer: A
 
 const HELP = [
   'PUBSUB <subcommand> [<arg> ...]. Subcommands, each about the whole mesh:',
-  'CHANNELS [<pattern>]: channels with a subscriber, those of any other door included.',
+  'CHANNELS [<pattern>]: channels with a subscriber, those of any other adapter included.',
   'NUMPAT: how many patterns clients of Redis are subscribed to.',
   'NUMSUB [<channel> ...]: how many subscribers each channel has.',
   'SHARDCHANNELS [<pattern>], SHARDNUMSUB [<channel> ...]: the same of shard channels.',

@@ -1,6 +1,8 @@
 /** What a command is, and what it sees of the client that sent it. The commands themselves are listed in commands/index.ts. */
+
+import type { Principal, Role } from '../../../api/auth/authenticator.js';
 import type { Endpoint } from '../../../net/address.js';
-import type { Caller, DoorDeps, Role } from '../deps.js';
+import type { RedisDeps } from '../deps.js';
 import type { PubSubQueries } from '../pubsub-queries.js';
 import type { Kind } from '../push-cache.js';
 import type { Line, Protocol, Reply } from '../resp/encoder.js';
@@ -44,8 +46,8 @@ export interface Transaction {
   run(client: CommandClient, answer: Answer): void;
 }
 
-/** The door that a client came by. */
-export interface CommandContext extends DoorDeps {
+/** The adapter that a client came by. */
+export interface CommandContext extends RedisDeps {
   readonly registry: SubscriptionCounts;
   readonly questions: PubSubQueries;
   readonly commands: ReadonlyMap<string, Command>;
@@ -76,7 +78,7 @@ export interface CommandClient {
   /** As set by CLIENT SETNAME. */
   name: string;
   /** Null before its login. */
-  caller: Caller | null;
+  caller: Principal | null;
   /** Since MULTI; null: none. */
   transaction: Transaction | null;
   /** CLIENT REPLY; `skip`: the next command's reply is not written. */

@@ -1,4 +1,4 @@
-/** What the door writes in RESP2 is what clients read. */
+/** What the adapter writes in RESP2 is what clients read. */
 
 import t from 'tap';
 import { encodeMessage, encodeReply, Line, Push, type Reply } from '../../../../src/adapters/redis/resp/encoder.js';

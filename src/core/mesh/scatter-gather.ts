@@ -3,7 +3,7 @@
  * (channels, connections, members) goes this way. What question and answer hold is up to who asks. Reaching one connection is
  * client-router.ts.
  */
-import type { RpcOutcome } from '../core/message.js';
+import type { RpcOutcome } from '../message.js';
 
 /** The part of the mesh that this needs. */
 export interface Surveyed {

@@ -1,15 +1,18 @@
-/** The Redis door, connected to the mesh and to the API's logins. */
+/** The Redis adapter, connected to the mesh and to the API's logins. */
 
-import { RedisListener } from '../../adapters/redis/listener.js';
+import type { AdapterHost } from '../../api/adapter-host.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
+import { requestAll } from '../../core/mesh/scatter-gather.js';
 import { version } from '../../runtime/version.js';
-import { requestAll } from '../scatter-gather.js';
-import type { DoorParts } from './deps.js';
+import type { Adapter, NodeContext } from '../adapter.js';
+import { RedisListener } from './listener.js';
 
-/** What doors of one mesh ask each other. */
+/** What adapters of one mesh ask each other. */
 const QUESTION = 'redis';
 
-export function createRedisDoor({ config: { api }, mesh, entrance, log, meter }: DoorParts): RedisListener {
+export const redis: Adapter = { apiListener: (node, host) => createListener(node, host('redis')) };
+
+function createListener({ config: { api }, mesh, log, meter }: NodeContext, entrance: AdapterHost): RedisListener {
   const publishOptions = { allNodes: api.redisPublishToAllNodes };
   return new RedisListener(
     {
@@ -34,7 +37,7 @@ export function createRedisDoor({ config: { api }, mesh, entrance, log, meter }:
         subscriberCounts: mesh.subscriberCounts.bind(mesh),
         subscribersOf: mesh.subscribersOf.bind(mesh),
         channelCount: () => mesh.counts().channels,
-        askAll: (question, done) => askDoors(mesh, question, done),
+        askAll: (question, done) => askAllNodes(mesh, question, done),
         onQuestion: (answer) =>
           mesh.handle(QUESTION, (question, reply) => answer(question, (said) => reply(true, said))),
       },
@@ -43,7 +46,7 @@ export function createRedisDoor({ config: { api }, mesh, entrance, log, meter }:
 }
 
 /** Whoever cannot be reached has no subscribers that could be; whoever does not answer in time may have some. */
-function askDoors(
+function askAllNodes(
   mesh: Mesh,
   question: Uint8Array,
   done: (error: string | null, answers: readonly Uint8Array[]) => void,

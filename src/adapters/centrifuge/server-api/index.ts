@@ -1,23 +1,19 @@
 /** Centrifugo's server API, connected to the mesh; and this node's answer to what it has done to connections on all nodes. */
 
-import {
-  applyCommand,
-  type ControlCommand,
-  matchesTarget,
-} from '../../adapters/centrifuge/server-api/control-commands.js';
-import { MethodDispatcher } from '../../adapters/centrifuge/server-api/dispatcher.js';
-import { ServerGrpc } from '../../adapters/centrifuge/server-api/grpc.js';
-import { ServerApi } from '../../adapters/centrifuge/server-api/http.js';
-import type { Connection } from '../../core/connection.js';
-import { forEachBatched } from '../../runtime/for-each-batched.js';
-import { ScatterGather } from '../scatter-gather.js';
-import type { HttpDoorParts } from './deps.js';
+import type { Connection } from '../../../core/connection.js';
+import { ScatterGather } from '../../../core/mesh/scatter-gather.js';
+import { forEachBatched } from '../../../runtime/for-each-batched.js';
+import type { NodeContext } from '../../adapter.js';
+import { applyCommand, type ControlCommand, matchesTarget } from './control-commands.js';
+import { MethodDispatcher } from './dispatcher.js';
+import { ServerGrpc } from './grpc.js';
+import { ServerApi } from './http.js';
 
 interface Answer {
   readonly problem: string | null;
 }
 
-export function createCentrifugeApi({ mesh, backplane, gateway, subscribing }: HttpDoorParts): ServerApi {
+export function createServerApi({ mesh, backplane, gateway, subscribing }: NodeContext): ServerApi {
   const orders = new ScatterGather<ControlCommand, Answer>(mesh, 'centrifuge', (order, told) => {
     let problem: string | null = null;
     let open = 1;

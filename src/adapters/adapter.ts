@@ -1,0 +1,47 @@
+/** The contract between a node and its protocol adapters. Each adapter is a folder here and an entry in index.ts. */
+import type { AdapterHost, AdapterListener } from '../api/adapter-host.js';
+import type { Backplane } from '../api/backplane.js';
+import type { HttpAdapter } from '../api/http/adapter.js';
+import type { Config, ServerConfig } from '../config/schema.js';
+import type { Mesh } from '../core/mesh/mesh.js';
+import type { Clock, Log, Meter } from '../core/ports.js';
+import type { Gateway, Listening } from '../gateway/gateway.js';
+import type { Script } from '../scripting/script.js';
+
+/** The parts of a node that an adapter may use. */
+export interface NodeContext {
+  readonly config: Config;
+  readonly mesh: Mesh;
+  readonly gateway: Gateway;
+  /** Cluster-wide queries, such as the list of channels. */
+  readonly backplane: Backplane;
+  /** Changes the subscriptions of any connection, and lets the connection's adapter notify its client. */
+  readonly subscribing: Pick<Mesh, 'subscribe' | 'unsubscribe' | 'unsubscribeAll'>;
+  readonly clock: Clock;
+  readonly log: Log;
+  readonly meter: Meter;
+  /** Registers a cleanup function that runs when the node closes. */
+  onClose(cleanup: () => void): void;
+}
+
+/** How a listener authenticates clients, for the startup log. `script` means that the listener's own script decides. */
+export type AccessMode = 'token' | 'token or anonymous' | 'connect proxy' | 'script' | 'anonymous';
+
+/** A value of `servers[].protocol`. */
+export interface ClientProtocol {
+  /** Opens the port with `gateway.listenWebSocket` or `gateway.listenSocket`. */
+  listen(node: NodeContext, server: ServerConfig, script: Script): Promise<Listening>;
+  /** Omitted if the listener authenticates through access.lua. */
+  accessMode?(script: Script): AccessMode;
+  /** Throws a MeshError if `listen` would reject the settings. This checks a configuration without starting a node. */
+  validate?(server: ServerConfig, script: Script): void;
+}
+
+export interface Adapter {
+  /** Protocols of client listeners, by their name in `servers[].protocol`. */
+  readonly protocols?: { readonly [Name in ServerConfig['protocol']]?: ClientProtocol };
+  /** Creates a port for backends that uses the API's users and limits. `host` counts calls under the given transport name. */
+  apiListener?(node: NodeContext, host: (transport: string) => AdapterHost): AdapterListener;
+  /** Creates routes on the API's HTTP and gRPC ports. */
+  httpApi?(node: NodeContext): HttpAdapter;
+}

@@ -1,0 +1,60 @@
+/** Connects Centrifugo's client protocol and server API to a node. */
+import { booleanOption, KEY_OPTIONS } from '../../access/listener-options.js';
+import { isLoopback } from '../../config/cross-validation.js';
+import type { ServerConfig } from '../../config/schema.js';
+import type { FramedConnection } from '../../core/connection.js';
+import type { Listening } from '../../gateway/gateway.js';
+import { createRandom } from '../../runtime/clock.js';
+import { version } from '../../runtime/version.js';
+import type { Script } from '../../scripting/script.js';
+import type { AccessMode, Adapter, NodeContext } from '../adapter.js';
+import { CentrifugeAdapter } from './adapter.js';
+import type { Script as ScriptHooks } from './deps.js';
+import { Emulation } from './emulation.js';
+import { createServerApi } from './server-api/index.js';
+import { emulationPath, socketPaths, streamPaths } from './wire/transports.js';
+
+export const centrifuge: Adapter = {
+  protocols: {
+    // Reading the policy parses the keys and channel rules.
+    centrifuge: { listen, accessMode, validate: (_server, script) => void script.access.listener.policy },
+  },
+  httpApi: createServerApi,
+};
+
+function listen(node: NodeContext, server: ServerConfig, script: Script): Promise<Listening> {
+  const { gateway, mesh, clock, log, meter } = node;
+  // The adapter passes the script only connections that it received from the gateway.
+  const hooks: ScriptHooks<FramedConnection> = script;
+  const adapter = new CentrifugeAdapter(
+    { ...server, access: script.access.listener, version: `lumesh ${version}`, isLoopback: isLoopback(server.bind) },
+    { mesh, clock, random: createRandom(), log, meter, script: hooks, unixTime: () => Date.now() / 1000 },
+  );
+  node.onClose(() => adapter.stop());
+  const emulation = new Emulation(mesh, (id) => gateway.connection(id)?.adapter);
+  return gateway.listenWebSocket(server, {
+    paths: socketPaths,
+    http: (prefix) => ({
+      streams: streamPaths(prefix),
+      routes: [{ path: emulationPath(prefix), methods: ['post'], serve: (...request) => emulation.serve(...request) }],
+    }),
+    missed: (channel) => adapter.missed(channel, mesh.subscribersTo(channel)),
+    handshake: (socket, request, done) => adapter.handshake(socket, request, done),
+    events: (...asked) => adapter.events(...asked),
+    message: (socket, data) => adapter.message(socket, data),
+    closed: (socket, error) => adapter.closed(socket, error),
+    publication: (message) => adapter.publication(message),
+    setContextValue: (...values) => script.setContextValue(...values),
+    setContext: (...values) => script.setContext(...values),
+  });
+}
+
+function accessMode(script: Script): AccessMode {
+  const { listener, usage } = script.access;
+  const isSet = (name: string): boolean => Boolean(listener.options.get(name)?.value);
+  const isOptional = booleanOption(listener.options, 'allow_anonymous_connect_without_token');
+  if (KEY_OPTIONS.some(isSet)) return isOptional ? 'token or anonymous' : 'token';
+  if (isSet('connect_proxy')) return 'connect proxy';
+  // The bundled script defines on_connect for any proxy, but only to collect headers.
+  return script.defines('on_connect') && !usage.sources.has('proxies.lua') ? 'script' : 'anonymous';
+}

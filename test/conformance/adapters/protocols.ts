@@ -1,0 +1,159 @@
+/** A minimal client for each protocol, over a real socket. Add an entry here to run the conformance suite against a new protocol. */
+import { get, type IncomingMessage } from 'node:http';
+import { connect } from 'node:net';
+import { createInterface } from 'node:readline';
+import { WebSocket } from 'ws';
+import type { RunningNode } from '../../../src/node/running-node.js';
+import { shipped } from '../../adapters/centrifuge/servers.js';
+import { words } from '../../adapters/redis/raw.js';
+import { lumeshClient, subscribe } from '../../api/grpc/lumesh-client.js';
+import { luaFolder } from '../../node/cluster.js';
+
+export const SERVERS = [
+  { port: 0, bind: '127.0.0.1', entry: `${luaFolder}entry.websocket.lua` },
+  { port: 0, bind: '127.0.0.1', protocol: 'socket' as const, entry: `${luaFolder}entry.socket.lua` },
+  shipped(),
+];
+
+export interface TestClient {
+  /** Resolves with the close code or status, or with `closed` if the transport has none. */
+  readonly ended: Promise<string>;
+  /** Stops reading from the socket. */
+  pause(): void;
+  resume(): void;
+  /** Closes the socket without a close handshake. */
+  destroy(): void;
+}
+
+type OnFrame = (frame: string) => void;
+
+export interface Protocol {
+  readonly name: string;
+  /** Connects and subscribes. `onFrame` receives each frame or line as text. */
+  subscribe(node: RunningNode, channel: string, onFrame: OnFrame): TestClient;
+  /** Matches the frame that confirms the subscription. */
+  readonly reply: RegExp;
+  /** True if the protocol requires that no message precedes the reply. */
+  readonly repliesFirst?: boolean;
+  readonly slowReason: 'slow_consumer' | 'slow_back_end';
+  /** The value of `ended` for a slow consumer and for a drain. */
+  readonly ends: { readonly slow: string; readonly drain: string };
+}
+
+const ignore = (): void => {};
+
+function webSocket(url: string, requests: readonly object[], onFrame: OnFrame): TestClient {
+  const socket = new WebSocket(url).on('error', ignore);
+  socket.on('open', () => socket.send(requests.map((request) => JSON.stringify(request)).join('\n')));
+  socket.on('message', (data) => String(data).split('\n').forEach(onFrame));
+  return {
+    ended: new Promise((resolve) => socket.once('close', (code) => resolve(String(code)))),
+    pause: () => socket.pause(),
+    resume: () => socket.resume(),
+    destroy: () => socket.terminate(),
+  };
+}
+
+function tcp(address: string, request: string, onFrame: OnFrame): TestClient {
+  const socket = connect(Number(address.split(':').at(-1)), '127.0.0.1');
+  createInterface(socket).on('line', onFrame).on('error', ignore);
+  socket.write(request);
+  return {
+    ended: new Promise((resolve) => socket.once('close', () => resolve('closed'))),
+    pause: () => socket.pause(),
+    resume: () => socket.resume(),
+    destroy: () => socket.destroy(),
+  };
+}
+
+function sse(url: string, onFrame: OnFrame): TestClient {
+  let response: IncomingMessage | undefined;
+  const request = get(url, { agent: false }, (received) => {
+    response = received;
+    createInterface(received).on('line', onFrame).on('error', ignore);
+  }).on('error', ignore);
+  return {
+    ended: new Promise((resolve) => request.once('close', () => resolve(response?.complete ? 'complete' : 'aborted'))),
+    pause: () => response?.pause(),
+    resume: () => response?.resume(),
+    destroy: () => request.destroy(),
+  };
+}
+
+function grpc({ addresses }: RunningNode, channel: string, onFrame: OnFrame): TestClient {
+  const client = lumeshClient(addresses.grpc);
+  const call = subscribe(client, [channel]).on('error', ignore);
+  call.on('metadata', () => onFrame('metadata'));
+  call.on('data', (message) => onFrame(String((message as { data: Buffer }).data)));
+  const ended = new Promise<string>((resolve) => call.once('status', ({ code }) => resolve(String(code))));
+  return {
+    ended: ended.finally(() => client.close()),
+    pause: () => call.pause(),
+    resume: () => call.resume(),
+    destroy: () => call.cancel(),
+  };
+}
+
+export const PROTOCOLS: readonly Protocol[] = [
+  {
+    name: 'WebSocket',
+    subscribe: ({ addresses }, channel, onFrame) =>
+      webSocket(`ws://${addresses.clients[0]}/`, [{ op: 'subscribe', channel }], onFrame),
+    reply: /^{"op":"subscribe".*"success":true/,
+    slowReason: 'slow_consumer',
+    ends: { slow: '1013', drain: '1012' },
+  },
+  {
+    name: 'SSE',
+    subscribe: ({ addresses }, channel, onFrame) =>
+      sse(`http://${addresses.clients[0]}/sse?channel=${channel}`, onFrame),
+    reply: /^event: ready$/,
+    slowReason: 'slow_consumer',
+    ends: { slow: 'aborted', drain: 'complete' },
+  },
+  {
+    name: 'TCP',
+    subscribe: ({ addresses }, channel, onFrame) => tcp(addresses.clients[1], `subscribe ${channel}\n`, onFrame),
+    reply: /^ok$/,
+    slowReason: 'slow_consumer',
+    ends: { slow: 'closed', drain: 'closed' },
+  },
+  {
+    name: 'Centrifugo',
+    subscribe({ addresses }, channel, onFrame) {
+      const commands = [
+        { id: 1, connect: {} },
+        { id: 2, subscribe: { channel } },
+      ];
+      return webSocket(`ws://${addresses.clients[2]}/connection/websocket`, commands, onFrame);
+    },
+    reply: /^{"id":2,"subscribe"/,
+    repliesFirst: true,
+    slowReason: 'slow_consumer',
+    ends: { slow: '3008', drain: '3001' },
+  },
+  {
+    name: 'Redis',
+    subscribe: ({ addresses }, channel, onFrame) => tcp(addresses.redis, words('SUBSCRIBE', channel), onFrame),
+    reply: /^subscribe$/,
+    repliesFirst: true,
+    slowReason: 'slow_back_end',
+    ends: { slow: 'closed', drain: 'closed' },
+  },
+  {
+    name: 'WebSocket API',
+    subscribe: ({ addresses }, channel, onFrame) =>
+      webSocket(`ws://${addresses.api}/ws/v1`, [{ m: 'mesh.subscribe', p: { c: [channel] }, i: 1 }], onFrame),
+    reply: /^{"E":null/,
+    slowReason: 'slow_back_end',
+    ends: { slow: '1013', drain: '1012' },
+  },
+  {
+    name: 'gRPC',
+    subscribe: grpc,
+    reply: /^metadata$/,
+    slowReason: 'slow_back_end',
+    // RESOURCE_EXHAUSTED and UNAVAILABLE.
+    ends: { slow: '8', drain: '14' },
+  },
+];
