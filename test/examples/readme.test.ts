@@ -1,10 +1,11 @@
 /** Runs the README's quick start in a fresh copy of the repository, then kills and restarts a node of the demo. */
 import { type ChildProcess, execSync, spawn } from 'node:child_process';
-import { cpSync, readdirSync, readFileSync, symlinkSync } from 'node:fs';
+import { cpSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import t, { type Test } from 'tap';
 import { childrenOf, Running, status } from '../cli/running.js';
+import { browserPath, startBrowser } from '../console/browser.js';
 import { missing } from '../missing.js';
 import { Client } from '../node/cluster.js';
 import { claimPorts } from '../ports.js';
@@ -71,6 +72,34 @@ function nodesOf({ child }: Running): number[] {
   return found;
 }
 
+/**
+ * Opens the page that the demo prints. Returns a function that publishes a text until the page shows it, or null if
+ * Chromium is not installed.
+ */
+async function openDemoPage(
+  t: Test,
+  folder: string,
+  output: string,
+): Promise<((data: string) => Promise<void>) | null> {
+  if (browserPath === null) {
+    t.pass('the page of the demo', { skip: 'Chromium is not installed' });
+    return null;
+  }
+  writeFileSync(join(folder, 'news.html'), /<script.*<\/script>/s.exec(output)![0]);
+  const browser = await startBrowser();
+  t.teardown(() => browser.close());
+  const tab = await browser.newPage();
+  await tab.goto(`file://${folder}/news.html`);
+  return async (data) => {
+    await until(async () => {
+      const body = JSON.stringify({ channel: 'news', data });
+      const headers = { 'content-type': 'application/json' };
+      await (await fetch(`http://127.0.0.1:${portOf(6809)}/v1/publish`, { method: 'POST', headers, body })).text();
+      return (await tab.content()).includes(data);
+    });
+  };
+}
+
 t.test('README: the quick start works in a fresh clone', { skip: missing('curl', '--version') }, async (t) => {
   const folder = freshCopy(t);
   const unbuilt = runCommand(t, folder, 'npx lumesh members');
@@ -93,8 +122,11 @@ t.test('README: the quick start works in a fresh clone', { skip: missing('curl',
   t.match(JSON.parse(runPublish()), { delivered: 3, failed: 0 });
   for (const client of clients) t.equal(await client.text(), 'Hello');
 
+  const expectDeliveryToPage = await openDemoPage(t, folder, demo.said);
+  await expectDeliveryToPage?.('before the crash');
   process.kill(nodesOf(demo)[0], 'SIGKILL');
   await until(() => demo.said.includes('SIGKILL'));
+  await expectDeliveryToPage?.('after the crash');
   demo.child.stdin?.write('1\n');
   await until(async () => (await status(`127.0.0.1:${portOf(6789)}`, '/readyz')) === 200);
 
