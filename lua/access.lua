@@ -25,7 +25,7 @@ end
 
 -- Authenticates a connection with its first token or a renewed one. Returns the reason if the token is rejected.
 function access.login(conn, token)
-  if not needs_token then return "this server asks for no token" end
+  if not needs_token then return "this server does not use tokens" end
   local user, expires_or_error = mix.access.verify(token, conn:user())
   if not user then return expires_or_error end
   conn:set_user(user)
@@ -33,7 +33,8 @@ function access.login(conn, token)
   conn:set_context_value("logged_in", true)
 end
 
--- Returns the reason if the client may not connect. The token is in the URL (?token=…) or in `Authorization: Bearer …`.
+-- Returns the reason if the client may not connect. The token comes from the URL (?token=…) or from the `Authorization:
+-- Bearer …` header.
 local function authenticate(conn, headers, uri)
   if not needs_token then
     if is_local and is_foreign(headers["Origin"]) then conn:set_context_value("foreign_page", true) end

@@ -1,18 +1,21 @@
--- Who may do what, for clients of Centrifugo's protocol. Tokens were checked before these functions are called.
---   without a secret in `options`    anybody may connect and subscribe
---   with token_hmac_secret or so     a token is needed
---   news#42,43                       only users 42 and 43 may subscribe
---   $secrets                         only with a subscription token
---   publishing                       refused, unless a publish rule is set or the option client_publish is true
---   the `clients` section            the listener applies its channel rules and rate limit before it calls this script
---   connect_proxy  http://…          asks your back end, as Centrifugo does; see proxies.lua for the others
--- Each function may wait (mix.http, mix.redis …). `return false, 103, "why"` says no; codes from 3000 on disconnect.
--- Edit this file while the node runs: it is taken over within two seconds, and nobody is disconnected.
+-- The default script for Centrifugo clients. The listener verifies tokens and applies the channel rules and rate limit
+-- of the `clients` section before it calls these functions.
+--
+--   Connecting        requires a token if a key such as token_hmac_secret is configured
+--   news#42,43        only users 42 and 43 may subscribe
+--   $secrets          requires a subscription token
+--   Publishing        requires a publish rule, a publish proxy or the option client_publish
+--   connect_proxy, …  delegate the decision to your backend (see proxies.lua)
+--
+-- Each function may make asynchronous calls such as mix.http.request. To reject a command, use `return false, 103,
+-- "reason"`. A code of 3000 or higher disconnects the client.
+--
+-- A running node reloads this file within two seconds of a change, without disconnecting clients.
 
 local client_publish = mix.server.option("client_publish") == true
 local proxies = require "proxies"
 
--- Whether the user is in the list behind the last "#" of a channel; nil when there is none.
+-- Returns true if the user is in the list after the channel's last "#", and nil if the channel has no such list.
 local function is_listed(channel, user)
   local users = channel:match("#([^#]*)$")
   if not users then return nil end
@@ -22,15 +25,17 @@ local function is_listed(channel, user)
   return false
 end
 
--- Who has the right token, or needs none, is let in. With a function of this name you decide; without one, connecting costs less.
--- request: user, token, claims (of the token), data, name, version, channels, headers, transport, protocol, remote_addr.
--- function on_connect(client_id, request)
---   if request.name == "old app" then return false, 4500, "please update" end
---   return { info = { name = request.claims.name }, channels = { "user." .. request.user } }   -- also: user, data, expire_at
--- end
+-- By default, a client is accepted if its token is valid or no token is required. Define on_connect to add your own
+-- checks, at the cost of one Lua call per connection. The request has the fields user, token, claims, data, name,
+-- version, channels, headers, transport, protocol and remote_addr. The result may also set user, data and expire_at.
+--
+--   function on_connect(client_id, request)
+--     if request.name == "old app" then return false, 4500, "please update" end
+--     return { info = { name = request.claims.name }, channels = { "user." .. request.user } }
+--   end
 
--- request: channel, user, data, token, granted (a subscription token allows it), remote_addr.
--- May return { info = …, data = …, expire_at = … }.
+-- Authorizes a subscription. The request has the fields channel, user, data, token, remote_addr and granted, which is
+-- true if a subscription token allows the channel. The result may set info, data and expire_at.
 function on_subscribe(request)
   if request.granted then return end
   if request.channel:sub(1, 1) == "$" or is_listed(request.channel, request.user) == false then
@@ -41,7 +46,8 @@ function on_subscribe(request)
   end
 end
 
--- request: channel, user, data, subscribed, remote_addr. May return { data = …, tags = …, skip_history = …, idempotency_key = … }.
+-- Authorizes a publish. The request has the fields channel, user, data, subscribed and remote_addr. The result may set
+-- data, tags, skip_history and idempotency_key.
 function on_publish(request)
   local has_proxy = proxies.has("publish")
   if not client_publish and not has_proxy then return false, 103, "permission denied" end

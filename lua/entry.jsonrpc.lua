@@ -1,9 +1,11 @@
--- An entry for JSON-RPC 2.0 over TCP: `protocol: socket` and this file. One JSON text a line; methods subscribe, publish, ping.
---   {"jsonrpc":"2.0","id":1,"method":"subscribe","params":["news"]}      → {"jsonrpc":"2.0","id":1,"result":true}
---   {"jsonrpc":"2.0","id":2,"method":"publish","params":["news","hi"]}   → … "result":{"success":1,"fail":0}
---   {"jsonrpc":"2.0","id":3,"method":"login","params":["TOKEN"]}       → … "result":true
--- Who may do what is said by `options` of the server: access.lua, docs/security.md.
--- What is published on a subscribed channel arrives as one line, as it was published.
+-- An entry script for JSON-RPC 2.0 over TCP, for a listener with `protocol: socket`. Each line is one JSON value. The
+-- methods are subscribe, publish, login and ping.
+--
+--   {"jsonrpc":"2.0","id":1,"method":"subscribe","params":["news"]}     → {"jsonrpc":"2.0","id":1,"result":true}
+--   {"jsonrpc":"2.0","id":2,"method":"publish","params":["news","hi"]}  → … "result":{"success":1,"fail":0}
+--   {"jsonrpc":"2.0","id":3,"method":"login","params":["TOKEN"]}        → … "result":true
+--
+-- Subscribers receive each published message unchanged, as one line. See access.lua for access control.
 
 local access = require "access"
 local protocol = require "protocols.jsonrpc"
@@ -42,10 +44,10 @@ local function answer(conn, request)
   if not method then return protocol.error(request, NO_SUCH_METHOD, "no method " .. request.method) end
   local params = type(request.params) == "table" and request.params or {}
   if method ~= methods.ping and type(params[1]) ~= "string" then
-    return protocol.error(request, INVALID_PARAMS, "params must begin with a channel, or a token")
+    return protocol.error(request, INVALID_PARAMS, "params[0] must be a channel name or a token")
   end
   if method == methods.publish and type(params[2]) ~= "string" then
-    return protocol.error(request, INVALID_PARAMS, "the second of params must be a string")
+    return protocol.error(request, INVALID_PARAMS, "params[1] must be a string")
   end
   local result, err = method(conn, params)
   if err then return protocol.error(request, INVALID_PARAMS, err) end

@@ -1,9 +1,12 @@
--- An entry for packets with a length before them: `protocol: socket` and this file. Each packet begins with 4 bytes, the length of
--- what follows, most significant first. The first byte of a packet says what it is:
---   "s" CHANNEL           subscribe; answered by the packet "s"
---   "l" TOKEN             log in (access.lua, docs/security.md); answered by "l"
---   "p" CHANNEL "\n" DATA  publish; answered by "p", and success and fail as 4 bytes each
--- What is published on a subscribed channel arrives as one packet. Anything else is answered by "e" and the reason.
+-- An entry script for length-prefixed packets, for a listener with `protocol: socket`. Each packet starts with the
+-- length of its payload as a 4-byte big-endian integer. The first byte of the payload is the command:
+--
+--   "s" CHANNEL            subscribe  → "s"
+--   "l" TOKEN              log in     → "l"
+--   "p" CHANNEL LF DATA    publish    → "p", then the success and fail counts as 4 bytes each
+--
+-- The response to an invalid or denied command is "e" followed by the reason. Subscribers receive each published
+-- message as one packet. See access.lua for access control.
 
 local access = require "access"
 local protocol = require("protocols.length").new(4, 65000)

@@ -1,11 +1,12 @@
--- Business logic for a server with `protocol: socket`: clients send lines of text.
+-- The default script for a listener with `protocol: socket`. Clients send one command per line:
+--
 --   subscribe CHANNEL      → ok
 --   unsubscribe CHANNEL    → ok
 --   publish CHANNEL TEXT   → success N fail N
 --   login TOKEN            → ok
 --   anything else          → error …
--- Who may do what is said by `options` of the server: access.lua, docs/security.md.
--- What is published on a subscribed channel arrives as one line.
+--
+-- Subscribers receive each published message as one line. See access.lua for access control.
 
 local access = require "access"
 local protocol = require "protocols.text"

@@ -1,6 +1,8 @@
--- An entry for a WebSocket server whose protocol is Lua too: `protocol: socket` and this file. For when the upgrade or the frames need
--- something that a `websocket` server does not do; that one is faster. Texts are channel names to subscribe to; a text
--- "channel data" publishes; binary messages come back as they are. Who may connect and do what: access.lua, docs/security.md.
+-- An entry script that implements WebSocket in Lua, for a listener with `protocol: socket`. Use it only if you need to
+-- customize the upgrade or the framing, because a `websocket` listener is faster.
+--
+-- The text message "CHANNEL" subscribes, and "CHANNEL DATA" publishes. Binary messages are echoed. See access.lua for
+-- access control.
 
 local access = require "access"
 local protocol = require "protocols.websocket"

@@ -1,22 +1,27 @@
--- The default business logic: clients speak JSON.
---   {"op":"subscribe","channel":"c"}            → {"op":"subscribe","channel":"c","success":true}
---   {"op":"unsubscribe","channel":"c"}          → {"op":"unsubscribe","channel":"c","success":true}
---   "channel":["a","b"]                         both in one step, and one answer; where it is an error, some may be done
---   {"op":"publish","channel":"c","data":"…"}   → {"op":"publish","success":2,"fail":0}
---   {"op":"ping"}                               → {"op":"pong"}
---   {"op":"login","token":"…"}                → {"op":"login","success":true}, a newer token in time
---   anything else                               → {"error":"…"}
--- A published message reaches subscribers as the exact bytes that were published. A request's "id" comes back in its answer.
+-- The default script for a WebSocket listener. Clients send JSON requests:
 --
--- On channels with history (docs/history.md) a client that was away goes on where it was, on any node:
---   subscribe with "positions":true             → {"op":"message","channel":"c","data":"…","position":"1k2f9x-3:57"} for each message
---   and with "since":"1k2f9x-3:57"              → what came after it, then … "success":true,"position":"…","recovered":true}
---   or with "since":"-20"                       → the last 20 messages first, for who has no position yet
---   it also gets {"op":"gap","channel":"c"}     when messages were missed that cannot be had any more: load anew what you show
---   publish with "key":"…"                      → counts once, however often it is sent
--- Pages and curl can follow channels without WebSocket: GET /sse?channel=c (on_sse, below).
--- Who may connect, subscribe and publish, and how often, is said by `options` of the server: access.lua, docs/security.md.
--- Edit this file while the node runs: it is taken over within two seconds, and nobody is disconnected.
+--   {"op":"subscribe","channel":"c"}           → {"op":"subscribe","channel":"c","success":true}
+--   {"op":"unsubscribe","channel":"c"}         → {"op":"unsubscribe","channel":"c","success":true}
+--   {"op":"publish","channel":"c","data":"…"}  → {"op":"publish","success":2,"fail":0}
+--   {"op":"login","token":"…"}                 → {"op":"login","success":true} (renews the token)
+--   {"op":"ping"}                              → {"op":"pong"}
+--   anything else                              → {"error":"…"}
+--
+-- Subscribe and unsubscribe also accept a list of channels and send one response. After an error, some of the channels
+-- may have succeeded. A response repeats the "id" of its request. Subscribers receive the exact bytes that were
+-- published.
+--
+-- On a channel with history, a client can reconnect to any node and recover missed messages with these fields:
+--
+--   subscribe "positions":true       wraps messages: {"op":"message","channel":"c","data":"…","position":"1k2f9x-3:57"}
+--   subscribe "since":"1k2f9x-3:57"  replays later messages, then responds with "position" and "recovered":true
+--   subscribe "since":"-20"          replays the last 20 messages, for a client that has no position yet
+--   publish "key":"…"                sets an idempotency key, so that a retry is not delivered twice
+--
+-- If missed messages cannot be recovered, the client receives {"op":"gap","channel":"c"} and should reload its state.
+--
+-- Clients can also subscribe with server-sent events: GET /sse?channel=c. See access.lua for access control. A running
+-- node reloads this file within two seconds of a change, without disconnecting clients.
 
 local access = require "access"
 local json = mix.json_encode
@@ -26,7 +31,7 @@ local function failed(text)
   return '{"error":' .. json(text) .. "}"
 end
 
--- Those fields of a table that it has, to be put into an object.
+-- Returns the named fields of a table as JSON members, each with a leading comma. Nil fields are omitted.
 local function fields(from, ...)
   local text = ""
   for _, name in ipairs(from and { ... } or {}) do
@@ -36,7 +41,7 @@ local function fields(from, ...)
 end
 
 function operations.subscribe(conn, request)
-  -- Returns when every node knows, and after what the client missed was sent to it.
+  -- conn:subscribe returns after the subscription is active across the cluster and missed messages have been replayed.
   local wish = { since = request.since, positions = request.positions == true }
   local err, began = conn:subscribe(request.channel, wish)
   if err then return failed("subscribe: " .. err) end
@@ -68,11 +73,11 @@ function operations.ping()
   return '{"op":"pong"}'
 end
 
--- What "channel" may be.
+-- The expected type of "channel" for each operation.
 local CHANNEL = { subscribe = "a string or a list", unsubscribe = "a string or a list", publish = "a string" }
 local GUARDED = { subscribe = true, publish = true }
 
--- Why the client may not do it with that channel, or with one of a list.
+-- Returns the reason if the operation is denied on the channel, or on any channel in a list.
 local function refusal_of(conn, op, channel)
   if type(channel) == "string" then return access.refusal(conn, op, channel) end
   for i = 1, #channel do
@@ -102,7 +107,7 @@ function on_handshake(client_id, headers, server)
   return access.handshake(headers, server)
 end
 
--- Who may follow request.channels as server-sent events: whoever may subscribe to them.
+-- Accepts a server-sent events client if it may subscribe to all of request.channels.
 function on_sse(client_id, request)
   return access.sse(client_id, request)
 end
@@ -117,7 +122,7 @@ function on_message(msg)
   conn:send(text)
 end
 
--- What those get of a message who asked for positions; called once for all of them.
+-- Formats a message for subscribers that requested positions. It runs once per message, not once per subscriber.
 function on_publish(channel, message)
   local is_binary = message.type == "binary"
   local data = is_binary and mix.base64_encode(message.data) or message.data
@@ -125,7 +130,7 @@ function on_publish(channel, message)
   return '{"op":"message","channel":' .. json(channel) .. ',"data":' .. json(data) .. more .. "}"
 end
 
--- Those get it too who asked for positions, when messages of the channel were missed that cannot be had any more.
+-- Formats the notice that those subscribers receive if missed messages cannot be recovered.
 function on_gap(channel)
   return channel and '{"op":"gap","channel":' .. json(channel) .. "}"
 end

@@ -1,2 +1,2 @@
--- The name before version 1.0.3 of CONNMIX.
+-- The name of utils.prettyprint before CONNMIX 1.0.3.
 return require("utils.prettyprint")

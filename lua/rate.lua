@@ -1,8 +1,12 @@
--- Counts what somebody does in each second, on this node: require "rate"(10) is a function that says whether `who` did more than ten.
+-- A per-node rate limiter with one-second windows. The function that it returns counts one action for a key and returns
+-- true if the key has exceeded the limit.
+--
+--   local is_over_limit = require("rate")(10)
+--   if is_over_limit(conn:client_id()) then return end
 
 return function(limit)
-  local most = tonumber(limit) or error("expected a number for each second, got " .. tostring(limit), 2)
-  -- Of this second; nobody's count is kept longer.
+  local most = tonumber(limit) or error("expected a number of actions per second, got " .. tostring(limit), 2)
+  -- Only the counts for the current second are stored.
   local second, counts = 0, {}
   return function(who)
     local now = mix.now_ms() // 1000

@@ -1,11 +1,11 @@
--- JSON-RPC 2.0 over TCP, one JSON text a line. on_message gets the decoded object; what is not JSON is answered here. Requests may leave
--- out "jsonrpc":"2.0", as those of CONNMIX' clients do.
+-- JSON-RPC 2.0 over TCP, with one JSON value per line. on_message receives the decoded request, and this module
+-- responds to malformed requests itself. Requests may omit "jsonrpc":"2.0", as CONNMIX clients do.
 
 local text = require "protocols.text"
 
 local jsonrpc = { input = text.input, encode = text.encode }
 
--- Any table as one packet; nil and what JSON cannot hold of it.
+-- Encodes a table as one packet. Returns nil and an error if JSON cannot represent the table.
 function jsonrpc.encode_table(value)
   local str, err = mix.json_encode(value)
   if err then return nil, err end
@@ -21,7 +21,7 @@ local function is_id(id)
   return type(id) == "string" or type(id) == "number" or id == nil or id == mix.null
 end
 
--- Returns the request as a table, or nil when it was refused (JSON-RPC 2.0, section 5.1).
+-- Returns the request as a table. For an invalid request, sends an error and returns nil (JSON-RPC 2.0, section 5.1).
 function jsonrpc.decode(packet)
   local line = text.decode(packet)
   if line == nil or line == "" then return nil end
@@ -40,7 +40,7 @@ function jsonrpc.decode(packet)
   return request
 end
 
--- The answer to a request; nil where it was a notification, which gets none, not even of an error (section 4.1).
+-- Returns the response to a request, or nil for a notification, which never gets a response (section 4.1).
 function jsonrpc.result(request, value)
   if request.id == nil then return nil end
   return mix.json_encode({ jsonrpc = "2.0", id = request.id, result = value }) .. "\n"

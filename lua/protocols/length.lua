@@ -1,9 +1,11 @@
--- A length before each packet: 2 or 4 bytes, most significant first, counting the bytes behind it.
+-- Length-prefixed framing. Each packet starts with the size of its payload as a big-endian integer of 2 or 4 bytes.
+--
 --   local protocol = require("protocols.length").new(4, 1048576)
 
 local length = {}
 
--- width: 2 or 4. max: the longest payload in bytes; a longer one closes the connection, as does a packet over the server's maxPayloadBytes.
+-- Creates a protocol with a prefix of `width` bytes (2 or 4). A payload of more than `max` bytes closes the connection,
+-- as does a packet that exceeds the listener's maxPayloadBytes.
 function length.new(width, max)
   assert(width == 2 or width == 4, "width must be 2 or 4")
   local format = width == 2 and ">I2" or ">I4"

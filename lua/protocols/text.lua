@@ -1,11 +1,12 @@
--- Lines of text: a packet ends with "\n" (a "\r" before it is not part of it).
+-- Line-based framing. Each packet ends with LF or CRLF, which decode removes.
 
 local text = {}
 
--- A line longer than this, its "\n" included, closes the connection, as does one of the server's maxPayloadBytes.
+-- Maximum line length in bytes, including the line ending. A longer line closes the connection. The listener's
+-- maxPayloadBytes also applies.
 text.max_line = math.huge
 
--- Looks at a piece after the other: behind the first line may be thousands more.
+-- Returns the length of the first line. Scans in growing chunks, because the buffer may hold thousands of lines.
 function text.input(buf)
   local length, seen, piece = buf:length(), 0, 256
   while seen < length and seen <= text.max_line do
@@ -20,7 +21,8 @@ function text.input(buf)
   return seen <= text.max_line and 0 or -1
 end
 
--- Any web page can have a browser post lines to a port of its user's machine: who begins with HTTP is closed before they count.
+-- Any web page can make a browser send an HTTP request to a local port. Closing the connection at the request line
+-- prevents the request body from being run as commands.
 local HTTP = "^%u+ %S+ HTTP/1%.[01]$"
 
 function text.decode(packet)
@@ -29,7 +31,8 @@ function text.decode(packet)
   mix.socket.tcp():close()
 end
 
--- A message with a line break would arrive as two: it is refused, and counted as a failed delivery.
+-- Frames a message as one line. A message that contains a line break would arrive as two, so it is dropped and counted
+-- as a failed delivery.
 function text.encode(str)
   if str:find("\n", 1, true) then return "" end
   return str .. "\n"

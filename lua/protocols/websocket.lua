@@ -1,30 +1,32 @@
--- A WebSocket server protocol in Lua (RFC 6455), for a server with `protocol: socket`: handshake, masking, fragments, ping and
--- pong, close. on_message gets { type = "text"|"binary", data = "…" }, as in a websocket server.
--- What belongs to a connection is kept in its context under "ws…", so that it survives a reload of the scripts. Keep values of your
--- own with conn:set_context_value: conn:set_context would forget the protocol's.
+-- The server side of WebSocket (RFC 6455) in Lua, for a listener with `protocol: socket`. It handles the handshake,
+-- masking, fragmentation, ping, pong and close. on_message receives { type = "text"|"binary", data = "…" }, as on a
+-- `websocket` listener.
+--
+-- Connection state is stored in the context under "ws" and "ws.*", so it survives a script reload. Store your own
+-- values with conn:set_context_value, because conn:set_context would erase that state.
 
 local websocket = {}
 
--- The longest message in bytes, all its fragments together; a longer one closes the connection with 1009. A frame with its header
--- (14 bytes) must fit into the maxPayloadBytes of the server.
+-- Maximum message size in bytes, across all fragments. A larger message closes the connection with code 1009. A frame
+-- and its header (up to 14 bytes) must also fit within the listener's maxPayloadBytes.
 websocket.max_message = 65536 - 14
--- The most fragments of one message.
+-- Maximum number of fragments in one message.
 websocket.max_fragments = 4096
--- The longest upgrade request in bytes.
+-- Maximum size of the upgrade request in bytes.
 websocket.max_request = 16384
 
 local GUID = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11" -- RFC 6455, section 1.3
 local CONTINUATION, TEXT, BINARY, CLOSE, PING, PONG = 0x0, 0x1, 0x2, 0x8, 0x9, 0xA
--- What the last call of input was told of upgrades: the script's function, the path they must begin with (nil: any), and whether the
--- function is one of CONNMIX before its version 1.0.3, which gets headers and connection.
+-- Arguments of the latest websocket.input call: the handshake callback, the required path prefix (nil allows any path),
+-- and whether the callback has the signature (headers, conn) from before CONNMIX 1.0.3.
 local on_upgrade, served, is_old
--- The packet that input has found, for a decode that is given no more than the connection.
+-- The packet that websocket.input found, for legacy scripts that pass only the connection to websocket.decode.
 local found
 
--- The context's "ws" once the upgrade is done: this, or the opcode of the message whose fragments are coming in.
+-- After the upgrade, the context value "ws" is either this constant or the opcode of an incomplete fragmented message.
 local BETWEEN_MESSAGES = 0
 
--- ── frames (section 5.2) ──
+-- Frames (section 5.2).
 
 local function frame(opcode, payload)
   local first = string.char(0x80 | opcode)
@@ -36,7 +38,7 @@ end
 
 local LONGEST_HEADER = 10
 
--- Bytes of the header without the mask, and of the payload; nil when more bytes are needed.
+-- Returns the header size (without the mask) and the payload size, or nil if the header is incomplete.
 local function sizes(bytes)
   if #bytes < 2 then return nil end
   local size = bytes:byte(2) & 0x7F
@@ -49,7 +51,7 @@ local function sizes(bytes)
   return 10, (string.unpack(">I8", bytes, 3))
 end
 
--- XOR with the mask, four bytes at a time.
+-- XORs the payload with the mask, four bytes at a time.
 local function unmask(payload, mask)
   local key = string.unpack("<I4", mask)
   local whole = #payload // 4
@@ -69,7 +71,7 @@ local function fail(conn, code, reason)
   return nil
 end
 
--- ── the opening handshake (section 4.2) ──
+-- The opening handshake (section 4.2).
 
 local function header(request, name)
   local pattern = "\r\n" .. name:gsub("%a", function(c) return "[" .. c:upper() .. c:lower() .. "]" end):gsub("%-", "%%-")
@@ -97,7 +99,7 @@ local function refuse(conn, status, body)
   conn:close()
 end
 
--- Asks the script. False when it said no, and was heard.
+-- Calls the handshake callback. If it rejects the client, sends the HTTP error response and returns false.
 local function is_accepted(conn, request)
   if not on_upgrade then return true end
   local headers = all_headers(request)
@@ -111,9 +113,9 @@ local function is_accepted(conn, request)
       Method = method, RequestUri = uri, ServerProtocol = version, Host = headers["Host"] or "", RemoteAddr = conn:remote_addr(),
     })
   end
-  -- So functions tell that they failed.
+  -- By Lua convention, `nil, err` means that a call failed. A failed check must not accept the client.
   if ok and verdict == nil and status ~= nil then
-    ok, verdict = false, "on_handshake returned nil and " .. tostring(status) .. ": return false to refuse a client, or nothing"
+    ok, verdict = false, "on_handshake returned nil and " .. tostring(status) .. "; return false to reject the client, or nothing to accept it"
   end
   if not ok then
     refuse(conn, "500 Internal Server Error", "")
@@ -142,7 +144,7 @@ local function upgrade(conn, request)
     "Sec-WebSocket-Accept: " .. mix.base64_encode(mix.sha1_bin(key .. GUID)) .. "\r\n\r\n")
 end
 
--- ── the three functions of a protocol ──
+-- The protocol functions: input, decode and encode.
 
 local function size_of_packet(buf, conn)
   if not conn:context_value("ws") then
@@ -150,7 +152,7 @@ local function size_of_packet(buf, conn)
     if (last or buf:length()) > websocket.max_request then return -1 end
     return last or 0
   end
-  -- Only the header: behind it may be thousands of frames.
+  -- Read only the header, because the buffer may hold thousands of frames.
   local bytes = buf:read(math.min(LONGEST_HEADER, buf:length()))
   local head, size = sizes(bytes)
   if not head then return 0 end
@@ -162,7 +164,8 @@ local function size_of_packet(buf, conn)
   return head + mask + size
 end
 
--- websocket.input(buf [, on_handshake]), or as before version 1.0.3 of CONNMIX websocket.input(buf, conn, path, on_handshake).
+-- Implements protocol_input: websocket.input(buf [, on_handshake]). The form from before CONNMIX 1.0.3,
+-- websocket.input(buf, conn, path, on_handshake), also works.
 function websocket.input(buf, ...)
   local conn = mix.socket.tcp()
   on_upgrade, served, found = nil, nil, nil
@@ -176,7 +179,7 @@ function websocket.input(buf, ...)
   return size
 end
 
--- Codes that a close frame may carry (section 7.4 and the registry made by it).
+-- Returns true if a close frame may carry this code (section 7.4 and the IANA registry).
 local function may_close_with(code)
   return code >= 1000 and code <= 1014 and not (code >= 1004 and code <= 1006) or code >= 3000 and code <= 4999
 end
@@ -202,13 +205,14 @@ local function keep(conn, opcode, count, size, payload)
   conn:set_context_value("ws." .. count, payload)
 end
 
--- Fragments (section 5.4): the first one says the type, the last one ends the message. Each is kept under a key of its own.
+-- Buffers a fragment under its own context key, and returns the message after the final fragment. The first fragment
+-- determines the message type (section 5.4).
 local function fragment(conn, opcode, payload, final)
   local count = (conn:context_value("ws.count") or 0) + 1
   local size = (conn:context_value("ws.size") or 0) + #payload
   if size > websocket.max_message or count > websocket.max_fragments then return fail(conn, 1009, "message too big") end
   if not final then
-    -- lua.contextBytes may leave less room than max_message.
+    -- Storing fails if the fragments exceed lua.contextBytes, which can be lower than max_message.
     if not pcall(keep, conn, opcode, count, size, payload) then return fail(conn, 1009, "message too big") end
     return nil
   end
@@ -224,7 +228,7 @@ local function fragment(conn, opcode, payload, final)
   return message(conn, opcode, table.concat(parts))
 end
 
--- websocket.decode(packet); before version 1.0.3 of CONNMIX it was given the connection instead.
+-- Implements protocol_decode. Scripts from before CONNMIX 1.0.3 pass the connection instead of the packet.
 function websocket.decode(packet)
   local conn = mix.socket.tcp()
   if type(packet) ~= "string" then packet = found end
@@ -249,17 +253,18 @@ function websocket.decode(packet)
   return fragment(conn, first_of_message and opcode or state, payload, final)
 end
 
--- What comes through the mesh goes out as text where it is UTF-8, else as binary.
+-- Implements protocol_encode. Valid UTF-8 is sent as a text message, and anything else as a binary message.
 function websocket.encode(str)
   return frame(utf8.len(str) and TEXT or BINARY, str)
 end
 
--- Sends one message to this connection: websocket.send(conn, data [, "text"|"binary"]).
+-- Sends one message to the connection: websocket.send(conn, data [, "text"|"binary"]).
 function websocket.send(conn, payload, kind)
   return conn:send(frame(kind == "binary" and BINARY or TEXT, payload))
 end
 
--- The same with the names and results of CONNMIX: true, or nil and why not. Before its version 1.0.3 the connection came first.
+-- Creates a CONNMIX-style send function, which returns true, or nil and an error. The data is the last argument,
+-- because scripts from before CONNMIX 1.0.3 pass the connection first.
 local function send_as(kind)
   return function(...)
     local err = websocket.send(mix.socket.tcp(), (select(select("#", ...), ...)), kind)

@@ -1,2 +1,3 @@
--- CONNMIX has a module of this name that makes `print` show what is in tables. Here `print` does so anyway.
+-- In CONNMIX, this module makes `print` show the contents of tables. lumesh's `print` always does, so the module exists
+-- only for compatibility.
 return print

@@ -1,34 +1,34 @@
 /**
- * Which names of the function library a script uses, read from its text without running it: `mix.mesh.publish`, `string.rep`,
- * `conn:send`, and the modules that it requires. For `lumesh migrate`, which says what a script would not find.
+ * Finds the library names (`mix.mesh.publish`, `string.rep`, `conn:send`) and modules that a script uses, without
+ * running it. `lumesh migrate` uses the result to report unavailable functions.
  */
 
 export interface UsedName {
-  /** `mix.queue.push`, or `conn:send`. */
+  /** For example, `mix.queue.push` or `conn:send`. */
   readonly name: string;
   readonly line: number;
 }
 
 export interface Used {
   readonly names: readonly UsedName[];
-  /** Those that the script makes itself: `function string.trim(s)`, `string.trim = …`. */
+  /** Names that the script defines itself, as in `function string.trim(s)` or `string.trim = …`. */
   readonly made: readonly string[];
-  /** As `require` is given them. */
+  /** Module names as passed to `require`. */
   readonly modules: readonly UsedName[];
 }
 
-/** A comment or a text, short or with long brackets; what is left is code. */
+/** Matches a Lua comment or string literal, in the short or long-bracket form. */
 export const QUIET =
   /--\[(=*)\[[\s\S]*?(?:\]\1\]|$)|--[^\n]*|\[(=*)\[[\s\S]*?(?:\]\2\]|$)|"(?:\\[\s\S]|[^"\\\n])*"|'(?:\\[\s\S]|[^'\\\n])*'/g;
 const REQUIRE = /\brequire\s*\(?\s*(["'])([^"'\n]+)\1/g;
 const LIBRARY =
   /(?<![\w.:]\s*)(?:(?:mix|io|os|string|table|math|debug|bit|coroutine|package|utf8)(?:\s*\.\s*[A-Za-z_]\w*)+|(?:dofile|loadfile)(?=\s*[("'])|arg\b(?!\s*=))/g;
 const MADE = /\bfunction\s+(\w+(?:\s*\.\s*\w+)+)|(?<![\w.:])(\w+(?:\s*\.\s*\w+)+)\s*=(?!=)/g;
-/** Lua 5.1 has a table `arg` in each function with "...", unless a script declares one. */
+/** Lua 5.1 defines an implicit `arg` table in vararg functions, unless the script declares its own `arg`. */
 const DECLARES_ARG = /\b(?:local|function|for)\b[^=)\n]*\barg\b/;
 const METHOD = /(?<![\w.:])conn\s*:\s*([A-Za-z_]\w*)/g;
 
-/** Each name once, where it comes first. */
+/** Returns each name once, with the line of its first use. */
 export function usedNames(text: string): Used {
   const code = text.replace(QUIET, blank);
   const withoutComments = text.replace(QUIET, (quiet) => (quiet.startsWith('--') ? blank(quiet) : quiet));
@@ -41,7 +41,7 @@ export function usedNames(text: string): Used {
   return { names: once(names), made, modules: once(found(withoutComments, REQUIRE, (match) => match[2])) };
 }
 
-/** Spaces in the place of a text: as long, and with the same line breaks. */
+/** Replaces text with spaces, preserving its length and line breaks. */
 function blank(text: string): string {
   return text.replace(/[^\n]/g, ' ');
 }

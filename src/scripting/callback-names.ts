@@ -1,4 +1,4 @@
-/** Which functions of a script its server calls, by protocol, and which only look as if it did. */
+/** Lists the callbacks that each protocol uses, and detects functions that look like callbacks but are never called. */
 import { nearest } from '../config/errors.js';
 import type { ServerConfig } from '../config/schema.js';
 
@@ -17,19 +17,19 @@ export function callbacksOf(protocol: Protocol): string[] {
   return [...SHARED, ...OWN[protocol]];
 }
 
-/** What to tell of the global functions of a script: mistyped callbacks, and those of another protocol. */
+/** Returns warnings for global functions that are misspelled callbacks or belong to another protocol. */
 export function neverCalled(functions: readonly string[], protocol: Protocol): string[] {
   const problems: string[] = [];
   for (const name of functions) {
     const meant = KNOWN.has(name) ? null : nearest(name, callbacksOf(protocol));
-    if (meant !== null) problems.push(`nothing calls the script's function ${name}; did you mean ${meant}?`);
+    if (meant !== null) problems.push(`script function ${name} is never called; did you mean ${meant}?`);
   }
-  // A script may serve servers of several protocols.
+  // One script may serve listeners of several protocols.
   if (functions.some((name) => OWN[protocol].includes(name))) return problems;
   const foreign = functions.find((name) => KNOWN.has(name) && !SHARED.includes(name));
   if (foreign !== undefined)
     problems.push(
-      `nothing calls the script's function ${foreign}: the server's protocol is ${protocol} (servers[].protocol)`,
+      `script function ${foreign} is never called because the listener's protocol is ${protocol} (servers[].protocol)`,
     );
   return problems;
 }

@@ -1,7 +1,8 @@
 /**
- * Callbacks of one connection never overlap and keep the order of arrival. While one waits, what comes next is queued. Past the
- * bound reading from that client pauses, and past twice the bound the client is closed. A connection that has had its part of
- * an event-loop turn (callback-throttle.ts) goes on in a later one, and is not read meanwhile.
+ * Runs the callbacks of each connection one at a time, in arrival order. Events are queued while a callback is
+ * suspended. At the queue limit, reading from the client pauses. At twice the limit, the client is disconnected. A
+ * connection that has used its share of an event-loop iteration (see callback-throttle.ts) is paused and continues in a
+ * later one.
  */
 import { clientFields, recordDrop } from '../core/drop-reasons.js';
 import { CallbackThrottle, PACE } from './callback-throttle.js';
@@ -10,7 +11,7 @@ import type { ScriptHost } from './host.js';
 import type { Scheduler } from './scheduler.js';
 import type { ScriptOptions } from './script-options.js';
 
-/** Bound of the bytes that wait: for some of the largest messages, and never less than this. */
+/** The limit on queued bytes is a few maximum-size messages, but at least this much. */
 const MIN_PENDING_BYTES = 1024 * 1024;
 const LARGEST_MESSAGES = 4;
 
@@ -22,26 +23,26 @@ export class CallbackQueue {
     private readonly scheduler: Scheduler<ConnectionState>,
     private readonly options: Pick<ScriptOptions, 'pendingMessages' | 'maxPayloadBytes' | 'pace'>,
     private readonly host: ScriptHost,
-    /** Starts the callback of one pending thing; it sets `busy` unless the callback has ended already. */
+    /** Starts the callback for a queued event. Leaves `busy` set unless the callback has already finished. */
     private readonly run: (state: ConnectionState, pending: QueuedEvent) => void,
   ) {
     this.pace = new CallbackThrottle((state) => this.next(state), options.pace ?? PACE);
     this.pendingBytes = Math.max(MIN_PENDING_BYTES, LARGEST_MESSAGES * options.maxPayloadBytes);
   }
 
-  /** Whether a callback of this connection may start at once. */
+  /** Returns true if a callback for this connection may start immediately. */
   free(state: ConnectionState): boolean {
     return (
       !state.busy && !state.draining && state.queue === null && this.scheduler.running === null && this.pace.may(state)
     );
   }
 
-  /** Whether one more packet of a round may be handled in this turn. */
+  /** Returns true if another packet of the current batch may be handled in this event-loop iteration. */
   mayGoOn(state: ConnectionState): boolean {
     return this.pace.may(state);
   }
 
-  /** Queues what may not start at once. */
+  /** Queues an event that cannot be handled immediately. */
   add(state: ConnectionState, pending: QueuedEvent): void {
     state.queue ??= [];
     state.queue.push(pending);
@@ -50,25 +51,25 @@ export class CallbackQueue {
     if (!state.busy) this.scheduler.later(() => this.next(state));
   }
 
-  /** The same for bytes of a TCP client, which lie in its `framing`: one entry stands for all of them. */
+  /** Queues the bytes in a TCP client's `framing` buffer. One entry represents all consecutive chunks. */
   addBytes(state: ConnectionState): void {
     if (state.queue?.[state.queue.length - 1]?.kind !== 'bytes') this.add(state, { kind: 'bytes' });
     else this.bound(state);
   }
 
-  /** A round of packets has ended and left some: they come before everything else that waits. */
+  /** Puts the packets left over from a batch at the front of the queue. */
   again(state: ConnectionState): void {
     state.queue ??= [];
     if (state.queue[0]?.kind !== 'bytes') state.queue.unshift({ kind: 'bytes' });
   }
 
-  /** A callback of this connection has ended. */
+  /** Marks the connection's callback as finished and starts the next one. */
   ended(state: ConnectionState): void {
     state.busy = false;
     if (state.queue !== null || state.paused) this.next(state);
   }
 
-  /** Runs what is queued until a callback waits, or the turn's part of it is over. */
+  /** Runs queued events until a callback suspends or the connection has used its share of this iteration. */
   next(state: ConnectionState): void {
     if (state.draining) return;
     state.draining = true;
@@ -99,7 +100,7 @@ export class CallbackQueue {
     state.connection.pause();
   }
 
-  /** Returns how many bytes of it wait to be handled, or for the rest of a packet. */
+  /** Reports the connection's queued and partial-packet bytes to the inbound budget, and returns their number. */
   noteBytes(state: ConnectionState): number {
     const bytes = state.queuedBytes + (state.framing?.length ?? 0);
     this.host.unfinished?.keeps(state, state.closed ? 0 : bytes);

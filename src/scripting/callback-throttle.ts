@@ -1,65 +1,68 @@
 /**
- * How much of an event-loop turn callbacks may take, so that a client that floods does not hold up membership, health and
- * everybody else's messages. The first few messages of a connection in a turn are handled at once. More follow while the turn
- * has time and the connection has not had its share. The rest waits in line, one connection after the other: on a busy node the
- * line has a sixteenth of the time, where nobody else comes nearly all of it.
+ * Limits the time that callbacks take in one event-loop iteration (a tick), so that a flooding client cannot delay
+ * membership, health checks or other clients. A connection's first few messages in a tick run immediately. More run
+ * while the tick has time left and the connection is within its share. The rest wait in a round-robin run queue, which
+ * gets 1/16 of the time on a busy node and nearly all of it on an otherwise idle one.
  */
 import type { ConnectionState } from './connection-state.js';
 
 export interface PaceLimits {
-  /** Callbacks of one connection in one turn. */
+  /** Maximum number of callbacks for one connection in one tick. */
   readonly share: number;
-  /** The first so many of a connection start in the turn in which they came, also when its time is over, up to FEW_MS longer. */
+  /** This many callbacks per connection may start even after the tick's time is up, within a fixed grace period. */
   readonly few: number;
-  /** Time of a turn in which what comes is handled at once. */
+  /** Time per tick during which new events are handled immediately. */
   readonly atOnceMs: number;
 }
 
 export const PACE: PaceLimits = { share: 256, few: 16, atOnceMs: 10 };
-/** So much longer a turn may last for those. */
+/** The grace period by which a tick may overrun for each connection's first few callbacks. */
 const FEW_MS = 40;
-/** Callbacks of one connection in one round of the line. */
+/** Maximum number of callbacks for one connection in one pass over the run queue. */
 const ROUND = 32;
-/** The line gets this part of what the others take, and is served once that is worth it. */
+/** The run queue earns this fraction of the time that other work takes, and runs once it has earned a minimum slice. */
 const PART = 1 / 16;
 const LEAST_MS = 0.25;
-/** Where nobody else comes no more than this goes by between two turns of the line: then each is twice as long as the last one. */
+/**
+ * If less time than this passes between two passes over the run queue, the node is otherwise idle and the slice
+ * doubles.
+ */
 const NOBODY_MS = 0.05;
 const MOST_MS = 5;
-/** The clock is looked at once in so many callbacks: it costs a twentieth of a small one. */
+/** The clock is read only once per this many callbacks, because reading it is costly relative to a small callback. */
 const LOOK_EVERY = 8;
 
 export class CallbackThrottle {
   private turn = 0;
-  /** The line is being served. */
+  /** True while the run queue is being served. */
   private inLine = false;
   private share = 0;
-  /** The turn's time is over: for connections with many callbacks, for all. */
+  /** The first flag is set when the tick's time is up, and the second when the grace period is also over. */
   private over = false;
   private allOver = false;
   private until = 0;
   private started = 0;
   private line: ConnectionState[] = [];
   private scheduled = false;
-  /** When the line was last looked at, the time it has now, and what it has next where nobody else comes. */
+  /** When the run queue was last checked, the time it has earned, and its next slice if the node is otherwise idle. */
   private lookedAt = 0;
   private credit = 0;
   private aloneMs = LEAST_MS;
 
   constructor(
-    /** Runs what waits of a connection, as far as `may` lets it. */
+    /** Runs a connection's queued events for as long as the throttle allows. */
     private readonly run: (state: ConnectionState) => void,
     private readonly limits: PaceLimits,
     private readonly now: () => number = () => performance.now(),
   ) {}
 
-  /** Whether a callback of that connection may start now; counts it. */
+  /** Counts a callback for the connection and returns true if it may start now. */
   may(state: ConnectionState): boolean {
     if (state.inLine) return false;
     const { few } = this.limits;
     this.schedule();
     if (state.turn !== this.turn) {
-      // Who had much in its last turn has little at once in this one.
+      // A connection that was busy in its previous tick gets a small immediate share in this one.
       state.share = state.used > few ? Math.min(few, this.share) : this.share;
       state.turn = this.turn;
       state.used = 0;
@@ -73,7 +76,7 @@ export class CallbackThrottle {
     return state.used > few || this.inLine ? !this.over : !this.allOver;
   }
 
-  /** A connection for which something waits gets its place at the end of the line. */
+  /** Appends a connection with queued events to the run queue. */
   queue(state: ConnectionState): void {
     if (state.inLine) return;
     state.inLine = true;
@@ -81,7 +84,7 @@ export class CallbackThrottle {
     this.schedule();
   }
 
-  /** A turn begins with the first that is asked of it. */
+  /** Starts a tick if none is in progress. */
   private schedule(): void {
     if (this.scheduled) return;
     this.scheduled = true;
@@ -98,7 +101,7 @@ export class CallbackThrottle {
     this.until = this.now() + ms;
   }
 
-  /** What came in this turn was read; now the line gets its part. */
+  /** Ends the tick after its input has been read, and gives the run queue its time slice. */
   private readonly end = (): void => {
     if (this.line.length === 0) {
       this.scheduled = false;
@@ -123,7 +126,7 @@ export class CallbackThrottle {
     const { line } = this;
     const until = began + this.credit;
     let next = 0;
-    // Who has more joins the new line, behind those who were not served.
+    // Connections that still have events rejoin the queue behind those that were not served.
     this.line = [];
     let now = began;
     do {
@@ -136,7 +139,8 @@ export class CallbackThrottle {
     } while (next < line.length && now < until);
     this.line = [...line.slice(next), ...this.line];
     this.lookedAt = now;
-    // What it took too much is missing the next time; one slow callback does not shut the line for seconds.
+    // An overrun is deducted from the next slice. The debt is capped so that one slow callback cannot stall the queue
+    // for seconds.
     this.credit = Math.max(-MOST_MS, this.credit - (now - began));
   }
 }

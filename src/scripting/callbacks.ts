@@ -1,6 +1,7 @@
 /**
- * What happens to a connection as callbacks of its script: pushes the arguments, starts the coroutine, looks at the outcome. An error
- * is logged with its traceback, counted, and closes nothing; except in on_handshake, which has to say yes.
+ * Turns connection events into script callbacks: pushes the arguments, starts the coroutine and handles the outcome. An
+ * error is counted and logged with its traceback. It does not close the connection, except that an error in
+ * on_handshake rejects the client.
  */
 import type { HandshakeRequest } from '../core/connection.js';
 import type { Message } from '../core/message.js';
@@ -21,9 +22,9 @@ import { REGISTRY } from './vm/stack.js';
 import { pushJson } from './vm/values.js';
 import type { Vm } from './vm/vm.js';
 
-/** What is left of a callback when it has ended, or could not begin; results are on L when there is no error. */
+/** A callback that has finished or failed to start. If there was no error, its results are on the stack of `L`. */
 type Rest = Pick<Thread<ConnectionState>, 'owner' | 'name' | 'L'>;
-/** What comes after a callback. Its error has been reported. */
+/** Runs after a callback has finished and its error, if any, has been reported. */
 type After = (rest: Rest, outcome: Outcome) => void;
 
 export interface CallbackParts {
@@ -38,7 +39,7 @@ export interface CallbackParts {
 
 export type ContextDone = (problem: string | null) => void;
 
-/** Fits WebSocketScript and SocketScript of gateway/handlers.ts. */
+/** Implements the script interfaces that the WebSocket and TCP listeners call. */
 export class Callbacks {
   private readonly order: CallbackQueue;
   private readonly presentation: OutboundHooks;
@@ -57,17 +58,20 @@ export class Callbacks {
     });
   }
 
-  /** Whether the script has a global function of that name now. */
+  /** Returns true if the running version defines a global function with this name. */
   defines(name: string): boolean {
     return this.parts.reloader.running.defines(name);
   }
 
-  // ── websocket servers ──
+  // WebSocket listeners.
 
   handshake(connection: ScriptConnection, request: HandshakeRequest, done: (verdict: HandshakeDecision) => void): void {
     const state = this.parts.connections.add(connection);
     if (!this.defines('on_handshake')) return done({ accept: true });
-    /** Set when it is let in before on_handshake has ended; true where it had gone by then. */
+    /**
+     * Null unless the client was accepted before on_handshake finished. True if it had already disconnected at that
+     * point.
+     */
     let isGone: boolean | null = null;
     state.letIn = () => {
       state.letIn = null;
@@ -83,7 +87,7 @@ export class Callbacks {
     });
   }
 
-  /** A client asks for server-sent events of these channels; refused unless `on_sse` says yes. */
+  /** Authorizes a server-sent events request. The request is rejected unless `on_sse` accepts it. */
   events(
     connection: ScriptConnection,
     request: HandshakeRequest,
@@ -94,7 +98,7 @@ export class Callbacks {
     if (this.defines('on_sse'))
       return this.judge(state, request, channels, (verdict) => this.decide(state, verdict, done));
     this.forgetUnopened(state);
-    done({ accept: false, status: 404, body: 'The script of this server has no on_sse.\n' });
+    done({ accept: false, status: 404, body: 'Server-sent events are disabled: the listener\'s script does not define on_sse.\n' });
   }
 
   private judge(
@@ -132,7 +136,7 @@ export class Callbacks {
     else this.order.add(state, { kind: 'message', payload: Buffer.from(data), binary });
   }
 
-  // ── socket servers ──
+  // TCP listeners.
 
   connected(connection: ScriptConnection): void {
     const { connections, options, scheduler } = this.parts;
@@ -154,12 +158,14 @@ export class Callbacks {
     else this.order.addBytes(state);
   }
 
-  /** The client has finished sending: when all of it is handled, its connection is closed. */
+  /** Handles the client's half-close. The connection is closed after all its input has been processed. */
   ended(connection: ScriptConnection): void {
     this.order.add(connection.scriptState as ConnectionState, { kind: 'ended' });
   }
 
-  /** Whether one more of the packets, or of a door's commands, that came together may be handled in this turn. */
+  /**
+   * Returns true if another packet or adapter command from the same read may be handled in this event-loop iteration.
+   */
   mayGoOn(connection: ScriptConnection): boolean {
     return this.order.mayGoOn(connection.scriptState as ConnectionState);
   }
@@ -168,18 +174,18 @@ export class Callbacks {
     return this.presentation.encode(connection.scriptState as ConnectionState, data);
   }
 
-  // ── clients of doors ──
+  // Protocol adapters.
 
-  /** From here on the script may be asked about it; no callback is called for it by itself. */
+  /** Registers an adapter's connection so that hooks can be called for it. No callback runs automatically. */
   begin(connection: ScriptConnection): void {
     this.parts.connections.add(connection).farewell = null;
   }
-  /** It is in: `on_disconnect` will be told of its end, also where that has come already. */
+  /** Marks the client as accepted, so that `on_disconnect` runs when it closes, even if it has closed already. */
   letIn(connection: ScriptConnection): void {
     (connection.scriptState as ConnectionState).farewell = 'on_disconnect';
   }
 
-  /** Calls a function of the script in the connection's turn. */
+  /** Calls a script function, in order with the connection's other callbacks unless the call is concurrent. */
   ask(connection: ScriptConnection, question: HookCall): void {
     const state = connection.scriptState as ConnectionState;
     if (question.concurrent) this.parts.scheduler.later(() => this.runQuestion(state, question));
@@ -192,16 +198,19 @@ export class Callbacks {
     const after: After = (rest, { results, error }) => {
       const answers = error === null ? this.answers.read(rest.L, results, question) : null;
       if (typeof answers === 'string') this.report(rest, answers);
-      // First, since the client's end may be next.
+      // Deliver the result first, because the next queued event may be the disconnect.
       question.done(typeof answers === 'string' ? null : answers);
       if (!question.concurrent) this.order.ended(state);
     };
     this.start(state, 'question', after, (L) => pushQuestion(this.parts.vm.stack, L, question), true, question.name);
   }
 
-  // ── all ──
+  // All listeners.
 
-  /** What subscribers that asked for positions get in the place of a message (`on_publish`); null when the script failed. */
+  /**
+   * Returns the message as `on_publish` formats it for subscribers that requested positions, or null if the script
+   * failed.
+   */
   publication(message: Message): Message | null {
     return this.presentation.publication(message);
   }
@@ -215,8 +224,8 @@ export class Callbacks {
   }
 
   /**
-   * Messages of a channel may have been missed (null: of all): `on_gap`. `isFinal`: they cannot be had any more, and who follows the
-   * channel's positions gets what it returns.
+   * Calls `on_gap` because messages on a channel (null: on any channel) may have been missed. If `isFinal`, they cannot
+   * be recovered, and the callback's result is sent to the subscribers that requested positions.
    */
   gap(channel: string | null, isFinal: boolean): void {
     const { scheduler, vm, connections } = this.parts;
@@ -231,8 +240,8 @@ export class Callbacks {
   }
 
   /**
-   * Somebody came to that channel or went: `on_presence`. `done` is called when it has ended, however it did, and at once where there is
-   * none.
+   * Calls `on_presence` for a join or leave. `done` runs when the callback finishes or fails, or immediately if it is
+   * not defined.
    */
   presence(channel: string, event: object, done: () => void): void {
     const { scheduler, vm } = this.parts;
@@ -246,13 +255,13 @@ export class Callbacks {
     });
   }
 
-  /** Calls one of the functions of lua/context.lua for a connection; it does not wait for the connection's turn. */
+  /** Calls a function of lua/context.lua for a connection, bypassing the connection's callback queue. */
   protected context(connection: ScriptConnection, ref: number, args: readonly unknown[], done: ContextDone): void {
     const { vm, scheduler, connections } = this.parts;
     const state = connection.scriptState as ConnectionState;
     const after: After = (rest, outcome) => {
       if (outcome === NO_MEMORY) done(NO_MEMORY.error);
-      else if (outcome.error !== null) done('its script failed, see the log');
+      else if (outcome.error !== null) done('the connection\'s script failed; see the log for details');
       else done(outcome.results > 0 ? vm.stack.checkText(rest.L, 1) : null);
     };
     const push = (L: number): number => {
@@ -263,13 +272,13 @@ export class Callbacks {
     scheduler.later(() => this.call(state, 'set_context', BigInt(ref), after, push));
   }
 
-  /** Runs the function of a timer. */
+  /** Runs a timer's function. */
   timer(ref: number): void {
     const nothing = (): number => 0;
     this.parts.scheduler.later(() => this.call(null, 'timer', BigInt(ref), nothing, nothing));
   }
 
-  // ── starting and ending ──
+  // Starting and finishing callbacks.
 
   private runPending(state: ConnectionState, pending: QueuedEvent): void {
     if (pending.kind === 'message') this.runMessage(state, pending.payload, pending.binary);
@@ -295,7 +304,7 @@ export class Callbacks {
     }
   }
 
-  /** The hot path: no closure, no object for a message whose turn it is. */
+  /** This is the hot path, so it allocates no closure or object. */
   private runMessage(state: ConnectionState, data: Uint8Array, binary: boolean): void {
     const { vm, scheduler, reloader } = this.parts;
     const { stack } = vm;
@@ -320,7 +329,7 @@ export class Callbacks {
     this.goOn(rest);
   };
 
-  /** The next callback of the same connection may begin. */
+  /** Lets the connection's next callback start. */
   private readonly goOn = ({ owner }: Rest): void => this.order.ended(owner as ConnectionState);
 
   private runFrames(state: ConnectionState): void {
@@ -332,7 +341,10 @@ export class Callbacks {
     });
   }
 
-  /** A round of packets has ended: with an error of one packet the next ones go on, with one of protocol_input it waits for more. */
+  /**
+   * Finishes a batch of packets. After an error in one packet, the remaining packets are still handled. After an error
+   * in protocol_input, the connection waits for more bytes.
+   */
   private readonly framed = ({ owner }: Rest, { error }: Outcome): void => {
     const state = owner as ConnectionState;
     if (error !== null) {
@@ -345,7 +357,7 @@ export class Callbacks {
     this.order.ended(state);
   };
 
-  /** Calls the running version's entry, with what `push` pushes. */
+  /** Calls an entry point of the running version with the arguments that `push` pushes. */
   private start(
     state: ConnectionState | null,
     entry: EntryName,
@@ -357,7 +369,7 @@ export class Callbacks {
     this.call(state, name, this.parts.reloader.running.entries[entry], after, push, mayWait);
   }
 
-  /** The same for any function, by its reference in the registry. */
+  /** Calls any Lua function by its registry reference. */
   private call(
     state: ConnectionState | null,
     name: string,
@@ -385,7 +397,7 @@ export class Callbacks {
     ended({ owner: state, name, L: 0 }, NO_MEMORY);
   }
 
-  /** A client that the script let in and that had gone by then was there for the script. */
+  /** Releases a connection that never opened. If the script had accepted it, on_close still runs. */
   private forgetUnopened(state: ConnectionState, wasLetIn = false): void {
     if (wasLetIn) return this.closed(state.connection, '1006 abnormal closure');
     if (state.closed) return;
@@ -398,4 +410,4 @@ export class Callbacks {
   }
 }
 
-const NO_MEMORY: Outcome = { results: 0, error: 'not enough memory (lua.memoryLimitMb) to begin the callback' };
+const NO_MEMORY: Outcome = { results: 0, error: 'not enough memory (lua.memoryLimitMb) to start the callback' };

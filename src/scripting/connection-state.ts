@@ -1,4 +1,4 @@
-/** What scripting keeps for one connection: its Lua object, what waits for its turn, and who waits for its context. */
+/** Per-connection scripting state: the Lua object, the event queue, and the callbacks that wait for context values. */
 
 import type { InboundSource } from '../flow-control/inbound-budget.js';
 import type { Framing } from './framing.js';
@@ -6,10 +6,10 @@ import type { HookCall } from './hook-call.js';
 import type { ScriptConnection } from './host.js';
 import { REGISTRY, ScriptError, type Stack } from './vm/stack.js';
 
-/** Something that happened while a callback of the same connection was under way. */
+/** An event that arrived while another callback for the same connection was in progress. */
 export type QueuedEvent =
   | { readonly kind: 'message'; readonly payload: Buffer; readonly binary: boolean }
-  /** There is something in `framing`. */
+  /** `framing` has unprocessed bytes. */
   | { readonly kind: 'bytes' }
   /** The client has finished sending. */
   | { readonly kind: 'ended' }
@@ -17,43 +17,48 @@ export type QueuedEvent =
   | { readonly kind: 'closed'; readonly error: string | null };
 
 export class ConnectionState implements InboundSource {
-  /** A callback of this connection runs or waits. */
+  /** True while a callback for this connection is running or suspended. */
   busy = false;
   /** `next` of callback-queue.ts is at work. */
   draining = false;
   paused = false;
   closed = false;
-  /** The callback that is told of its end; null for a door's client that was not let in. */
+  /** The callback to run when the connection closes. Null for an adapter client that was never accepted. */
   farewell: 'on_close' | 'on_disconnect' | null = 'on_close';
-  /** While on_handshake runs: accepts the client now, where the script wants something that only an open connection can do. */
+  /**
+   * Set while on_handshake runs. Accepts the client early if the script does something that needs an open connection.
+   */
   letIn: (() => void) | null = null;
   queue: QueuedEvent[] | null = null;
   queuedBytes = 0;
-  /** Context key → those that wait for it. Called with false when the connection closes. */
+  /** Waiters by context key. They are called with false if the connection closes. */
   waiters: Map<string, Set<(set: boolean) => void>> | null = null;
-  /** Socket servers: the bytes received so far. */
+  /** The receive buffer of a TCP connection. */
   framing: Framing | null = null;
-  /** There are packets left in `framing` that the pace did not allow. */
+  /** True if the throttle deferred packets that are still in `framing`. */
   more = false;
-  /** For callback-throttle.ts: whether it waits in the line; the turn of its last callback, how many it started in that, and how many it may. */
+  /**
+   * State for callback-throttle.ts: whether the connection is in the run queue, the tick of its last callback, and how
+   * many callbacks it has started and may start in that tick.
+   */
   inLine = false;
   turn = 0;
   used = 0;
   share = 0;
-  /** protocol_input has begun and not yet given a packet. */
+  /** True while protocol_input is running and has not yet returned a packet. */
   inInput = false;
-  /** Why scripting closed it, where the script did not ask for it. */
+  /** The reason for a close that the runtime initiated rather than the script. */
   refusal: string | null = null;
-  /** Reference of its Lua object in the registry, as lua_rawgeti takes it; 0 until a script asks for the object. */
+  /** Registry reference of the connection's Lua object, or 0 until a script first uses the object. */
   ref = 0n;
-  /** The same for its `buf`. */
+  /** Registry reference of the connection's `buf` object. */
   bufferRef = 0n;
 
   private closing: NodeJS.Timeout | undefined;
 
   constructor(
     readonly connection: ScriptConnection,
-    /** By which its Lua object names it. */
+    /** The number that identifies this connection inside its Lua object. */
     readonly handle: number,
   ) {}
 
@@ -61,13 +66,16 @@ export class ConnectionState implements InboundSource {
     return this.connection.remoteAddress;
   }
 
-  /** Closes a client for what it sent; on_close is told why. */
+  /** Disconnects a client because of its input. on_close receives the reason. */
   refuse(code: number, why: string): void {
     this.refusal = why;
     this.connection.close(code, why);
   }
 
-  /** What it sent and nobody has handled is freed at once: a callback may wait for long. */
+  /**
+   * Disconnects the client and frees its unprocessed input immediately, because its callback may stay suspended for a
+   * long time.
+   */
   refuseUnfinished(why: string): void {
     this.framing?.clear();
     this.queue = this.queue?.filter(({ kind }) => kind !== 'message' && kind !== 'bytes') ?? null;
@@ -75,29 +83,29 @@ export class ConnectionState implements InboundSource {
     if (this.connection.isOpen) this.refuse(1013, why);
   }
 
-  /** Closes it in so many seconds, whatever was said before; null: not at all. */
+  /** Schedules a close after `seconds`, replacing any earlier schedule. Null cancels it. */
   closeAfter(seconds: number | null, code: number, reason: string): void {
     clearTimeout(this.closing);
     if (seconds === null || this.closed) return;
-    // In whole seconds: Node.js keeps timers of the same length in one list.
+    // Round to whole seconds, because Node.js groups timers with the same delay in one list.
     const step = Math.min(Math.ceil(seconds), LONGEST_TIMER_SECONDS);
     const then = (): void => {
       if (step < seconds) return this.closeAfter(seconds - step, code, reason);
-      // Only an open connection can be closed, as with conn:close.
+      // As with conn:close, the client must be accepted before it can be closed.
       this.letIn?.();
       this.connection.close(code, reason);
     };
     this.closing = setTimeout(then, step * 1000).unref();
   }
 
-  /** The connection is gone. */
+  /** Marks the connection as closed and wakes its waiters. */
   end(): void {
     this.closed = true;
     clearTimeout(this.closing);
     this.wakeAll();
   }
 
-  /** Ends the waits for a context key. */
+  /** Resumes the callbacks that wait for a context key. */
   wake(key: string): void {
     const waiting = this.waiters?.get(key);
     if (waiting === undefined) return;
@@ -112,24 +120,27 @@ export class ConnectionState implements InboundSource {
   }
 }
 
-/** setTimeout takes 31 bits of milliseconds. */
+/** setTimeout accepts at most 2^31 - 1 milliseconds. */
 const LONGEST_TIMER_SECONDS = 2_000_000;
 
-/** Tells our userdata from any other: "lm" and the kind. */
+/** Tags that identify our userdata: the bytes "lm" followed by the kind. */
 const CONNECTION_MARK = 0x6c6d01;
 const BUFFER_MARK = 0x6c6d02;
 const USERDATA_BYTES = 8;
-/** mix.null, mix.empty_array and the like are light userdata with numbers up to here in the place of a pointer. */
+/** Constants such as mix.null and mix.empty_array are light userdata whose pointer value is at most this number. */
 const LARGEST_CONSTANT = 1023;
-/** Values kept in the userdata, so that an object outlives its connection: id, address, context, bytes of the context. */
+/**
+ * The userdata stores the ID, address, context and context size, so the object stays usable after its connection
+ * closes.
+ */
 const [ID_VALUE, ADDRESS_VALUE] = [1, 2];
 const VALUES = 4;
 
-/** All connections of one script, and their Lua objects: userdata that scripts cannot make or change. */
+/** The connections of one script and their Lua objects, which are userdata that scripts cannot forge or modify. */
 export class Connections {
   private readonly states = new Map<number, ConnectionState>();
   private last = 0;
-  /** Metatables, in the registry. */
+  /** Registry references of the metatables. */
   private ofConnections = 0;
   private ofBuffers = 0;
 
@@ -138,13 +149,15 @@ export class Connections {
     private readonly L: number,
   ) {}
 
-  /** What scripts may call on a connection and on its `buf`: tables in the registry. To be set before the first callback. */
+  /**
+   * Sets the method tables (registry references) for connections and buffers. Must be called before the first callback.
+   */
   setMethods(ofConnections: number, ofBuffers: number): void {
     this.ofConnections = this.keepMetatable(ofConnections, 'connection');
     this.ofBuffers = this.keepMetatable(ofBuffers, 'buf');
   }
 
-  /** Scripts see its methods and nothing else. */
+  /** Creates a protected metatable that exposes only the methods. */
   private keepMetatable(methods: number, name: string): number {
     const { L, stack } = this;
     stack.createTable(L, 0, 3);
@@ -174,13 +187,13 @@ export class Connections {
     return state;
   }
 
-  /** Sends a text to all that get the messages of that channel with their positions. */
+  /** Sends a text message to every connection that subscribed to the channel with positions. */
   notify(channel: string, text: Uint8Array): void {
     for (const { connection } of this.states.values())
       if (connection.isOpen && connection.usesPublishHook(channel)) connection.send(text, false);
   }
 
-  /** Forgets a connection after its last callback. */
+  /** Releases a connection after its last callback. */
   drop(state: ConnectionState): void {
     this.states.delete(state.handle);
     if (state.ref !== 0n) this.stack.release(this.L, Number(state.ref));
@@ -229,24 +242,29 @@ export class Connections {
     state.bufferRef = BigInt(stack.keep(L));
   }
 
-  /** The connection whose `buf` is the first argument; undefined when it is gone. */
+  /** Returns the connection whose `buf` is the first argument, or undefined if it has been released. */
   bufferAt(L: number): ConnectionState | undefined {
     return this.states.get(this.handleAt(L, BUFFER_MARK, 'buf:method(…)'));
   }
 
-  /** The connection whose object is the first argument; undefined when it is gone. Raises when it is no such object. */
+  /**
+   * Returns the connection that is the first argument, or undefined if it has been released. Raises an error for other
+   * values.
+   */
   at(L: number): ConnectionState | undefined {
     return this.states.get(this.handleAt(L, CONNECTION_MARK, 'conn:method(…)'));
   }
 
-  /** The same for what needs the client: one whose on_handshake still runs is let in for it. */
+  /**
+   * Like `at`, for operations that need an open connection. Accepts the client early if on_handshake is still running.
+   */
   reached(L: number): ConnectionState | undefined {
     const state = this.at(L);
     state?.letIn?.();
     return state;
   }
 
-  /** Pushes the client id or address of the object that is the first argument. */
+  /** Pushes the client ID of the connection that is the first argument. */
   pushId(L: number): void {
     this.handleAt(L, CONNECTION_MARK, 'conn:method(…)');
     this.stack.lua.lua_getiuservalue(L, 1, ID_VALUE);
@@ -258,7 +276,7 @@ export class Connections {
 
   private handleAt(L: number, mark: number, usage: string): number {
     const { stack } = this;
-    // A light userdata is one of our constants and points to no memory of Lua's.
+    // A light userdata is one of our constants and must not be dereferenced.
     const own = stack.lua.lua_touserdata(L, 1);
     if (own > LARGEST_CONSTANT && stack.int32At(own) === mark) return stack.int32At(own + 4);
     throw new ScriptError(`call it with a colon: ${usage}`);

@@ -1,19 +1,15 @@
-/**
- * The host functions behind lua/context.lua: a callback waits for a key of its connection's context, and is woken when the key
- * is set.
- */
+/** Host functions for lua/context.lua. They suspend a callback until a key in its connection's context is set. */
 import { setLongTimeout } from '../runtime/timers.js';
 import type { Connections } from './connection-state.js';
 import type { HostFunction, ModuleHost } from './lua-api/module.js';
 import type { Stack } from './vm/stack.js';
 
-/** The host functions that lua/context.lua gets. */
 export function contextFunctions(
   { stack, wait, meter }: ModuleHost,
   connections: Connections,
 ): Record<string, HostFunction> {
   return {
-    /** There is no room for what a context was to keep. */
+    /** Counts a write that exceeded the context size limit. */
     refused() {
       meter.count('drops_total', 1, 'context_full');
       return 0;
@@ -26,7 +22,7 @@ export function contextFunctions(
       connections.at(L)?.wake(keyAt(stack, L));
       return 0;
     },
-    /** (conn, key, seconds): true when the key was set, false when the time is over or the connection closes. */
+    /** wait(conn, key, seconds) returns true when the key is set, or false on a timeout or close. */
     wait(L) {
       const state = connections.reached(L);
       const key = keyAt(stack, L);
@@ -56,7 +52,7 @@ export function contextFunctions(
         }
       });
     },
-    /** A new empty table that is an empty array if the argument is one. */
+    /** Returns a new empty table, which is marked as an empty array if the argument is. */
     same_emptiness(L) {
       if (stack.isEmptyArray(L, 1)) stack.pushEmptyArray(L);
       else stack.createTable(L, 0, 0);

@@ -1,6 +1,6 @@
 /**
- * Global tables for scripts: one for each loaded version of them, made of the sandbox (lua/sandbox.lua) and the function library
- * (mix/). Nothing in one is shared with another, so that a new version starts clean.
+ * Builds a global table for each script version from the sandbox (lua/sandbox.lua) and the Lua API (lua-api/). Versions
+ * share no tables, so each one starts clean.
  */
 
 import type { MixModule } from './lua-api/module.js';
@@ -9,7 +9,7 @@ import { luaFile } from './vm/files.js';
 import type { Vm } from './vm/vm.js';
 
 export class Environments {
-  /** The Lua function that makes a sandboxed global table. */
+  /** Registry reference of the Lua function that creates a sandboxed global table. */
   private readonly make: number;
   private readonly showing: number;
 
@@ -26,7 +26,9 @@ export class Environments {
     this.make = stack.keep(L);
   }
 
-  /** From here on the methods of strings are those of a version; they are the only thing that versions have to share. */
+  /**
+   * Points string methods at this version's `string` table. The string metatable is the only state that versions share.
+   */
   show(generation: number): void {
     const { L, stack } = this.vm;
     stack.pushKept(L, this.showing);
@@ -34,7 +36,7 @@ export class Environments {
     this.vm.call(L, 1, 0);
   }
 
-  /** Pushes a fresh global table for a version on the main state. */
+  /** Pushes a new global table for a version onto the main thread's stack. */
   push(generation: number): void {
     const { L, stack } = this.vm;
     stack.pushKept(L, this.make);
@@ -55,7 +57,7 @@ export class Environments {
     this.vm.call(L, 0, 0);
   }
 
-  /** Compiles a file of ours with the table at `env` as its global table, and pushes the function. */
+  /** Compiles one of the runtime's Lua files with the table at index `env` as its globals, and pushes the function. */
   compileIn(env: number, name: string): void {
     const { L, stack } = this.vm;
     this.compileWithoutLines(name);
@@ -63,7 +65,7 @@ export class Environments {
     stack.lua.lua_setupvalue(L, -2, 1);
   }
 
-  /** Sets `value` pushed by `push` under a dotted name, making tables on the way. */
+  /** Stores the value that `push` pushes under a dotted name, creating intermediate tables as needed. */
   private set(env: number, name: string, push: () => void): void {
     const { L, stack } = this.vm;
     const parts = name.split('.');

@@ -1,11 +1,11 @@
 /**
- * The bytes that a TCP client has sent and that no packet has taken yet, and what `protocol_input` sees of them as `buf`. Bounded by
- * `maxPayloadBytes`: a packet that is larger, or a beginning of that size without a packet in it, closes the client.
+ * The receive buffer of a TCP client, which `protocol_input` sees as `buf`. The client is disconnected if a packet
+ * exceeds `maxPayloadBytes`, or if that many bytes arrive without a complete packet.
  */
 
 export type Taken =
   | { readonly is: 'packet'; readonly packet: Buffer }
-  /** Wait for more bytes. */
+  /** More bytes are needed. */
   | { readonly is: 'more' }
   | { readonly is: 'close'; readonly why: string };
 
@@ -14,11 +14,11 @@ export const TOO_LARGE = 'packet too large';
 const EMPTY = Buffer.alloc(0);
 
 export class Framing {
-  /** Where `buf:read` goes on. */
+  /** The offset of the next `buf:read`. */
   position = 0;
-  /** Bytes of the packet that protocol_input announced; it is not asked again before they are there. */
+  /** The packet size that protocol_input announced. It is not called again until that many bytes have arrived. */
   private needed = 0;
-  /** The bytes lie in it from `start` to `end`. */
+  /** The buffered bytes are in the range from `start` to `end`. */
   private store: Buffer = EMPTY;
   private start = 0;
   private end = 0;
@@ -29,14 +29,14 @@ export class Framing {
     return this.end - this.start;
   }
 
-  /** Appends a copy of what was received. */
+  /** Appends a copy of the chunk. */
   append(chunk: Uint8Array): void {
     if (this.end + chunk.length > this.store.length) this.grow(chunk.length);
     this.store.set(chunk, this.end);
     this.end += chunk.length;
   }
 
-  /** To twice the size: a large packet comes in hundreds of pieces, and is not to be copied for each of them. */
+  /** At least doubles the capacity, so that a large packet is not copied again for each of its chunks. */
   private grow(more: number): void {
     const { length } = this;
     const grown = Buffer.allocUnsafe(Math.max(length + more, 2 * length));
@@ -46,18 +46,18 @@ export class Framing {
     this.end = length;
   }
 
-  /** Whether protocol_input has something to look at; if so, from the first byte. */
+  /** Resets the read position and returns true if there are enough bytes to call protocol_input. */
   begin(): boolean {
     this.position = 0;
     return this.length > 0 && this.length >= this.needed;
   }
 
-  /** Lent. */
+  /** Returns a borrowed view of all buffered bytes. */
   all(): Buffer {
     return this.store.subarray(this.start, this.end);
   }
 
-  /** The next `count` bytes, lent; null when fewer are there. */
+  /** Returns a borrowed view of the next `count` bytes, or null if fewer are buffered. */
   read(count: number): Buffer | null {
     if (count < 0 || this.position + count > this.length) return null;
     const from = this.start + this.position;
@@ -65,7 +65,7 @@ export class Framing {
     return this.store.subarray(from, from + count);
   }
 
-  /** What protocol_input returned: the size of the first packet. */
+  /** Takes the first packet, given the size that protocol_input returned. */
   take(size: number): Taken {
     this.needed = 0;
     if (size < 0) return { is: 'close', why: 'refused by protocol_input' };

@@ -1,4 +1,4 @@
-/** What `on_handshake` gets of an upgrade request, and what its results mean. */
+/** Converts an upgrade request to the arguments of `on_handshake`, and its results to a decision. */
 import type { HandshakeRequest } from '../core/connection.js';
 import { headerName } from './header-name.js';
 import type { HostFunction } from './lua-api/module.js';
@@ -10,7 +10,7 @@ export type HandshakeDecision =
 
 export const REFUSED_BY_ERROR: HandshakeDecision = { accept: false, status: 500, body: 'on_handshake failed' };
 
-/** Pushes the tables `headers` and `server`. */
+/** Pushes the `headers` and `server` tables. */
 export function pushUpgrade(stack: Stack, L: number, request: HandshakeRequest): void {
   pushHeaders(stack, L, request.headers);
   pushRecord(stack, L, {
@@ -22,7 +22,10 @@ export function pushUpgrade(stack: Stack, L: number, request: HandshakeRequest):
   });
 }
 
-/** Names as people write them; values of one name joined by ", ", cookies by "; " (RFC 6265, 5.4; RFC 9113, 8.2.3). */
+/**
+ * Pushes headers under their conventional capitalization. Repeated values are joined with ", ", and cookies with "; "
+ * (RFC 6265, 5.4; RFC 9113, 8.2.3).
+ */
 export function pushHeaders(stack: Stack, L: number, headers: HandshakeRequest['headers']): void {
   const joined = new Map<string, string>();
   for (const [name, value] of headers) {
@@ -32,7 +35,7 @@ export function pushHeaders(stack: Stack, L: number, headers: HandshakeRequest['
   pushRecord(stack, L, Object.fromEntries([...joined].map(([name, value]) => [headerName(name), value])));
 }
 
-/** `__index` of a table of headers: they are found by their names in any case, too. */
+/** Returns the `__index` metamethod that makes header lookups case-insensitive. */
 export function findHeader(stack: Stack): HostFunction {
   return (L) => {
     if (stack.type(L, 2) !== LUA_TYPE.string) return 0;
@@ -49,7 +52,10 @@ function pushRecord(stack: Stack, L: number, record: Readonly<Record<string, str
   }
 }
 
-/** What on_handshake returned: false refuses, a table may choose the subprotocol, everything else accepts. A text: an error of the script. */
+/**
+ * Interprets the results of on_handshake: false rejects, a table may select a subprotocol, and any other value accepts.
+ * Returns an error message if the results are invalid.
+ */
 export function readVerdict(
   stack: Stack,
   L: number,
@@ -59,16 +65,16 @@ export function readVerdict(
   const first = stack.getTop(L) - results + 1;
   const type = results === 0 ? LUA_TYPE.nil : stack.type(L, first);
   if (type === LUA_TYPE.table) return chosen(stack, L, first, request);
-  // So functions tell that they failed, and a check that failed must let nobody in.
+  // By Lua convention, `nil, err` means that a call failed. A failed check must not accept the client.
   if (type <= LUA_TYPE.nil && results > 1 && !stack.isNil(L, first + 1))
-    return `on_handshake returned nil and "${stack.describe(L, first + 1)}": return false to refuse a client, or nothing`;
+    return `on_handshake returned nil and "${stack.describe(L, first + 1)}"; return false to reject the client, or nothing to accept it`;
   if (type !== LUA_TYPE.boolean || stack.toBoolean(L, first) === 1) return { accept: true };
   const status = results > 1 && stack.type(L, first + 1) === LUA_TYPE.number ? stack.toNumber(L, first + 1) : 403;
   const body = results > 2 && stack.type(L, first + 2) === LUA_TYPE.string ? stack.checkText(L, first + 2) : '';
   return { accept: false, status: Number.isInteger(status) && status >= 400 && status <= 599 ? status : 403, body };
 }
 
-/** The `protocol` of a returned table. A client takes only one that it offered (RFC 6455, 4.1), so another is an error of the script. */
+/** Reads `protocol` from the returned table. It must be one that the client offered (RFC 6455, 4.1). */
 function chosen(stack: Stack, L: number, at: number, { headers }: HandshakeRequest): HandshakeDecision | string {
   stack.getField(L, at, 'protocol');
   const type = stack.type(L, -1);
@@ -78,5 +84,5 @@ function chosen(stack: Stack, L: number, at: number, { headers }: HandshakeReque
     .filter(([name]) => name === 'sec-websocket-protocol')
     .flatMap(([, value]) => value.split(','));
   if (type === LUA_TYPE.string && offered.some((one) => one.trim() === protocol)) return { accept: true, protocol };
-  return `on_handshake chose the subprotocol ${protocol}, which the client does not offer`;
+  return `on_handshake chose the subprotocol ${protocol}, which the client did not offer`;
 }

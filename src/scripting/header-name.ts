@@ -1,6 +1,6 @@
-/** Names of HTTP headers as people write them: they arrive in lower case, and are looked up in any. */
+/** Restores the conventional capitalization of HTTP header names, which arrive in lowercase. */
 
-/** Where the usual form is not one capital after each hyphen. */
+/** Names that do not simply capitalize the letter after each hyphen. */
 const ODD: ReadonlyMap<string, string> = new Map(
   [
     'Sec-WebSocket-Accept',
@@ -15,7 +15,7 @@ const ODD: ReadonlyMap<string, string> = new Map(
   ].map((name) => [name.toLowerCase(), name]),
 );
 
-/** `user-agent` → `User-Agent`. */
+/** Converts `user-agent` to `User-Agent`. */
 export function headerName(lowerCase: string): string {
   return ODD.get(lowerCase) ?? lowerCase.replace(/(?<=^|-)[a-z]/g, (letter) => letter.toUpperCase());
 }

@@ -1,6 +1,6 @@
 /**
- * A question of a door to its script: a call of a global function (`on_subscribe` …) with plain values, and what came back. Strings
- * are bytes both ways.
+ * Calls from a protocol adapter to a script hook such as `on_subscribe`, with plain values as arguments and results.
+ * Strings are bytes in both directions.
  */
 
 import type { HandshakeRequest } from '../core/connection.js';
@@ -10,24 +10,27 @@ import { LUA_TYPE, type Stack } from './vm/stack.js';
 import { pushJson } from './vm/values.js';
 
 export interface HookCall {
-  /** Name of the function; ask for one that the script defines. */
+  /** The name of a global function that the script defines. */
   readonly name: string;
-  /** What JSON.parse and parseExact give, and Uint8Array for strings of any bytes. */
+  /** Parsed JSON values, or a Uint8Array for a binary string. */
   readonly args: readonly unknown[];
-  /** Become `headers` of the last argument, which is an object then. */
+  /** Added as the `headers` field of the last argument, which must be an object. */
   readonly headers?: HandshakeRequest['headers'];
-  /** A table comes back as one JSON text; otherwise as its fields, of which tables are JSON texts. */
+  /**
+   * If true, a returned table is encoded as one JSON text. Otherwise it becomes a map of its fields, with nested tables
+   * as JSON.
+   */
   readonly whole?: boolean;
   /** Starts the function without waiting for the connection's other callbacks. The caller must await it before it reports the close. */
   readonly concurrent?: boolean;
-  /** Called once, perhaps at once. Null: the function failed, and the log says why. */
+  /** Called once, possibly synchronously. Null means that the hook failed and the error was logged. */
   done(answers: readonly Answer[] | null): void;
 }
 
 export type PlainAnswer = null | boolean | number | Buffer;
 export type Answer = PlainAnswer | ReadonlyMap<string, PlainAnswer>;
 
-/** Pushes name and arguments; returns how many values that were. */
+/** Pushes the hook's name and arguments, and returns the number of values pushed. */
 export function pushQuestion(stack: Stack, L: number, { name, args, headers }: HookCall): number {
   stack.pushText(L, name);
   for (const arg of args) pushJson(stack, L, arg);
@@ -45,7 +48,7 @@ export class HookResultReader {
     this.encoder = new JsonEncoder(stack);
   }
 
-  /** The topmost values; a text says what cannot be read. */
+  /** Converts the top `results` values, or returns an error message if one cannot be converted. */
   read(L: number, results: number, { name, whole = false }: HookCall): Answer[] | string {
     const first = this.stack.getTop(L) - results + 1;
     const answers: Answer[] = [];
@@ -56,7 +59,7 @@ export class HookResultReader {
       }
       return answers;
     } catch (problem) {
-      if (problem instanceof Unreadable) return `${name} returned what cannot be sent: ${problem.text}`;
+      if (problem instanceof Unreadable) return `${name} returned a value that cannot be sent: ${problem.text}`;
       throw problem;
     }
   }
@@ -68,7 +71,7 @@ export class HookResultReader {
     if (type === LUA_TYPE.boolean) return stack.toBoolean(L, at) === 1;
     if (type === LUA_TYPE.number) {
       const number = stack.toNumber(L, at);
-      // A long id, whose digits a number of JavaScript would not keep.
+      // An integer beyond 2^53, such as a long ID, is returned as text to keep its digits.
       return stack.isInteger(L, at) === 0 || Number.isSafeInteger(number) ? number : Buffer.from(stack.describe(L, at));
     }
     if (type === LUA_TYPE.string) return stack.copyBytes(L, at);

@@ -1,17 +1,17 @@
-/** What a script may do to the world outside its VM. node/script-host.ts provides it; tests have a fake in test/scripting/fake-host.ts. */
+/** The interface between a script and the rest of the node. node/script-host.ts implements it. */
 import type { Connection } from '../core/connection.js';
 import type { Mesh } from '../core/mesh/mesh.js';
 import type { ClientSubscribeOptions, PublishResult, SubscribeOutcome } from '../core/message.js';
 import type { Log, Meter } from '../core/ports.js';
 import type { InboundBudget } from '../flow-control/inbound-budget.js';
 
-/** What a script needs of a client's connection. */
+/** The part of a client connection that scripts use. */
 export type ScriptConnection = Omit<
   Connection,
   'contexts' | 'door' | 'deliver' | 'bufferedBytes' | 'ageSeconds' | 'maxSubscriptions' | 'maxPatterns'
 >;
 
-/** `length`: values that wait in the topic now; `error`: why this one was refused, in words for the script. */
+/** `length` is the topic's length after the push. `error` is the message that the script receives. */
 export type PushOutcome =
   | { readonly ok: true; readonly length: number }
   | { readonly ok: false; readonly error: string };
@@ -19,11 +19,11 @@ export type PushOutcome =
 export interface ScriptHost extends Pick<Mesh, 'positionOf' | 'history' | 'presence'> {
   readonly log: Log;
   readonly meter: Meter;
-  /** Bounds what clients have sent and nobody has handled; absent: only each by itself is bounded. */
+  /** The node-wide limit on unprocessed client input. If absent, only per-connection limits apply. */
   readonly unfinished?: InboundBudget;
   /**
-   * `done` is called once, later or at once. The channel was checked by the caller with core/channel-name.ts; a pattern goes by its
-   * name (core/pattern.ts).
+   * Calls `done` once, possibly synchronously. The caller must have validated the channel name. A pattern is passed
+   * under its internal name (core/pattern.ts).
    */
   subscribe(
     connection: ScriptConnection,
@@ -31,12 +31,18 @@ export interface ScriptHost extends Pick<Mesh, 'positionOf' | 'history' | 'prese
     done: (outcome: SubscribeOutcome) => void,
     wish?: ClientSubscribeOptions,
   ): void;
-  /** Its `user` or `info` has changed: it is shown as that from now on, also where it is already. */
+  /**
+   * Applies a change of the connection's `user` or `info` to presence, including the channels that it has already
+   * joined.
+   */
   shown(connection: ScriptConnection): void;
   unsubscribe(connection: ScriptConnection, channel: string): void;
-  /** Takes the connection off all its channels, or all its patterns. */
+  /** Unsubscribes the connection from all its channels or all its patterns. */
   unsubscribeAll(connection: ScriptConnection, kind: 'channel' | 'pattern'): void;
-  /** `data` is the host's from here on. `done` is null where nobody waits for the counts. Returns an error text, null when accepted. */
+  /**
+   * Takes ownership of `data`. Pass null for `done` if the delivery counts are not needed. Returns an error message, or
+   * null if the publish was accepted.
+   */
   publish(
     channel: string,
     data: Uint8Array,
@@ -44,10 +50,10 @@ export interface ScriptHost extends Pick<Mesh, 'positionOf' | 'history' | 'prese
     done: ((result: PublishResult) => void) | null,
     options?: { readonly key?: string; readonly traceparent?: string },
   ): string | null;
-  /** Sends to one client of any node. `done(null)` when it was handed over, else the reason in words. */
+  /** Sends to a client on any node. `done` receives null on success, or an error message. */
   send(clientId: string, data: Uint8Array, binary: boolean, done: (error: string | null) => void): void;
-  /** A connection of this node. */
+  /** Returns a connection on this node by its client ID. */
   connection(clientId: string): ScriptConnection | undefined;
-  /** Appends to this node's queue; `json` is the value as JSON text. */
+  /** Appends a JSON-encoded value to a topic in this node's queue. */
   queuePush(topic: string, clientId: string, json: string): PushOutcome;
 }

@@ -1,6 +1,6 @@
 /**
- * What a script makes of messages on their way to its clients: `protocol_encode` for one connection, `on_publish` for all that subscribed
- * with positions. Both run inside of whatever callback publishes, and may not wait.
+ * Hooks that transform outgoing messages: `protocol_encode` for one connection, and `on_publish` for all subscribers
+ * that requested positions. Both may run inside the callback that publishes, so they cannot suspend.
  */
 
 import { formatPosition } from '../core/history/position.js';
@@ -17,13 +17,13 @@ type After = (rest: Pick<Thread<ConnectionState>, 'L'>, outcome: Outcome) => voi
 export interface PresentationParts {
   readonly vm: Vm;
   defines(name: string): boolean;
-  /** Runs a callback that may not wait, and reports its error; `after` is called before this returns. */
+  /** Runs a callback synchronously, reports its error if any, and calls `after` before returning. */
   run(state: ConnectionState | null, entry: EntryName, after: After, push: (L: number) => number): void;
-  /** Tells of a result that cannot be sent. */
+  /** Reports a result that cannot be sent. */
   failed(entry: EntryName, error: string): void;
 }
 
-/** An on_publish that publishes is called again within itself; so deep it goes. */
+/** Maximum recursion depth for an on_publish that itself publishes. */
 const MAX_DEPTH = 16;
 
 export class OutboundHooks {
@@ -31,7 +31,7 @@ export class OutboundHooks {
 
   constructor(private readonly parts: PresentationParts) {}
 
-  /** Frames one payload for a connection; null when the script failed or gave nothing. */
+  /** Frames a payload for a connection. Returns null if the script failed or returned nothing. */
   encode(state: ConnectionState, data: Uint8Array): Uint8Array | null {
     const { vm, run } = this.parts;
     let framed: Buffer | null = null;
@@ -45,12 +45,15 @@ export class OutboundHooks {
     return framed;
   }
 
-  /** What is sent in the place of a message; null when the script failed or gave nothing. The message itself without an `on_publish`. */
+  /**
+   * Returns the transformed message, the original if `on_publish` is not defined, or null if it failed or returned
+   * nothing.
+   */
   publication(message: Message): Message | null {
     const { run, defines, failed } = this.parts;
     if (!defines('on_publish')) return message;
     if (this.depth >= MAX_DEPTH) {
-      failed('publication', `on_publish publishes within itself, ${MAX_DEPTH} deep`);
+      failed('publication', `on_publish published recursively more than ${MAX_DEPTH} levels deep`);
       return null;
     }
     let data: Buffer | null = null;
@@ -77,7 +80,7 @@ export class OutboundHooks {
     return 4;
   }
 
-  /** A result of a callback as bytes; null when it is no string, or empty. */
+  /** Returns one of a callback's results as bytes, or null if it is empty or not a string. */
   bytesAt(L: number, results: number, place: number): Buffer | null {
     const { stack } = this.parts.vm;
     if (results <= place) return null;

@@ -1,6 +1,6 @@
 /**
- * The loaded version of the scripts, and its replacement when a file changes. A newer version is compiled and run in an environment
- * of its own beside the running one; only when that went well it takes over. Callbacks that wait finish in the old one.
+ * Holds the running script version and replaces it when a file changes. The new version is compiled and run in its own
+ * environment, and takes over only if that succeeds. Suspended callbacks finish in the old version.
  */
 import { sep } from 'node:path';
 import { FilePoller, type Stamps } from '../config/file-poller.js';
@@ -12,23 +12,23 @@ import { ScriptFiles } from './script-files.js';
 import type { ScriptInfo, ScriptOptions } from './script-options.js';
 import { loadVersion, type ScriptVersion, type VersionParts } from './script-version.js';
 
-/** Looks at the files within reloadSeconds: one sees a change, the next one that it is complete. */
+/** Polls per reloadSeconds. One poll detects a change, and the next confirms that writing has finished. */
 const LOOKS = 2;
 
 export class Reloader {
   reloads = 0;
-  /** The files of the version that was tried last, which is being loaded, runs or was refused. */
+  /** The files of the most recent load attempt, whether it is in progress, succeeded or failed. */
   files: ScriptFiles;
   private version: ScriptVersion | null = null;
   private generation = 0;
-  /** Versions that were tried, and so the number of the newest. */
+  /** Number of load attempts, which is also the newest generation number. */
   private tried = 0;
   private watch: NodeJS.Timeout | undefined;
   private loadedAt = 0;
   private readonly changes = new FilePoller();
-  /** Why the newest files do not load. */
+  /** The error from the most recent load attempt, if it failed. */
   private refused: string | null = null;
-  /** The files of the version that runs. */
+  /** The files of the running version. */
   private runningFiles: ScriptFiles;
 
   constructor(
@@ -43,7 +43,7 @@ export class Reloader {
     parts.scheduler.show = (generation) => parts.environments.show(generation);
   }
 
-  /** The version that callbacks run in. */
+  /** The version that new callbacks use. */
   get running(): ScriptVersion {
     return this.version as ScriptVersion;
   }
@@ -54,7 +54,7 @@ export class Reloader {
     return { entry, version: this.runningFiles.digest(), seconds, refused: this.refused };
   }
 
-  /** Loads the first version and begins to watch; why it does not load, else null. */
+  /** Loads the first version and starts watching its files. Returns the load error, or null. */
   start(): string | null {
     const problem = this.load();
     if (problem === null && this.options.reloadSeconds > 0) {
@@ -63,7 +63,7 @@ export class Reloader {
     return problem;
   }
 
-  /** Swaps when a file has changed. A version that does not load is told once, and tried again after the next change. */
+  /** Reloads if a file has changed. A failed version is logged once and retried only after another change. */
   private look(): void {
     if (this.parts.scheduler.running !== null) return;
     const now = this.changes.since(this.files.seen);
@@ -76,7 +76,7 @@ export class Reloader {
     this.refused = problem;
     const { entry } = this.options;
     if (problem !== null) {
-      this.log.error('scripts were changed but do not load; the running version stays', {
+      this.log.error('script reload failed; keeping the running version', {
         event: 'scripts_refused',
         entry,
         problem,
@@ -84,7 +84,7 @@ export class Reloader {
       return;
     }
     this.reloads++;
-    this.log.info('scripts were swapped for the changed ones', {
+    this.log.info('scripts reloaded', {
       event: 'scripts_reloaded',
       entry,
       version: this.generation,
@@ -95,7 +95,7 @@ export class Reloader {
     clearInterval(this.watch);
   }
 
-  /** `known`: files of the version before, as they are now. */
+  /** `known` holds the current stamps of the previous version's files. */
   private load(known: Stamps = new Map()): string | null {
     const { scheduler } = this.parts;
     const generation = ++this.tried;
@@ -104,7 +104,7 @@ export class Reloader {
     const loaded = this.attempt(generation, files);
     if (typeof loaded === 'string') {
       this.timers.cancelOf(generation);
-      // What made it fail may be in a file that only the old version knew, or only the new one.
+      // Watch the files of both versions, because the fix may be in either.
       for (const [path, stamp] of known) if (!files.seen.has(path)) files.seen.set(path, stamp);
       return loaded;
     }
@@ -125,7 +125,7 @@ export class Reloader {
 
   private attempt(generation: number, files: ScriptFiles): ScriptVersion | string {
     const emptied = this.runningFiles.emptied();
-    if (emptied !== undefined) return `${emptied}: empty now, and it was not before`;
+    if (emptied !== undefined) return `${emptied}: the file has become empty`;
     let loaded = 'not enough memory' as ScriptVersion | string;
     this.access.beginLoad();
     try {

@@ -1,4 +1,4 @@
-/** The host functions behind lua/sandbox.lua: looks at the CPU limit, and pattern matching that can be interrupted. */
+/** Host functions for lua/sandbox.lua: CPU limit checks and interruptible pattern matching. */
 
 import type { HostFunction } from './lua-api/module.js';
 import { WAIT_TOKEN } from './scheduler.js';
@@ -8,7 +8,7 @@ import type { Vm } from './vm/vm.js';
 
 const CARET = 94;
 
-/** Pushes the table that lua/sandbox.lua gets. */
+/** Pushes the table of host functions for lua/sandbox.lua. */
 export function pushGuards(vm: Vm, L: number): void {
   const { stack } = vm;
   vm.pushFunctions(L, guards(vm));
@@ -23,7 +23,7 @@ function guards({ stack, cpu }: Vm): Record<string, HostFunction> {
       cpu.tick();
       return 0;
     },
-    /** The coroutine that runs from here on. */
+    /** Tells the CPU limit which coroutine runs next. */
     at(L) {
       cpu.enter(stack.lua.lua_tothread(L, 1));
       return 0;
@@ -48,7 +48,10 @@ function guards({ stack, cpu }: Vm): Record<string, HostFunction> {
       if (found === null) return nil(stack, L);
       return pushCapturesOrAll(stack, L, found);
     },
-    /** (s, p, from, last, anchored): the next match for gmatch and gsub that does not end where the last one did. */
+    /**
+     * scan(s, p, from, last, anchored) returns the next match for gmatch and gsub that does not end where the previous
+     * one did.
+     */
     scan(L) {
       const subject = bytesAt(stack, L, 1);
       const pattern = new LuaPattern(subject.bytes, bytesAt(stack, L, 2).bytes, look);
@@ -71,7 +74,7 @@ function guards({ stack, cpu }: Vm): Record<string, HostFunction> {
 interface Found {
   readonly first: number;
   readonly end: number;
-  /** Null: a plain search. */
+  /** Null for a plain-text search. */
   readonly pattern: LuaPattern | null;
   /** Pointer to the subject. */
   readonly subject: number;
@@ -87,10 +90,10 @@ function bytesAt(stack: Stack, L: number, at: number): { readonly pointer: numbe
   return { pointer, bytes: stack.heap().subarray(pointer, pointer + stack.lastLength()) };
 }
 
-/** Bytes that make a pattern of a text, as string.find sees it; without any of them it searches for the text itself. */
+/** Characters that are special in a pattern. Without any of them, string.find does a plain-text search. */
 const SPECIAL = new Set(Buffer.from('^$*+?.([%-'));
 
-/** (s, p, init, plain): the first match from init on. */
+/** Finds the first match for the arguments (s, p, init, plain). */
 function search(stack: Stack, L: number, look: () => void, isFind: boolean): Found | null {
   const init = Number(stack.checkInteger(L, 3));
   const subject = bytesAt(stack, L, 1);

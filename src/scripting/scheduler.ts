@@ -1,7 +1,7 @@
 /**
- * Callbacks as coroutines: each runs on a pooled lua_State, may wait for something of the host, and is resumed with its results.
- * Only one runs at a time. What happens meanwhile in the host (a socket that closes, a wait that ends) starts when the
- * running one waits or has ended; only `protocol_encode` runs inside of another callback.
+ * Runs callbacks as coroutines on pooled Lua threads. A callback can suspend for an asynchronous host call and is
+ * resumed with its results. Only one callback runs at a time: host events that occur meanwhile are deferred until it
+ * suspends or finishes. Only the outbound hooks run nested inside another callback.
  */
 
 import { JsonEncoder } from './lua-api/json-encode.js';
@@ -12,38 +12,38 @@ import type { Vm } from './vm/vm.js';
 
 const LUA_OK = 0;
 const LUA_YIELD = 1;
-/** Not a status of Lua's: see `enter`. */
+/** Our own status, for a JavaScript exception that escaped lua_resume (see `enter`). */
 const LUA_BROKEN = -1;
-/** What a coroutine yields when the host shall suspend its callback: a light userdata that scripts cannot make. */
+/** The value that a coroutine yields to suspend its callback. It is a light userdata, which scripts cannot create. */
 export const WAIT_TOKEN = 2;
-/** Idle coroutines kept for the next callbacks; about 1 KB each. */
+/** Maximum number of idle threads in the pool. Each uses about 1 KB. */
 const KEPT_IDLE = 256;
-/** One callback of so many is measured: two looks at the clock cost a tenth of a small one. */
+/** Only one in this many callbacks is timed, because reading the clock twice is costly relative to a small callback. */
 const MEASURED = 32;
 
-/** How a callback ended: the number of results at the top of its stack, or what went wrong. */
+/** The outcome of a callback: the number of results on top of its stack, or an error. */
 export interface Outcome {
   readonly results: number;
-  /** Message and traceback; null when it went well. */
+  /** The message and traceback, or null on success. */
   readonly error: string | null;
 }
 
-/** A coroutine and the callback on it. `owner` and `done` belong to whoever started it. */
+/** A Lua thread and the callback that it is running. The caller of `take` supplies `owner` and `done`. */
 export interface Thread<Owner> {
   readonly L: number;
   readonly ref: number;
   owner: Owner | null;
-  /** Of the callback, for logs and counts: "on_message". */
+  /** The callback's name for logs and metrics, such as "on_message". */
   name: string;
-  /** Milliseconds that the callback ran so far; negative when it is not measured. */
+  /** The callback's run time so far in milliseconds, or a negative value if it is not being timed. */
   ranMs: number;
   done: (thread: Thread<Owner>, outcome: Outcome) => void;
-  /** Counts the waits of this coroutine, so that a wait that was given up wakes nobody. */
+  /** Identifies the current wait, so that an abandoned wait cannot resume a later callback. */
   ticket: number;
   waiting: boolean;
-  /** False for a script's top level and for protocol_encode. */
+  /** False for a script's top level and for the outbound hooks. */
   mayWait: boolean;
-  /** The loaded version whose function runs. */
+  /** The script version that the callback belongs to. */
   generation: number;
 }
 
@@ -55,30 +55,33 @@ export interface SchedulerCounts {
 
 export class Scheduler<Owner> {
   running: Thread<Owner> | null = null;
-  /** The version that callbacks belong to from now on. */
+  /** The script version for new callbacks. */
   generation = 0;
   readonly counts: SchedulerCounts = { callbacks: 0, errors: 0, waiting: 0 };
-  /** Callbacks started, by name. */
+  /** Number of callbacks started, by name. */
   readonly started: Record<string, number> = {};
   private readonly idle: Thread<Owner>[] = [];
   private deferred: (() => void)[] = [];
   private readonly out: number;
   private closed = false;
-  /** The version whose methods strings have now. */
+  /** The version that string methods currently come from. */
   private shown = 0;
-  /** Gives strings the methods of a version (environment.ts); set before the first callback. */
+  /** Points string methods at a version (environment.ts). Must be set before the first callback. */
   show: (generation: number) => void = NOTHING;
 
   constructor(
     private readonly vm: Vm,
     private readonly maxWaiting: number,
-    /** Takes the run time of every MEASURED-th callback. */
+    /** Receives the run time of each timed callback. */
     private readonly ran: (ms: number) => void,
   ) {
     this.out = vm.stack.lua.malloc(4);
   }
 
-  /** A coroutine with an empty stack: push a function and its arguments on its L, then `start` it. Null: no memory for one. */
+  /**
+   * Returns a thread with an empty stack, or null if memory is exhausted. Push a function and its arguments, then call
+   * `start`.
+   */
   take(owner: Owner | null, name: string, done: Thread<Owner>['done']): Thread<Owner> | null {
     const thread = this.idle.pop() ?? this.make();
     if (thread === null) return null;
@@ -90,7 +93,10 @@ export class Scheduler<Owner> {
     return thread;
   }
 
-  /** Runs the function under `args` arguments until it waits or ends; then `done` of the thread was or will be called. */
+  /**
+   * Calls the pushed function with `args` arguments. The thread's `done` runs when the function finishes, now or after
+   * a wait.
+   */
   start(thread: Thread<Owner>, args: number): void {
     this.started[thread.name] = (this.started[thread.name] ?? 0) + 1;
     const measured = this.counts.callbacks++ % MEASURED === 0;
@@ -99,14 +105,14 @@ export class Scheduler<Owner> {
     this.resume(thread, args);
   }
 
-  /** Lets go of a coroutine that was taken and cannot be used: there was no memory for its arguments. */
+  /** Releases a thread that cannot be started because there was no memory for its arguments. */
   discard(thread: Thread<Owner>): void {
     thread.owner = null;
     this.vm.stack.release(this.vm.L, thread.ref);
     this.vm.relieve();
   }
 
-  /** A coroutine that has ended is kept for the next callback. */
+  /** Returns a finished thread to the pool. */
   private giveBack(thread: Thread<Owner>): void {
     const { stack } = this.vm;
     thread.owner = null;
@@ -116,27 +122,27 @@ export class Scheduler<Owner> {
     else this.vm.stack.release(this.vm.L, thread.ref);
   }
 
-  /** Runs `fn` now, or when the running callback waits or has ended. */
+  /** Runs `fn` now, or as soon as the running callback suspends or finishes. */
   later(fn: () => void): void {
     if (this.running === null) fn();
     else this.deferred.push(fn);
   }
 
-  /** See ModuleHost.wait. */
+  /** Implements ModuleHost.wait. */
   wait(L: number, start: (resume: Resume) => void): number {
     const thread = this.running;
     if (thread === null || !thread.mayWait) {
       throw new ScriptError(
-        'this call waits, which is not possible at the top level of a script or in protocol_encode',
+        'asynchronous calls are not possible at the top level of a script or in protocol_encode',
       );
     }
     if (this.vm.stack.lua.lua_isyieldable(L) === 0) {
       throw new ScriptError(
-        'this call waits, which is not possible here (inside of a function given to table.sort or string.gsub)',
+        'asynchronous calls are not possible inside a function passed to table.sort or string.gsub',
       );
     }
     if (this.counts.waiting >= this.maxWaiting) {
-      throw new ScriptError(`more than ${this.maxWaiting} callbacks wait (lua.waitingCallbacks)`);
+      throw new ScriptError(`more than ${this.maxWaiting} callbacks are waiting (lua.waitingCallbacks)`);
     }
     const ticket = ++thread.ticket;
     let results: PushResults | null = null;
@@ -146,14 +152,15 @@ export class Scheduler<Owner> {
       if (thread.waiting) this.later(() => this.wake(thread, ticket, push));
     });
     if (results !== null) return (results as PushResults)(L);
-    // It is set already when a wait before this one could not suspend: a coroutine of the script inside of a table.sort function.
+    // `waiting` is already set if an earlier wait failed to suspend, as in a script's coroutine inside a table.sort
+    // function.
     if (!thread.waiting) this.counts.waiting++;
     thread.waiting = true;
     this.vm.stack.lua.lua_pushlightuserdata(L, WAIT_TOKEN);
     return this.vm.stack.lua.lua_yieldk(L, 1, 0, 0);
   }
 
-  /** Nothing is resumed any more. */
+  /** Stops resuming callbacks. */
   close(): void {
     this.closed = true;
     this.deferred = [];
@@ -162,7 +169,8 @@ export class Scheduler<Owner> {
   private wake(thread: Thread<Owner>, ticket: number, push: PushResults): void {
     if (this.closed || !thread.waiting || thread.ticket !== ticket) return;
     let results = 0;
-    // Without memory for the results the callback goes on with nil; its next allocation says why.
+    // If the results do not fit in memory, the callback resumes with nil, and its next allocation raises the memory
+    // error.
     this.vm.attempt(() => {
       results = push(thread.L);
     });
@@ -201,7 +209,9 @@ export class Scheduler<Owner> {
     this.show(generation);
   }
 
-  /** lua_resume. What comes out of it as an exception is no Lua error but a bug or the end of our own stack; the coroutine is lost. */
+  /**
+   * Calls lua_resume. A JavaScript exception here means a bug or a native stack overflow, and the thread is abandoned.
+   */
   private enter(thread: Thread<Owner>, from: number, args: number): number {
     const { lua } = this.vm.stack;
     const stack = lua.stackSave();
@@ -209,7 +219,7 @@ export class Scheduler<Owner> {
       return lua.lua_resume(thread.L, from === 0 ? this.vm.L : from, args, this.out);
     } catch (thrown) {
       lua.stackRestore(stack);
-      this.vm.log.error('Lua was left by an exception', { error: String((thrown as Error).stack ?? thrown) });
+      this.vm.log.error('unexpected JavaScript exception in the Lua VM', { error: String((thrown as Error).stack ?? thrown) });
       return LUA_BROKEN;
     }
   }
@@ -233,7 +243,7 @@ export class Scheduler<Owner> {
     }
     this.counts.errors++;
     if (status === LUA_BROKEN)
-      return thread.done(thread, { results: 0, error: 'the callback was lost, see the line before' });
+      return thread.done(thread, { results: 0, error: 'the callback was aborted by an internal error; see the previous log entry' });
     const error = this.explain(thread, status);
     this.unwind(thread);
     if (stopped) this.vm.cpu.calm(thread.L);
@@ -241,7 +251,7 @@ export class Scheduler<Owner> {
     this.giveBack(thread);
   }
 
-  /** Empties the stack of a coroutine that failed, which calls __close of what is on it: they run under the limits as well. */
+  /** Resets a failed thread. This runs its __close handlers, which are also subject to the limits. */
   private unwind({ L }: Thread<Owner>): void {
     const { cpu, stack } = this.vm;
     const outer = cpu.running;
@@ -251,7 +261,7 @@ export class Scheduler<Owner> {
     cpu.running = outer;
   }
 
-  /** Runs what was put off, and ends the CPU slice when nothing runs any more. */
+  /** Ends the CPU time slice and runs deferred work. */
   private settle(): void {
     this.vm.cpu.end();
     if (this.vm.isShort) this.vm.relieve();
@@ -265,7 +275,7 @@ export class Scheduler<Owner> {
     }
   }
 
-  /** Message and traceback of a coroutine that failed; its stack is still as it was at the error. */
+  /** Returns the message and traceback of a failed thread, whose stack must still be intact. */
   private explain(thread: Thread<Owner>, status: number): string {
     const { vm } = this;
     const { stack } = vm;
@@ -284,11 +294,14 @@ export class Scheduler<Owner> {
     );
     const { failure } = stack;
     const reason =
-      failure?.L === thread.L && ABOUT_NIL.test(message) ? ` (before it a call had failed: ${failure.text})` : '';
+      failure?.L === thread.L && ABOUT_NIL.test(message) ? ` (an earlier call failed: ${failure.text})` : '';
     return withPosition(withDialect(message + reason, vm.dialect), trace);
   }
 
-  /** The text that `error` was given, or what else it was given; of a number or a table also what is in it. */
+  /**
+   * Returns the error message. For a value that is not a string, returns its type and, for numbers and tables, its
+   * contents.
+   */
   private errorText(L: number): string {
     const { vm } = this;
     const { stack } = vm;
@@ -334,18 +347,20 @@ export class Scheduler<Owner> {
   }
 }
 
-/** Bytes of an error's own text that are told; a script may raise any string. */
+/** Error messages are truncated to this many bytes, because a script can raise any string. */
 const LONGEST_ERROR = 8192;
 const NOTHING = (): void => undefined;
 
-/** Errors of a script that went on with the nil of a call that failed: `mix.websocket():send(…)` in a timer, `response.body` without a response. */
+/** Matches errors caused by using the nil result of a failed call, such as `mix.websocket():send(…)` in a timer. */
 const ABOUT_NIL = /(?: a nil value(?: \((?:local|upvalue) '[^']*'\))?|, got nil\))$/;
 
-/** An error without a position (memory, a native function's own) gets that of the innermost line of the script. */
+/**
+ * Appends the traceback. An error without a position, such as a memory error, gets that of the innermost script line.
+ */
 function withPosition(message: string, trace: string): string {
   const lines = trace.split('\n').filter((line) => !line.includes('[?]') && !line.includes('[C]: in ?'));
   const traceback = lines.slice(1).join('\n');
-  // Lua knows no name for a function of its own that ours called.
+  // Lua cannot name a built-in function that one of our wrappers called, so take the name from the traceback.
   const called = /^\s*\[C\]: in function '(?:_G\.)?([^']+)'/m.exec(trace)?.[1];
   if (called !== undefined) message = message.replace("to '?' (", `to '${called}' (`);
   if (message === 'not enough memory') message += ' (lua.memoryLimitMb)';

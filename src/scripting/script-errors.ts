@@ -1,29 +1,29 @@
-/** What went wrong in the scripts of one server: counted, logged, and the latest kept with their tracebacks for people. */
+/** Counts and logs a listener's script errors, and retains the most recent ones for the admin API. */
 import type { Log, Meter } from '../core/ports.js';
 import { setBounded } from '../core/util/bounded-map.js';
 import { TokenBucket } from '../core/util/token-bucket.js';
 
 /**
- * Errors that are logged at once, and then per second; more are counted only, and the next line is about those. A client that has found
- * an error can cause thousands a second, for months, and a line with its traceback may have kilobytes.
+ * Burst size and rate for logging errors. Further errors are only counted, and the next log entry reports their number.
+ * A client can trigger thousands of errors per second, and each traceback can take kilobytes.
  */
 const LOGGED_AT_ONCE = 100;
 const LOGGED_PER_SECOND = 1;
-/** Different errors that are kept, and what is kept of each. */
+/** Maximum number of distinct errors to retain, and the maximum length of each. */
 const KEPT = 20;
 const KEPT_CHARACTERS = 4000;
 
 export interface RecentError {
-  /** Milliseconds since 1970, of the last time. */
+  /** Time of the latest occurrence, in Unix milliseconds. */
   readonly at: number;
   readonly callback: string;
-  /** Message and traceback. */
+  /** The message and traceback. */
   readonly error: string;
   readonly times: number;
 }
 
 export class ScriptErrors {
-  /** By callback and text, the latest last. */
+  /** Keyed by callback and message, with the most recent last. */
   private readonly kept = new Map<string, RecentError>();
   private readonly lines: TokenBucket;
   private notLogged = 0;
@@ -39,11 +39,11 @@ export class ScriptErrors {
     return [...this.kept.values()].reverse();
   }
 
-  /** `client`: whose callback it was, where it was somebody's. */
+  /** Records an error. `client` is the ID of the callback's connection, if it has one. */
   add(callback: string, error: string, client: string | undefined): void {
     this.host.meter.count('lua_errors_total', 1, callback);
     this.keep(callback, error.slice(0, KEPT_CHARACTERS));
-    if (this.mayLog()) this.host.log.error('error in a script', { event: 'script_failed', callback, client, error });
+    if (this.mayLog()) this.host.log.error('script error', { event: 'script_failed', callback, client, error });
   }
 
   private keep(callback: string, error: string): void {
@@ -57,7 +57,7 @@ export class ScriptErrors {
       this.notLogged++;
       return false;
     }
-    if (this.notLogged > 0) this.host.log.error('more Lua errors than are logged', { notLogged: this.notLogged });
+    if (this.notLogged > 0) this.host.log.error('some script errors were not logged because of rate limiting', { notLogged: this.notLogged });
     this.notLogged = 0;
     return true;
   }

@@ -1,6 +1,7 @@
 /**
- * The files of one script: the entry and the modules it required, all under the folder of the entry, whatever a name or a
- * symbolic link says; or, where it has no file of that name, the modules that ship with lumesh (lua/). Reading is synchronous: it happens at start, at a swap, and at a module's first `require`.
+ * Resolves and reads a script's entry file and modules. A module must be inside the entry's folder, even after
+ * following symbolic links. Otherwise `require` falls back to the bundled modules in lua/. Reads are synchronous,
+ * because they happen only on a load or a module's first `require`.
  */
 import { createHash } from 'node:crypto';
 import { readFileSync, realpathSync } from 'node:fs';
@@ -8,15 +9,15 @@ import { basename, dirname, join, sep } from 'node:path';
 import { isEmpty, stampOf } from '../config/file-poller.js';
 import { packagePath } from '../runtime/package-path.js';
 
-/** lua/ of the repository or package. */
+/** The folder of bundled modules. */
 const SHIPPED = packagePath('lua');
 const MAX_SCRIPT_BYTES = 4 * 1024 * 1024;
 const MAX_NAME_BYTES = 200;
-/** Files of one script, those included that were asked for and not there: each is looked at for changes. */
+/** Maximum number of files per script. Missing modules count too, because they are also polled for changes. */
 const MAX_FILES = 1000;
 
 export interface ReadScript {
-  /** Relative to the script folder: what errors call it. */
+  /** The path relative to the script folder, as shown in error messages. */
   readonly name: string;
   readonly text: Buffer;
 }
@@ -25,47 +26,47 @@ export type FoundModule = { readonly path: string } | { readonly problem: string
 
 export class ScriptFiles {
   readonly folder: string;
-  /** Path → stamp of what was read, or asked for and not there: what a reload watches. */
+  /** Stamps by path for every file that was read or looked up. The reloader watches these files. */
   readonly seen = new Map<string, string>();
   /** Source text by file name, in the order in which the files were read. */
   readonly sources = new Map<string, string>();
-  /** Paths of the files that had a text. */
+  /** Paths of the files that were not empty when read. */
   private readonly filled = new Set<string>();
-  /** Name → hash of the text that was read. */
+  /** Content hashes by file name. */
   private readonly texts = new Map<string, string>();
 
   constructor(private readonly entryPath: string) {
     this.folder = dirname(entryPath);
   }
 
-  /** The entry file, or why it cannot be read. */
+  /** Returns the entry file or an error message. */
   entry(): ReadScript | string {
     return this.read(this.entryPath);
   }
 
-  /** Where `require(name)` finds its file: "a.b" and "a/b" are a/b.lua under the folder. */
+  /** Resolves a module name. Both "a.b" and "a/b" refer to a/b.lua in the script folder. */
   find(name: string): FoundModule {
     if (!/^[^./\\\0]+([./][^./\\\0]+)*$/.test(name)) {
-      return { problem: `module '${name}' refused: names are "a.b" or "a/b", inside of the script folder` };
+      return { problem: `module '${name}' refused: expected a name such as "a.b" or "a/b" inside the script folder` };
     }
     if (Buffer.byteLength(name) > MAX_NAME_BYTES)
-      return { problem: `module '${name.slice(0, 32)}…' refused: a name of over ${MAX_NAME_BYTES} bytes` };
+      return { problem: `module '${name.slice(0, 32)}…' refused: the name exceeds ${MAX_NAME_BYTES} bytes` };
     const relative = `${name.replaceAll('.', '/')}.lua`;
     const path = join(this.folder, relative);
     if (!this.seen.has(path) && this.seen.size >= MAX_FILES)
-      return { problem: `module '${name}' refused: the script has asked for ${MAX_FILES} files already` };
+      return { problem: `module '${name}' refused: the script has already requested ${MAX_FILES} files` };
     if (isWithin(path, this.folder)) return { path };
     this.seen.set(path, stampOf(path));
     if (this.seen.get(path) !== '')
-      return { problem: `module '${name}' refused: ${relative} leads out of the script folder` };
+      return { problem: `module '${name}' refused: ${relative} resolves outside the script folder` };
     const shipped = join(SHIPPED, relative);
     if (isWithin(shipped, SHIPPED)) return { path: shipped };
     return {
-      problem: `module '${name}' not found: no file ${relative} in the script folder, and none that ships with lumesh`,
+      problem: `module '${name}' not found: no file ${relative} in the script folder or among the bundled modules`,
     };
   }
 
-  /** A file's text, or why it cannot be read. */
+  /** Returns a file's contents or an error message. */
   read(path: string): ReadScript | string {
     const name = path === this.entryPath ? basename(path) : this.nameOf(path);
     const stamp = stampOf(path);
@@ -82,7 +83,7 @@ export class ScriptFiles {
     }
   }
 
-  /** Eight digits that stand for what was read, whatever folder it came from. */
+  /** Returns an 8-digit hash of the files that were read. It does not depend on their folder. */
   digest(): string {
     const all = [...this.texts].map((one) => one.join(' ')).sort();
     return createHash('sha256').update(all.join('\n')).digest('hex').slice(0, 8);
@@ -93,7 +94,10 @@ export class ScriptFiles {
     return path.startsWith(own) ? path.slice(own.length) : path.slice(SHIPPED.length + 1);
   }
 
-  /** A file that had a text and has none now: what a full disk or an interrupted program leaves, and no new version. */
+  /**
+   * Returns a file that has become empty since it was read. That suggests a full disk or an interrupted write, not a
+   * new version.
+   */
   emptied(): string | undefined {
     return [...this.filled].find(isEmpty);
   }
@@ -101,13 +105,13 @@ export class ScriptFiles {
 
 const BYTE_ORDER_MARK = Buffer.from('\ufeff');
 
-/** As Lua itself reads files: a byte order mark is passed over, and a first line that begins with # (`#!/usr/bin/lua`) is a comment. */
+/** Skips a byte order mark and turns a leading `#` line into a comment, as Lua's own file loader does. */
 function withoutOpening(text: Buffer): Buffer {
   const rest = text.indexOf(BYTE_ORDER_MARK) === 0 ? text.subarray(BYTE_ORDER_MARK.length) : text;
   return rest[0] === '#'.charCodeAt(0) ? Buffer.concat([Buffer.from('--'), rest]) : rest;
 }
 
-/** Whether the file is there, and in that folder also when links are followed. */
+/** Returns true if the file exists and is inside the folder after resolving symbolic links. */
 function isWithin(path: string, folder: string): boolean {
   try {
     return realpathSync(path).startsWith(withSlash(realpathSync(folder)));
@@ -116,7 +120,7 @@ function isWithin(path: string, folder: string): boolean {
   }
 }
 
-/** The root folder has one, the others do not. */
+/** Adds a trailing separator unless the path has one, as the root directory does. */
 function withSlash(folder: string): string {
   return folder.endsWith(sep) ? folder : folder + sep;
 }

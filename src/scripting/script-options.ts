@@ -1,4 +1,6 @@
-/** What one configured server tells its script: a server's and the `lua` settings together (config/schema.ts has types, defaults and docs). */
+/**
+ * A script's options: the settings of its listener combined with the `lua` section. config/schema.ts documents them.
+ */
 import type { ClientsConfig } from '../config/clients-schema.js';
 import type { LuaConfig, ServerConfig } from '../config/schema.js';
 import type { PaceLimits } from './callback-throttle.js';
@@ -19,37 +21,39 @@ export type ScriptOptions = Pick<ServerConfig, 'protocol' | 'bind' | 'entry' | '
   > & {
     /** The listener inherits these settings unless its `options` override them. */
     readonly clients?: ClientsConfig;
-    /** Where somebody calls whole floods within one event-loop turn and wants them handled in it (tests, benchmarks). */
+    /**
+     * Overrides the callback throttle, for tests and benchmarks that send many messages in one event-loop iteration.
+     */
     readonly pace?: PaceLimits;
   };
 
 export interface ScriptStats {
-  /** Callbacks started, and those that ended with an error. */
+  /** Numbers of callbacks that were started and that failed. */
   readonly callbacks: number;
   readonly errors: number;
-  /** Callbacks that wait now. */
+  /** Number of suspended callbacks. */
   readonly waiting: number;
-  /** Connections that the script knows. */
+  /** Number of connections that the script tracks. */
   readonly connections: number;
-  /** Timers that are set. */
+  /** Number of active timers. */
   readonly timers: number;
-  /** Times the scripts were swapped for a newer version. */
+  /** Number of successful reloads. */
   readonly reloads: number;
-  /** Bytes that the VM holds. */
+  /** Bytes that Lua has allocated. */
   readonly memoryBytes: number;
-  /** WebAssembly memory of the VM, which never shrinks: those bytes and what malloc keeps around them. */
+  /** Size of the VM's WebAssembly memory, which includes allocator overhead and never shrinks. */
   readonly reservedBytes: number;
 }
 
 export interface ScriptInfo {
-  /** The entry file with its folder. */
+  /** The entry file and its parent folder. */
   readonly entry: string;
-  /** The same on every node that runs the same files. */
+  /** A hash that is the same on every node that runs the same files. */
   readonly version: string;
-  /** Since it was loaded. */
+  /** Seconds since the running version was loaded. */
   readonly seconds: number;
-  /** Why the files as they are now do not load; null while they run. */
+  /** The load error of the files on disk, or null if they are running. */
   readonly refused: string | null;
-  /** What went wrong lately, the last one first. */
+  /** Recent errors, newest first. */
   readonly latest: readonly RecentError[];
 }

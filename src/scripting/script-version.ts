@@ -1,7 +1,4 @@
-/**
- * One loaded version of the scripts: a global table of its own, the entry file and the modules it required, and references to the
- * functions that callbacks go through. `load` runs the top level; what goes wrong there is an error text with file and line.
- */
+/** One loaded version of a script: its own global table, and references to its callback entry points. */
 
 import type { Environments } from './environment.js';
 import type { HostFunction } from './lua-api/module.js';
@@ -11,7 +8,7 @@ import { IDLE_BACKSLASH, withoutIdleBackslashes } from './vm/dialect.js';
 import { LUA_TYPE } from './vm/stack.js';
 import type { Vm } from './vm/vm.js';
 
-/** What lua/dispatch.lua returns, in order, and what each is called in logs and counts. */
+/** The entry points that lua/dispatch.lua returns, in order, with their names in logs and metrics. */
 export const CALLBACK_NAMES = {
   message: 'on_message',
   handshake: 'on_handshake',
@@ -31,13 +28,13 @@ const ENTRIES = Object.keys(CALLBACK_NAMES) as EntryName[];
 export interface ScriptVersion {
   readonly generation: number;
   readonly entries: Readonly<Record<EntryName, bigint>>;
-  /** Whether the script has a global function of this name now. */
+  /** Returns true if the script currently has a global function with this name. */
   defines(name: string): boolean;
-  /** Its global functions that are named like callbacks. */
+  /** Returns the global functions whose names look like callbacks. */
   callbacks(): string[];
-  /** Whether there is anything under a dotted name: `mix.mesh.publish`. */
+  /** Returns true if a dotted name such as `mix.mesh.publish` is defined. */
   finds(name: string): boolean;
-  /** Lets go of everything; callbacks that still wait keep what they use. */
+  /** Releases the version's references. Suspended callbacks keep alive whatever they still use. */
   release(): void;
 }
 
@@ -45,12 +42,14 @@ export interface VersionParts {
   readonly vm: Vm;
   readonly scheduler: Scheduler<unknown>;
   readonly environments: Environments;
-  /** Host functions of lua/dispatch.lua and lua/require.lua. */
+  /** Host functions for lua/dispatch.lua and lua/require.lua. */
   readonly dispatching: Readonly<Record<string, HostFunction>>;
   readonly requiring: { readonly find: HostFunction; readonly load: HostFunction; readonly done: HostFunction };
 }
 
-/** Compiles and runs the entry file in a fresh environment. A string: why it does not load. */
+/**
+ * Compiles and runs the entry file in a new environment. On failure, returns an error message with the file and line.
+ */
 export function loadVersion(parts: VersionParts, generation: number, files: ScriptFiles): ScriptVersion | string {
   const { vm } = parts;
   const { L, stack } = vm;
@@ -72,7 +71,7 @@ export function loadVersion(parts: VersionParts, generation: number, files: Scri
   }
 }
 
-/** `env`: the script's globals, a table in the registry. */
+/** `env` is the registry reference of the script's global table. */
 function versionOf(
   { L, stack }: Vm,
   generation: number,
@@ -129,7 +128,7 @@ function pushEntries({ vm, environments, dispatching }: VersionParts, env: numbe
   return refs;
 }
 
-/** On a coroutine, so that the limits hold and an error has a traceback. */
+/** Runs the entry file on a scheduler thread, so that the limits apply and errors have a traceback. */
 function runEntry({ vm, scheduler }: VersionParts, env: number, files: ScriptFiles, generation: number): string | null {
   const { L, stack } = vm;
   const entry = files.entry();
@@ -148,7 +147,9 @@ function runEntry({ vm, scheduler }: VersionParts, env: number, files: ScriptFil
   return failed;
 }
 
-/** Compiles a file of the script with the table at `env` as its global table; pushes the function on the main state. */
+/**
+ * Compiles a script file with the table at index `env` as its globals, and pushes the function onto the main thread.
+ */
 function compileIn(vm: Vm, env: number, file: ReadScript): string | null {
   const name = `@${file.name}`;
   let problem = vm.compile(vm.L, file.text, name);
@@ -166,7 +167,7 @@ function setRequire({ vm, environments, requiring }: VersionParts, env: number):
   vm.call(vm.L, 3, 0);
 }
 
-/** The host functions of lua/require.lua; `files` are those of the version that is being loaded or runs. */
+/** Returns the host functions for lua/require.lua. `files` returns the files of the loading or running version. */
 export function requireFunctions(vm: Vm, files: () => ScriptFiles): VersionParts['requiring'] {
   const { stack } = vm;
   return {
@@ -176,7 +177,7 @@ export function requireFunctions(vm: Vm, files: () => ScriptFiles): VersionParts
       stack.pushText(L, found.path);
       return 1;
     },
-    /** (env, path): the compiled module, or nil and the problem. */
+    /** load(env, path) returns the compiled module, or nil and an error. */
     load(L) {
       const file = files().read(stack.checkText(L, 2));
       if (typeof file === 'string') return stack.pushFailure(L, file);
@@ -188,7 +189,10 @@ export function requireFunctions(vm: Vm, files: () => ScriptFiles): VersionParts
       stack.setTop(vm.L, top);
       return problem === null ? 1 : stack.pushFailure(L, problem);
     },
-    /** Not in Lua, where it would not run for a callback that is being stopped. */
+    /**
+     * Clears a module's loading marker. This is a host function because Lua code cannot run while a callback is being
+     * stopped.
+     */
     done(L) {
       stack.setTop(L, 1);
       stack.pushNil(L);

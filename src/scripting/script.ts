@@ -1,7 +1,6 @@
 /**
- * The scripts of one configured server: what the gateway calls for its connections, what the API calls for their contexts, and the
- * life of the VM behind it. The parts: vm (Lua), scheduler (callbacks as coroutines), callback-order (one after the other for each
- * connection), reloader (versions), mix/ (what scripts may call).
+ * A listener's script. This file wires together the VM, the scheduler, the Lua API and the reloader, and manages their
+ * lifetime.
  */
 import { ClientAccess } from '../access/client-access.js';
 import { mergeOptions } from '../access/listener-options.js';
@@ -27,10 +26,13 @@ import { luaFile } from './vm/files.js';
 import { LUA_TYPE } from './vm/stack.js';
 import { Vm } from './vm/vm.js';
 
-/** How often counts are handed to the meter. */
+/** Interval for reporting callback counts to the metrics. */
 const COUNT_MS = 1000;
 
-/** Loads the entry file. Throws MeshError naming file and line when it is missing, does not parse or fails at its top level. */
+/**
+ * Loads the entry file. Throws a MeshError with the file and line if it is missing, does not parse or fails at its top
+ * level.
+ */
 export async function createScript(options: ScriptOptions, host: ScriptHost): Promise<Script> {
   const listener = new ClientAccess(mergeOptions(options, options.clients), host.log, host.meter);
   const access = new ScriptAccess(listener, options.protocol, host.log);
@@ -87,9 +89,9 @@ interface OwnParts {
   readonly methods: Methods;
 }
 
-/** What the gateway, doors and the API call (Callbacks), what people are told, and the end. */
+/** Extends the callbacks with context access, statistics and shutdown. */
 export class Script extends Callbacks {
-  /** Until it is closed. */
+  /** True until the script is closed. */
   loaded = true;
   private readonly rest: () => void;
 
@@ -110,7 +112,9 @@ export class Script extends Callbacks {
     this.parts.reloader.reload();
   }
 
-  /** Sets one value (as JSON.parse gives it) and wakes `conn:wait_context_value`. `done` is told why it could not, else null. */
+  /**
+   * Sets a context key to a JSON value and wakes `conn:wait_context_value`. `done` receives an error message or null.
+   */
   setContextValue(connection: ScriptConnection, key: string, value: unknown, done: ContextDone): void {
     this.context(connection, this.own.methods.setValue, [key, value], done);
   }
@@ -118,7 +122,7 @@ export class Script extends Callbacks {
     this.context(connection, this.own.methods.setAll, [values], done);
   }
 
-  /** Whether the script finds something under that name of the function library: `mix.mesh.publish`, `conn:send`. */
+  /** Returns true if the script can use an API name such as `mix.mesh.publish` or `conn:send`. */
   finds(name: string): boolean {
     const { vm, reloader } = this.parts;
     if (!name.startsWith('conn:')) return reloader.running.finds(name);
@@ -141,7 +145,7 @@ export class Script extends Callbacks {
     };
   }
 
-  /** For the console and the lists of the command line. */
+  /** Returns the script's status for the console and the command line. */
   about(): ScriptInfo {
     return { ...this.parts.reloader.about(), latest: this.parts.errors.latest() };
   }
@@ -158,16 +162,16 @@ export class Script extends Callbacks {
   }
 }
 
-/** All in the registry. */
+/** Registry references. */
 interface Methods {
-  /** What scripts may call on a connection. */
+  /** The method table of connections. */
   readonly ofConnections: number;
-  /** What the API calls. */
+  /** The context setters that the API uses. */
   readonly setAll: number;
   readonly setValue: number;
 }
 
-/** Makes the methods of connections and of `buf`, and the functions that set a context. */
+/** Creates the methods of connections and buffers, and the context setters. */
 function makeMethods(
   vm: Vm,
   connections: Connections,
@@ -191,14 +195,17 @@ function makeMethods(
   return { ofConnections, setAll, setValue };
 }
 
-/** Counts of callbacks go to the meter in steps: one call for each message would cost more than the count. */
+/**
+ * Reports callback counts periodically, which is cheaper than a metrics call per message. Returns a function that stops
+ * it.
+ */
 function countRegularly(scheduler: Scheduler<ConnectionState>, host: ScriptHost): () => void {
   const told = new Map<string, number>();
   return setSharedInterval(COUNT_MS, () => {
     for (const [name, count] of Object.entries(scheduler.started)) {
       const more = count - (told.get(name) ?? 0);
       if (more > 0) host.meter.count('lua_callbacks_total', more, name);
-      // Its errors begin with 0, or Prometheus would not see the first ones.
+      // Start the error counter at 0, or Prometheus would miss its first increase.
       if (!told.has(name)) host.meter.count('lua_errors_total', 0, name);
       told.set(name, count);
     }

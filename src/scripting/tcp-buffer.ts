@@ -1,4 +1,4 @@
-/** What `protocol_input` sees of a TCP client's bytes (`buf`), and how its answer takes a packet off them. */
+/** The `buf` object that `protocol_input` reads, and the host functions that take packets from it. */
 import { clientFields, recordDrop } from '../core/drop-reasons.js';
 import type { ConnectionState, Connections } from './connection-state.js';
 import { TOO_LARGE } from './framing.js';
@@ -7,20 +7,20 @@ import type { ScriptHost } from './host.js';
 import type { HostFunction } from './lua-api/module.js';
 import { LUA_TYPE, ScriptError, type Stack } from './vm/stack.js';
 
-/** The host functions of lua/dispatch.lua. `buf` is the connection's buffer object, whose methods are below. */
+/** Returns the host functions for lua/dispatch.lua. */
 export function dispatchFunctions(
   stack: Stack,
   connections: Connections,
   host: ScriptHost,
-  /** Whether one more packet of that connection may be handled in this turn. */
+  /** Returns true if the connection may handle another packet in this event-loop iteration. */
   mayGoOn: (state: ConnectionState) => boolean,
 ): Record<string, HostFunction> {
   return {
     header: findHeader(stack),
-    /** Whether protocol_input has something to look at. */
+    /** Returns true if protocol_input should be called. */
     begin(L) {
       const state = connections.bufferAt(L);
-      // A client that is gone is still answered for: what it sent before is handled.
+      // Input that a client sent before it disconnected is still handled.
       let ready = state !== undefined && !state.connection.isEnding && state.framing?.begin() === true;
       if (ready && !mayGoOn(state!)) {
         ready = false;
@@ -30,7 +30,7 @@ export function dispatchFunctions(
       if (ready) state!.inInput = true;
       return 1;
     },
-    /** (buf, what protocol_input returned): the packet, or nil. */
+    /** take(buf, size) returns the packet of the size that protocol_input reported, or nil. */
     take(L) {
       const state = connections.bufferAt(L);
       if (state === undefined || state.framing === null) return 0;
@@ -49,7 +49,7 @@ export function dispatchFunctions(
       if (taken.is === 'close') refuse(state, host, taken.why);
       return 0;
     },
-    /** (function, name): whether one of its parameters is called so. */
+    /** has_parameter(fn, name) returns true if the function has a parameter with that name. */
     has_parameter(L) {
       const wanted = stack.checkText(L, 2);
       stack.setTop(L, 1);
@@ -65,7 +65,7 @@ export function dispatchFunctions(
   };
 }
 
-/** protocol_input failed: as if it had asked for more bytes. */
+/** Treats a failed protocol_input as a request for more bytes, so that the size limit still applies. */
 export function tookNothing(state: ConnectionState, host: ScriptHost): void {
   const taken = state.framing?.take(0);
   if (taken?.is === 'close') refuse(state, host, taken.why);
@@ -79,7 +79,7 @@ function refuse(state: ConnectionState, host: ScriptHost, why: string): void {
   state.refuse(why === TOO_LARGE ? 1009 : 1002, why);
 }
 
-/** `buf:tostring()`, `buf:read(n)`, `buf:position()`, `buf:length()`. */
+/** Returns the methods of `buf`. */
 export function bufferMethods(stack: Stack, connections: Connections): Record<string, HostFunction> {
   const framing = (L: number) => connections.bufferAt(L)?.framing ?? null;
   return {
@@ -93,7 +93,7 @@ export function bufferMethods(stack: Stack, connections: Connections): Record<st
       const bytes = buffer?.read(count) ?? null;
       if (bytes === null) {
         const left = buffer === null ? 0 : buffer.length - buffer.position;
-        return stack.pushFailure(L, `cannot read ${count} bytes: ${left} are there`);
+        return stack.pushFailure(L, `cannot read ${count} bytes: only ${left} remain`);
       }
       stack.pushBytes(L, bytes);
       return 1;

@@ -1,7 +1,9 @@
 <?php
-// A back end of the shape of CONNMIX' PHP client, in our own words: asks HOST:PORT for the nodes, keeps one asynchronous WebSocket to each
-// with an Origin header that has no port, consumes the queue "events" of every node and answers users from it, never waiting.
-//   php client.php HOST:PORT        prints "connected" for each node; ends when standard input does
+// A backend modeled on the CONNMIX PHP client. It discovers the nodes through HOST:PORT and keeps one non-blocking
+// WebSocket to each, with an Origin header that has no port. It consumes the queue "events" on every node and responds
+// to users.
+//
+//   php client.php HOST:PORT    prints "connected" for each node and exits when standard input closes
 declare(strict_types=1);
 
 function get(string $url): array
@@ -148,7 +150,7 @@ function handle(Node $node, array $event): void
 $nodes = [];
 foreach (get("http://$host/$version/nodes")['nodes'] as ['id' => $id, 'api_server' => $address]) {
     $nodes[] = new Node($address, function (Node $node) use ($id): void {
-        // The form of before 1.0.3: the topics alone.
+        // Before CONNMIX 1.0.3, the parameters were a plain list of topics.
         $node->call('queue.pop', ['events']);
         fwrite(STDOUT, "connected $id\n");
     }, handle(...));

@@ -1,6 +1,7 @@
 /**
- * What CONNMIX' examples do, in our own words, on two nodes: rooms and logins in Lua, protocols in Lua with the callbacks of both its
- * times, and a back end in PHP that finds the nodes, consumes their queues and answers users over one WebSocket to each.
+ * Runs scenarios modeled on the CONNMIX examples on two nodes: rooms and logins in Lua, Lua protocols with the callback
+ * signatures from before and after CONNMIX 1.0.3, and a PHP backend that discovers the nodes, consumes their queues and
+ * responds to users.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -49,7 +50,7 @@ t.teardown(async () => {
 const [ROOMS, OLD, NEW] = [0, 1, 2];
 const open = (node: typeof first, which: number, path: string) => Client.open(node.addresses.clients[which]!, path);
 
-t.test('a chat room: whole numbers of any writing name one room, and a broadcast over HTTP reaches it', async (t) => {
+t.test('CONNMIX chat room: 1002 and 1002.0 name the same room, and an HTTP broadcast reaches it', async (t) => {
   const [ann, bob] = [await open(first, ROOMS, '/rooms'), await open(second, ROOMS, '/rooms')];
   t.same(await ann.ask('{"op":"join","room_id":1002}'), { status: 'success' });
   t.same(await bob.ask('{"op":"join","room_id":1002.0}'), { status: 'success' });
@@ -64,7 +65,7 @@ t.test('a chat room: whole numbers of any writing name one room, and a broadcast
   t.equal(await post(first, '/v1/mesh/publish', { c: 'room:1002', d: 'x', t: null }), '{"E":null,"r":{"s":1,"f":0}}');
 });
 
-t.test('who is greeted, subscribed or closed in on_handshake is let in for it', async (t) => {
+t.test('CONNMIX on_handshake: accepts the client early if the script sends to it, subscribes it or closes it', async (t) => {
   const user = await open(first, ROOMS, '/rooms?uid=7');
   t.equal(await user.text(), 'welcome');
   t.equal(await post(second, '/v1/mesh/publish', { c: 'user:7', d: 'hello' }), '{"E":null,"r":{"s":1,"f":0}}');
@@ -73,7 +74,7 @@ t.test('who is greeted, subscribed or closed in on_handshake is let in for it', 
   t.same(await nobody.closed, { code: 4401, reason: 'who?' });
 });
 
-t.test('a message centre: logins with whatever token, channels of a user and of everybody', async (t) => {
+t.test('CONNMIX message center: authenticates over HTTP and subscribes to private and public channels', async (t) => {
   const ann = await open(second, ROOMS, '/rooms');
   t.same(await ann.ask('{"op":"auth","token":null}'), { code: 1, msg: 'no user' });
   t.same(await ann.ask('{"op":"subscribe","channel":"@balance"}'), { code: 1, msg: 'Not Auth' });
@@ -94,7 +95,7 @@ t.test('a message centre: logins with whatever token, channels of a user and of 
   }
 });
 
-t.test('a protocol in Lua of today: it asks the script at the upgrade and sends text and binary', async (t) => {
+t.test('CONNMIX 1.0.3 Lua protocol: calls on_handshake for the upgrade and sends text and binary messages', async (t) => {
   const device = await open(first, NEW, '/new/x?token=1');
   device.send('hi');
   t.equal(await device.text(), 'GET /new/x websocket true');
@@ -113,7 +114,7 @@ t.test('a protocol in Lua of today: it asks the script at the upgrade and sends 
   t.match(told.fields, { error: /on_handshake returned nil and / });
 });
 
-/** The PHP back end, what it prints, and its end. */
+/** Starts the PHP backend and returns functions that read its output and stop it. */
 async function backEnd(): Promise<{ child: ChildProcess; line(): Promise<string>; stop(): Promise<unknown> }> {
   const child = spawn('php', [`${folder}client.php`, first.addresses.grpc], { stdio: ['pipe', 'pipe', 'inherit'] });
   const printed: string[] = [];
@@ -133,7 +134,7 @@ async function backEnd(): Promise<{ child: ChildProcess; line(): Promise<string>
 }
 
 t.test(
-  'a back end in PHP logs users of both nodes in, subscribes them, and each publish reaches whoever was told so',
+  'CONNMIX PHP backend: authenticates and subscribes users on both nodes, and publishes reach confirmed subscribers',
   { skip: missing('php', '--version') },
   async (t) => {
     const php = await backEnd();
@@ -147,7 +148,7 @@ t.test(
     t.same(await ann.ask('{"op":"subscribe","args":["room"]}'), { op: 'subscribe', error: 'No access' });
     t.same(await ann.ask('{"op":"login","args":["ann","open"]}'), { op: 'login', uid: 1 });
     t.same(await bob.ask('{"op":"login","args":["bob","open"]}'), { op: 'login', uid: 2 });
-    // Told "success", bob is subscribed: what is published elsewhere at once reaches him.
+    // After the "success" response, an immediate publish on the other node must reach Bob.
     for (let i = 0; i < 20; i++) {
       t.same(await bob.ask(`{"op":"subscribe","args":["room-${i}"]}`), { op: 'subscribe', success: true });
       t.equal(await post(first, '/v1/mesh/publish', { c: `room-${i}`, d: `${i}` }), '{"E":null,"r":{"s":1,"f":0}}');

@@ -1,6 +1,6 @@
 /**
- * Scripts as they were written for CONNMIX 1.0, copied to two real nodes with a WebSocket and a TCP server each: what
- * their callbacks get, a login through HTTP, Redis, the queue and conn.call, and one channel in both protocols.
+ * Runs CONNMIX 1.0 scripts on two real nodes, each with a WebSocket and a TCP listener. Covers callback arguments, a
+ * login through HTTP, Redis, the queue and conn.call, and a channel that both protocols share.
  */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
@@ -52,7 +52,7 @@ t.teardown(async () => {
   users.closeAllConnections();
 });
 
-/** A TCP client of entry.tcp.lua. */
+/** A TCP client for entry.tcp.lua. */
 class Packets {
   private bytes = Buffer.alloc(0);
   private constructor(readonly socket: Socket) {
@@ -99,7 +99,7 @@ async function consumer(node: RunningNode): Promise<Client> {
 }
 const queues = [await consumer(first), await consumer(second)] as const;
 
-/** The next item of a queue, as [topic, client id, value]. */
+/** Returns the next queue item as [topic, client ID, value]. */
 async function popped(queue: Client): Promise<[string, string, Record<string, unknown>]> {
   const event = JSON.parse(await queue.text());
   return [event.p.t, event.p.c, event.p.d];
@@ -108,7 +108,7 @@ async function popped(queue: Client): Promise<[string, string, Record<string, un
 const letIn = (node: RunningNode, client: string, uid: number) =>
   post(node, '/v1/conn/call', { c: client, f: 'set_context_value', a: ['uid', uid] });
 
-t.test('callbacks get what is documented', async (t) => {
+t.test('CONNMIX scripts: callbacks receive the documented arguments', async (t) => {
   const phone = await web(first);
   const seen = await phone.ask({ op: 'handshake' });
   t.match(seen, {
@@ -134,14 +134,14 @@ t.test('callbacks get what is documented', async (t) => {
   const bad = Packets.of('{');
   meter.socket.write(Buffer.concat([bad, one, two.subarray(0, 1)]));
   t.match(await meter.next(), /"connected"/);
-  t.equal(meter.rest().length, 0, 'half a packet waits');
+  t.equal(meter.rest().length, 0, 'a partial packet gets no response');
   meter.socket.write(two.subarray(1));
   t.equal(await meter.next(), '{}');
   t.ok(isLogged('warn', /^no JSON in a packet of 3 bytes$/));
 });
 
 t.test(
-  'a WebSocket client and a TCP client log in on two nodes and both get one publish, each in its framing',
+  'CONNMIX scripts: WebSocket and TCP clients on two nodes log in and receive a publish in their own framing',
   async (t) => {
     const [phone, meter, other] = [await web(first), await Packets.open(second), await web(second)];
     t.match(await other.ask({ op: 'login', token: 'wrong' }), { success: false, error: /^status 403 of http:/ });
@@ -158,7 +158,7 @@ t.test(
       fail: 0,
       finish: true,
     });
-    t.same([phone.rest().length, meter.rest().length], [0, 0], 'both wait for their context');
+    t.same([phone.rest().length, meter.rest().length], [0, 0], 'both logins are waiting for a context value');
 
     t.equal(await letIn(second, phoneId, 1007), '{"E":null,"r":{"s":true}}');
     t.equal(await letIn(first, meterId, 1008), '{"E":null,"r":{"s":true}}');
@@ -186,7 +186,7 @@ t.test(
   },
 );
 
-t.test('on_close says why a connection ended', async (t) => {
+t.test('CONNMIX scripts: on_close receives the close reason', async (t) => {
   const reason = async (end: () => void): Promise<unknown> => {
     end();
     const [topic, client, { client_id, kind, err, uid }] = await popped(queues[0]);
@@ -195,7 +195,7 @@ t.test('on_close says why a connection ended', async (t) => {
   };
   const [cut, closed] = [await web(first), await web(first)];
   t.equal(await reason(() => cut.socket.terminate()), '1006 abnormal closure');
-  t.equal(await reason(() => closed.send('{')), 'nil', 'by the script');
+  t.equal(await reason(() => closed.send('{')), 'nil', 'a close by the script has no error');
   t.match(await closed.closed, { code: 1000 });
   const [reset, refused] = [await Packets.open(first), await Packets.open(first)];
   t.equal(await reason(() => reset.socket.resetAndDestroy()), 'ECONNRESET');

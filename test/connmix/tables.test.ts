@@ -1,6 +1,6 @@
 /**
- * CONNMIX' documentation as tables: every call, callback, event, error code and option that it names, beside what lumesh does, tried on two
- * nodes. `flows.test.ts` has what its examples do with them; docs/compatibility/connmix.md says what is better and what differs.
+ * Checks every call, callback, event, error code and option in the CONNMIX documentation against two nodes.
+ * flows.test.ts covers the CONNMIX examples.
  */
 
 import { once } from 'node:events';
@@ -47,7 +47,7 @@ const idOf = async (client: Client): Promise<string> => {
 };
 const [hereId, thereId] = [await idOf(here), await idOf(there)];
 
-/** As documented, what is run (its results are sent as text), what comes. */
+/** The documented signature, the Lua code to run, and its expected results as text. */
 type LuaRow = readonly [documented: string, code: string, ours: string | RegExp];
 
 const LUA: readonly LuaRow[] = [
@@ -139,7 +139,7 @@ const REDIS: readonly LuaRow[] = [
   ],
 ];
 
-t.test('Lua: every call of its reference', async (t) => {
+t.test('CONNMIX Lua API: every documented function returns the expected result', async (t) => {
   if (!hasRedis) t.comment('redis-server is not installed: the two rows of mix.redis were skipped');
   for (const [documented, code, ours] of [...LUA, ...(hasRedis ? REDIS : [])]) {
     here.send(code.replace('"ID"', `"${hereId}"`));
@@ -149,12 +149,15 @@ t.test('Lua: every call of its reference', async (t) => {
   }
 });
 
-/** A WebSocket to a node's API, as its clients open it: with an origin that has no port. */
+/** Opens a WebSocket to a node's API with an origin that has no port, as CONNMIX clients do. */
 async function back(node: typeof first): Promise<Client> {
   return Client.open(node.addresses.api, '/ws/v1', { origin: 'http://127.0.0.1' });
 }
 
-/** As documented, request, answer. `CLIENT` stands for the id of a client of the other node. */
+/**
+ * The documented call, the request and the expected response. `CLIENT` is replaced with the ID of a client on the other
+ * node.
+ */
 const CALLS: readonly (readonly [documented: string, request: string, answer: RegExp | string])[] = [
   ['ping', 'ping', 'pong'],
   ['queue.unpop: 203', '{"m":"queue.unpop","p":{},"i":1}', /^\{"E":\{"c":203,"m":".+"\},"i":1\}$/],
@@ -212,7 +215,7 @@ const CALLS: readonly (readonly [documented: string, request: string, answer: Re
   ['mesh.send: 401', '{"m":"mesh.send","p":{"c":"1463786910324359168","d":"data"},"i":1}', /^\{"E":\{"c":401/],
 ];
 
-t.test('WebSocket API: every call and error code, with a client of the other node', async (t) => {
+t.test('CONNMIX WebSocket API: supports every call and error code for a client on another node', async (t) => {
   const api = await back(first);
   for (const [documented, request, ours] of CALLS) {
     api.send(request.replace('CLIENT', thereId));
@@ -229,7 +232,7 @@ t.test('WebSocket API: every call and error code, with a client of the other nod
   api.close();
 });
 
-t.test('HTTP API: both calls of its reference and their errors', async (t) => {
+t.test('CONNMIX HTTP API: supports both documented calls and their errors', async (t) => {
   const rows: readonly (readonly [string, string, unknown, string | RegExp])[] = [
     ['POST /v1/mesh/send', '/v1/mesh/send', { c: thereId, d: 'data' }, '{"E":null,"r":{"s":true}}'],
     ['401', '/v1/mesh/send', { c: '1463786910324359168', d: 'data' }, /^\{"E":\{"c":401,"m":".+"\}\}$/],
@@ -245,7 +248,7 @@ t.test('HTTP API: both calls of its reference and their errors', async (t) => {
   t.equal(await there.text(), 'data');
 });
 
-t.test('events: what a script pushed, to who consumes on its node', async (t) => {
+t.test('CONNMIX queue: delivers a pushed value to the consumer on the same node', async (t) => {
   const [mine, other] = [await back(first), await back(second)];
   for (const api of [mine, other]) await api.ask('{"m":"queue.pop","p":{"t":["topic1"]},"i":1}');
   here.send(
@@ -258,10 +261,10 @@ t.test('events: what a script pushed, to who consumes on its node', async (t) =>
     id: null,
   });
   other.send('ping');
-  t.equal(await other.text(), 'pong', 'and nobody else');
+  t.equal(await other.text(), 'pong', 'the consumer on the other node receives no event');
 });
 
-t.test('discovery names every node, on each of them', async (t) => {
+t.test('CONNMIX discovery: each node lists all nodes', async (t) => {
   for (const node of [first, second]) {
     const get = async (path: string) => (await fetch(`http://${node.addresses.grpc}${path}`)).json();
     t.match(await get('/version'), { apis: ['v1'] });
@@ -277,7 +280,7 @@ t.test('discovery names every node, on each of them', async (t) => {
 });
 
 t.test(
-  'every key of its configuration has a counterpart or a reason, and the page for its users has all of them',
+  'CONNMIX configuration: the migration guide mentions every key',
   async (t) => {
     const page = readFileSync(new URL('../../docs/compatibility/connmix.md', import.meta.url), 'utf8');
     for (const key of Object.keys(KEYS)) t.ok(page.includes(key.split('.').at(-1)!), key);

@@ -1,4 +1,7 @@
-/** lua/access.lua, as the default entry uses it: who may connect, subscribe and publish by a server's `options`. */
+/**
+ * Tests lua/access.lua through the default entry script: how listener options control connecting, subscribing and
+ * publishing.
+ */
 import { readFileSync } from 'node:fs';
 import { SignJWT } from 'jose';
 import t from 'tap';
@@ -25,7 +28,7 @@ interface Knock {
 }
 
 let last = 0;
-/** A client's upgrade request, and what became of it. */
+/** Sends an upgrade request and returns the connection and the handshake decision. */
 async function knock({ host, script }: Lab, query: string, authorization = '', origin = ''): Promise<Knock> {
   const connection = host.open(String(++last));
   const headers = Object.entries({ authorization, origin }).filter(([, value]) => value !== '');
@@ -33,7 +36,7 @@ async function knock({ host, script }: Lab, query: string, authorization = '', o
   return { connection, verdict: await new Promise((resolve) => script.handshake(connection, request, resolve)) };
 }
 
-/** What a request is answered with: "ok", or the error; "closed" where the connection ended before. */
+/** Sends a request and returns "ok", the error text, or "closed" if the connection closed first. */
 async function ask({ connect, say }: Lab, request: object, connection = connect()): Promise<string> {
   const before = connection.sent.length;
   say(connection, JSON.stringify(request));
@@ -44,7 +47,7 @@ async function ask({ connect, say }: Lab, request: object, connection = connect(
 const publish = (channel: string) => ({ op: 'publish', channel, data: 'x' });
 const subscribe = (channel: string | string[]) => ({ op: 'subscribe', channel });
 
-t.test('without rules everybody may subscribe, and publish where only this machine can connect', async (t) => {
+t.test('access.lua: without rules, allows all subscriptions, and allows publishing only on a loopback listener', async (t) => {
   const [local, world] = [await open(t, {}, { bind: '127.0.0.1' }), await open(t)];
   t.equal(await ask(local, publish('a')), 'ok');
   t.equal(await ask(world, subscribe('a')), 'ok');
@@ -56,7 +59,7 @@ t.test('without rules everybody may subscribe, and publish where only this machi
 });
 
 t.test(
-  'where only this machine can connect, a page of another site that its browser shows does not publish',
+  'access.lua: denies publishes from cross-origin pages on a loopback listener',
   async (t) => {
     const [local, ruled] = [
       await open(t, {}, { bind: '127.0.0.1' }),
@@ -85,7 +88,7 @@ t.test(
   },
 );
 
-t.test('rules name channels, for everybody or for the user', async (t) => {
+t.test('access.lua: matches channel rules with wildcards and the {user} placeholder', async (t) => {
   const options = { token_hmac_secret: SECRET, subscribe: 'news.* user:{user}', publish: 'room.+%*' };
   const here = await open(t, options);
   const { connection } = await knock(here, `?token=${await token({ sub: 'a.b%' })}`);
@@ -106,7 +109,7 @@ t.test('rules name channels, for everybody or for the user', async (t) => {
   }
 });
 
-/** Two connections whose tokens are over in a second (in more, where this machine is slow), one of which has got a new one. */
+/** Opens two connections with a token that expires in a second (longer on a slow machine), and renews one of them. */
 async function soonOver(here: Lab) {
   for (let seconds = 1; ; seconds++) {
     const bearer = `Bearer ${await token({ sub: 'bob', exp: Math.floor(Date.now() / 1000) + seconds })}`;
@@ -117,7 +120,7 @@ async function soonOver(here: Lab) {
   }
 }
 
-t.test('a rule may have several *, and takes no longer for that', async (t) => {
+t.test('access.lua: matches rules with several wildcards without excessive backtracking', async (t) => {
   const here = await open(t, { subscribe: 'a*b*c*d ab*ba' });
   for (const channel of ['abcd', 'a.b.c.d', 'axbbxccxdd', 'abba', 'ab.ba'])
     t.equal(await ask(here, subscribe(channel)), 'ok', channel);
@@ -125,7 +128,7 @@ t.test('a rule may have several *, and takes no longer for that', async (t) => {
     t.match(await ask(here, subscribe(channel)), /clients may not subscribe to/, channel.slice(0, 10));
 });
 
-t.test('a token is needed to connect, in the URL or a header, and ends the connection with it', async (t) => {
+t.test('access.lua: requires a token in the URL or a header, and closes the connection when it expires', async (t) => {
   const here = await open(t, { token_hmac_secret: SECRET });
   t.match((await knock(here, '')).verdict, { accept: false, status: 401, body: /a token is needed/ });
   t.match((await knock(here, '?token=wrong')).verdict, { accept: false, status: 401 });
@@ -134,7 +137,6 @@ t.test('a token is needed to connect, in the URL or a header, and ends the conne
   t.equal(forever.connection.user, 'ann');
   const { short, renewed } = await soonOver(here);
   t.match(await ask(here, { op: 'login', token: await token({ sub: 'eve' }) }, renewed.connection), /another user's/);
-  // Nothing else keeps this process: the timers of connections do not.
   const alive = setInterval(() => undefined, 1000);
   while (short.connection.isOpen) await new Promise(setImmediate);
   clearInterval(alive);
@@ -143,7 +145,7 @@ t.test('a token is needed to connect, in the URL or a header, and ends the conne
   t.same(here.host.errors, []);
 });
 
-t.test('what is no token of a user is refused, and is no error of the script', async (t) => {
+t.test('access.lua: rejects invalid user tokens without raising a script error', async (t) => {
   const here = await open(t, { token_hmac_secret: SECRET });
   const good = await token({ sub: 'ann' });
   for (const query of [
@@ -157,7 +159,7 @@ t.test('what is no token of a user is refused, and is no error of the script', a
   t.same(here.host.errors, []);
 });
 
-t.test('a token is of the issuer and for the audience that the options name', async (t) => {
+t.test('access.lua: requires the configured token issuer and audience', async (t) => {
   const here = await open(t, { token_hmac_secret: SECRET, token_issuer: 'shop', token_audience: 'chat' });
   const accepts = async (claims: object) =>
     (await knock(here, `?token=${await token({ sub: 'ann', ...claims })}`)).verdict.accept;
@@ -166,7 +168,7 @@ t.test('a token is of the issuer and for the audience that the options name', as
   t.notOk(await accepts({ iss: 'shop' }));
 });
 
-t.test('an option that cannot be what it says keeps the server from starting, and never leaves it open', async (t) => {
+t.test('access.lua: an invalid option prevents the listener from starting', async (t) => {
   const wrong: Readonly<Record<string, RegExp>> = {
     token_hmac_secret: /option token_hmac_secret: the key is empty/,
     token_hmac_secret_file: /option token_hmac_secret_file: write \{ name: token_hmac_secret, valueFile: … \}/,
@@ -179,17 +181,17 @@ t.test('an option that cannot be what it says keeps the server from starting, an
   }
 });
 
-t.test('a user publishes only so often', async (t) => {
+t.test('access.lua: limits the publish rate of each client', async (t) => {
   const here = await open(t, { publish: '*', publishes_per_second: 2 });
   const connection = here.connect();
   const answers = new Set<string>();
   const tooFast = 'publish: more than 2 publishes per second';
   while (!answers.has(tooFast)) answers.add(await ask(here, publish('a'), connection));
   t.ok(answers.has('ok'));
-  t.equal(await ask(here, publish('a')), 'ok', 'others are not held up');
+  t.equal(await ask(here, publish('a')), 'ok', 'other clients are not limited');
 });
 
-t.test('server-sent events are for whoever may subscribe', async (t) => {
+t.test('access.lua: applies the subscribe rules to server-sent events', async (t) => {
   const here = await open(t, { token_hmac_secret: SECRET, subscribe: 'news.*' });
   const follow = async (channel: string, query: string) => {
     const request = { ...REQUEST, requestUri: `/sse?channel=${channel}${query}`, headers: [] };

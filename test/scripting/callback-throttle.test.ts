@@ -3,12 +3,12 @@ import { CallbackThrottle, PACE } from '../../src/scripting/callback-throttle.js
 import { ConnectionState } from '../../src/scripting/connection-state.js';
 import type { ScriptConnection } from '../../src/scripting/host.js';
 
-/** What a callback takes, on the test's clock. */
+/** Duration of one callback on the fake clock. */
 const CALLBACK_MS = 1 / 128;
 
-/** A pace whose connections always have another message; `done` counts them by connection. */
+/** Creates a throttle whose connections always have another message. `done` counts the callbacks per connection. */
 function flooded(t: Test) {
-  /** `slowMs`: what the next callback takes beside that. */
+  /** `slowMs` is added to the duration of the next callback. */
   const clock = { now: 0, slowMs: 0 };
   const done = new Map<ConnectionState, number>();
   const run = (state: ConnectionState): void => {
@@ -25,7 +25,9 @@ function flooded(t: Test) {
   });
   const pace = new CallbackThrottle(run, PACE, () => clock.now);
   const states = [1, 2, 3].map((handle) => new ConnectionState({} as ScriptConnection, handle));
-  /** Callbacks in line during a turn in which others take so many milliseconds. */
+  /**
+   * Runs one tick in which other work takes `others` milliseconds, and returns the number of queued callbacks that ran.
+   */
   const turn = async (others: number): Promise<number> => {
     const before = total();
     clock.now += others;
@@ -37,35 +39,35 @@ function flooded(t: Test) {
   return { clock, turn, done, pace };
 }
 
-t.test('clients that flood have a sixteenth of the time while others come, one after the other', async (t) => {
+t.test('CallbackThrottle: flooding clients share 1/16 of the time equally on a busy node', async (t) => {
   const { turn, done, pace } = flooded(t);
   await turn(1);
   const before = [...done.values()];
   let callbacks = 0;
   for (let i = 0; i < 600; i++) callbacks += await turn(1);
   const part = (callbacks * CALLBACK_MS) / 600;
-  t.ok(part > 0.058 && part < 0.067, `${part} ms beside each millisecond of others`);
+  t.ok(part > 0.058 && part < 0.067, `callbacks got ${part} ms per millisecond of other work`);
   const each = [...done.values()].map((count, i) => count - before[i]);
   t.ok(Math.max(...each) - Math.min(...each) <= 64, `alike: ${each}`);
-  t.ok(pace.may(new ConnectionState({} as ScriptConnection, 4)), 'who comes meanwhile is served at once');
+  t.ok(pace.may(new ConnectionState({} as ScriptConnection, 4)), 'a new connection is served immediately');
 });
 
-t.test('a slow callback keeps the others in line from their time for a moment only', async (t) => {
+t.test('CallbackThrottle: one slow callback delays the run queue only briefly', async (t) => {
   const { clock, turn } = flooded(t);
   while ((await turn(1)) === 0);
   clock.slowMs = 1000;
   while (clock.slowMs > 0) await turn(1);
   let turns = 1;
   while ((await turn(1)) === 0) turns++;
-  t.ok(turns < 100, `${turns} turns of a millisecond`);
+  t.ok(turns < 100, `the queue resumed after ${turns} ticks of 1 ms`);
 });
 
-t.test('where nobody else comes, they have nearly all of it', async (t) => {
+t.test('CallbackThrottle: flooding clients get nearly all the time on an otherwise idle node', async (t) => {
   const { clock, turn } = flooded(t);
   await turn(1);
   const before = clock.now;
   let callbacks = 0;
   for (let i = 0; i < 100; i++) callbacks += await turn(0.01);
   const part = (callbacks * CALLBACK_MS) / (clock.now - before);
-  t.ok(part > 0.95, `${part} of the time`);
+  t.ok(part > 0.95, `callbacks got ${part} of the time`);
 });

@@ -1,11 +1,11 @@
-/** Callbacks of a websocket server: what they get, what connections do, who waits for what. */
+/** Tests the callbacks of a WebSocket listener: their arguments, the connection methods, ordering and suspension. */
 import t from 'tap';
 import { InboundBudget } from '../../src/flow-control/inbound-budget.js';
 import { until } from '../until.js';
 import { FakeHost } from './fake-host.js';
 import { lab, REQUEST, RUN_ENTRY } from './lab.js';
 
-t.test('a message goes to on_message and back, byte for byte', async (t) => {
+t.test('Callbacks: on_message receives and echoes messages byte for byte', async (t) => {
   const { script, connect, host } = await lab(
     t,
     'function on_message(msg) mix.websocket():send(msg.data, msg.type) end',
@@ -26,7 +26,7 @@ t.test('a message goes to on_message and back, byte for byte', async (t) => {
   t.ok(connection.sent[3].bytes.equals(long));
 });
 
-t.test('on_message gets type, data and finish', async (t) => {
+t.test('Callbacks: on_message receives type, data and finish', async (t) => {
   const { say, connect } = await lab(
     t,
     'function on_message(msg) mix.websocket():send(msg.type .. " " .. msg.data .. " " .. tostring(msg.finish)) end',
@@ -36,7 +36,7 @@ t.test('on_message gets type, data and finish', async (t) => {
   t.same(connection.texts, ['text x true']);
 });
 
-t.test('on_handshake sees the request, and what it returns lets the client in or says why not', async (t) => {
+t.test('Callbacks: on_handshake receives the request and accepts or rejects the client', async (t) => {
   const entry = `
     seen = {}
     function on_handshake(id, headers, server)
@@ -66,11 +66,11 @@ t.test('on_handshake sees the request, and what it returns lets the client in or
   t.same(verdicts.get('plain'), { accept: false, status: 403, body: '' });
   t.same(verdicts.get('full'), { accept: false, status: 429, body: 'slow down' });
   t.match(verdicts.get('error'), { accept: false, status: 500 });
-  t.match(verdicts.get('failure'), { accept: false, status: 500 }, 'nil and a text');
+  t.match(verdicts.get('failure'), { accept: false, status: 500 }, 'returning nil and an error rejects the client');
   t.same(verdicts.get('wait'), { accept: false, status: 401, body: '' });
 });
 
-t.test('a handshake may wait, and messages that come meanwhile keep their order', async (t) => {
+t.test('Callbacks: messages that arrive while on_handshake is suspended keep their order', async (t) => {
   const { script, host } = await lab(
     t,
     `function on_handshake(id) mix.mesh.publish("c", "x") end
@@ -89,7 +89,7 @@ t.test('a handshake may wait, and messages that come meanwhile keep their order'
 });
 
 t.test(
-  'a handshake that needs the client lets it in at once; a no or an error that comes later closes it',
+  'Callbacks: on_handshake accepts the client early if it needs an open connection, and a later rejection or error closes it',
   async (t) => {
     const { script, host } = await lab(
       t,
@@ -110,7 +110,7 @@ t.test(
       script.handshake(connection, REQUEST, (verdict) => verdicts.push(verdict));
       t.same(verdicts, [{ accept: true }], id);
       script.message(connection, Buffer.from('a'), false);
-      t.same(connection.texts, [], 'on_handshake is not over');
+      t.same(connection.texts, [], 'messages stay queued until on_handshake finishes');
       host.release();
       if (id === 'waits') script.setContextValue(connection, 'uid', 7, () => undefined);
       t.same(verdicts.length, 1);
@@ -126,11 +126,11 @@ t.test(
       host.lines.filter(({ level }) => level === 'info').map(({ message }) => message),
       ['refused refused by on_handshake', 'fails refused by on_handshake'],
     );
-    t.equal(script.stats().connections, 2, 'those that were let in');
+    t.equal(script.stats().connections, 2, 'only accepted connections remain');
   },
 );
 
-t.test('a client whose time is over while on_handshake still waits is let in and closed', async (t) => {
+t.test('Callbacks: close_after accepts and closes a client while on_handshake is still suspended', async (t) => {
   const { script, host } = await lab(
     t,
     'function on_handshake() mix.websocket():close_after(0, 4401, "late") mix.mesh.publish("c", "x") end',
@@ -148,7 +148,7 @@ t.test('a client whose time is over while on_handshake still waits is let in and
 });
 
 t.test(
-  'connections that are refused, aborted or closed are forgotten; on_close comes for those that were let in',
+  'Callbacks: rejected, aborted and closed connections are released, and on_close runs only for accepted ones',
   async (t) => {
     const { script, host, connect } = await lab(
       t,
@@ -175,16 +175,16 @@ t.test(
   },
 );
 
-t.test('what a refused client was promised in on_handshake is off', async (t) => {
+t.test('Callbacks: rejecting a client cancels its close_after timer', async (t) => {
   const { script, host } = await lab(t, 'function on_handshake() mix.websocket():close_after(0) return false end');
   const refused = host.open('1');
   script.handshake(refused, REQUEST, () => undefined);
-  // Timers of the same length end in the order in which they began.
+  // Timers with the same delay fire in the order in which they were started.
   await new Promise((resolve) => setTimeout(resolve, 0));
   t.same(refused.closes, []);
 });
 
-t.test('on_close comes once, last, with the reason', async (t) => {
+t.test('Callbacks: on_close runs once, after all other callbacks, with the close reason', async (t) => {
   const { script, connect, host } = await lab(
     t,
     `function on_message(msg) mix.mesh.publish("c", "x") print("message " .. msg.data) end
@@ -202,7 +202,7 @@ t.test('on_close comes once, last, with the reason', async (t) => {
   t.same(lines(), ['closed 1 nil 1', 'message a', 'closed 2 1006 abnormal closure 2']);
 });
 
-t.test('a connection closed by its own callback gets on_close after that callback', async (t) => {
+t.test('Callbacks: on_close runs after the callback that closed the connection', async (t) => {
   const { script, connect, host } = await lab(
     t,
     `function on_message(msg) mix.websocket():close(4000, "bye") print("after close: " .. tostring(mix.websocket():send("x"))) end
@@ -218,7 +218,7 @@ t.test('a connection closed by its own callback gets on_close after that callbac
   );
 });
 
-t.test('methods of a connection do what they say, or tell in words why not', async (t) => {
+t.test('Connection methods: perform the operation or return a descriptive error', async (t) => {
   const { run, host } = await lab(t, RUN_ENTRY);
   t.match(
     run('local c = mix.websocket() return c:client_id() .. " " .. c:remote_addr()'),
@@ -231,7 +231,7 @@ t.test('methods of a connection do what they say, or tell in words why not', asy
   t.equal(run('return mix.websocket():unsubscribe()'), 'nil');
   t.match(host.subscriptions.at(-1), /- every channel$/);
   t.equal(run('return mix.websocket():psubscribe("room.*", "*")'), 'nil');
-  t.match(host.subscriptions.slice(-2), [/\+ {2}room\.\*$/, /\+ {2}\*$/], 'under names that no channel can have');
+  t.match(host.subscriptions.slice(-2), [/\+ {2}room\.\*$/, /\+ {2}\*$/], 'patterns use names that are invalid for channels');
   t.equal(run('return mix.websocket():punsubscribe("room.*")'), 'nil');
   t.match(host.subscriptions.at(-1), /- {2}room\.\*$/);
   t.equal(run('return mix.websocket():punsubscribe()'), 'nil');
@@ -259,7 +259,7 @@ t.test('methods of a connection do what they say, or tell in words why not', asy
   t.same(host.errors, []);
 });
 
-t.test('a closed connection takes no subscription, and has none that could not be ended', async (t) => {
+t.test('Connection methods: on a closed connection, subscribe fails and unsubscribe succeeds', async (t) => {
   const { script, connect, say, host } = await lab(
     t,
     `local gone
@@ -280,18 +280,18 @@ t.test('a closed connection takes no subscription, and has none that could not b
       host.lines.at(-1)?.message,
       `${outcome}\ta ${kind} must not contain white space or control characters: "a b"`,
     );
-    t.same(host.subscriptions, [], 'nothing is asked of the mesh');
+    t.same(host.subscriptions, [], 'the mesh is not called');
   }
 });
 
-t.test('another connection of this node is reached by its id', async (t) => {
+t.test('mix.connection: finds another local connection by its ID', async (t) => {
   const { connect, say } = await lab(t, 'function on_message(msg) mix.connection(msg.data):send("hello") end');
   const [one, two] = [connect('1'), connect('2')];
   say(one, '2');
   t.same(two.texts, ['hello']);
 });
 
-t.test('a script publishes, sends and pushes, and is told why it cannot', async (t) => {
+t.test('mix.mesh and mix.queue: publish, send and push, or return the reason for a failure', async (t) => {
   const { run, host } = await lab(t, RUN_ENTRY);
   host.publishResult = { success: 7, fail: 1, unconfirmed: [] };
   t.equal(run('local s, f = mix.mesh.publish("c", "data") return s .. " " .. f'), '7 1');
@@ -305,7 +305,7 @@ t.test('a script publishes, sends and pushes, and is told why it cannot', async 
   t.match(run('mix.mesh.publish(nil, "x")'), /string expected, got nil/);
   host.open('5');
   t.equal(run('return mix.mesh.send("5", "hi")'), 'nil');
-  t.equal(run('return mix.mesh.send(5, "hi")'), 'nil', 'an id may be a number');
+  t.equal(run('return mix.mesh.send(5, "hi")'), 'nil', 'an ID may be a number');
   t.equal(run('return mix.mesh.send("6", "hi", "text")'), 'no such connection');
   t.equal(run('return mix.queue.push("t", { a = 1 })'), '1');
   t.match(host.pushed.at(-1), { topic: 't', json: '{"a":1}' });
@@ -313,7 +313,7 @@ t.test('a script publishes, sends and pushes, and is told why it cannot', async 
   t.match(run('return select(2, mix.queue.push("t", print))'), /function/);
 });
 
-t.test('thousands of waits that end in any order come back to their own connections', async (t) => {
+t.test('Scheduler: resumes thousands of suspended callbacks in any order, each with its own connection', async (t) => {
   const { connect, say, host, script } = await lab(
     t,
     `function on_message(msg)
@@ -329,7 +329,7 @@ t.test('thousands of waits that end in any order come back to their own connecti
   const connections = Array.from({ length: 3000 }, () => connect());
   for (const text of ['a', 'b']) for (const connection of connections) say(connection, text);
   t.equal(script.stats().waiting, 3000);
-  // 7 shares no factor with the number of waits, so each is let go once, far from its neighbours.
+  // 7 is coprime with the number of waits, so each one is released exactly once and out of order.
   while (host.held.length > 0) {
     const held = host.held.splice(0);
     for (let i = 0; i < held.length; i++) held[(i * 7) % held.length]();
@@ -340,7 +340,7 @@ t.test('thousands of waits that end in any order come back to their own connecti
   t.same(host.errors, []);
 });
 
-t.test('a wait inside of a coroutine suspends the callback, not the coroutine', async (t) => {
+t.test('Scheduler: an asynchronous call inside a coroutine suspends the whole callback', async (t) => {
   const { connect, say, host } = await lab(
     t,
     `function on_message(msg)
@@ -366,7 +366,7 @@ t.test('a wait inside of a coroutine suspends the callback, not the coroutine', 
   t.same(host.errors, []);
 });
 
-t.test('where a wait is not possible it is an error that says so', async (t) => {
+t.test('Scheduler: raises a clear error if a callback cannot be suspended', async (t) => {
   const host = new FakeHost();
   host.immediate = false;
   const other = await lab(t, RUN_ENTRY, {}, host);
@@ -380,7 +380,7 @@ t.test('where a wait is not possible it is an error that says so', async (t) => 
   t.match(yielding.host.errors[0], /entry\.lua:1: coroutine\.yield was called outside of a coroutine/);
 });
 
-t.test('too many waiting callbacks are refused one by one', async (t) => {
+t.test('Scheduler: fails only the callbacks that exceed the limit on suspended callbacks', async (t) => {
   const { connect, say, host } = await lab(t, 'function on_message() mix.mesh.publish("c", "x") end', {
     waitingCallbacks: 2,
   });
@@ -391,7 +391,7 @@ t.test('too many waiting callbacks are refused one by one', async (t) => {
 });
 
 t.test(
-  'a client that sends while its callback waits is paused at the bound, and closed at twice the bound',
+  'CallbackQueue: pauses a client at the queue limit and disconnects it at twice the limit',
   async (t) => {
     const { connect, say, host, script } = await lab(
       t,
@@ -416,7 +416,7 @@ t.test(
 );
 
 t.test(
-  'what waits for callbacks is bounded for all clients together: who began first is closed and freed',
+  'CallbackQueue: disconnects the client with the oldest queued input when the node-wide limit is exceeded',
   async (t) => {
     const host = new FakeHost();
     host.unfinished = new InboundBudget(20_000, host);
@@ -428,13 +428,13 @@ t.test(
     t.match(first.closes, [{ code: 1013, reason: /20000 bytes .* \(maxBufferedBytes\)/ }]);
     t.equal(host.counts.get('drops_total:unfinished'), 1);
     while (host.held.length > 0) host.release();
-    t.equal(host.published.length, 5, 'of the first one what was under way, of the other one all');
+    t.equal(host.published.length, 5, 'the first client\'s running message and all of the second client\'s messages are handled');
     for (let i = 0; i < 5; i++) say(second, 'x'.repeat(4000));
-    t.equal(second.closes.length, 0, 'what was handled counts no more');
+    t.equal(second.closes.length, 0, 'handled messages no longer count against the limit');
   },
 );
 
-t.test('an error is logged with its traceback and counted, and closes nothing', async (t) => {
+t.test('Script errors: are counted and logged with a traceback, and leave the connection open', async (t) => {
   const { connect, say, host, script } = await lab(
     t,
     'local function inner(x)\n  return x.y.z\nend\nfunction on_message(msg)\n  if msg.data == "bad" then inner({}) end\n  mix.websocket():send("fine")\nend',
@@ -452,7 +452,7 @@ t.test('an error is logged with its traceback and counted, and closes nothing', 
   t.equal(host.counts.get('lua_errors_total:on_message'), 1);
 });
 
-t.test('who goes on with the nil of a call that failed is told why it failed', async (t) => {
+t.test('Script errors: include the cause if the script used the nil result of a failed call', async (t) => {
   const { say, connect, host } = await lab(t, 'function on_message(msg) load(msg.data)() end');
   const reasons: Readonly<Record<string, string | null>> = {
     'mix.socket.tcp():send("x")': 'this is a websocket server',
@@ -472,7 +472,7 @@ t.test('who goes on with the nil of a call that failed is told why it failed', a
   }
 });
 
-t.test('errors that are tables, nil, or raised again have a text', async (t) => {
+t.test('Script errors: values that are not strings get a readable message', async (t) => {
   for (const [raise, text] of [
     ['error({ code = 404, of = { "room" } })', /a table value: \{.*"code":404.*\}$/m],
     ['error(42)', /a number value: 42$/m],
@@ -488,7 +488,7 @@ t.test('errors that are tables, nil, or raised again have a text', async (t) => 
   }
 });
 
-t.test('a script without callbacks is content', async (t) => {
+t.test('Callbacks: a script that defines none raises no errors', async (t) => {
   const { connect, say, script, host } = await lab(t, '');
   const connection = connect();
   say(connection, 'x');
@@ -497,7 +497,7 @@ t.test('a script without callbacks is content', async (t) => {
   t.same(host.errors, []);
 });
 
-t.test('on_gap is called where it is defined', async (t) => {
+t.test('Callbacks: on_gap receives the channel, or nil for all channels', async (t) => {
   const { script, host } = await lab(t, 'function on_gap(channel) print(channel or "all") end');
   script.gap('c', false);
   script.gap(null, false);
@@ -508,7 +508,7 @@ t.test('on_gap is called where it is defined', async (t) => {
 });
 
 t.test(
-  'what on_gap returns goes to those who follow the positions of the channel, where nothing fills the hole',
+  'Callbacks: the result of on_gap is sent to position subscribers only if the gap is unrecoverable',
   async (t) => {
     const { script, connect } = await lab(t, 'function on_gap(channel) return channel and "gap in " .. channel end');
     const [follower, other] = [connect(), connect()];
@@ -522,7 +522,7 @@ t.test(
   },
 );
 
-t.test('on_presence says when it is done, also where it fails or is not there', async (t) => {
+t.test('Callbacks: a presence event completes even if on_presence fails or is not defined', async (t) => {
   const { script, host } = await lab(
     t,
     'function on_presence(channel, event) print(channel, event.user, event.info.a) if event.event == "leave" then error("no") end end',
@@ -536,7 +536,7 @@ t.test('on_presence says when it is done, also where it fails or is not there', 
   await new Promise<void>((resolve) => other.presence('room.1', event, resolve));
 });
 
-t.test('a script reads the options of its server and writes to the log, at each level', async (t) => {
+t.test('mix.server.option and mix.log: read listener options and log at each level', async (t) => {
   const { run, host } = await lab(t, RUN_ENTRY, {
     options: [
       { name: 'path', value: '/x' },
@@ -556,7 +556,7 @@ t.test('a script reads the options of its server and writes to the log, at each 
   t.match(run('mix.log(9, "x")'), /mix\.DEBUG, INFO, WARN or ERROR expected/);
 });
 
-t.test('a timer runs its function, again or once, until it is cancelled', async (t) => {
+t.test('mix.timer: runs one-shot and repeating timers until they are canceled', async (t) => {
   const done = new Promise<string[]>((resolve) => {
     const host = new FakeHost();
     const lines: string[] = [];
@@ -578,7 +578,6 @@ t.test('a timer runs its function, again or once, until it is cancelled', async 
       host,
     );
   });
-  // Timers of scripts do not keep a process alive; this one does while the test runs.
   const alive = setInterval(() => undefined, 1000);
   t.teardown(() => clearInterval(alive));
   t.same(await done, [
@@ -591,7 +590,7 @@ t.test('a timer runs its function, again or once, until it is cancelled', async 
   ]);
 });
 
-t.test('a timer of months waits for all of them', async (t) => {
+t.test('mix.timer: supports delays beyond the setTimeout maximum', async (t) => {
   const { setTimeout } = globalThis;
   const long: { readonly fn: () => void; readonly ms: number }[] = [];
   const notLong = (fn: () => void, ms: number) => {
@@ -620,7 +619,7 @@ t.test('a timer of months waits for all of them', async (t) => {
   t.same(story, [most, most, most, 2_592_000_000 - most, 'every', 5_000_000_000 - 2 * most, 'after']);
 });
 
-t.test('os.time and os.date know the calendar', async (t) => {
+t.test('os.time and os.date: convert and format calendar dates', async (t) => {
   const { run } = await lab(t, RUN_ENTRY);
   t.equal(run('return os.date("!%Y-%m-%d %H:%M:%S %a %j %p %%", 0)'), '1970-01-01 00:00:00 Thu 001 AM %');
   t.equal(
@@ -641,7 +640,7 @@ t.test('os.time and os.date know the calendar', async (t) => {
   t.equal(run('return os.date("%G-%V %g %U %W", os.time({ year = 2024, month = 12, day = 30 }))'), '2025-01 25 52 53');
 });
 
-t.test('a start that cannot be: the error names file and line', async (t) => {
+t.test('Script: a load error names the file and line', async (t) => {
   await t.rejects(lab(t, 'function on_message(\n  x = = 1\nend'), /entry\.lua:2: .*unexpected symbol|entry\.lua:2:/);
   await t.rejects(lab(t, 'x = 1\nlocal y = nil + 1'), /entry\.lua:2: attempt to perform arithmetic/);
   await t.rejects(lab(t, {}), /entry\.lua: no such file/);
@@ -649,7 +648,7 @@ t.test('a start that cannot be: the error names file and line', async (t) => {
   await t.rejects(lab(t, 'while true do end', { cpuLimitMs: 20 }), /entry\.lua:1: stopped: ran longer/);
 });
 
-t.test('close ends timers, waits and resumes', async (t) => {
+t.test('Script: close cancels timers and does not resume suspended callbacks', async (t) => {
   const { script, connect, say, host } = await lab(
     t,
     'mix.timer.every(0.001, function() end) function on_message() mix.mesh.publish("c", "x") print("went on") end',

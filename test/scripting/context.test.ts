@@ -1,9 +1,9 @@
-/** Values that live with a connection, and waiting for one. */
+/** Tests per-connection context values and waiting for them. */
 import t from 'tap';
 import { until } from '../until.js';
 import { lab, RUN_ENTRY } from './lab.js';
 
-t.test('a context keeps values by key', async (t) => {
+t.test('Context: stores copies of values by key and rejects unsupported values', async (t) => {
   const { run, host } = await lab(t, RUN_ENTRY);
   const cases: readonly [string, string | RegExp][] = [
     ['c:set_context_value("k", 1) return c:context_value("k")', '1'],
@@ -34,7 +34,7 @@ t.test('a context keeps values by key', async (t) => {
   t.same(host.errors, []);
 });
 
-t.test('each connection has its own context', async (t) => {
+t.test('Context: each connection has its own values', async (t) => {
   const { connect, say } = await lab(
     t,
     `function on_message(msg)
@@ -58,7 +58,7 @@ function on_message(msg)
 end
 function on_close() print("closed") end`;
 
-t.test('a wait for a context value ends when the API sets it', async (t) => {
+t.test('Context: wait_context_value returns when the API sets the key', async (t) => {
   const { connect, say, script } = await lab(t, WAITER);
   const connection = connect();
   say(connection, 'uid');
@@ -69,13 +69,13 @@ t.test('a wait for a context value ends when the API sets it', async (t) => {
   script.setContextValue(connection, 'uid', 1001, () => undefined);
   t.same(connection.texts, ['1001']);
   say(connection, 'uid');
-  t.same(connection.texts, ['1001', '1001'], 'what is there is not waited for');
+  t.same(connection.texts, ['1001', '1001'], 'an existing value is returned immediately');
   say(connection, 'name');
   script.setContext(connection, { name: 'Ann', list: [1, null, { deep: [] }] }, () => undefined);
   t.same(connection.texts.at(-1), 'Ann');
 });
 
-t.test('a wait for a context value ends when another callback sets it', async (t) => {
+t.test('Context: wait_context_value returns when another callback sets the key', async (t) => {
   const { connect, say } = await lab(
     t,
     `function on_message(msg)
@@ -91,20 +91,20 @@ t.test('a wait for a context value ends when another callback sets it', async (t
   t.same(one.texts, ['from 2']);
 });
 
-t.test('a wait ends with nil when the time is over or the connection closes', async (t) => {
+t.test('Context: wait_context_value returns nil on a timeout or close', async (t) => {
   const { connect, say, script, host } = await lab(t, WAITER);
   const [late, closing] = [connect(), connect()];
   say(closing, 'uid');
   script.closed(closing, null);
   t.same(closing.texts, ['nil']);
-  t.equal(host.lines.at(-1)?.message, 'closed', 'and on_close comes after it');
+  t.equal(host.lines.at(-1)?.message, 'closed', 'on_close runs after the wait ends');
   say(late, 'uid 0.001');
   await until(() => late.texts.length > 0);
   t.same(late.texts, ['nil']);
   t.equal(script.stats().waiting, 0);
 });
 
-t.test('values of the API arrive as Lua has them', async (t) => {
+t.test('Context: converts JSON values from the API to Lua values', async (t) => {
   const { connect, say, script } = await lab(
     t,
     'function on_message(msg) mix.websocket():send(mix.json_encode(mix.websocket():context())) end',
@@ -117,7 +117,7 @@ t.test('values of the API arrive as Lua has them', async (t) => {
   t.same(JSON.parse(connection.texts[0]), { v: value });
 });
 
-t.test('the context of one connection has a bound, and others are not disturbed', async (t) => {
+t.test('Context: enforces lua.contextBytes for each connection separately', async (t) => {
   const { run, connect, say, script, host } = await lab(t, RUN_ENTRY, { contextBytes: 2000, memoryLimitMb: 16 });
   const full = /code:1: the context of this connection would have more than 2000 bytes \(lua\.contextBytes\)/;
   const cases: readonly [string, string | RegExp][] = [
@@ -127,7 +127,7 @@ t.test('the context of one connection has a bound, and others are not disturbed'
     ['c:set_context({ a = ("x"):rep(1500), b = ("x"):rep(1500) })', full],
     ['local t = {} for i = 1, 1000 do t[i] = i end c:set_context_value("k", t)', full],
     ['local t = {} for i = 1, 100 do t = { t, t } end c:set_context_value("k", t)', full],
-    // A value that replaces another one takes its place; one that is deleted gives it back.
+    // Replacing or deleting a value frees its bytes.
     ['for i = 1, 10 do c:set_context_value("k", ("x"):rep(1500)) end return #c:context_value("k")', '1500'],
     [
       'for i = 1, 10 do c:set_context_value("k" .. i, ("x"):rep(1500)) c:set_context_value("k" .. i, nil) end return "fits"',
@@ -157,7 +157,7 @@ t.test('the context of one connection has a bound, and others are not disturbed'
   script.setContextValue(connection, 'k2', ['x'.repeat(1000)], tell);
   script.setContext(connection, { a: 'x'.repeat(1000), b: { c: 'x'.repeat(1000) } }, tell);
   script.setContext(connection, { a: 'x'.repeat(1000) }, tell);
-  t.match(told, [null, /more than 2000 bytes/, /more than 2000 bytes/, null], 'the API is told');
+  t.match(told, [null, /more than 2000 bytes/, /more than 2000 bytes/, null], 'the API receives the size errors');
   say(connection, 'return #mix.websocket():context_value("a")');
   t.same(connection.texts, ['1000']);
   t.same(host.errors, []);

@@ -1,6 +1,6 @@
 /**
- * Every function of docs/reference/lua.md, called as documented from a callback of a websocket and of a socket server, with the whole list of what it
- * returns: how many values, of which types.
+ * Calls every function in the Lua reference from WebSocket and TCP callbacks, and checks the number and types of its
+ * results.
  */
 import { createHmac } from 'node:crypto';
 import { once } from 'node:events';
@@ -14,7 +14,7 @@ import { FakeHost } from './fake-host.js';
 import { lab } from './lab.js';
 import { hasRedis, RedisServer } from './lua-api/redis-server.js';
 
-/** Messages are Lua code; the answer lists what it returned. Callbacks of both kinds of server; each uses its own. */
+/** Runs each message as Lua code and responds with the results. The script works on both listener types. */
 const ENTRY = `
 local function show(value)
   if type(value) == "string" then return '"' .. value .. '"' end
@@ -192,7 +192,7 @@ const SOCKET: readonly Row[] = [
   ['return mix.socket.tcp():client_id(), mix.websocket()', '"1001", nil, "this is a socket server"'],
   ['return buf', /^"\d+, 0, "ret", 3, "return buf", nil, ".*"$/],
 ];
-/** The last one of a connection: told through the log, since nothing can be sent any more. */
+/** Must run last on a connection. It logs its results, because nothing can be sent after the close. */
 const CLOSE = 'print(select("#", conn:close(1000, "done")), conn:send("x"))';
 
 const redis = new RedisServer(await claimPort());
@@ -218,7 +218,7 @@ const HTTP: readonly Row[] = [
 ];
 
 for (const protocol of ['websocket', 'socket'] as const) {
-  t.test(`a ${protocol} server: every function returns what the contract says`, async (t) => {
+  t.test(`Lua API: every function returns the documented values on a ${protocol} listener`, async (t) => {
     const { script, host, say, connect } = await lab(
       t,
       ENTRY,
@@ -249,7 +249,7 @@ for (const protocol of ['websocket', 'socket'] as const) {
   });
 }
 
-t.test('the rows name every function of the reference', async (t) => {
+t.test('Lua API: the contract cases cover every function in the reference', async (t) => {
   const reference = readFileSync(new URL('../../docs/reference/lua.md', import.meta.url), 'utf8');
   const rows = [...PURE, ...HERE, ...REDIS, ...HTTP, ...WEBSOCKET].map(([code]) => code).join('\n') + CLOSE + ENTRY;
   for (const [, name] of reference.matchAll(/^#### (\S+)/gm)) {

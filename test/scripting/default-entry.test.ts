@@ -1,4 +1,4 @@
-/** The default business logic, lua/entry.websocket.lua: its answers to the letter, and what it says of bad input. */
+/** Tests the exact responses of lua/entry.websocket.lua to valid and invalid requests. */
 import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -7,7 +7,7 @@ import { lab } from './lab.js';
 
 const entry = readFileSync(join(dirname(fileURLToPath(import.meta.url)), '../../lua/entry.websocket.lua'), 'utf8');
 
-t.test('the default entry answers as its reference says', async (t) => {
+t.test('entry.websocket.lua: sends the documented responses', async (t) => {
   const { connect, say, host } = await lab(t, entry);
   host.publishResult = { success: 2, fail: 0, unconfirmed: [] };
   const connection = connect('1');
@@ -24,14 +24,14 @@ t.test('the default entry answers as its reference says', async (t) => {
     t.same(JSON.parse(connection.texts.at(-1) ?? ''), answer);
   }
   say(connection, '{"op":"subscribe","channel":"c","id":7}');
-  t.equal(connection.texts.at(-1), '{"op":"subscribe","channel":"c","success":true,"id":7}', "with the request's id");
+  t.equal(connection.texts.at(-1), '{"op":"subscribe","channel":"c","success":true,"id":7}', 'the response includes the request ID');
   say(connection, '{"op":"explode","id":"a\\"b"}');
-  t.match(JSON.parse(connection.texts.at(-1) ?? ''), { error: /"op" must be/, id: 'a"b' }, 'also in errors');
+  t.match(JSON.parse(connection.texts.at(-1) ?? ''), { error: /"op" must be/, id: 'a"b' }, 'an error response includes the request ID');
   t.same(host.subscriptions, ['1 + c', '1 - c', '1 + a', '1 + b', '1 - a', '1 - b', '1 + c']);
   t.match(host.published, [{ channel: 'c', text: 'hi', binary: false }]);
 });
 
-t.test('bad input is answered by an error that names what was wrong', async (t) => {
+t.test('entry.websocket.lua: responds to invalid input with a specific error', async (t) => {
   const { connect, say, script, host } = await lab(t, entry);
   const connection = connect();
   const bad: readonly [string, RegExp][] = [

@@ -1,4 +1,4 @@
-/** A ScriptHost that remembers what a script did, with connections that remember what they were sent. */
+/** A fake ScriptHost and fake connections that record what a script does. */
 import type { HistoryQuery } from '../../src/core/history/client/query.js';
 import type {
   ClientSubscribeOptions,
@@ -52,7 +52,7 @@ export class FakeConnection implements ScriptConnection {
   onMessage(): boolean {
     return true;
   }
-  /** Channels whose positions it follows. */
+  /** Channels that this connection subscribed to with positions. */
   readonly follows = new Set<string>();
   setPublishHook(): void {}
   usesPublishHook(channel: string): boolean {
@@ -79,7 +79,7 @@ export class FakeHost implements ScriptHost {
   readonly sends: { clientId: string; text: string; binary: boolean }[] = [];
   readonly pushed: { topic: string; clientId: string; json: string }[] = [];
   readonly subscriptions: string[] = [];
-  /** Options of subscribes and publishes, and questions about histories. */
+  /** Recorded subscribe options, idempotency keys and history queries. */
   readonly wishes: (ClientSubscribeOptions | undefined)[] = [];
   readonly keys: (string | undefined)[] = [];
   readonly questions: HistoryQuery[] = [];
@@ -89,7 +89,7 @@ export class FakeHost implements ScriptHost {
   readonly shownAs: string[] = [];
   readonly connections = new Map<string, FakeConnection>();
   unfinished?: InboundBudget;
-  /** Waits of subscribe and publish that a test lets go; at once while `immediate`. */
+  /** If true, asynchronous calls complete immediately. Otherwise they wait for `release()`. */
   immediate = true;
   readonly held: (() => void)[] = [];
   subscribeOutcome: SubscribeOutcome = { ok: true, degraded: false };
@@ -114,7 +114,7 @@ export class FakeHost implements ScriptHost {
     this.connections.set(id, connection);
     return connection;
   }
-  /** Lets go of everything that waits. */
+  /** Completes all pending asynchronous calls. */
   release(): void {
     for (const go of this.held.splice(0)) go();
   }

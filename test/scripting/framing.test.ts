@@ -1,4 +1,4 @@
-/** Socket servers: packets out of bytes, in every way in which bytes can arrive, and errors in each callback. */
+/** Tests packet framing on TCP listeners, with arbitrary chunk boundaries and errors in each callback. */
 
 import t from 'tap';
 import { Framing } from '../../src/scripting/framing.js';
@@ -33,7 +33,7 @@ function open({ host, script }: Lab, id = '1') {
   return { connection, receive, text };
 }
 
-t.test('packets arrive whole and in order, however the bytes are cut', async (t) => {
+t.test('Framing: delivers complete packets in order for any chunk boundaries', async (t) => {
   const here = await socketLab(t, LINES);
   let id = 0;
   fc.assert(
@@ -57,7 +57,7 @@ t.test('packets arrive whole and in order, however the bytes are cut', async (t)
   t.same(here.host.errors, []);
 });
 
-t.test('a large packet is copied some times, not for each of the pieces in which it comes', async (t) => {
+t.test('Framing: copies a large packet a logarithmic number of times', async (t) => {
   const framing = new Framing(Number.POSITIVE_INFINITY);
   const stores = new Set<ArrayBufferLike>();
   const piece = Buffer.alloc(65_536, 'x');
@@ -70,7 +70,7 @@ t.test('a large packet is copied some times, not for each of the pieces in which
   t.equal(framing.length, 0);
 });
 
-t.test('while a callback waits, the packets behind it stay where they are', async (t) => {
+t.test('Framing: holds later packets while a callback is suspended', async (t) => {
   const here = await socketLab(t, LINES);
   here.host.immediate = false;
   const { receive, text } = open(here);
@@ -81,7 +81,7 @@ t.test('while a callback waits, the packets behind it stay where they are', asyn
   t.equal(text(), 'a;wait;b;c;');
 });
 
-t.test('an error in one packet does not stop the next', async (t) => {
+t.test('Framing: continues with the next packet after an error', async (t) => {
   const here = await socketLab(t, LINES);
   const { receive, text, connection } = open(here);
   receive('a\nbad\nb\n');
@@ -90,7 +90,7 @@ t.test('an error in one packet does not stop the next', async (t) => {
   t.equal(connection.isOpen, true);
 });
 
-t.test('after a close no packet is handled any more', async (t) => {
+t.test('Framing: handles no packets after a close', async (t) => {
   const here = await socketLab(t, LINES);
   const { receive, text, connection } = open(here);
   receive('a\nclose\nb\n');
@@ -98,7 +98,7 @@ t.test('after a close no packet is handled any more', async (t) => {
   t.equal(connection.isOpen, false);
 });
 
-t.test('clear_buffer forgets what came behind', async (t) => {
+t.test('Framing: clear_buffer discards the remaining input', async (t) => {
   const here = await socketLab(t, LINES);
   const { receive, text } = open(here);
   receive('clear\nb\nc');
@@ -106,7 +106,7 @@ t.test('clear_buffer forgets what came behind', async (t) => {
   t.equal(text(), 'clear;d;');
 });
 
-t.test('what protocol_input must not return is an error that closes nothing, and its no closes', async (t) => {
+t.test('Framing: an invalid protocol_input result is a script error, and a negative or oversized one closes the connection', async (t) => {
   const cases: readonly [string, string, RegExp | null][] = [
     ['-1 closes', 'return -1', null],
     ['more than the bound closes', 'return 101', null],
@@ -120,16 +120,16 @@ t.test('what protocol_input must not return is an error that closes nothing, and
     const here = await socketLab(t, `function protocol_input(buf) ${body} end`, { cpuLimitMs: 20 });
     const { receive, connection } = open(here);
     receive('abc');
-    t.equal(connection.isOpen, problem !== null, `${what}; an error closes nothing`);
+    t.equal(connection.isOpen, problem !== null, `${what}: only a rejection closes the connection`);
     t.equal(here.host.errors.length, problem === null ? 0 : 1, what);
     if (problem === null) continue;
     t.match(here.host.errors[0], problem, what);
     receive('x'.repeat(97));
-    t.equal(connection.isOpen, false, `${what}; as without an error, the bound closes`);
+    t.equal(connection.isOpen, false, `${what}: the size limit still applies`);
   }
 });
 
-t.test('on_close, and the log, are told why a client was closed for what it sent', async (t) => {
+t.test('Framing: reports the reason for rejected input to on_close and the log', async (t) => {
   const cases: readonly [string, string, string | undefined][] = [
     ['return -1', 'refused by protocol_input', 'protocol_error'],
     ['return 101', 'packet too large', 'packet_too_large'],
@@ -146,7 +146,7 @@ t.test('on_close, and the log, are told why a client was closed for what it sent
   }
 });
 
-t.test('after an error of protocol_input it is asked again when more bytes arrive', async (t) => {
+t.test('Framing: calls protocol_input again after an error when more bytes arrive', async (t) => {
   const here = await socketLab(
     t,
     `function protocol_input(buf)
@@ -163,7 +163,7 @@ t.test('after an error of protocol_input it is asked again when more bytes arriv
   t.equal(here.host.errors.length, 2);
 });
 
-t.test('a beginning without an end closes at the bound', async (t) => {
+t.test('Framing: closes the connection when a partial packet reaches the size limit', async (t) => {
   const here = await socketLab(t, LINES);
   const { receive, connection } = open(here);
   for (let i = 0; i < 9; i++) receive('0123456789');
@@ -173,7 +173,7 @@ t.test('a beginning without an end closes at the bound', async (t) => {
   t.equal(here.host.counts.get('drops_total:packet_too_large'), 1);
 });
 
-t.test('protocol_input that knows the size is asked again when the bytes are there', async (t) => {
+t.test('Framing: does not call protocol_input again until the announced size has arrived', async (t) => {
   const here = await socketLab(
     t,
     `asked = 0
@@ -195,7 +195,7 @@ t.test('protocol_input that knows the size is asked again when the bytes are the
   t.same(here.host.errors, []);
 });
 
-t.test('protocol_decode may return any value, and nil skips the packet', async (t) => {
+t.test('Framing: protocol_decode may return any value, and nil skips the packet', async (t) => {
   const here = await socketLab(
     t,
     `function protocol_input(buf) return 1 end
@@ -213,7 +213,7 @@ t.test('protocol_decode may return any value, and nil skips the packet', async (
   t.equal(here.host.errors.length, 1);
 });
 
-t.test('protocol_encode frames for a connection, also while a callback runs', async (t) => {
+t.test('Framing: protocol_encode runs with the recipient\'s connection, even during another callback', async (t) => {
   const here = await socketLab(
     t,
     `${LINES}
@@ -245,13 +245,13 @@ t.test('protocol_encode frames for a connection, also while a callback runs', as
   t.equal(one.text(), 'mine 1');
 });
 
-t.test('without protocol_encode bytes go out as they are', async (t) => {
+t.test('Framing: sends bytes unchanged if protocol_encode is not defined', async (t) => {
   const here = await socketLab(t, 'function protocol_input(buf) return buf:length() end');
   const { connection } = open(here);
   t.same(here.script.encode(connection, Buffer.from([1, 2])), Buffer.from([1, 2]));
 });
 
-t.test('a client that sends while its callback waits is paused', async (t) => {
+t.test('Framing: pauses a client that keeps sending while its callback is suspended', async (t) => {
   const here = await socketLab(t, LINES, { maxPayloadBytes: 65536 });
   here.host.immediate = false;
   const { receive, connection, text } = open(here);

@@ -1,4 +1,4 @@
-/** Channels with history in scripts: positions in and out, what is kept, and what `on_publish` makes of messages. */
+/** Tests the Lua API for channels with history: positions, history reads and `on_publish`. */
 import t from 'tap';
 import type { Message } from '../../src/core/message.js';
 import { lab, REQUEST, RUN_ENTRY } from './lab.js';
@@ -10,7 +10,7 @@ const message = (text: string, offset: number): Message => ({
   position: { epoch: 'a-1', offset },
 });
 
-t.test('a subscribe takes a position and says how it began', async (t) => {
+t.test('conn:subscribe: accepts a position and returns the recovery result', async (t) => {
   const { run, host } = await lab(t, RUN_ENTRY);
   host.subscribeOutcome = {
     ok: true,
@@ -27,14 +27,14 @@ t.test('a subscribe takes a position and says how it began', async (t) => {
   });
   t.same(host.wishes.at(-1), { since: { epoch: 'a-1', offset: 8 }, positions: true });
   host.position = { epoch: 'a-1', offset: 11 };
-  t.match(JSON.parse(subscribe('{}')), { position: 'a-1:11' }, 'what came before the script went on counts');
+  t.match(JSON.parse(subscribe('{}')), { position: 'a-1:11' }, 'the position includes messages that arrived before the script resumed');
   t.match(subscribe('{ since = "nonsense" }'), /since: a position must be a text/);
   t.match(subscribe('"room.2", { since = "a-1:8" }'), /since is the position of one channel/);
   t.match(subscribe('{ since = {} }'), /error: .*since must be a string, not table/);
   t.match(subscribe('{ positions = 1 }'), /error: .*positions must be true or false, not number/);
 });
 
-t.test('a publish takes a key and gives the position, or why it is not known to be kept', async (t) => {
+t.test('mix.mesh.publish: accepts an idempotency key and returns the position or a replication error', async (t) => {
   const { run, host } = await lab(t, RUN_ENTRY);
   const publish = (args: string) =>
     run(
@@ -50,7 +50,7 @@ t.test('a publish takes a key and gives the position, or why it is not known to 
   t.equal(publish(''), '00 not all keepers nil');
 });
 
-t.test('what is kept of a channel can be read', async (t) => {
+t.test('mix.mesh.history: returns the retained messages of a channel', async (t) => {
   const { run, host } = await lab(t, RUN_ENTRY);
   const read = (options: string) =>
     run(`local h, err = mix.mesh.history("room.1"${options}) return err or mix.json_encode(h)`);
@@ -64,12 +64,12 @@ t.test('what is kept of a channel can be read', async (t) => {
   });
   t.same(host.questions.at(-1), { limit: 5, reverse: true, since: { epoch: '', offset: 0 } });
   host.historyOutcome = { ...host.historyOutcome, messages: [] };
-  t.match(read(''), /"messages":\[\]/, 'an empty list');
+  t.match(read(''), /"messages":\[\]/, 'no messages are encoded as an empty array');
   t.match(read(', { limit = 0.5 }'), /limit must be a whole number/);
   t.match(read(', { since = "x" }'), /a position must be/);
 });
 
-t.test('on_publish makes of a message what is sent to those who asked for positions', async (t) => {
+t.test('on_publish: formats messages for subscribers that requested positions', async (t) => {
   const { script, host } = await lab(
     t,
     `function on_publish(channel, message)
@@ -93,7 +93,7 @@ t.test('on_publish makes of a message what is sent to those who asked for positi
   t.match(host.errors, [/on_publish.*no|no/, /not valid UTF-8/]);
 });
 
-t.test('on_sse must say yes to server-sent events, and learns of what is asked for', async (t) => {
+t.test('on_sse: receives the request and must accept it explicitly', async (t) => {
   const ask = async (lua: string) => {
     const { script, host } = await lab(t, lua);
     const verdicts: unknown[] = [];

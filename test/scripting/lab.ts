@@ -1,4 +1,4 @@
-/** Scripts for tests: text in a temporary folder, loaded on a FakeHost. */
+/** Test harness that writes scripts to a temporary folder and loads them on a FakeHost. */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -12,21 +12,21 @@ export interface Lab {
   readonly script: Script;
   readonly folder: string;
   write(name: string, text: string): void;
-  /** A websocket connection past its handshake. */
+  /** Opens a WebSocket connection and completes its handshake. */
   connect(id?: string): FakeConnection;
   /** Sends a text message to on_message. */
   say(connection: FakeConnection, text: string): void;
-  /** Runs Lua code in the next message's callback and gives what it returned, as text; an error as "error: …". */
+  /** Runs Lua code in a message callback and returns its result as text, or "error: …". */
   run(code: string): string;
 }
 
-/** For a test: closes the script and removes the folder at its end. */
+/** The part of a tap test that the harness needs for cleanup. */
 interface Test {
   teardown(fn: () => void): void;
 }
 
 const defaults = schema.parse({});
-/** Tests say a lot within one turn. */
+/** Disables throttling, because tests send many messages in one event-loop iteration. */
 const AT_ONCE = { share: Number.POSITIVE_INFINITY, few: Number.POSITIVE_INFINITY, atOnceMs: Number.POSITIVE_INFINITY };
 
 export async function lab(
@@ -85,7 +85,7 @@ export const REQUEST = {
   ],
 } as const;
 
-/** An entry whose messages are Lua code. */
+/** An entry script that runs each message as Lua code. */
 export const RUN_ENTRY = `
 function on_message(msg)
   local run, problem = load(msg.data, "=code")

@@ -1,10 +1,10 @@
-/** What a script cannot do: run for ever, take all memory, or bring down the VM for others. */
+/** Tests that a script cannot run forever, exhaust memory or break the VM for other connections. */
 import t from 'tap';
 import { ScriptErrors } from '../../src/scripting/script-errors.js';
 import { FakeHost } from './fake-host.js';
 import { lab, RUN_ENTRY } from './lab.js';
 
-/** Loops that never end by themselves, each in its own hiding place. */
+/** Infinite or very long computations, each in a different part of the language or library. */
 const ENDLESS: Readonly<Record<string, string>> = {
   'a loop': 'while true do end',
   'a loop inside of pcall': 'while true do pcall(function() while true do end end) end',
@@ -71,19 +71,19 @@ const ENDLESS: Readonly<Record<string, string>> = {
   'print of a large table': 'local t = {} for i = 1, 100000 do t[i] = {} end while true do print(t) end',
 };
 
-t.test('the CPU limit stops', async (t) => {
+t.test('CPU limit: stops every kind of runaway code', async (t) => {
   for (const [what, code] of Object.entries(ENDLESS)) {
     await t.test(what, async (t) => {
       const limits = { cpuLimitMs: 30, memoryLimitMb: 64 };
       const { say, connect, run, host } = await lab(t, RUN_ENTRY, limits);
       say(connect(), code);
       t.match(host.errors.join(), /stopped: ran longer than 30 ms|not enough memory/);
-      t.equal(run('return 1 + 1'), '2', 'others go on');
+      t.equal(run('return 1 + 1'), '2', 'the VM still runs other callbacks');
     });
   }
 });
 
-t.test('the CPU limit stops what comes after a stopped callback, its own __close included', async (t) => {
+t.test('CPU limit: still applies after a callback was stopped, including in its __close handler', async (t) => {
   const { say, connect, host } = await lab(t, 'function on_message(msg) load(msg.data, "=code")() end', {
     cpuLimitMs: 10,
   });
@@ -102,13 +102,13 @@ t.test('the CPU limit stops what comes after a stopped callback, its own __close
   for (const error of host.errors) t.match(error, /stopped: ran longer than 10 ms/);
 });
 
-t.test('a function may call itself to the end of the stack, and that can be caught', async (t) => {
+t.test('VM: supports deep recursion, and pcall catches a stack overflow', async (t) => {
   const { run } = await lab(t, RUN_ENTRY, { cpuLimitMs: 1000 });
   t.equal(run('local function f(n) return n == 0 and 0 or 1 + f(n - 1) end return f(150000)'), '150000');
   t.match(run('local function f(n) return 1 + f(n) end return select(2, pcall(f))'), 'stack overflow');
 });
 
-t.test('the error of a stopped callback names file and line', async (t) => {
+t.test('CPU limit: the error names the file and line', async (t) => {
   const { say, connect, host } = await lab(
     t,
     'function on_message(msg)\n  local n = 0\n  while true do n = n + 1 end\nend',
@@ -121,7 +121,7 @@ t.test('the error of a stopped callback names file and line', async (t) => {
   t.match(host.errors[0], /stack traceback/);
 });
 
-/** Ways to run a handler so that one bad message shall not end anything: the second and third are in most scripts that dispatch. */
+/** Ways to catch errors from a handler. Scripts that dispatch messages commonly use the second and third. */
 const CAUGHT: Readonly<Record<string, string>> = {
   pcall: 'pcall(spin)',
   'xpcall with a traceback': 'xpcall(spin, debug.traceback)',
@@ -131,7 +131,7 @@ const CAUGHT: Readonly<Record<string, string>> = {
   'xpcall around a coroutine': 'xpcall(coroutine.wrap(spin), debug.traceback)',
 };
 
-t.test('a callback that is stopped behind a pcall is told by the line that ran for too long', async (t) => {
+t.test('CPU limit: reports the looping line even if the script catches errors', async (t) => {
   for (const [what, call] of Object.entries(CAUGHT)) {
     await t.test(what, async (t) => {
       const loops = { 'in Lua': 'while true do end', 'in a pattern': 'string.find(("a"):rep(1e5), ".-.-.-.-b")' };
@@ -149,7 +149,7 @@ t.test('a callback that is stopped behind a pcall is told by the line that ran f
   }
 });
 
-t.test('the memory limit holds against', async (t) => {
+t.test('Memory limit: stops every kind of runaway allocation', async (t) => {
   const hungry: Readonly<Record<string, string>> = {
     strings: 'local s = "x" while true do s = s .. s end',
     'string.rep': 'return string.rep("x", 1 << 40)',
@@ -170,17 +170,17 @@ t.test('the memory limit holds against', async (t) => {
       const answer = run(code);
       t.match(answer + host.errors.join(), /not enough memory|too large|too many results|invalid (conversion|format)/);
       t.ok(script.stats().memoryBytes <= 16 * 1024 * 1024);
-      t.equal(run('return 1 + 1'), '2', 'others go on');
+      t.equal(run('return 1 + 1'), '2', 'the VM still runs other callbacks');
     });
   }
 });
 
-t.test('patterns that a script has searched for do not fill the VM', async (t) => {
+t.test('Memory limit: the pattern cache does not fill the VM', async (t) => {
   const { run } = await lab(t, RUN_ENTRY, { memoryLimitMb: 4 });
   for (let i = 0; i < 70; i++) t.equal(run(`return string.find("a", string.rep("a", 60000) .. ${i})`), 'nil');
 });
 
-t.test('an error for want of memory names file and line', async (t) => {
+t.test('Memory limit: the error names the file and line', async (t) => {
   const { say, connect, host } = await lab(
     t,
     'function on_message(msg)\n  local t = {}\n  while true do t[#t + 1] = {} end\nend',
@@ -192,7 +192,7 @@ t.test('an error for want of memory names file and line', async (t) => {
   t.match(host.errors[0], /entry\.lua:3: not enough memory \(lua\.memoryLimitMb\)/);
 });
 
-t.test('a VM full of what a failed callback left behind is well again', async (t) => {
+t.test('Memory limit: the VM recovers from garbage left by a failed callback', async (t) => {
   const { say, connect, run, host } = await lab(
     t,
     `${RUN_ENTRY}
@@ -209,7 +209,7 @@ t.test('a VM full of what a failed callback left behind is well again', async (t
   t.same(host.errors, []);
 });
 
-t.test('waits that cannot suspend are not counted as waiting', async (t) => {
+t.test('Scheduler: does not count a call that failed to suspend as waiting', async (t) => {
   const { say, connect, run, host, script } = await lab(t, RUN_ENTRY, { waitingCallbacks: 3 });
   host.immediate = false;
   const wait = 'coroutine.wrap(function() mix.mesh.publish("c", "x") end)';
@@ -228,7 +228,7 @@ t.test('waits that cannot suspend are not counted as waiting', async (t) => {
   t.equal(script.stats().waiting, 0);
 });
 
-t.test('the log takes long texts as their beginning', async (t) => {
+t.test('Logging: truncates long messages', async (t) => {
   const { run, say, connect, host } = await lab(t, 'function on_message(msg) load(msg.data)() end');
   for (const code of ['mix.log(mix.INFO, long)', 'print(long)', 'error(long)']) {
     say(connect(), `long = string.rep("x", 1000000) ${code}`);
@@ -241,7 +241,7 @@ t.test('the log takes long texts as their beginning', async (t) => {
   t.equal(run('mix.websocket():send("on")'), 'on');
 });
 
-t.test('recursion ends in an error, not in the VM', async (t) => {
+t.test('VM: unbounded recursion raises a Lua error and leaves the VM usable', async (t) => {
   const { run, host } = await lab(t, RUN_ENTRY);
   const deep: readonly string[] = [
     'local function f(n) return 1 + f(n + 1) end return f(1)',
@@ -261,7 +261,7 @@ t.test('recursion ends in an error, not in the VM', async (t) => {
   t.notMatch(host.errors.join('\n'), /left by an exception|host function failed/);
 });
 
-t.test('a VM whose memory is full refuses what needs more, and is well again when there is room', async (t) => {
+t.test('Memory limit: a full VM rejects allocations and recovers when memory is freed', async (t) => {
   const { run, script, connect, host } = await lab(
     t,
     `${RUN_ENTRY}
@@ -282,15 +282,15 @@ t.test('a VM whose memory is full refuses what needs more, and is well again whe
   t.match(host.errors.join(), /not enough memory/);
   script.message(connect(), Buffer.from('kept = nil'), false);
   t.equal(run('kept = nil return 1 + 1'), '2');
-  // Garbage is looked for at every 32nd callback, in a crowded VM at every second such look and then more rarely.
+  // Memory is checked every 32 callbacks. A nearly full VM collects garbage at every second check, then backs off.
   for (let i = 0; i < 128; i++) run('return 1');
   t.equal(run('return #string.rep("x", 1000000)'), '1000000');
   t.notMatch(host.errors.join(), /left by an exception|host function failed/);
 });
 
-t.test('small blocks that were given back serve blocks of other sizes too, each once, within the memory', async (t) => {
+t.test('Allocator: reuses freed small blocks for other sizes without overlap and within the limit', async (t) => {
   const { run, script } = await lab(t, RUN_ENTRY, { memoryLimitMb: 8, cpuLimitMs: 20_000 });
-  // Nearly all of the memory in blocks of one size after the other.
+  // Fill most of the memory with blocks of each size in turn.
   const answer = run(`
     for size = 8, 300, 36 do
       local kept = {}
@@ -304,7 +304,7 @@ t.test('small blocks that were given back serve blocks of other sizes too, each 
   t.ok(script.stats().reservedBytes <= 16 * 1024 * 1024);
 });
 
-t.test('a client that causes errors for days does not fill the disk with them', async (t) => {
+t.test('ScriptErrors: rate-limits the logging of repeated errors', async (t) => {
   const host = new FakeHost();
   let now = 0;
   const errors = new ScriptErrors(host, () => now);

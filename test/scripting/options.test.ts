@@ -1,4 +1,4 @@
-/** Names that a script gives to a function's options, and the configuration to a script: a mistyped one is never passed over silently. */
+/** Tests that misspelled function options, listener options and callback names are reported. */
 import t from 'tap';
 import { schema } from '../../src/config/schema.js';
 import { until } from '../until.js';
@@ -17,7 +17,7 @@ const MISTYPED: Readonly<Record<string, string>> = {
     'mix.jwt_verify: there is no option "isuer"; did you mean "issuer"?',
 };
 
-t.test('an option that a function does not have is an error that names the one that was meant', async (t) => {
+t.test('Lua API: an unknown option raises an error that suggests the closest name', async (t) => {
   const { run } = await lab(t, RUN_ENTRY);
   for (const [code, problem] of Object.entries(MISTYPED)) {
     const said = run(code);
@@ -25,7 +25,7 @@ t.test('an option that a function does not have is an error that names the one t
   }
 });
 
-t.test('one of mix.http.request, where scripts of CONNMIX may have more, is a warning, once', async (t) => {
+t.test('mix.http.request: an unknown option logs one warning instead of raising an error', async (t) => {
   const { run, host } = await lab(t, RUN_ENTRY);
   for (let i = 0; i < 2; i++) run('local r = mix.http.request("GET", "nowhere", { timout = 3 })');
   t.match(host.lines, [
@@ -38,7 +38,7 @@ t.test('one of mix.http.request, where scripts of CONNMIX may have more, is a wa
   t.equal(host.lines.length, 1);
 });
 
-t.test('a wrong argument is of the function that the script called', async (t) => {
+t.test('Lua API: an argument error names the function that the script called', async (t) => {
   const redis = schema.parse({ lua: { redis: [{}] } }).lua.redis;
   const { run } = await lab(t, RUN_ENTRY, { redis });
   t.match(run('mix.redis.connection("default").command("get", "k")'), /code:1: call it with a colon: redis:command/);
@@ -49,7 +49,7 @@ t.test('a wrong argument is of the function that the script called', async (t) =
   t.match(run('mix.timer.every(-1, print)'), /bad argument #1 to 'every' \(.*, got -1\)/);
 });
 
-t.test('a mistyped option of a server is named, once the script has asked for the right one', async (t) => {
+t.test('mix.server.option: warns about a misspelled listener option', async (t) => {
   const asks =
     'mix.server.option("subscribe") mix.server.option("path") function on_message() mix.server.option("later") end';
   const options = ['subcribe', 'path', 'later', 'mine'].map((name) => ({ name, value: 'x' }));
@@ -59,7 +59,7 @@ t.test('a mistyped option of a server is named, once the script has asked for th
   t.equal(host.lines.length, 1);
 });
 
-t.test('a function that looks like a callback and is none of this server is named', async (t) => {
+t.test('Script: warns about functions that look like callbacks but are never called', async (t) => {
   const told = async (protocol: 'websocket' | 'socket' | 'centrifuge', ...names: string[]) => {
     const { host } = await lab(t, names.map((name) => `function ${name}() end`).join('\n'), { protocol });
     return host.lines.map(({ message }) => message);
@@ -73,7 +73,7 @@ t.test('a function that looks like a callback and is none of this server is name
   t.same(
     await told('socket', 'on_handshake', 'on_connect', 'on_message'),
     [],
-    'a script for servers of both protocols',
+    'a script for both protocols causes no warning',
   );
   t.same(await told('centrifuge', 'on_connect', 'on_rpc', 'on_gap'), []);
 });

@@ -1,4 +1,4 @@
-/** The protocols that ship, on a real node: clients of five kinds of servers on one channel, each in its own framing. */
+/** Tests the bundled Lua protocols on a real node, with five kinds of listeners sharing a channel. */
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
@@ -36,7 +36,7 @@ const node = await createNode({
 t.teardown(() => node.close());
 const ports = node.addresses.clients.map((address) => Number(address.split(':').at(-1)));
 
-/** What comes in on a socket, read up to a delimiter or by count. */
+/** Reads from a socket by delimiter or by byte count. */
 class Reader {
   private bytes = Buffer.alloc(0);
   private more: (() => void) | undefined;
@@ -57,7 +57,7 @@ class Reader {
     this.bytes = this.bytes.subarray(count);
     return taken;
   }
-  /** Bytes that came and were not taken. */
+  /** Number of received bytes that have not been read. */
   get left(): number {
     return this.bytes.length;
   }
@@ -92,14 +92,14 @@ const packet = (text: string) => {
   return Buffer.concat([head, Buffer.from(text)]);
 };
 
-t.test('a line may be as long as the maxPayloadBytes of its server', async (t) => {
+t.test('protocols.text: accepts lines up to the listener\'s maxPayloadBytes', async (t) => {
   const client = connect(ports[1], '127.0.0.1');
   t.teardown(() => client.destroy());
   client.write(`publish nobody ${'x'.repeat(150_000)}\n`);
   t.equal(String((await once(client, 'data'))[0]), 'success 0 fail 0\n');
 });
 
-t.test('one publish reaches five kinds of clients, each in its own framing', async (t) => {
+t.test('Bundled protocols: one publish reaches five kinds of clients in their own framing', async (t) => {
   const plain = await websocket(ports[0]);
   const inLua = await websocket(ports[4]);
   const [lines, rpc, lengths] = await Promise.all([tcp(ports[1]), tcp(ports[2]), tcp(ports[3])]);
@@ -130,7 +130,7 @@ t.test('one publish reaches five kinds of clients, each in its own framing', asy
 });
 
 t.test(
-  'thousands of lines in one write are thousands of packets; a line that is too long ends the connection',
+  'protocols.text: handles thousands of lines in one write, and closes the connection on an oversized line',
   async (t) => {
     const lines = await tcp(ports[1]);
     lines.socket.write(
@@ -140,21 +140,21 @@ t.test(
       const answer = await lines.line();
       if (answer !== 'success 0 fail 0') t.fail(`answer ${n} is ${answer}`);
     }
-    t.match(await lines.line(), /^error expected/, 'a line of 600 bytes');
+    t.match(await lines.line(), /^error expected/, 'a 600-byte line is handled');
     lines.socket.on('error', () => undefined);
     lines.socket.write('z'.repeat(300_000));
     await once(lines.socket, 'close');
   },
 );
 
-t.test('a publish that a framing refuses counts as failed for that client', async (t) => {
+t.test('protocols.text: a message with a line break counts as a failed delivery', async (t) => {
   const lines = await tcp(ports[1]);
   lines.socket.write('subscribe breaks\n');
   t.equal(await lines.line(), 'ok');
   t.match(await node.publish('breaks', 'two\nlines'), { success: 0, fail: 1 });
 });
 
-t.test('a WebSocket server in Lua keeps to the protocol', async (t) => {
+t.test('protocols.websocket: handles payload lengths, fragments, ping and close', async (t) => {
   const client = await websocket(ports[4]);
   const binary = Buffer.from(Array.from({ length: 7000 }, (_, i) => i % 256));
   for (const size of [0, 1, 125, 126, 127, 7000]) {
@@ -165,7 +165,7 @@ t.test('a WebSocket server in Lua keeps to the protocol', async (t) => {
   }
   const long = Buffer.alloc(60_000, 'a');
   client.send(long);
-  t.ok((await message(client)).bytes.equals(long), '16-bit length');
+  t.ok((await message(client)).bytes.equals(long), 'a 16-bit length is handled');
 
   client.send(binary.subarray(0, 10), { fin: false });
   client.send(binary.subarray(10, 20), { fin: false });
@@ -173,7 +173,7 @@ t.test('a WebSocket server in Lua keeps to the protocol', async (t) => {
   const [pong] = await once(client, 'pong');
   t.equal(pong.toString(), 'between', 'a ping between fragments is answered');
   client.send(binary.subarray(20, 30), { fin: true });
-  t.ok((await message(client)).bytes.equals(binary.subarray(0, 30)), 'fragments are put together');
+  t.ok((await message(client)).bytes.equals(binary.subarray(0, 30)), 'fragments are reassembled');
 
   client.close(1000, 'bye');
   const [code] = await once(client, 'close');
@@ -183,7 +183,7 @@ t.test('a WebSocket server in Lua keeps to the protocol', async (t) => {
 const KEY = 'dGhlIHNhbXBsZSBub25jZQ==';
 const UPGRADE = `GET / HTTP/1.1\r\nHost: x\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Key: ${KEY}\r\nSec-WebSocket-Version: 13\r\n\r\n`;
 
-/** A client that has upgraded by hand, for frames that no library sends. */
+/** Performs the upgrade on a raw socket, for sending frames that no client library would send. */
 async function upgraded(): Promise<Reader> {
   const client = await tcp(ports[4]);
   client.socket.write(UPGRADE);
@@ -193,13 +193,13 @@ async function upgraded(): Promise<Reader> {
   t.ok(head.includes(createHash('sha1').update(`${KEY}258EAFA5-E914-47DA-95CA-C5AB0DC85B11`).digest('base64')));
   return client;
 }
-/** A short frame with a mask of zeros. */
+/** Builds a short frame with an all-zero mask. */
 const masked = (first: number, payload: readonly number[] | string): number[] => {
   const bytes = [...Buffer.from(payload as string)];
   return [first, 0x80 | bytes.length, 0, 0, 0, 0, ...bytes];
 };
 
-t.test('a WebSocket server in Lua takes frames however they are cut and gathered', async (t) => {
+t.test('protocols.websocket: handles frames that are split or coalesced across reads', async (t) => {
   const client = await upgraded();
   const binary = (n: number) => masked(0x82, String(n).padStart(5, '0'));
   client.socket.write(Buffer.from(Array.from({ length: 3000 }, (_, n) => binary(n)).flat()));
@@ -213,13 +213,13 @@ t.test('a WebSocket server in Lua takes frames however they are cut and gathered
     await new Promise(setImmediate);
   }
   t.equal((await client.take(() => 10)).toString('latin1', 2), 'by bytes');
-  // "ä" is C3 A4: a character may be cut by fragments.
+  // "ä" is C3 A4, so this splits a character across fragments.
   client.socket.write(Buffer.from([...masked(0x01, [0x64, 0xc3]), ...masked(0x80, [0xa4])]));
   t.equal((await client.take(() => 12)).toString('utf8', 2), 'subscribed');
   t.match(await node.publish('dä', 'x'), { success: 1 });
 });
 
-t.test('a WebSocket server in Lua answers a close with the same code and takes nothing behind it', async (t) => {
+t.test('protocols.websocket: echoes the close code and ignores frames after the close', async (t) => {
   for (const [payload, answer] of [
     [[], [0x88, 0]],
     [
@@ -235,11 +235,11 @@ t.test('a WebSocket server in Lua answers a close with the same code and takes n
     client.socket.write(Buffer.from([...masked(0x88, payload), ...masked(0x89, 'ping'), ...masked(0x82, 'x')]));
     t.same([...(await client.take(() => answer.length))], answer);
     await once(client.socket, 'end');
-    t.equal(client.left, 0, 'nothing behind the close');
+    t.equal(client.left, 0, 'nothing is sent after the close frame');
   }
 });
 
-t.test('what breaks the WebSocket protocol is closed with the code for it', async (t) => {
+t.test('protocols.websocket: closes with the appropriate code on a protocol violation', async (t) => {
   const cases: readonly [string, number[], number][] = [
     ['an unmasked frame', [0x81, 1, 65], 1002],
     ['a reserved bit', [0xc1, 0x81, 0, 0, 0, 0, 65], 1002],
@@ -283,7 +283,7 @@ t.test('what breaks the WebSocket protocol is closed with the code for it', asyn
   }
 });
 
-t.test('JSON-RPC answers what it cannot do with the error of the specification', async (t) => {
+t.test('protocols.jsonrpc: responds to invalid requests with the standard error codes', async (t) => {
   const client = await tcp(ports[2]);
   const ask = async (line: string): Promise<{ error?: { code: number }; result?: unknown; id: unknown }> => {
     client.socket.write(`${line}\n`);
@@ -291,7 +291,7 @@ t.test('JSON-RPC answers what it cannot do with the error of the specification',
   };
   t.match(await ask('{'), { id: null, error: { code: -32700 } });
   t.match(await ask('[1]'), { id: null, error: { code: -32600 } });
-  t.match(await ask('{"id":7,"method":"ping"}'), { id: 7, result: 'pong' }, 'without a version, as CONNMIX takes it');
+  t.match(await ask('{"id":7,"method":"ping"}'), { id: 7, result: 'pong' }, 'the version may be omitted, as in CONNMIX');
   t.match(await ask('{"jsonrpc":"2.0","id":{},"method":"ping"}'), { id: null, error: { code: -32600 } });
   t.match(await ask('{"jsonrpc":"2.0","id":"a","method":"nothing"}'), { id: 'a', error: { code: -32601 } });
   t.match(await ask('{"jsonrpc":"2.0","id":2,"method":"subscribe"}'), { id: 2, error: { code: -32602 } });
@@ -303,11 +303,11 @@ t.test('JSON-RPC answers what it cannot do with the error of the specification',
   t.match(
     await ask('{"jsonrpc":"2.0","id":3,"method":"ping"}'),
     { id: 3, result: 'pong' },
-    'a notification is not answered',
+    'a notification gets no response',
   );
 });
 
-t.test('a web page that has its browser post lines to a TCP server is closed, and none of them counts', async (t) => {
+t.test('Bundled protocols: a cross-site browser request to a TCP listener cannot publish', async (t) => {
   const lines = await tcp(ports[1]);
   lines.socket.write('subscribe posted\n');
   t.equal(await lines.line(), 'ok');
@@ -326,10 +326,10 @@ t.test('a web page that has its browser post lines to a TCP server is closed, an
   page.send('posted by a page');
   t.match((await message(page)).text, /pages of other sites may not publish/);
   lines.socket.write('publish posted HTTP/1.1\n');
-  t.equal(await lines.line(), 'HTTP/1.1', 'the first that arrives');
+  t.equal(await lines.line(), 'HTTP/1.1', 'no earlier message was delivered');
 });
 
-t.test('a client of a raw protocol logs in with a token first', async (t) => {
+t.test('entry.socket.lua: requires a login before subscribing if tokens are configured', async (t) => {
   const client = connect(ports[5] as number, '127.0.0.1');
   t.teardown(() => client.destroy());
   const reader = new Reader(client);

@@ -41,7 +41,7 @@ t.test('Lua reference: every entry has a signature, a description and an example
   }
 });
 
-t.test('every example compiles', async (t) => {
+t.test('Lua reference: every example compiles', async (t) => {
   for (const file of ['reference/lua.md', 'scripting.md']) {
     const text = readFileSync(new URL(file, docs), 'utf8');
     for (const [, code] of text.matchAll(/```lua\n([\s\S]*?)```/g)) {
@@ -51,7 +51,7 @@ t.test('every example compiles', async (t) => {
   }
 });
 
-/** What examples take for granted. Functions that they define are called as for a client that sent nothing. */
+/** Defines the variables that examples assume, and calls the callbacks that they define. */
 const GRANTED = `
   local _ENV = setmetatable({}, { __index = _G })
   local conn, redis = mix.websocket(), mix.redis.connection("main")
@@ -64,7 +64,7 @@ const GRANTED = `
   if rawget(_ENV, "on_handshake") then on_handshake(id, {}, { RequestUri = "/" }) end
   if rawget(_ENV, "on_message") then on_message(msg) end`;
 
-t.test('every example runs', async (t) => {
+t.test('Lua reference: every example runs', async (t) => {
   const { host, run } = await lab(t, RUN_ENTRY, {
     redis: schema.parse({ lua: { redis: [{ name: 'main' }, { name: 'default' }] } }).lua.redis,
   });
@@ -77,7 +77,7 @@ t.test('every example runs', async (t) => {
   }
 });
 
-t.test('every result that an example shows is the real one', async (t) => {
+t.test('Lua reference: every result shown in an example is correct', async (t) => {
   const shown = [...reference.matchAll(/^(.+?)\s+--> (.+)$/gm)];
   t.ok(shown.length > 30);
   for (const [, expression, result] of shown) {
@@ -87,7 +87,7 @@ t.test('every result that an example shows is the real one', async (t) => {
   }
 });
 
-/** Lua 5.4's own names; whatever else a script finds is ours, and has an entry. */
+/** The standard Lua 5.4 names. Every other global must have a reference entry. */
 const STANDARD = new Set(
   `_G _VERSION assert collectgarbage dofile error getmetatable ipairs load loadfile next pairs pcall rawequal rawget rawlen
    rawset require select setmetatable tonumber tostring type warn xpcall
@@ -103,7 +103,7 @@ const STANDARD = new Set(
    utf8.char utf8.charpattern utf8.codepoint utf8.codes utf8.len utf8.offset`.split(/\s+/),
 );
 
-/** Sends the dotted name of everything in the global table. */
+/** A script that sends the dotted names of all globals. */
 const WALK = `
 function on_message()
   local names, seen = {}, { [package.loaded] = true }
@@ -118,7 +118,7 @@ function on_message()
 end
 `;
 
-t.test('scripts find what the reference lists, and the reference lists what scripts find', async (t) => {
+t.test('Lua reference: lists exactly the functions that scripts can use', async (t) => {
   const redisServer = schema.parse({ lua: { redis: [{ name: 'main' }] } }).lua.redis;
   const { run } = await lab(t, { 'entry.lua': WALK }, { redis: redisServer });
   const globals = run('')
@@ -126,7 +126,7 @@ t.test('scripts find what the reference lists, and the reference lists what scri
     .filter((name) => !STANDARD.has(name) && name !== 'on_message')
     // The internal functions of mix.access share one entry.
     .map((name) => name.replace(/^mix\.access\..+/, 'mix.access'));
-  t.ok(globals.length > 60, 'the walk found the library');
+  t.ok(globals.length > 60, 'the walk finds the API');
 
   const stack = {} as Stack;
   const vm = { stack } as ModuleHost;
@@ -152,5 +152,5 @@ t.test('scripts find what the reference lists, and the reference lists what scri
     end
     return table.concat(out, " ")`;
   const other = await lab(t, RUN_ENTRY, { redis: redisServer });
-  t.equal(other.run(found), '', 'every method can be called');
+  t.equal(other.run(found), '', 'every method is callable');
 });

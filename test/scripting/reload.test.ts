@@ -1,4 +1,4 @@
-/** A changed script is taken over without a restart, and a broken one is not. */
+/** Tests script reloading and module loading. */
 import { rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
@@ -6,7 +6,7 @@ import { ScriptFiles } from '../../src/scripting/script-files.js';
 import { FakeHost } from './fake-host.js';
 import { type Lab, lab, RUN_ENTRY } from './lab.js';
 
-/** A lab whose script is watched, and a function that resolves when the log has a line that matches. */
+/** Creates a harness with reloading enabled. `next` resolves when a matching line is logged. */
 async function watched(
   t: Parameters<typeof lab>[0],
   files: Record<string, string>,
@@ -34,7 +34,7 @@ async function watched(
 const SWAPPED = /swapped/;
 const REFUSED = /do not load/;
 
-t.test('a changed entry file and a changed module are swapped in; contexts stay', async (t) => {
+t.test('Reloader: loads a changed entry file or module and preserves contexts', async (t) => {
   const { write, connect, say, next, script } = await watched(t, {
     'entry.lua': `local m = require "lib.m"
       function on_message(msg)
@@ -58,7 +58,7 @@ t.test('a changed entry file and a changed module are swapped in; contexts stay'
   t.equal(script.stats().reloads, 2);
 });
 
-t.test('a version that does not load leaves the running one, says why, and the next one counts', async (t) => {
+t.test('Reloader: keeps the running version and logs the cause if a new one fails, then loads a later fix', async (t) => {
   const { write, connect, say, next, script, folder } = await watched(t, {
     'entry.lua': 'function on_message() mix.websocket():send("one") end',
   });
@@ -94,12 +94,12 @@ t.test('a version that does not load leaves the running one, says why, and the n
   t.match(await refused, /no such file/);
   refused = next(REFUSED);
   symlinkSync('entry.lua', join(folder, 'entry.lua'));
-  t.match(await refused, /ELOOP/, 'nor what cannot even be looked at');
+  t.match(await refused, /ELOOP/, 'a file that cannot be read is reported too');
   say(connection, '');
   t.equal(connection.texts.at(-1), 'now it is there');
 });
 
-t.test('a file that is still being written is no version, nor one that is empty or broken: told once', async (t) => {
+t.test('Reloader: ignores files that are still being written, and reports an empty or broken file once', async (t) => {
   const due: (() => void)[] = [];
   const keep = (fn: () => void) => {
     due.push(fn);
@@ -125,7 +125,7 @@ t.test('a file that is still being written is no version, nor one that is empty 
     t.equal(run(''), answer);
   }
   look();
-  t.equal(run(''), 'two', 'all is written');
+  t.equal(run(''), 'two', 'the new version runs once the files are stable');
   for (const [name, text, problem] of [
     ['entry.lua', '', /entry\.lua: empty now/],
     ['entry.lua', 'x = = 1', /entry\.lua:1:/],
@@ -135,12 +135,12 @@ t.test('a file that is still being written is no version, nor one that is empty 
     const told = host.lines.length;
     for (let i = 0; i < 5; i++) look();
     t.equal(run(''), 'two');
-    t.equal(host.lines.length, told + 1, 'said once');
+    t.equal(host.lines.length, told + 1, 'the failure is logged once');
     t.match(host.lines.at(-1), { level: 'error', fields: { problem } });
   }
 });
 
-t.test('a mended script is taken on a node without traffic, whatever the broken one did', async (t) => {
+t.test('Reloader: loads a fixed script on an idle node after a version exceeded the CPU limit', async (t) => {
   const { write, connect, say, next } = await watched(
     t,
     { 'entry.lua': 'function on_message() mix.websocket():send("one") end' },
@@ -160,7 +160,7 @@ t.test('a mended script is taken on a node without traffic, whatever the broken 
   t.same(connection.texts, ['mended 3']);
 });
 
-t.test('a callback that waits finishes in the version that it began in', async (t) => {
+t.test('Reloader: a suspended callback finishes in the version in which it started', async (t) => {
   const { write, connect, say, next, host } = await watched(t, {
     'entry.lua': 'local v = "old" function on_message() mix.mesh.publish("c", "x") mix.websocket():send(v) end',
   });
@@ -176,7 +176,7 @@ t.test('a callback that waits finishes in the version that it began in', async (
   t.same(connection.texts, ['old', 'new']);
 });
 
-t.test('strings have the methods of the version that runs', async (t) => {
+t.test('Reloader: string methods come from the running callback\'s version', async (t) => {
   const { write, connect, say, next, host } = await watched(t, {
     'entry.lua': `function string.mark(s) return s .. " old" end
       function on_message(msg)
@@ -204,7 +204,7 @@ t.test('strings have the methods of the version that runs', async (t) => {
   t.same(two.texts, ['wait old']);
 });
 
-t.test('timers end with their version, also when a callback of it sets one later', async (t) => {
+t.test('Reloader: cancels an old version\'s timers and rejects new ones from its callbacks', async (t) => {
   const { write, connect, say, next, host, script } = await watched(t, {
     'entry.lua': `mix.timer.every(0.001, function() print("old tick") end)
       function on_message()
@@ -228,7 +228,7 @@ t.test('timers end with their version, also when a callback of it sets one later
   t.notOk(host.lines.slice(from).some(({ message }) => /old/.test(message)));
 });
 
-t.test('a module is loaded once, knows its name, and loops are errors', async (t) => {
+t.test('require: loads a module once, passes its name, and detects cycles', async (t) => {
   const { host } = await lab(t, {
     'entry.lua': `local a, b = require "sub.m", require "sub/m"
       print(a == b, a.name, package.loaded["sub.m"] == a, require("string") == string, require("mix") == mix, require("debug") == debug)
@@ -244,16 +244,16 @@ t.test('a module is loaded once, knows its name, and loops are errors', async (t
   t.match(host.lines[2].message, /false\t.*loop of modules/);
 });
 
-t.test('a module that was taken out of package.loaded is read anew', async (t) => {
+t.test('require: reloads a module that was removed from package.loaded', async (t) => {
   const { run, write } = await lab(t, { 'entry.lua': RUN_ENTRY, 'sub/m.lua': 'return 1' });
   t.equal(run('return require "sub.m"'), '1');
   write('sub/m.lua', 'return 2');
   t.equal(run('return require "sub.m"'), '1');
   t.equal(run('package.loaded["sub.m"] = nil return require "sub.m"'), '2');
-  t.equal(run('return require "sub/m"'), '2', 'under its other name, too');
+  t.equal(run('return require "sub/m"'), '2', 'the other spelling returns the new value');
 });
 
-t.test('a script in the root folder, as containers have it, finds its modules', async (t) => {
+t.test('require: finds modules for a script in the root directory', async (t) => {
   const { folder } = await lab(t, { 'entry.lua': '', 'm.lua': 'return 1' });
   const files = new ScriptFiles('/entry.lua');
   const path = join(folder, 'm.lua');
@@ -261,7 +261,7 @@ t.test('a script in the root folder, as containers have it, finds its modules', 
   t.match(files.read(path), { name: path.slice(1) });
 });
 
-t.test('a module whose top level failed, was stopped or waits can be required by the next callback', async (t) => {
+t.test('require: can load a module again after its top level failed or was stopped, and lets it suspend', async (t) => {
   const { connect, say, host } = await lab(
     t,
     {
@@ -280,7 +280,7 @@ t.test('a module whose top level failed, was stopped or waits can be required by
   t.notMatch(host.errors.join(), /loop of modules/);
 });
 
-t.test('two callbacks may wait for one module', async (t) => {
+t.test('require: two callbacks can load a module that suspends', async (t) => {
   const { connect, say, host } = await lab(t, {
     'entry.lua': 'function on_message(msg) mix.websocket():send(require "waits") end',
     'waits.lua': 'return "counts: " .. mix.mesh.publish("c", "x")',
@@ -293,7 +293,7 @@ t.test('two callbacks may wait for one module', async (t) => {
   t.same(host.errors, []);
 });
 
-t.test('many reloads do not pile up', async (t) => {
+t.test('Reloader: repeated reloads do not leak memory', async (t) => {
   const { write, next, script } = await watched(t, { 'entry.lua': 'big = string.rep("x", 1000000)' });
   for (let i = 0; i < 10; i++) {
     const swap = next(SWAPPED);

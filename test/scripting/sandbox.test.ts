@@ -1,10 +1,10 @@
-/** The walls of the sandbox: what is not there, and ways around that do not lead out. */
+/** Tests that the sandbox omits unsafe functions and cannot be escaped. */
 import { symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import { lab, RUN_ENTRY } from './lab.js';
 
-t.test('what reaches the host is not there', async (t) => {
+t.test('Sandbox: omits functions that could reach the host', async (t) => {
   const { run } = await lab(t, RUN_ENTRY, { dialect: 'lua54' });
   const absent = [
     ...['io', 'dofile', 'loadfile', 'package.loadlib', 'package.searchers', 'string.dump', 'js', 'warn'],
@@ -32,7 +32,7 @@ t.test('what reaches the host is not there', async (t) => {
   );
 });
 
-t.test('debug.getinfo tells where a line is, and hands out no function', async (t) => {
+t.test('Sandbox: debug.getinfo returns source locations but no functions', async (t) => {
   const { run } = await lab(t, RUN_ENTRY, { dialect: 'connmix' });
   const where = `
     local function log(text) local at = debug.getinfo(2, "Sl") return at.short_src .. ":" .. at.currentline .. " " .. text end
@@ -55,7 +55,7 @@ t.test('debug.getinfo tells where a line is, and hands out no function', async (
   t.match(run('return select(2, pcall(debug.getinfo, 1, "?"))'), /invalid option/);
 });
 
-t.test('in the dialect of CONNMIX, io is there and can do nothing but write to the log', async (t) => {
+t.test('Sandbox: io has only write in the connmix dialect', async (t) => {
   const { run } = await lab(t, RUN_ENTRY, { dialect: 'connmix' });
   t.equal(
     run('local names = {} for name in pairs(io) do names[#names + 1] = name end return table.concat(names)'),
@@ -64,14 +64,14 @@ t.test('in the dialect of CONNMIX, io is there and can do nothing but write to t
   t.equal(run('return getmetatable(io)'), 'nil');
 });
 
-t.test('attempts at escape fail', async (t) => {
+t.test('Sandbox: blocks escape attempts', async (t) => {
   const { run, host } = await lab(t, RUN_ENTRY, { dialect: 'lua54' });
   const attempts: readonly [string, string | RegExp][] = [
-    // the shared metatable of strings
+    // The shared string metatable.
     ['return getmetatable("").__index', /attempt to index a boolean value/],
     ['return tostring(getmetatable(""))', 'false'],
     ['setmetatable("", {})', /error/],
-    // binary chunks
+    // Binary chunks.
     ['return load("\\27Lua")', 'nil'],
     ['return (select(2, load("\\27LuaT", "x", "b")))', /mode is 'b'/],
     [
@@ -79,14 +79,14 @@ t.test('attempts at escape fail', async (t) => {
       /attempt to load a binary chunk/,
     ],
     ['return pcall(string.dump, function() end)', 'false'],
-    // environments
+    // Environments.
     ['return load("return io")() == nil', 'true'],
     ['return load("x_of_chunk = 1", "c", "t", _G) and _G.io == nil', 'true'],
     ['return getfenv(print).io == nil', 'true'],
     ['return getfenv(0).io == nil and getfenv(1) == _G', 'true'],
     ['setfenv(print, {}) setfenv(string.find, {}) return ("a"):find("a")', '1'],
     ['return getfenv(string.find).io == nil', 'true'],
-    // objects of the host
+    // Host objects.
     ['return tostring(getmetatable(mix.websocket()))', 'false'],
     ['return pcall(setmetatable, mix.websocket(), {})', 'false'],
     ['local c = mix.websocket() c.send = print', /error/],
@@ -95,11 +95,11 @@ t.test('attempts at escape fail', async (t) => {
     ['return pcall(mix.websocket().client_id, setmetatable({}, {}))', 'false'],
     ['return pcall(mix.websocket().send, "x", "x")', 'false'],
     ['return tostring(rawequal(mix.websocket(), mix.websocket()))', 'true'],
-    // coroutines of the scheduler
+    // The scheduler's coroutines.
     ['local me = coroutine.running() return coroutine.resume(me)', 'false'],
     ['return pcall(coroutine.close, (coroutine.running()))', 'false'],
     ['return coroutine.isyieldable()', 'true'],
-    // modules
+    // Modules.
     ['return require("os") == os', 'true'],
     ['return require "../entry"', /refused/],
     ['return require "a..b"', /refused/],
@@ -107,13 +107,13 @@ t.test('attempts at escape fail', async (t) => {
     ['return require "not_there"', /no file not_there\.lua in the script folder/],
     ['return require "a\\0b"', /refused/],
     ['return require ""', /refused/],
-    // finalizers are ignored, as in 5.1
+    // Finalizers are ignored, as in Lua 5.1.
     [
       'local ran = false do setmetatable({}, { __gc = function() ran = true end }) end local t = {} for i = 1, 1e5 do t = { t } t = {} end return ran',
       'false',
     ],
     ['local meta = { __gc = print } setmetatable({}, meta) return meta.__gc == print', 'true'],
-    // collecting
+    // Garbage collection.
     ['return collectgarbage("stop")', '0'],
     ['return collectgarbage("count") > 0', 'true'],
     ['return coroutine.close(coroutine.create(print))', 'true'],
@@ -127,14 +127,14 @@ t.test('attempts at escape fail', async (t) => {
   t.same(host.errors, []);
 });
 
-t.test('a symbolic link does not lead out of the script folder', async (t) => {
+t.test('Sandbox: require does not follow a symbolic link out of the script folder', async (t) => {
   const { folder, run } = await lab(t, RUN_ENTRY);
   const outside = t.testdir({ 'secret.lua': 'return "secret"' });
   symlinkSync(join(outside, 'secret.lua'), join(folder, 'outside.lua'));
   t.match(run('return require "outside"'), /leads out of the script folder/);
 });
 
-t.test('names of modules that lead nowhere have a bound', async (t) => {
+t.test('Sandbox: limits the length and number of module names', async (t) => {
   const { run, host } = await lab(t, RUN_ENTRY, { cpuLimitMs: 60_000 });
   t.match(run('return require(string.rep("a.", 50000) .. "b")'), /refused: a name of over 200 bytes/);
   run('for i = 1, 2000 do pcall(require, "m" .. i) end');
@@ -142,22 +142,22 @@ t.test('names of modules that lead nowhere have a bound', async (t) => {
   t.same(host.errors, []);
 });
 
-t.test('two VMs draw different random numbers', async (t) => {
+t.test('Sandbox: each VM has a different random seed', async (t) => {
   const draw = async () => (await lab(t, RUN_ENTRY)).run('return math.random(1 << 60)');
   t.not(await draw(), await draw());
 });
 
-t.test('what a script changes stays its own', async (t) => {
+t.test('Sandbox: changes by one script are invisible to another', async (t) => {
   const first = await lab(t, RUN_ENTRY);
   const second = await lab(t, RUN_ENTRY);
   first.run('string.twice = function(s) return s .. s end mix.json_encode = nil x_global = 1');
-  t.equal(first.run('return ("ab"):twice()'), 'abab', 'methods of strings are found in the string table, as in 5.1');
+  t.equal(first.run('return ("ab"):twice()'), 'abab', 'string methods come from the script\'s string table, as in Lua 5.1');
   t.equal(second.run('return string.twice'), 'nil');
   t.equal(second.run('return x_global'), 'nil');
   t.equal(second.run('return mix.json_encode(1)'), '1');
 });
 
-t.test('errors of guarded functions blame the line of the script', async (t) => {
+t.test('Sandbox: errors from wrapped functions point to the script\'s line', async (t) => {
   const { run } = await lab(t, RUN_ENTRY);
   t.equal(run('local x = string.find()'), "error: code:1: bad argument #1 to 'find' (string expected, got no value)");
   t.equal(

@@ -46,7 +46,7 @@ export function access(script: ScriptAccess): MakeModule {
                 if (Buffer.byteLength(user) > MAX_USER_BYTES)
                   return reject(L, new Rejected(`the user ID is longer than ${MAX_USER_BYTES} bytes`), remoteAddress);
                 if (currentUser !== undefined && currentUser !== user)
-                  return reject(L, new Rejected("the token is another user's", 'foreign'), remoteAddress);
+                  return reject(L, new Rejected('the token belongs to a different user', 'foreign'), remoteAddress);
                 stack.pushText(L, user);
                 if (typeof claims.exp === 'number') stack.pushNumber(L, claims.exp);
                 else stack.pushNil(L);

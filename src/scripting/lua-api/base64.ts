@@ -1,22 +1,22 @@
-/** Base64 of RFC 4648 (section 4, with padding) over bytes. What is not base64 is refused, not guessed at. */
+/** Strict Base64 with padding (RFC 4648, section 4). */
 import { LuaApiError } from './refused.js';
 
-/** Beyond it, text and copies on the way would take several times the VM's own memory. */
+/** For larger inputs, the intermediate copies would use several times the VM's own memory. */
 const MAX_BYTES = 16 * 1024 * 1024;
 
 export function base64Encode(bytes: Buffer): Buffer | LuaApiError {
-  if (bytes.length > MAX_BYTES) return new LuaApiError(`more than ${MAX_BYTES} bytes`);
+  if (bytes.length > MAX_BYTES) return new LuaApiError(`input exceeds ${MAX_BYTES} bytes`);
   return Buffer.from(bytes.toString('base64'), 'latin1');
 }
 
-/** Line breaks are skipped, as mail and PEM files have them; any other foreign character or missing padding is refused. */
+/** Skips line breaks, which are common in email and PEM files. Rejects other invalid characters and missing padding. */
 export function base64Decode(text: Buffer): Buffer | LuaApiError {
-  if (text.length > MAX_BYTES) return new LuaApiError(`more than ${MAX_BYTES} bytes`);
+  if (text.length > MAX_BYTES) return new LuaApiError(`input exceeds ${MAX_BYTES} bytes`);
   const digits = text.toString('latin1').replace(/[\r\n]+/g, '');
   const foreign = /[^A-Za-z0-9+/=]/.exec(digits);
-  if (foreign !== null) return new LuaApiError(`not base64: byte 0x${hex(foreign[0])} is outside of its alphabet`);
-  if (!/^[^=]*={0,2}$/.test(digits)) return new LuaApiError('not base64: "=" before the end');
-  if (digits.length % 4 !== 0) return new LuaApiError(`not base64: ${digits.length} digits, expected a multiple of 4`);
+  if (foreign !== null) return new LuaApiError(`not base64: invalid byte 0x${hex(foreign[0])}`);
+  if (!/^[^=]*={0,2}$/.test(digits)) return new LuaApiError('not base64: misplaced "=" padding');
+  if (digits.length % 4 !== 0) return new LuaApiError(`not base64: the length ${digits.length} is not a multiple of 4`);
   return Buffer.from(digits, 'base64');
 }
 

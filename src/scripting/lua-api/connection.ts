@@ -1,4 +1,7 @@
-/** The methods of `conn`, and `mix.connection`, `mix.websocket`, `mix.socket.tcp` that give one. Run once per VM: objects survive a reload. */
+/**
+ * The methods of `conn`, and the functions that return a connection: `mix.connection`, `mix.websocket` and
+ * `mix.socket.tcp`. The methods are registered once per VM, so connection objects survive a reload.
+ */
 import { isUtf8 } from 'node:buffer';
 import type { ConnectionState, Connections } from '../connection-state.js';
 import type { ScriptHost } from '../host.js';
@@ -7,10 +10,10 @@ import type { HostFunction, MakeModule, ModuleHost } from './module.js';
 import { presenceMethods } from './presence.js';
 import { subscriptionMethods } from './subscription.js';
 
-/** Why a send did not happen, for scripts. */
+/** Error messages for a failed send. */
 const SEND_PROBLEMS = {
-  dropped: 'dropped: the client is over its outbound bound',
-  slow_consumer: 'slow consumer: the client is over its outbound bound and is being closed',
+  dropped: 'dropped: the client\'s send buffer is full',
+  slow_consumer: 'slow consumer: the client\'s send buffer is full and its connection is closing',
   closed: 'connection closed',
   refused: 'protocol_encode failed',
 } as const;
@@ -21,7 +24,7 @@ const MOST_USER_BYTES = 255;
 const LETTER_T = 116;
 const LETTER_B = 98;
 
-/** The type argument at `at`: true for "binary", false for "text" or nothing. */
+/** Reads the type argument at index `at`. Returns true for "binary", and false for "text" or nil. */
 export function isBinary(stack: Stack, L: number, at: number): boolean {
   const pointer = stack.toLString(L, at);
   if (pointer === 0) {
@@ -32,7 +35,8 @@ export function isBinary(stack: Stack, L: number, at: number): boolean {
     if (length === 4 && first === LETTER_T) return false;
     if (length === 6 && first === LETTER_B) return true;
   }
-  // The data before it comes first: what `conn:send(mix.json_encode(value))` gives is nil and a text, where the value is no JSON.
+  // Check the data argument first. If encoding fails, `conn:send(mix.json_encode(value))` passes nil and an error
+  // message.
   stack.checkBytes(L, at - 1);
   const type = stack.describe(L, at);
   throw new ScriptError(`the type must be "text" or "binary", not "${type.slice(0, 20)}"`);
@@ -44,7 +48,7 @@ function closeCode(stack: Stack, L: number, at: number, method: string): number 
   throw new ScriptError(`bad argument #${at - 1} to '${method}' (code must be 1000 to 4999, not ${code})`);
 }
 
-/** Short texts are looked at by a loop: faster than a call into Node for them. */
+/** Up to this length, scanning for ASCII in JavaScript is faster than a native call. */
 const SHORT = 128;
 
 export function isText(bytes: Uint8Array): boolean {
@@ -53,9 +57,9 @@ export function isText(bytes: Uint8Array): boolean {
   return true;
 }
 
-export const NOT_UTF8 = 'data is not valid UTF-8: send it as "binary"';
+export const NOT_UTF8 = 'data is not valid UTF-8; send it as "binary"';
 
-/** Methods that reach the host, by name; those over the context are in lua/context.lua. */
+/** Returns the connection methods that call the host. The context methods are in lua/context.lua. */
 export function connectionMethods(
   module: ModuleHost,
   connections: Connections,
@@ -79,7 +83,7 @@ export function connectionMethods(
         throw new ScriptError("bad argument #1 to 'set_user' (not valid UTF-8)");
       const user = stack.optText(L, 2) ?? '';
       if (Buffer.byteLength(user) > MOST_USER_BYTES)
-        throw new ScriptError(`bad argument #1 to 'set_user' (a user has at most ${MOST_USER_BYTES} bytes)`);
+        throw new ScriptError(`bad argument #1 to 'set_user' (user ID exceeds ${MOST_USER_BYTES} bytes)`);
       const connection = connections.at(L)?.connection;
       if (connection === undefined) return 0;
       connection.user = user;
@@ -116,7 +120,10 @@ export function connectionMethods(
   };
 }
 
-/** `mix.websocket` or `mix.socket.tcp`, whichever the server is, and `mix.connection`, which gives the callback's own without an id. */
+/**
+ * Defines `mix.websocket`, `mix.socket.tcp` and `mix.connection`. Without an ID, `mix.connection` returns the
+ * callback's own connection.
+ */
 export function connectionLookups(
   protocol: 'websocket' | 'socket',
   current: () => ConnectionState | null,
@@ -129,7 +136,7 @@ export function connectionLookups(
       (L) => {
         const state = current();
         if (protocol !== asked) return stack.pushFailure(L, `this is a ${protocol} server`);
-        if (state === null) return stack.pushFailure(L, 'this callback belongs to no connection');
+        if (state === null) return stack.pushFailure(L, 'this callback has no connection');
         connections.push(L, state);
         return 1;
       };
@@ -144,7 +151,7 @@ export function connectionLookups(
           if (found === undefined || found === null)
             return stack.pushFailure(L, `no connection ${id.slice(0, 32)} on this node`);
           if (!connections.has(found))
-            return stack.pushFailure(L, `connection ${id} belongs to another server of this node`);
+            return stack.pushFailure(L, `connection ${id} belongs to another listener on this node`);
           connections.push(L, found);
           return 1;
         },

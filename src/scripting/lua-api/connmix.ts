@@ -1,4 +1,4 @@
-/** What only the dialect `connmix` has (lua/connmix.lua), and `io.write`, which writes to the log. */
+/** Functions of the `connmix` dialect: those in lua/connmix.lua, and `io.write`, which writes to the log. */
 import { LONGEST_LINE } from './log.js';
 import type { MakeModule } from './module.js';
 

@@ -1,4 +1,4 @@
-/** Digests, UUIDs: what node:crypto computes, over bytes. */
+/** Digests and UUIDs from node:crypto, as bytes. */
 import { createHash, createHmac, randomUUID } from 'node:crypto';
 
 export type DigestName = 'md5' | 'sha1' | 'sha256';
@@ -11,12 +11,12 @@ export function hmacSha256(key: Uint8Array, message: Uint8Array): Buffer {
   return createHmac('sha256', key).update(message).digest();
 }
 
-/** Lower-case hexadecimal digits, as bytes. */
+/** Returns lowercase hexadecimal digits as bytes. */
 export function toHex(bytes: Buffer): Buffer {
   return Buffer.from(bytes.toString('hex'), 'latin1');
 }
 
-/** Version 4, random. */
+/** Returns a random (version 4) UUID. */
 export function uuid(): Buffer {
   return Buffer.from(randomUUID(), 'latin1');
 }

@@ -19,9 +19,9 @@ const undici = (): typeof Undici => load('undici');
 
 const MAX_REDIRECTS = 10;
 const DEFAULT_TIMEOUT_MS = 10_000;
-/** Bound of the bodies of requests under way. */
+/** Limit on the total size of in-flight request bodies. */
 const MAX_PENDING_BYTES = 64 * 1024 * 1024;
-/** setTimeout's own bound. */
+/** The maximum delay of setTimeout. */
 const LONGEST_TIMEOUT_MS = 2 ** 31 - 1;
 
 export interface HttpRequest {
@@ -37,21 +37,21 @@ export interface HttpRequest {
 
 export interface HttpResponse {
   readonly status: number;
-  /** Lower-case names; several values of one name are joined by ", ". */
+  /** Names are lowercase. Repeated values are joined with ", ". */
   readonly headers: ReadonlyMap<string, string>;
-  /** Set by the server, on the way included. */
+  /** Cookies that the server set, including those set during redirects. */
   readonly cookies: ReadonlyMap<string, string>;
   readonly body: Buffer;
-  /** Where the answer came from, after redirects. */
+  /** The final URL after redirects. */
   readonly url: string;
 }
 
-/** One hop of a request that may be redirected. */
+/** One request in a chain of redirects. */
 interface Hop {
   method: string;
   url: URL;
   body: Buffer | undefined;
-  /** Headers of the script; login and cookies among them go to the first origin only. */
+  /** The script's headers. Credentials and cookies are sent only to the original origin. */
   headers: Map<string, string>;
   cookies: Map<string, string>;
 }
@@ -72,13 +72,13 @@ export class HttpClient {
     const first = firstHop(asked);
     if (first instanceof LuaApiError) return first;
     if (this.pending >= this.config.maxPending) {
-      return this.full(first, `more than ${this.config.maxPending} requests are under way (lua.http.maxPending)`);
+      return this.full(first, `more than ${this.config.maxPending} requests are in flight (lua.http.maxPending)`);
     }
     const size = asked.body?.length ?? 0;
     if (this.pendingBytes + size > MAX_PENDING_BYTES) {
-      return this.full(first, `bodies of more than ${MAX_PENDING_BYTES} bytes are under way`);
+      return this.full(first, `in-flight request bodies exceed ${MAX_PENDING_BYTES} bytes`);
     }
-    // AbortSignal wants whole ones, and 2.01 s are a little less than 2010 ms.
+    // AbortSignal.timeout requires an integer, and 2.01 * 1000 is slightly less than 2010.
     const timeoutMs = Math.min(Math.ceil(asked.timeoutMs ?? DEFAULT_TIMEOUT_MS), LONGEST_TIMEOUT_MS);
     const signal = AbortSignal.timeout(timeoutMs);
     this.pending++;
@@ -95,7 +95,7 @@ export class HttpClient {
     }
   }
 
-  /** Breaks off whatever is under way. */
+  /** Aborts all in-flight requests. */
   close(): void {
     this.connections.close();
   }
@@ -122,7 +122,7 @@ export class HttpClient {
       const body = await bodyOf(answer, maxResponseBytes);
       if (![301, 302, 303, 307, 308].includes(status) || location === undefined) {
         if (body !== null) return { status, headers, cookies: received, body, url: hop.url.href };
-        return new LuaApiError(`the response has more than ${maxResponseBytes} bytes (lua.http.maxResponseBytes)`);
+        return new LuaApiError(`the response exceeds ${maxResponseBytes} bytes (lua.http.maxResponseBytes)`);
       }
       if (hops === MAX_REDIRECTS) return new LuaApiError(`stopped after ${MAX_REDIRECTS} redirects`);
       const problem = redirect(hop, status, location);
@@ -131,8 +131,8 @@ export class HttpClient {
   }
 
   /**
-   * One answer. A server may close a kept connection at any moment, also while a request is on its way to it: what may be sent
-   * twice is tried once more (RFC 9110, 9.2.2).
+   * Sends one request. A server may close a keep-alive connection just as a request is sent, so an idempotent request
+   * is retried once (RFC 9110, 9.2.2).
    */
   private async ask(hop: Hop, signal: AbortSignal): Promise<IncomingMessage> {
     const { method, url, body } = hop;
@@ -167,7 +167,7 @@ async function bodyOf(response: IncomingMessage, maxBytes: number): Promise<Buff
   return Buffer.concat(chunks, bytes);
 }
 
-/** Names of methods, headers and cookies (RFC 9110, 5.6.2). */
+/** Valid method, header and cookie names (RFC 9110, 5.6.2). */
 const TOKEN = /^[!#$%&'*+.^_`|~0-9A-Za-z-]+$/;
 
 function firstHop(asked: HttpRequest): Hop | LuaApiError {
@@ -205,10 +205,12 @@ function firstHop(asked: HttpRequest): Hop | LuaApiError {
   return { method: asked.method, url, body: asked.body, headers, cookies: new Map(asked.cookies ?? []) };
 }
 
-/** Takes the hop where the server sends it. What browsers and other clients do: 303 and a redirected POST become GET. */
+/**
+ * Updates the hop to follow a redirect. As in browsers, a 303, or a POST answered with 301 or 302, continues as a GET.
+ */
 function redirect(hop: Hop, status: number, location: string): LuaApiError | null {
   const url = httpUrl(percentEncode(location, /[\x80-\xff]/g), hop.url);
-  if (url instanceof LuaApiError) return new LuaApiError(`redirected to a place that is none: ${url.error}`);
+  if (url instanceof LuaApiError) return new LuaApiError(`invalid redirect location: ${url.error}`);
   if ((status === 303 && hop.method !== 'HEAD') || (status < 303 && hop.method === 'POST')) {
     hop.method = 'GET';
     hop.body = undefined;
@@ -246,18 +248,21 @@ function cookieHeader(explicit: string | undefined, cookies: ReadonlyMap<string,
 interface SetCookie {
   readonly name: string;
   readonly value: string;
-  /** The server deletes it: it is over already (RFC 6265, 5.3). */
+  /** True if the cookie has already expired, which is how a server deletes it (RFC 6265, 5.3). */
   readonly isGone: boolean;
 }
 
-/** What each Set-Cookie says. Path and domain are a browser's business: all of these go back to the origin that set them. */
+/**
+ * Parses Set-Cookie headers. Path and Domain are ignored, because cookies are only sent back to the origin that set
+ * them.
+ */
 function setCookies(header: string | string[] | undefined): SetCookie[] {
   const lines = header === undefined ? [] : typeof header === 'string' ? [header] : header;
   return lines.flatMap((line): SetCookie[] => {
     const cookie = undici().parseCookie(line);
     if (cookie === null || cookie.name === '') return [];
     const { name, value, expires } = cookie;
-    // undici passes over a negative one.
+    // undici ignores a negative Max-Age.
     const maxAge = /;\s*max-age\s*=\s*-[0-9]/i.test(line) ? 0 : cookie.maxAge;
     const isGone = maxAge === undefined ? expires !== undefined && Number(expires) <= Date.now() : maxAge <= 0;
     return [{ name, value, isGone }];
@@ -272,7 +277,10 @@ function flatten(headers: Readonly<Record<string, string | string[] | undefined>
   return flat;
 }
 
-/** `timeout` of a script: seconds, or "1h" "30s" "500ms" "1m30s", as Go writes durations. Null: neither. */
+/**
+ * Converts a number of seconds, or a Go-style duration such as "500ms" or "1m30s", to milliseconds. Returns null if it
+ * is invalid.
+ */
 export function durationMs(value: number | string): number | null {
   if (typeof value === 'number') return Number.isFinite(value) && value > 0 ? value * 1000 : null;
   if (/^[0-9]+(\.[0-9]+)?$/.test(value)) return durationMs(Number(value));

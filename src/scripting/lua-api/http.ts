@@ -1,4 +1,4 @@
-/** mix.http.request: options from the script, the response back to it. The requests are made in http-client.ts. */
+/** `mix.http.request`: converts the script's options and the response. http-client.ts makes the requests. */
 import type { HttpClientConfig } from '../../config/schema.js';
 import { findHeader } from '../handshake.js';
 import { headerName } from '../header-name.js';
@@ -13,7 +13,9 @@ export function http(config: HttpClientConfig): MakeModule {
   return ({ stack, wait, meter, log, where }) => {
     const client = new HttpClient(config, { log, meter });
     const told = new Set<string>();
-    /** CONNMIX passes over names that it does not know, and its scripts run here as they are: so it is a warning, once. */
+    /**
+     * CONNMIX ignores unknown options and its scripts must run unchanged, so each unknown option only logs one warning.
+     */
     const warn = (L: number): void => {
       const problem = optionsOf(stack, L).unknown(OPTIONS);
       if (problem === null || told.has(problem) || told.size >= MOST_TOLD) return;
@@ -44,7 +46,7 @@ export function http(config: HttpClientConfig): MakeModule {
 }
 
 const OPTIONS = ['query', 'cookies', 'headers', 'body', 'timeout', 'auth'];
-/** Different warnings about them. */
+/** Maximum number of distinct unknown-option warnings. */
 const MOST_TOLD = 100;
 
 const optionsOf = (stack: Stack, L: number) => new Options(stack, L, 3, 'mix.http.request');
@@ -67,7 +69,7 @@ function readRequest(stack: Stack, L: number): HttpRequest {
   };
 }
 
-/** All but RFC 3986's unreserved characters. */
+/** Matches everything except the unreserved characters of RFC 3986. */
 const RESERVED = /[^A-Za-z0-9_.~-]/g;
 
 function readQuery(options: Options): string | undefined {
@@ -84,14 +86,14 @@ function readTimeout(options: Options): number | undefined {
   const written = options.text('timeout');
   if (written === undefined) return undefined;
   const ms = durationMs(written);
-  if (ms === null) throw new ScriptError('mix.http.request: timeout must be seconds, or like "1h" "30s" "500ms"');
+  if (ms === null) throw new ScriptError('mix.http.request: timeout must be a number of seconds or a duration such as "30s" or "500ms"');
   return ms;
 }
 
 function readAuth(options: Options): HttpRequest['auth'] {
   const auth = options.map('auth');
   if (auth === undefined) return undefined;
-  // Both spellings are CONNMIX' own.
+  // CONNMIX uses both spellings.
   const [username, password] = [auth.get('username') ?? auth.get('user'), auth.get('password') ?? auth.get('pass')];
   return { username: username ?? '', password: password ?? '' };
 }
@@ -107,7 +109,7 @@ function responseTable({ status, headers, cookies, body, url }: HttpResponse) {
   ]);
 }
 
-/** One character is one byte. */
+/** Converts latin1 strings to bytes. */
 function byteValues(map: ReadonlyMap<string, string>): Map<string, Buffer> {
   return new Map([...map].map(([name, value]) => [name, Buffer.from(value, 'latin1')]));
 }

@@ -1,4 +1,4 @@
-/** Everything that scripts may call beside connections and timers, in the order in which the Lua parts run. */
+/** Lists the Lua API modules other than connections and timers, in the order in which their Lua files run. */
 
 import type { ScriptHost } from '../host.js';
 import type { ScriptAccess } from '../script-access.js';
@@ -19,7 +19,7 @@ import { redis } from './redis.js';
 import { server } from './server.js';
 import { pure } from './utilities.js';
 
-/** A part that is Lua alone: a file of ../lua, which says what it is. */
+/** Creates a module that consists only of a file in ../lua. */
 export const inLua =
   (lua: string): MakeModule =>
   () => ({ lua });

@@ -1,21 +1,21 @@
 /**
- * JSON text to Lua values, byte by byte, without JavaScript strings in between: a string without escapes is pushed straight
- * from where it lies in the VM's memory. Accepts exactly RFC 8259; docs/lua.md says what happens at its edges.
+ * Decodes JSON to Lua values without intermediate JavaScript strings. A string without escapes is pushed directly from
+ * VM memory. The decoder accepts exactly RFC 8259.
  */
 import type { Stack } from '../vm/stack.js';
 
-/** Tables inside tables. Deeper text is refused, so that neither the Lua stack nor ours can overflow. */
+/** Maximum nesting depth, which keeps both the Lua stack and the JavaScript stack from overflowing. */
 export const MAX_JSON_DEPTH = 128;
 
 const MAX_INTEGER = 2n ** 63n - 1n;
 const MIN_INTEGER = -(2n ** 63n);
-/** Integers up to here as BigInt, made once: what lua_rawseti and lua_pushinteger take. */
+/** Preallocated BigInts for small integers, because lua_rawseti and lua_pushinteger take BigInt arguments. */
 const SMALL = Array.from({ length: 1025 }, (_, i) => BigInt(i));
 
-/** A table is made with room for at most so many. */
+/** Maximum number of slots to preallocate in a table. */
 const MAX_EXPECTED = 32;
 
-/** Thrown inside, caught in `decode`. */
+/** A syntax error. It is thrown during parsing and caught in `decode`. */
 class Malformed {
   constructor(
     readonly text: string,
@@ -24,21 +24,26 @@ class Malformed {
 }
 
 export class JsonDecoder {
-  /** The text: a copy, because the VM's memory may move while tables are built. A 0 behind its end ends every loop. */
+  /**
+   * A copy of the input, because VM memory may move while tables are built. A trailing 0 byte terminates every loop.
+   */
   private text = new Uint8Array(4096);
   private length = 0;
   private at = 0;
-  /** Where the text lies in the VM's memory; it stays there, being on the Lua stack. */
+  /** Address of the input in VM memory. It stays valid because the string is on the Lua stack. */
   private base = 0;
   private L = 0;
   private unescaped = new Uint8Array(256);
-  /** Size of the last object and array at each depth. Texts resemble each other, and a table that need not grow is made in half the time. */
+  /**
+   * Sizes of the previous object and array at each depth. Messages tend to have similar shapes, and presizing avoids
+   * rehashing.
+   */
   private readonly fields = new Uint8Array(MAX_JSON_DEPTH + 1).fill(4);
   private readonly elements = new Uint8Array(MAX_JSON_DEPTH + 1).fill(4);
 
   constructor(private readonly lua: Stack) {}
 
-  /** Pushes the value of the text at `pointer`; on a problem pushes nothing and returns it in words. */
+  /** Pushes the value of the JSON text at `pointer`. On failure, pushes nothing and returns the error message. */
   decode(L: number, pointer: number, length: number): string | null {
     if (length >= this.text.length) this.text = new Uint8Array(length * 2);
     this.text.set(this.lua.heap().subarray(pointer, pointer + length));
@@ -64,7 +69,7 @@ export class JsonDecoder {
     }
   }
 
-  /** A null that is the whole text is nil. */
+  /** Decodes a top-level null as nil. */
   private top(): void {
     this.word('null');
     this.lua.pushNil(this.L);
@@ -104,7 +109,7 @@ export class JsonDecoder {
       return;
     }
     for (let count = 1; ; count++) {
-      if (text[this.at] !== QUOTE) throw this.unexpected('a key in quotes');
+      if (text[this.at] !== QUOTE) throw this.unexpected('a quoted key');
       this.string();
       this.space();
       if (text[this.at] !== COLON) throw this.unexpected('":"');
@@ -151,7 +156,7 @@ export class JsonDecoder {
 
   private enter(depth: number): void {
     if (depth > MAX_JSON_DEPTH) throw new Malformed(`nested deeper than ${MAX_JSON_DEPTH}`, this.at);
-    if (this.lua.checkStack(this.L, 4) === 0) throw new Malformed('no Lua stack left', this.at);
+    if (this.lua.checkStack(this.L, 4) === 0) throw new Malformed('Lua stack exhausted', this.at);
   }
 
   private space(): void {
@@ -183,10 +188,10 @@ export class JsonDecoder {
     this.lua.pushLString(this.L, this.base + start, at - start);
   }
 
-  /** A string with escapes, whose bytes up to `at` are plain. */
+  /** Decodes a string that contains escapes. The bytes before `at` need no unescaping. */
   private escapedString(start: number, at: number): void {
     const { text } = this;
-    // What is unescaped is never longer than what is written.
+    // The unescaped string is never longer than the input.
     if (this.unescaped.length < this.length) this.unescaped = new Uint8Array(this.length);
     const out = this.unescaped;
     out.set(text.subarray(start, at));
@@ -212,12 +217,12 @@ export class JsonDecoder {
     if (out.length > KEPT_BYTES) this.unescaped = new Uint8Array(256);
   }
 
-  /** One escape at `this.at`; returns the new length of `out`. */
+  /** Decodes the escape sequence at `this.at` and returns the new length of `out`. */
   private escape(out: Uint8Array, length: number): number {
     const kind = this.text[this.at + 1]!;
     if (kind !== LETTER_U) {
       const byte = ESCAPES[kind] ?? 0;
-      if (byte === 0) throw this.unexpected('an escape of JSON', this.at + 1);
+      if (byte === 0) throw this.unexpected('a valid escape', this.at + 1);
       this.at += 2;
       out[length] = byte;
       return length + 1;
@@ -231,7 +236,7 @@ export class JsonDecoder {
         this.at += 6;
       }
     }
-    // A surrogate without its half has no UTF-8.
+    // A lone surrogate has no UTF-8 encoding, so it becomes U+FFFD.
     return writeUtf8(out, length, code >= 0xd800 && code < 0xe000 ? 0xfffd : code);
   }
 
@@ -240,13 +245,13 @@ export class JsonDecoder {
     for (let i = 0; i < 4; i++) {
       const byte = this.text[at + i]!;
       const digit = byte >= 0x30 && byte <= 0x39 ? byte - 0x30 : (byte | 0x20) - 0x57;
-      if (digit < 0 || digit > 15 || (digit > 9 && byte < 0x41)) throw this.unexpected('four hex digits', at + i);
+      if (digit < 0 || digit > 15 || (digit > 9 && byte < 0x41)) throw this.unexpected('a hex digit', at + i);
       code = code * 16 + digit;
     }
     return code;
   }
 
-  /** Checks the character that starts at `at` and returns where the next one starts. */
+  /** Validates the UTF-8 character at `at` and returns the offset of the next one. */
   private utf8(at: number): number {
     const size = utf8Size(this.text, at);
     if (size === 0) throw new Malformed('not UTF-8', at);
@@ -275,7 +280,7 @@ export class JsonDecoder {
     } else this.longInteger(start, at);
   }
 
-  /** Exact up to 64 bits; beyond, the nearest float. */
+  /** Pushes an integer if the value fits in 64 bits, and the nearest float otherwise. */
   private longInteger(start: number, end: number): void {
     const { lua, L } = this;
     const written = latin1(this.text, start, end);
@@ -284,7 +289,7 @@ export class JsonDecoder {
     else lua.pushNumber(L, this.finite(Number(written), start));
   }
 
-  /** A number with a fraction or an exponent, whose integer part ends at `at`. */
+  /** Decodes a number with a fraction or exponent. Its integer part ends at `at`. */
   private float(start: number, at: number): void {
     const { text } = this;
     let end = at;
@@ -307,23 +312,23 @@ export class JsonDecoder {
 
   private finite(value: number, at: number): number {
     if (Number.isFinite(value)) return value;
-    throw new Malformed('a number beyond what a float can hold', at);
+    throw new Malformed('number out of range', at);
   }
 
   private control(at: number): Malformed {
-    if (at >= this.length) return new Malformed('the text ends within a string', at);
-    return new Malformed('a control character in a string, which must be escaped', at);
+    if (at >= this.length) return new Malformed('unterminated string', at);
+    return new Malformed('unescaped control character in a string', at);
   }
 
   private unexpected(expected: string, at: number = this.at): Malformed {
-    if (at >= this.length) return new Malformed(`the text ends where ${expected} is expected`, at);
+    if (at >= this.length) return new Malformed(`expected ${expected} but reached the end of input`, at);
     const byte = this.text[at]!;
     const found = byte > 0x20 && byte < 0x7f ? `"${String.fromCharCode(byte)}"` : `byte ${byte}`;
-    return new Malformed(`found ${found} where ${expected} is expected`, at);
+    return new Malformed(`expected ${expected} but found ${found}`, at);
   }
 }
 
-/** Buffers that one large text has grown are given back. */
+/** Buffers that grow beyond this size are released after use. */
 const KEPT_BYTES = 1024 * 1024;
 const QUOTE = 0x22;
 const PLUS = 0x2b;
@@ -341,7 +346,7 @@ const LETTER_T = 0x74;
 const LETTER_U = 0x75;
 const OPEN_BRACE = 0x7b;
 const CLOSE_BRACE = 0x7d;
-/** Byte after the backslash → byte it stands for. */
+/** Maps the byte after a backslash to the byte that it represents. */
 const ESCAPES = new Uint8Array(256);
 for (const [letter, byte] of Object.entries({ '"': 34, '\\': 92, '/': 47, b: 8, f: 12, n: 10, r: 13, t: 9 })) {
   ESCAPES[letter.charCodeAt(0)] = byte;
@@ -364,7 +369,10 @@ function writeUtf8(out: Uint8Array, at: number, code: number): number {
   return at + tail + 1;
 }
 
-/** Bytes of the UTF-8 character at `at` (RFC 3629: no overlong forms, no surrogates), 0 when it is none. */
+/**
+ * Returns the byte length of the UTF-8 character at `at`, or 0 if it is invalid (RFC 3629 forbids overlong forms and
+ * surrogates).
+ */
 export function utf8Size(bytes: Uint8Array, at: number): number {
   const lead = bytes[at]!;
   if (lead < 0x80) return 1;

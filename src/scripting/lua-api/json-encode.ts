@@ -1,14 +1,14 @@
 /**
- * Lua values to JSON text: walks the value on the Lua stack and writes bytes into one growing buffer. What JSON cannot hold is
- * refused with the path to it, never replaced.
+ * Encodes a value on the Lua stack as JSON into a reusable buffer. A value that JSON cannot represent causes an error
+ * that includes its path. It is never substituted.
  */
 import type { Stack } from '../vm/stack.js';
 import { MAX_JSON_DEPTH, utf8Size } from './json-decode.js';
 
-/** Most bytes of one text: a few shared tables can stand for more JSON than there is memory. */
+/** Maximum output size. A few tables that reference each other can expand to more JSON than fits in memory. */
 const MAX_JSON_BYTES = 16 * 1024 * 1024;
 
-/** Thrown inside, caught in `encode`. */
+/** An unencodable value. It is thrown during encoding and caught in `encode`. */
 class Impossible {
   constructor(
     readonly text: string,
@@ -18,7 +18,7 @@ class Impossible {
 }
 
 export class JsonEncoder {
-  /** The text, valid until the next encode. */
+  /** The output, which is valid until the next call to `encode`. */
   out = Buffer.allocUnsafe(4096);
   length = 0;
   private undone = 0;
@@ -29,7 +29,10 @@ export class JsonEncoder {
     this.heap = lua.heap();
   }
 
-  /** Writes the value at the top of the stack into `out`; returns a problem in words, or null. Leaves the stack as it was. */
+  /**
+   * Encodes the value at the top of the stack into `out` and leaves the stack unchanged. Returns an error message or
+   * null.
+   */
   encode(L: number): string | null {
     this.L = L;
     this.length = 0;
@@ -49,7 +52,7 @@ export class JsonEncoder {
     }
   }
 
-  /** The value at stack index `at`, which is the top. */
+  /** Encodes the value at index `at`, which must be the top of the stack. */
   private value(at: number, depth: number): void {
     const { lua } = this;
     const L = this.L;
@@ -64,11 +67,14 @@ export class JsonEncoder {
     throw new Impossible(`a ${lua.typeName(type)}`, at);
   }
 
-  /** A table whose keys are 1 to n is an array, one whose keys are strings an object. Key at `at + 1`, value at `at + 2`. */
+  /**
+   * Encodes a table as an array if its keys are 1 to n, or as an object if they are strings. During iteration, the key
+   * is at `at + 1` and the value at `at + 2`.
+   */
   private table(at: number, depth: number): void {
     const { lua, L } = this;
     if (depth > MAX_JSON_DEPTH) throw new Impossible(this.whyDeep(at), at);
-    if (lua.checkStack(L, 4) === 0) throw new Impossible('a table: no Lua stack left', at);
+    if (lua.checkStack(L, 4) === 0) throw new Impossible('a table: Lua stack exhausted', at);
     this.heap = lua.heap();
     lua.pushNil(L);
     if (lua.next(L, at) === 0) return this.word(lua.isEmptyArray(L, at) ? '[]' : '{}');
@@ -79,7 +85,10 @@ export class JsonEncoder {
     this.scatteredArray(at, depth);
   }
 
-  /** Goes back to a shorter text. What is undone counts, or arrays within arrays could make us write for ever. */
+  /**
+   * Truncates the output. Discarded bytes count toward a limit, because nested out-of-order arrays would otherwise take
+   * exponential time.
+   */
   private undo(length: number, at: number): void {
     this.undone += this.length - length;
     if (this.undone > MAX_JSON_BYTES) throw new Impossible('a value with too many arrays filled out of order', at);
@@ -90,7 +99,7 @@ export class JsonEncoder {
     const { lua, L } = this;
     this.byte(OPEN_BRACE);
     do {
-      if (lua.type(L, at + 1) !== TYPE_STRING) throw new Impossible('a table with string and other keys', at);
+      if (lua.type(L, at + 1) !== TYPE_STRING) throw new Impossible('a table with both string and non-string keys', at);
       this.string(at + 1);
       this.byte(COLON);
       this.value(at + 2, depth);
@@ -100,7 +109,9 @@ export class JsonEncoder {
     this.out[this.length - 1] = CLOSE_BRACE;
   }
 
-  /** The usual array: `next` meets its keys in order. False, with the stack cleared, when it does not. */
+  /**
+   * Encodes the common case, in which `next` returns the keys in order. Otherwise restores the stack and returns false.
+   */
   private orderedArray(at: number, depth: number): boolean {
     const { lua, L } = this;
     this.byte(OPEN_BRACKET);
@@ -119,14 +130,14 @@ export class JsonEncoder {
     return true;
   }
 
-  /** An array that was filled in another order, and everything that is none. */
+  /** Encodes an array whose keys are not iterated in order, or throws if the table is not an array. */
   private scatteredArray(at: number, depth: number): void {
     const { lua, L } = this;
     let count = 0;
     let largest = 0;
     lua.pushNil(L);
     for (; lua.next(L, at) !== 0; lua.setTop(L, at + 1)) {
-      if (lua.type(L, at + 1) !== TYPE_NUMBER) throw new Impossible('a table with integer and other keys', at);
+      if (lua.type(L, at + 1) !== TYPE_NUMBER) throw new Impossible('a table with non-string keys that is not an array', at);
       const key = lua.toNumber(L, at + 1);
       if (!Number.isSafeInteger(key) || key < 1) throw new Impossible(`a table with the key ${key}`, at);
       largest = Math.max(largest, key);
@@ -190,7 +201,7 @@ export class JsonEncoder {
     else throw new Impossible(`the number ${value}`, at);
   }
 
-  /** Writes the sign of -0 and returns its digit. */
+  /** Writes the sign of -0 and returns the digit "0". */
   private minus(at: number): number {
     this.byte(MINUS, at);
     return 0x30;
@@ -230,7 +241,9 @@ export class JsonEncoder {
     return `tables nested deeper than ${MAX_JSON_DEPTH}`;
   }
 
-  /** Where the value at stack index `at` is within the value at `root`: the keys on the way lie on the stack. */
+  /**
+   * Returns the path from the value at `root` to the value at `at`, using the keys that are on the stack between them.
+   */
   private path(root: number, at: number): string {
     const { lua, L } = this;
     if (at <= root) return '';
@@ -245,7 +258,10 @@ export class JsonEncoder {
   }
 }
 
-/** Where null is nil, an array may have as many holes as values, or so many: they are its nulls. */
+/**
+ * In the dialect where null is nil, holes are encoded as null. An array may have as many holes as values, or this many
+ * if that is more.
+ */
 const FEW_HOLES = 16;
 const KEPT_BYTES = 1024 * 1024;
 const TYPE_NIL = 0;
@@ -264,7 +280,7 @@ const CLOSE_BRACKET = 0x5d;
 const OPEN_BRACE = 0x7b;
 const CLOSE_BRACE = 0x7d;
 const LETTER_U = 0x75;
-/** Byte → letter after the backslash, 0 where none is needed. */
+/** Maps a byte to its escape letter, or to 0 if it needs no escape. */
 const ESCAPES = new Uint8Array(256);
 ESCAPES.fill(LETTER_U, 0, 0x20);
 for (const [byte, letter] of Object.entries({ 8: 'b', 9: 't', 10: 'n', 12: 'f', 13: 'r', 34: '"', 92: '\\' })) {

@@ -1,4 +1,4 @@
-/** mix.json_encode, mix.json_decode and the constants that JSON needs beside Lua's own values. */
+/** `mix.json_encode`, `mix.json_decode`, and the constants `mix.null` and `mix.empty_array`. */
 
 import { JsonDecoder } from './json-decode.js';
 import { JsonEncoder } from './json-encode.js';
@@ -18,7 +18,7 @@ export const json: MakeModule = ({ stack }) => {
       },
       'mix.json_decode'(L) {
         const pointer = stack.toLString(L, 1);
-        // Raises "bad argument" for what is no string.
+        // Raises "bad argument" if the value is not a string.
         if (pointer === 0) stack.checkBytes(L, 1);
         const problem = decoder.decode(L, pointer, stack.lastLength());
         return problem === null ? 1 : stack.pushFailure(L, problem);

@@ -1,4 +1,4 @@
-/** mix.jwt_verify: options from the script, claims back to it. */
+/** `mix.jwt_verify`: converts the script's options and the token's claims. */
 import { RejectionLog } from '../../jwt/rejection-log.js';
 import { Rejected } from '../../jwt/verification-key.js';
 import { verifyToken } from '../../jwt/verify.js';
@@ -13,12 +13,12 @@ export const jwt: MakeModule = ({ stack, wait, log, meter, connection }) => {
   const rejections = new RejectionLog(log, meter);
   const decoder = new JsonDecoder(stack);
 
-  /** The claims' text stays on the stack below its value, so that the decoder may read it there. */
+  /** The JSON text stays on the stack below the decoded value, because the decoder reads it in place. */
   const pushClaims = (L: number, claims: Buffer | Rejected): number => {
     if (claims instanceof Rejected) return stack.pushFailure(L, claims.error);
     stack.pushBytes(L, claims);
     const problem = decoder.decode(L, stack.toLString(L, -1), claims.length);
-    return problem === null ? 1 : stack.pushFailure(L, `not a valid token: its claims have ${problem}`);
+    return problem === null ? 1 : stack.pushFailure(L, `not a valid token: cannot decode its claims: ${problem}`);
   };
 
   return {

@@ -4,10 +4,10 @@ import { ScriptError, type Stack } from '../vm/stack.js';
 import type { MakeModule } from './module.js';
 
 const LEVELS: readonly (keyof Log)[] = ['debug', 'info', 'warn', 'error'];
-/** A line is for people; what is longer is cut, before it takes this process's memory. */
+/** Longer log lines are truncated before they are copied out of the VM. */
 export const LONGEST_LINE = 8192;
 
-/** Any value as one line of the log. */
+/** Converts any Lua value to a log line. */
 export function line(stack: Stack, L: number, at: number): string {
   const pointer = stack.lua.luaL_tolstring(L, at, 0);
   const length = stack.rawLength(L, -1);

@@ -1,4 +1,4 @@
-/** `mix.mesh`: publish, send, and what is kept of a channel. */
+/** `mix.mesh`: publishing, sending to a client, and reading history. */
 import { NOT_UTF8 as NOT_UTF8_CHANNEL, validateChannelName } from '../../core/channel-name.js';
 import { type HistoryQuery, parseHistoryQuery, validateKey } from '../../core/history/client/query.js';
 import { formatPosition } from '../../core/history/position.js';
@@ -59,7 +59,10 @@ export function mesh(host: ScriptHost): MakeModule {
   });
 }
 
-/** On a channel with history its position comes after the error, which says why it is not known to be kept. */
+/**
+ * Pushes the success and fail counts. For a channel with history, also pushes the error (if replication is unconfirmed)
+ * and the position.
+ */
 function pushResult(stack: Stack, L: number, { success, fail, problem, position }: PublishResult): 2 | 4 {
   stack.pushCount(L, success);
   stack.pushCount(L, fail);
@@ -69,7 +72,10 @@ function pushResult(stack: Stack, L: number, { success, fail, problem, position 
   return 4;
 }
 
-/** No counts, and why: numbers come first, so that a script may compare them without a look at the error. */
+/**
+ * Pushes 0, 0 and the error. The counts are always numbers, so a script can compare them without checking the error
+ * first.
+ */
 function refuse(stack: Stack, L: number, problem: string): 3 {
   stack.pushCount(L, 0);
   stack.pushCount(L, 0);
@@ -77,7 +83,7 @@ function refuse(stack: Stack, L: number, problem: string): 3 {
   return 3;
 }
 
-/** (receiver, data [, type]) */
+/** Reads the arguments (recipient, data [, type]). */
 function read(stack: Stack, L: number): Asked | string {
   const binary = isBinary(stack, L, 3);
   const to = stack.checkText(L, 1);
@@ -86,7 +92,7 @@ function read(stack: Stack, L: number): Asked | string {
   return { to, payload, binary };
 }
 
-/** (channel, data [, type [, { key =, traceparent = }]]) */
+/** Reads the arguments (channel, data [, type [, { key, traceparent }]]). */
 function readPublish(
   stack: Stack,
   L: number,
@@ -101,7 +107,7 @@ function readPublish(
   return validateKey(key) ?? { ...asked, key, traceparent: options.text('traceparent') };
 }
 
-/** (channel [, { limit =, since =, reverse = }]) */
+/** Reads the arguments (channel [, { limit, since, reverse }]). */
 function readHistory(stack: Stack, L: number): { channel: string; question: HistoryQuery } | string {
   if (!isText(stack.checkBytes(L, 1))) return NOT_UTF8_CHANNEL;
   const channel = stack.checkText(L, 1);
@@ -116,9 +122,9 @@ function readHistory(stack: Stack, L: number): { channel: string; question: Hist
 }
 
 const HISTORY_PROBLEMS: Readonly<Record<Extract<HistoryOutcome, { ok: false }>['reason'], string>> = {
-  no_history: 'the channel has no history (history in the configuration)',
-  not_ready: 'this node has not joined the mesh yet',
-  unavailable: 'the sequencer of the channel did not answer in time',
+  no_history: 'the channel has no history (see the history setting)',
+  not_ready: 'this node has not joined the cluster yet',
+  unavailable: 'the channel\'s leader did not respond in time',
 };
 
 function historyTable({ position, recovered, reason, messages }: Extract<HistoryOutcome, { ok: true }>): TableValue {

@@ -1,20 +1,18 @@
 /**
- * How a part of the function library is made known to scripts. A module file exports `const x: MakeModule`; index.ts lists
- * them. `stack` reads arguments and pushes results.
+ * The interface for Lua API modules. Each module exports a `MakeModule` function, which index.ts lists. A synchronous
+ * function reads its arguments from `stack` and pushes its results:
  *
- *   export const hashes: MakeModule = ({ stack }) => ({
- *     functions: {
- *       'mix.md5'(L) {
- *         stack.pushBytes(L, toHex(digest('md5', stack.checkBytes(L, 1))));
- *         return 1;
- *       },
- *     },
- *   });
+ *   'mix.md5'(L) {
+ *     stack.pushBytes(L, toHex(digest('md5', stack.checkBytes(L, 1))));
+ *     return 1;
+ *   }
+ *
+ * An asynchronous function must read all its arguments before it calls `wait`:
  *
  *   'mix.http.request'(L) {
- *     const asked = readRequest(stack, L);                       // read everything before waiting
- *     return vm.wait(L, (resume) => {
- *       client.request(asked).then((answer) => resume((L) => pushResponse(stack, L, answer)));
+ *     const request = readRequest(stack, L);
+ *     return wait(L, (resume) => {
+ *       client.request(request).then((response) => resume((L) => pushResponse(stack, L, response)));
  *     });
  *   }
  */
@@ -23,48 +21,50 @@ import type { ScriptConnection } from '../host.js';
 import type { Stack } from '../vm/stack.js';
 
 /**
- * Called by Lua with its arguments at 1 … getTop(L); pushes its results and returns how many. It may throw ScriptError (a Lua
- * error at the script's line). Errors that a script is expected to look at are results: `stack.pushFailure(L, text)`.
- * The stack has room for 20 values; checkStack for more.
+ * A function that Lua calls with its arguments at indexes 1 to getTop(L). It pushes its results and returns their
+ * number. Throw ScriptError to raise a Lua error at the script's line, or use `stack.pushFailure` to return `nil, err`.
+ * The stack has 20 free slots; call checkStack for more.
  */
 export type HostFunction = (L: number) => number;
 
-/** Pushes the results of a call that waited and returns how many. `L` is the coroutine that called. */
+/** Pushes the results of an asynchronous call onto the calling coroutine `L` and returns their number. */
 export type PushResults = (L: number) => number;
 
-/** Ends a wait, once, from anywhere, at once or later; after the script was closed it does nothing. */
+/** Completes an asynchronous call. Call it once, synchronously or later. It does nothing after the script is closed. */
 export type Resume = (push: PushResults) => void;
 
 export interface MixModule {
-  /** By the dotted name under which scripts call them: 'mix.md5', 'bit.band', 'print'. */
+  /** Functions by the dotted name that scripts use, such as 'mix.md5' or 'print'. */
   readonly functions?: Readonly<Record<string, HostFunction>>;
   /**
-   * A file of ../lua, run once for each loaded version of the scripts in its fresh global table, in the order of the modules, after all
-   * functions were set, and before `debug` is taken away (it has all of it here). `...` is a table with the `internal` functions.
+   * A file in ../lua that runs once in the global table of each script version. Files run in module order, after all
+   * functions are defined and while the full `debug` library is still available. The file receives the `internal`
+   * functions as `...`.
    */
   readonly lua?: string;
-  /** Functions for the module's own Lua file only, never seen by scripts. */
+  /** Functions that only the module's own Lua file can call. */
   readonly internal?: Readonly<Record<string, HostFunction>>;
-  /** Plain values by dotted name: mix.DEBUG, mix.null. `push` pushes one. */
+  /** Constants by dotted name, such as mix.DEBUG. Each entry pushes its value. */
   readonly constants?: Readonly<Record<string, (L: number) => void>>;
-  /** Called when the script is closed for good: end connections. */
+  /** Releases resources such as connections when the script is closed. */
   close?(): void;
 }
 
-/** What a module may ask of the VM it lives in. */
+/** The services that the VM provides to a module. */
 export interface ModuleHost {
   readonly stack: Stack;
   readonly log: Log;
   readonly meter: Meter;
-  /** File and line of the script that called the host function, as "entry.lua:12", for log lines. */
+  /** Returns the script location that called the host function, such as "entry.lua:12". */
   where(L: number): string;
   /**
-   * `return vm.wait(L, start)`: suspends the callback that runs until `resume` is called, whose results become the results of the
-   * host function. When `start` calls resume at once, nothing is suspended. Raises where waiting is not possible (top level
-   * of a script, inside of a table.sort or string.gsub function). `start` must not throw, and must not use `L`.
+   * Suspends the running callback until `resume` supplies the host function's results. Use it as `return wait(L,
+   * start)`. If `start` resumes synchronously, the callback is not suspended. Raises an error if suspending is
+   * impossible: at a script's top level, or inside a table.sort or string.gsub function. `start` must not throw or use
+   * `L`.
    */
   wait(L: number, start: (resume: Resume) => void): number;
-  /** The connection that the running callback belongs to. */
+  /** Returns the running callback's connection. */
   connection(): ScriptConnection | null;
 }
 

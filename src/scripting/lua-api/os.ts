@@ -1,4 +1,4 @@
-/** What scripts keep of Lua's `os`: time, date, clock, difftime, as the manual describes them. */
+/** The subset of Lua's `os` library that scripts can use: time, date, clock and difftime. */
 import { LUA_TYPE, ScriptError, type Stack } from '../vm/stack.js';
 import { fromWallClock, isDaylightSaving, utcOffset, utcSeconds, zoneAbbreviation } from './local-time.js';
 import type { MakeModule } from './module.js';
@@ -10,7 +10,7 @@ const MONTHS = [
 ];
 const LONGEST_FORMAT = 1000;
 
-/** A moment in the calendar, local or UTC. */
+/** A broken-down time, either local or UTC. */
 interface Moment {
   readonly year: number;
   readonly month: number;
@@ -120,17 +120,17 @@ function formatted(format: string, m: Moment, seconds: number): string {
   );
 }
 
-/** Weeks of the year so far, where each begins so many days after Sunday. */
+/** Returns the week number of the year, for weeks that start `after` days after Sunday. */
 const weeks = ({ yday, wday }: Moment, after: number): number => Math.floor((yday + 6 - ((wday + 6 - after) % 7)) / 7);
 
-/** Year and number of the week by ISO 8601: those of its Thursday. */
+/** Returns the ISO 8601 year and week number, which are those of the week's Thursday. */
 function isoWeek({ year, month, day, wday }: Moment): readonly [year: number, week: number] {
   const thursday = utcSeconds(year, month, day + 4 - (wday === 1 ? 7 : wday - 1));
   const its = new Date(thursday * 1000).getUTCFullYear();
   return [its, 1 + Math.floor((thursday - utcSeconds(its, 1, 1)) / (7 * 86_400))];
 }
 
-/** One conversion of C99's strftime in the C locale. */
+/** Formats one C99 strftime conversion in the C locale. */
 function conversion(code: string, m: Moment, seconds: number): string {
   const again = (format: string) => formatted(format, m, seconds);
   const hour12 = m.hour % 12 === 0 ? 12 : m.hour % 12;

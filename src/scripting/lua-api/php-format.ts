@@ -1,6 +1,6 @@
 /**
- * The format codes of PHP's pack and unpack that are numbers: size, byte order, how to write and read one. Bytes and sign as
- * the PHP manual has them on a 64-bit little-endian machine, which is what PHP scripts' peers run on.
+ * The numeric format codes of PHP's pack and unpack. Machine-dependent codes behave as on a 64-bit little-endian
+ * system.
  */
 
 /** A Lua integer, a Lua float, or a Lua string. */
@@ -30,7 +30,7 @@ function integer(size: 1 | 2 | 4, signed: boolean, big: boolean): NumberCode {
   };
 }
 
-/** Reads are signed for all four codes: PHP and Lua have no unsigned 64-bit integer. */
+/** All four 64-bit codes are read as signed, because neither PHP nor Lua has an unsigned 64-bit integer. */
 function long(big: boolean): NumberCode {
   return {
     size: 8,

@@ -1,15 +1,15 @@
-/** `mix.php_pack`: PHP's pack over bytes. Where PHP warns and goes on, this refuses and says why. */
+/** `mix.php_pack`: PHP's pack function. It returns an error in the cases where PHP only warns. */
 import { NUMBER_CODES, type PackValue } from './php-format.js';
 import { LuaApiError } from './refused.js';
 
-/** Most bytes one call may produce; a format such as `x2000000000` must not take the node down. */
+/** Maximum output size, so that a format such as `x2000000000` cannot exhaust the node's memory. */
 const MAX_PACKED_BYTES = 16 * 1024 * 1024;
 
 interface Step {
   readonly code: string;
-  /** The number after the code, how often or how long; for `*` what it stands for here. */
+  /** The repeat count or length that follows the code, with `*` already resolved. */
   readonly count: number;
-  /** Index of its first argument. */
+  /** Index of the step's first argument. */
   readonly first: number;
 }
 
@@ -28,7 +28,7 @@ export function phpPack(format: string, values: readonly PackValue[]): Buffer | 
   return out.subarray(0, at);
 }
 
-/** Pairs every code with its arguments. */
+/** Parses the format and assigns arguments to each code. */
 function plan(format: string, values: readonly PackValue[]): Step[] | LuaApiError {
   const steps: Step[] = [];
   const item = /([\s\S])(\*|[0-9]*)/y;
@@ -38,10 +38,10 @@ function plan(format: string, values: readonly PackValue[]): Step[] | LuaApiErro
     let count = repeat === '' ? 1 : repeat === '*' ? -1 : Number(repeat);
     let used = 0;
     if ('xX@'.includes(code)) {
-      if (count < 0) return new LuaApiError(`type ${code}: "*" means nothing here`);
+      if (count < 0) return new LuaApiError(`type ${code}: "*" is not allowed`);
     } else if ('aAZhH'.includes(code)) {
       if (first >= values.length) return new LuaApiError(`type ${code}: not enough arguments`);
-      // Z always ends in a NUL, which "*" does not count.
+      // With "*", Z needs one more byte for its terminating NUL.
       if (count < 0) count = asBytes(values[first]!).length + (code === 'Z' ? 1 : 0);
       used = 1;
     } else if (NUMBER_CODES.has(code)) {
@@ -56,7 +56,7 @@ function plan(format: string, values: readonly PackValue[]): Step[] | LuaApiErro
   return steps;
 }
 
-/** Bytes needed at the widest point (X and @ move back). */
+/** Returns the buffer size needed, which is the largest offset reached (X and @ can move backward). */
 function measure(steps: readonly Step[]): number | LuaApiError {
   let at = 0;
   let widest = 0;
@@ -68,12 +68,12 @@ function measure(steps: readonly Step[]): number | LuaApiError {
     else if (code === 'h' || code === 'H') at += Math.ceil(count / 2);
     else at += count * (NUMBER_CODES.get(code)?.size ?? 1);
     widest = Math.max(widest, at);
-    if (widest > MAX_PACKED_BYTES) return new LuaApiError(`more than ${MAX_PACKED_BYTES} bytes`);
+    if (widest > MAX_PACKED_BYTES) return new LuaApiError(`output exceeds ${MAX_PACKED_BYTES} bytes`);
   }
   return widest;
 }
 
-/** Writes one step and returns where the next one starts. */
+/** Writes one step and returns the next offset. */
 function write(step: Step, values: readonly PackValue[], out: Buffer, at: number): number | LuaApiError {
   const { code, count, first } = step;
   switch (code) {
@@ -115,7 +115,7 @@ function writeNumbers({ code, count, first }: Step, values: readonly PackValue[]
   const number = NUMBER_CODES.get(code)!;
   for (let i = 0; i < count; i++) {
     const value = number.float ? asFloat(values[first + i]!) : asInteger(values[first + i]!);
-    if (value === null) return new LuaApiError(`type ${code}: argument ${first + i + 1} is not a number that fits`);
+    if (value === null) return new LuaApiError(`type ${code}: argument ${first + i + 1} is not a valid number`);
     number.write(out, value as never, at + i * number.size);
   }
   return at + count * number.size;
@@ -132,7 +132,7 @@ function asFloat(value: PackValue): number | null {
   return text === '' || Number.isNaN(number) ? null : number;
 }
 
-/** Floats lose their fraction, as in PHP; numerals in strings count as numbers. */
+/** Truncates floats and converts numeric strings, as PHP does. */
 function asInteger(value: PackValue): bigint | null {
   if (typeof value === 'bigint') return value;
   if (typeof value === 'number') return Number.isFinite(value) ? BigInt(Math.trunc(value)) : null;

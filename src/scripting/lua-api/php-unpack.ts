@@ -1,15 +1,15 @@
-/** `mix.php_unpack`: PHP's unpack over bytes. Where PHP warns and goes on, this refuses and says why. */
+/** `mix.php_unpack`: PHP's unpack function. It returns an error in the cases where PHP only warns. */
 import { NUMBER_CODES } from './php-format.js';
 import { LuaApiError } from './refused.js';
 
-/** Most values one call may give: each takes more of this process's memory than the byte it may come from. */
+/** Maximum number of values per call. Each value uses far more memory than the byte that it may come from. */
 const MAX_VALUES = 262_144;
 
 export type Unpacked = Map<string | number, bigint | number | Buffer>;
 
 interface Step {
   readonly code: string;
-  /** -1 stands for `*`. */
+  /** -1 represents `*`. */
   readonly count: number;
   readonly name: string;
 }
@@ -29,7 +29,7 @@ export function phpUnpack(format: string, input: Buffer): Unpacked | LuaApiError
   return into;
 }
 
-/** Reads one part of the format and returns where the next one starts. */
+/** Reads one part of the format and returns the next offset. */
 function read(step: Step, input: Buffer, at: number, into: Unpacked): number | LuaApiError {
   const { code, count } = step;
   switch (code) {
@@ -37,7 +37,7 @@ function read(step: Step, input: Buffer, at: number, into: Unpacked): number | L
       if (count < 0) return input.length;
       return at + count <= input.length ? at + count : shortage(step, 1, input.length - at);
     case 'X':
-      if (count < 0) return new LuaApiError('type X: "*" means nothing here');
+      if (count < 0) return new LuaApiError('type X: "*" is not allowed');
       return count <= at ? at - count : new LuaApiError('type X: outside of string');
     case '@':
       return count >= 0 && count <= input.length ? count : new LuaApiError('type @: outside of string');
@@ -66,7 +66,7 @@ function readText(step: Step, input: Buffer, at: number, into: Unpacked): number
   into.set(key(step, 1, true), Buffer.from(input.subarray(at, end)));
   return at + size;
 }
-/** NUL, tab, line feed, carriage return, space: what A takes off the end. */
+/** The trailing bytes that A strips: NUL, tab, line feed, carriage return and space. */
 const PADDING: ReadonlySet<number> = new Set([0, 9, 10, 13, 32]);
 
 function readHex(step: Step, input: Buffer, at: number, into: Unpacked): number | LuaApiError {
@@ -92,12 +92,15 @@ function readNumbers(step: Step, input: Buffer, at: number, into: Unpacked): num
   return at + count * number.size;
 }
 
-/** A single value has the bare name; repeated ones get their number behind it. A name that is a numeral is an integer key. */
+/**
+ * Returns the table key: the name for a single value, or the name and index for a repeated one. A numeric key becomes
+ * an integer.
+ */
 function key({ name }: Step, index: number, single: boolean): string | number {
   const text = single && name !== '' ? name : `${name}${index}`;
   return /^(0|[1-9][0-9]{0,14})$/.test(text) ? Number(text) : text;
 }
 
 function shortage({ code }: Step, needed: number, there: number): LuaApiError {
-  return new LuaApiError(`type ${code}: not enough input, need ${needed} bytes but only ${there} are there`);
+  return new LuaApiError(`type ${code}: not enough input, need ${needed} bytes but only ${there} remain`);
 }

@@ -1,4 +1,6 @@
-/** Who is on a channel: `conn:set_presence` says as whom a client is shown there, `mix.mesh.presence` lists everybody. */
+/**
+ * Presence functions: `conn:set_presence` sets a client's identity, and `mix.mesh.presence` lists a channel's members.
+ */
 import { isUtf8 } from 'node:buffer';
 import { NOT_UTF8 as NOT_UTF8_CHANNEL, validateChannelName } from '../../core/channel-name.js';
 import { formatPosition } from '../../core/history/position.js';
@@ -24,7 +26,7 @@ export function presenceMethods(
     set_presence(L) {
       const connection = connections.at(L)?.connection;
       if (stack.type(L, 2) !== LUA_TYPE.table)
-        throw new ScriptError("bad argument #1 to 'set_presence' (a table with user and info)");
+        throw new ScriptError('bad argument #1 to \'set_presence\' (table with user and info expected)');
       const said = new Options(stack, L, 2, 'conn:set_presence').only('user', 'info').utf8('user');
       const user = said ?? connection?.user ?? '';
       encoder ??= new JsonEncoder(stack);
@@ -40,7 +42,7 @@ export function presenceMethods(
   };
 }
 
-/** The field `info` as JSON; empty where there is none. */
+/** Returns the `info` field as JSON, or an empty string if it is absent. */
 function readInfo(stack: Stack, encoder: JsonEncoder, L: number): string | { readonly problem: string } {
   const top = stack.getTop(L);
   const isThere = stack.getField(L, 2, 'info') > LUA_TYPE.nil;
@@ -53,7 +55,7 @@ function readInfo(stack: Stack, encoder: JsonEncoder, L: number): string | { rea
 export function presence(host: ScriptHost): MakeModule {
   return ({ stack, wait }) => ({
     functions: {
-      /** (channel [, { limit = }]) */
+      /** Takes the arguments (channel [, { limit }]). */
       'mix.mesh.presence'(L) {
         if (!isUtf8(stack.checkBytes(L, 1))) return stack.pushFailure(L, NOT_UTF8_CHANNEL);
         const channel = stack.checkText(L, 1);
@@ -75,9 +77,9 @@ export function presence(host: ScriptHost): MakeModule {
 }
 
 const PROBLEMS: Readonly<Record<Extract<PresenceOutcome, { ok: false }>['reason'], string>> = {
-  no_presence: 'the channel has no presence (presence: true in the configuration of history)',
-  not_ready: 'this node has not joined the mesh yet',
-  unavailable: 'the sequencer of the channel did not answer in time',
+  no_presence: 'the channel has no presence (set presence: true in its history policy)',
+  not_ready: 'this node has not joined the cluster yet',
+  unavailable: 'the channel\'s leader did not respond in time',
 };
 
 function tableOf({ position, members, ok: _, ...counts }: Extract<PresenceOutcome, { ok: true }>): object {

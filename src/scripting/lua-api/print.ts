@@ -1,4 +1,4 @@
-/** `print`: one log line with every argument, tables with what is in them, bounded. In Lua itself. */
+/** `print` writes its arguments as one log line. lua/print.lua does the formatting. */
 import { line } from './log.js';
 import type { MakeModule } from './module.js';
 

@@ -1,4 +1,4 @@
-/** `mix.queue.push`: values for back ends, as JSON. */
+/** `mix.queue.push` queues a value as JSON for backends. */
 import type { ScriptHost } from '../host.js';
 import { JsonEncoder } from './json-encode.js';
 import type { MakeModule } from './module.js';

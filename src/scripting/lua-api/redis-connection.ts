@@ -1,7 +1,7 @@
 /**
- * One connection of a pool, through ioredis: to a server, to the primary that Sentinels name, or to all nodes of a cluster. It is
- * tried once and never made anew: what broke is replaced by the pool, and so the address is asked for again. Nothing is sent twice,
- * except what a node of a cluster refused without running it (MOVED, ASK, TRYAGAIN, CLUSTERDOWN).
+ * One pooled ioredis connection to a standalone server, a Sentinel primary or a cluster. It never reconnects: the pool
+ * replaces a broken connection, which resolves the address again. A command is resent only if a cluster node rejected
+ * it without running it (MOVED, ASK, TRYAGAIN, CLUSTERDOWN).
  */
 
 import { createRequire } from 'node:module';
@@ -11,35 +11,35 @@ import type { RedisConfig } from '../../config/schema.js';
 import { messageOf } from '../../errors.js';
 
 const load = createRequire(import.meta.url);
-/** Loaded with the first connection: most nodes have none. */
+/** ioredis is loaded on first use, because most nodes never connect to Redis. */
 const ioredis = (): typeof IoRedis => load('ioredis');
 
 const CONNECT_TIMEOUT_MS = 5000;
-/** How often a cluster is asked who has which keys, beside each MOVED. */
+/** Interval for refreshing a cluster's slot map, in addition to the refresh after each MOVED. */
 const SLOTS_REFRESH_MS = 10_000;
-/** From here on a server that is still loading its data counts as not reachable. */
+/** Maximum delay between readiness checks while a server is loading its data. */
 const LONGEST_LOADING_MS = 10_000;
 
 export interface LaneEvents {
   ready(): void;
-  /** Not reachable, or not any more. */
+  /** Called when the connection has failed or closed. */
   over(lane: RedisConnection): void;
 }
 
-/** A command was not sent: there is no connection. */
+/** The command was not sent because there is no connection. */
 export class NotReachable extends Error {}
 
 export class RedisConnection {
-  /** Commands that wait for their turn or their answer. */
+  /** Number of commands that are queued or awaiting a reply. */
   pending = 0;
-  /** Why it is not connected, as far as anybody said. */
+  /** The most recent connection error. */
   problem: string | null = null;
   private readonly client: IoRedis.Redis | IoRedis.Cluster;
   private readonly up: Promise<void>;
-  /** It has been connected. */
+  /** True once the connection has been established. */
   wasUp = false;
   private closed = false;
-  /** No more commands; it ends when the last one is answered. */
+  /** A retired connection takes no new commands and closes after its last reply. */
   private isRetired = false;
 
   /** Connects after `delayMs`. */
@@ -66,13 +66,15 @@ export class RedisConnection {
     );
   }
 
-  /** Sends a command once connected. Rejects with NotReachable, with the server's error, or with why there is no answer. */
+  /**
+   * Sends a command once connected. Rejects with NotReachable, the server's error, or a timeout or connection error.
+   */
   async send(name: string, args: readonly Buffer[]): Promise<unknown> {
     this.pending++;
     try {
       if (!this.wasUp) await this.up;
       if (!this.wasUp) throw new NotReachable(this.problem ?? 'the connection was closed');
-      // In capitals, a name passes ioredis's own ideas of how replies of HGETALL and others should look.
+      // An uppercase name bypasses ioredis's reply transformers for HGETALL and similar commands.
       return await this.client.sendCommand(new (ioredis().Command)(name, [...args], { replyEncoding: null }));
     } finally {
       this.pending--;
@@ -80,7 +82,7 @@ export class RedisConnection {
     }
   }
 
-  /** What it was asked is still answered. */
+  /** Closes the connection after its pending commands have completed. */
   retire(): void {
     this.isRetired = true;
     if (this.pending === 0) this.close();
@@ -111,7 +113,7 @@ function clientOf(config: RedisConfig): IoRedis.Redis | IoRedis.Cluster {
     ...(password !== '' ? { password } : {}),
     ...(tls ? { tls: {} } : {}),
     protocol: 2,
-    // Integers of any size arrive exact, as JavaScript strings; everything else arrives as bytes.
+    // Integers arrive as JavaScript strings, which keeps 64-bit values exact. All other replies arrive as buffers.
     stringNumbers: true,
     connectTimeout: CONNECT_TIMEOUT_MS,
     maxLoadingRetryTime: LONGEST_LOADING_MS,
@@ -128,11 +130,11 @@ function clientOf(config: RedisConfig): IoRedis.Redis | IoRedis.Cluster {
   if (cluster.length > 0) {
     return new Cluster(cluster.map(endpointOf), {
       redisOptions: common,
-      // Certificates are for names.
+      // Keep host names unresolved, because certificates are verified against names.
       ...(tls ? { dnsLookup: (host, found) => found(null, host), natMap: endpointOf } : {}),
       lazyConnect: true,
       clusterRetryStrategy: () => null,
-      // A command whose connection broke may have run.
+      // Do not retry after a broken connection, because the command may have run.
       retryDelayOnFailover: 0,
       slotsRefreshInterval: SLOTS_REFRESH_MS,
     });
@@ -148,13 +150,13 @@ function clientOf(config: RedisConfig): IoRedis.Redis | IoRedis.Cluster {
     ...(sentinelPassword !== '' ? { sentinelPassword } : {}),
     sentinelCommandTimeout: CONNECT_TIMEOUT_MS,
     sentinelRetryStrategy: () => null,
-    // Sentinels tell of a new primary at once; the old one hears of it ten seconds later, and would take writes until then.
+    // Sentinels announce a new primary immediately. The old primary keeps accepting writes for about ten more seconds.
     failoverDetector: true,
     Connector: quietSentinels(tls),
   });
 }
 
-/** ioredis prints the errors of its connections to Sentinels where nobody listens to them, as nobody does for failoverDetector's. */
+/** ioredis prints errors of Sentinel connections that have no error listener, such as those of failoverDetector. */
 function quietSentinels(tls: boolean) {
   return class extends ioredis().SentinelConnector {
     constructor(options: unknown) {
@@ -186,7 +188,7 @@ function addressOf(addr: string): { host: string; port: number } {
   return { host: addr.slice(0, colon).replace(/^\[|\]$/g, ''), port: Number(addr.slice(colon + 1)) };
 }
 
-/** Where it is, for people. */
+/** Describes the server's address for logs and error messages. */
 export function placeOf({ addr, sentinels, sentinelMaster, cluster }: RedisConfig): string {
   if (cluster.length > 0) return `cluster ${cluster.join(',')}`;
   return sentinels.length > 0 ? `primary "${sentinelMaster}" of ${sentinels.join(',')}` : addr;

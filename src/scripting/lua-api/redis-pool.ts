@@ -1,6 +1,7 @@
 /**
- * Connections to one Redis of the configuration: a pool per name, connected on first use and made anew with a back-off when they break,
- * or when the server answers that it is the wrong one. While it is away, commands fail with the reason; none is ever sent twice.
+ * A connection pool for one configured Redis server. Connections open on first use. They are replaced, with backoff,
+ * when they break or the server reports that it cannot serve commands. Commands fail while the server is unreachable
+ * and are never sent twice.
  */
 import type { RedisConfig } from '../../config/schema.js';
 import { recordDrop } from '../../core/drop-reasons.js';
@@ -8,39 +9,44 @@ import type { Log, Meter } from '../../core/ports.js';
 import { NotReachable, placeOf, RedisConnection } from './redis-connection.js';
 import { LuaApiError } from './refused.js';
 
-/** nil, integer, bytes, list; an error within a list stands where its value would. */
+/** Nil, an integer, bytes, an error or a list. An error inside a list takes the place of its element. */
 export type RedisReply = null | bigint | Buffer | LuaApiError | readonly RedisReply[];
 
 const FIRST_RETRY_MS = 100;
 const LONGEST_RETRY_MS = 2000;
-/** Wrong servers in a row are those that come within so long of each other. */
+/** Wrong-server errors within this interval of each other count as consecutive. */
 const IN_A_ROW_MS = 10_000;
-/** Bound of what waits to be sent or answered. */
+/** Limit on the total size of pending commands. */
 const MAX_PENDING_BYTES = 64 * 1024 * 1024;
 
-/** They change the connection they run on, and a pool's connections are shared. */
+/** These commands change connection state, and pooled connections are shared. */
 const UNSHAREABLE = new Set(
   'AUTH CLIENT DISCARD EXEC HELLO MONITOR MULTI PSUBSCRIBE PUNSUBSCRIBE QUIT RESET SELECT SSUBSCRIBE SUBSCRIBE SUNSUBSCRIBE SYNC PSYNC UNSUBSCRIBE UNWATCH WATCH'.split(
     ' ',
   ),
 );
 
-/** Errors of a server that is not (any more) the one to ask: a replica, one that loads its data, one without its cluster. */
+/**
+ * Errors from a server that cannot serve commands: it is a replica, is loading its data, or has lost its primary or
+ * cluster.
+ */
 const WRONG_SERVER = /(^|-)(READONLY|LOADING|MASTERDOWN|CLUSTERDOWN)\b/;
 
 export class RedisPool {
   private readonly place: string;
   private lanes: RedisConnection[] = [];
-  /** Lanes that were replaced and still have commands. */
+  /** Replaced connections that still have pending commands. */
   private readonly retired = new Set<RedisConnection>();
   private pending = 0;
   private pendingBytes = 0;
   private closed = false;
-  /** Tries to connect that failed in a row. */
+  /** Number of consecutive failed connection attempts. */
   private failures = 0;
-  /** It was logged that it is not reachable. */
+  /** True after the server has been logged as unreachable. */
   private isAway = false;
-  /** Wrong servers in a row, and when a lane is replaced for the next one. */
+  /**
+   * Number of consecutive wrong-server errors, and the earliest time at which the next one replaces the connections.
+   */
   private wrong = 0;
   private replaceAt = Number.NEGATIVE_INFINITY;
 
@@ -52,25 +58,25 @@ export class RedisPool {
     this.place = placeOf(config);
   }
 
-  /** Sends one command, name first, and waits for its answer. */
+  /** Sends a command (its name, then its arguments) and returns the reply. */
   async command(words: readonly Buffer[]): Promise<RedisReply> {
     const [first, ...args] = words;
     const name = first?.toString('latin1').toUpperCase() ?? '';
     if (!/^[A-Z][A-Z0-9._-]*$/.test(name)) return new LuaApiError(`"${name}" is not the name of a Redis command`);
     if (UNSHAREABLE.has(name)) {
       return new LuaApiError(
-        `${name} needs a connection of its own, mix.redis shares them; use EVAL where it must be atomic`,
+        `${name} needs a dedicated connection, but mix.redis connections are shared; use EVAL for atomic operations`,
       );
     }
-    if (this.closed) return new LuaApiError('the server is stopping');
+    if (this.closed) return new LuaApiError('the node is shutting down');
     if (this.pending >= this.config.maxPending) {
       return this.full(
-        `more than ${this.config.maxPending} commands wait for Redis "${this.config.name}" (maxPending)`,
+        `more than ${this.config.maxPending} commands are pending for Redis "${this.config.name}" (maxPending)`,
       );
     }
     const size = words.reduce((sum, word) => sum + word.length, 0);
     if (this.pendingBytes + size > MAX_PENDING_BYTES) {
-      return this.full(`more than ${MAX_PENDING_BYTES} bytes wait for Redis "${this.config.name}"`);
+      return this.full(`pending commands for Redis "${this.config.name}" exceed ${MAX_PENDING_BYTES} bytes`);
     }
     const lane = this.calmest();
     this.pending++;
@@ -98,7 +104,7 @@ export class RedisPool {
     return new LuaApiError(problem);
   }
 
-  /** The connection with the least to do; a new one while all are busy and the pool may grow. */
+  /** Returns the least busy connection, or a new one if all are busy and the pool is not full. */
   private calmest(): RedisConnection {
     let best: RedisConnection | undefined;
     for (const lane of this.lanes) if (best === undefined || lane.pending < best.pending) best = lane;
@@ -130,14 +136,14 @@ export class RedisPool {
     this.log.warn('Redis is not reachable', { name: this.config.name, addr: this.place, problem });
   }
 
-  /** Every connection made so far leads to a server that is the wrong one: the next command asks for the address again. */
+  /** Retires all connections after a wrong-server error, so that the next command resolves the address again. */
   private replace(lane: RedisConnection, problem: string): void {
     const now = performance.now();
     if (now < this.replaceAt || !this.lanes.includes(lane)) return;
     this.wrong = now - this.replaceAt < IN_A_ROW_MS ? this.wrong + 1 : 0;
     this.replaceAt = now + (this.wrong === 0 ? 0 : backOff(this.wrong));
     if (this.wrong === 0) {
-      this.log.warn('Redis answers that it is the wrong server', { name: this.config.name, addr: this.place, problem });
+      this.log.warn('Redis server is read-only or unavailable; reconnecting', { name: this.config.name, addr: this.place, problem });
     }
     for (const old of this.lanes) {
       if (old.pending > 0) this.retired.add(old);
@@ -150,10 +156,10 @@ export class RedisPool {
     const { name, timeoutSeconds } = this.config;
     if (error.name === 'ReplyError') return error.message;
     const which = `Redis "${name}" at ${this.place}`;
-    if (error.message === 'Command timed out') return `${which} did not answer within ${timeoutSeconds} s`;
+    if (error.message === 'Command timed out') return `${which} did not respond within ${timeoutSeconds} s`;
     if (error instanceof NotReachable) return `${which} is not reachable: ${error.message}`;
     if (error.name === 'MaxRetriesPerRequestError' || error.message === 'Connection is closed.') {
-      return `the connection to ${which} broke; the command may or may not have run`;
+      return `the connection to ${which} was lost; the command may or may not have run`;
     }
     return `${which}: ${error.message}`;
   }

@@ -1,4 +1,4 @@
-/** mix.redis: pools by the names of the configuration, replies as Lua values. The connections are in redis-pool.ts. */
+/** `mix.redis`: looks up pools by their configured names and converts replies to Lua values. */
 import type { RedisConfig } from '../../config/schema.js';
 import { LUA_TYPE, ScriptError } from '../vm/stack.js';
 import type { MakeModule, ModuleHost } from './module.js';
@@ -12,7 +12,7 @@ export function redis(servers: readonly RedisConfig[]): MakeModule {
     return {
       lua: 'redis',
       internal: {
-        /** Why there is no pool of that name; nil when there is one. */
+        /** Returns nil and an error if no pool has this name, and nothing otherwise. */
         problem(L) {
           const name = stack.checkText(L, 1);
           return pools.has(name)
@@ -40,7 +40,7 @@ export function redis(servers: readonly RedisConfig[]): MakeModule {
   };
 }
 
-/** The command and its arguments: strings as bytes, numbers as Lua writes them. */
+/** Reads the command and its arguments as bytes. Numbers are formatted by Lua. */
 function readWords({ stack }: ModuleHost, L: number): Buffer[] {
   const words: Buffer[] = [];
   const top = stack.getTop(L);
@@ -55,7 +55,10 @@ function readWords({ stack }: ModuleHost, L: number): Buffer[] {
   return words;
 }
 
-/** Within a list, nil would be a hole: it is false there, and an error a table with `err`, as in Redis's own scripts. */
+/**
+ * Pushes a reply. As in Redis's own Lua scripts, nil inside a list becomes false, and an error becomes a table with
+ * `err`.
+ */
 function pushReply(vm: ModuleHost, L: number, reply: RedisReply, within = false): void {
   const { stack } = vm;
   if (reply === null) {
@@ -68,7 +71,7 @@ function pushReply(vm: ModuleHost, L: number, reply: RedisReply, within = false)
     stack.pushText(L, reply.error);
     stack.setField(L, 'err');
   } else {
-    if (stack.checkStack(L, 4) === 0) throw new ScriptError('no Lua stack left');
+    if (stack.checkStack(L, 4) === 0) throw new ScriptError('Lua stack exhausted');
     const list = reply as readonly RedisReply[];
     stack.createList(L, list.length);
     list.forEach((inner, i) => {

@@ -1,4 +1,4 @@
-/** How a pure function of the library says no: the text becomes the script's `err`, the other results are nil. */
+/** A failure that a Lua API function returns to the script as `nil, error`. */
 
 export class LuaApiError {
   constructor(readonly error: string) {}

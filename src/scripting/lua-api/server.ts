@@ -1,4 +1,4 @@
-/** `mix.server`: what the configuration says of this server. */
+/** `mix.server`: the listener's configuration. */
 import { isLoopback } from '../../config/cross-validation.js';
 import { nearest } from '../../config/errors.js';
 import type { ServerConfig } from '../../config/schema.js';
@@ -35,12 +35,13 @@ export function server({ options, bind }: Pick<ServerConfig, 'options' | 'bind'>
   };
 }
 
-/** Names that somebody who mistypes one may have meant; the first of a script are the ones. */
+/** Maximum number of missing option names to remember for spelling suggestions. */
 const MOST_MISSED = 100;
 
 /**
- * Any name may be an option's, so the configuration cannot know a mistyped one; and `subcribe` in the place of `subscribe` lets everybody
- * subscribe to everything. Once a script has run for a moment, those it did not ask for are compared with those that it did not find.
+ * Warns about misspelled options. The configuration accepts any option name, and a typo such as `subcribe` would allow
+ * all subscriptions. After the script runs, the options that it did not read are compared with those that it looked up
+ * and did not find.
  */
 function watchNames(given: readonly string[], log: Log): (asked: string) => void {
   const open = new Set(given);
@@ -50,7 +51,7 @@ function watchNames(given: readonly string[], log: Log): (asked: string) => void
       const meant = nearest(name, [...missed]);
       if (meant === null) continue;
       open.delete(name);
-      log.warn(`the script does not ask for the option "${name}" of its server, but for "${meant}", which is not set`);
+      log.warn(`listener option "${name}" is not used by the script; did you mean "${meant}"?`);
     }
   };
   return (asked) => {

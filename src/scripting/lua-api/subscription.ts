@@ -1,4 +1,4 @@
-/** The methods of `conn` that subscribe it to channels and to patterns of them, and end that. */
+/** The `conn` methods that subscribe to and unsubscribe from channels and patterns. */
 import { isUtf8 } from 'node:buffer';
 import { NOT_UTF8 } from '../../core/channel-name.js';
 import { formatPosition, parsePosition, validatePosition } from '../../core/history/position.js';
@@ -10,10 +10,10 @@ import { LUA_TYPE, type Stack } from '../vm/stack.js';
 import type { HostFunction, ModuleHost } from './module.js';
 import { Options, pushTable } from './tables.js';
 
-/** What bytes that are not UTF-8 become in a text; it may also have been there. */
+/** Decoding replaces invalid UTF-8 with this character, but valid input may also contain it. */
 const REPLACED = '\ufffd';
 
-/** The names of those from argument 2 to `last`, or in the list there, or what is wrong with one. */
+/** Reads names from arguments 2 to `last`, or from a list in argument 2. Returns an error message if one is invalid. */
 function namesAt(stack: Stack, L: number, last: number, what: SubscriptionKind): string[] | string {
   const names: string[] = [];
   if (stack.type(L, 2) !== LUA_TYPE.table) {
@@ -22,7 +22,7 @@ function namesAt(stack: Stack, L: number, last: number, what: SubscriptionKind):
       if (wrong !== null) return wrong;
     }
   } else {
-    if (last > 2) return `name each ${what.kind} in the list, or each as an argument`;
+    if (last > 2) return `pass each ${what.kind} either in one list or as a separate argument`;
     const at = stack.getTop(L) + 1;
     for (let i = 1, length = stack.rawLength(L, 2); i <= length; i++) {
       const type = stack.rawGetI(L, 2, BigInt(i));
@@ -32,7 +32,7 @@ function namesAt(stack: Stack, L: number, last: number, what: SubscriptionKind):
       stack.setTop(L, at - 1);
     }
   }
-  return names.length === 0 ? `no ${what.kind} was named` : names;
+  return names.length === 0 ? `no ${what.kind} was given` : names;
 }
 
 function addName(stack: Stack, L: number, at: number, { kind, problem, name }: SubscriptionKind, to: string[]) {
@@ -43,7 +43,7 @@ function addName(stack: Stack, L: number, at: number, { kind, problem, name }: S
   return wrong;
 }
 
-/** The options after the channels, `{ since =, positions = }`; a text: what is wrong with them. */
+/** Reads the `{ since, positions }` options. Returns an error message if they are invalid. */
 function wishAt(stack: Stack, L: number, at: number, channels: number): ClientSubscribeOptions | string {
   const options = new Options(stack, L, at, 'conn:subscribe').only('since', 'positions');
   const since = options.text('since');
@@ -53,7 +53,7 @@ function wishAt(stack: Stack, L: number, at: number, channels: number): ClientSu
   if (wrong !== null) return `since: ${wrong}`;
   return channels === 1
     ? { positions, since: parsePosition(since)! }
-    : 'since is the position of one channel: name one';
+    : 'since requires exactly one channel';
 }
 
 export function subscriptionMethods(
@@ -108,7 +108,10 @@ export function subscriptionMethods(
   };
 }
 
-/** How the subscription began, as a second result. `now`: messages may have come since, before the script goes on. */
+/**
+ * Pushes the recovery result as the second return value. `now` includes messages that arrived before the script
+ * resumed.
+ */
 function pushBeginning(
   stack: Stack,
   L: number,

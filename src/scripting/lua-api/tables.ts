@@ -1,9 +1,12 @@
-/** Small tables between the Lua stack and JavaScript, for options and results. Text here has one character per byte (latin1). */
+/**
+ * Converts small option and result tables between Lua and JavaScript. Strings here have one character per byte
+ * (latin1).
+ */
 import { isUtf8 } from 'node:buffer';
 import { nearest } from '../../config/errors.js';
 import { LUA_TYPE, ScriptError, type Stack } from '../vm/stack.js';
 
-/** What a result table may hold; a Map becomes a table, an array a list. */
+/** A value in a result table. A Map becomes a table, and an array becomes a list. */
 export type TableValue =
   | string
   | boolean
@@ -13,14 +16,14 @@ export type TableValue =
   | ReadonlyMap<string | number | bigint, TableValue>
   | TableValue[];
 
-/** Pushes a value: strings as bytes, bigints as integers, numbers as floats (but as integers where they are keys). */
+/** Pushes a value: strings as bytes, bigints as integers, and numbers as floats unless they are keys. */
 export function pushTable(stack: Stack, L: number, value: TableValue): void {
   if (typeof value === 'string') return stack.pushBytes(L, Buffer.from(value, 'latin1'));
   if (typeof value === 'boolean') return stack.pushBoolean(L, value ? 1 : 0);
   if (Buffer.isBuffer(value)) return stack.pushBytes(L, value);
   if (typeof value === 'bigint') return stack.pushInteger(L, value);
   if (typeof value === 'number') return stack.pushNumber(L, value);
-  if (stack.checkStack(L, 4) === 0) throw new ScriptError('no Lua stack left');
+  if (stack.checkStack(L, 4) === 0) throw new ScriptError('Lua stack exhausted');
   if (Array.isArray(value)) {
     stack.createList(L, value.length);
     for (let i = 0; i < value.length; i++) {
@@ -39,8 +42,8 @@ export function pushTable(stack: Stack, L: number, value: TableValue): void {
 }
 
 /**
- * Reads options from the table at `at`; nil there is a table without options. `where` names the function in errors.
- * A name that is not asked for is a mistake in the script: with `isuer` for `issuer`, anybody's tokens would be right.
+ * Reads options from the table at index `at`, where nil means no options. `where` names the function in errors. Unknown
+ * names should be rejected with `only`, because a typo such as `isuer` would silently disable a check.
  */
 export class Options {
   private readonly present: boolean;
@@ -55,14 +58,14 @@ export class Options {
     if (this.present && stack.type(L, at) !== LUA_TYPE.table) throw this.wrong(`argument #${at}`, 'a table', at);
   }
 
-  /** Raises where the table has another name than these. */
+  /** Raises an error if the table has any other key. */
   only(...known: string[]): this {
     const problem = this.unknown(known);
     if (problem !== null) throw new ScriptError(problem);
     return this;
   }
 
-  /** What is wrong with the first name in the table that is none of these; null when there is none. */
+  /** Returns an error message for the first unknown key, or null. */
   unknown(known: readonly string[]): string | null {
     if (!this.present) return null;
     const { stack, L } = this;
@@ -77,15 +80,15 @@ export class Options {
     stack.setTop(L, top);
     if (name === undefined) return null;
     const near = nearest(name, known);
-    return `${this.where}: there is no option "${name}"; ${near ? `did you mean "${near}"?` : `known: ${known.join(', ')}`}`;
+    return `${this.where}: unknown option "${name}"; ${near ? `did you mean "${near}"?` : `known: ${known.join(', ')}`}`;
   }
 
-  /** A string or number as bytes. */
+  /** Reads a string or number as latin1 text. */
   text(key: string): string | undefined {
     return this.read(key, (at) => this.textAt(at, key, 'a string'));
   }
 
-  /** The same as text; raises where it is not UTF-8. */
+  /** Reads a string and raises an error if it is not valid UTF-8. */
   utf8(key: string): string | undefined {
     return this.read(key, (at) => {
       const bytes = Buffer.from(this.textAt(at, key, 'a string'), 'latin1');
@@ -108,7 +111,7 @@ export class Options {
     });
   }
 
-  /** A string, or a list of strings. */
+  /** Reads a string or a list of strings. */
   texts(key: string): string[] | undefined {
     return this.read(key, (at) => {
       if (this.stack.type(this.L, at) !== LUA_TYPE.table)
@@ -117,7 +120,7 @@ export class Options {
     });
   }
 
-  /** A table of strings. */
+  /** Reads a table of strings. */
   map(key: string): Map<string, string> | undefined {
     return this.read(key, (at) => {
       if (this.stack.type(this.L, at) !== LUA_TYPE.table) throw this.wrong(key, 'a table', at);
@@ -125,7 +128,7 @@ export class Options {
     });
   }
 
-  /** Whether the value of a key is a table. */
+  /** Returns true if the key's value is a table. */
   isTable(key: string): boolean {
     return this.read(key, (at) => this.stack.type(this.L, at) === LUA_TYPE.table) ?? false;
   }
@@ -145,7 +148,7 @@ export class Options {
     stack.pushNil(L);
     while (stack.next(L, at) !== 0) {
       const top = stack.getTop(L);
-      // A copy of the key, since turning a number into text in place would confuse `next`.
+      // Copy the key, because converting a number to a string in place would break `next`.
       stack.pushValue(L, top - 1);
       const name = this.textAt(top + 1, key, 'a table of strings');
       found.set(name, this.textAt(top, `${key}.${name}`, 'a string'));

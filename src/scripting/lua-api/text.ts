@@ -1,24 +1,24 @@
 /**
- * Splitting and query strings (`mix.str_split`, `mix.parse_str`). A Lua string is bytes; a query string here is a JavaScript
- * string with one character per byte (latin1), so that splitting and searching stay byte-exact.
+ * `mix.str_split` and `mix.parse_str`. Query strings are held as latin1 JavaScript strings, with one character per
+ * byte, so that splitting and searching are byte-exact.
  */
 import { utf8Size } from './json-decode.js';
 import { LuaApiError } from './refused.js';
 
-/** What a query string turns into: text, or a table with text and integer keys. */
+/** A parsed query string. Keys are strings or integers, and values are strings or nested tables. */
 export type QueryTable = Map<string | number | bigint, string | QueryTable>;
 
-/** The largest index of each table, behind which `[]` goes on. */
+/** The largest index in each table, after which `[]` appends. */
 type Lasts = Map<QueryTable, number>;
 
-/** Bounds of one query string, as PHP's max_input_vars and max_input_nesting_level. */
+/** Limits for one query string, similar to PHP's max_input_vars and max_input_nesting_level. */
 export const MAX_QUERY_BYTES = 1024 * 1024;
 const MAX_VARIABLES = 1000;
 const MAX_NESTING = 64;
 
 /**
- * Where the parts of a text between separators begin and end. An empty separator splits into UTF-8 characters; a byte that is
- * none stands alone. One part at a time, since a long text may have more parts than this process has memory for.
+ * Yields the range of each part between separators. An empty separator splits into UTF-8 characters, with each invalid
+ * byte as its own part. This is a generator because a long input can have more parts than fit in memory.
  */
 export function* strSplit(text: Buffer, separator: Buffer): Generator<readonly [from: number, to: number]> {
   if (separator.length === 0) {
@@ -38,11 +38,11 @@ export function* strSplit(text: Buffer, separator: Buffer): Generator<readonly [
 }
 
 /**
- * PHP's parse_str: `a=1&b[]=2&c[k][l]=3`. In the first part of a name, dots and spaces become `_`. `[]` counts from 1, as Lua
- * does; an index that is written out stays what it is.
+ * Parses a query such as `a=1&b[]=2&c[k][l]=3` as PHP's parse_str does. Dots and spaces in a top-level name become `_`.
+ * `[]` counts from 1, as in Lua, and explicit indexes are unchanged.
  */
 export function parseStr(text: string): QueryTable | LuaApiError {
-  if (text.length > MAX_QUERY_BYTES) return new LuaApiError(`more than ${MAX_QUERY_BYTES} bytes`);
+  if (text.length > MAX_QUERY_BYTES) return new LuaApiError(`input exceeds ${MAX_QUERY_BYTES} bytes`);
   const root: QueryTable = new Map();
   const lasts: Lasts = new Map();
   let variables = 0;
@@ -58,7 +58,7 @@ export function parseStr(text: string): QueryTable | LuaApiError {
   return root;
 }
 
-/** Puts a value under a name such as `c[k][]`. As in PHP, a name ends at a zero byte, and names without a beginning are skipped. */
+/** Stores a value under a name such as `c[k][]`. As in PHP, a name with nothing before its first bracket is skipped. */
 function place(root: QueryTable, lasts: Lasts, name: string, value: string): string | null {
   const open = name.indexOf('[');
   const hasPath = open > 0 && name.indexOf(']', open) > 0;
@@ -87,7 +87,7 @@ function place(root: QueryTable, lasts: Lasts, name: string, value: string): str
   return null;
 }
 
-/** Indexes are 64 bits wide as in PHP: a bigint where a JavaScript number is not exact. */
+/** Converts a path segment to a key. Indexes are 64-bit as in PHP, so those beyond 2^53 become bigints. */
 function keyOf(part: string, table: QueryTable, lasts: Lasts): string | number | bigint {
   const last = lasts.get(table) ?? 0;
   if (part !== '' && !/^(0|-?[1-9][0-9]{0,18})$/.test(part)) return part;
@@ -100,14 +100,14 @@ function keyOf(part: string, table: QueryTable, lasts: Lasts): string | number |
   return key;
 }
 
-/** `%41` → `A`; a `%` without two hex digits stays as it is. `plus`: `+` is a space (query strings). */
+/** Decodes %XX sequences and leaves invalid ones unchanged. If `plus` is true, `+` becomes a space. */
 export function percentDecode(text: string, plus: boolean): string {
   const spaced = plus ? text.replace(/\+/g, ' ') : text;
   if (!spaced.includes('%')) return spaced;
   return spaced.replace(/%([0-9a-fA-F]{2})/g, (_, digits: string) => String.fromCharCode(Number.parseInt(digits, 16)));
 }
 
-/** The bytes that `which` matches, as %XX; `text` has one character per byte. */
+/** Encodes the characters of a latin1 string that match `which` as %XX. */
 export function percentEncode(text: string, which: RegExp): string {
   return text.replace(which, (byte) => `%${byte.charCodeAt(0).toString(16).toUpperCase().padStart(2, '0')}`);
 }

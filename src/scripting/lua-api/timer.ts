@@ -1,16 +1,16 @@
-/** `mix.timer`: functions that run later. A timer belongs to the version of the scripts that set it and ends with it. */
+/** `mix.timer`. A timer belongs to the script version that created it and is canceled when that version is replaced. */
 import { setLongTimeout } from '../../runtime/timers.js';
 import { ScriptError, type Stack } from '../vm/stack.js';
 import type { MakeModule } from './module.js';
 
-/** Timers of one script at the same time. */
+/** Maximum number of active timers per script. */
 const MOST_TIMERS = 10_000;
 const SHORTEST_MS = 1;
 
 interface Timer {
   readonly generation: number;
   stop: () => void;
-  /** The function, in the registry. */
+  /** Registry reference of the timer's function. */
   readonly ref: number;
 }
 
@@ -21,11 +21,11 @@ export class Timers {
   constructor(
     private readonly stack: Stack,
     private readonly L: number,
-    /** Runs the function kept under `ref` as a callback. */
+    /** Runs the function with registry reference `ref` as a callback. */
     private readonly run: (ref: number) => void,
-    /** Version of the callback that runs now. */
+    /** Returns the script version of the running callback. */
     private readonly generation: () => number,
-    /** Version that new callbacks belong to. */
+    /** Returns the script version that new callbacks use. */
     private readonly current: () => number,
   ) {}
 
@@ -44,7 +44,7 @@ export class Timers {
     },
   });
 
-  /** Ends the timers of a version. */
+  /** Cancels all timers of a script version. */
   cancelOf(generation: number): void {
     for (const [id, timer] of this.timers) if (timer.generation === generation) this.cancel(id);
   }
@@ -63,7 +63,7 @@ export class Timers {
     }
     const generation = this.generation();
     if (generation < this.current()) {
-      return stack.pushFailure(L, 'this version of the script has been replaced: its timers do not run any more');
+      return stack.pushFailure(L, 'cannot create a timer: this version of the script has been replaced');
     }
     if (this.timers.size >= MOST_TIMERS) return stack.pushFailure(L, `more than ${MOST_TIMERS} timers`);
     const ms = Math.max(SHORTEST_MS, seconds * 1000);

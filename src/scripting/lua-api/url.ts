@@ -1,46 +1,46 @@
 /**
- * `mix.parse_url`: the parts of a URL or relative reference (RFC 3986), one character per byte as in text.ts. Their names and what each
- * holds are those of Go's net/url, which CONNMIX' scripts know.
+ * `mix.parse_url` splits a URL or relative reference (RFC 3986), given as a latin1 string. The fields follow Go's
+ * net/url, which CONNMIX scripts expect.
  */
 import { LuaApiError } from './refused.js';
 import { MAX_QUERY_BYTES, parseStr, percentDecode, type QueryTable } from './text.js';
 
-/** A part that is not there is the empty string; `host` keeps its port, as in `example.com:8080`. */
+/** A missing part is an empty string. `host` includes the port, as in `example.com:8080`. */
 export interface UrlParts {
   readonly scheme: string;
-  /** What follows the scheme where that is no path: `ann@example.com` of a `mailto:`. */
+  /** The text after the scheme if it is not a path, such as the address in a `mailto:` URL. */
   readonly opaque: string;
   readonly user: string;
   readonly host: string;
   readonly path: string;
-  /** As it was written, where writing `path` in the usual way would give something else. */
+  /** The path as written, if that differs from the default encoding of `path`. */
   readonly raw_path: string;
-  /** Whether it ends with a `?` that nothing follows. */
+  /** True if the URL has a `?` with an empty query. */
   readonly force_query: boolean;
   readonly raw_query: string;
   readonly query: QueryTable;
   readonly fragment: string;
-  /** As `raw_path`. */
+  /** The fragment as written, if that differs from the default encoding of `fragment`. */
   readonly raw_fragment: string;
 }
 
-/** Bytes that need no escape (RFC 3986, sections 3.3 and 3.5, as Go reads them). */
+/** Characters that need no escaping (RFC 3986, sections 3.3 and 3.5, as Go implements them). */
 const PLAIN_IN_PATH = /[A-Za-z0-9\-_.~$&+,/:;=@]/;
 const PLAIN_IN_FRAGMENT = /[A-Za-z0-9\-_.~$&+,/:;=?@!()*]/;
 
-/** RFC 3986 appendix B. */
+/** The regular expression from RFC 3986, appendix B. */
 const PARTS = /^(?:([^:/?#]+):)?(?:\/\/([^/?#]*))?([^?#]*)(?:\?([^#]*))?(?:#([\s\S]*))?$/;
 
 export function parseUrl(text: string): UrlParts | LuaApiError {
-  if (text.length > MAX_QUERY_BYTES) return new LuaApiError(`more than ${MAX_QUERY_BYTES} bytes`);
+  if (text.length > MAX_QUERY_BYTES) return new LuaApiError(`input exceeds ${MAX_QUERY_BYTES} bytes`);
   // biome-ignore lint/suspicious/noControlCharactersInRegex: control characters are what this refuses
   const control = /[\x00-\x20\x7f]/.exec(text);
   if (control !== null)
-    return new LuaApiError(`a URL must not contain byte ${control[0].charCodeAt(0)}, write it as %xx`);
+    return new LuaApiError(`a URL must not contain byte ${control[0].charCodeAt(0)}; percent-encode it`);
   if (/%(?![0-9a-fA-F]{2})/.test(text)) return new LuaApiError('"%" must be followed by two hex digits');
   const [, scheme = '', authority, rest = '', query, rawFragment = ''] = PARTS.exec(text) ?? [];
   if (scheme !== '' && !/^[A-Za-z][A-Za-z0-9+.-]*$/.test(scheme)) {
-    return new LuaApiError(`"${scheme}" is not a scheme: letters, digits, "+", "-" and "." after a letter`);
+    return new LuaApiError(`"${scheme}" is not a scheme: expected a letter followed by letters, digits, "+", "-" or "."`);
   }
   const at = (authority ?? '').lastIndexOf('@');
   const host = (authority ?? '').slice(at + 1);
@@ -66,7 +66,7 @@ export function parseUrl(text: string): UrlParts | LuaApiError {
   };
 }
 
-/** The query of a whole URL, or of its path and query as a request has them; any other text is a query already. */
+/** Returns the query of a full URL or a request target. Any other text is treated as a query and returned unchanged. */
 export function queryOf(text: string): string {
   if (!/^([A-Za-z][A-Za-z0-9+.-]*:\/\/|\/)/.test(text)) return text;
   return PARTS.exec(text)?.[4] ?? '';

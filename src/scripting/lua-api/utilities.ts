@@ -1,4 +1,4 @@
-/** The functions of the library that only compute: base64, pack, text, URLs, digests. What they do is in the files imported. */
+/** Lua bindings for the functions that do no I/O: Base64, pack, text, URLs and digests. */
 import { LUA_TYPE, ScriptError, type Stack } from '../vm/stack.js';
 import { base64Decode, base64Encode } from './base64.js';
 import { digest, hmacSha256, toHex, uuid } from './hash.js';
@@ -17,7 +17,7 @@ export const pure: MakeModule = ({ stack }) => ({
   functions: { ...digests(stack), ...codecs(stack), ...texts(stack) },
 });
 
-/** Pushes a result, or nil and why there is none. */
+/** Pushes a result, or nil and an error. */
 function answer(stack: Stack, L: number, result: TableValue | LuaApiError): number {
   if (result instanceof LuaApiError) return stack.pushFailure(L, result.error);
   pushTable(stack, L, result);
@@ -71,7 +71,7 @@ function codecs(stack: Stack): Functions {
   };
 }
 
-/** A Lua integer, float or string, as pack takes it. */
+/** Reads a Lua integer, float or string as an argument for pack. */
 function packValue(stack: Stack, L: number, at: number): PackValue {
   const type = stack.type(L, at);
   if (type === LUA_TYPE.string) return stack.copyBytes(L, at);
@@ -92,7 +92,7 @@ function texts(stack: Stack): Functions {
     'mix.str_split'(L) {
       const separator = stack.copyBytes(L, 2);
       const text = stack.copyBytes(L, 1);
-      // The string stays where it is while it lies on the stack, so its parts can be pushed from there.
+      // The string does not move while it is on the stack, so its parts can be pushed directly from VM memory.
       const pointer = stack.toLString(L, 1);
       stack.createTable(L, 4, 0);
       let count = 0;

@@ -1,8 +1,9 @@
--- The `bit` library with the semantics of LuaBitOp 1.0.2: arguments taken modulo 2^32, signed 32-bit results.
+-- The `bit` library with the semantics of LuaBitOp 1.0.2: arguments are taken modulo 2^32, and results are signed
+-- 32-bit integers.
 local math_type, tonumber, fmod, tointeger = math.type, tonumber, math.fmod, math.tointeger
 local format, select, type, error = string.format, select, type, error
 
--- The low 32 bits of a number; fractions round to the nearest, as LuaBitOp does.
+-- Returns the low 32 bits of a number. Fractions round to the nearest integer, as in LuaBitOp.
 local function low(x, position, name)
   if math_type(x) == "integer" then return x & 0xffffffff end
   local n = tonumber(x)
@@ -42,7 +43,7 @@ function bit.bxor(x, ...)
   return signed(result)
 end
 
--- Shifts use the low five bits of their count.
+-- Shifts use the low five bits of the count.
 function bit.lshift(x, n) return signed(low(x, 1, "lshift") << (low(n, 2, "lshift") & 31)) end
 function bit.rshift(x, n) return signed(low(x, 1, "rshift") >> (low(n, 2, "rshift") & 31)) end
 function bit.arshift(x, n) return signed(low(x, 1, "arshift")) // (1 << (low(n, 2, "arshift") & 31)) end
@@ -62,7 +63,7 @@ function bit.bswap(x)
   return signed(b >> 24 | (b >> 8 & 0xff00) | (b & 0xff00) << 8 | b << 24)
 end
 
--- n digits, 8 when left out; a negative n gives capital letters.
+-- Formats `n` hex digits (default 8). A negative `n` selects uppercase.
 function bit.tohex(x, n)
   local bits = low(x, 1, "tohex")
   local digits = n == nil and 8 or signed(low(n, 2, "tohex"))

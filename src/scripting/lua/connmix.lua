@@ -1,14 +1,15 @@
--- The dialect `connmix`: names of Lua 5.1 that 5.4 has dropped, and numbers with a fraction where an integer belongs, which 5.1 cuts
--- off and 5.4 refuses. After lua51.lua.
+-- The `connmix` dialect. It restores functions that Lua 5.4 removed, and truncates fractional arguments as Lua 5.1 does
+-- where 5.4 requires an integer. It runs after lua51.lua.
 local type, select, error, pcall, next, tonumber = type, select, error, pcall, next, tonumber
 local setmetatable, getmetatable = setmetatable, getmetatable
 local math_type, floor, ceil, tointeger = math.type, math.floor, math.ceil, math.tointeger
 local globals, unpack_list, setfenv = _G, table.unpack, setfenv
 local gmatch, gsub, match, find = string.gmatch, string.gsub, string.match, string.find
 
--- ── numbers ──
+-- Numbers.
 
--- Towards zero, as a cast in C; what is no number, or no integer can hold, stays for the function to refuse.
+-- Truncates toward zero, like a C cast. Other values are returned unchanged, so that the wrapped function reports the
+-- error.
 local function whole(n)
   if math_type(n) ~= "float" then
     if type(n) ~= "string" then return n end
@@ -47,7 +48,7 @@ local function cut_all(f, ...)
   return f(unpack_list(list, 1, select("#", ...)))
 end
 
--- Whether one of them has a fraction, without a table for the usual case.
+-- Returns true if any argument has a fractional part. This avoids allocating a table in the common case.
 local function any_cut(...)
   for i = 1, select("#", ...) do
     if is_cut((select(i, ...))) then return true end
@@ -55,7 +56,7 @@ local function any_cut(...)
   return false
 end
 
--- Of a number only the lowest byte counts.
+-- Uses only the low byte of each number.
 function string.char(...)
   local list = { ... }
   for i = 1, #list do
@@ -74,7 +75,7 @@ end
 
 function math.randomseed(...) return cut_all(seed, ...) end
 
--- Of numbers as text the greatest is a number, too.
+-- math.max and math.min convert numeric strings to numbers.
 for _, name in next, { "max", "min" } do
   local choose = math[name]
   local function chosen(a, b, ...)
@@ -87,7 +88,7 @@ for _, name in next, { "max", "min" } do
   math[name] = chosen
 end
 
--- tonumber(n, 10) of what is a number already.
+-- tonumber(n, base) also accepts a value that is already a number.
 function globals.tonumber(v, base)
   if base == nil then return tonumber(v) end
   return math_type(v) and v or tonumber(v, base)
@@ -95,7 +96,7 @@ end
 
 local INTEGER = { d = true, i = true, o = true, x = true, X = true, c = true, u = true }
 
--- "%d" and the like cut what they get.
+-- Truncates the arguments of integer conversions such as "%d".
 local function cut_format(text, ...)
   local list, at = { ... }, 0
   for conversion in gmatch(gsub(text, "%%%%", ""), "%%[-+ #0]*%d*%.?%d*(%a)") do
@@ -113,9 +114,9 @@ function string.format(text, ...)
   return format(text, ...)
 end
 
--- ── patterns ──
+-- Patterns.
 
--- Here a "%" before anything but a digit stands for itself.
+-- In this dialect, a "%" in a replacement is literal unless a digit or another "%" follows it.
 local function plain_percent(c)
   if c == "" or find(c, "[^%d%%]") then return "%%" .. c end
 end
@@ -129,7 +130,7 @@ function string.gsub(s, pattern, with, most)
   return gsub(s, pattern, with, most)
 end
 
--- With an anchor there is one match at most; 5.4 takes the "^" for a character.
+-- An anchored pattern matches at most once. Lua 5.4 would treat the "^" as a literal character.
 function string.gmatch(s, pattern, ...)
   if type(pattern) ~= "string" or byte(pattern) ~= 94 then return gmatch(s, pattern, ...) end
   local ended = false
@@ -141,11 +142,11 @@ function string.gmatch(s, pattern, ...)
 end
 string.gfind = string.gmatch
 
--- ── lists ──
+-- Tables.
 
 local insert, remove, concat, sort = table.insert, table.remove, table.concat, table.sort
 
--- Past the end there is nothing to move: the value is set there, as with any key.
+-- An out-of-range position simply assigns the value to that key.
 function table.insert(t, ...)
   if select("#", ...) ~= 2 or type(t) ~= "table" then return insert(t, ...) end
   local at, value = ...
@@ -164,7 +165,7 @@ end
 function table.concat(t, separator, first, last) return concat(t, separator, whole(first), whole(last)) end
 function globals.unpack(t, first, last) return unpack_list(t, whole(first), whole(last)) end
 
--- Any comparison will do for this one; of equal elements the first stays first.
+-- A stable merge sort that tolerates inconsistent comparison functions.
 local function merge_sort(t, before)
   local count, width, from, to = #t, 1, {}, {}
   for i = 1, count do from[i] = t[i] end
@@ -187,7 +188,7 @@ local function merge_sort(t, before)
   for i = 1, count do t[i] = from[i] end
 end
 
--- A comparison with "<=" contradicts itself where two are equal, and 5.4 may refuse it.
+-- Lua 5.4 may reject a comparison function that uses "<=", so fall back to the merge sort.
 function table.sort(t, before)
   local ok, problem = pcall(sort, t, before)
   if ok then return end
@@ -195,9 +196,9 @@ function table.sort(t, before)
   merge_sort(t, before)
 end
 
--- ── metatables ──
+-- Metatables.
 
--- "a <= b" is "not (b < a)" where there is no __le.
+-- Without __le, Lua 5.1 evaluates "a <= b" as "not (b < a)".
 local function at_most(a, b) return (b < a) == false end
 
 function globals.setmetatable(t, meta)
@@ -205,7 +206,7 @@ function globals.setmetatable(t, meta)
   return setmetatable(t, meta)
 end
 
--- ── names ──
+-- Functions that Lua 5.4 removed.
 
 function math.log10(x) return math.log(x, 10) end
 function math.ldexp(m, e) return m * 2.0 ^ whole(e) end
@@ -217,11 +218,11 @@ function math.tanh(x)
   return (x < 0 and -1 or 1) * (1 - e) / (1 + e)
 end
 
--- m and e with x = m * 2^e and 0.5 <= |m| < 1.
+-- Returns m and e such that x = m * 2^e and 0.5 <= |m| < 1.
 function math.frexp(x)
   if x == 0 or x ~= x or x == math.huge or x == -math.huge then return x, 0 end
   local e = floor(math.log(math.abs(x), 2)) + 1
-  -- In two steps, since 2^-e alone may be beyond what a float holds.
+  -- Divide in two steps, because 2^e alone may be outside the range of a float.
   local half = e // 2
   local m = x / 2.0 ^ half / 2.0 ^ (e - half)
   if math.abs(m) >= 1 then m, e = m / 2, e + 1 elseif math.abs(m) < 0.5 then m, e = m * 2, e - 1 end
@@ -244,15 +245,16 @@ end
 
 function gcinfo() return collectgarbage("count") end
 
--- A value of its own; newproxy(true) has a metatable of its own, newproxy(other) that of another one. A table here.
+-- Returns a unique value (a table here). newproxy(true) has a new metatable, and newproxy(other) shares that of
+-- `other`.
 function newproxy(like)
   if not like then return {} end
   return setmetatable({}, like == true and {} or getmetatable(like))
 end
 
--- ── modules ──
+-- Modules.
 
--- module(name, ...): a table under that global name becomes the environment of the chunk that calls it, and what `require` gives.
+-- Makes the global table `name` the calling chunk's environment and the result of `require`.
 function module(name, ...)
   if type(name) ~= "string" then error("bad argument #1 to 'module' (string expected, got " .. type(name) .. ")", 2) end
   local loaded, found = package.loaded, package.loaded[name]
@@ -278,7 +280,7 @@ function module(name, ...)
   end
 end
 
--- For module(name, package.seeall): what it does not have is looked for among the globals.
+-- package.seeall lets a module read the globals.
 package = {}
 function package.seeall(t)
   local meta = getmetatable(t)

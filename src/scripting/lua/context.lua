@@ -1,15 +1,16 @@
--- The context of a connection: values that live with it, in its object. A context holds values, not references: tables are copied
--- on the way in and out. Run once per VM with host functions (context.ts) and the table of methods, which it adds to; returns what
--- the API calls; those tell a problem as a text. What a connection keeps is bounded by host.most bytes, so that one cannot take the
--- memory of all.
+-- The connection context: values stored in a connection's userdata. Tables are copied on every read and write, and each
+-- context is limited to host.max_bytes.
+--
+-- This file runs once per VM. It receives the host functions (context.ts) and the connection's method table, which it
+-- extends. It returns the two setters that the API uses, which return an error message on failure.
 local host, methods = ...
 local kept, keep = debug.getuservalue, debug.setuservalue
 local type, next, error, tostring, tonumber = type, next, error, tostring, tonumber
--- SIZE_SLOT: the bytes of what is in SLOT.
+-- Indexes of the user values that hold the context and its size in bytes.
 local SLOT, SIZE_SLOT, MAX_DEPTH, MOST = 3, 4, 32, host.most
--- What Lua needs, roughly: for a value in a table, a table, and a string beside its bytes.
+-- Approximate memory use of a table slot, an empty table and a string header.
 local VALUE_BYTES, TABLE_BYTES, STRING_BYTES = 20, 56, 24
-local TOO_LARGE = "the context of this connection would have more than " .. MOST .. " bytes (lua.contextBytes)"
+local TOO_LARGE = "the connection's context would exceed " .. MOST .. " bytes (lua.contextBytes)"
 
 local function own_size(value)
   local kind = type(value)
@@ -31,7 +32,7 @@ local function too_large(level)
   error(TOO_LARGE, level + 1)
 end
 
--- Bytes of what is being copied in; a copy that goes out is not measured.
+-- Running size of the value being stored. Reads are not measured.
 local measured = 0
 
 local function copy(value, depth, level, is_kept)
@@ -41,7 +42,7 @@ local function copy(value, depth, level, is_kept)
   end
   local kind = type(value)
   if kind == "table" then
-    if is_kept and depth > MAX_DEPTH then error("a context keeps tables up to " .. MAX_DEPTH .. " levels deep", level) end
+    if is_kept and depth > MAX_DEPTH then error("a context can store tables only up to " .. MAX_DEPTH .. " levels deep", level) end
     local to = next(value) == nil and host.same_emptiness(value) or {}
     for key, inner in next, value do
       local kept_key = copy(key, depth + 1, level + 1, is_kept)
@@ -50,7 +51,7 @@ local function copy(value, depth, level, is_kept)
     return to
   end
   if kind == "function" or kind == "thread" or kind == "userdata" and not host.is_constant(value) then
-    error("a context keeps values, not a " .. kind, level)
+    error("a context cannot store a " .. kind, level)
   end
   return value
 end
@@ -61,7 +62,7 @@ local function key_of(key, name, level)
   error("bad argument #1 to '" .. name .. "' (string expected, got " .. (key == nil and "no value" or type(key)) .. ")", level)
 end
 
--- False when there is no room for it. `size`: of key and value.
+-- Stores a value, or returns false if it does not fit. `size` covers the key and the value.
 local function set(conn, key, value, size)
   local context = kept(conn, SLOT)
   local before = context and context[key]

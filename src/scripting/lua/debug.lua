@@ -1,9 +1,9 @@
--- What scripts keep of `debug`. Run last in a fresh global table.
+-- Reduces `debug` to the functions that scripts may use. This file runs last in each new global table.
 local getinfo, gsub, type, running = debug.getinfo, string.gsub, type, coroutine.running
 
 debug = { traceback = debug.traceback }
 
--- Tells a log line where it is. Functions are not handed out: some are the host's.
+-- Lets scripts find source locations. It never returns functions, because some of them belong to the host.
 function debug.getinfo(thread, of, what)
   if type(thread) ~= "thread" then thread, of, what = running(), thread, of end
   what = gsub(what or "nSlutr", "[fL]", "")

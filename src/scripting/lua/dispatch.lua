@@ -1,16 +1,20 @@
--- Every callback goes through here: one crossing carries a message, and the table that a handler gets is made here. Compiled once per
--- loaded version, with its global table; `...` = host functions (script.ts). Handlers are looked up at each call, as
--- globals are. Returns what callbacks.ts calls, in the order of ENTRIES (script-version.ts).
+-- The entry points for all callbacks. Argument tables are built here, so a message needs only one call from JavaScript
+-- to Lua. Handlers are looked up on every call, like any other global.
+--
+-- This file is compiled once per script version and receives the host functions (tcp-buffer.ts). It returns the entry
+-- points in the order of CALLBACK_NAMES (script-version.ts).
 local host = ...
 local env, rawget, setmetatable, type = _G, rawget, setmetatable, type
 local error, websocket, tcp = error, mix.websocket, mix.socket.tcp
 
--- Before its version 1.0.3, CONNMIX gave callbacks their connection as an argument; scripts of that time call it `conn`.
+-- Before version 1.0.3, CONNMIX passed the connection to callbacks. Such scripts are recognized by a parameter named
+-- `conn`.
 local function connection()
   return websocket() or tcp()
 end
 
--- Whether a function has a parameter of that name. Asked once for each function, which is nearly always the one of the call before.
+-- Returns a function that reports whether a handler has a `conn` parameter. It caches the result for the latest
+-- handler.
 local function asker()
   local known, answer
   return function(handler)
@@ -24,11 +28,11 @@ local old_handshake, old_connect, old_close, old_input, old_decode, old_encode, 
 local known, is_old
 
 local function message(data, binary)
-  -- Without rawget, which takes a tenth of a small callback: a websocket server has an on_message.
+  -- Skip rawget on this hot path. A WebSocket script almost always defines on_message.
   local handler = env.on_message
   if handler == nil then return end
   local msg = { type = binary and "binary" or "text", data = data, finish = true }
-  -- As an asker, without its call.
+  -- This is legacy_detector, inlined to save a call.
   if handler ~= known then known, is_old = handler, host.has_parameter(handler, "conn") end
   if is_old then return handler(msg, connection()) end
   return handler(msg)
@@ -43,7 +47,7 @@ local function handshake(client_id, headers, server)
   return handler(client_id, headers, server)
 end
 
--- Other than a handshake it must say yes.
+-- Unlike on_handshake, on_sse must accept the client explicitly.
 local function events(client_id, headers, server, channels)
   local yes, status, body = env.on_sse(client_id, {
     channels = channels, headers = setmetatable(headers, any_case),
@@ -58,7 +62,7 @@ local function connected(client_id)
   if handler ~= nil then return handler(old_connect(handler) and connection() or client_id) end
 end
 
--- `name`: on_close, or on_disconnect for clients of a door.
+-- `name` is on_close, or on_disconnect for the clients of a protocol adapter.
 local function closed(name, client_id, problem)
   local handler = rawget(env, name)
   if handler == nil then return end
@@ -70,7 +74,7 @@ local function gap(channel)
   return env.on_gap(channel)
 end
 
--- Packets as long as there are whole ones.
+-- Handles packets until the buffer holds no complete one.
 local function frame(buf)
   local input = rawget(env, "protocol_input")
   if input == nil then error("protocol_input is not defined", 0) end
@@ -96,7 +100,7 @@ local function publication(channel, data, binary, position)
   return env.on_publish(channel, { type = binary and "binary" or "text", data = data, position = position })
 end
 
--- A function of a door's own callbacks (client/query.ts), by its name.
+-- Calls a protocol adapter's hook by name (hook-call.ts).
 local function question(name, first, second)
   local request = second or first
   if type(request) == "table" and request.headers then setmetatable(request.headers, any_case) end

@@ -1,10 +1,10 @@
--- mix.http: the names of a response's headers are as people write them.
+-- mix.http.request, with case-insensitive response headers.
 local internal = ...
 local request, setmetatable, type, error = internal.request, setmetatable, type, error
 local any_case = { __index = internal.header }
 mix.http = {}
 
--- The internal function has no name that an error could give.
+-- Check arguments here, because an error from the internal function would not include a function name.
 local function check(value, position)
   if type(value) == "string" then return end
   local got = value == nil and "no value" or type(value)

@@ -1,4 +1,5 @@
--- Makes the constants readable: print(mix.null) shows null, mix.empty_array has no elements. They share one metatable.
+-- Gives mix.null and mix.empty_array a shared metatable, so that they print as JSON and mix.empty_array acts as an
+-- empty table.
 local null, empty = mix.null, mix.empty_array
 local next, error, tostring = next, error, tostring
 debug.setmetatable(null, {

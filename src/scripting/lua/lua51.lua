@@ -1,4 +1,4 @@
--- The Lua 5.1 names that older scripts use. setfenv and getfenv need `debug`, and keep it to themselves.
+-- Lua 5.1 functions that older scripts use. setfenv and getfenv hold private references to the full `debug` library.
 local debug, load, type, error, math_type = debug, load, type, error, math.type
 local getinfo, getupvalue, upvaluejoin = debug.getinfo, debug.getupvalue, debug.upvaluejoin
 
@@ -16,7 +16,7 @@ function table.maxn(t)
   return largest
 end
 
--- Whole numbers stay whole where they are exact: 5.1 prints 2^10 as 1024, and scripts build keys from it.
+-- Returns an integer if the result is exact. Lua 5.1 prints 2^10 as 1024, and scripts build keys from such values.
 function math.pow(x, y)
   local result = x ^ y
   if math_type(x) == "integer" and math_type(y) == "integer" and result > -0x1p53 and result < 0x1p53 then
@@ -30,7 +30,7 @@ function loadstring(text, name)
   return load(text, name or text, "t")
 end
 
--- In Lua 5.4 the environment of a function is its upvalue _ENV; a function that uses no globals has none.
+-- In Lua 5.4, a function's environment is its _ENV upvalue. A function that uses no globals has none.
 local function environment_slot(f)
   for i = 1, 255 do
     local name = getupvalue(f, i)
@@ -67,7 +67,7 @@ function setfenv(f, env)
   if getinfo(target, "S").what == "C" then error("'setfenv' cannot change environment of given object", 2) end
   local slot = environment_slot(target)
   if slot then
-    -- Its own _ENV from now on: functions share one with the chunk that they come from.
+    -- Give the function its own _ENV, because the current one is shared with the rest of its chunk.
     upvaluejoin(target, slot, function() return env end, 1)
   end
   return target

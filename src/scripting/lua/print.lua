@@ -1,4 +1,4 @@
--- `print`: one log line with every argument, tables with what is in them, bounded.
+-- `print` writes its arguments as one log line. It shows table contents, with limits on depth and length.
 local write = (...).write
 local type, tostring, next, rawlen, format, math_type = type, tostring, next, rawlen, string.format, math.type
 local concat, sort, select, getmetatable, rawget = table.concat, table.sort, select, getmetatable, rawget

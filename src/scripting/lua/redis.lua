@@ -1,4 +1,4 @@
--- mix.redis: the object that scripts get; one per name.
+-- mix.redis.connection returns one cached object per configured name.
 local internal = ...
 local command, problem = internal.command, internal.problem
 local setmetatable, error = setmetatable, error

@@ -1,9 +1,11 @@
--- `require` and `package`: modules are files of the script's folder, each run once. `...` = host functions (script-version.ts).
+-- `require` and `package`. Modules are files in the script's folder, and each runs once. This file receives its host
+-- functions from script-version.ts.
 local find, load, done = ...
 local env, error, type, setmetatable = _G, error, type, setmetatable
--- Path → a table with "by", the coroutine that runs the module's top level, until that has ended, however it does.
+-- Maps a path to a marker whose `by` field is the coroutine that is loading the module. The field is cleared when
+-- loading ends.
 local loading, ending = {}, { __close = done }
--- Names under which modules were loaded: one that is not in package.loaded any more was taken out to be loaded anew.
+-- Names that have been loaded. If a script removes one from package.loaded, the module is loaded again.
 local named = {}
 local running = coroutine.running
 local loaded = {
@@ -29,7 +31,7 @@ function require(name)
   if path == nil then error(problem, 2) end
   value = loaded[path]
   if value ~= nil and not named[name] then return value end
-  if loading[path] and loading[path].by == running() then error("loop of modules: '" .. name .. "' is being loaded already", 2) end
+  if loading[path] and loading[path].by == running() then error("circular require: module '" .. name .. "' is already being loaded", 2) end
   local run
   run, problem = load(env, path)
   if run == nil then error(problem, 0) end

@@ -1,6 +1,8 @@
--- The global table that scripts get: standard functions without those that reach the host, hide from the CPU limit or cannot be
--- interrupted. Run once per VM with host functions (sandbox.ts) and the chunk of strings.lua; returns a function that makes a fresh
--- environment for a version of the scripts, and one that makes the methods of strings those of a version.
+-- Builds the global table for scripts. It omits or replaces the standard functions that could reach the host or evade
+-- the CPU limit.
+--
+-- This file runs once per VM and receives the host functions (sandbox.ts) and the strings.lua chunk. It returns a
+-- function that creates a version's environment, and a function that points string methods at that version.
 local host, make_strings = ...
 local tick, at, stopping, quick, WAIT = host.tick, host.at, host.stopping, host.quick, host.wait_token
 local type, next, select, error, rawget, rawset, rawlen = type, next, select, error, rawget, rawset, rawlen
@@ -29,7 +31,7 @@ end
 
 local strings = make_strings(host, copy, bad, integer)
 
--- ── tables ──
+-- Tables.
 
 local sort, insert, remove, move = table.sort, table.insert, table.remove, table.move
 local tables = copy(table)
@@ -46,7 +48,7 @@ local function length_of(list)
   return tointeger(tonumber(#list) or 0.5) or error("object length is not an integer", 3)
 end
 
--- With a comparison in Lua the sorting can be stopped.
+-- A comparison function written in Lua lets the CPU limit interrupt the sort.
 function tables.sort(list, before)
   if type(list) == "table" and rawlen(list) > 100 then tick() end
   if before == nil and (type(list) ~= "table" or is_virtual(list) or #list > 5000 or not quick()) then before = less end
@@ -116,11 +118,11 @@ function tables.concat(list, separator, first, last)
   return concat_list(plain, separator, first, last)
 end
 
--- ── coroutines: a wait inside of one suspends the whole callback ──
+-- Coroutines. An asynchronous call inside one suspends the whole callback.
 
 local create, resume, yield, running, close = coroutine.create, coroutine.resume, coroutine.yield, coroutine.running, coroutine.close
 local coroutines = copy(coroutine)
--- Those that scripts made. The callbacks' own are the scheduler's to resume.
+-- Coroutines that scripts created. Only the scheduler may resume a callback's own coroutine.
 local made = setmetatable({}, { __mode = "k" })
 local again
 
@@ -148,7 +150,7 @@ function coroutines.resume(co, ...)
   return again(co, running(), ...)
 end
 
--- What __close of its variables does runs on the coroutine that is closed.
+-- __close handlers run on the coroutine being closed, so the CPU limit must track it.
 local function closing(co, self)
   at(co)
   local ok, problem = close(co)
@@ -175,11 +177,11 @@ function coroutines.close(co)
   return closing(co, running())
 end
 
--- ── base ──
+-- Base functions.
 
 local getmetatable, raw_setmetatable, raw_xpcall, raw_load = getmetatable, setmetatable, xpcall, load
 
--- A finalizer would run where the CPU limit does not look. Lua 5.1 ignores __gc of tables, and so do we.
+-- The CPU limit cannot interrupt a finalizer, so __gc on tables is ignored, as in Lua 5.1.
 local function set_metatable(t, meta)
   if type(meta) == "table" then
     local finalizer = rawget(meta, "__gc")
@@ -201,7 +203,8 @@ local function get_metatable(...)
   return meta
 end
 
--- A message handler runs where the limit's hook is off, so a stopped callback's handler is skipped.
+-- The CPU limit's hook is disabled while its error is being handled, so the message handler of a stopped callback is
+-- skipped.
 local function x_pcall(f, handler, ...)
   if type(handler) ~= "function" then bad(2, "xpcall", "function", handler) end
   return raw_xpcall(f, function(problem)
@@ -240,7 +243,7 @@ local BASE = { "assert", "error", "ipairs", "next", "pairs", "pcall", "rawequal"
 
 local string_metatable = metatable_of("")
 string_metatable.__metatable = false
--- An old version's lives as long as a callback of that version waits.
+-- The `string` table of each version. An old version's table lives as long as one of its callbacks is suspended.
 local strings_of = setmetatable({}, { __mode = "v" })
 
 local function make(version)
@@ -258,7 +261,7 @@ local function make(version)
   return env
 end
 
--- So that ("x"):name() finds what a script adds to its string table.
+-- Lets ("x"):name() find the functions that this version added to its `string` table.
 local function show(version)
   string_metatable.__index = strings_of[version] or strings
 end

@@ -1,3 +1,4 @@
--- Run once, before anything else: a function that takes the line numbers from a function of ours, and the collector.
+-- Runs first in each VM. Returns a function that strips debug information from the runtime's own chunks, and
+-- collectgarbage.
 local dump, load = string.dump, load
 return function(f) return load(dump(f, true), "=?", "b") end, collectgarbage

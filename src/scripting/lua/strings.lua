@@ -1,18 +1,18 @@
--- The string functions of the sandbox: patterns that may take long go through a matcher with a budget (lua-pattern.ts), and the clock is
--- looked at before whatever takes more than a few microseconds. Run by sandbox.lua; returns the functions.
+-- The sandbox's string functions. Patterns that could take long use the interruptible matcher (lua-pattern.ts), and the
+-- CPU limit is checked before any call that may take more than a few microseconds. sandbox.lua runs this file.
 local host, copy, bad, integer = ...
 local tick, type, error, tostring, tonumber = host.tick, type, error, tostring, tonumber
 local byte, find, match, gmatch, gsub, rep = string.byte, string.find, string.match, string.gmatch, string.gsub, string.rep
 local sub, format, concat_list = string.sub, string.format, table.concat
 
--- Steps that the VM's own matcher may need at worst (about 50 ms) before a pattern goes to the one with a budget, and before the
--- clock is looked at first.
+-- Thresholds on the worst-case number of matching steps. Above the first, the interruptible matcher is used. Above the
+-- second, the CPU limit is checked before matching.
 local STEPS, FEW_STEPS = 5e6, 2e3
 local longest, short = {}, {}
--- Bytes of the patterns that these tables keep, about.
+-- Approximate size in bytes of the patterns that these tables cache.
 local kept, MOST_KEPT = 0, 1e5
 
--- Behind the set that begins at i.
+-- Returns the position after the character set that starts at `i`.
 local function after_set(p, i)
   i = i + 1
   if byte(p, i) == 94 then i = i + 1 end
@@ -24,7 +24,7 @@ local function after_set(p, i)
   return i + 1
 end
 
--- The longest subject on which a pattern needs so many steps at most: n^repetitions tries, twice for each "?".
+-- Returns the longest subject that stays within the budget, given that matching takes up to n^repetitions steps.
 local function longest_within(budget, repetitions)
   if budget < 1 then return -1 end
   return repetitions == 0 and budget or budget ^ (1 / repetitions)
@@ -89,7 +89,7 @@ end
 
 function strings.gmatch(s, p, init)
   if type(s) ~= "string" or type(p) ~= "string" then s, p = texts(s, p, "gmatch") end
-  -- A "^" is no anchor here.
+  -- In gmatch, "^" is not an anchor.
   if is_quick(s, byte(p, 1) == 94 and "%" .. p or p) then
     if init then return gmatch(s, p, init) end
     return gmatch(s, p)
@@ -131,7 +131,7 @@ local function replacement(kind, with, whole, ...)
   return value
 end
 
--- gsub over the matcher with a budget.
+-- Implements gsub with the interruptible matcher.
 local function slow_gsub(s, p, with, limit)
   local kind = type(with)
   if kind == "number" then with, kind = tostring(with), "string" end
@@ -155,7 +155,8 @@ end
 
 function strings.gsub(s, p, with, limit)
   if type(s) ~= "string" or type(p) ~= "string" then s, p = texts(s, p, "gsub") end
-  -- Each "%" of a replacement is looked at for each match, which may add nothing that the memory's limit would see.
+  -- Every match scans the replacement for "%". That can take long without allocating, so the memory limit would not
+  -- stop it.
   local is_short = type(with) ~= "string" or #s * #with <= STEPS or not find(with, "%", 1, true)
   if is_short and is_quick(s, p) then
     if limit then return gsub(s, p, with, limit) end

@@ -1,10 +1,10 @@
-/** The numbers of wasm/allocator.wat that others need: Lua's allocator with a limit, in WebAssembly. Its test compares them. */
+/** Constants that mirror wasm/allocator.wat. A test checks that they match. */
 
-/** A block from this size on is announced to JavaScript, which looks at the clock: copying it takes longer than the look. */
+/** Allocations of at least this size are reported to JavaScript, which checks the CPU limit. */
 export const LARGE_BLOCK_BYTES = 65536;
 
-/** The largest block that is kept in a list, and the step from one list to the next. */
+/** The largest block size that has a free list, and the size step between lists. */
 const SMALL_BYTES = 256;
 const STEP_BYTES = 16;
-/** Room for the first block of each list: what `lists` must point to, zeroed. */
+/** Size of the array of free-list heads. The allocator's `lists` global must point to this many zeroed bytes. */
 export const LISTS_BYTES = (SMALL_BYTES / STEP_BYTES + 1) * 4;

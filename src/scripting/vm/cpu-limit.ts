@@ -1,8 +1,7 @@
 /**
- * The CPU limit: how long Lua may run before it waits or ends. Lua calls `hook` every so many instructions; from the deadline on
- * every instruction of the callback raises, so that a pcall around the loop does not go on. What one instruction may cost is
- * not the same everywhere: comparing two strings of 50 MB takes 20 ms, so the more large blocks the VM holds, the more
- * often the hook looks at the clock.
+ * Limits how long Lua may run without suspending. Lua calls a count hook at regular intervals. After the deadline,
+ * every instruction raises an error, so a pcall around the loop cannot continue. One instruction can be slow, such as
+ * comparing two huge strings, so the hook runs more often as the VM holds more large blocks.
  */
 
 import { invariant } from '../../errors.js';
@@ -11,29 +10,31 @@ import type { Stack } from './stack.js';
 import { ScriptError } from './stack.js';
 
 const MASK_COUNT = 8;
-/** Instructions between two looks at the clock: about 10 us, unless each of them is a call of something native. */
+/** Default number of instructions between clock checks. */
 const PERIOD = 1000;
 /**
- * Where a lua_State of this build (5.4 on 32 bits) says whether hooks may run: off while one does. A hook that raises leaves it off
- * until a pcall sets it again. So the message handler of an xpcall, which runs before that, can pass on why its callback was
- * stopped. A coroutine that dies of it has no such pcall: `enter` sets it again, else what runs there next, __close included,
- * could not be stopped.
+ * Offset of `allowhook` in lua_State (Lua 5.4, 32-bit). Lua clears it while a hook runs. If the hook raises an error,
+ * only a pcall restores it, so `enter` restores it for a coroutine that died without one. Otherwise later code on that
+ * thread, including __close handlers, could not be stopped.
  */
 const ALLOW_HOOK = 7;
-/** Coroutines entered between two looks: each has a count of its own, which a short one never reaches. */
+/**
+ * The clock is also checked after this many coroutine switches, because a short coroutine never reaches its own hook
+ * count.
+ */
 const ENTERED_PER_LOOK = 64;
 const SHORTEST_PERIOD = 20;
-/** Functions of ours, without lines, that may lie between a host function and the line of the script that stands there. */
+/** Maximum number of stripped runtime frames between a host function and the script line that called it. */
 const LEVELS = 5;
-/** Bytes that may be touched between two looks. */
+/** Approximate number of bytes that instructions may process between clock checks. */
 const BYTES_PER_LOOK = 200_000_000;
 
 export class CpuLimit {
-  /** The coroutine that runs now: the callback's, or one that its script made and resumed. */
+  /** The running thread: either the callback's own, or a coroutine that its script resumed. */
   running = 0;
-  /** Set once the limit is passed, until the callback has ended. */
+  /** True from when the limit is exceeded until the callback ends. */
   stopping = false;
-  /** Where the limit was passed, and that it was: who catches that error gets another one, which must not blame the pcall's line. */
+  /** The original error and its position. Later errors repeat it, so that they do not point to the line of a pcall. */
   private reason = '';
   private deadline = 0;
   private largeBytes = 0;
@@ -44,39 +45,39 @@ export class CpuLimit {
 
   constructor(private readonly limitMs: number) {}
 
-  /** Gives the pointer of `onHook` and the main state, whose hook all coroutines inherit. */
+  /** Installs the hook on the main thread. All coroutines inherit it. */
   attach(stack: Stack, hook: number, L: number): void {
     this.stack = stack;
     this.hook = hook;
-    invariant(stack.heap()[L + ALLOW_HOOK] === 1, 'this Lua build lays out lua_State in another way');
+    invariant(stack.heap()[L + ALLOW_HOOK] === 1, 'unsupported Lua build: lua_State has an unexpected layout');
     stack.lua.lua_sethook(L, hook, MASK_COUNT, PERIOD);
   }
 
-  /** A callback begins or goes on. The clock is read when the hook comes by for the first time, not for each message. */
+  /** Starts a time slice. The clock is first read when the hook first runs, so short callbacks never read it. */
   begin(L: number): void {
     this.deadline = 0;
     this.stopping = false;
     this.running = L;
   }
 
-  /** A callback waits or has ended. */
+  /** Ends the time slice when a callback suspends or finishes. */
   end(): void {
     this.running = 0;
     this.stopping = false;
   }
 
-  /** Back to the usual period, for a coroutine that was stopped and is used again. */
+  /** Restores the normal hook period on a thread. */
   calm(L: number): void {
     this.stack.lua.lua_sethook(L, this.hook, MASK_COUNT, this.period);
   }
 
-  /** Called by Lua between two instructions of `L`. */
+  /** Called by Lua between instructions of `L`. */
   onHook(L: number): void {
     if (this.stopping || this.over()) this.stop(L);
     else if (this.stack.lua.lua_gethookcount(L) !== this.period) this.calm(L);
   }
 
-  /** Looks at the clock before something native that takes its time. Throws when the time is over. */
+  /** Checks the limit before a potentially slow native call. Throws if the time is up. */
   tick(): void {
     if (this.stopping || this.over()) {
       this.pass(this.running);
@@ -85,20 +86,26 @@ export class CpuLimit {
     }
   }
 
-  /** `L` runs from here on: a coroutine of the script, or the one that resumed it. */
+  /** Records that control has passed to thread `L`. */
   enter(L: number): void {
     this.running = L;
     this.stack.heap()[L + ALLOW_HOOK] = 1;
-    // A callback that is being stopped is so in all its coroutines.
+    // Stopping a callback stops all of its coroutines.
     if (this.stopping || (++this.entered % ENTERED_PER_LOOK === 0 && this.over())) this.stopSoon();
   }
 
-  /** There was no memory for a block, after a full collection: as long as a script catches that, each try costs another one. */
+  /**
+   * Checks the limit after a failed allocation. Each one costs a full collection, and a script can catch the error and
+   * retry.
+   */
   onRefused(): void {
     if (this.running !== 0 && (this.stopping || this.over())) this.stopSoon();
   }
 
-  /** A block of Lua's changes its size (0: was not there, is gone); at least one of the two is large. */
+  /**
+   * Tracks a resize in which the old or new size is large. A size of 0 means that the block is being allocated or
+   * freed.
+   */
   onLarge(oldBytes: number, newBytes: number): void {
     const before = oldBytes >= LARGE_BLOCK_BYTES ? oldBytes : 0;
     this.largeBytes = Math.max(0, this.largeBytes - before + (newBytes >= LARGE_BLOCK_BYTES ? newBytes : 0));
@@ -108,12 +115,14 @@ export class CpuLimit {
     else if (this.period < PERIOD) this.calm(this.running);
   }
 
-  /** Whether strings are short enough that comparing some thousand of them takes no time. */
+  /** True if the VM holds no large strings, so that thousands of comparisons are fast. */
   get quick(): boolean {
     return this.largeBytes === 0;
   }
 
-  /** Never while no callback runs: what loads a version before its top level is our own text, and there is no clock for it. */
+  /**
+   * Returns true if the deadline has passed. Outside a callback, only the runtime's own code runs, and it has no limit.
+   */
   private over(): boolean {
     if (this.running === 0) return false;
     const now = performance.now();
@@ -121,7 +130,7 @@ export class CpuLimit {
     return now >= this.deadline;
   }
 
-  /** The next instruction of what runs raises. */
+  /** Makes the running thread's next instruction raise an error. */
   private stopSoon(): void {
     this.stack.lua.lua_sethook(this.running, this.hook, MASK_COUNT, 1);
   }
@@ -134,14 +143,14 @@ export class CpuLimit {
     lua.lua_error(L);
   }
 
-  /** From now on the callback is being stopped; the first line that is told of it is the one to blame. */
+  /** Marks the callback as stopping and records the position at which it first exceeded the limit. */
   private pass(L: number): void {
     if (this.stopping) return;
     this.stopping = true;
     this.reason = this.place(L) + this.text();
   }
 
-  /** "file:line: " of the innermost line of the script on `L`. */
+  /** Returns "file:line: " for the innermost script frame on `L`. */
   private place(L: number): string {
     const { lua } = this.stack;
     let place = '';

@@ -1,17 +1,18 @@
 /**
- * `lua.dialect`: what of Lua 5.1's and of CONNMIX' ways scripts get. In `lua54` they have plain Lua 5.4. In `connmix`
- * - JSON's null is nil (`Stack.nullIsNil`);
- * - floats are written as CONNMIX writes them (floats.ts);
- * - names are there that Lua 5.4 has dropped (lua/connmix.lua);
- * - a backslash that means nothing may stand in a text: "\/" (`withoutIdleBackslashes`).
- * And what an error says of the dialect, where a script was written for the other one.
+ * Support for `lua.dialect`. The `lua54` dialect is plain Lua 5.4. In the `connmix` dialect:
+ * - JSON null decodes to nil (`Stack.nullIsNil`).
+ * - Floats are formatted as in CONNMIX (floats.ts).
+ * - Functions that Lua 5.4 removed are available (lua/connmix.lua).
+ * - String literals may contain unknown escapes such as "\/".
+ *
+ * This file handles those escapes, and adds a hint to errors that the wrong dialect probably caused.
  */
 import type { LuaConfig } from '../../config/schema.js';
 import { QUIET } from '../api-usage-scanner.js';
 
 export type Dialect = LuaConfig['dialect'];
 
-/** The problems that Lua 5.4 has with a backslash before any other character, which Lua 5.1 takes for that character. */
+/** Matches Lua 5.4's errors for unknown escapes. Lua 5.1 ignores the backslash in such an escape. */
 export const IDLE_BACKSLASH = /invalid escape sequence|hexadecimal digit expected|missing '\{'/;
 const BACKSLASH = /(\\(?:x[\da-fA-F]{2}|u\{|[abfnrtvz\\"'\r\n\d]))|\\/g;
 
@@ -23,7 +24,7 @@ export function withoutIdleBackslashes(text: Buffer): Buffer {
   return Buffer.from(better, 'latin1');
 }
 
-/** What only `connmix` has, as errors of Lua name it: global, field or method. */
+/** Names that exist only in the `connmix` dialect, as they appear in Lua's error messages. */
 const ONLY_CONNMIX = [
   'module',
   'newproxy',
@@ -41,19 +42,19 @@ const ONLY_CONNMIX = [
   'tanh',
 ];
 const MISSING = new RegExp(`(?:global|field|method) '(${ONLY_CONNMIX.join('|')})'`);
-/** JSON's null as a value of its own, and numbers with a fraction where an integer belongs. */
+/** Matches errors caused by mix.null, or by a fraction where an integer is required. */
 const OTHER_VALUES = /a userdata value|number has no integer representation|mix\.null/;
 
-/** The text of an error, with a word about the dialect where that is likely to be the reason. */
+/** Adds a hint to an error message if the dialect is the likely cause. */
 export function withDialect(text: string, dialect: Dialect): string {
   if (dialect === 'connmix') return text;
   const [first] = text.split('\n', 1);
   const missing = MISSING.exec(first)?.[1];
   const reason =
     missing !== undefined
-      ? `'${missing}' is not in this dialect of Lua (lua.dialect: lua54), but in connmix`
+      ? `'${missing}' is not available with lua.dialect: lua54; use connmix`
       : OTHER_VALUES.test(first)
-        ? 'in this dialect of Lua (lua.dialect: lua54) null is mix.null and numbers are as in Lua 5.4; scripts of CONNMIX want connmix'
+        ? 'with lua.dialect: lua54, JSON null is mix.null and numbers follow Lua 5.4; use connmix for CONNMIX scripts'
         : null;
   return reason === null ? text : `${first} (${reason})${text.slice(first.length)}`;
 }

@@ -1,16 +1,16 @@
-/** The Lua and WebAssembly of scripting/, as files: lua/ (the prelude of every VM) and wasm/ (built from the text beside it). */
+/** Loads and caches the runtime's own files in lua/ and wasm/. */
 import { readFileSync } from 'node:fs';
 import { packagePath } from '../../runtime/package-path.js';
 
 const texts = new Map<string, Buffer>();
 const modules = new Map<string, Promise<WebAssembly.Module>>();
 
-/** The text of lua/NAME.lua. */
+/** Returns the contents of lua/NAME.lua. */
 export function luaFile(name: string): Buffer {
   return kept(texts, name, () => readFileSync(packagePath(`src/scripting/lua/${name}.lua`)));
 }
 
-/** The module wasm/NAME.wasm. */
+/** Returns the compiled module wasm/NAME.wasm. */
 export function wasmFile(name: string): Promise<WebAssembly.Module> {
   return kept(modules, name, () => WebAssembly.compile(readFileSync(packagePath(`src/scripting/wasm/${name}.wasm`))));
 }

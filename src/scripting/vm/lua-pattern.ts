@@ -1,12 +1,12 @@
 /**
- * Lua 5.4's pattern matching (the manual's section 6.4.1) with a budget: `step` is called every so often and may throw. The VM's own
- * matcher is used wherever a pattern cannot take long on its subject (sandbox.ts decides); it cannot be interrupted, and a
- * pattern such as "a*a*a*a*b" takes years on a page of text. Works on bytes; error texts are Lua's.
+ * An interruptible implementation of Lua 5.4 patterns (manual section 6.4.1), with Lua's own error messages. Lua's
+ * built-in matcher cannot be interrupted, and a pattern such as "a*a*a*a*b" can run for years. lua/strings.lua uses
+ * this matcher only if the worst case for a pattern and subject is slow.
  */
 import { ScriptError } from './stack.js';
 
 const MAX_CAPTURES = 32;
-/** Depth of nested tries, as in the VM's matcher. */
+/** Maximum recursion depth, as in Lua's matcher. */
 const MAX_DEPTH = 200;
 const STEPS_PER_LOOK = 4096;
 
@@ -18,9 +18,9 @@ const [LETTER_B, LETTER_F, DIGIT_0, DIGIT_9] = [98, 102, 48, 57];
 const NOT_SPECIAL = -2;
 const [STAR, PLUS, MINUS, QUESTION] = [42, 43, 45, 63];
 
-/** One pattern on one subject. `match` gives the end of a match that begins exactly at `from`, or -1. */
+/** Matches one pattern against one subject. `match` returns the end of a match that starts exactly at `from`, or -1. */
 export class LuaPattern {
-  /** Captures of the last match: start, and length or CAPTURE_POSITION. */
+  /** Captures of the last match: each has a start and a length, which is CAPTURE_POSITION for a position capture. */
   readonly starts = new Int32Array(MAX_CAPTURES);
   readonly lengths = new Int32Array(MAX_CAPTURES);
   level = 0;
@@ -107,7 +107,10 @@ export class LuaPattern {
     return found;
   }
 
-  /** What "%b", "%f" and "%1" leave of the subject, with `behind` set to what follows in the pattern; -1 for no match. */
+  /**
+   * Matches "%b", "%f" or a back reference. Returns the next subject position or -1, and stores the next pattern
+   * position.
+   */
   private special(s: number, p: number): number {
     const { subject, pattern } = this;
     const letter = pattern[p + 1];
@@ -200,7 +203,7 @@ export class LuaPattern {
     return s + length;
   }
 
-  /** Whether the byte at `s` matches the item from `p` to `end`. */
+  /** Returns true if the byte at `s` matches the pattern item from `p` to `end`. */
   private single(s: number, p: number, end: number): boolean {
     if (s >= this.subject.length) return false;
     const c = this.subject[s];
@@ -211,7 +214,7 @@ export class LuaPattern {
     return item === c;
   }
 
-  /** `p` at "[", `last` at its "]". */
+  /** Returns true if `c` is in the set whose "[" is at `p` and whose "]" is at `last`. */
   private inSet(c: number, p: number, last: number): boolean {
     const { pattern } = this;
     let i = p + 1;
@@ -229,7 +232,7 @@ export class LuaPattern {
     return !positive;
   }
 
-  /** Where the item that begins at `p` ends. */
+  /** Returns the end of the pattern item that starts at `p`. */
   private itemEnd(p: number): number {
     const { pattern } = this;
     let i = p + 1;
@@ -247,7 +250,7 @@ export class LuaPattern {
   }
 }
 
-/** Whether byte `c` is in class `letter`: %a %d … as in the C locale; a capital letter is the complement. */
+/** Returns true if byte `c` is in a class such as %a or %d (C locale). An uppercase letter negates the class. */
 function inClass(c: number, letter: number): boolean {
   const lower = letter | 32;
   const isLetter = (letter >= 65 && letter <= 90) || (letter >= 97 && letter <= 122);
@@ -288,7 +291,7 @@ function classOf(c: number, lower: number): boolean | undefined {
   }
 }
 
-/** Index of `wanted` in `subject` from `from` on, or -1, in time that grows with the sum of both lengths (Knuth, Morris, Pratt). */
+/** Returns the first index of `wanted` at or after `from`, or -1. Uses Knuth-Morris-Pratt, so the time is linear. */
 export function indexOf(subject: Uint8Array, wanted: Uint8Array, from: number, look: () => void): number {
   if (wanted.length === 0) return from;
   const back = new Int32Array(wanted.length);

@@ -1,10 +1,10 @@
 /**
- * Values between JavaScript and the Lua stack, over the raw exports. `L` is a lua_State (a coroutine) as a pointer, `at` a
- * stack index. Rules of the house:
- * - the VM's memory moves when it grows: ask `heap()` again after any call that may allocate (all that push or run Lua);
- * - Lua strings are bytes; `text` is for what is UTF-8 by contract;
- * - Lua's 64-bit integers are BigInt here;
- * - what throws ScriptError becomes a Lua error at the calling line of the script (see module.ts).
+ * Moves values between JavaScript and the Lua stack through the raw WebAssembly exports. `L` is a lua_State pointer,
+ * and `at` is a stack index.
+ * - VM memory moves when it grows. Call `heap()` again after any call that may allocate, which includes every push.
+ * - Lua strings are bytes. Methods with `Text` in their name treat them as UTF-8.
+ * - Lua's 64-bit integers are BigInts.
+ * - A thrown ScriptError becomes a Lua error at the script's calling line.
  */
 import { isUtf8 } from 'node:buffer';
 import type { LuaExports } from './wasm.js';
@@ -24,12 +24,15 @@ export const LUA_TYPE = {
 
 export const REGISTRY = -1001000;
 
-/** Scratch space stays allocated up to this size. */
+/** The scratch buffer stays allocated up to this size. */
 const KEPT_SCRATCH_BYTES = 65536;
-/** Texts up to so many characters are written and read by a loop, which is faster than a call into Node for them. */
+/** Up to this length, copying text with a JavaScript loop is faster than a native call. */
 const SHORT = 24;
 
-/** Thrown by a host function to raise a Lua error. Deliberately no Error: no JavaScript stack is taken. */
+/**
+ * Thrown by a host function to raise a Lua error. It does not extend Error, to avoid capturing a JavaScript stack
+ * trace.
+ */
 export class ScriptError {
   constructor(readonly text: string) {}
 }
@@ -40,12 +43,12 @@ export class Stack {
   readonly checkStack: LuaExports['lua_checkstack'];
   readonly pushValue: LuaExports['lua_pushvalue'];
   readonly pushNil: LuaExports['lua_pushnil'];
-  /** 0 or 1 */
+  /** Takes 0 or 1. */
   readonly pushBoolean: LuaExports['lua_pushboolean'];
   readonly pushInteger: LuaExports['lua_pushinteger'];
-  /** A float; whole ones print as `1.0`. For counts and sizes use pushCount. */
+  /** Pushes a float. Use pushCount for counts and sizes, because an integral float can print as `1.0`. */
   readonly pushNumber: LuaExports['lua_pushnumber'];
-  /** Bytes that lie in the VM's memory already. */
+  /** Pushes a string from bytes that are already in VM memory. */
   readonly pushLString: LuaExports['lua_pushlstring'];
   readonly createTable: LuaExports['lua_createtable'];
   readonly rawSet: LuaExports['lua_rawset'];
@@ -55,16 +58,19 @@ export class Stack {
   readonly isInteger: LuaExports['lua_isinteger'];
   readonly toBoolean: LuaExports['lua_toboolean'];
   readonly toPointer: LuaExports['lua_topointer'];
-  /** Replaces the key at the top by the next key and value; 0 at the end. Do not call text functions on a key that is a number. */
+  /**
+   * Replaces the key at the top with the next key and value, or returns 0 at the end. Do not convert a numeric key to
+   * text in place.
+   */
   readonly next: LuaExports['lua_next'];
 
-  /** What a function of ours last answered with nil and a text, in a callback that still runs: why the script has a nil there. */
+  /** The most recent `nil, err` result in a running callback. It is used to explain a later error about a nil value. */
   failure: { readonly L: number; readonly text: string } | null = null;
-  /** JSON's null is nil, not mix.null (dialect.ts). */
+  /** If true, JSON null becomes nil instead of mix.null (dialect.ts). */
   nullIsNil = false;
   private memory = Buffer.alloc(0);
   private view = new DataView(new ArrayBuffer(0));
-  /** Where Lua writes lengths and flags for us. */
+  /** Address for the output parameters of Lua API calls. */
   private readonly out: number;
   private scratch: number;
   private scratchBytes = KEPT_SCRATCH_BYTES;
@@ -93,7 +99,7 @@ export class Stack {
     this.scratch = lua.malloc(KEPT_SCRATCH_BYTES);
   }
 
-  /** The VM's memory now. Lent: good until the next call that may allocate. */
+  /** Returns a view of VM memory, which is valid until the next call that may allocate. */
   heap(): Buffer {
     if (this.memory.length === 0) {
       const { buffer } = this.lua.memory;
@@ -112,46 +118,49 @@ export class Stack {
     this.view.setInt32(pointer, value, true);
   }
 
-  // ── reading ──
+  // Reading.
 
-  /** Pointer to the bytes of a string (a number is turned into one in place); 0 for any other type. See lastLength. */
+  /**
+   * Returns a pointer to a string's bytes, or 0 for other types. A number is converted in place. `lastLength` returns
+   * the length.
+   */
   toLString(L: number, at: number): number {
     return this.lua.lua_tolstring(L, at, this.out);
   }
-  /** Length of the string that toLString or a check function looked at last. */
+  /** Returns the length of the string that toLString or a check method last read. */
   lastLength(): number {
     return this.int32At(this.out) >>> 0;
   }
 
-  /** Bytes of the VM's memory, lent as heap() is. Not of Node's kind, which takes three times as long to make. */
+  /** Returns a borrowed view of VM memory. A Uint8Array is cheaper to create than a Buffer. */
   lend(pointer: number, length: number): Uint8Array {
     return new Uint8Array(this.heap().buffer, pointer, length);
   }
-  /** The bytes of a string argument, lent as heap() is; raises "bad argument" when it is none. */
+  /** Returns a borrowed view of a string argument. Raises "bad argument" for other types. */
   checkView(L: number, at: number): Uint8Array {
     const pointer = this.lua.luaL_checklstring(L, at, this.out);
     return this.lend(pointer, this.lastLength());
   }
-  /** The same as a Buffer. */
+  /** Like checkView, but returns a Buffer. */
   checkBytes(L: number, at: number): Buffer {
     const pointer = this.lua.luaL_checklstring(L, at, this.out);
     return this.heap().subarray(pointer, pointer + this.lastLength());
   }
-  /** The bytes of a string argument, as the caller's own copy. */
+  /** Returns a copy of a string argument. */
   copyBytes(L: number, at: number): Buffer {
     return Buffer.from(this.checkBytes(L, at));
   }
-  /** A string argument as text; bytes that are not UTF-8 become U+FFFD. */
+  /** Returns a string argument as text. Invalid UTF-8 becomes U+FFFD. */
   checkText(L: number, at: number): string {
     const pointer = this.lua.luaL_checklstring(L, at, this.out);
     return this.decode(pointer, this.lastLength());
   }
-  /** A string argument as text; raises when it is not UTF-8. */
+  /** Returns a string argument as text, and raises an error for invalid UTF-8. */
   checkUtf8(L: number, at: number): string {
     if (!isUtf8(this.checkBytes(L, at))) throw new ScriptError(`bad argument #${at} (not valid UTF-8)`);
     return this.checkText(L, at);
   }
-  /** An optional string argument; undefined when it is nil or left out. */
+  /** Returns an optional string argument, or undefined if it is nil or absent. */
   optText(L: number, at: number): string | undefined {
     return this.lua.lua_type(L, at) <= LUA_TYPE.nil ? undefined : this.checkText(L, at);
   }
@@ -179,11 +188,11 @@ export class Stack {
   isNil(L: number, at: number): boolean {
     return this.lua.lua_type(L, at) <= LUA_TYPE.nil;
   }
-  /** "nil", "string" … of a type number, as Lua's type() names it. */
+  /** Returns the name of a type number, as Lua's type() does. */
   typeName(type: number): string {
     return TYPE_NAMES[type + 1] ?? 'no value';
   }
-  /** Text for people of any value, as tostring() gives it. */
+  /** Converts any value to text, as tostring() does. */
   describe(L: number, at: number): string {
     const pointer = this.lua.luaL_tolstring(L, at, this.out);
     const text = this.decode(pointer, this.lastLength());
@@ -202,7 +211,7 @@ export class Stack {
     return text;
   }
 
-  // ── pushing ──
+  // Pushing.
 
   /** Pushes `length` bytes as a string. */
   pushBytes(L: number, bytes: Uint8Array, length: number = bytes.length): void {
@@ -218,42 +227,42 @@ export class Stack {
     this.lua.lua_pushlstring(L, pointer, length);
     this.tidy();
   }
-  /** Pushes text, or nil for null: how functions of Lua tell a problem, or that there is none. Returns 1, the number of results. */
+  /** Pushes text, or nil for null. Returns 1, the number of results. */
   pushTextOrNil(L: number, text: string | null): 1 {
     if (text === null) this.pushNil(L);
     else this.pushText(L, text);
     return 1;
   }
-  /** Pushes a whole JavaScript number as a Lua integer. */
+  /** Pushes a JavaScript integer as a Lua integer. */
   pushCount(L: number, count: number): void {
     this.lua.lua_pushinteger(L, BigInt(count));
   }
-  /** JSON's null inside of tables: mix.null, or nil. */
+  /** Pushes the dialect's value for a nested JSON null: mix.null or nil. */
   pushNull(L: number): void {
     if (this.nullIsNil) this.lua.lua_pushnil(L);
     else this.pushNullConstant(L);
   }
-  /** mix.null: the constant. */
+  /** Pushes mix.null. */
   pushNullConstant(L: number): void {
     this.lua.lua_pushlightuserdata(L, 0);
   }
   isNull(L: number, at: number): boolean {
     return this.lua.lua_type(L, at) === LUA_TYPE.lightUserdata && this.lua.lua_touserdata(L, at) === 0;
   }
-  /** mix.empty_array: the constant. */
+  /** Pushes mix.empty_array. */
   pushEmptyArrayConstant(L: number): void {
     this.lua.lua_pushlightuserdata(L, 1);
   }
-  /** A new table that encodes as `[]` while it is empty. */
+  /** Pushes a new table that encodes as `[]` while it is empty. */
   pushEmptyArray(L: number): void {
     this.createList(L, 0);
   }
-  /** A new table for so many values; it encodes as `[]` where there are none. */
+  /** Pushes a new table with space for `length` values. It encodes as `[]` while it is empty. */
   createList(L: number, length: number): void {
     this.lua.lua_createtable(L, length, 0);
     this.keepEmptyArray(L);
   }
-  /** Makes the table at the top one that encodes as `[]` while it is empty. */
+  /** Marks the table at the top of the stack so that it encodes as `[]` while it is empty. */
   keepEmptyArray(L: number): void {
     if (this.emptyArrayMetatable === 0) {
       this.lua.lua_createtable(L, 0, 1);
@@ -265,7 +274,7 @@ export class Stack {
     this.lua.lua_rawgeti(L, REGISTRY, BigInt(this.emptyArrayMetatable));
     this.lua.lua_setmetatable(L, -2);
   }
-  /** Whether the value stands for `[]`: the constant, or a table made by pushEmptyArray. */
+  /** Returns true if the value is mix.empty_array or a table that is marked as an array. */
   isEmptyArray(L: number, at: number): boolean {
     if (this.lua.lua_type(L, at) === LUA_TYPE.lightUserdata) return this.lua.lua_touserdata(L, at) === 1;
     if (this.emptyArrayMetatable === 0 || this.lua.lua_getmetatable(L, at) === 0) return false;
@@ -274,7 +283,7 @@ export class Stack {
     this.lua.lua_settop(L, -3);
     return same;
   }
-  /** nil and an error text, as most functions of the library fail. Returns the number of results. */
+  /** Pushes nil and an error message. Returns 2, the number of results. */
   pushFailure(L: number, text: string): 2 {
     this.failure = { L, text };
     this.lua.lua_pushnil(L);
@@ -282,20 +291,20 @@ export class Stack {
     return 2;
   }
 
-  /** Sets a text key of the table at the top to the value above it: `push table, push value, setField`. */
+  /** Pops a value and stores it under `key` in the table below it. */
   setField(L: number, key: string): void {
     this.pushText(L, key);
     this.lua.lua_rotate(L, -2, 1);
     this.lua.lua_rawset(L, -3);
   }
-  /** Pushes the value of a text key of the table at `at` (without metamethods); returns its type. */
+  /** Pushes a field of the table at `at`, without metamethods, and returns its type. */
   getField(L: number, at: number, key: string): number {
     const table = at < 0 && at > REGISTRY ? at - 1 : at;
     this.pushText(L, key);
     return this.lua.lua_rawget(L, table);
   }
 
-  /** Keeps the value at the top in the registry and pops it; `release` lets it go. */
+  /** Pops a value into the registry and returns its reference. `release` frees the reference. */
   keep(L: number): number {
     return this.lua.luaL_ref(L, REGISTRY);
   }
@@ -306,7 +315,7 @@ export class Stack {
     this.lua.luaL_unref(L, REGISTRY, ref);
   }
 
-  /** A zero-ended copy of a short text in scratch space: good until the next push. */
+  /** Copies text to the scratch buffer as a NUL-terminated string, which is valid until the next push. */
   cString(text: string): number {
     const pointer = this.room(text.length * 3 + 1);
     this.heap()[pointer + this.write(text, pointer)] = 0;
@@ -324,7 +333,7 @@ export class Stack {
     return text.length;
   }
 
-  /** Scratch space for `bytes` bytes. */
+  /** Returns a scratch buffer of at least `bytes` bytes. */
   private room(bytes: number): number {
     if (bytes > this.scratchBytes) {
       this.lua.free(this.scratch);

@@ -1,10 +1,13 @@
-/** JSON values of JavaScript as Lua values: for context values that come from the API, and for questions of doors. */
+/** Converts JSON values to Lua values, for context values from the API and for hook arguments. */
 import type { Stack } from './stack.js';
 
-/** More than what is passed on may have: the `info` of a client is up to 1 KB. Only the claims of a token could go deeper, and become null there. */
+/** Deeper values become null. Only token claims can be this deep, because presence `info` is limited to 1 KB. */
 const MAX_DEPTH = 1000;
 
-/** Pushes what JSON.parse and parseExact give, and bytes as strings. Null is nil at the top and mix.null inside; whole numbers are integers. */
+/**
+ * Pushes a parsed JSON value, with bytes as strings and integral numbers as integers. A top-level null is nil, and a
+ * nested null depends on the dialect.
+ */
 export function pushJson(stack: Stack, L: number, value: unknown, depth = 0): void {
   stack.checkStack(L, 4);
   if (value === null || value === undefined || depth > MAX_DEPTH) {

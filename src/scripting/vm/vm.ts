@@ -1,6 +1,6 @@
 /**
- * One Lua VM: the state, its limits, and JavaScript functions made callable from Lua. It knows nothing of connections, versions
- * or the mesh. Scripts never see its own global table; environment.ts builds one for each version of them.
+ * One Lua VM: its state, its limits, and the binding of host functions. It knows nothing about connections, script
+ * versions or the cluster. Scripts never see its global table, because environment.ts builds one for each version.
  */
 import type { Log } from '../../core/ports.js';
 import type { HostFunction } from '../lua-api/module.js';
@@ -18,22 +18,22 @@ export interface VmOptions {
 
 const LIBRARIES = ['coroutine', 'debug', 'math', 'string', 'table', 'utf8'] as const;
 
-/** A VM that uses more than this part of its memory is crowded. */
+/** The VM counts as nearly full above this fraction of its memory limit. */
 const CROWDED = 7 / 8;
 const MOST_PATIENCE = 256;
 
 export class Vm {
   readonly stack: Stack;
-  /** The main state. Callbacks never run on it. */
+  /** The main thread. Callbacks never run on it. */
   readonly L: number;
-  /** Pointers of host functions. WebAssembly never gives one back, so each function keeps its own for good. */
+  /** Function table indexes of host functions. They are cached because table slots are never freed. */
   private readonly pointers = new Map<HostFunction, number>();
   private stripper = 0;
   private collector = 0;
-  /** Something found no memory since the last full collection that nothing was in the way of. */
+  /** True if an allocation has failed since the last full collection between callbacks. */
   isShort = false;
   private collectAbove: number;
-  /** Looks at a crowded VM without a collection: how many there were since the last one, and may be before the next. */
+  /** Backoff for a nearly full VM: checks skipped since the last collection, and how many to skip before the next. */
   private passedOver = 0;
   private patience = 1;
 
@@ -48,7 +48,7 @@ export class Vm {
     this.stack = new Stack(wasm.lua);
     this.stack.nullIsNil = dialect === 'connmix';
     this.L = wasm.lua.lua_newstate(wasm.allocator, 0);
-    if (this.L === 0) throw new Error('lua.memoryLimitMb is too small for a VM');
+    if (this.L === 0) throw new Error('cannot create the Lua VM: lua.memoryLimitMb is too small');
     cpu.attach(
       this.stack,
       wasm.pointerToHook((L) => cpu.onHook(L)),
@@ -76,7 +76,7 @@ export class Vm {
     return vm;
   }
 
-  /** Bytes that Lua holds. */
+  /** Bytes that Lua has allocated. */
   get memoryBytes(): number {
     return this.wasm.used();
   }
@@ -91,7 +91,7 @@ export class Vm {
     this.stack.lua.lua_pushcclosure(L, pointer, 0);
   }
 
-  /** Pushes a table of such functions. */
+  /** Pushes a table of host functions. */
   pushFunctions(L: number, functions: Readonly<Record<string, HostFunction>>): void {
     this.stack.createTable(L, 0, 8);
     for (const [name, fn] of Object.entries(functions)) {
@@ -114,7 +114,7 @@ export class Vm {
     });
   }
 
-  /** Runs what pushes values while no Lua runs; false when there was no memory left for it. */
+  /** Runs `push` outside any Lua call. Returns false if it ran out of memory. */
   attempt(push: () => void): boolean {
     const stack = this.stack.lua.stackSave();
     try {
@@ -126,24 +126,23 @@ export class Vm {
     }
   }
 
-  /** After a push that failed for want of memory, with the C stack as it was before; throws anything else on. */
+  /** Restores the C stack after a push ran out of memory. Rethrows any other exception. */
   recover(stack: number, thrown: unknown): void {
     if (!(thrown instanceof LuaPanic) && !(thrown instanceof ScriptError)) throw thrown;
     this.stack.lua.stackRestore(stack);
   }
 
   /**
-   * A full collection once no callback runs, after a want of memory or on the way to one. Lua knows nothing of the limit: it lets
-   * garbage grow to as much as there is in use, and then makes a collection itself before it gives up; but not for stacks
-   * of coroutines and buffers of long strings. Without this, a VM full of garbage would refuse every callback for ever.
-   * Where little is left, what is garbage by now cannot be seen from how much is used: then it is tried more and more rarely.
+   * Runs a full garbage collection between callbacks if memory is exhausted or running low. Lua does not know the
+   * limit, and its emergency collection does not cover thread stacks or long string buffers. Without this, a VM full of
+   * garbage would fail every callback. If the VM stays nearly full, collections back off exponentially.
    */
   relieve(): void {
     if (this.cpu.running !== 0 || !(this.isShort || this.wasm.used() > this.collectAbove || this.isDue())) return;
     this.stack.pushKept(this.L, this.collector);
     this.call(this.L, 0, 0);
     this.isShort = false;
-    // Half of the way again, so that a VM that needs most of its memory is not collected all the time.
+    // Set the threshold halfway to the limit, so that a VM with much live data is not collected constantly.
     this.collectAbove = (this.wasm.used() + this.memoryLimitBytes) / 2;
     this.passedOver = 0;
     this.patience = this.isCrowded ? Math.min(this.patience * 2, MOST_PATIENCE) : 1;
@@ -157,7 +156,7 @@ export class Vm {
     return this.isCrowded && ++this.passedOver > this.patience;
   }
 
-  /** Compiles Lua text and pushes the function, or returns the error: "file:line: problem". */
+  /** Compiles Lua source and pushes the function, or returns the syntax error. */
   compile(L: number, text: Uint8Array, chunkName: string): string | null {
     const { lua } = this.stack;
     const mode = this.keepText('t');
@@ -177,14 +176,14 @@ export class Vm {
     }
   }
 
-  /** Compiles a file of ours, without its lines: an error of a native function is then blamed on no line instead of one of ours. */
+  /** Compiles one of the runtime's files without debug information, so that errors never point to its lines. */
   compileOwn(text: Uint8Array, name: string): void {
     const problem = this.compile(this.L, text, `=${name}`);
     if (problem !== null) throw new Error(problem);
     this.strip(this.L);
   }
 
-  /** Replaces the Lua function at the top by one without line numbers and names of locals. */
+  /** Replaces the function at the top of the stack with a copy that has no debug information. */
   private strip(L: number): void {
     const { lua } = this.stack;
     lua.lua_rawgeti(L, REGISTRY, BigInt(this.stripper));
@@ -192,7 +191,7 @@ export class Vm {
     this.call(L, 1, 1);
   }
 
-  /** Calls the function under `args` arguments on the main state: for our own Lua text. Throws what it raises. */
+  /** Calls one of the runtime's own Lua functions with `args` arguments. Throws if it raises an error. */
   call(L: number, args: number, results: number): void {
     const { lua } = this.stack;
     if (lua.lua_pcallk(L, args, results, 0, 0, 0) === 0) return;
@@ -201,7 +200,10 @@ export class Vm {
     throw new Error(problem);
   }
 
-  /** "file:line" of the script's function that called the running host function, itself or through our own Lua, which has no lines. */
+  /**
+   * Returns the "file:line" of the script code that called the running host function, directly or through a runtime
+   * wrapper.
+   */
   where(L: number): string {
     const { lua } = this.stack;
     let text = '';
@@ -213,13 +215,13 @@ export class Vm {
     return text.replace(/:\s*$/, '');
   }
 
-  /** Turns what a host function threw into a Lua error at the line that called it. Never returns. */
+  /** Raises a host function's exception as a Lua error at the calling line. */
   private raise(L: number, thrown: unknown): never {
     const { lua } = this.stack;
     lua.luaL_where(L, 1);
     if (thrown instanceof ScriptError) this.stack.pushText(L, thrown.text);
     else {
-      this.log.error('a host function failed', { error: String((thrown as Error)?.stack ?? thrown) });
+      this.log.error('a Lua host function failed', { error: String((thrown as Error)?.stack ?? thrown) });
       this.stack.pushText(L, `internal error: ${(thrown as Error)?.message ?? thrown}`);
     }
     lua.lua_concat(L, 2);

@@ -1,8 +1,10 @@
 /**
- * One instance of wasmoon's WebAssembly build of Lua 5.4, through its exports as they are: 5 ns a call where the functions on
- * wasmoon's own module object, which check and `apply` around each export, take 30. Its imports are ours: clock, error unwinding and
- * memory growth. Everything else that the build asks for (files, processes, environment) is not there, so no script can
- * reach it, whatever it finds in the VM.
+ * Instantiates wasmoon's WebAssembly build of Lua 5.4 without wasmoon's JavaScript wrapper, whose checks make every
+ * call several times slower. Only the imports for the clock, error unwinding, memory growth and float formatting are
+ * provided. Files, processes and environment variables are therefore unreachable from any script.
+ *
+ * This depends on wasmoon's internals, so its version is pinned and test/scripting/vm/wasmoon.test.ts checks the
+ * binary.
  */
 import { randomInt } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
@@ -12,7 +14,7 @@ import type { Dialect } from './dialect.js';
 import { wasmFile } from './files.js';
 import { withOwnFloats, writeFloat } from './floats.js';
 
-/** The exports of the Lua build that are used here. Pointers and lua_States are numbers, Lua integers are BigInt. */
+/** The exports of the Lua build that lumesh uses. Pointers are numbers, and Lua integers are BigInts. */
 export interface LuaExports {
   readonly memory: WebAssembly.Memory;
   stackSave(): number;
@@ -56,7 +58,9 @@ export interface LuaExports {
   lua_tolstring(L: number, at: number, length: number): number;
   lua_topointer(L: number, at: number): number;
   lua_touserdata(L: number, at: number): number;
-  /** With 0 for `record`: the name of the n-th parameter of the function at the top, a pointer; 0 when it has fewer. */
+  /**
+   * With `record` 0, returns a pointer to the name of parameter `n` of the function at the top, or 0 if there is none.
+   */
   lua_getlocal(L: number, record: number, n: number): number;
   lua_error(L: number): number;
   lua_concat(L: number, count: number): void;
@@ -102,29 +106,31 @@ interface Runtime {
 
 export interface Wasm {
   readonly lua: LuaExports;
-  /** Bytes that Lua holds now. */
+  /** Returns the number of bytes that Lua has allocated. */
   used(): number;
-  /** Runs something small that must find memory even when the limit is reached: the words for an error. */
+  /** Runs a small operation, such as formatting an error, with extra memory beyond the limit. */
   withSpare(run: () => void): void;
-  /** Pointer to an allocator for lua_newstate which keeps within the limit. */
+  /** Pointer to the allocator for lua_newstate, which enforces the memory limit. */
   readonly allocator: number;
-  /** Makes a JavaScript function callable by Lua: a lua_CFunction (L → number of results) or, with two parameters, a hook. */
+  /** Returns a function pointer through which Lua can call `fn` as a lua_CFunction. */
   pointerTo(fn: (L: number) => number): number;
   pointerToHook(fn: (L: number, record: number) => void): number;
-  /** Pointer of one of the build's own functions, such as luaopen_string. */
+  /** Returns a function pointer for one of the build's own exports, such as luaopen_string. */
   pointerOf(fn: unknown): number;
 }
 
 export interface WasmLimits {
-  /** Bytes that Lua may hold. One more, and the allocation fails: Lua's "not enough memory", after a full collection. */
+  /**
+   * Maximum number of bytes that Lua may allocate. Beyond it, Lua collects garbage and then raises "not enough memory".
+   */
   readonly memoryBytes: number;
-  /** Told before a block of at least LARGE_BLOCK_BYTES is made, or one is given back. */
+  /** Called before a block of at least LARGE_BLOCK_BYTES is allocated, resized or freed. */
   large(oldBytes: number, newBytes: number): void;
-  /** Told when there is no memory for a block. */
+  /** Called when an allocation fails. */
   refused(): void;
 }
 
-/** What lies around Lua's own bytes in the memory: the C stack, static data, and what malloc loses between blocks. */
+/** Memory beyond Lua's own allocations: the C stack, static data and malloc overhead. */
 const OVERHEAD_BYTES = 8 * 1024 * 1024;
 const SPARE_BYTES = 256 * 1024;
 const PAGE_BYTES = 65536;
@@ -132,7 +138,7 @@ const PAGE_BYTES = 65536;
 let plain: Promise<WebAssembly.Module> | undefined;
 let connmix: Promise<WebAssembly.Module> | undefined;
 
-/** Loads one instance of its own: memory, table and all. The code is compiled once per process and dialect. */
+/** Creates an instance with its own memory and function table. The code is compiled once per process and dialect. */
 export async function loadWasm(limits: WasmLimits, dialect: Dialect): Promise<Wasm> {
   const build = () => readFile(createRequire(import.meta.url).resolve('wasmoon/dist/glue.wasm'));
   if (dialect === 'connmix')
@@ -193,7 +199,7 @@ async function instantiateLua(
   most: { readonly bytes: number },
 ): Promise<WebAssembly.Instance> {
   const absent = (name: string) => () => {
-    throw new Error(`the Lua build called ${name}, which is not there`);
+    throw new Error(`the Lua build called the unavailable import ${name}`);
   };
   const imports: Record<string, Record<string, unknown>> = {};
   for (const { module: from, name } of WebAssembly.Module.imports(module)) {
@@ -201,10 +207,10 @@ async function instantiateLua(
     imports[from][name] = absent(name);
   }
   let runtime: Runtime & LuaExports;
-  // The table makes its functions callable anew at each look.
+  // Cache the functions, because each table lookup is slow.
   const called: ((a: number, b: number) => void)[] = [];
   Object.assign(imports.env, {
-    /** C's setjmp: calls a function and notes whether it was left by a longjmp. */
+    /** Emscripten's setjmp support: calls a function and records whether it exited through longjmp. */
     invoke_vii(fn: number, a: number, b: number): void {
       const stack = runtime.stackSave();
       called[fn] ??= runtime.__indirect_function_table.get(fn) as (a: number, b: number) => void;
@@ -216,15 +222,19 @@ async function instantiateLua(
         runtime.setThrew(1, 0);
       }
     },
-    /** C's longjmp: how Lua raises an error and yields. */
+    /** Emscripten's longjmp, which Lua uses for errors and yields. */
     _emscripten_throw_longjmp(): never {
       throw UNWIND;
     },
-    /** An error outside of any protected call: in our own pushes, when the memory limit is reached. */
+    /**
+     * Called for an error outside any protected call, which happens if a push from JavaScript reaches the memory limit.
+     */
     abort(): never {
       throw new LuaPanic();
     },
-    /** Lua takes it for the seeds of math.random and of its tables' hashes: nodes that start together must not have the same. */
+    /**
+     * Lua uses the time only to seed math.random and string hashing. Nodes that start together must not share a seed.
+     */
     emscripten_date_now: () => randomInt(2 ** 47),
     emscripten_resize_heap(bytes: number): number {
       const now = runtime.memory.buffer.byteLength;
@@ -247,7 +257,7 @@ async function instantiateLua(
       return 0;
     },
     environ_get: () => 0,
-    /** See floats.ts. */
+    /** The patched build calls this import to format floats (floats.ts). */
     fd_read: (text: number, _size: number, _format: number, value: number) =>
       writeFloat(runtime.memory.buffer, text, value),
   });
@@ -256,7 +266,7 @@ async function instantiateLua(
   return instance;
 }
 
-/** Thrown out of a call that allocates while no Lua runs and there is no memory left. The coroutine it was for is not usable any more. */
+/** Thrown if an allocation fails outside any Lua call. The affected thread cannot be used again. */
 export class LuaPanic extends Error {
   override readonly name = 'LuaPanic';
   constructor() {
@@ -264,10 +274,13 @@ export class LuaPanic extends Error {
   }
 }
 
-/** What a longjmp throws. Passes through host functions, which must not catch it. */
+/** The value that a longjmp throws. Host functions must let it propagate. */
 export const UNWIND = Number.POSITIVE_INFINITY;
 
-/** A function table takes functions of WebAssembly only: a JavaScript function goes through a module of one import and one export. */
+/**
+ * A function table accepts only WebAssembly functions, so each JavaScript function is wrapped in a module that
+ * re-exports it.
+ */
 async function trampolines(): Promise<(kind: 'function' | 'hook', fn: unknown) => unknown> {
   const modules = { function: await wasmFile('function'), hook: await wasmFile('hook') };
   return (kind, fn) => new WebAssembly.Instance(modules[kind], { host: { call: fn } }).exports.call;

@@ -1,38 +1,38 @@
-;; Lua's allocator with a limit: called for every block that Lua takes or gives back, so it must not go through JavaScript, except
-;; for large blocks. Small blocks that are given back are kept in lists, one for each 16 bytes of size, because every callback takes
-;; and gives back the same few sizes: a tenth of a small callback.
+;; Lua's allocator, with a memory limit. It runs for every allocation, so it calls JavaScript only for large blocks and
+;; failures. Freed small blocks go to free lists, one per 16 bytes of size, because every callback allocates and frees
+;; the same few sizes.
 (module
   (import "lua" "realloc" (func $realloc (param i32 i32) (result i32)))
   (import "lua" "free" (func $free (param i32)))
-  ;; A block of at least $LARGE bytes is about to be made, or is given back (old, new); JavaScript looks at the clock.
+  ;; Reports that a large block is being allocated, resized or freed (old size, new size).
   (import "lua" "large" (func $large (param i32 i32)))
-  ;; There was no memory for a block.
+  ;; Reports a failed allocation.
   (import "lua" "refused" (func $refused))
   (import "lua" "memory" (memory 1))
 
-  ;; Bytes that Lua holds, and how many it may.
+  ;; Bytes that Lua has allocated, and the limit.
   (global $used (mut i32) (i32.const 0))
   (global $limit (mut i32) (i32.const 0))
-  ;; Where the lists begin: 4 bytes for the first block of each, zeroed; to be set before the first call.
+  ;; Address of the free-list heads (4 bytes each, zeroed). It must be set before the first call.
   (global $lists (mut i32) (i32.const 0))
-  ;; Bytes of all blocks in lists; at most $KEPT.
+  ;; Total size of the blocks in the free lists.
   (global $kept (mut i32) (i32.const 0))
 
-  ;; What the numbers below are. The test of this file compares them with what allocator.ts says.
-  ;;   65536   $LARGE: a block from this size on is announced: copying it takes longer than the look
-  ;;   256     the largest block that is kept in a list
-  ;;   524288  $KEPT: how many bytes all lists may hold
-  ;;   16      the step from one list to the next
+  ;; Constants used below. A test compares them with allocator.ts.
+  ;;   65536   minimum size of a large block
+  ;;   256     largest block size that has a free list
+  ;;   524288  maximum total size of the free lists
+  ;;   16      size step between free lists
 
-  ;; $own is what lua_newstate was given for the allocator; it is not used.
+  ;; $own is the user data pointer from lua_newstate. It is unused.
   (func $allocate (param $own i32) (param $pointer i32) (param $old i32) (param $new i32) (result i32)
     (local $list i32)
-    ;; A new block: Lua passes the kind of object as $old.
+    ;; For a new block, Lua passes the object type as $old.
     (if (i32.eqz (local.get $pointer))
       (then
         (if (i32.eqz (local.get $new)) (then (return (i32.const 0))))
         (local.set $old (i32.const 0))))
-    ;; Given back: into its list, or to free.
+    ;; Free the block, or add it to its free list.
     (if (i32.eqz (local.get $new))
       (then
         (global.set $used (i32.sub (global.get $used) (local.get $old)))
@@ -48,7 +48,7 @@
                 (i32.shr_u
                   (i32.and (i32.add (local.get $old) (i32.const 15)) (i32.const -16))
                   (i32.const 2))))
-            ;; A kept block's first 4 bytes point to the next one of its list.
+            ;; The first 4 bytes of a free block point to the next block in its list.
             (i32.store (local.get $pointer) (i32.load (local.get $list)))
             (i32.store (local.get $list) (local.get $pointer))
             (global.set $kept
@@ -68,7 +68,7 @@
           (then
             (call $refused)
             (return (i32.const 0))))))
-    ;; A small block: from its list if that has one, else with room for any size of that list.
+    ;; Take a small block from its free list, or allocate the full size of its size class.
     (if (i32.le_u (local.get $new) (i32.const 256))
       (then
         (if (i32.eqz (local.get $pointer))

@@ -1,4 +1,4 @@
-;; The same as function.wat for a lua_Hook.
+;; Wraps a JavaScript function as a lua_Hook. See function.wat.
 (module
   (import "host" "call" (func $call (param i32 i32)))
   (export "call" (func $call)))

@@ -1,4 +1,4 @@
--- Packets are JSON behind two bytes of length; a length of 0xffff is no packet.
+-- Each packet is JSON with a 2-byte length prefix. The length 0xffff is invalid.
 local login = require("login")
 
 local HEAD = 2

@@ -1,6 +1,6 @@
 local login = require("login")
 
--- Globals, as scripts of that time have them.
+-- These are globals on purpose, as in typical CONNMIX scripts.
 function reply(conn, tbl)
     local str, err = mix.json_encode(tbl)
     if err then

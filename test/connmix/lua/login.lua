@@ -1,4 +1,5 @@
--- Required by both entries. The user of a token comes from an HTTP back end and is kept in Redis; whoever consumes the queue lets it in.
+-- Login module for both entry scripts. It fetches the token's user from an HTTP backend, stores the user in Redis, and
+-- waits for the queue consumer to approve the login.
 local backend = mix.server.option("backend")
 local redis_name = mix.server.option("redis")
 
@@ -20,7 +21,7 @@ local function user_of(token)
     return mix.json_decode(response["body"])
 end
 
--- Through Redis where there is one, so that what comes back has been there.
+-- Writes the user to Redis and reads it back, if Redis is configured.
 local function keep(user)
     if redis_name == nil then
         return user

@@ -1,4 +1,4 @@
--- A custom protocol of version 1.0.3: the shipped WebSocket in Lua, asked about its upgrades as a websocket server asks.
+-- A custom protocol in the style of CONNMIX 1.0.3: the bundled Lua WebSocket protocol with an on_handshake callback.
 require("utils.prettyprint")
 local websocket = require("protocols.websocket")
 

@@ -1,5 +1,5 @@
--- A chat whose back end consumes the queue, in the way of CONNMIX before its version 1.0.3: callbacks get their connection, the protocol
--- is WebSocket in Lua.
+-- A chat in the style of CONNMIX before 1.0.3: callbacks receive their connection, the WebSocket protocol runs in Lua,
+-- and the backend consumes the queue.
 require("prettyprint")
 local protocol = require("protocols/websocket")
 local push = mix.queue.push

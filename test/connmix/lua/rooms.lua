@@ -1,4 +1,4 @@
--- A chat room and a message centre with logins over HTTP, as the documentation of CONNMIX teaches them; in our own words.
+-- A chat room and a message center with HTTP logins, modeled on the CONNMIX tutorials.
 require("utils.prettyprint")
 local mix_log = mix.log
 local mix_DEBUG = mix.DEBUG
@@ -57,7 +57,7 @@ function operations.auth(conn, tb)
     return '{"result":true}'
 end
 
--- "@user" is the user's own channel, "BTC@depth" everybody's.
+-- "@user" is the user's private channel, and "BTC@depth" is a public channel.
 function operations.subscribe(conn, tb)
     local uid = conn:context_value("uid")
     local raw = tb["channel"]

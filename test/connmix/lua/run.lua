@@ -1,4 +1,4 @@
--- Runs what it is sent and answers with the results as text.
+-- Runs each message as Lua code and responds with the results as text.
 local function show(value)
     if type(value) ~= "table" then
         return tostring(value)

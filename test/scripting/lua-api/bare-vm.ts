@@ -1,4 +1,4 @@
-/** Just enough of a VM to call the function library: modules registered, chunks run as coroutines that may wait. No sandbox. */
+/** A minimal VM for testing the Lua API. It registers modules and runs chunks as coroutines, without the sandbox. */
 import type { Log } from '../../../src/core/ports.js';
 import type { HostFunction, MakeModule, PushResults } from '../../../src/scripting/lua-api/module.js';
 import { luaFile } from '../../../src/scripting/vm/files.js';
@@ -10,7 +10,7 @@ const YIELDED = 1;
 export class BareVm {
   readonly lines: string[] = [];
   private readonly closers: (() => void)[] = [];
-  /** Where lua_resume writes how many results there are. */
+  /** Address where lua_resume stores the number of results. */
   private readonly counts: number;
   private waiting: Promise<PushResults> | null = null;
 
@@ -45,7 +45,7 @@ export class BareVm {
     return vm;
   }
 
-  /** Runs a chunk and gives its results; of tables and functions only their type. Throws Lua errors. */
+  /** Runs a chunk and returns its results, with tables and functions as their type names. Throws on a Lua error. */
   async run(code: string, ...args: (string | Buffer)[]): Promise<unknown[]> {
     const { stack, L } = this;
     const { lua } = this.wasm;
@@ -67,7 +67,7 @@ export class BareVm {
     }
   }
 
-  /** The first result. */
+  /** Runs a chunk and returns its first result. */
   async value(code: string, ...args: (string | Buffer)[]): Promise<unknown> {
     return (await this.run(code, ...args))[0];
   }
@@ -106,7 +106,7 @@ export class BareVm {
     });
   }
 
-  /** Runs a chunk that does not wait, with one argument. */
+  /** Runs a synchronous chunk with one argument. */
   private start(code: string, push: (co: number) => void): void {
     const { stack, L } = this;
     const { lua } = this.wasm;

@@ -1,4 +1,4 @@
-/** mix.http against a real HTTP server of node:http. */
+/** Tests mix.http against real HTTP servers. */
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
@@ -76,7 +76,7 @@ function clientWith(settings: object = {}): HttpClient {
 }
 const client = clientWith();
 
-/** The response with its body read as JSON, or the error. */
+/** The response with its body parsed as JSON, or the error. */
 type Asked = Partial<HttpResponse> & { error: string | null; seen?: Seen };
 type Seen = { method: string; url: string; headers: Record<string, string>; body: string };
 
@@ -88,7 +88,7 @@ async function ask(asked: Partial<HttpRequest> & { url: string }, by = client): 
 }
 const map = (entries: Record<string, string>) => new Map(Object.entries(entries));
 
-t.test('a request carries method, query, headers, cookies, login and body', async (t) => {
+t.test('mix.http: sends the method, query, headers, cookies, credentials and body', async (t) => {
   const answer = await ask({
     method: 'POST',
     url: `${base}/echo?a=1`,
@@ -116,20 +116,20 @@ t.test('a request carries method, query, headers, cookies, login and body', asyn
   t.match((await ask({ url: base.replace('//', '//u:p%40w@') })).seen?.headers.authorization, `Basic ${btoa('u:p@w')}`);
 });
 
-t.test('any status and any bytes are an answer', async (t) => {
+t.test('mix.http: returns error statuses and binary bodies as normal responses', async (t) => {
   const answer = await ask({ url: `${base}/bytes` });
   t.match(answer, { status: 404, error: null });
   t.strictSame([...(answer.body ?? [])], [0, 255, 128]);
 });
 
-t.test('connections are kept and used again', async (t) => {
+t.test('mix.http: reuses connections', async (t) => {
   const before = sockets;
   const one = clientWith({ connections: 1 });
   for (let i = 0; i < 10; i++) await ask({ url: `${base}/echo` }, one);
   t.equal(sockets - before, 1);
 });
 
-t.test('redirects are followed, with cookies set on the way', async (t) => {
+t.test('mix.http: follows redirects and sends the cookies that they set', async (t) => {
   const answer = await ask({
     method: 'POST',
     url: `${base}/login`,
@@ -137,7 +137,7 @@ t.test('redirects are followed, with cookies set on the way', async (t) => {
     headers: map({ 'content-type': 'x/y' }),
   });
   t.match(answer, { url: `${base}/home`, seen: { method: 'GET', body: '', headers: { cookie: 'sid=7' } } });
-  t.notOk(answer.seen?.headers['content-type'], 'a POST that became a GET has no content type');
+  t.notOk(answer.seen?.headers['content-type'], 'a POST redirected to GET has no content type');
   t.strictSame(answer.cookies, map({ sid: '7' }));
   t.match(await ask({ method: 'POST', url: `${base}/keep`, body: Buffer.from('x') }), {
     seen: { method: 'POST', body: 'x' },
@@ -146,7 +146,7 @@ t.test('redirects are followed, with cookies set on the way', async (t) => {
   t.match(await ask({ url: `${base}/mail` }), { error: /^redirected to a place that is none/ });
 });
 
-t.test('login and cookies stay with the first origin', async (t) => {
+t.test('mix.http: does not send credentials or cookies to another origin', async (t) => {
   const answer = await ask({
     url: `${base}/away`,
     cookies: map({ a: '1' }),
@@ -158,7 +158,9 @@ t.test('login and cookies stay with the first origin', async (t) => {
   t.notOk(answer.seen?.headers.authorization);
 });
 
-/** A server that answers with these very bytes: one list of answers for each connection, null closes it instead. */
+/**
+ * Starts a server that sends raw responses. Each connection has a list of them, in which null closes the connection.
+ */
 async function rawServer(t: Test, ...connections: (string | null)[][]) {
   const heard: string[] = [];
   let last = -1;
@@ -180,7 +182,7 @@ async function rawServer(t: Test, ...connections: (string | null)[][]) {
 
 const OK = 'HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok';
 
-t.test('bytes of headers stay what they are, and lead to the place that they name', async (t) => {
+t.test('mix.http: preserves non-ASCII header bytes and percent-encodes them in a redirect location', async (t) => {
   const { url, heard } = await rawServer(
     t,
     ['HTTP/1.1 302 Found\r\nLocation: /m\xc3\xbcll?\xff\r\nSet-Cookie: a=\xc3\xbc\r\nContent-Length: 0\r\n\r\n', OK],
@@ -193,7 +195,7 @@ t.test('bytes of headers stay what they are, and lead to the place that they nam
   t.strictSame(answer.cookies, map({ a: '\xc3\xbc' }));
 });
 
-t.test('an answer without a body is one, whatever length it tells', async (t) => {
+t.test('mix.http: ignores Content-Length on a 304 response', async (t) => {
   const { url } = await rawServer(
     t,
     ['HTTP/1.1 304 Not Modified\r\nETag: "1"\r\nContent-Length: 5000\r\n\r\n', OK],
@@ -205,7 +207,7 @@ t.test('an answer without a body is one, whatever length it tells', async (t) =>
   t.match(await ask({ url }), { status: 200 });
 });
 
-t.test('a cookie that is deleted on the way is not sent any more', async (t) => {
+t.test('mix.http: stops sending a cookie that a redirect deleted', async (t) => {
   const gone = [
     'b=; Max-Age=0',
     'c=x; Expires=Thu, 01 Jan 1970 00:00:00 GMT',
@@ -221,7 +223,7 @@ t.test('a cookie that is deleted on the way is not sent any more', async (t) => 
   t.strictSame(answer.cookies, map({ e: '1', f: '', g: '1' }));
 });
 
-t.test('what may be sent twice is sent again when the server closed the kept connection', async (t) => {
+t.test('mix.http: retries an idempotent request if the server closed the keep-alive connection', async (t) => {
   const body = Buffer.from('x');
   for (const [method, repeated] of [
     ['GET', true],
@@ -233,15 +235,15 @@ t.test('what may be sent twice is sent again when the server closed the kept con
     t.match(await ask({ url }, one), { status: 200 });
     const answer = await ask({ method, url, ...(method === 'GET' ? {} : { body }) }, one);
     if (repeated) t.match(answer, { status: 200, error: null }, method);
-    else t.match(answer, { error: new RegExp(`^POST ${url}: `) }, 'what may not is told');
+    else t.match(answer, { error: new RegExp(`^POST ${url}: `) }, 'a non-idempotent request fails');
     t.equal(heard.filter((text) => text.startsWith(method)).length, (method === 'GET' ? 1 : 0) + (repeated ? 2 : 1));
   }
   const { url, heard } = await rawServer(t, [null]);
   t.match(await ask({ url }), { error: /^GET / });
-  t.equal(heard.length, 2, 'and only once more');
+  t.equal(heard.length, 2, 'the request is retried only once');
 });
 
-t.test('over TLS, by a certificate that is trusted', async (t) => {
+t.test('mix.http: supports TLS and rejects untrusted certificates', async (t) => {
   const file = (name: string) => readFileSync(new URL(`../../api/fixtures/first.${name}.pem`, import.meta.url));
   const large = Buffer.alloc(1_000_000, 'x');
   const server = createSecureServer({ cert: file('cert'), key: file('key') }, (request, response) =>
@@ -261,9 +263,9 @@ t.test('over TLS, by a certificate that is trusted', async (t) => {
   t.match(answer, { status: 200, body: large });
 });
 
-t.test('what goes wrong is said in words', async (t) => {
+t.test('mix.http: returns descriptive errors', async (t) => {
   t.match(await ask({ url: `${base}/silent`, timeoutMs: 30 }), { error: `timeout: GET ${base} took over 30 ms` });
-  t.match(await ask({ url: `${base}/silent`, timeoutMs: 0.03 * 1001 }), { error: /took over 31 ms$/ }, 'a broken one');
+  t.match(await ask({ url: `${base}/silent`, timeoutMs: 0.03 * 1001 }), { error: /took over 31 ms$/ }, 'a fractional timeout is rounded up');
   t.match(await ask({ url: `${base}/broken` }), { error: new RegExp(`^GET ${base}: `) });
   t.match(await ask({ url: 'http://127.0.0.1:1/' }), { error: /ECONNREFUSED/ });
   t.match(await ask({ url: 'ftp://x/' }), { error: '"ftp" is not http or https' });
@@ -277,16 +279,16 @@ t.test('what goes wrong is said in words', async (t) => {
   });
 });
 
-t.test('answers and requests under way have bounds', async (t) => {
+t.test('mix.http: limits the response size and the number of in-flight requests', async (t) => {
   const bounded = clientWith({ maxResponseBytes: 4999, maxPending: 1 });
   const first = ask({ url: `${base}/large` }, bounded);
   t.match(await ask({ url: `${base}/echo` }, bounded), { error: 'more than 1 requests are under way' });
-  t.same(drops, ['http_full'], 'and counted');
+  t.same(drops, ['http_full'], 'the drop is counted');
   t.match(await first, { error: 'the response has more than 4999 bytes (lua.http.maxResponseBytes)' });
   t.match(await ask({ url: `${base}/large` }, clientWith({ maxResponseBytes: 5000 })), { status: 200 });
 });
 
-t.test('closing breaks off what is under way', async (t) => {
+t.test('mix.http: close aborts in-flight requests', async (t) => {
   const closing = clientWith();
   const waiting = ask({ url: `${base}/silent` }, closing);
   await new Promise(setImmediate);
@@ -294,7 +296,7 @@ t.test('closing breaks off what is under way', async (t) => {
   t.match(await waiting, { error: /^GET/ });
 });
 
-t.test('timeouts are seconds or durations', async (t) => {
+t.test('mix.http: accepts a timeout as seconds or as a duration string', async (t) => {
   const rows: [number | string, number | null][] = [
     [5, 5000],
     [0.25, 250],

@@ -1,4 +1,6 @@
-/** The library as scripts call it: bytes in, bytes out, and what is wrong in words. What each function returns: ../contract.test.ts. */
+/**
+ * Tests the Lua API's binary safety and argument errors. ../contract.test.ts covers the return values of each function.
+ */
 import { createHmac } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
@@ -19,7 +21,7 @@ const { lua } = schema.parse({ lua: { redis: [{ name: 'main', addr: redisServer.
 const vm = await BareVm.open(json, pure, jwt, redis(lua.redis), http(lua.http));
 t.teardown(() => vm.close());
 
-/** The results of an expression as JSON, so that tables can be looked at. */
+/** Runs code and returns its results through JSON, so that tables can be compared. */
 async function results(code: string, ...args: (string | Buffer)[]): Promise<unknown[]> {
   const text = await vm.value(
     `local r = table.pack((function(...) ${code} end)(...))
@@ -34,7 +36,7 @@ async function results(code: string, ...args: (string | Buffer)[]): Promise<unkn
 const raised = (code: string) =>
   vm.value(`local ok, err = pcall(function() ${code} end) return not ok and tostring(err)`);
 
-t.test('functions of bytes are exact for every byte', async (t) => {
+t.test('Lua API: binary functions preserve every byte value', async (t) => {
   const all = Buffer.from(Array.from({ length: 256 }, (_, i) => i));
   t.equal(await vm.value('return mix.base64_decode(mix.base64_encode((...)))', all), all.toString('latin1'));
   t.equal(await vm.value('return mix.bytes_tostring({(...):byte(1, -1)})', all), all.toString('latin1'));
@@ -45,7 +47,7 @@ t.test('functions of bytes are exact for every byte', async (t) => {
   );
 });
 
-t.test('a wrong argument is an error in the script', async (t) => {
+t.test('Lua API: an invalid argument raises a script error', async (t) => {
   t.match(await raised('mix.md5()'), /bad argument #1 .*string expected, got no value/);
   t.match(await raised('mix.base64_encode({})'), /string expected, got table/);
   t.match(await raised('mix.bytes_tostring({1, 300})'), /element 2 is not an integer from 0 to 255/);
@@ -67,14 +69,14 @@ t.test('a wrong argument is an error in the script', async (t) => {
   t.match(await raised('mix.http.request("GET", "http://x", {timeout = "soon"})'), /timeout must be seconds, or like/);
 });
 
-t.test('jwt_verify gives the claims with their exact integers', async (t) => {
+t.test('mix.jwt_verify: preserves 64-bit integers in claims', async (t) => {
   const parts = ['{"alg":"HS256"}', '{"id":9007199254740993,"aud":"shop"}'];
   const signed = parts.map((part) => Buffer.from(part).toString('base64url')).join('.');
   const token = `${signed}.${createHmac('sha256', 'secret').update(signed).digest('base64url')}`;
   t.equal(await vm.value('return mix.jwt_verify((...), "secret", {audience = {"shop"}}).id', token), 9007199254740993n);
 });
 
-t.test('http.request gives status, body, headers in any case, cookies', async (t) => {
+t.test('mix.http.request: returns the status, body, cookies and case-insensitive headers', async (t) => {
   const server = createServer((request, response) => {
     response.setHeader('Set-Cookie', ['sid=1; HttpOnly', 'lang=de']);
     response.setHeader('X-Bytes', Buffer.from('ü').toString('latin1'));
@@ -109,7 +111,7 @@ t.test('http.request gives status, body, headers in any case, cookies', async (t
   t.match(await results('return mix.http.request("GET", "http://127.0.0.1:1/")'), [null, /ECONNREFUSED/]);
 });
 
-t.test('redis: an unknown name and a server that is away are errors', async (t) => {
+t.test('mix.redis: returns errors for an unknown name and an unreachable server', async (t) => {
   t.same(await results('return mix.redis.connection("other")'), [
     null,
     'the configuration has no Redis server "other" (lua.redis)',
@@ -125,9 +127,9 @@ t.test('redis: an unknown name and a server that is away are errors', async (t) 
 });
 
 if (!hasRedis)
-  t.pass('redis-server is not installed, its replies were not tested (apt-get install redis-server)', { skip: true });
+  t.pass('redis-server is not installed (apt-get install redis-server)', { skip: true });
 else {
-  t.test('redis: replies are Lua values', async (t) => {
+  t.test('mix.redis: converts replies to Lua values', async (t) => {
     await redisServer.start();
     t.teardown(() => redisServer.stop());
     await vm.run('r = mix.redis.connection("main") repeat until r:command("ping") == "PONG"');
@@ -149,7 +151,7 @@ else {
     t.same(await results('return r:command("eval", "return {1, {redis.error_reply(\\"NO way\\")}}", 0)'), [
       [1, [{ err: 'NO way' }]],
     ]);
-    t.equal(await vm.value('return mix.json_encode({ r:command("lrange", "none", 0, -1) })'), '[[]]', 'an empty list');
+    t.equal(await vm.value('return mix.json_encode({ r:command("lrange", "none", 0, -1) })'), '[[]]', 'an empty reply list is encoded as an array');
     t.match(await results('return r:command("incr", "l")'), [null, /^WRONGTYPE/]);
     t.equal(
       await vm.value('r:command("set", "b", (...)) return r:command("get", "b")', Buffer.from([0, 255, 13, 10])),

@@ -1,4 +1,4 @@
-/** mix.json_encode and mix.json_decode, with the edges that JSONTestSuite made known, each with its defined result. */
+/** Tests mix.json_encode and mix.json_decode, including edge cases known from JSONTestSuite. */
 import assert from 'node:assert';
 import { isDeepStrictEqual } from 'node:util';
 import t from 'tap';
@@ -33,7 +33,7 @@ const encoded = async (code: string) => {
   return text ?? `refused: ${problem}`;
 };
 
-t.test('values decode to what they are in Lua', async (t) => {
+t.test('mix.json_decode: converts JSON values to Lua values', async (t) => {
   const rows: [string, string][] = [
     ['null', 'nil'],
     ['true', 'true'],
@@ -69,7 +69,7 @@ t.test('values decode to what they are in Lua', async (t) => {
   }
 });
 
-t.test('what is not JSON is refused, with what was found where', async (t) => {
+t.test('mix.json_decode: rejects invalid JSON with the cause and byte offset', async (t) => {
   const rows: [string | Buffer, string][] = [
     ['', 'the text ends where a value is expected at byte 1'],
     [' ', 'the text ends where a value is expected at byte 2'],
@@ -116,10 +116,10 @@ t.test('what is not JSON is refused, with what was found where', async (t) => {
   ];
   for (const [text, expected] of rows)
     t.equal(await decoded(text), `refused: ${expected}`, JSON.stringify(text.toString().slice(0, 40)));
-  t.match(await decoded(`${'['.repeat(128)}${']'.repeat(128)}`), /^\{1=\{/, '128 levels are not too deep');
+  t.match(await decoded(`${'['.repeat(128)}${']'.repeat(128)}`), /^\{1=\{/, '128 levels are allowed');
 });
 
-t.test('Lua values encode to what they are in JSON', async (t) => {
+t.test('mix.json_encode: converts Lua values to JSON', async (t) => {
   const rows: [string, string][] = [
     ['nil', 'null'],
     ['mix.null', 'null'],
@@ -148,7 +148,7 @@ t.test('Lua values encode to what they are in JSON', async (t) => {
   for (const [code, expected] of rows) t.equal(await encoded(code), expected, JSON.stringify(code));
 });
 
-t.test('what JSON cannot hold is refused, with the path to it', async (t) => {
+t.test('mix.json_encode: rejects unsupported values with their path', async (t) => {
   const rows: [string, string][] = [
     ['print', 'cannot encode a function'],
     ['{a = {1, {b = print}}}', 'cannot encode a[2].b: a function'],
@@ -175,7 +175,7 @@ t.test('what JSON cannot hold is refused, with the path to it', async (t) => {
   t.match(await vm.run('local t = 1 for i = 1, 128 do t = {t} end return #mix.json_encode(t)'), [257n]);
 });
 
-t.test('a few tables that stand for endless JSON are refused in short time', async (t) => {
+t.test('mix.json_encode: rejects shared tables that expand exponentially', async (t) => {
   const doubled = 'local t = {1} for i = 1, 100 do t = {t, t} end return mix.json_encode(t)';
   t.match(await vm.run(doubled), [null, /a value of more than 16777216 bytes$/]);
   const scattered = `
@@ -185,7 +185,7 @@ t.test('a few tables that stand for endless JSON are refused in short time', asy
   t.match(await vm.run(scattered), [null, /bytes$|out of order$/]);
 });
 
-t.test('one long string is refused as many short ones are', async (t) => {
+t.test('mix.json_encode: applies the size limit to a single long string', async (t) => {
   const limit = 16 * 1024 * 1024;
   t.match(await vm.run(`return #mix.json_encode(("x"):rep(${limit - 2}))`), [BigInt(limit)]);
   for (const code of [`{ a = ("x"):rep(${limit}) }`, `("x"):rep(${limit - 1})`, `("\\n"):rep(${limit / 2})`]) {
@@ -197,13 +197,13 @@ t.test('one long string is refused as many short ones are', async (t) => {
   }
 });
 
-t.test('wrong arguments are errors in the script', async (t) => {
+t.test('mix.json_decode: an invalid argument raises a script error', async (t) => {
   t.match(await vm.run('return pcall(mix.json_decode)'), [false, /string expected, got no value/]);
   t.match(await vm.run('return pcall(mix.json_decode, {})'), [false, /string expected, got table/]);
   t.match(await vm.run('return mix.json_decode(5)'), [5n]);
 });
 
-t.test('the constants are readable', async (t) => {
+t.test('mix.null and mix.empty_array: support tostring, length and iteration', async (t) => {
   t.equal(await vm.value('return tostring(mix.null) .. tostring(mix.empty_array) .. #mix.empty_array'), 'null[]0');
   t.equal(
     await vm.value(
@@ -224,7 +224,7 @@ t.test('the constants are readable', async (t) => {
   );
 });
 
-t.test('whatever JavaScript writes comes back the same', async () => {
+t.test('JSON: any value survives a decode and encode round trip', async () => {
   const parse = (text: string) => JSON.parse(text.replaceAll('__proto__', 'proto'));
   await fc.assert(
     fc.asyncProperty(fc.json({ maxDepth: 5, stringUnit: 'binary' }), async (text) => {
@@ -234,8 +234,8 @@ t.test('whatever JavaScript writes comes back the same', async () => {
   );
 });
 
-t.test('the decoder takes what JavaScript takes, and nothing else', async () => {
-  // But for numbers beyond what a float can hold, such as 5E457.
+t.test('mix.json_decode: accepts the same inputs as JSON.parse', async () => {
+  // The exception is numbers that overflow a float, such as 5E457.
   const orFail = (_key: string, value: unknown) => {
     if (typeof value === 'number') assert(Number.isFinite(value));
     return value;

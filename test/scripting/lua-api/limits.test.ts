@@ -1,4 +1,4 @@
-/** The library within a VM's memory limit: what does not fit is an error in the script, and the VM goes on. */
+/** Tests that a Lua API call that exceeds the memory limit raises a script error and leaves the VM usable. */
 import t from 'tap';
 import { lab, RUN_ENTRY } from '../lab.js';
 
@@ -14,7 +14,7 @@ const CALLS: Readonly<Record<string, string>> = {
 };
 
 for (const [name, code] of Object.entries(CALLS)) {
-  t.test(`a ${name} that does not fit fails, and the VM goes on`, async (t) => {
+  t.test(`Memory limit: ${name} fails and leaves the VM usable`, async (t) => {
     const { run, host } = await lab(t, RUN_ENTRY, { memoryLimitMb: 8, cpuLimitMs: 60_000 });
     for (let i = 0; i < 3; i++) {
       t.match(run(code), /^error: .*(not enough memory|attempt to get length of a nil value)/);

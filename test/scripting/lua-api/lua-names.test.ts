@@ -1,4 +1,4 @@
-/** The parts of the library that are Lua: the 5.1 names, `bit` against LuaBitOp's documented results, and `print`. */
+/** Tests the parts of the API that are written in Lua: the Lua 5.1 functions, `bit` and `print`. */
 import t from 'tap';
 import { inLua } from '../../../src/scripting/lua-api/index.js';
 import { print } from '../../../src/scripting/lua-api/print.js';
@@ -6,7 +6,7 @@ import { BareVm } from './bare-vm.js';
 
 const vm = await BareVm.open(inLua('lua51'), inLua('bit'), print);
 
-/** Runs a chunk and gives its result; an error as text. */
+/** Runs a chunk and returns its result or its error message. */
 async function run(code: string): Promise<unknown> {
   const result = await vm.value(
     `local ok, result = pcall(function() ${code} end) return ok and result or tostring(result)`,
@@ -19,7 +19,7 @@ async function line(code: string): Promise<string> {
   return Buffer.from(vm.lines.join('\n'), 'utf8').toString();
 }
 
-t.test("bit gives LuaBitOp's documented results", async (t) => {
+t.test('bit: matches the documented results of LuaBitOp', async (t) => {
   const rows: [string, number | string][] = [
     ['bit.tobit(0xffffffff)', -1],
     ['bit.tobit(0xffffffff + 1)', 0],
@@ -64,7 +64,7 @@ t.test("bit gives LuaBitOp's documented results", async (t) => {
   t.match(await run('return bit.bor(1, true)'), /bad argument #2 to 'bor' \(number expected, got boolean\)/);
 });
 
-t.test('the Lua 5.1 names are there', async (t) => {
+t.test('Lua 5.1 compatibility: provides the functions that Lua 5.4 removed', async (t) => {
   const rows: [string, unknown][] = [
     ['table.getn({1, 2, 3})', 3],
     ['table.maxn({[5] = 1, [2.5] = 1, x = 1})', 5],
@@ -85,25 +85,25 @@ t.test('the Lua 5.1 names are there', async (t) => {
   );
 });
 
-t.test('setfenv and getfenv work on Lua functions and levels', async (t) => {
+t.test('Lua 5.1 compatibility: setfenv and getfenv accept functions and stack levels', async (t) => {
   t.equal(await run('local f = function() return x end setfenv(f, {x = 5}) return f()'), 5);
   t.equal(await run('local f = loadstring("y = 1 return y") local env = {} setfenv(f, env) f() return env.y'), 1);
   t.equal(
     await run('local f = loadstring("y = 1") setfenv(f, {}) f() return tostring(y)'),
     'nil',
-    'its neighbours keep theirs',
+    'other functions keep their environment',
   );
   t.equal(await run('local env = {tostring = tostring} setfenv(1, env) z = 9 return env.z'), 9);
   t.equal(await run('local env = {} local f = setfenv(function() return a end, env) return getfenv(f) == env'), true);
   t.equal(await run('return getfenv(1) == _G and getfenv(0) == _G and getfenv(print) == _G'), true);
-  t.equal(await run('return setfenv(function() return 1 end, {})()'), 1, 'a function without globals');
+  t.equal(await run('return setfenv(function() return 1 end, {})()'), 1, 'a function that uses no globals is accepted');
   t.match(await run('setfenv(0, {})'), /a VM has one global table/);
   t.match(await run('setfenv(next, {})'), /cannot change environment/);
   t.match(await run('setfenv(1)'), /table expected, got nil/);
   t.match(await run('getfenv(99)'), /invalid level/);
 });
 
-t.test('print shows what is in tables, on one line', async (t) => {
+t.test('print: shows table contents on one line', async (t) => {
   t.equal(await line('print("a", 1, nil, true, 1.5)'), 'a\t1\tnil\ttrue\t1.5');
   t.equal(await line('print()'), '');
   t.equal(await line('print({1, "two", {3}})'), '{1, "two", {3}}');
@@ -113,14 +113,14 @@ t.test('print shows what is in tables, on one line', async (t) => {
   );
   t.equal(await line('print({"line\\nbreak"})'), '{"line\\nbreak"}');
   t.equal(await line('local t = {} t.self = t print(t)'), '{self = <cycle>}');
-  t.equal(await line('local s = {1} print({s, s})'), '{{1}, {1}}', 'a table that comes twice is no cycle');
+  t.equal(await line('local s = {1} print({s, s})'), '{{1}, {1}}', 'a repeated table is not reported as a cycle');
   t.equal(await line('print({setmetatable({}, {__tostring = function() return "named" end})})'), '{named}');
   t.match(
     await line('local t = {} for i = 1, 20 do t = {t} end print(t)'),
     /^\{\{\{\{\{\{\{\{\{…\}/,
-    'depth has a bound',
+    'the depth is limited',
   );
   const long = await line('local t = {} for i = 1, 100000 do t[i] = i end print(t)');
-  t.match(long, /, …\}$/, 'length has a bound');
+  t.match(long, /, …\}$/, 'the length is limited');
   t.ok(long.length < 20_000);
 });

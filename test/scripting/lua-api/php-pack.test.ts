@@ -1,4 +1,4 @@
-/** PHP's pack and unpack: vectors of the PHP manual and of php-src's tests, and every code there and back. */
+/** Tests pack and unpack with vectors from the PHP manual and php-src, and with round trips. */
 
 import t from 'tap';
 import { NUMBER_CODES, type PackValue } from '../../../src/scripting/lua-api/php-format.js';
@@ -25,8 +25,8 @@ function unpacked(format: string, hex: string): unknown {
   );
 }
 
-t.test("pack gives the PHP manual's and php-src's results", async (t) => {
-  t.equal(packed('nvc*', 0x1234n, 0x5678n, 65n, 66n), '123478564142', 'the manual');
+t.test('mix.php_pack: matches the results in the PHP manual and php-src', async (t) => {
+  t.equal(packed('nvc*', 0x1234n, 0x5678n, 65n, 66n), '123478564142', 'the manual\'s example matches');
   const rows: [string, (PackValue | string)[], string][] = [
     ['A', ['foo'], '66'],
     ['A5', ['foo '], '666f6f2020'],
@@ -73,7 +73,7 @@ t.test("pack gives the PHP manual's and php-src's results", async (t) => {
   for (const [format, values, hex] of rows) t.equal(packed(format, ...values), hex, `pack("${format}")`);
 });
 
-t.test("unpack gives the PHP manual's and php-src's results", async (t) => {
+t.test('mix.php_unpack: matches the results in the PHP manual and php-src', async (t) => {
   const rows: [string, string, unknown][] = [
     ['cchars/nint', '0400a000', { chars: 4n, int: 160n }],
     ['c2chars/nint', '324200a0', { chars1: 50n, chars2: 66n, int: 160n }],
@@ -99,7 +99,7 @@ t.test("unpack gives the PHP manual's and php-src's results", async (t) => {
   for (const [format, hex, expected] of rows) t.strictSame(unpacked(format, hex), expected, `unpack("${format}")`);
 });
 
-t.test('what PHP warns about is refused with the code that is wrong', async (t) => {
+t.test('mix.php_pack and php_unpack: return an error that names the format code if PHP would warn', async (t) => {
   t.equal(packed('n'), 'refused: type n: too few arguments');
   t.equal(packed('a'), 'refused: type a: not enough arguments');
   t.equal(packed('n', 1n, 2n), 'refused: 1 arguments unused');
@@ -119,7 +119,7 @@ t.test('what PHP warns about is refused with the code that is wrong', async (t) 
   t.equal(unpacked('C//C', '0001'), 'refused: empty part in format');
 });
 
-t.test('every integer code gives back the low bytes of any integer', async () => {
+t.test('mix.php_pack and php_unpack: every integer code round-trips the low bytes of a value', async () => {
   for (const [code, { size, float }] of NUMBER_CODES) {
     if (float) continue;
     const signed = 'cslqiQJP'.includes(code);
@@ -135,7 +135,7 @@ t.test('every integer code gives back the low bytes of any integer', async () =>
   }
 });
 
-t.test('no format and no input make pack or unpack throw', async () => {
+t.test('mix.php_pack and php_unpack: never throw for any format or input', async () => {
   const formats = fc.string({ unit: fc.constantFrom(...'aAhHcCsSnvlLNVqQJPfdeEgGxXZ@*0129/k ') });
   const value = fc.oneof(
     fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }),

@@ -1,4 +1,4 @@
-/** mix.redis against a real redis-server, started here. */
+/** Tests mix.redis against a real redis-server. */
 import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
 import { createServer } from 'node:tls';
@@ -7,7 +7,7 @@ import t from 'tap';
 import { claimPort } from '../../ports.js';
 import { ask, hasRedis, poolOf, RedisServer } from './redis-server.js';
 
-t.test('a server that is away is named in the error, with the reason', async (t) => {
+t.test('mix.redis: the error for an unreachable server includes its address and the cause', async (t) => {
   const addr = `127.0.0.1:${await claimPort()}`;
   const pool = poolOf(t, { addr });
   t.equal(
@@ -37,27 +37,27 @@ t.test('mix.redis: TLS connections send the host name with SNI', async (t) => {
 });
 
 if (!hasRedis)
-  t.pass('redis-server is not installed, nothing below was tested (apt-get install redis-server)', { skip: true });
+  t.pass('redis-server is not installed (apt-get install redis-server)', { skip: true });
 else {
   const server = new RedisServer(await claimPort());
   await server.start();
   t.teardown(() => server.stop());
 
-  t.test('replies arrive as what they are', async (t) => {
+  t.test('mix.redis: preserves reply types', async (t) => {
     const pool = poolOf(t, { addr: server.addr, poolSize: 2 });
     t.equal(await ask(pool, 'set', 'k', 'v'), 'OK');
     t.equal(await ask(pool, 'GET', 'k'), 'v');
     t.equal(await ask(pool, 'get', 'nothing'), null);
     t.equal(await ask(pool, 'incr', 'n'), 1n);
     t.equal(await ask(pool, 'incrby', 'n', '9223372036854775806'), 9223372036854775807n, 'integers are exact');
-    t.equal(await ask(pool, 'get', 'n'), '9223372036854775807', 'numerals that are bytes stay bytes');
+    t.equal(await ask(pool, 'get', 'n'), '9223372036854775807', 'a numeric bulk string stays a string');
     const bytes = Buffer.from(Array.from({ length: 256 }, (_, i) => i));
     t.equal(await ask(pool, 'set', bytes, bytes), 'OK');
-    t.equal(await ask(pool, 'get', bytes), bytes.toString('latin1'), 'keys and values are bytes');
+    t.equal(await ask(pool, 'get', bytes), bytes.toString('latin1'), 'keys and values are binary-safe');
     t.equal(await ask(pool, 'set', 'empty', ''), 'OK');
     t.equal(await ask(pool, 'get', 'empty'), '');
     await ask(pool, 'hset', 'h', 'a', '1', 'b', '2');
-    t.strictSame(await ask(pool, 'hgetall', 'h'), ['a', '1', 'b', '2'], 'lists stay lists');
+    t.strictSame(await ask(pool, 'hgetall', 'h'), ['a', '1', 'b', '2'], 'an HGETALL reply stays a list');
     t.strictSame(await ask(pool, 'eval', 'return {1, "x", {2, false, {}}, redis.error_reply("NO way")}', '0'), [
       1n,
       'x',
@@ -68,7 +68,7 @@ else {
     t.match(await ask(pool, 'nosuchcommand'), /^refused: ERR unknown command/);
   });
 
-  t.test('over TLS, by a certificate that is trusted', async (t) => {
+  t.test('mix.redis: supports TLS and rejects untrusted certificates', async (t) => {
     const file = (name: string) => fileURLToPath(new URL(`../../api/fixtures/first.${name}.pem`, import.meta.url));
     const certificate = ['--tls-cert-file', file('cert'), '--tls-key-file', file('key'), '--tls-auth-clients', 'no'];
     const port = await claimPort();
@@ -97,23 +97,23 @@ else {
     t.equal(await ask(inDatabase(0), 'get', 'where'), null);
   });
 
-  t.test('a command that blocks holds up no other one', async (t) => {
+  t.test('mix.redis: a blocking command does not delay other commands', async (t) => {
     const pool = poolOf(t, { addr: server.addr, poolSize: 2 });
     const blocked = ask(pool, 'blpop', 'list', '0');
     t.equal(await ask(pool, 'rpush', 'list', 'x'), 1n);
     t.strictSame(await blocked, ['list', 'x']);
   });
 
-  t.test('commands have a time limit and a bound on how many wait', async (t) => {
+  t.test('mix.redis: enforces the command timeout and the pending limit', async (t) => {
     const pool = poolOf(t, { addr: server.addr, poolSize: 1, timeoutSeconds: 1, maxPending: 2 });
     const [first, second, third] = [ask(pool, 'blpop', 'no', '0'), ask(pool, 'ping'), ask(pool, 'ping')];
     t.equal(await third, 'refused: more than 2 commands wait for Redis "default" (maxPending)');
-    t.same(pool.drops, ['redis_full'], 'and counted');
+    t.same(pool.drops, ['redis_full'], 'the drop is counted');
     t.match(await first, /^refused: Redis "default" at .* did not answer within 1 s$/);
     await second;
   });
 
-  t.test('a connection that breaks fails its commands, and comes back by itself', async (t) => {
+  t.test('mix.redis: fails pending commands when the connection breaks, then reconnects', async (t) => {
     const pool = poolOf(t, { addr: server.addr, poolSize: 1 });
     t.equal(await ask(pool, 'ping'), 'PONG');
     const waiting = ask(pool, 'blpop', 'no', '0');
@@ -124,6 +124,6 @@ else {
     let answer: unknown;
     do answer = await ask(pool, 'ping');
     while (answer !== 'PONG');
-    t.same(pool.lines.slice(-2), ['Redis is not reachable', 'Redis is reachable again'], 'both logged once');
+    t.same(pool.lines.slice(-2), ['Redis is not reachable', 'Redis is reachable again'], 'the outage and the recovery are each logged once');
   });
 }

@@ -1,4 +1,4 @@
-/** mix.redis where the server is not always the same one: changed roles, Sentinel, a cluster. Against real servers, started here. */
+/** Tests mix.redis with role changes, Sentinel and Redis Cluster, against real servers. */
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { type AddressInfo, connect, createServer } from 'node:net';
@@ -12,7 +12,7 @@ type Test = { teardown(fn: () => unknown): void };
 
 const folder = t.testdir();
 
-/** Asks until the answer is the wanted one; the test's own time limit ends it. */
+/** Repeats a command until its reply matches. The test timeout bounds the loop. */
 async function until(of: RedisPool, wanted: RegExp, ...words: string[]): Promise<void> {
   while (
     !wanted.test(
@@ -28,7 +28,7 @@ async function started(t: Test, ...more: string[]): Promise<RedisServer> {
   return server;
 }
 
-/** An address that leads to one server and then to another one, as a name does; connections that are there stay. */
+/** Starts a proxy whose target can change, like a DNS name. Existing connections keep their target. */
 async function address(t: Test, to: RedisServer) {
   const self = { addr: '', to, connections: 0 };
   const server = createServer((near) => {
@@ -47,9 +47,9 @@ async function address(t: Test, to: RedisServer) {
 }
 
 if (!hasRedis)
-  t.pass('redis-server is not installed, nothing was tested (apt-get install redis-server)', { skip: true });
+  t.pass('redis-server is not installed (apt-get install redis-server)', { skip: true });
 else {
-  t.test('a server that became a replica is left for the one that its address leads to now', async (t) => {
+  t.test('mix.redis: reconnects to the configured address when the server becomes a replica', async (t) => {
     const [before, after] = [await started(t), await started(t)];
     const name = await address(t, before);
     const used = poolOf(t, { addr: name.addr, poolSize: 2 });
@@ -58,13 +58,13 @@ else {
     name.to = after;
     await ask(poolOf(t, { addr: before.addr }), 'replicaof', '127.0.0.1', String(after.port));
     t.match(await ask(used, 'set', 'k', '2'), /^refused: READONLY/);
-    t.equal(await ask(used, 'set', 'k', '2'), 'OK', 'the next one goes to the new primary');
+    t.equal(await ask(used, 'set', 'k', '2'), 'OK', 'the next command goes to the new primary');
     t.equal(await ask(poolOf(t, { addr: after.addr }), 'get', 'k'), '2');
-    t.match(await blocked, /^refused: UNBLOCKED/, 'what was under way on the old one is answered');
+    t.match(await blocked, /^refused: UNBLOCKED/, 'the in-flight command on the old server gets its reply');
     t.same(used.lines, ['Redis answers that it is the wrong server']);
   });
 
-  t.test('a server that stays a replica is read from, and not connected to for every command', async (t) => {
+  t.test('mix.redis: keeps reading from a replica without reconnecting for every command', async (t) => {
     const [primary, replica] = [await started(t), await started(t)];
     const name = await address(t, replica);
     await ask(poolOf(t, { addr: primary.addr }), 'set', 'k', 'v');
@@ -78,10 +78,10 @@ else {
     t.ok(name.connections < 50, `${name.connections} connections for 200 commands`);
   });
 
-  t.test('the primary that Sentinel names is used, the next one after a failover', async (t) => {
+  t.test('mix.redis: uses the primary that Sentinel reports, and follows a failover', async (t) => {
     const [one, two] = [await started(t), await started(t)];
     await ask(poolOf(t, { addr: two.addr }), 'replicaof', '127.0.0.1', String(one.port));
-    // What a Sentinel does not see at its first look it sees ten seconds later.
+    // Wait for replication first, because Sentinel would need ten more seconds to discover a late replica.
     await until(poolOf(t, { addr: two.addr }), /master_link_status:up/, 'info', 'replication');
     await until(poolOf(t, { addr: one.addr }), /state=online/, 'info', 'replication');
     const file = join(folder, 'sentinel.conf');
@@ -108,7 +108,7 @@ else {
     t.match(await ask(unknown, 'get', 'k'), /^refused: .* is not reachable: /);
   });
 
-  t.test('a cluster is found through one node, and commands follow their keys', async (t) => {
+  t.test('mix.redis: discovers a cluster from one node and routes commands by key', async (t) => {
     const nodes = await Promise.all([0, 1, 2].map((i) => clusterNode(t, i)));
     const admins = nodes.map(({ addr }) => poolOf(t, { addr, poolSize: 1 }));
     const ranges = [
@@ -129,7 +129,7 @@ else {
     const keys = Array.from({ length: 30 }, (_, i) => `key:${i}`);
     for (const key of keys) t.equal(await ask(used, 'set', key, key), 'OK');
     for (const key of keys) t.equal(await ask(used, 'get', key), key);
-    for (const admin of admins) t.ok(Number(await ask(admin, 'dbsize')) > 0, 'every node has some of them');
+    for (const admin of admins) t.ok(Number(await ask(admin, 'dbsize')) > 0, 'every node stores some keys');
     t.equal(await ask(used, 'eval', 'return redis.call("get", KEYS[1])', '1', 'key:3'), 'key:3');
     t.match(await ask(used, 'mget', 'key:1', 'key:2', 'key:3'), /^refused: CROSSSLOT/);
 
@@ -138,7 +138,7 @@ else {
     const to = (from + 1) % 3;
     const id = String(await ask(admins[to]!, 'cluster', 'myid'));
     for (const at of [to, from]) t.equal(await ask(admins[at]!, 'cluster', 'setslot', slot, 'node', id), 'OK');
-    t.equal(await ask(used, 'set', 'moving', 'x'), 'OK', 'a key that has moved is followed');
+    t.equal(await ask(used, 'set', 'moving', 'x'), 'OK', 'a command follows a moved slot');
     t.equal(await ask(admins[to]!, 'get', 'moving'), 'x');
 
     await nodes[to]!.stop();
@@ -148,7 +148,7 @@ else {
     );
     const alive = keys.filter((key) => key !== 'moving');
     const answers = await Promise.all(alive.map((key) => ask(used, 'get', key)));
-    t.ok(answers.filter((answer, i) => answer === alive[i]).length > 5, 'keys of the other nodes are still answered');
+    t.ok(answers.filter((answer, i) => answer === alive[i]).length > 5, 'keys on the remaining nodes are still served');
   });
 }
 

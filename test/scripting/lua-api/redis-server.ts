@@ -1,4 +1,4 @@
-/** A real redis-server for tests: on a free port of loopback, with no data on disk; and pools of mix.redis to ask it. */
+/** Test helpers that start a real redis-server on loopback, without persistence, and create pools for it. */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { tmpdir } from 'node:os';
@@ -9,7 +9,7 @@ import { LuaApiError } from '../../../src/scripting/lua-api/refused.js';
 
 export const hasRedis = spawnSync('redis-server', ['--version']).status === 0;
 
-/** A replica takes its copy without a file, too; a file of that name is never there. */
+/** Disables persistence and uses diskless replication. The named dump file never exists. */
 const NO_DATA = [
   ...['--save', '', '--appendonly', 'no', '--dir', tmpdir(), '--dbfilename', 'lumesh-test-none.rdb'],
   ...['--repl-diskless-sync-delay', '0', '--repl-diskless-load', 'on-empty-db'],
@@ -18,7 +18,7 @@ const NO_DATA = [
 export class RedisServer {
   private child: ChildProcess | undefined;
 
-  /** `more`: arguments after the usual ones; a first one that is a path is the configuration file, which Sentinel has to have. */
+  /** `more` holds extra arguments. If the first is a path, it is the configuration file, which Sentinel requires. */
   constructor(
     readonly port: number,
     private readonly more: readonly string[] = [],
@@ -57,12 +57,12 @@ export class RedisServer {
 }
 
 export interface TestPool extends RedisPool {
-  /** What it wrote to the log, and why it gave something up. */
+  /** The pool's log messages and drop reasons. */
   readonly lines: readonly string[];
   readonly drops: readonly string[];
 }
 
-/** A pool with these settings, which is closed at the end of the test. */
+/** Creates a pool that is closed when the test ends. */
 export function poolOf(t: { teardown(fn: () => unknown): void }, settings: object): TestPool {
   const lines: string[] = [];
   const drops: string[] = [];
@@ -74,7 +74,7 @@ export function poolOf(t: { teardown(fn: () => unknown): void }, settings: objec
   return Object.assign(pool, { lines, drops });
 }
 
-/** The reply to a command; bytes as latin1, an error as text. */
+/** Runs a command and returns its reply, with bytes as latin1 and an error as text. */
 export async function ask(pool: RedisPool, ...words: (string | Buffer)[]): Promise<unknown> {
   return plain(await pool.command(words.map((word) => Buffer.from(word as string))));
 }

@@ -1,4 +1,4 @@
-/** Splitting, query strings, URLs, base64 and digests against the vectors of their specifications. */
+/** Tests splitting, query strings, URLs, Base64 and digests against the vectors in their specifications. */
 
 import t from 'tap';
 import { base64Decode, base64Encode } from '../../../src/scripting/lua-api/base64.js';
@@ -45,7 +45,7 @@ t.test('base64 follows RFC 4648 section 10', async (t) => {
   t.ok(base64Decode(long) instanceof LuaApiError);
 });
 
-t.test('digests follow RFC 1321, RFC 3174, FIPS 180 and RFC 4231', async (t) => {
+t.test('Digests: match the vectors of RFC 1321, RFC 3174, FIPS 180 and RFC 4231', async (t) => {
   const hex = (name: 'md5' | 'sha1' | 'sha256', text: string) => toHex(digest(name, bytes(text))).toString('latin1');
   t.equal(hex('md5', ''), 'd41d8cd98f00b204e9800998ecf8427e');
   t.equal(hex('md5', 'abc'), '900150983cd24fb0d6963f7d28e17f72');
@@ -82,7 +82,7 @@ function split(text: string, separator: string): string[] {
   return [...strSplit(bytes(text), bytes(separator))].map(([from, to]) => text.slice(from, to));
 }
 
-t.test('str_split splits at every separator and keeps empty parts', async (t) => {
+t.test('mix.str_split: splits at every separator and keeps empty parts', async (t) => {
   t.strictSame(split('a,b,,c', ','), ['a', 'b', '', 'c']);
   t.strictSame(split('', ','), ['']);
   t.strictSame(split('a--b-c', '--'), ['a', 'b-c']);
@@ -90,12 +90,12 @@ t.test('str_split splits at every separator and keeps empty parts', async (t) =>
   t.strictSame(
     split('a\xc3\xa9\xffz\xe2', ''),
     ['a', '\xc3\xa9', '\xff', 'z', '\xe2'],
-    'an empty one gives UTF-8 characters',
+    'an empty separator splits into UTF-8 characters',
   );
   t.strictSame(split('', ''), []);
 });
 
-t.test("parse_str gives the PHP manual's results, lists counted from 1", async (t) => {
+t.test('mix.parse_str: matches the PHP manual, with lists indexed from 1', async (t) => {
   const rows: [string, unknown][] = [
     ['first=value&arr[]=foo+bar&arr[]=baz', { first: 'value', arr: { 1: 'foo bar', 2: 'baz' } }],
     ['My Value=Something', { My_Value: 'Something' }],
@@ -122,7 +122,7 @@ t.test("parse_str gives the PHP manual's results, lists counted from 1", async (
   t.equal(plain(parseStr(`a${'[]'.repeat(64)}=1`)), 'refused: a name with more than 64 levels');
 });
 
-t.test('parse_url gives every part of a URL', async (t) => {
+t.test('mix.parse_url: returns every part of a URL', async (t) => {
   const parts = (text: string) => {
     const url = parseUrl(text);
     if (url instanceof LuaApiError) return `refused: ${url.error}`;
@@ -152,7 +152,7 @@ t.test('parse_url gives every part of a URL', async (t) => {
     const { opaque, path, raw_path, force_query, fragment, raw_fragment } = parseUrl(text) as UrlParts;
     return [opaque, path, raw_path, force_query, fragment, raw_fragment];
   };
-  // As Go 1.17's net/url gives them.
+  // The expected values are those of net/url in Go 1.17.
   t.strictSame(raw('mailto:John.Doe@example.com?a=1'), ['John.Doe@example.com', '', '', false, '', '']);
   t.strictSame(raw('http://h/a%2Fb%20c#x%21!'), ['', '/a/b c', '/a%2Fb%20c', false, 'x!!', 'x%21!']);
   t.strictSame(raw('/a%20b?#a%20b'), ['', '/a b', '', true, 'a b', '']);
@@ -167,13 +167,13 @@ t.test('parse_url gives every part of a URL', async (t) => {
   t.match(parts('http://[::1/'), /^refused: "\[::1" is not a host/);
 });
 
-t.test('parse_str takes the query of a whole URL', async (t) => {
+t.test('mix.parse_str: extracts the query from a full URL', async (t) => {
   for (const url of ['http://h:1/p?a=1&b=2#f', '/p?a=1&b=2', 'ws://h?a=1&b=2']) t.equal(queryOf(url), 'a=1&b=2', url);
   for (const url of ['http://h/p', '/p', '/']) t.equal(queryOf(url), '', url);
   for (const query of ['a=1?b', 'a=http://h/?b=1', '', 'a', 'next=/p?x=1']) t.equal(queryOf(query), query, query);
 });
 
-t.test('no bytes make the text functions throw', async () => {
+t.test('Text functions: never throw for any input', async () => {
   const text = fc.oneof(
     fc.uint8Array().map((array) => Buffer.from(array).toString('latin1')),
     fc.string({ unit: fc.constantFrom(...'a[]=&%2.: /?#@\0') }),

@@ -1,11 +1,13 @@
-/** The two dialects of scripts: what CONNMIX' own find as Lua 5.1 has it, and what an error says to who wrote for the other one. */
+/**
+ * Tests the differences between the `connmix` and `lua54` dialects, and the hints for scripts that use the wrong one.
+ */
 import t, { type Test } from 'tap';
 import { withDialect } from '../../../src/scripting/vm/dialect.js';
 import { lab, RUN_ENTRY } from '../lab.js';
 
-/** Lua code → its result in the dialect connmix, and in lua54 ("error" for any error). */
+/** Lua expressions and their results in each dialect. "error" means any error. */
 const ROWS: readonly (readonly [code: string, connmix: string, lua54: string])[] = [
-  // JSON's null
+  // JSON null.
   [`mix.json_decode('{"token":null}').token`, 'nil', 'null'],
   [`next(mix.json_decode('{"token":null}'))`, 'nil', 'token'],
   [`mix.json_decode('[null,2,null,4]')[2]`, '2', '2'],
@@ -15,7 +17,7 @@ const ROWS: readonly (readonly [code: string, connmix: string, lua54: string])[]
   [`mix.json_encode({ [1] = 1, [30] = 30 })`, 'nil', 'nil'],
   [`mix.json_encode({ a = mix.null })`, '{"a":null}', '{"a":null}'],
   [`"x" .. (mix.json_decode('{"token":null}').token or "")`, 'x', 'error'],
-  // whole floats
+  // Float formatting.
   ['"room:" .. (10/2)', 'room:5', 'room:5.0'],
   [`"room:" .. mix.json_decode('{"room_id":1002.0}').room_id`, 'room:1002', 'room:1002.0'],
   ['tostring(-0.0)', '0', '-0.0'],
@@ -31,7 +33,7 @@ const ROWS: readonly (readonly [code: string, connmix: string, lua54: string])[]
   ['mix.json_encode({ n = 10 / 2 })', '{"n":5}', '{"n":5}'],
   ['math.type(10/2) .. math.type(5)', 'floatinteger', 'floatinteger'],
   ['({ [5] = "five" })[10/2]', 'five', 'five'],
-  // numbers with a fraction where an integer belongs
+  // Fractions where an integer is required.
   ['string.format("%d|%5.1f|%s|%%", 3.7, 2.25, 10/2)', '3|  2.2|5|%', 'error'],
   ['string.format("%d %i %x %c", -3.7, "4.9", 255.5, 65.2)', '-3 4 ff A', 'error'],
   ['string.format("%05.1f%%%3d|%-4d|", 1.25, 7.9, 7.9)', '001.2%  7|7   |', 'error'],
@@ -44,7 +46,7 @@ const ROWS: readonly (readonly [code: string, connmix: string, lua54: string])[]
   ['pcall(math.randomseed, 1700000000.25)', 'true', 'false'],
   ['os.time({ year = 2020.5, month = 2, day = 3.9 }) == os.time({ year = 2020, month = 2, day = 3 })', 'true', 'true'],
   ['table.concat({ 1, 2, 3 }, ",", 1, 5/2) .. select("#", unpack({ 1, 2, 3 }, 1, 5/2))', '1,22', 'error'],
-  // lists
+  // Tables.
   ['(function(t) table.insert(t, 3/2, "x") return table.concat(t, ",") end)({ 1, 2 })', 'x,1,2', 'error'],
   ['(function(t) table.insert(t, 1001, "Ann") return t[1001] end)({})', 'Ann', 'error'],
   [
@@ -63,15 +65,15 @@ const ROWS: readonly (readonly [code: string, connmix: string, lua54: string])[]
     'true',
     'error',
   ],
-  // numbers as text
+  // Numeric strings.
   ['math.max("10", 9) .. math.min(3, "2", 1)', '101', 'error'],
   ['tonumber(17, 10) .. tonumber("11", 2)', '173', 'error'],
   ['string.char(256 + 65, -191)', 'AA', 'error'],
-  // patterns
+  // Patterns.
   ['(string.gsub("a.b", "%.", "%."))', 'a%.b', 'error'],
   ['(string.gsub("ab", "(a)", "%1%%%0%"))', 'a%a%b', 'error'],
   ['(function(r) for k, v in ("a=1"):gmatch("^(%w)=(%w)") do r = r .. k .. v end return r end)("")', 'a1', ''],
-  // names
+  // Functions that Lua 5.4 removed.
   ['math.log10(1000) .. " " .. math.ldexp(0.5, 4) .. " " .. math.atan2(0, -1)', '3 8 3.141592653589793', 'error'],
   ['table.concat({ math.frexp(-10) }, " ") .. " " .. table.concat({ math.frexp(0) }, " ")', '-0.625 4 0 0', 'error'],
   ['select("#", math.frexp(1e-320)) .. " " .. (math.frexp(1e-320) >= 0.5 and "in" or "out")', '2 in', 'error'],
@@ -85,7 +87,7 @@ const ROWS: readonly (readonly [code: string, connmix: string, lua54: string])[]
 ];
 
 for (const [i, dialect] of (['connmix', 'lua54'] as const).entries()) {
-  t.test(`what a script finds in the dialect ${dialect}`, async (t) => {
+  t.test(`Dialect ${dialect}: expressions have the expected results`, async (t) => {
     const { run } = await lab(t, RUN_ENTRY, { dialect });
     for (const row of ROWS) {
       const found = run(`return (${row[0]})`);
@@ -94,7 +96,7 @@ for (const [i, dialect] of (['connmix', 'lua54'] as const).entries()) {
   });
 }
 
-t.test('connmix is the default; context values of the API have no null either', async (t) => {
+t.test('Dialect connmix: is the default, and converts null in API context values to nil', async (t) => {
   const { connect, say, script } = await lab(
     t,
     'function on_message(msg) mix.websocket():send(mix.json_encode(mix.websocket():context())) end',
@@ -105,7 +107,7 @@ t.test('connmix is the default; context values of the API have no null either', 
   t.same(JSON.parse(connection.texts[0]!), { user: { id: 5 }, list: [1, null, 3] });
 });
 
-t.test('modules of Lua 5.1 become the environment of their file and are found by name', async (t) => {
+t.test('Dialect connmix: supports Lua 5.1 modules', async (t) => {
   const { connect, say } = await lab(t, {
     'entry.lua': `
       require "chat.rooms"
@@ -130,7 +132,7 @@ t.test('modules of Lua 5.1 become the environment of their file and are found by
   t.same(connection.texts, ['hello Ann nil chat.rooms chat.', 'niltrue true', 'false']);
 });
 
-t.test('a backslash that means nothing is passed over in texts, and lines stay what they are', async (t) => {
+t.test('Dialect connmix: ignores unknown string escapes and preserves line numbers', async (t) => {
   const entry = String.raw`-- it's "\/"
     local path = "\/chat\.(%d+) \x41\u{42}\u4e2d \\ \"\065\" \
 "
@@ -143,7 +145,7 @@ t.test('a backslash that means nothing is passed over in texts, and lines stay w
   await t.rejects(lab(t, entry, { dialect: 'lua54' }), { message: /entry\.lua:2: invalid escape sequence/ });
 });
 
-t.test('io.write goes to the log, a line for each call', async (t) => {
+t.test('Dialect connmix: io.write logs one line per call', async (t) => {
   const { run, host } = await lab(t, RUN_ENTRY);
   t.equal(run('io.write("users: ", 5, " of ", 10/2, "\\n") io.write("\\n") return tostring(io.write("x"))'), 'true');
   t.same(
@@ -153,7 +155,7 @@ t.test('io.write goes to the log, a line for each call', async (t) => {
   t.match(run('io.write({})'), /bad argument #1 to 'write'/);
 });
 
-t.test('a script of the other dialect gets an error that names line and dialect', async (t) => {
+t.test('Dialect lua54: errors from CONNMIX features name the line and the dialect setting', async (t) => {
   const failing = async (t: Test, code: string) => {
     const { host, connect, say } = await lab(t, `function on_message(msg)\n  ${code}\nend`, { dialect: 'lua54' });
     say(connect(), 'x');
@@ -180,7 +182,7 @@ t.test('a script of the other dialect gets an error that names line and dialect'
   t.equal(withDialect("x (global 'module')", 'connmix'), "x (global 'module')");
 });
 
-t.test('files may begin with a byte order mark and with a line for the shell', async (t) => {
+t.test('ScriptFiles: accepts a byte order mark and a shebang line', async (t) => {
   const { run } = await lab(t, {
     'entry.lua': `\ufeff#!/usr/bin/lua\r\n${RUN_ENTRY}`,
     'marked.lua': '\ufeffreturn "marked"',

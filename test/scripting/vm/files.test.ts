@@ -1,4 +1,4 @@
-/** The files of the scripting folder: Lua that a linter reads, and WebAssembly that is what its text says. */
+/** Lints the Lua files and checks that the WebAssembly binaries match their sources. */
 import { spawnSync } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
@@ -10,7 +10,7 @@ import { wasmFile } from '../../../src/scripting/vm/files.js';
 const root = new URL('../../../', import.meta.url);
 const folder = new URL('src/scripting/wasm/', root);
 
-t.test('each .wasm is what its .wat makes', async (t) => {
+t.test('WebAssembly: each .wasm file matches its .wat source', async (t) => {
   const { parseWat } = await wabt();
   const names = readdirSync(folder);
   const texts = names.filter((name) => name.endsWith('.wat'));
@@ -22,11 +22,11 @@ t.test('each .wasm is what its .wat makes', async (t) => {
     const module = parseWat(name, readFileSync(new URL(name, folder), 'utf8'));
     const built = Buffer.from(module.toBinary({}).buffer);
     const shipped = readFileSync(new URL(name.replace(/wat$/, 'wasm'), folder));
-    t.ok(built.equals(shipped), `${name} and its .wasm differ: npm run wasm`);
+    t.ok(built.equals(shipped), `${name} matches its .wasm file (rebuild with npm run wasm)`);
   }
 });
 
-t.test('the allocator has the numbers that allocator.ts says', async (t) => {
+t.test('Allocator: matches the constants in allocator.ts', async (t) => {
   const { lua, told } = fakeLua();
   const { exports } = await WebAssembly.instantiate(await wasmFile('allocator'), { lua });
   const { allocate, limit, lists } = exports as unknown as {
@@ -36,21 +36,21 @@ t.test('the allocator has the numbers that allocator.ts says', async (t) => {
   };
   [limit.value, lists.value] = [1e9, LISTS_AT];
   allocate(0, allocate(0, 0, 0, LARGE_BLOCK_BYTES - 1), LARGE_BLOCK_BYTES - 1, 0);
-  t.same(told, [], 'a block just below is not announced');
+  t.same(told, [], 'a block below the threshold is not reported');
   allocate(0, 0, 0, LARGE_BLOCK_BYTES);
-  t.same(told, [LARGE_BLOCK_BYTES], 'one of that size is');
+  t.same(told, [LARGE_BLOCK_BYTES], 'a block at the threshold is reported');
 
   const bytes = Buffer.from(lua.memory.buffer);
   for (let size = 1; size <= 1024; size++) allocate(0, allocate(0, 0, 0, size), size, 0);
   const end = LISTS_AT + LISTS_BYTES;
-  t.not(bytes.readUInt32LE(end - 4), 0, 'the last list is used');
-  t.same(bytes.subarray(end, FIRST_BLOCK), Buffer.alloc(FIRST_BLOCK - end), 'nothing behind it was written');
+  t.not(bytes.readUInt32LE(end - 4), 0, 'the last free list is used');
+  t.same(bytes.subarray(end, FIRST_BLOCK), Buffer.alloc(FIRST_BLOCK - end), 'nothing is written after the free lists');
 });
 
 const LISTS_AT = 1024;
 const FIRST_BLOCK = 4096;
 
-/** What the allocator imports: a memory whose blocks lie one behind the other. */
+/** Fake imports for the allocator, with a bump allocator as realloc. */
 function fakeLua() {
   const told: number[] = [];
   let next = FIRST_BLOCK;
@@ -67,13 +67,13 @@ function fakeLua() {
   return { lua, told };
 }
 
-t.test('luacheck finds nothing in our Lua', async (t) => {
+t.test('Lua files: luacheck reports no warnings', async (t) => {
   const { error, stdout } = spawnSync('luacheck', ['--no-color', '-q', '.'], {
     cwd: fileURLToPath(root),
     encoding: 'utf8',
   });
   if (error !== undefined) {
-    t.pass('luacheck is not installed, our Lua was not linted (apt-get install lua-check)', { skip: true });
+    t.pass('luacheck is not installed (apt-get install lua-check)', { skip: true });
     return;
   }
   t.match(stdout, /^Total: 0 warnings \/ 0 errors in [1-9][0-9]+ files/);

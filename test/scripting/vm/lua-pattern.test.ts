@@ -1,4 +1,4 @@
-/** The matcher with a budget gives what Lua's own gives, for any pattern and subject. */
+/** Compares the interruptible pattern matcher with Lua's built-in one. */
 
 import t from 'tap';
 import { pushGuards } from '../../../src/scripting/sandbox.js';
@@ -9,7 +9,7 @@ import fc from '../../property.js';
 
 const silent = { debug() {}, info() {}, warn() {}, error() {} };
 
-/** The sandbox with a budget of zero steps: every pattern goes to our matcher. `compare` runs code in both worlds. */
+/** Returns a function that runs a string call with both the interruptible matcher and the built-in one. */
 async function twoWorlds(): Promise<
   (call: string, args: readonly (string | number | boolean)[]) => { ours: string; native: string }
 > {
@@ -65,7 +65,7 @@ async function twoWorlds(): Promise<
 
 function pushSandbox(vm: Vm): 1 {
   const { L, stack } = vm;
-  // Nothing is quick, so that everything goes through the matcher with a budget.
+  // Negative budgets force every pattern through the interruptible matcher.
   const strings = luaFile('strings').toString();
   const eager = strings.replace('STEPS, FEW_STEPS = 5e6, 2e3', 'STEPS, FEW_STEPS = -1, -1');
   if (eager === strings) throw new Error('strings.lua has its budgets elsewhere');
@@ -123,11 +123,11 @@ const pattern = fc
   .map(([a, b, c]) => a + b.join('') + c);
 const init = fc.integer({ min: -30, max: 30 });
 
-t.test('find, match, gmatch and gsub agree with Lua', async (t) => {
+t.test('Lua patterns: find, match, gmatch and gsub agree with the built-in matcher', async (t) => {
   const compare = await twoWorlds();
   const agree = (call: string, args: readonly (string | number | boolean)[]): boolean => {
     const { ours, native } = compare(call, args);
-    // An open capture that nobody asks for is an error here, and not in Lua's gsub.
+    // An unused unfinished capture is an error in our gsub but not in Lua's.
     if (call === 'gsub' && ours.includes('unfinished capture')) return true;
     if (ours !== native) t.comment(`${call}(${JSON.stringify(args)}): ${ours} instead of ${native}`);
     return ours === native;
@@ -181,7 +181,7 @@ t.test('Lua patterns: every class, and arbitrary pattern text, match as in the V
   t.strictSame(differences, []);
 });
 
-t.test('a plain search finds what Buffer.indexOf finds', async () => {
+t.test('Lua patterns: a plain search agrees with String.indexOf', async () => {
   fc.assert(
     fc.property(
       fc.stringMatching(/^[ab]{0,60}$/),
