@@ -16,11 +16,11 @@ if not has_publish_rule and not is_local then
 end
 
 -- Returns true if a browser connects on behalf of a page that is not served from this machine. Other programs send no Origin.
-local function is_foreign(origin)
+local function is_cross_site(origin)
   if origin == nil then return false end
   local host = origin:match("^%a+://([^/:]*)") or ""
-  local is_own = host == "localhost" or host:find("%.localhost$") or host:find("^127%.[%d.]+$")
-  return not (is_own or origin:find("^%a+://%[::1%]") or origin == "file://")
+  local is_loopback = host == "localhost" or host:find("%.localhost$") or host:find("^127%.[%d.]+$")
+  return not (is_loopback or origin:find("^%a+://%[::1%]") or origin == "file://")
 end
 
 -- Authenticates a connection with its first token or a renewed one. Returns the reason if the token is rejected.
@@ -37,7 +37,7 @@ end
 -- Bearer …` header.
 local function authenticate(conn, headers, uri)
   if not needs_token then
-    if is_local and is_foreign(headers["Origin"]) then conn:set_context_value("foreign_page", true) end
+    if is_local and is_cross_site(headers["Origin"]) then conn:set_context_value("foreign_page", true) end
     return
   end
   local url = mix.parse_url(uri)

@@ -37,11 +37,11 @@ function methods.publish(conn, params)
   return { success = success, fail = fail }, err
 end
 
-local INVALID_PARAMS, NO_SUCH_METHOD = -32602, -32601
+local INVALID_PARAMS, METHOD_NOT_FOUND = -32602, -32601
 
-local function answer(conn, request)
+local function handle_request(conn, request)
   local method = methods[request.method]
-  if not method then return protocol.error(request, NO_SUCH_METHOD, "no method " .. request.method) end
+  if not method then return protocol.error(request, METHOD_NOT_FOUND, "unknown method " .. request.method) end
   local params = type(request.params) == "table" and request.params or {}
   if method ~= methods.ping and type(params[1]) ~= "string" then
     return protocol.error(request, INVALID_PARAMS, "params[0] must be a channel name or a token")
@@ -56,6 +56,6 @@ end
 
 function on_message(request)
   local conn = mix.socket.tcp()
-  local line = answer(conn, request)
+  local line = handle_request(conn, request)
   if line then conn:send(line) end
 end

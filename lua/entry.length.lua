@@ -15,18 +15,18 @@ protocol_input = protocol.input
 protocol_decode = protocol.decode
 protocol_encode = protocol.encode
 
-local function answer(conn, packet)
-  local kind, rest = packet:sub(1, 1), packet:sub(2)
-  if kind == "l" then
-    local err = access.login(conn, rest)
+local function handle_packet(conn, packet)
+  local command, argument = packet:sub(1, 1), packet:sub(2)
+  if command == "l" then
+    local err = access.login(conn, argument)
     return err and "e" .. err or "l"
   end
-  if kind == "s" then
-    local err = access.refusal(conn, "subscribe", rest) or conn:subscribe(rest)
+  if command == "s" then
+    local err = access.refusal(conn, "subscribe", argument) or conn:subscribe(argument)
     return err and "e" .. err or "s"
   end
-  if kind == "p" then
-    local channel, payload = rest:match("^([^\n]*)\n(.*)$")
+  if command == "p" then
+    local channel, payload = argument:match("^([^\n]*)\n(.*)$")
     if not channel then return 'epublish: expected a channel, a line break, and data' end
     local refusal = access.refusal(conn, "publish", channel)
     if refusal then return "e" .. refusal end
@@ -38,5 +38,5 @@ end
 
 function on_message(packet)
   local conn = mix.socket.tcp()
-  conn:send(protocol.encode(answer(conn, packet)))
+  conn:send(protocol.encode(handle_packet(conn, packet)))
 end

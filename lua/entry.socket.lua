@@ -15,8 +15,8 @@ protocol_input = protocol.input
 protocol_decode = protocol.decode
 protocol_encode = protocol.encode
 
-local function answer(conn, line)
-  local command, channel, rest = line:match("^(%a+) (%S+) ?(.*)$")
+local function handle_command(conn, line)
+  local command, channel, payload = line:match("^(%a+) (%S+) ?(.*)$")
   if command == "login" then
     local err = access.login(conn, channel)
     return err and "error " .. err or "ok"
@@ -28,7 +28,7 @@ local function answer(conn, line)
     return err and "error " .. err or "ok"
   end
   if command == "publish" then
-    local success, fail, err = mix.mesh.publish(channel, rest)
+    local success, fail, err = mix.mesh.publish(channel, payload)
     if err then return "error " .. err end
     return "success " .. success .. " fail " .. fail
   end
@@ -40,7 +40,7 @@ end
 
 function on_message(line)
   local conn = mix.socket.tcp()
-  conn:send(answer(conn, line) .. "\n")
+  conn:send(handle_command(conn, line) .. "\n")
 end
 
 function on_close(client_id, err)

@@ -24,49 +24,49 @@
 -- node reloads this file within two seconds of a change, without disconnecting clients.
 
 local access = require "access"
-local json = mix.json_encode
+local to_json = mix.json_encode
 local operations = {}
 
-local function failed(text)
-  return '{"error":' .. json(text) .. "}"
+local function error_response(reason)
+  return '{"error":' .. to_json(reason) .. "}"
 end
 
 -- Returns the named fields of a table as JSON members, each with a leading comma. Nil fields are omitted.
-local function fields(from, ...)
+local function json_fields(source, ...)
   local text = ""
-  for _, name in ipairs(from and { ... } or {}) do
-    if from[name] ~= nil then text = text .. ',"' .. name .. '":' .. json(from[name]) end
+  for _, name in ipairs(source and { ... } or {}) do
+    if source[name] ~= nil then text = text .. ',"' .. name .. '":' .. to_json(source[name]) end
   end
   return text
 end
 
 function operations.subscribe(conn, request)
   -- conn:subscribe returns after the subscription is active across the cluster and missed messages have been replayed.
-  local wish = { since = request.since, positions = request.positions == true }
-  local err, began = conn:subscribe(request.channel, wish)
-  if err then return failed("subscribe: " .. err) end
-  local how = fields(began, "position", "recovered", "reason")
-  return '{"op":"subscribe","channel":' .. json(request.channel) .. ',"success":true' .. how .. "}"
+  local options = { since = request.since, positions = request.positions == true }
+  local err, recovery = conn:subscribe(request.channel, options)
+  if err then return error_response("subscribe: " .. err) end
+  local recovery_fields = json_fields(recovery, "position", "recovered", "reason")
+  return '{"op":"subscribe","channel":' .. to_json(request.channel) .. ',"success":true' .. recovery_fields .. "}"
 end
 
 function operations.unsubscribe(conn, request)
   local err = conn:unsubscribe(request.channel)
-  if err then return failed("unsubscribe: " .. err) end
-  return '{"op":"unsubscribe","channel":' .. json(request.channel) .. ',"success":true}'
+  if err then return error_response("unsubscribe: " .. err) end
+  return '{"op":"unsubscribe","channel":' .. to_json(request.channel) .. ',"success":true}'
 end
 
 function operations.publish(_, request)
-  if type(request.data) ~= "string" then return failed('publish: "data" must be a string') end
+  if type(request.data) ~= "string" then return error_response('publish: "data" must be a string') end
   local success, fail, err, position = mix.mesh.publish(request.channel, request.data, "text", { key = request.key })
-  if err then return failed("publish: " .. err) end
-  local at = fields({ position = position }, "position")
-  return '{"op":"publish","success":' .. success .. ',"fail":' .. fail .. at .. "}"
+  if err then return error_response("publish: " .. err) end
+  local position_field = json_fields({ position = position }, "position")
+  return '{"op":"publish","success":' .. success .. ',"fail":' .. fail .. position_field .. "}"
 end
 
 function operations.login(conn, request)
-  if type(request.token) ~= "string" then return failed('login: "token" must be a string') end
+  if type(request.token) ~= "string" then return error_response('login: "token" must be a string') end
   local err = access.login(conn, request.token)
-  return err and failed("login: " .. err) or '{"op":"login","success":true}'
+  return err and error_response("login: " .. err) or '{"op":"login","success":true}'
 end
 
 function operations.ping()
@@ -74,11 +74,11 @@ function operations.ping()
 end
 
 -- The expected type of "channel" for each operation.
-local CHANNEL = { subscribe = "a string or a list", unsubscribe = "a string or a list", publish = "a string" }
-local GUARDED = { subscribe = true, publish = true }
+local CHANNEL_TYPE = { subscribe = "a string or a list", unsubscribe = "a string or a list", publish = "a string" }
+local NEEDS_AUTHORIZATION = { subscribe = true, publish = true }
 
 -- Returns the reason if the operation is denied on the channel, or on any channel in a list.
-local function refusal_of(conn, op, channel)
+local function check_access(conn, op, channel)
   if type(channel) == "string" then return access.refusal(conn, op, channel) end
   for i = 1, #channel do
     local refusal = type(channel[i]) == "string" and access.refusal(conn, op, channel[i])
@@ -86,20 +86,20 @@ local function refusal_of(conn, op, channel)
   end
 end
 
-local function answer(conn, request)
+local function handle_request(conn, request)
   local operation = operations[request.op]
-  if not operation then return failed('"op" must be one of subscribe, unsubscribe, publish, login, ping') end
-  local kind, expected = type(request.channel), CHANNEL[request.op]
-  if expected and kind ~= "string" and (kind ~= "table" or request.op == "publish") then
-    return failed(request.op .. ': "channel" must be ' .. expected)
+  if not operation then return error_response('"op" must be one of subscribe, unsubscribe, publish, login, ping') end
+  local channel_type, expected = type(request.channel), CHANNEL_TYPE[request.op]
+  if expected and channel_type ~= "string" and (channel_type ~= "table" or request.op == "publish") then
+    return error_response(request.op .. ': "channel" must be ' .. expected)
   end
   for _, name in ipairs { "since", "key" } do
     if request[name] ~= nil and type(request[name]) ~= "string" then
-      return failed(request.op .. ': "' .. name .. '" must be a string')
+      return error_response(request.op .. ': "' .. name .. '" must be a string')
     end
   end
-  local refusal = GUARDED[request.op] and refusal_of(conn, request.op, request.channel)
-  if refusal then return failed(request.op .. ": " .. refusal) end
+  local refusal = NEEDS_AUTHORIZATION[request.op] and check_access(conn, request.op, request.channel)
+  if refusal then return error_response(request.op .. ": " .. refusal) end
   return operation(conn, request)
 end
 
@@ -115,24 +115,24 @@ end
 function on_message(msg)
   local conn = mix.websocket()
   local request, err = mix.json_decode(msg.data)
-  if err then return conn:send(failed("not JSON: " .. err)) end
-  if type(request) ~= "table" then return conn:send(failed('expected an object such as {"op":"ping"}')) end
-  local text = answer(conn, request)
-  if request.id ~= nil then text = text:sub(1, -2) .. ',"id":' .. json(request.id) .. "}" end
-  conn:send(text)
+  if err then return conn:send(error_response("not JSON: " .. err)) end
+  if type(request) ~= "table" then return conn:send(error_response('expected an object such as {"op":"ping"}')) end
+  local response = handle_request(conn, request)
+  if request.id ~= nil then response = response:sub(1, -2) .. ',"id":' .. to_json(request.id) .. "}" end
+  conn:send(response)
 end
 
 -- Formats a message for subscribers that requested positions. It runs once per message, not once per subscriber.
 function on_publish(channel, message)
   local is_binary = message.type == "binary"
   local data = is_binary and mix.base64_encode(message.data) or message.data
-  local more = fields({ type = is_binary and "binary" or nil, position = message.position }, "type", "position")
-  return '{"op":"message","channel":' .. json(channel) .. ',"data":' .. json(data) .. more .. "}"
+  local extra_fields = json_fields({ type = is_binary and "binary" or nil, position = message.position }, "type", "position")
+  return '{"op":"message","channel":' .. to_json(channel) .. ',"data":' .. to_json(data) .. extra_fields .. "}"
 end
 
 -- Formats the notice that those subscribers receive if missed messages cannot be recovered.
 function on_gap(channel)
-  return channel and '{"op":"gap","channel":' .. json(channel) .. "}"
+  return channel and '{"op":"gap","channel":' .. to_json(channel) .. "}"
 end
 
 function on_close(client_id, err)

@@ -35,65 +35,65 @@ local function header_names(name)
 end
 local http_headers, emulated_headers = header_names("proxy_http_headers"), header_names("proxy_emulated_headers")
 
-local function has(what) return (option(what .. "_proxy") or "") ~= "" end
+local function has(proxy) return (option(proxy .. "_proxy") or "") ~= "" end
 
 local function has_any()
-  for _, what in ipairs(KINDS) do
-    if has(what) then return true end
+  for _, proxy in ipairs(KINDS) do
+    if has(proxy) then return true end
   end
   return false
 end
 
 -- Reading a response. Decoding to Lua tables would lose nulls and large integers, so values are cut out of the text.
 
-local function malformed(problem) error({ malformed = problem }) end
+local function malformed(cause) error({ malformed = cause }) end
 
--- Returns the position of the quote that closes the string opened at `at`.
-local function string_end(json, at)
+-- Returns the position of the quote that closes the string opened at `pos`.
+local function string_end(json, pos)
   repeat
-    at = json:find('["\\]', at + 1)
-    local is_escape = json:byte(at) == 92
-    if is_escape then at = at + 1 end
+    pos = json:find('["\\]', pos + 1)
+    local is_escape = json:byte(pos) == 92
+    if is_escape then pos = pos + 1 end
   until not is_escape
-  return at
+  return pos
 end
 
--- Returns the position of the last character of the value that starts at `at`.
-local function value_end(json, at)
-  if not json:sub(at, at):find('["[{]') then return json:find("[%s,}]", at) - 1 end
+-- Returns the position of the last character of the value that starts at `pos`.
+local function value_end(json, pos)
+  if not json:sub(pos, pos):find('["[{]') then return json:find("[%s,}]", pos) - 1 end
   local depth = 0
   while true do
-    local char = json:sub(at, at)
+    local char = json:sub(pos, pos)
     if char == '"' then
-      at = string_end(json, at)
+      pos = string_end(json, pos)
     else
       depth = depth + ((char == "{" or char == "[") and 1 or -1)
     end
-    if depth == 0 then return at end
-    at = json:find('[%[%]{}"]', at + 1)
+    if depth == 0 then return pos end
+    pos = json:find('[%[%]{}"]', pos + 1)
   end
 end
 
 -- Returns the JSON text of each member of a valid JSON object. Null members are omitted unless `keep_null` is set.
-local function members(json, what, keep_null)
-  if not json:find("^%s*{") then malformed(what .. " must be an object") end
-  local found = {}
-  local at = json:find('"', 1, true)
-  while at do
-    local name_end = string_end(json, at)
+local function members(json, label, keep_null)
+  if not json:find("^%s*{") then malformed(label .. " must be an object") end
+  local texts = {}
+  local pos = json:find('"', 1, true)
+  while pos do
+    local name_end = string_end(json, pos)
     local first = json:find("[^%s:]", name_end + 1)
     local last = value_end(json, first)
     local text = json:sub(first, last)
-    if keep_null or text ~= "null" then found[mix.json_decode(json:sub(at, name_end))] = text end
-    at = json:find('"', last + 1, true)
+    if keep_null or text ~= "null" then texts[mix.json_decode(json:sub(pos, name_end))] = text end
+    pos = json:find('"', last + 1, true)
   end
-  return found
+  return texts
 end
 
 -- Field names are case-insensitive, as in Centrifugo.
-local function fields_of(json, what)
+local function fields_of(json, label)
   local fields = {}
-  for name, text in pairs(members(json, what)) do fields[name:lower()] = text end
+  for name, text in pairs(members(json, label)) do fields[name:lower()] = text end
   return fields
 end
 
@@ -165,8 +165,8 @@ end
 
 -- Returns { refusal = { code, reason, kind } }, { result = …, text = … }, or { is_empty = … } if the response has neither.
 local function read_response(body)
-  local _, problem = mix.json_decode(body)
-  if problem then malformed(problem) end
+  local _, cause = mix.json_decode(body)
+  if cause then malformed(cause) end
   local response = fields_of(body, "the response")
   if response.disconnect then
     local fields = fields_of(response.disconnect, "disconnect")
@@ -187,63 +187,63 @@ end
 -- Protobuf clients may send any bytes. Data that is not JSON is sent as base64, so that it cannot inject other fields.
 local function data_field(data)
   if data == nil or data == "" then return "" end
-  local _, problem = mix.json_decode(data)
-  if problem then return ',"b64data":"' .. mix.base64_encode(data) .. '"' end
+  local _, cause = mix.json_decode(data)
+  if cause then return ',"b64data":"' .. mix.base64_encode(data) .. '"' end
   return ',"data":' .. data
 end
 
-local function warn(what, problem) mix.log(mix.WARN, what .. "_proxy failed: " .. problem) end
+local function warn(proxy, cause) mix.log(mix.WARN, proxy .. "_proxy failed: " .. cause) end
 
 -- Returns the response as read_response does. After a failure it returns nil, and true if the backend was unavailable.
-local function call(what, request, data)
+local function call(proxy, request, data)
   local conn = mix.connection()
   request.client = conn:client_id()
   for name, value in pairs(conn:context_value(TRANSPORT) or {}) do request[name] = value end
-  local meta = include_meta and what ~= "connect" and conn:context_value(META)
+  local meta = include_meta and proxy ~= "connect" and conn:context_value(META)
   local body = mix.json_encode(request):sub(1, -2) .. data_field(data) .. (meta and ',"meta":' .. meta or "") .. "}"
   local headers = {}
   for name, value in pairs(conn:context_value(HEADERS) or {}) do headers[name:lower()] = value end
   headers["content-type"] = "application/json"
-  local resp, err = mix.http.request("POST", option(what .. "_proxy"), { headers = headers, body = body, timeout = timeout })
+  local resp, err = mix.http.request("POST", option(proxy .. "_proxy"), { headers = headers, body = body, timeout = timeout })
   if err or resp.status_code ~= 200 then
-    warn(what, err and tostring(err) or "expected status 200, got " .. resp.status_code)
+    warn(proxy, err and tostring(err) or "expected status 200, got " .. resp.status_code)
     return nil, err ~= nil or resp.status_code >= 500 or resp.status_code == 429
   end
   local ok, response = pcall(read_response, resp.body)
   if ok then return response end
   if type(response) ~= "table" then error(response, 0) end
-  warn(what, "malformed response: " .. response.malformed)
+  warn(proxy, "malformed response: " .. response.malformed)
   return nil, false
 end
 
 -- Returns a response with a result, or nil followed by the code, reason and kind of the refusal.
-local function request_result(what, request, data)
-  local response = call(what, request, data)
+local function request_result(proxy, request, data)
+  local response = call(proxy, request, data)
   if not response then return nil, INTERNAL end
   if response.refusal then return nil, response.refusal[1], response.refusal[2], response.refusal[3] end
   if response.result then return response end
-  if allow_empty and response.is_empty and what ~= "connect" then return { result = {}, text = "{}" } end
-  warn(what, "the response has no result, error or disconnect field")
-  return nil, what == "connect" and BAD_REQUEST or INTERNAL
+  if allow_empty and response.is_empty and proxy ~= "connect" then return { result = {}, text = "{}" } end
+  warn(proxy, "the response has no result, error or disconnect field")
+  return nil, proxy == "connect" and BAD_REQUEST or INTERNAL
 end
 
 -- Functions for entry scripts.
 
 -- Maps each table that `ask` returned to its exact payloads.
-local exact = setmetatable({}, { __mode = "k" })
+local raw_payloads = setmetatable({}, { __mode = "k" })
 
 -- Returns the decoded `result`, or nil followed by the values that the callback should return after `false`.
-local function ask(what, request, data)
-  local response, code, reason, kind = request_result(what, request, data)
+local function ask(proxy, request, data)
+  local response, code, reason, kind = request_result(proxy, request, data)
   if not response then return nil, code, reason, kind end
   local decoded = mix.json_decode(response.text)
-  exact[decoded] = response.result
+  raw_payloads[decoded] = response.result
   return decoded
 end
 
 -- Returns a payload of a result from `ask`. The `data` and `info` payloads are exactly as the backend wrote them.
 local function payload(result, name)
-  if exact[result] and (name == "data" or name == "info") then return exact[result][name] end
+  if raw_payloads[result] and (name == "data" or name == "info") then return raw_payloads[result][name] end
   if result["b64" .. name] then return mix.base64_decode(result["b64" .. name]) end
   return result[name] ~= nil and mix.json_encode(result[name]) or nil
 end
@@ -254,28 +254,28 @@ local function keep_meta(meta)
 end
 
 -- Returns the return values for on_connect, on_subscribe or on_publish.
-local function decide(what, request, data)
-  local response, code, reason, kind = request_result(what, request, data)
+local function decide(proxy, request, data)
+  local response, code, reason, kind = request_result(proxy, request, data)
   if not response then return false, code, reason, kind end
   local result = response.result
-  if what == "publish" and (result.version or 0) ~= 0 then
-    warn(what, "result.version is not supported; remove it from the response")
+  if proxy == "publish" and (result.version or 0) ~= 0 then
+    warn(proxy, "result.version is not supported; remove it from the response")
     return false, NOT_AVAILABLE
   end
-  local expire_at = what ~= "publish" and result.expire_at or 0
+  local expire_at = proxy ~= "publish" and result.expire_at or 0
   if expire_at > 0 and expire_at <= os.time() then return false, EXPIRED end
-  if what == "connect" then keep_meta(result.meta) end
+  if proxy == "connect" then keep_meta(result.meta) end
   return result
 end
 
 -- Returns the return values for on_refresh or on_sub_refresh.
-local function renew(what, request)
-  local response, is_unavailable = call(what, request)
+local function renew(proxy, request)
+  local response, is_unavailable = call(proxy, request)
   if is_unavailable and refresh_grace > 0 then return { expire_at = os.time() + refresh_grace } end
   local result = response and response.result
   if not result or result.expired then return false end
   local expire_at = result.expire_at or 0
-  if what == "refresh" then
+  if proxy == "refresh" then
     -- As in Centrifugo, a connection needs a new expiry time, while a subscription without one no longer expires.
     if expire_at == 0 then return false end
     keep_meta(result.meta)
@@ -285,14 +285,14 @@ end
 
 -- Stores the headers to forward. A request header overrides an emulated header of the same name.
 local function keep_headers(headers, client_headers)
-  local kept = {}
+  local forwarded = {}
   for name, value in pairs(client_headers or {}) do
-    if emulated_headers[name:lower()] then kept[name:lower()] = value end
+    if emulated_headers[name:lower()] then forwarded[name:lower()] = value end
   end
   for name, value in pairs(headers) do
-    if http_headers[name:lower()] then kept[name:lower()] = value end
+    if http_headers[name:lower()] then forwarded[name:lower()] = value end
   end
-  if next(kept) then mix.connection():set_context_value(HEADERS, kept) end
+  if next(forwarded) then mix.connection():set_context_value(HEADERS, forwarded) end
 end
 
 -- Stores the parts of an on_connect request that every later proxy request needs.

@@ -5,13 +5,13 @@
 --   if is_over_limit(conn:client_id()) then return end
 
 return function(limit)
-  local most = tonumber(limit) or error("expected a number of actions per second, got " .. tostring(limit), 2)
+  local max_per_second = tonumber(limit) or error("expected a number of actions per second, got " .. tostring(limit), 2)
   -- Only the counts for the current second are stored.
-  local second, counts = 0, {}
-  return function(who)
+  local current_second, counts = 0, {}
+  return function(key)
     local now = mix.now_ms() // 1000
-    if now ~= second then second, counts = now, {} end
-    counts[who] = (counts[who] or 0) + 1
-    return counts[who] > most
+    if now ~= current_second then current_second, counts = now, {} end
+    counts[key] = (counts[key] or 0) + 1
+    return counts[key] > max_per_second
   end
 end

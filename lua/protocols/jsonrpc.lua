@@ -12,12 +12,12 @@ function jsonrpc.encode_table(value)
   return str .. "\n"
 end
 
-local function refuse(id, code, message)
+local function send_error(id, code, message)
   local conn = mix.socket.tcp()
   conn:send(mix.json_encode({ jsonrpc = "2.0", id = id, error = { code = code, message = message } }) .. "\n")
 end
 
-local function is_id(id)
+local function is_valid_id(id)
   return type(id) == "string" or type(id) == "number" or id == nil or id == mix.null
 end
 
@@ -27,14 +27,14 @@ function jsonrpc.decode(packet)
   if line == nil or line == "" then return nil end
   local request, err = mix.json_decode(line)
   if err then
-    refuse(mix.null, -32700, "Parse error: " .. err)
+    send_error(mix.null, -32700, "Parse error: " .. err)
     return nil
   end
-  local known = type(request) == "table" and is_id(request.id)
-  local version = known and request.jsonrpc
-  if not known or version ~= nil and version ~= "2.0" or type(request.method) ~= "string" then
-    local id = known and request.id or mix.null
-    refuse(id, -32600, 'Invalid Request: expected {"jsonrpc":"2.0","method":"…","id":1}; batches are not supported')
+  local has_valid_id = type(request) == "table" and is_valid_id(request.id)
+  local version = has_valid_id and request.jsonrpc
+  if not has_valid_id or version ~= nil and version ~= "2.0" or type(request.method) ~= "string" then
+    local id = has_valid_id and request.id or mix.null
+    send_error(id, -32600, 'Invalid Request: expected {"jsonrpc":"2.0","method":"…","id":1}; batches are not supported')
     return nil
   end
   return request

@@ -8,26 +8,26 @@ text.max_line = math.huge
 
 -- Returns the length of the first line. Scans in growing chunks, because the buffer may hold thousands of lines.
 function text.input(buf)
-  local length, seen, piece = buf:length(), 0, 256
-  while seen < length and seen <= text.max_line do
-    local size = math.min(piece, length - seen)
-    local at = buf:read(size):find("\n", 1, true)
-    if at then
-      seen = seen + at
-      return seen <= text.max_line and seen or -1
+  local length, scanned, chunk_size = buf:length(), 0, 256
+  while scanned < length and scanned <= text.max_line do
+    local size = math.min(chunk_size, length - scanned)
+    local newline = buf:read(size):find("\n", 1, true)
+    if newline then
+      scanned = scanned + newline
+      return scanned <= text.max_line and scanned or -1
     end
-    seen, piece = seen + size, piece * 2
+    scanned, chunk_size = scanned + size, chunk_size * 2
   end
-  return seen <= text.max_line and 0 or -1
+  return scanned <= text.max_line and 0 or -1
 end
 
 -- Any web page can make a browser send an HTTP request to a local port. Closing the connection at the request line
 -- prevents the request body from being run as commands.
-local HTTP = "^%u+ %S+ HTTP/1%.[01]$"
+local HTTP_REQUEST_LINE = "^%u+ %S+ HTTP/1%.[01]$"
 
 function text.decode(packet)
   local line = packet:gsub("\r?\n$", "")
-  if not line:find(HTTP) then return line end
+  if not line:find(HTTP_REQUEST_LINE) then return line end
   mix.socket.tcp():close()
 end
 

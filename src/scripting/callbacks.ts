@@ -98,7 +98,11 @@ export class Callbacks {
     if (this.defines('on_sse'))
       return this.judge(state, request, channels, (verdict) => this.decide(state, verdict, done));
     this.forgetUnopened(state);
-    done({ accept: false, status: 404, body: 'Server-sent events are disabled: the listener\'s script does not define on_sse.\n' });
+    done({
+      accept: false,
+      status: 404,
+      body: "Server-sent events are disabled: the listener's script does not define on_sse.\n",
+    });
   }
 
   private judge(
@@ -190,7 +194,7 @@ export class Callbacks {
     const state = connection.scriptState as ConnectionState;
     if (question.concurrent) this.parts.scheduler.later(() => this.runQuestion(state, question));
     else if (this.order.free(state)) this.runQuestion(state, question);
-    else this.order.add(state, { kind: 'question', question });
+    else this.order.add(state, { kind: 'hook', call: question });
   }
 
   private runQuestion(state: ConnectionState, question: HookCall): void {
@@ -202,7 +206,7 @@ export class Callbacks {
       question.done(typeof answers === 'string' ? null : answers);
       if (!question.concurrent) this.order.ended(state);
     };
-    this.start(state, 'question', after, (L) => pushQuestion(this.parts.vm.stack, L, question), true, question.name);
+    this.start(state, 'hook', after, (L) => pushQuestion(this.parts.vm.stack, L, question), true, question.name);
   }
 
   // All listeners.
@@ -261,7 +265,7 @@ export class Callbacks {
     const state = connection.scriptState as ConnectionState;
     const after: After = (rest, outcome) => {
       if (outcome === NO_MEMORY) done(NO_MEMORY.error);
-      else if (outcome.error !== null) done('the connection\'s script failed; see the log for details');
+      else if (outcome.error !== null) done("the connection's script failed; see the log for details");
       else done(outcome.results > 0 ? vm.stack.checkText(rest.L, 1) : null);
     };
     const push = (L: number): number => {
@@ -284,7 +288,7 @@ export class Callbacks {
     if (pending.kind === 'message') this.runMessage(state, pending.payload, pending.binary);
     else if (pending.kind === 'bytes') this.runFrames(state);
     else if (pending.kind === 'ended') state.connection.close();
-    else if (pending.kind === 'question') this.runQuestion(state, pending.question);
+    else if (pending.kind === 'hook') this.runQuestion(state, pending.call);
     else if (state.farewell === null) this.parts.connections.drop(state);
     else {
       const name = state.farewell;

@@ -13,13 +13,13 @@ export type QueuedEvent =
   | { readonly kind: 'bytes' }
   /** The client has finished sending. */
   | { readonly kind: 'ended' }
-  | { readonly kind: 'question'; readonly question: HookCall }
+  | { readonly kind: 'hook'; readonly call: HookCall }
   | { readonly kind: 'closed'; readonly error: string | null };
 
 export class ConnectionState implements InboundSource {
   /** True while a callback for this connection is running or suspended. */
   busy = false;
-  /** `next` of callback-queue.ts is at work. */
+  /** True while CallbackQueue is running this connection's queued events. */
   draining = false;
   paused = false;
   closed = false;

@@ -10,7 +10,7 @@ export function contextFunctions(
 ): Record<string, HostFunction> {
   return {
     /** Counts a write that exceeded the context size limit. */
-    refused() {
+    count_overflow() {
       meter.count('drops_total', 1, 'context_full');
       return 0;
     },
@@ -53,7 +53,7 @@ export function contextFunctions(
       });
     },
     /** Returns a new empty table, which is marked as an empty array if the argument is. */
-    same_emptiness(L) {
+    empty_like(L) {
       if (stack.isEmptyArray(L, 1)) stack.pushEmptyArray(L);
       else stack.createTable(L, 0, 0);
       return 1;

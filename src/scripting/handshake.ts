@@ -1,6 +1,5 @@
 /** Converts an upgrade request to the arguments of `on_handshake`, and its results to a decision. */
 import type { HandshakeRequest } from '../core/connection.js';
-import { headerName } from './header-name.js';
 import type { HostFunction } from './lua-api/module.js';
 import { LUA_TYPE, type Stack } from './vm/stack.js';
 
@@ -85,4 +84,24 @@ function chosen(stack: Stack, L: number, at: number, { headers }: HandshakeReque
     .flatMap(([, value]) => value.split(','));
   if (type === LUA_TYPE.string && offered.some((one) => one.trim() === protocol)) return { accept: true, protocol };
   return `on_handshake chose the subprotocol ${protocol}, which the client did not offer`;
+}
+
+/** Names that do not simply capitalize the letter after each hyphen. */
+const IRREGULAR_NAMES: ReadonlyMap<string, string> = new Map(
+  [
+    'Sec-WebSocket-Accept',
+    'Sec-WebSocket-Extensions',
+    'Sec-WebSocket-Key',
+    'Sec-WebSocket-Protocol',
+    'Sec-WebSocket-Version',
+    'DNT',
+    'ETag',
+    'TE',
+    'WWW-Authenticate',
+  ].map((name) => [name.toLowerCase(), name]),
+);
+
+/** Restores the conventional capitalization of a lowercase header name, such as `User-Agent`. */
+export function headerName(lowerCase: string): string {
+  return IRREGULAR_NAMES.get(lowerCase) ?? lowerCase.replace(/(?<=^|-)[a-z]/g, (letter) => letter.toUpperCase());
 }

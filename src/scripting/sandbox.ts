@@ -24,7 +24,7 @@ function guards({ stack, cpu }: Vm): Record<string, HostFunction> {
       return 0;
     },
     /** Tells the CPU limit which coroutine runs next. */
-    at(L) {
+    enter(L) {
       cpu.enter(stack.lua.lua_tothread(L, 1));
       return 0;
     },

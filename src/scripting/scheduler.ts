@@ -132,9 +132,7 @@ export class Scheduler<Owner> {
   wait(L: number, start: (resume: Resume) => void): number {
     const thread = this.running;
     if (thread === null || !thread.mayWait) {
-      throw new ScriptError(
-        'asynchronous calls are not possible at the top level of a script or in protocol_encode',
-      );
+      throw new ScriptError('asynchronous calls are not possible at the top level of a script or in protocol_encode');
     }
     if (this.vm.stack.lua.lua_isyieldable(L) === 0) {
       throw new ScriptError(
@@ -219,7 +217,9 @@ export class Scheduler<Owner> {
       return lua.lua_resume(thread.L, from === 0 ? this.vm.L : from, args, this.out);
     } catch (thrown) {
       lua.stackRestore(stack);
-      this.vm.log.error('unexpected JavaScript exception in the Lua VM', { error: String((thrown as Error).stack ?? thrown) });
+      this.vm.log.error('unexpected JavaScript exception in the Lua VM', {
+        error: String((thrown as Error).stack ?? thrown),
+      });
       return LUA_BROKEN;
     }
   }
@@ -243,7 +243,10 @@ export class Scheduler<Owner> {
     }
     this.counts.errors++;
     if (status === LUA_BROKEN)
-      return thread.done(thread, { results: 0, error: 'the callback was aborted by an internal error; see the previous log entry' });
+      return thread.done(thread, {
+        results: 0,
+        error: 'the callback was aborted by an internal error; see the previous log entry',
+      });
     const error = this.explain(thread, status);
     this.unwind(thread);
     if (stopped) this.vm.cpu.calm(thread.L);

@@ -57,7 +57,8 @@ export class ScriptErrors {
       this.notLogged++;
       return false;
     }
-    if (this.notLogged > 0) this.host.log.error('some script errors were not logged because of rate limiting', { notLogged: this.notLogged });
+    if (this.notLogged > 0)
+      this.host.log.error('some script errors were not logged because of rate limiting', { notLogged: this.notLogged });
     this.notLogged = 0;
     return true;
   }

@@ -19,7 +19,7 @@ export const CALLBACK_NAMES = {
   frame: 'on_message',
   encode: 'protocol_encode',
   publication: 'on_publish',
-  question: 'a callback',
+  hook: 'a callback',
   presence: 'on_presence',
 } as const;
 export type EntryName = keyof typeof CALLBACK_NAMES;

@@ -183,7 +183,7 @@ function makeMethods(
   vm.compileOwn(luaFile('context'), 'context');
   vm.pushFunctions(L, contextFunctions(moduleHost, connections));
   stack.pushCount(L, contextBytes);
-  stack.setField(L, 'most');
+  stack.setField(L, 'max_bytes');
   vm.pushFunctions(L, connectionMethods(moduleHost, connections, host));
   stack.pushValue(L, -1);
   const ofConnections = stack.keep(L);

@@ -52,67 +52,73 @@ const open = (node: typeof first, which: number, path: string) => Client.open(no
 
 t.test('CONNMIX chat room: 1002 and 1002.0 name the same room, and an HTTP broadcast reaches it', async (t) => {
   const [ann, bob] = [await open(first, ROOMS, '/rooms'), await open(second, ROOMS, '/rooms')];
-  t.same(await ann.ask('{"op":"join","room_id":1002}'), { status: 'success' });
-  t.same(await bob.ask('{"op":"join","room_id":1002.0}'), { status: 'success' });
-  t.same(await ann.ask('{"op":"join","room_id":null}'), { error: 'which room?' });
-  t.same(await bob.ask('{"op":"send","msg":"Hello"}'), { status: 'success' });
+  t.strictSame(await ann.ask('{"op":"join","room_id":1002}'), { status: 'success' });
+  t.strictSame(await bob.ask('{"op":"join","room_id":1002.0}'), { status: 'success' });
+  t.strictSame(await ann.ask('{"op":"join","room_id":null}'), { error: 'which room?' });
+  t.strictSame(await bob.ask('{"op":"send","msg":"Hello"}'), { status: 'success' });
   const [told, heard] = [await ann.text(), await bob.text()];
   t.match(JSON.parse(told), { client_id: /^\d+$/, msg: 'Hello' });
   t.equal(told, heard);
   t.equal(await post(second, '/v1/mesh/publish', { c: 'room:1002', d: 'all', t: '' }), '{"E":null,"r":{"s":2,"f":0}}');
-  t.same([await ann.text(), await bob.text()], ['all', 'all']);
-  t.same(await bob.ask('{"op":"quit"}'), { status: 'success' });
+  t.strictSame([await ann.text(), await bob.text()], ['all', 'all']);
+  t.strictSame(await bob.ask('{"op":"quit"}'), { status: 'success' });
   t.equal(await post(first, '/v1/mesh/publish', { c: 'room:1002', d: 'x', t: null }), '{"E":null,"r":{"s":1,"f":0}}');
 });
 
-t.test('CONNMIX on_handshake: accepts the client early if the script sends to it, subscribes it or closes it', async (t) => {
-  const user = await open(first, ROOMS, '/rooms?uid=7');
-  t.equal(await user.text(), 'welcome');
-  t.equal(await post(second, '/v1/mesh/publish', { c: 'user:7', d: 'hello' }), '{"E":null,"r":{"s":1,"f":0}}');
-  t.equal(await user.text(), 'hello');
-  const nobody = await open(second, ROOMS, '/rooms?token=nobody');
-  t.same(await nobody.closed, { code: 4401, reason: 'who?' });
-});
+t.test(
+  'CONNMIX on_handshake: accepts the client early if the script sends to it, subscribes it or closes it',
+  async (t) => {
+    const user = await open(first, ROOMS, '/rooms?uid=7');
+    t.equal(await user.text(), 'welcome');
+    t.equal(await post(second, '/v1/mesh/publish', { c: 'user:7', d: 'hello' }), '{"E":null,"r":{"s":1,"f":0}}');
+    t.equal(await user.text(), 'hello');
+    const nobody = await open(second, ROOMS, '/rooms?token=nobody');
+    t.strictSame(await nobody.closed, { code: 4401, reason: 'who?' });
+  },
+);
 
 t.test('CONNMIX message center: authenticates over HTTP and subscribes to private and public channels', async (t) => {
   const ann = await open(second, ROOMS, '/rooms');
-  t.same(await ann.ask('{"op":"auth","token":null}'), { code: 1, msg: 'no user' });
-  t.same(await ann.ask('{"op":"subscribe","channel":"@balance"}'), { code: 1, msg: 'Not Auth' });
-  t.same(await ann.ask('{"op":"subscribe","channel":null}'), { code: 1, msg: '?' });
-  t.same(await ann.ask('{"op":"auth","token":"ann"}'), { result: true });
-  t.same(await ann.ask('{"op":"subscribe","channel":"@balance"}'), { result: true });
-  t.same(await ann.ask('{"op":"subscribe","channel":"BTC@depth"}'), { result: true });
-  t.same(asked, [
+  t.strictSame(await ann.ask('{"op":"auth","token":null}'), { code: 1, msg: 'no user' });
+  t.strictSame(await ann.ask('{"op":"subscribe","channel":"@balance"}'), { code: 1, msg: 'Not Auth' });
+  t.strictSame(await ann.ask('{"op":"subscribe","channel":null}'), { code: 1, msg: '?' });
+  t.strictSame(await ann.ask('{"op":"auth","token":"ann"}'), { result: true });
+  t.strictSame(await ann.ask('{"op":"subscribe","channel":"@balance"}'), { result: true });
+  t.strictSame(await ann.ask('{"op":"subscribe","channel":"BTC@depth"}'), { result: true });
+  t.strictSame(asked, [
     ['{"token":""}', 'Basic Z2F0ZTp3YXk=', 'rooms'],
     ['{"token":"ann"}', 'Basic Z2F0ZTp3YXk=', 'rooms'],
   ]);
   t.match(await ann.ask('{"op":"subscribe","channel":"a b@depth"}'), { code: 1, msg: /must not contain white space/ });
   const long = `${'d'.repeat(1000)}@depth`;
-  t.same(await ann.ask({ op: 'subscribe', channel: long }), { result: true });
+  t.strictSame(await ann.ask({ op: 'subscribe', channel: long }), { result: true });
   for (const channel of ['ex:1001@balance', 'ex:BTC@depth', `ex:${long}`]) {
     t.equal(await post(first, '/v1/mesh/publish', { c: channel, d: channel }), '{"E":null,"r":{"s":1,"f":0}}');
     t.equal(await ann.text(), channel);
   }
 });
 
-t.test('CONNMIX 1.0.3 Lua protocol: calls on_handshake for the upgrade and sends text and binary messages', async (t) => {
-  const device = await open(first, NEW, '/new/x?token=1');
-  device.send('hi');
-  t.equal(await device.text(), 'GET /new/x websocket true');
-  device.send(Buffer.from([0, 255, 10]));
-  t.same(await device.next(), { data: Buffer.from([0, 255, 10]), binary: true });
-  await t.rejects(open(second, NEW, '/new?token=wrong'), { message: /401/ });
-  t.same(
-    lines.filter(({ level }) => level === 'error'),
-    [],
-  );
-  await t.rejects(open(second, NEW, '/new?token=failed'), { message: /500/ });
-  const [told] = lines.splice(
-    lines.findIndex(({ level }) => level === 'error'),
-    1,
-  );
-  t.match(told.fields, { error: /on_handshake returned nil and / });
-});
+t.test(
+  'CONNMIX 1.0.3 Lua protocol: calls on_handshake for the upgrade and sends text and binary messages',
+  async (t) => {
+    const device = await open(first, NEW, '/new/x?token=1');
+    device.send('hi');
+    t.equal(await device.text(), 'GET /new/x websocket true');
+    device.send(Buffer.from([0, 255, 10]));
+    t.strictSame(await device.next(), { data: Buffer.from([0, 255, 10]), binary: true });
+    await t.rejects(open(second, NEW, '/new?token=wrong'), { message: /401/ });
+    t.strictSame(
+      lines.filter(({ level }) => level === 'error'),
+      [],
+    );
+    await t.rejects(open(second, NEW, '/new?token=failed'), { message: /500/ });
+    const [told] = lines.splice(
+      lines.findIndex(({ level }) => level === 'error'),
+      1,
+    );
+    t.match(told.fields, { error: /on_handshake returned nil and / });
+  },
+);
 
 /** Starts the PHP backend and returns functions that read its output and stop it. */
 async function backEnd(): Promise<{ child: ChildProcess; line(): Promise<string>; stop(): Promise<unknown> }> {
@@ -138,40 +144,40 @@ t.test(
   { skip: missing('php', '--version') },
   async (t) => {
     const php = await backEnd();
-    t.same([await php.line(), await php.line()].sort(), ['connected node-1', 'connected node-2']);
+    t.strictSame([await php.line(), await php.line()].sort(), ['connected node-1', 'connected node-2']);
     const [ann, bob] = [await open(first, OLD, '/old?x=1'), await open(second, OLD, '/old')];
     const handshake = { kind: 'handshake', uid: 0, agent: '', kept: true };
-    t.same([JSON.parse(await php.line()), JSON.parse(await php.line())], [handshake, handshake]);
+    t.strictSame([JSON.parse(await php.line()), JSON.parse(await php.line())], [handshake, handshake]);
     await t.rejects(open(first, OLD, '/elsewhere'), { message: /404/ });
     t.match(JSON.parse(await php.line()), { kind: 'close', uid: 0 });
 
-    t.same(await ann.ask('{"op":"subscribe","args":["room"]}'), { op: 'subscribe', error: 'No access' });
-    t.same(await ann.ask('{"op":"login","args":["ann","open"]}'), { op: 'login', uid: 1 });
-    t.same(await bob.ask('{"op":"login","args":["bob","open"]}'), { op: 'login', uid: 2 });
+    t.strictSame(await ann.ask('{"op":"subscribe","args":["room"]}'), { op: 'subscribe', error: 'No access' });
+    t.strictSame(await ann.ask('{"op":"login","args":["ann","open"]}'), { op: 'login', uid: 1 });
+    t.strictSame(await bob.ask('{"op":"login","args":["bob","open"]}'), { op: 'login', uid: 2 });
     // After the "success" response, an immediate publish on the other node must reach Bob.
     for (let i = 0; i < 20; i++) {
-      t.same(await bob.ask(`{"op":"subscribe","args":["room-${i}"]}`), { op: 'subscribe', success: true });
+      t.strictSame(await bob.ask(`{"op":"subscribe","args":["room-${i}"]}`), { op: 'subscribe', success: true });
       t.equal(await post(first, '/v1/mesh/publish', { c: `room-${i}`, d: `${i}` }), '{"E":null,"r":{"s":1,"f":0}}');
       t.equal(await bob.text(), `${i}`);
     }
-    t.same(await ann.ask('{"op":"subscribe","args":["room-1","news"]}'), { op: 'subscribe', success: true });
+    t.strictSame(await ann.ask('{"op":"subscribe","args":["room-1","news"]}'), { op: 'subscribe', success: true });
     bob.send('{"op":"say","args":["room-1","Grüße"]}');
-    t.same(
+    t.strictSame(
       [await ann.text(), JSON.parse(await bob.text()).data],
       ['{"channel":"room-1","data":"2: Gr\\u00fc\\u00dfe"}', '2: Grüße'],
     );
-    t.same(JSON.parse(await bob.text()), { op: 'say', success: true });
-    t.same(await ann.ask('{"op":"unsubscribe","args":["room-1"]}'), { op: 'unsubscribe', success: true });
+    t.strictSame(JSON.parse(await bob.text()), { op: 'say', success: true });
+    t.strictSame(await ann.ask('{"op":"unsubscribe","args":["room-1"]}'), { op: 'unsubscribe', success: true });
     t.equal(await post(second, '/v1/mesh/publish', { c: 'room-1', d: 'x' }), '{"E":null,"r":{"s":1,"f":0}}');
     t.equal(await bob.text(), 'x');
-    t.same(await ann.ask('{"op":"context"}'), { op: 'context', success: true });
+    t.strictSame(await ann.ask('{"op":"context"}'), { op: 'context', success: true });
 
     ann.close();
     t.match(JSON.parse(await php.line()), { kind: 'close', uid: 1 });
     bob.socket.terminate();
     t.match(JSON.parse(await php.line()), { kind: 'close', uid: 2 });
-    t.same(await php.stop(), [0, null]);
-    t.same(
+    t.strictSame(await php.stop(), [0, null]);
+    t.strictSame(
       lines.filter(({ level }) => level === 'error'),
       [],
     );

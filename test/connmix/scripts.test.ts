@@ -123,10 +123,10 @@ t.test('CONNMIX scripts: callbacks receive the documented arguments', async (t) 
   });
   const bytes = Buffer.from(Array.from({ length: 256 }, (_, i) => i));
   phone.send(bytes);
-  t.same(await phone.next(), { data: Buffer.from(bytes).reverse(), binary: true });
+  t.strictSame(await phone.next(), { data: Buffer.from(bytes).reverse(), binary: true });
 
   const meter = await Packets.open(first);
-  t.same(await meter.ask({ op: 'context' }), {
+  t.strictSame(await meter.ask({ op: 'context' }), {
     connected: String(BigInt(seen.client_id as string) + 1n),
     address: `127.0.0.1:${meter.socket.localPort}`,
   });
@@ -149,38 +149,38 @@ t.test(
 
     phone.send({ op: 'login', token: '7', name: 'Ann' });
     const [topic, phoneId, user] = await popped(queues[0]);
-    t.same([topic, user], ['login', { id: 7, channels: 2 }]);
+    t.strictSame([topic, user], ['login', { id: 7, channels: 2 }]);
     meter.send({ op: 'login', token: '8', name: 'Bob' });
     const [, meterId, meterUser] = await popped(queues[1]);
-    t.same(meterUser, { id: 8, channels: 2 });
+    t.strictSame(meterUser, { id: 8, channels: 2 });
     t.match(await other.ask({ op: 'publish', channel: 'everyone', data: 'too early' }), {
       success: 0,
       fail: 0,
       finish: true,
     });
-    t.same([phone.rest().length, meter.rest().length], [0, 0], 'both logins are waiting for a context value');
+    t.strictSame([phone.rest().length, meter.rest().length], [0, 0], 'both logins are waiting for a context value');
 
     t.equal(await letIn(second, phoneId, 1007), '{"E":null,"r":{"s":true}}');
     t.equal(await letIn(first, meterId, 1008), '{"E":null,"r":{"s":true}}');
-    t.same(JSON.parse(await phone.text()), { op: 'login', success: true, uid: 1007, queued: 1, name: 'Ann' });
+    t.strictSame(JSON.parse(await phone.text()), { op: 'login', success: true, uid: 1007, queued: 1, name: 'Ann' });
     t.match(JSON.parse(await meter.next()), { op: 'login', success: true, uid: 1008, name: 'Bob' });
-    t.same(asked.slice(1), [
+    t.strictSame(asked.slice(1), [
       ['/user?token=7', 'websocket', 'session=s1'],
       ['/user?token=8', 'tcp', 'session=s1'],
     ]);
 
     t.match(await other.ask({ op: 'publish', channel: 'everyone', data: 'Grüße' }), { success: 2, fail: 0 });
-    t.same(await phone.next(), { data: Buffer.from('Grüße'), binary: false });
+    t.strictSame(await phone.next(), { data: Buffer.from('Grüße'), binary: false });
     t.equal(await meter.next(), 'Grüße');
     t.match(await meter.ask({ op: 'publish', channel: 'user:7', data: 'from TCP' }), { success: 1, fail: 0 });
     t.equal(await phone.text(), 'from TCP');
-    t.same(await phone.ask({ op: 'send', client_id: meterId, data: 'only you' }), { sent: true });
+    t.strictSame(await phone.ask({ op: 'send', client_id: meterId, data: 'only you' }), { sent: true });
     t.equal(await meter.next(), 'only you');
 
     phone.close();
-    t.same(await popped(queues[0]), ['closed', phoneId, { client_id: phoneId, kind: 'nil', uid: 1007 }]);
+    t.strictSame(await popped(queues[0]), ['closed', phoneId, { client_id: phoneId, kind: 'nil', uid: 1007 }]);
     meter.socket.end();
-    t.same(await popped(queues[1]), ['closed', meterId, { client_id: meterId, kind: 'nil', uid: 1008 }]);
+    t.strictSame(await popped(queues[1]), ['closed', meterId, { client_id: meterId, kind: 'nil', uid: 1008 }]);
     t.match(await other.ask({ op: 'publish', channel: 'everyone', data: 'x' }), { success: 0, fail: 0 });
     t.match(await other.ask({ op: 'send', client_id: phoneId, data: 'x' }), { sent: false, error: /./ });
   },
@@ -190,7 +190,7 @@ t.test('CONNMIX scripts: on_close receives the close reason', async (t) => {
   const reason = async (end: () => void): Promise<unknown> => {
     end();
     const [topic, client, { client_id, kind, err, uid }] = await popped(queues[0]);
-    t.same([topic, client_id, uid], ['closed', client, undefined]);
+    t.strictSame([topic, client_id, uid], ['closed', client, undefined]);
     return err ?? kind;
   };
   const [cut, closed] = [await web(first), await web(first)];

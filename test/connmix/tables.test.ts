@@ -223,12 +223,12 @@ t.test('CONNMIX WebSocket API: supports every call and error code for a client o
     if (typeof ours === 'string') t.equal(answer, ours, documented);
     else t.match(answer, ours, documented);
   }
-  t.same(await there.next(), { data: Buffer.from('data'), binary: false });
-  t.same(await there.next(), { data: Buffer.from([0, 255]), binary: true });
+  t.strictSame(await there.next(), { data: Buffer.from('data'), binary: false });
+  t.strictSame(await there.next(), { data: Buffer.from([0, 255]), binary: true });
   t.equal(await there.text(), 'data');
   there.send('return mix.websocket():context()');
   t.equal(await there.text(), '{"user_id":10000}');
-  t.same(there.rest(), []);
+  t.strictSame(there.rest(), []);
   api.close();
 });
 
@@ -255,7 +255,7 @@ t.test('CONNMIX queue: delivers a pushed value to the consumer on the same node'
     `return mix.queue.push("topic1", { frame = { type = "text", data = "json str", finish = true }, n = 10 / 2 })`,
   );
   t.equal(await here.text(), '1');
-  t.same(JSON.parse(await mine.text()), {
+  t.strictSame(JSON.parse(await mine.text()), {
     e: 'queue.pop',
     p: { n: 'node-1', c: hereId, t: 'topic1', d: { frame: { type: 'text', data: 'json str', finish: true }, n: 5 } },
     id: null,
@@ -269,7 +269,7 @@ t.test('CONNMIX discovery: each node lists all nodes', async (t) => {
     const get = async (path: string) => (await fetch(`http://${node.addresses.grpc}${path}`)).json();
     t.match(await get('/version'), { apis: ['v1'] });
     const { nodes } = (await get('/v1/nodes')) as { nodes: { id: string; api_server: string }[] };
-    t.same(
+    t.strictSame(
       nodes.sort((a, b) => (a.id < b.id ? -1 : 1)),
       [
         { id: 'node-1', api_server: first.addresses.api },
@@ -279,10 +279,7 @@ t.test('CONNMIX discovery: each node lists all nodes', async (t) => {
   }
 });
 
-t.test(
-  'CONNMIX configuration: the migration guide mentions every key',
-  async (t) => {
-    const page = readFileSync(new URL('../../docs/compatibility/connmix.md', import.meta.url), 'utf8');
-    for (const key of Object.keys(KEYS)) t.ok(page.includes(key.split('.').at(-1)!), key);
-  },
-);
+t.test('CONNMIX configuration: the migration guide mentions every key', async (t) => {
+  const page = readFileSync(new URL('../../docs/compatibility/connmix.md', import.meta.url), 'utf8');
+  for (const key of Object.keys(KEYS)) t.ok(page.includes(key.split('.').at(-1)!), key);
+});

@@ -47,46 +47,46 @@ async function ask({ connect, say }: Lab, request: object, connection = connect(
 const publish = (channel: string) => ({ op: 'publish', channel, data: 'x' });
 const subscribe = (channel: string | string[]) => ({ op: 'subscribe', channel });
 
-t.test('access.lua: without rules, allows all subscriptions, and allows publishing only on a loopback listener', async (t) => {
-  const [local, world] = [await open(t, {}, { bind: '127.0.0.1' }), await open(t)];
-  t.equal(await ask(local, publish('a')), 'ok');
-  t.equal(await ask(world, subscribe('a')), 'ok');
-  t.match(await ask(world, publish('a')), /clients may not publish to a/);
-  t.match(world.host.lines, [
-    { level: 'info', message: /clients cannot publish on this listener; set clients.publish/ },
-  ]);
-  t.same(local.host.lines, []);
-});
-
 t.test(
-  'access.lua: denies publishes from cross-origin pages on a loopback listener',
+  'access.lua: without rules, allows all subscriptions, and allows publishing only on a loopback listener',
   async (t) => {
-    const [local, ruled] = [
-      await open(t, {}, { bind: '127.0.0.1' }),
-      await open(t, { publish: 'a' }, { bind: '127.0.0.1' }),
-    ];
-    const from = async (here: Lab, origin: string) =>
-      ask(here, publish('a'), (await knock(here, '', '', origin)).connection);
-    for (const own of [
-      '',
-      'http://localhost:3000',
-      'http://127.0.0.1',
-      'http://[::1]:80',
-      'http://a.localhost',
-      'file://',
-    ])
-      t.equal(await from(local, own), 'ok', own);
-    for (const other of [
-      'https://a.test',
-      'null',
-      'http://127.0.0.1.a.test',
-      'http://localhost.a.test:80',
-      'http://xlocalhost',
-    ])
-      t.match(await from(local, other), /pages of other sites may not publish/, other);
-    t.equal(await from(ruled, 'https://a.test'), 'ok');
+    const [local, world] = [await open(t, {}, { bind: '127.0.0.1' }), await open(t)];
+    t.equal(await ask(local, publish('a')), 'ok');
+    t.equal(await ask(world, subscribe('a')), 'ok');
+    t.match(await ask(world, publish('a')), /clients may not publish to a/);
+    t.match(world.host.lines, [
+      { level: 'info', message: /clients cannot publish on this listener; set clients.publish/ },
+    ]);
+    t.strictSame(local.host.lines, []);
   },
 );
+
+t.test('access.lua: denies publishes from cross-origin pages on a loopback listener', async (t) => {
+  const [local, ruled] = [
+    await open(t, {}, { bind: '127.0.0.1' }),
+    await open(t, { publish: 'a' }, { bind: '127.0.0.1' }),
+  ];
+  const from = async (here: Lab, origin: string) =>
+    ask(here, publish('a'), (await knock(here, '', '', origin)).connection);
+  for (const own of [
+    '',
+    'http://localhost:3000',
+    'http://127.0.0.1',
+    'http://[::1]:80',
+    'http://a.localhost',
+    'file://',
+  ])
+    t.equal(await from(local, own), 'ok', own);
+  for (const other of [
+    'https://a.test',
+    'null',
+    'http://127.0.0.1.a.test',
+    'http://localhost.a.test:80',
+    'http://xlocalhost',
+  ])
+    t.match(await from(local, other), /pages of other sites may not publish/, other);
+  t.equal(await from(ruled, 'https://a.test'), 'ok');
+});
 
 t.test('access.lua: matches channel rules with wildcards and the {user} placeholder', async (t) => {
   const options = { token_hmac_secret: SECRET, subscribe: 'news.* user:{user}', publish: 'room.+%*' };
@@ -136,13 +136,14 @@ t.test('access.lua: requires a token in the URL or a header, and closes the conn
   t.match(forever.verdict, { accept: true });
   t.equal(forever.connection.user, 'ann');
   const { short, renewed } = await soonOver(here);
-  t.match(await ask(here, { op: 'login', token: await token({ sub: 'eve' }) }, renewed.connection), /another user's/);
-  const alive = setInterval(() => undefined, 1000);
+  t.match(
+    await ask(here, { op: 'login', token: await token({ sub: 'eve' }) }, renewed.connection),
+    /belongs to a different user/,
+  );
   while (short.connection.isOpen) await new Promise(setImmediate);
-  clearInterval(alive);
-  t.same(short.connection.closes, [{ code: 4401, reason: 'the token has expired' }]);
+  t.strictSame(short.connection.closes, [{ code: 4401, reason: 'the token has expired' }]);
   t.ok(renewed.connection.isOpen);
-  t.same(here.host.errors, []);
+  t.strictSame(here.host.errors, []);
 });
 
 t.test('access.lua: rejects invalid user tokens without raising a script error', async (t) => {
@@ -156,7 +157,7 @@ t.test('access.lua: rejects invalid user tokens without raising a script error',
     `?token=${await token({ sub: 'ann', channel: '$one' })}`,
   ])
     t.match((await knock(here, query)).verdict, { accept: false, status: 401 }, query.slice(0, 20));
-  t.same(here.host.errors, []);
+  t.strictSame(here.host.errors, []);
 });
 
 t.test('access.lua: requires the configured token issuer and audience', async (t) => {

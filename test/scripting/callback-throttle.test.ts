@@ -48,7 +48,7 @@ t.test('CallbackThrottle: flooding clients share 1/16 of the time equally on a b
   const part = (callbacks * CALLBACK_MS) / 600;
   t.ok(part > 0.058 && part < 0.067, `callbacks got ${part} ms per millisecond of other work`);
   const each = [...done.values()].map((count, i) => count - before[i]);
-  t.ok(Math.max(...each) - Math.min(...each) <= 64, `alike: ${each}`);
+  t.ok(Math.max(...each) - Math.min(...each) <= 64, `the shares are about equal: ${each}`);
   t.ok(pace.may(new ConnectionState({} as ScriptConnection, 4)), 'a new connection is served immediately');
 });
 

@@ -17,8 +17,8 @@ t.test('Callbacks: on_message receives and echoes messages byte for byte', async
   script.message(connection, Buffer.from('äöü'), false);
   script.message(connection, Buffer.alloc(0), false);
   script.message(connection, long, true);
-  t.same(host.errors, []);
-  t.same(connection.sent[0].bytes, bytes);
+  t.strictSame(host.errors, []);
+  t.strictSame(connection.sent[0].bytes, bytes);
   t.equal(connection.sent[0].binary, true);
   t.equal(connection.sent[1].text, 'äöü');
   t.equal(connection.sent[1].binary, false);
@@ -33,7 +33,7 @@ t.test('Callbacks: on_message receives type, data and finish', async (t) => {
   );
   const connection = connect();
   say(connection, 'x');
-  t.same(connection.texts, ['text x true']);
+  t.strictSame(connection.texts, ['text x true']);
 });
 
 t.test('Callbacks: on_handshake receives the request and accepts or rejects the client', async (t) => {
@@ -60,14 +60,14 @@ t.test('Callbacks: on_handshake receives the request and accepts or rejects the 
     if (refuse !== '') continue;
     const connection = host.connections.get('77')!;
     script.message(connection, Buffer.from('?'), false);
-    t.same(connection.texts, ['77 abc abc a=1; b=2 GET /?a=1 HTTP/1.1 localhost 127.0.0.1:40000']);
+    t.strictSame(connection.texts, ['77 abc abc a=1; b=2 GET /?a=1 HTTP/1.1 localhost 127.0.0.1:40000']);
   }
-  t.same(verdicts.get(''), { accept: true });
-  t.same(verdicts.get('plain'), { accept: false, status: 403, body: '' });
-  t.same(verdicts.get('full'), { accept: false, status: 429, body: 'slow down' });
+  t.strictSame(verdicts.get(''), { accept: true });
+  t.strictSame(verdicts.get('plain'), { accept: false, status: 403, body: '' });
+  t.strictSame(verdicts.get('full'), { accept: false, status: 429, body: 'slow down' });
   t.match(verdicts.get('error'), { accept: false, status: 500 });
   t.match(verdicts.get('failure'), { accept: false, status: 500 }, 'returning nil and an error rejects the client');
-  t.same(verdicts.get('wait'), { accept: false, status: 401, body: '' });
+  t.strictSame(verdicts.get('wait'), { accept: false, status: 401, body: '' });
 });
 
 t.test('Callbacks: messages that arrive while on_handshake is suspended keep their order', async (t) => {
@@ -85,7 +85,7 @@ t.test('Callbacks: messages that arrive while on_handshake is suspended keep the
   script.message(connection, Buffer.from('b'), false);
   host.release();
   t.equal(accepted, 1);
-  t.same(connection.texts, ['a', 'b']);
+  t.strictSame(connection.texts, ['a', 'b']);
 });
 
 t.test(
@@ -108,15 +108,15 @@ t.test(
       const verdicts: unknown[] = [];
       connection.onClose = () => script.closed(connection, null);
       script.handshake(connection, REQUEST, (verdict) => verdicts.push(verdict));
-      t.same(verdicts, [{ accept: true }], id);
+      t.strictSame(verdicts, [{ accept: true }], id);
       script.message(connection, Buffer.from('a'), false);
-      t.same(connection.texts, [], 'messages stay queued until on_handshake finishes');
+      t.strictSame(connection.texts, [], 'messages stay queued until on_handshake finishes');
       host.release();
       if (id === 'waits') script.setContextValue(connection, 'uid', 7, () => undefined);
-      t.same(verdicts.length, 1);
+      t.strictSame(verdicts.length, 1);
       const isIn = id === 'accepted' || id === 'waits';
-      t.same(connection.closes, isIn ? [] : [{ code: 1008, reason: 'refused by on_handshake' }], id);
-      if (isIn) t.same(connection.texts, ['a']);
+      t.strictSame(connection.closes, isIn ? [] : [{ code: 1008, reason: 'refused by on_handshake' }], id);
+      if (isIn) t.strictSame(connection.texts, ['a']);
     }
     const gone = host.open('gone');
     gone.isOpen = false;
@@ -143,8 +143,8 @@ t.test('Callbacks: close_after accepts and closes a client while on_handshake is
   });
   script.handshake(connection, REQUEST, (verdict) => verdicts.push(verdict));
   await closed;
-  t.same(verdicts, [{ accept: true }]);
-  t.same(connection.closes, [{ code: 4401, reason: 'late' }]);
+  t.strictSame(verdicts, [{ accept: true }]);
+  t.strictSame(connection.closes, [{ code: 4401, reason: 'late' }]);
 });
 
 t.test(
@@ -171,7 +171,7 @@ t.test(
     await new Promise((resolve) => setImmediate(resolve));
     t.equal(script.stats().connections, 0);
     const lines = host.lines.filter(({ level }) => level === 'info').map(({ message }) => message);
-    t.same(lines, ['sends 1006 abnormal closure', 'closed nil', 'aborted 1006 abnormal closure']);
+    t.strictSame(lines, ['sends 1006 abnormal closure', 'closed nil', 'aborted 1006 abnormal closure']);
   },
 );
 
@@ -181,7 +181,7 @@ t.test('Callbacks: rejecting a client cancels its close_after timer', async (t) 
   script.handshake(refused, REQUEST, () => undefined);
   // Timers with the same delay fire in the order in which they were started.
   await new Promise((resolve) => setTimeout(resolve, 0));
-  t.same(refused.closes, []);
+  t.strictSame(refused.closes, []);
 });
 
 t.test('Callbacks: on_close runs once, after all other callbacks, with the close reason', async (t) => {
@@ -197,9 +197,9 @@ t.test('Callbacks: on_close runs once, after all other callbacks, with the close
   script.message(broken, Buffer.from('a'), false);
   script.closed(broken, '1006 abnormal closure');
   script.closed(broken, 'again');
-  t.same(lines(), ['closed 1 nil 1']);
+  t.strictSame(lines(), ['closed 1 nil 1']);
   host.release();
-  t.same(lines(), ['closed 1 nil 1', 'message a', 'closed 2 1006 abnormal closure 2']);
+  t.strictSame(lines(), ['closed 1 nil 1', 'message a', 'closed 2 1006 abnormal closure 2']);
 });
 
 t.test('Callbacks: on_close runs after the callback that closed the connection', async (t) => {
@@ -211,8 +211,8 @@ t.test('Callbacks: on_close runs after the callback that closed the connection',
   const connection = connect();
   connection.onClose = () => script.closed(connection, null);
   script.message(connection, Buffer.from('a'), false);
-  t.same(connection.closes, [{ code: 4000, reason: 'bye' }]);
-  t.same(
+  t.strictSame(connection.closes, [{ code: 4000, reason: 'bye' }]);
+  t.strictSame(
     host.lines.map((line) => line.message),
     ['after close: connection closed', 'closed'],
   );
@@ -231,7 +231,11 @@ t.test('Connection methods: perform the operation or return a descriptive error'
   t.equal(run('return mix.websocket():unsubscribe()'), 'nil');
   t.match(host.subscriptions.at(-1), /- every channel$/);
   t.equal(run('return mix.websocket():psubscribe("room.*", "*")'), 'nil');
-  t.match(host.subscriptions.slice(-2), [/\+ {2}room\.\*$/, /\+ {2}\*$/], 'patterns use names that are invalid for channels');
+  t.match(
+    host.subscriptions.slice(-2),
+    [/\+ {2}room\.\*$/, /\+ {2}\*$/],
+    'patterns use names that are invalid for channels',
+  );
   t.equal(run('return mix.websocket():punsubscribe("room.*")'), 'nil');
   t.match(host.subscriptions.at(-1), /- {2}room\.\*$/);
   t.equal(run('return mix.websocket():punsubscribe()'), 'nil');
@@ -243,8 +247,8 @@ t.test('Connection methods: perform the operation or return a descriptive error'
   t.match(run('return mix.websocket():subscribe("a b")'), /white space/);
   t.match(run('return mix.websocket():subscribe(("x"):rep(1025))'), /at most 1024 bytes/);
   t.match(run('return mix.websocket():subscribe("\\xff")'), /a channel must be UTF-8/);
-  t.match(run('return mix.websocket():subscribe()'), /no channel was named/);
-  t.match(run('return mix.websocket():subscribe({})'), /no channel was named/);
+  t.match(run('return mix.websocket():subscribe()'), /no channel was given/);
+  t.match(run('return mix.websocket():subscribe({})'), /no channel was given/);
   t.match(run('return mix.websocket():subscribe({ 1 })'), /a channel must be a string, not number/);
   t.match(run('return mix.websocket():subscribe(true)'), /string expected, got boolean/);
   t.match(run('return mix.websocket():send("\\xff")'), /not valid UTF-8/);
@@ -256,7 +260,7 @@ t.test('Connection methods: perform the operation or return a descriptive error'
   t.match(run('return select(2, mix.connection("9"))'), /no connection 9 on this node/);
   host.subscribeOutcome = { ok: false, reason: 'timeout' };
   t.match(run('return mix.websocket():subscribe("a")'), /timeout/);
-  t.same(host.errors, []);
+  t.strictSame(host.errors, []);
 });
 
 t.test('Connection methods: on a closed connection, subscribe fails and unsubscribe succeeds', async (t) => {
@@ -280,7 +284,7 @@ t.test('Connection methods: on a closed connection, subscribe fails and unsubscr
       host.lines.at(-1)?.message,
       `${outcome}\ta ${kind} must not contain white space or control characters: "a b"`,
     );
-    t.same(host.subscriptions, [], 'the mesh is not called');
+    t.strictSame(host.subscriptions, [], 'the mesh is not called');
   }
 });
 
@@ -288,7 +292,7 @@ t.test('mix.connection: finds another local connection by its ID', async (t) => 
   const { connect, say } = await lab(t, 'function on_message(msg) mix.connection(msg.data):send("hello") end');
   const [one, two] = [connect('1'), connect('2')];
   say(one, '2');
-  t.same(two.texts, ['hello']);
+  t.strictSame(two.texts, ['hello']);
 });
 
 t.test('mix.mesh and mix.queue: publish, send and push, or return the reason for a failure', async (t) => {
@@ -297,7 +301,7 @@ t.test('mix.mesh and mix.queue: publish, send and push, or return the reason for
   t.equal(run('local s, f = mix.mesh.publish("c", "data") return s .. " " .. f'), '7 1');
   t.match(host.published.at(-1), { channel: 'c', text: 'data', binary: false });
   t.equal(run('return mix.mesh.publish_nowait("c", "\\0\\255", "binary")'), 'nil');
-  t.same(host.published.at(-1)?.bytes, Buffer.from([0, 255]));
+  t.strictSame(host.published.at(-1)?.bytes, Buffer.from([0, 255]));
   t.equal(run('local s, f, e = mix.mesh.publish("refused", "x") return s .. f .. e'), '00the queue is full');
   t.match(run('return (select(3, mix.mesh.publish("a b", "x")))'), /white space/);
   t.match(run('return (select(3, mix.mesh.publish("c", "\\xff")))'), /not valid UTF-8/);
@@ -337,7 +341,7 @@ t.test('Scheduler: resumes thousands of suspended callbacks in any order, each w
   const expected = ['a1', 'a2', 'a3', 'b1', 'b2', 'b3'];
   t.equal(connections.filter(({ texts }) => texts.join() === expected.join()).length, 3000);
   t.equal(script.stats().waiting, 0);
-  t.same(host.errors, []);
+  t.strictSame(host.errors, []);
 });
 
 t.test('Scheduler: an asynchronous call inside a coroutine suspends the whole callback', async (t) => {
@@ -358,12 +362,12 @@ t.test('Scheduler: an asynchronous call inside a coroutine suspends the whole ca
   host.immediate = false;
   const connection = connect();
   say(connection, '');
-  t.same(connection.texts, []);
+  t.strictSame(connection.texts, []);
   host.release();
-  t.same(connection.texts, ['x1']);
+  t.strictSame(connection.texts, ['x1']);
   host.release();
-  t.same(connection.texts, ['x1', 'ytrue1']);
-  t.same(host.errors, []);
+  t.strictSame(connection.texts, ['x1', 'ytrue1']);
+  t.strictSame(host.errors, []);
 });
 
 t.test('Scheduler: raises a clear error if a callback cannot be suspended', async (t) => {
@@ -387,33 +391,30 @@ t.test('Scheduler: fails only the callbacks that exceed the limit on suspended c
   host.immediate = false;
   for (let i = 0; i < 3; i++) say(connect(), '');
   t.equal(host.errors.length, 1);
-  t.match(host.errors[0], /entry\.lua:1: more than 2 callbacks wait/);
+  t.match(host.errors[0], /entry\.lua:1: more than 2 callbacks are waiting/);
 });
 
-t.test(
-  'CallbackQueue: pauses a client at the queue limit and disconnects it at twice the limit',
-  async (t) => {
-    const { connect, say, host, script } = await lab(
-      t,
-      'function on_message(msg) mix.mesh.publish("c", msg.data) end function on_close(id, err) print(err) end',
-      { pendingMessages: 10 },
-    );
-    host.immediate = false;
-    const connection = connect();
-    connection.onClose = () => script.closed(connection, null);
-    for (let i = 0; i < 11; i++) say(connection, String(i));
-    t.equal(connection.pauses, 1);
-    while (host.held.length > 0) host.release();
-    t.equal(connection.resumes, 1);
-    t.equal(host.published.map(({ text }) => text).join(), '0,1,2,3,4,5,6,7,8,9,10');
-    for (let i = 0; i < 60; i++) say(connection, 'x');
-    t.match(connection.closes[0], { code: 1013 });
-    t.equal(host.counts.get('drops_total:pending_messages'), 1);
-    t.equal(host.counts.get('lua_pauses_total'), 2);
-    while (host.held.length > 0) host.release();
-    t.equal(host.lines.at(-1)?.message, 'too many messages while a callback waits');
-  },
-);
+t.test('CallbackQueue: pauses a client at the queue limit and disconnects it at twice the limit', async (t) => {
+  const { connect, say, host, script } = await lab(
+    t,
+    'function on_message(msg) mix.mesh.publish("c", msg.data) end function on_close(id, err) print(err) end',
+    { pendingMessages: 10 },
+  );
+  host.immediate = false;
+  const connection = connect();
+  connection.onClose = () => script.closed(connection, null);
+  for (let i = 0; i < 11; i++) say(connection, String(i));
+  t.equal(connection.pauses, 1);
+  while (host.held.length > 0) host.release();
+  t.equal(connection.resumes, 1);
+  t.equal(host.published.map(({ text }) => text).join(), '0,1,2,3,4,5,6,7,8,9,10');
+  for (let i = 0; i < 60; i++) say(connection, 'x');
+  t.match(connection.closes[0], { code: 1013 });
+  t.equal(host.counts.get('drops_total:pending_messages'), 1);
+  t.equal(host.counts.get('lua_pauses_total'), 2);
+  while (host.held.length > 0) host.release();
+  t.equal(host.lines.at(-1)?.message, 'too many messages while a callback waits');
+});
 
 t.test(
   'CallbackQueue: disconnects the client with the oldest queued input when the node-wide limit is exceeded',
@@ -428,7 +429,11 @@ t.test(
     t.match(first.closes, [{ code: 1013, reason: /20000 bytes .* \(maxBufferedBytes\)/ }]);
     t.equal(host.counts.get('drops_total:unfinished'), 1);
     while (host.held.length > 0) host.release();
-    t.equal(host.published.length, 5, 'the first client\'s running message and all of the second client\'s messages are handled');
+    t.equal(
+      host.published.length,
+      5,
+      "the first client's running message and all of the second client's messages are handled",
+    );
     for (let i = 0; i < 5; i++) say(second, 'x'.repeat(4000));
     t.equal(second.closes.length, 0, 'handled messages no longer count against the limit');
   },
@@ -446,7 +451,7 @@ t.test('Script errors: are counted and logged with a traceback, and leave the co
     host.errors[0],
     /entry\.lua:2: attempt to index a nil value \(field 'y'\)\nstack traceback:\n.*entry\.lua:2: in .*inner.*\n.*entry\.lua:5/,
   );
-  t.same(connection.texts, ['fine']);
+  t.strictSame(connection.texts, ['fine']);
   t.equal(connection.closes.length, 0);
   t.equal(script.stats().errors, 1);
   t.equal(host.counts.get('lua_errors_total:on_message'), 1);
@@ -460,15 +465,15 @@ t.test('Script errors: include the cause if the script used the nil result of a 
     'mix.websocket():send(mix.json_encode({ print }))': 'cannot encode [1]: a function',
     'mix.json_decode("{") print(nothing.x)': null,
     'local none print(none.x)': null,
-    'mix.timer.after(0, function() mix.websocket():send("x") end)': 'this callback belongs to no connection',
+    'mix.timer.after(0, function() mix.websocket():send("x") end)': 'this callback has no connection',
   };
   for (const [code, reason] of Object.entries(reasons)) {
     const before = host.errors.length;
     say(connect(), code);
     await until(() => host.errors.length > before);
     const [first] = host.errors[before].split('\n');
-    if (reason === null) t.notMatch(first, 'a call had failed', code);
-    else t.ok(first.endsWith(`(before it a call had failed: ${reason})`), code, { first });
+    if (reason === null) t.notMatch(first, 'an earlier call failed', code);
+    else t.ok(first.endsWith(`(an earlier call failed: ${reason})`), code, { first });
   }
 });
 
@@ -494,14 +499,14 @@ t.test('Callbacks: a script that defines none raises no errors', async (t) => {
   say(connection, 'x');
   script.closed(connection, null);
   script.gap('c', false);
-  t.same(host.errors, []);
+  t.strictSame(host.errors, []);
 });
 
 t.test('Callbacks: on_gap receives the channel, or nil for all channels', async (t) => {
   const { script, host } = await lab(t, 'function on_gap(channel) print(channel or "all") end');
   script.gap('c', false);
   script.gap(null, false);
-  t.same(
+  t.strictSame(
     host.lines.map(({ message }) => message),
     ['c', 'all'],
   );
@@ -516,9 +521,9 @@ t.test(
     other.follows.add('d');
     script.gap('c', false);
     script.gap(null, false);
-    t.same(follower.texts, []);
+    t.strictSame(follower.texts, []);
     script.gap('c', true);
-    t.same([follower.texts, other.texts], [['gap in c'], []]);
+    t.strictSame([follower.texts, other.texts], [['gap in c'], []]);
   },
 );
 
@@ -578,14 +583,12 @@ t.test('mix.timer: runs one-shot and repeating timers until they are canceled', 
       host,
     );
   });
-  const alive = setInterval(() => undefined, 1000);
-  t.teardown(() => clearInterval(alive));
-  t.same(await done, [
+  t.strictSame(await done, [
     'tick 1',
     'tick 2',
     'tick 3',
     'true\tfalse',
-    'nil\tthis callback belongs to no connection',
+    'nil\tthis callback has no connection',
     'end',
   ]);
 });
@@ -616,7 +619,7 @@ t.test('mix.timer: supports delays beyond the setTimeout maximum', async (t) => 
     story.push(ms, ...lines.splice(0));
   }
   const most = 2 ** 31 - 1;
-  t.same(story, [most, most, most, 2_592_000_000 - most, 'every', 5_000_000_000 - 2 * most, 'after']);
+  t.strictSame(story, [most, most, most, 2_592_000_000 - most, 'every', 5_000_000_000 - 2 * most, 'after']);
 });
 
 t.test('os.time and os.date: convert and format calendar dates', async (t) => {
@@ -660,5 +663,5 @@ t.test('Script: close cancels timers and does not resume suspended callbacks', a
   host.release();
   t.equal(script.loaded, false);
   t.equal(script.stats().timers, 0);
-  t.same(host.lines, []);
+  t.strictSame(host.lines, []);
 });

@@ -18,9 +18,12 @@ t.test('Context: stores copies of values by key and rejects unsupported values',
     ['c:set_context_value("t", { 1 }) c:context_value("t")[1] = 2 return c:context_value("t")[1]', '1'],
     ['c:context().x = 1 return c:context_value("x")', 'nil'],
     ['local v for i = 0, 32 do v = { v } end c:set_context_value("t", v) return type(c:context().t)', 'table'],
-    ['c:set_context_value("f", print)', /code:1: a context keeps values, not a function/],
-    ['c:set_context_value("f", { { c } })', /code:1: a context keeps values, not a userdata/],
-    ['local v = {} v.v = v c:set_context_value("t", v)', /code:1: a context keeps tables up to 32 levels deep/],
+    ['c:set_context_value("f", print)', /code:1: a context cannot store a function/],
+    ['c:set_context_value("f", { { c } })', /code:1: a context cannot store a userdata/],
+    [
+      'local v = {} v.v = v c:set_context_value("t", v)',
+      /code:1: a context can store tables only up to 32 levels deep/,
+    ],
     ['c:set_context_value(nil, 1)', /code:1: bad argument #1 to 'set_context_value' \(string expected, got no value\)/],
     ['c:set_context(1)', /code:1: bad argument #1 to 'set_context' \(table expected, got number\)/],
     ['c.context()', /call it with a colon/],
@@ -31,7 +34,7 @@ t.test('Context: stores copies of values by key and rejects unsupported values',
     if (typeof expected === 'string') t.equal(answer, expected, code);
     else t.match(answer, expected, code);
   }
-  t.same(host.errors, []);
+  t.strictSame(host.errors, []);
 });
 
 t.test('Context: each connection has its own values', async (t) => {
@@ -46,8 +49,8 @@ t.test('Context: each connection has its own values', async (t) => {
   const [one, two] = [connect(), connect()];
   for (const text of ['1', '2']) say(one, text);
   say(two, '10');
-  t.same(one.texts, ['1', '3']);
-  t.same(two.texts, ['10']);
+  t.strictSame(one.texts, ['1', '3']);
+  t.strictSame(two.texts, ['10']);
 });
 
 const WAITER = `
@@ -65,14 +68,14 @@ t.test('Context: wait_context_value returns when the API sets the key', async (t
   t.equal(script.stats().waiting, 1);
   script.setContextValue(connection, 'other', 1, () => undefined);
   script.setContextValue(connection, 'uid', null, () => undefined);
-  t.same(connection.texts, []);
+  t.strictSame(connection.texts, []);
   script.setContextValue(connection, 'uid', 1001, () => undefined);
-  t.same(connection.texts, ['1001']);
+  t.strictSame(connection.texts, ['1001']);
   say(connection, 'uid');
-  t.same(connection.texts, ['1001', '1001'], 'an existing value is returned immediately');
+  t.strictSame(connection.texts, ['1001', '1001'], 'an existing value is returned immediately');
   say(connection, 'name');
   script.setContext(connection, { name: 'Ann', list: [1, null, { deep: [] }] }, () => undefined);
-  t.same(connection.texts.at(-1), 'Ann');
+  t.strictSame(connection.texts.at(-1), 'Ann');
 });
 
 t.test('Context: wait_context_value returns when another callback sets the key', async (t) => {
@@ -87,8 +90,8 @@ t.test('Context: wait_context_value returns when another callback sets the key',
   const [one, two] = [connect('1'), connect('2')];
   say(one, 'wait');
   say(two, '1');
-  t.same(two.texts, ['set']);
-  t.same(one.texts, ['from 2']);
+  t.strictSame(two.texts, ['set']);
+  t.strictSame(one.texts, ['from 2']);
 });
 
 t.test('Context: wait_context_value returns nil on a timeout or close', async (t) => {
@@ -96,11 +99,11 @@ t.test('Context: wait_context_value returns nil on a timeout or close', async (t
   const [late, closing] = [connect(), connect()];
   say(closing, 'uid');
   script.closed(closing, null);
-  t.same(closing.texts, ['nil']);
+  t.strictSame(closing.texts, ['nil']);
   t.equal(host.lines.at(-1)?.message, 'closed', 'on_close runs after the wait ends');
   say(late, 'uid 0.001');
   await until(() => late.texts.length > 0);
-  t.same(late.texts, ['nil']);
+  t.strictSame(late.texts, ['nil']);
   t.equal(script.stats().waiting, 0);
 });
 
@@ -114,12 +117,12 @@ t.test('Context: converts JSON values from the API to Lua values', async (t) => 
   const value = { text: 'ä', whole: 5, big: 2 ** 53, half: 0.5, yes: true, none: null, list: [], object: { a: [1] } };
   script.setContextValue(connection, 'v', value, () => undefined);
   say(connection, '');
-  t.same(JSON.parse(connection.texts[0]), { v: value });
+  t.strictSame(JSON.parse(connection.texts[0]), { v: value });
 });
 
 t.test('Context: enforces lua.contextBytes for each connection separately', async (t) => {
   const { run, connect, say, script, host } = await lab(t, RUN_ENTRY, { contextBytes: 2000, memoryLimitMb: 16 });
-  const full = /code:1: the context of this connection would have more than 2000 bytes \(lua\.contextBytes\)/;
+  const full = /code:1: the connection's context would exceed 2000 bytes \(lua\.contextBytes\)/;
   const cases: readonly [string, string | RegExp][] = [
     ['c:set_context_value("k", ("x"):rep(1800)) return #c:context_value("k")', '1800'],
     ['c:set_context_value("k", ("x"):rep(2001))', full],
@@ -157,8 +160,8 @@ t.test('Context: enforces lua.contextBytes for each connection separately', asyn
   script.setContextValue(connection, 'k2', ['x'.repeat(1000)], tell);
   script.setContext(connection, { a: 'x'.repeat(1000), b: { c: 'x'.repeat(1000) } }, tell);
   script.setContext(connection, { a: 'x'.repeat(1000) }, tell);
-  t.match(told, [null, /more than 2000 bytes/, /more than 2000 bytes/, null], 'the API receives the size errors');
+  t.match(told, [null, /would exceed 2000 bytes/, /would exceed 2000 bytes/, null], 'the API receives the size errors');
   say(connection, 'return #mix.websocket():context_value("a")');
-  t.same(connection.texts, ['1000']);
-  t.same(host.errors, []);
+  t.strictSame(connection.texts, ['1000']);
+  t.strictSame(host.errors, []);
 });

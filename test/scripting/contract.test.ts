@@ -146,7 +146,7 @@ const HERE: readonly Row[] = [
   ['return conn:unsubscribe()', 'nil'],
   ['return conn:psubscribe("a.*", "*ü")', 'nil'],
   ['return conn:psubscribe("a *")', /^"a pattern must not contain white space/],
-  ['return conn:psubscribe()', '"no pattern was named"'],
+  ['return conn:psubscribe()', '"no pattern was given"'],
   ['return conn:punsubscribe("a.*")', 'nil'],
   ['return conn:punsubscribe()', 'nil'],
   ['return conn:send("sent before")', 'nil'],
@@ -241,10 +241,10 @@ for (const protocol of ['websocket', 'socket'] as const) {
       if (typeof returns === 'string') t.equal(answer, Buffer.from(returns, 'latin1').toString('latin1'), code);
       else t.match(answer, returns, code);
     }
-    t.same(host.errors, []);
+    t.strictSame(host.errors, []);
     if (protocol === 'websocket') say(connection, CLOSE);
     else script.received(connection, Buffer.from(CLOSE));
-    t.same(connection.closes, [{ code: 1000, reason: 'done' }]);
+    t.strictSame(connection.closes, [{ code: 1000, reason: 'done' }]);
     t.equal(host.lines.at(-1)?.message, '0\tconnection closed');
   });
 }

@@ -21,13 +21,21 @@ t.test('entry.websocket.lua: sends the documented responses', async (t) => {
   ];
   for (const [request, answer] of answers) {
     say(connection, request);
-    t.same(JSON.parse(connection.texts.at(-1) ?? ''), answer);
+    t.strictSame(JSON.parse(connection.texts.at(-1) ?? ''), answer);
   }
   say(connection, '{"op":"subscribe","channel":"c","id":7}');
-  t.equal(connection.texts.at(-1), '{"op":"subscribe","channel":"c","success":true,"id":7}', 'the response includes the request ID');
+  t.equal(
+    connection.texts.at(-1),
+    '{"op":"subscribe","channel":"c","success":true,"id":7}',
+    'the response includes the request ID',
+  );
   say(connection, '{"op":"explode","id":"a\\"b"}');
-  t.match(JSON.parse(connection.texts.at(-1) ?? ''), { error: /"op" must be/, id: 'a"b' }, 'an error response includes the request ID');
-  t.same(host.subscriptions, ['1 + c', '1 - c', '1 + a', '1 + b', '1 - a', '1 - b', '1 + c']);
+  t.match(
+    JSON.parse(connection.texts.at(-1) ?? ''),
+    { error: /"op" must be/, id: 'a"b' },
+    'an error response includes the request ID',
+  );
+  t.strictSame(host.subscriptions, ['1 + c', '1 - c', '1 + a', '1 + b', '1 - a', '1 - b', '1 + c']);
   t.match(host.published, [{ channel: 'c', text: 'hi', binary: false }]);
 });
 
@@ -47,7 +55,7 @@ t.test('entry.websocket.lua: responds to invalid input with a specific error', a
     ['{"op":{}}', /"op" must be one of/],
     ['{"op":"subscribe"}', /subscribe: "channel" must be a string/],
     ['{"op":"subscribe","channel":5}', /subscribe: "channel" must be a string/],
-    ['{"op":"subscribe","channel":[]}', /subscribe: no channel was named/],
+    ['{"op":"subscribe","channel":[]}', /subscribe: no channel was given/],
     ['{"op":"subscribe","channel":["a",5]}', /subscribe: a channel must be a string, not number/],
     ['{"op":"subscribe","channel":["a","b c"]}', /white space/],
     ['{"op":"publish","channel":["a"],"data":""}', /publish: "channel" must be a string/],
@@ -69,5 +77,5 @@ t.test('entry.websocket.lua: responds to invalid input with a specific error', a
   script.message(connection, Buffer.from([0xff, 0xfe, 0, 1]), true);
   t.match(JSON.parse(connection.texts.at(-1) ?? '{}').error, /not JSON/);
   t.equal(connection.texts.length, bad.length + 1);
-  t.same(host.errors, []);
+  t.strictSame(host.errors, []);
 });

@@ -54,7 +54,7 @@ t.test('Framing: delivers complete packets in order for any chunk boundaries', a
     ),
     { numRuns: 60 },
   );
-  t.same(here.host.errors, []);
+  t.strictSame(here.host.errors, []);
 });
 
 t.test('Framing: copies a large packet a logarithmic number of times', async (t) => {
@@ -66,7 +66,7 @@ t.test('Framing: copies a large packet a logarithmic number of times', async (t)
     stores.add(framing.all().buffer);
   }
   t.equal(stores.size, 9);
-  t.same(framing.take(framing.length), { is: 'packet', packet: Buffer.alloc(256 * 65_536, 'x') });
+  t.strictSame(framing.take(framing.length), { is: 'packet', packet: Buffer.alloc(256 * 65_536, 'x') });
   t.equal(framing.length, 0);
 });
 
@@ -106,28 +106,31 @@ t.test('Framing: clear_buffer discards the remaining input', async (t) => {
   t.equal(text(), 'clear;d;');
 });
 
-t.test('Framing: an invalid protocol_input result is a script error, and a negative or oversized one closes the connection', async (t) => {
-  const cases: readonly [string, string, RegExp | null][] = [
-    ['-1 closes', 'return -1', null],
-    ['more than the bound closes', 'return 101', null],
-    ['a string is an error', 'return "x"', /must return an integer, not string x/],
-    ['nothing is an error', 'return', /must return an integer, not (nil nil|no value)/],
-    ['a fraction is an error', 'return 1.5', /must return an integer/],
-    ['an error of the script', 'error("no")', /entry\.lua:1: no/],
-    ['an endless loop is stopped', 'while true do end', /stopped/],
-  ];
-  for (const [what, body, problem] of cases) {
-    const here = await socketLab(t, `function protocol_input(buf) ${body} end`, { cpuLimitMs: 20 });
-    const { receive, connection } = open(here);
-    receive('abc');
-    t.equal(connection.isOpen, problem !== null, `${what}: only a rejection closes the connection`);
-    t.equal(here.host.errors.length, problem === null ? 0 : 1, what);
-    if (problem === null) continue;
-    t.match(here.host.errors[0], problem, what);
-    receive('x'.repeat(97));
-    t.equal(connection.isOpen, false, `${what}: the size limit still applies`);
-  }
-});
+t.test(
+  'Framing: an invalid protocol_input result is a script error, and a negative or oversized one closes the connection',
+  async (t) => {
+    const cases: readonly [string, string, RegExp | null][] = [
+      ['-1 closes', 'return -1', null],
+      ['a size over the limit closes', 'return 101', null],
+      ['a string is an error', 'return "x"', /must return an integer, not string x/],
+      ['nothing is an error', 'return', /must return an integer, not (nil nil|no value)/],
+      ['a fraction is an error', 'return 1.5', /must return an integer/],
+      ['an error of the script', 'error("no")', /entry\.lua:1: no/],
+      ['an endless loop is stopped', 'while true do end', /stopped/],
+    ];
+    for (const [what, body, problem] of cases) {
+      const here = await socketLab(t, `function protocol_input(buf) ${body} end`, { cpuLimitMs: 20 });
+      const { receive, connection } = open(here);
+      receive('abc');
+      t.equal(connection.isOpen, problem !== null, `${what}: only a rejection closes the connection`);
+      t.equal(here.host.errors.length, problem === null ? 0 : 1, what);
+      if (problem === null) continue;
+      t.match(here.host.errors[0], problem, what);
+      receive('x'.repeat(97));
+      t.equal(connection.isOpen, false, `${what}: the size limit still applies`);
+    }
+  },
+);
 
 t.test('Framing: reports the reason for rejected input to on_close and the log', async (t) => {
   const cases: readonly [string, string, string | undefined][] = [
@@ -181,7 +184,7 @@ t.test('Framing: does not call protocol_input again until the announced size has
        asked = asked + 1
        local head, err = buf:read(1)
        assert(buf:position() == 1 and buf:length() >= 1)
-       assert(select(2, buf:read(1000)):match("cannot read 1000 bytes: %d+ are there"))
+       assert(select(2, buf:read(1000)):match("cannot read 1000 bytes: only %d+ remain"))
        return 1 + head:byte()
      end
      function on_message(packet) mix.socket.tcp():send(asked .. ":" .. packet:sub(2)) end`,
@@ -192,7 +195,7 @@ t.test('Framing: does not call protocol_input again until the announced size has
   t.equal(text(), '');
   receive('a');
   t.equal(text(), `2:${'a'.repeat(50)}`);
-  t.same(here.host.errors, []);
+  t.strictSame(here.host.errors, []);
 });
 
 t.test('Framing: protocol_decode may return any value, and nil skips the packet', async (t) => {
@@ -213,7 +216,7 @@ t.test('Framing: protocol_decode may return any value, and nil skips the packet'
   t.equal(here.host.errors.length, 1);
 });
 
-t.test('Framing: protocol_encode runs with the recipient\'s connection, even during another callback', async (t) => {
+t.test("Framing: protocol_encode runs with the recipient's connection, even during another callback", async (t) => {
   const here = await socketLab(
     t,
     `${LINES}
@@ -241,14 +244,14 @@ t.test('Framing: protocol_encode runs with the recipient\'s connection, even dur
     return publish(...args);
   };
   one.receive('hello\n');
-  t.same(frames, ['2:hello']);
+  t.strictSame(frames, ['2:hello']);
   t.equal(one.text(), 'mine 1');
 });
 
 t.test('Framing: sends bytes unchanged if protocol_encode is not defined', async (t) => {
   const here = await socketLab(t, 'function protocol_input(buf) return buf:length() end');
   const { connection } = open(here);
-  t.same(here.script.encode(connection, Buffer.from([1, 2])), Buffer.from([1, 2]));
+  t.strictSame(here.script.encode(connection, Buffer.from([1, 2])), Buffer.from([1, 2]));
 });
 
 t.test('Framing: pauses a client that keeps sending while its callback is suspended', async (t) => {

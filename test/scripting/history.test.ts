@@ -20,16 +20,20 @@ t.test('conn:subscribe: accepts a position and returns the recovery result', asy
   const subscribe = (options: string) =>
     run(`local err, s = mix.websocket():subscribe("room.1", ${options})
       return mix.json_encode { err = err, position = s and s.position, recovered = s and s.recovered, replayed = s and s.replayed }`);
-  t.same(JSON.parse(subscribe('{ since = "a-1:8", positions = true }')), {
+  t.strictSame(JSON.parse(subscribe('{ since = "a-1:8", positions = true }')), {
     position: 'a-1:9',
     recovered: true,
     replayed: 1,
   });
-  t.same(host.wishes.at(-1), { since: { epoch: 'a-1', offset: 8 }, positions: true });
+  t.strictSame(host.wishes.at(-1), { since: { epoch: 'a-1', offset: 8 }, positions: true });
   host.position = { epoch: 'a-1', offset: 11 };
-  t.match(JSON.parse(subscribe('{}')), { position: 'a-1:11' }, 'the position includes messages that arrived before the script resumed');
+  t.match(
+    JSON.parse(subscribe('{}')),
+    { position: 'a-1:11' },
+    'the position includes messages that arrived before the script resumed',
+  );
   t.match(subscribe('{ since = "nonsense" }'), /since: a position must be a text/);
-  t.match(subscribe('"room.2", { since = "a-1:8" }'), /since is the position of one channel/);
+  t.match(subscribe('"room.2", { since = "a-1:8" }'), /since requires exactly one channel/);
   t.match(subscribe('{ since = {} }'), /error: .*since must be a string, not table/);
   t.match(subscribe('{ positions = 1 }'), /error: .*positions must be true or false, not number/);
 });
@@ -43,11 +47,11 @@ t.test('mix.mesh.publish: accepts an idempotency key and returns the position or
   host.publishResult = { success: 2, fail: 0, unconfirmed: [], position: { epoch: 'a-1', offset: 5 } };
   t.equal(publish(', nil, { key = "k1" }'), '20 nil a-1:5');
   publish(', nil, { key = "é" }');
-  t.same(host.keys, ['k1', 'é']);
+  t.strictSame(host.keys, ['k1', 'é']);
   t.match(publish(', nil, { key = "\\255" }'), /key must be UTF-8/);
   t.match(publish(', nil, { key = "" }'), /^00 key must have 1 to 255 bytes/);
-  host.publishResult = { success: 0, fail: 0, unconfirmed: ['n'], problem: 'not all keepers' };
-  t.equal(publish(''), '00 not all keepers nil');
+  host.publishResult = { success: 0, fail: 0, unconfirmed: ['n'], problem: 'replication timed out' };
+  t.equal(publish(''), '00 replication timed out nil');
 });
 
 t.test('mix.mesh.history: returns the retained messages of a channel', async (t) => {
@@ -57,12 +61,12 @@ t.test('mix.mesh.history: returns the retained messages of a channel', async (t)
   t.match(read(''), /no history/);
   const position = { epoch: 'a-1', offset: 3 };
   host.historyOutcome = { ok: true, position, recovered: true, reason: null, messages: [message('x', 3)] };
-  t.same(JSON.parse(read(', { limit = 5, since = "0", reverse = true }')), {
+  t.strictSame(JSON.parse(read(', { limit = 5, since = "0", reverse = true }')), {
     position: 'a-1:3',
     recovered: true,
     messages: [{ data: 'x', type: 'text', position: 'a-1:3' }],
   });
-  t.same(host.questions.at(-1), { limit: 5, reverse: true, since: { epoch: '', offset: 0 } });
+  t.strictSame(host.questions.at(-1), { limit: 5, reverse: true, since: { epoch: '', offset: 0 } });
   host.historyOutcome = { ...host.historyOutcome, messages: [] };
   t.match(read(''), /"messages":\[\]/, 'no messages are encoded as an empty array');
   t.match(read(', { limit = 0.5 }'), /limit must be a whole number/);
@@ -84,9 +88,9 @@ t.test('on_publish: formats messages for subscribers that requested positions', 
     const sent = script.publication(message(text, 4));
     return sent && [Buffer.from(sent.data).toString('latin1'), sent.binary];
   };
-  t.same(present('hi'), ['room.1texthia-1:4', false]);
-  t.same(present('bytes'), ['\xff', true]);
-  t.same(host.errors, []);
+  t.strictSame(present('hi'), ['room.1texthia-1:4', false]);
+  t.strictSame(present('bytes'), ['\xff', true]);
+  t.strictSame(host.errors, []);
   t.equal(present('fail'), null);
   t.equal(present('broken'), null);
   t.equal(present('nothing'), null);
@@ -100,12 +104,12 @@ t.test('on_sse: receives the request and must accept it explicitly', async (t) =
     script.events(host.open('1'), REQUEST, ['a', 'b'], (verdict) => verdicts.push(verdict));
     return verdicts[0];
   };
-  t.match(await ask(''), { accept: false, status: 404, body: /no on_sse/ });
+  t.match(await ask(''), { accept: false, status: 404, body: /does not define on_sse/ });
   t.match(await ask('function on_sse() end'), { accept: false, status: 403 });
   t.match(await ask('function on_sse() return false, 401, "who?" end'), { status: 401, body: 'who?' });
   t.match(await ask('function on_sse() error("no") end'), { accept: false, status: 500 });
   const looks = `function on_sse(id, r)
     return id == "1" and #r.channels == 2 and r.channels[2] == "b" and r.headers["HOST"] == "localhost" and r.uri == "/?a=1"
   end`;
-  t.same(await ask(looks), { accept: true });
+  t.strictSame(await ask(looks), { accept: true });
 });

@@ -7,18 +7,18 @@ import { lab, RUN_ENTRY } from './lab.js';
 /** Infinite or very long computations, each in a different part of the language or library. */
 const ENDLESS: Readonly<Record<string, string>> = {
   'a loop': 'while true do end',
-  'a loop inside of pcall': 'while true do pcall(function() while true do end end) end',
-  'a pcall of pcall': 'local function f() while true do pcall(f2) end end while true do pcall(pcall, f) end',
-  'a message handler of xpcall':
+  'a loop inside pcall': 'while true do pcall(function() while true do end end) end',
+  'nested pcalls': 'local function f() while true do pcall(f2) end end while true do pcall(pcall, f) end',
+  'an xpcall handler after the limit':
     'xpcall(function() while true do end end, function() while true do end end) while true do end',
-  'a message handler of an error': 'xpcall(function() error("x") end, function() while true do end end)',
+  'an xpcall handler after an error': 'xpcall(function() error("x") end, function() while true do end end)',
   'a coroutine': 'coroutine.wrap(function() while true do end end)()',
-  'a coroutine inside of pcall': 'while true do pcall(coroutine.wrap(function() while true do end end)) end',
+  'a coroutine inside pcall': 'while true do pcall(coroutine.wrap(function() while true do end end)) end',
   'a to-be-closed variable': 'local x <close> = setmetatable({}, { __close = function() while true do end end })',
   'a finalizer': 'while true do setmetatable({}, { __gc = function() while true do end end }) end',
   'a metamethod':
     'local t = setmetatable({}, { __index = function(t, k) return t[k] end }) while true do pcall(function() return t.x end) end',
-  'a comparison of table.sort':
+  'a table.sort comparison':
     'local t = {} for i = 1, 100 do t[i] = i end table.sort(t, function(a, b) while true do end end)',
   'a table of endless length':
     'table.sort(setmetatable({}, { __len = function() return 2147483000 end, __index = function() return 1 end }))',
@@ -28,12 +28,12 @@ const ENDLESS: Readonly<Record<string, string>> = {
   'table.move over endless positions': 'table.move({}, 1, 1 << 60, 2)',
   'table.concat of endless length':
     'table.concat(setmetatable({}, { __len = function() return 1 << 60 end, __index = rawlen }))',
-  'a pattern that tries for years': 'return string.find(string.rep("a", 5000), string.rep("a*", 20) .. "b")',
-  'a pattern with many doubts':
+  'a pattern with exponential backtracking': 'return string.find(string.rep("a", 5000), string.rep("a*", 20) .. "b")',
+  'a pattern with many optional items':
     'return string.match(string.rep("a", 40), string.rep("a?", 40) .. string.rep("a", 40) .. "b")',
-  'a pattern of gsub': 'return string.gsub(string.rep("a", 50000), ".-.-.-.-b", "")',
+  'a gsub pattern': 'return string.gsub(string.rep("a", 50000), ".-.-.-.-b", "")',
   'a long replacement that adds nothing': 'return string.gsub(string.rep("a", 100000), "", string.rep("%0", 100000))',
-  'a pattern of gmatch': 'for x in string.gmatch(string.rep("x", 100000), "(.-)(.-)(.-)y") do end',
+  'a gmatch pattern': 'for x in string.gmatch(string.rep("x", 100000), "(.-)(.-)(.-)y") do end',
   'a pattern on nested brackets': 'return string.find(string.rep("(", 300000), "%b()")',
   'a plain search of long texts':
     'local s = string.rep("a", 1000000) while true do string.find(s, string.rep("a", 500000) .. "b", 1, true) end',
@@ -43,20 +43,19 @@ const ENDLESS: Readonly<Record<string, string>> = {
     'local a, b = string.rep("a", 10000000), string.rep("a", 10000000) while true do if a < b then break end end',
   'a coroutine with long strings':
     'local s = string.rep("x", 10000000) coroutine.wrap(function() while true do local r = s .. "y" end end)()',
-  'json of a long text': 'local s = string.rep("[1,2,3],", 100000) while true do mix.json_decode("[" .. s .. "1]") end',
-  'load of a long text': 'local s = string.rep("x = 1 ", 100000) while true do load(s) end',
+  'decoding long JSON': 'local s = string.rep("[1,2,3],", 100000) while true do mix.json_decode("[" .. s .. "1]") end',
+  'loading a long chunk': 'local s = string.rep("x = 1 ", 100000) while true do load(s) end',
   'a load function': 'load(function() return " " end)',
   collectgarbage: 'local t = {} for i = 1, 100000 do t[i] = {} end while true do collectgarbage() end',
   'a sort of many long strings':
     'local t, s = {}, string.rep("a", 1000000) for i = 1, 3000 do t[i] = s end table.sort(t)',
-  'a tower of coroutines, each of which runs briefly': `
+  'deeply nested short coroutines': `
     local function f() for i = 1, 500 do end end
     local function level(f) return function() for i = 1, 20 do coroutine.wrap(f)() end end end
     for i = 1, 8 do f = level(f) end
     f()`,
-  'an error for want of memory, caught again and again':
-    'local head while true do pcall(function() head = { head } end) end',
-  'formats of long texts, in coroutines': `
+  'a memory error that is caught repeatedly': 'local head while true do pcall(function() head = { head } end) end',
+  'formatting long strings in coroutines': `
     local s = string.rep("\\0", 10000)
     while true do coroutine.wrap(function() for i = 1, 100 do string.format("%q", s) end end)() end`,
   'a to-be-closed variable with long strings': `
@@ -125,8 +124,8 @@ t.test('CPU limit: the error names the file and line', async (t) => {
 const CAUGHT: Readonly<Record<string, string>> = {
   pcall: 'pcall(spin)',
   'xpcall with a traceback': 'xpcall(spin, debug.traceback)',
-  'xpcall with a handler of the script': 'xpcall(spin, function(problem) return "handled: " .. problem end)',
-  'xpcall inside of xpcall': 'xpcall(xpcall, debug.traceback, spin, debug.traceback)',
+  'xpcall with a custom handler': 'xpcall(spin, function(problem) return "handled: " .. problem end)',
+  'xpcall inside xpcall': 'xpcall(xpcall, debug.traceback, spin, debug.traceback)',
   'xpcall in a coroutine': 'coroutine.wrap(function() xpcall(spin, debug.traceback) end)()',
   'xpcall around a coroutine': 'xpcall(coroutine.wrap(spin), debug.traceback)',
 };
@@ -140,10 +139,10 @@ t.test('CPU limit: reports the looping line even if the script catches errors', 
         const { say, connect, host } = await lab(t, script, { cpuLimitMs: 10 });
         const connection = connect();
         for (let i = 0; i < 2; i++) say(connection, 'x');
-        t.same(connection.texts, [], where);
+        t.strictSame(connection.texts, [], where);
         t.equal(host.errors.length, 2, where);
         for (const error of host.errors)
-          t.match(error, /^error in a script: entry\.lua:2: stopped: ran longer than 10 ms/, where);
+          t.match(error, /^script error: entry\.lua:2: stopped: ran longer than 10 ms/, where);
       }
     });
   }
@@ -206,7 +205,7 @@ t.test('Memory limit: the VM recovers from garbage left by a failed callback', a
     say(connect(), 'coroutine.wrap(fill)()');
     t.equal(run('return 1 + 1'), '2');
   }
-  t.same(host.errors, []);
+  t.strictSame(host.errors, []);
 });
 
 t.test('Scheduler: does not count a call that failed to suspend as waiting', async (t) => {
@@ -224,7 +223,7 @@ t.test('Scheduler: does not count a call that failed to suspend as waiting', asy
   say(connection, 'return (mix.mesh.publish("c", "y"))');
   t.equal(script.stats().waiting, 1);
   host.release();
-  t.same(connection.texts, ['1']);
+  t.strictSame(connection.texts, ['1']);
   t.equal(script.stats().waiting, 0);
 });
 
@@ -233,9 +232,9 @@ t.test('Logging: truncates long messages', async (t) => {
   for (const code of ['mix.log(mix.INFO, long)', 'print(long)', 'error(long)']) {
     say(connect(), `long = string.rep("x", 1000000) ${code}`);
   }
-  t.same(
+  t.strictSame(
     host.lines.map(({ message }) => message.replace(/x+/, 'x')),
-    ['x…', 'x…', 'error in a script'],
+    ['x…', 'x…', 'script error'],
   );
   for (const line of host.lines) t.ok(JSON.stringify(line).length < 10_000);
   t.equal(run('mix.websocket():send("on")'), 'on');
@@ -258,7 +257,7 @@ t.test('VM: unbounded recursion raises a Lua error and leaves the VM usable', as
   ];
   for (const code of deep) t.match(run(code), /stack overflow|too many captures|deeper than 128|^true$/, code);
   t.equal(run('return 1 + 1'), '2');
-  t.notMatch(host.errors.join('\n'), /left by an exception|host function failed/);
+  t.notMatch(host.errors.join('\n'), /unexpected JavaScript exception|host function failed/);
 });
 
 t.test('Memory limit: a full VM rejects allocations and recovers when memory is freed', async (t) => {
@@ -285,7 +284,7 @@ t.test('Memory limit: a full VM rejects allocations and recovers when memory is 
   // Memory is checked every 32 callbacks. A nearly full VM collects garbage at every second check, then backs off.
   for (let i = 0; i < 128; i++) run('return 1');
   t.equal(run('return #string.rep("x", 1000000)'), '1000000');
-  t.notMatch(host.errors.join(), /left by an exception|host function failed/);
+  t.notMatch(host.errors.join(), /unexpected JavaScript exception|host function failed/);
 });
 
 t.test('Allocator: reuses freed small blocks for other sizes without overlap and within the limit', async (t) => {
@@ -299,8 +298,8 @@ t.test('Allocator: reuses freed small blocks for other sizes without overlap and
         if tonumber(text:match("%d+")) ~= i then return "block " .. i .. " of " .. size .. " was overwritten" end
       end
     end
-    return "each its own"`);
-  t.equal(answer, 'each its own');
+    return "no overlap"`);
+  t.equal(answer, 'no overlap');
   t.ok(script.stats().reservedBytes <= 16 * 1024 * 1024);
 });
 
@@ -310,12 +309,12 @@ t.test('ScriptErrors: rate-limits the logging of repeated errors', async (t) => 
   const errors = new ScriptErrors(host, () => now);
   const lines = (): unknown[] => host.lines.splice(0).map(({ message, fields }) => fields?.notLogged ?? message);
   for (let i = 0; i < 150; i++) errors.add('on_message', 'x', '1');
-  t.same(lines(), Array(100).fill('error in a script'));
+  t.strictSame(lines(), Array(100).fill('script error'));
   now = 1000;
   for (let i = 0; i < 5; i++) errors.add('on_message', 'x', '1');
-  t.same(lines(), [50, 'error in a script']);
+  t.strictSame(lines(), [50, 'script error']);
   now = 3_600_000;
   errors.add('on_message', 'x', '1');
-  t.same(lines(), [4, 'error in a script']);
+  t.strictSame(lines(), [4, 'script error']);
   t.match(errors.latest(), [{ times: 156 }]);
 });

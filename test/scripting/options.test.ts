@@ -6,15 +6,14 @@ import { lab, RUN_ENTRY } from './lab.js';
 
 const MISTYPED: Readonly<Record<string, string>> = {
   'return mix.websocket():subscribe("a", { sinse = "0" })':
-    'conn:subscribe: there is no option "sinse"; did you mean "since"?',
-  'return mix.mesh.publish("a", "x", "text", { id = "1" })': 'mix.mesh.publish: there is no option "id"; known: key',
-  'return mix.mesh.history("a", { "0" })': 'mix.mesh.history: there is no option "1"; known: limit, since, reverse',
-  'return mix.mesh.presence("a", { limits = 0 })':
-    'mix.mesh.presence: there is no option "limits"; did you mean "limit"?',
+    'conn:subscribe: unknown option "sinse"; did you mean "since"?',
+  'return mix.mesh.publish("a", "x", "text", { id = "1" })': 'mix.mesh.publish: unknown option "id"; known: key',
+  'return mix.mesh.history("a", { "0" })': 'mix.mesh.history: unknown option "1"; known: limit, since, reverse',
+  'return mix.mesh.presence("a", { limits = 0 })': 'mix.mesh.presence: unknown option "limits"; did you mean "limit"?',
   'return mix.websocket():set_presence({ usr = "ann" })':
-    'conn:set_presence: there is no option "usr"; did you mean "user"?',
+    'conn:set_presence: unknown option "usr"; did you mean "user"?',
   'return mix.jwt_verify("x", "y", { isuer = "shop" })':
-    'mix.jwt_verify: there is no option "isuer"; did you mean "issuer"?',
+    'mix.jwt_verify: unknown option "isuer"; did you mean "issuer"?',
 };
 
 t.test('Lua API: an unknown option raises an error that suggests the closest name', async (t) => {
@@ -31,7 +30,7 @@ t.test('mix.http.request: an unknown option logs one warning instead of raising 
   t.match(host.lines, [
     {
       level: 'warn',
-      message: 'mix.http.request: there is no option "timout"; did you mean "timeout"?',
+      message: 'mix.http.request: unknown option "timout"; did you mean "timeout"?',
       fields: { script: /:\d+$/ },
     },
   ]);
@@ -55,7 +54,7 @@ t.test('mix.server.option: warns about a misspelled listener option', async (t) 
   const options = ['subcribe', 'path', 'later', 'mine'].map((name) => ({ name, value: 'x' }));
   const { host } = await lab(t, asks, { options });
   await until(() => host.lines.length > 0);
-  t.match(host.lines, [{ level: 'warn', message: /"subcribe" of its server, but for "subscribe", which is not set/ }]);
+  t.match(host.lines, [{ level: 'warn', message: /"subcribe" is not used by the script; did you mean "subscribe"/ }]);
   t.equal(host.lines.length, 1);
 });
 
@@ -64,16 +63,16 @@ t.test('Script: warns about functions that look like callbacks but are never cal
     const { host } = await lab(t, names.map((name) => `function ${name}() end`).join('\n'), { protocol });
     return host.lines.map(({ message }) => message);
   };
-  t.same(await told('websocket', 'on_mesage', 'on_login', 'helper'), [
-    "nothing calls the script's function on_mesage; did you mean on_message?",
+  t.strictSame(await told('websocket', 'on_mesage', 'on_login', 'helper'), [
+    'script function on_mesage is never called; did you mean on_message?',
   ]);
-  t.same(await told('websocket', 'protocol_input', 'on_message'), [
-    "nothing calls the script's function protocol_input: the server's protocol is websocket (servers[].protocol)",
+  t.strictSame(await told('websocket', 'protocol_input', 'on_message'), [
+    "script function protocol_input is never called because the listener's protocol is websocket (servers[].protocol)",
   ]);
-  t.same(
+  t.strictSame(
     await told('socket', 'on_handshake', 'on_connect', 'on_message'),
     [],
     'a script for both protocols causes no warning',
   );
-  t.same(await told('centrifuge', 'on_connect', 'on_rpc', 'on_gap'), []);
+  t.strictSame(await told('centrifuge', 'on_connect', 'on_rpc', 'on_gap'), []);
 });

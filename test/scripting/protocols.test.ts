@@ -92,7 +92,7 @@ const packet = (text: string) => {
   return Buffer.concat([head, Buffer.from(text)]);
 };
 
-t.test('protocols.text: accepts lines up to the listener\'s maxPayloadBytes', async (t) => {
+t.test("protocols.text: accepts lines up to the listener's maxPayloadBytes", async (t) => {
   const client = connect(ports[1], '127.0.0.1');
   t.teardown(() => client.destroy());
   client.write(`publish nobody ${'x'.repeat(150_000)}\n`);
@@ -104,13 +104,13 @@ t.test('Bundled protocols: one publish reaches five kinds of clients in their ow
   const inLua = await websocket(ports[4]);
   const [lines, rpc, lengths] = await Promise.all([tcp(ports[1]), tcp(ports[2]), tcp(ports[3])]);
   plain.send('{"op":"subscribe","channel":"news"}');
-  t.same(JSON.parse((await message(plain)).text), { op: 'subscribe', channel: 'news', success: true });
+  t.strictSame(JSON.parse((await message(plain)).text), { op: 'subscribe', channel: 'news', success: true });
   inLua.send('news');
   t.equal((await message(inLua)).text, 'subscribed');
   lines.socket.write('subscribe news\r\n');
   t.equal(await lines.line(), 'ok');
   rpc.socket.write('{"jsonrpc":"2.0","id":1,"method":"subscribe","params":["news"]}\n');
-  t.same(JSON.parse(await rpc.line()), { jsonrpc: '2.0', id: 1, result: true });
+  t.strictSame(JSON.parse(await rpc.line()), { jsonrpc: '2.0', id: 1, result: true });
   lengths.socket.write(packet('snews'));
   t.equal((await lengths.packet()).toString(), 's');
 
@@ -125,8 +125,8 @@ t.test('Bundled protocols: one publish reaches five kinds of clients in their ow
   t.equal(fifth.toString(), 'Hello, World!');
 
   lengths.socket.write(packet('pnews\nfrom a device'));
-  t.same((await lengths.packet()).toString(), 'from a device');
-  t.same((await lengths.packet()).subarray(1), Buffer.from([0, 0, 0, 5, 0, 0, 0, 0]));
+  t.strictSame((await lengths.packet()).toString(), 'from a device');
+  t.strictSame((await lengths.packet()).subarray(1), Buffer.from([0, 0, 0, 5, 0, 0, 0, 0]));
 });
 
 t.test(
@@ -233,7 +233,7 @@ t.test('protocols.websocket: echoes the close code and ignores frames after the 
   ] as const) {
     const client = await upgraded();
     client.socket.write(Buffer.from([...masked(0x88, payload), ...masked(0x89, 'ping'), ...masked(0x82, 'x')]));
-    t.same([...(await client.take(() => answer.length))], answer);
+    t.strictSame([...(await client.take(() => answer.length))], answer);
     await once(client.socket, 'end');
     t.equal(client.left, 0, 'nothing is sent after the close frame');
   }
@@ -244,7 +244,7 @@ t.test('protocols.websocket: closes with the appropriate code on a protocol viol
     ['an unmasked frame', [0x81, 1, 65], 1002],
     ['a reserved bit', [0xc1, 0x81, 0, 0, 0, 0, 65], 1002],
     ['an unknown opcode', [0x83, 0x80, 0, 0, 0, 0], 1002],
-    ['a continuation of nothing', [0x80, 0x80, 0, 0, 0, 0], 1002],
+    ['a continuation without a first fragment', [0x80, 0x80, 0, 0, 0, 0], 1002],
     ['a fragmented ping', [0x09, 0x80, 0, 0, 0, 0], 1002],
     ['a message within another', [...masked(0x01, 'a'), ...masked(0x81, 'b')], 1002],
     ['a ping that is too long', [0x89, 0xfe, 0, 126, 0, 0, 0, 0, ...Array(126).fill(65)], 1002],
@@ -291,7 +291,11 @@ t.test('protocols.jsonrpc: responds to invalid requests with the standard error 
   };
   t.match(await ask('{'), { id: null, error: { code: -32700 } });
   t.match(await ask('[1]'), { id: null, error: { code: -32600 } });
-  t.match(await ask('{"id":7,"method":"ping"}'), { id: 7, result: 'pong' }, 'the version may be omitted, as in CONNMIX');
+  t.match(
+    await ask('{"id":7,"method":"ping"}'),
+    { id: 7, result: 'pong' },
+    'the version may be omitted, as in CONNMIX',
+  );
   t.match(await ask('{"jsonrpc":"2.0","id":{},"method":"ping"}'), { id: null, error: { code: -32600 } });
   t.match(await ask('{"jsonrpc":"2.0","id":"a","method":"nothing"}'), { id: 'a', error: { code: -32601 } });
   t.match(await ask('{"jsonrpc":"2.0","id":2,"method":"subscribe"}'), { id: 2, error: { code: -32602 } });

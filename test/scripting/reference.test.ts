@@ -11,8 +11,8 @@ import { connectionMethods } from '../../src/scripting/lua-api/connection.js';
 import { connmix } from '../../src/scripting/lua-api/connmix.js';
 import { inLua } from '../../src/scripting/lua-api/index.js';
 import { json } from '../../src/scripting/lua-api/json.js';
+import { print } from '../../src/scripting/lua-api/log.js';
 import type { ModuleHost } from '../../src/scripting/lua-api/module.js';
-import { print } from '../../src/scripting/lua-api/print.js';
 import { pure } from '../../src/scripting/lua-api/utilities.js';
 import { bufferMethods } from '../../src/scripting/tcp-buffer.js';
 import { luaFile } from '../../src/scripting/vm/files.js';
@@ -140,7 +140,7 @@ t.test('Lua reference: lists exactly the functions that scripts can use', async 
     ...Object.keys(bufferMethods(stack, {} as Connections)).map((name) => `buf:${name}`),
     'redis:command',
   ];
-  t.same(entries.map(({ name }) => name).sort(), [...new Set(globals), ...methods].sort());
+  t.strictSame(entries.map(({ name }) => name).sort(), [...new Set(globals), ...methods].sort());
 
   const found = `
     local conn, redis = mix.websocket(), mix.redis.connection("main")

@@ -26,13 +26,11 @@ async function watched(
   host.log.info = tell;
   host.log.error = tell;
   const here: Lab = await lab(t, files, { ...options, reloadSeconds: 0.005 }, host);
-  const alive = setInterval(() => undefined, 1000);
-  t.teardown(() => clearInterval(alive));
   return { ...here, next: (pattern: RegExp) => new Promise<string>((resolve) => waiting.push({ pattern, resolve })) };
 }
 
-const SWAPPED = /swapped/;
-const REFUSED = /do not load/;
+const RELOADED = /scripts reloaded/;
+const REFUSED = /script reload failed/;
 
 t.test('Reloader: loads a changed entry file or module and preserves contexts', async (t) => {
   const { write, connect, say, next, script } = await watched(t, {
@@ -46,58 +44,64 @@ t.test('Reloader: loads a changed entry file or module and preserves contexts', 
   });
   const connection = connect();
   say(connection, 'kept');
-  let swap = next(SWAPPED);
+  let swap = next(RELOADED);
   write('lib/m.lua', 'return { name = "m2" }');
   await swap;
   say(connection, '');
-  swap = next(SWAPPED);
+  swap = next(RELOADED);
   write('entry.lua', 'function on_message(msg) mix.websocket():send("two " .. mix.websocket():context_value("k")) end');
   await swap;
   say(connection, '');
-  t.same(connection.texts, ['one m1 kept', 'one m2 kept', 'two kept']);
+  t.strictSame(connection.texts, ['one m1 kept', 'one m2 kept', 'two kept']);
   t.equal(script.stats().reloads, 2);
 });
 
-t.test('Reloader: keeps the running version and logs the cause if a new one fails, then loads a later fix', async (t) => {
-  const { write, connect, say, next, script, folder } = await watched(t, {
-    'entry.lua': 'function on_message() mix.websocket():send("one") end',
-  });
-  const connection = connect();
-  const failures: [string, RegExp][] = [
-    ['x = = 1', /entry\.lua:1:/],
-    ['\nerror("top")', /entry\.lua:2: top/],
-    ['mix.timer.every(0.001, function() print("of a failed version") end) local x = nil + 1', /entry\.lua:1: attempt/],
-    ['require "m"', /module 'm' not found/],
-    ['while true do end', /entry\.lua:1: stopped/],
-  ];
-  for (const [text, problem] of failures) {
-    const refused = next(REFUSED);
-    write('entry.lua', text);
-    t.match(await refused, problem);
+t.test(
+  'Reloader: keeps the running version and logs the cause if a new one fails, then loads a later fix',
+  async (t) => {
+    const { write, connect, say, next, script, folder } = await watched(t, {
+      'entry.lua': 'function on_message() mix.websocket():send("one") end',
+    });
+    const connection = connect();
+    const failures: [string, RegExp][] = [
+      ['x = = 1', /entry\.lua:1:/],
+      ['\nerror("top")', /entry\.lua:2: top/],
+      [
+        'mix.timer.every(0.001, function() print("of a failed version") end) local x = nil + 1',
+        /entry\.lua:1: attempt/,
+      ],
+      ['require "m"', /module 'm' not found/],
+      ['while true do end', /entry\.lua:1: stopped/],
+    ];
+    for (const [text, problem] of failures) {
+      const refused = next(REFUSED);
+      write('entry.lua', text);
+      t.match(await refused, problem);
+      say(connection, '');
+      t.equal(connection.texts.at(-1), 'one');
+      t.equal(script.loaded, true);
+    }
+    t.equal(script.stats().timers, 0);
+
+    let refused = next(REFUSED);
+    write('entry.lua', 'local m = require "m" function on_message() mix.websocket():send(m) end');
+    await refused;
+    const swap = next(RELOADED);
+    write('m.lua', 'return "now it is there"');
+    await swap;
     say(connection, '');
-    t.equal(connection.texts.at(-1), 'one');
-    t.equal(script.loaded, true);
-  }
-  t.equal(script.stats().timers, 0);
+    t.equal(connection.texts.at(-1), 'now it is there');
 
-  let refused = next(REFUSED);
-  write('entry.lua', 'local m = require "m" function on_message() mix.websocket():send(m) end');
-  await refused;
-  const swap = next(SWAPPED);
-  write('m.lua', 'return "now it is there"');
-  await swap;
-  say(connection, '');
-  t.equal(connection.texts.at(-1), 'now it is there');
-
-  refused = next(REFUSED);
-  rmSync(join(folder, 'entry.lua'));
-  t.match(await refused, /no such file/);
-  refused = next(REFUSED);
-  symlinkSync('entry.lua', join(folder, 'entry.lua'));
-  t.match(await refused, /ELOOP/, 'a file that cannot be read is reported too');
-  say(connection, '');
-  t.equal(connection.texts.at(-1), 'now it is there');
-});
+    refused = next(REFUSED);
+    rmSync(join(folder, 'entry.lua'));
+    t.match(await refused, /no such file/);
+    refused = next(REFUSED);
+    symlinkSync('entry.lua', join(folder, 'entry.lua'));
+    t.match(await refused, /ELOOP/, 'a file that cannot be read is reported too');
+    say(connection, '');
+    t.equal(connection.texts.at(-1), 'now it is there');
+  },
+);
 
 t.test('Reloader: ignores files that are still being written, and reports an empty or broken file once', async (t) => {
   const due: (() => void)[] = [];
@@ -127,9 +131,9 @@ t.test('Reloader: ignores files that are still being written, and reports an emp
   look();
   t.equal(run(''), 'two', 'the new version runs once the files are stable');
   for (const [name, text, problem] of [
-    ['entry.lua', '', /entry\.lua: empty now/],
+    ['entry.lua', '', /entry\.lua: the file has become empty/],
     ['entry.lua', 'x = = 1', /entry\.lua:1:/],
-    ['m.lua', '', /m\.lua: empty now/],
+    ['m.lua', '', /m\.lua: the file has become empty/],
   ] as const) {
     write(name, text);
     const told = host.lines.length;
@@ -151,13 +155,13 @@ t.test('Reloader: loads a fixed script on an idle node after a version exceeded 
     const refused = next(REFUSED);
     write('entry.lua', `${broken} -- ${round}`);
     t.match(await refused, /entry\.lua:1: stopped/);
-    const taken = next(/swapped|do not load/);
+    const taken = next(/scripts reloaded|script reload failed/);
     write('entry.lua', `function on_message() mix.websocket():send("mended ${round}") end`);
-    t.match(await taken, SWAPPED);
+    t.match(await taken, RELOADED);
   }
   const connection = connect();
   say(connection, '');
-  t.same(connection.texts, ['mended 3']);
+  t.strictSame(connection.texts, ['mended 3']);
 });
 
 t.test('Reloader: a suspended callback finishes in the version in which it started', async (t) => {
@@ -167,16 +171,16 @@ t.test('Reloader: a suspended callback finishes in the version in which it start
   host.immediate = false;
   const connection = connect();
   say(connection, '');
-  const swap = next(SWAPPED);
+  const swap = next(RELOADED);
   write('entry.lua', 'function on_message() mix.websocket():send("new") end');
   await swap;
   say(connection, '');
-  t.same(connection.texts, []);
+  t.strictSame(connection.texts, []);
   host.release();
-  t.same(connection.texts, ['old', 'new']);
+  t.strictSame(connection.texts, ['old', 'new']);
 });
 
-t.test('Reloader: string methods come from the running callback\'s version', async (t) => {
+t.test("Reloader: string methods come from the running callback's version", async (t) => {
   const { write, connect, say, next, host } = await watched(t, {
     'entry.lua': `function string.mark(s) return s .. " old" end
       function on_message(msg)
@@ -191,7 +195,7 @@ t.test('Reloader: string methods come from the running callback\'s version', asy
   say(one, 'after a failed version');
   host.immediate = false;
   say(two, 'wait');
-  const swap = next(SWAPPED);
+  const swap = next(RELOADED);
   write(
     'entry.lua',
     'function string.mark(s) return s .. " new" end function on_message(msg) mix.websocket():send(msg.data:mark()) end',
@@ -200,11 +204,11 @@ t.test('Reloader: string methods come from the running callback\'s version', asy
   say(one, 'after the swap');
   host.release();
   say(one, 'at last');
-  t.same(one.texts, ['after a failed version old', 'after the swap new', 'at last new']);
-  t.same(two.texts, ['wait old']);
+  t.strictSame(one.texts, ['after a failed version old', 'after the swap new', 'at last new']);
+  t.strictSame(two.texts, ['wait old']);
 });
 
-t.test('Reloader: cancels an old version\'s timers and rejects new ones from its callbacks', async (t) => {
+t.test("Reloader: cancels an old version's timers and rejects new ones from its callbacks", async (t) => {
   const { write, connect, say, next, host, script } = await watched(t, {
     'entry.lua': `mix.timer.every(0.001, function() print("old tick") end)
       function on_message()
@@ -216,7 +220,7 @@ t.test('Reloader: cancels an old version\'s timers and rejects new ones from its
   host.immediate = false;
   const connection = connect();
   say(connection, '');
-  const swap = next(SWAPPED);
+  const swap = next(RELOADED);
   const tick = next(/new tick/);
   write('entry.lua', 'mix.timer.every(0.001, function() print("new tick") end)');
   await swap;
@@ -224,7 +228,7 @@ t.test('Reloader: cancels an old version\'s timers and rejects new ones from its
   host.release();
   t.match(connection.texts[0], /has been replaced/);
   t.equal(script.stats().timers, 1);
-  const from = host.lines.findIndex(({ message }) => SWAPPED.test(message));
+  const from = host.lines.findIndex(({ message }) => RELOADED.test(message));
   t.notOk(host.lines.slice(from).some(({ message }) => /old/.test(message)));
 });
 
@@ -241,7 +245,7 @@ t.test('require: loads a module once, passes its name, and detects cycles', asyn
   });
   t.equal(host.lines[0].message, 'true\tsub.m\ttrue\ttrue\ttrue\ttrue');
   t.equal(host.lines[1].message, 'in.the.same.file\ttrue');
-  t.match(host.lines[2].message, /false\t.*loop of modules/);
+  t.match(host.lines[2].message, /false\t.*circular require/);
 });
 
 t.test('require: reloads a module that was removed from package.loaded', async (t) => {
@@ -257,7 +261,7 @@ t.test('require: finds modules for a script in the root directory', async (t) =>
   const { folder } = await lab(t, { 'entry.lua': '', 'm.lua': 'return 1' });
   const files = new ScriptFiles('/entry.lua');
   const path = join(folder, 'm.lua');
-  t.same(files.find(`${folder.slice(1)}/m`), { path });
+  t.strictSame(files.find(`${folder.slice(1)}/m`), { path });
   t.match(files.read(path), { name: path.slice(1) });
 });
 
@@ -275,9 +279,9 @@ t.test('require: can load a module again after its top level failed or was stopp
   );
   const connection = connect();
   for (const name of ['fails', 'fails', 'fails', 'stops', 'stops', 'waits']) say(connection, name);
-  t.same(connection.texts, ['tries: 3', 'tries: 5', 'counts: 1']);
+  t.strictSame(connection.texts, ['tries: 3', 'tries: 5', 'counts: 1']);
   t.equal(host.errors.length, 3);
-  t.notMatch(host.errors.join(), /loop of modules/);
+  t.notMatch(host.errors.join(), /circular require/);
 });
 
 t.test('require: two callbacks can load a module that suspends', async (t) => {
@@ -289,14 +293,14 @@ t.test('require: two callbacks can load a module that suspends', async (t) => {
   const [one, two] = [connect(), connect()];
   for (const connection of [one, two]) say(connection, '');
   host.release();
-  t.same([one.texts, two.texts], [['counts: 1'], ['counts: 1']]);
-  t.same(host.errors, []);
+  t.strictSame([one.texts, two.texts], [['counts: 1'], ['counts: 1']]);
+  t.strictSame(host.errors, []);
 });
 
 t.test('Reloader: repeated reloads do not leak memory', async (t) => {
   const { write, next, script } = await watched(t, { 'entry.lua': 'big = string.rep("x", 1000000)' });
   for (let i = 0; i < 10; i++) {
-    const swap = next(SWAPPED);
+    const swap = next(RELOADED);
     write('entry.lua', `big = string.rep("${i % 10}", 1000000 + ${i})`);
     await swap;
   }

@@ -124,22 +124,22 @@ t.test('Sandbox: blocks escape attempts', async (t) => {
     if (expected instanceof RegExp) t.match(answer, expected, code);
     else t.equal(answer, expected, code);
   }
-  t.same(host.errors, []);
+  t.strictSame(host.errors, []);
 });
 
 t.test('Sandbox: require does not follow a symbolic link out of the script folder', async (t) => {
   const { folder, run } = await lab(t, RUN_ENTRY);
   const outside = t.testdir({ 'secret.lua': 'return "secret"' });
   symlinkSync(join(outside, 'secret.lua'), join(folder, 'outside.lua'));
-  t.match(run('return require "outside"'), /leads out of the script folder/);
+  t.match(run('return require "outside"'), /resolves outside the script folder/);
 });
 
 t.test('Sandbox: limits the length and number of module names', async (t) => {
   const { run, host } = await lab(t, RUN_ENTRY, { cpuLimitMs: 60_000 });
-  t.match(run('return require(string.rep("a.", 50000) .. "b")'), /refused: a name of over 200 bytes/);
+  t.match(run('return require(string.rep("a.", 50000) .. "b")'), /refused: the name exceeds 200 bytes/);
   run('for i = 1, 2000 do pcall(require, "m" .. i) end');
-  t.match(run('return require "one_more"'), /refused: the script has asked for 1000 files already/);
-  t.same(host.errors, []);
+  t.match(run('return require "one_more"'), /refused: the script has already requested 1000 files/);
+  t.strictSame(host.errors, []);
 });
 
 t.test('Sandbox: each VM has a different random seed', async (t) => {
@@ -151,13 +151,17 @@ t.test('Sandbox: changes by one script are invisible to another', async (t) => {
   const first = await lab(t, RUN_ENTRY);
   const second = await lab(t, RUN_ENTRY);
   first.run('string.twice = function(s) return s .. s end mix.json_encode = nil x_global = 1');
-  t.equal(first.run('return ("ab"):twice()'), 'abab', 'string methods come from the script\'s string table, as in Lua 5.1');
+  t.equal(
+    first.run('return ("ab"):twice()'),
+    'abab',
+    "string methods come from the script's string table, as in Lua 5.1",
+  );
   t.equal(second.run('return string.twice'), 'nil');
   t.equal(second.run('return x_global'), 'nil');
   t.equal(second.run('return mix.json_encode(1)'), '1');
 });
 
-t.test('Sandbox: errors from wrapped functions point to the script\'s line', async (t) => {
+t.test("Sandbox: errors from wrapped functions point to the script's line", async (t) => {
   const { run } = await lab(t, RUN_ENTRY);
   t.equal(run('local x = string.find()'), "error: code:1: bad argument #1 to 'find' (string expected, got no value)");
   t.equal(

@@ -1,5 +1,5 @@
 /** Strict Base64 with padding (RFC 4648, section 4). */
-import { LuaApiError } from './refused.js';
+import { LuaApiError } from './module.js';
 
 /** For larger inputs, the intermediate copies would use several times the VM's own memory. */
 const MAX_BYTES = 16 * 1024 * 1024;

@@ -12,8 +12,8 @@ import { subscriptionMethods } from './subscription.js';
 
 /** Error messages for a failed send. */
 const SEND_PROBLEMS = {
-  dropped: 'dropped: the client\'s send buffer is full',
-  slow_consumer: 'slow consumer: the client\'s send buffer is full and its connection is closing',
+  dropped: "dropped: the client's send buffer is full",
+  slow_consumer: "slow consumer: the client's send buffer is full and its connection is closing",
   closed: 'connection closed',
   refused: 'protocol_encode failed',
 } as const;

@@ -10,7 +10,7 @@ import type { HttpClientConfig } from '../../config/schema.js';
 import { recordDrop } from '../../core/drop-reasons.js';
 import type { Log, Meter } from '../../core/ports.js';
 import { connectionErrorText, HttpConnections, takeBasicCredentials } from '../../net/http-connections.js';
-import { LuaApiError } from './refused.js';
+import { LuaApiError } from './module.js';
 import { percentEncode } from './text.js';
 
 const load = createRequire(import.meta.url);

@@ -1,11 +1,10 @@
 /** `mix.http.request`: converts the script's options and the response. http-client.ts makes the requests. */
 import type { HttpClientConfig } from '../../config/schema.js';
-import { findHeader } from '../handshake.js';
-import { headerName } from '../header-name.js';
+import { findHeader, headerName } from '../handshake.js';
 import { ScriptError, type Stack } from '../vm/stack.js';
 import { durationMs, HttpClient, type HttpRequest, type HttpResponse } from './http-client.js';
 import type { MakeModule } from './module.js';
-import { LuaApiError } from './refused.js';
+import { LuaApiError } from './module.js';
 import { Options, pushTable } from './tables.js';
 import { percentEncode } from './text.js';
 
@@ -86,7 +85,10 @@ function readTimeout(options: Options): number | undefined {
   const written = options.text('timeout');
   if (written === undefined) return undefined;
   const ms = durationMs(written);
-  if (ms === null) throw new ScriptError('mix.http.request: timeout must be a number of seconds or a duration such as "30s" or "500ms"');
+  if (ms === null)
+    throw new ScriptError(
+      'mix.http.request: timeout must be a number of seconds or a duration such as "30s" or "500ms"',
+    );
   return ms;
 }
 

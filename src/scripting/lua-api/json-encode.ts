@@ -137,7 +137,8 @@ export class JsonEncoder {
     let largest = 0;
     lua.pushNil(L);
     for (; lua.next(L, at) !== 0; lua.setTop(L, at + 1)) {
-      if (lua.type(L, at + 1) !== TYPE_NUMBER) throw new Impossible('a table with non-string keys that is not an array', at);
+      if (lua.type(L, at + 1) !== TYPE_NUMBER)
+        throw new Impossible('a table with non-string keys that is not an array', at);
       const key = lua.toNumber(L, at + 1);
       if (!Number.isSafeInteger(key) || key < 1) throw new Impossible(`a table with the key ${key}`, at);
       largest = Math.max(largest, key);

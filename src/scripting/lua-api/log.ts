@@ -1,4 +1,4 @@
-/** `mix.log` and its levels. */
+/** Logging from scripts: `mix.log`, its levels, and `print`. */
 import type { Log } from '../../core/ports.js';
 import { ScriptError, type Stack } from '../vm/stack.js';
 import type { MakeModule } from './module.js';
@@ -30,4 +30,15 @@ export const log: MakeModule = ({ stack, log, where }) => ({
   constants: Object.fromEntries(
     LEVELS.map((name, level) => [`mix.${name.toUpperCase()}`, (L: number) => stack.pushCount(L, level)]),
   ),
+});
+
+/** `print` writes its arguments as one log line. lua/print.lua does the formatting. */
+export const print: MakeModule = ({ stack, log, where }) => ({
+  lua: 'print',
+  internal: {
+    write(L) {
+      log.info(line(stack, L, 1), { script: where(L) });
+      return 0;
+    },
+  },
 });

@@ -124,7 +124,7 @@ function readHistory(stack: Stack, L: number): { channel: string; question: Hist
 const HISTORY_PROBLEMS: Readonly<Record<Extract<HistoryOutcome, { ok: false }>['reason'], string>> = {
   no_history: 'the channel has no history (see the history setting)',
   not_ready: 'this node has not joined the cluster yet',
-  unavailable: 'the channel\'s leader did not respond in time',
+  unavailable: "the channel's leader did not respond in time",
 };
 
 function historyTable({ position, recovered, reason, messages }: Extract<HistoryOutcome, { ok: true }>): TableValue {

@@ -69,3 +69,9 @@ export interface ModuleHost {
 }
 
 export type MakeModule = (vm: ModuleHost) => MixModule;
+
+/** A failure that a Lua API function returns to the script as `nil, error`. */
+
+export class LuaApiError {
+  constructor(readonly error: string) {}
+}

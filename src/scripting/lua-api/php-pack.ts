@@ -1,6 +1,7 @@
 /** `mix.php_pack`: PHP's pack function. It returns an error in the cases where PHP only warns. */
+
+import { LuaApiError } from './module.js';
 import { NUMBER_CODES, type PackValue } from './php-format.js';
-import { LuaApiError } from './refused.js';
 
 /** Maximum output size, so that a format such as `x2000000000` cannot exhaust the node's memory. */
 const MAX_PACKED_BYTES = 16 * 1024 * 1024;

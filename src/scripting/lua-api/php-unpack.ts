@@ -1,6 +1,7 @@
 /** `mix.php_unpack`: PHP's unpack function. It returns an error in the cases where PHP only warns. */
+
+import { LuaApiError } from './module.js';
 import { NUMBER_CODES } from './php-format.js';
-import { LuaApiError } from './refused.js';
 
 /** Maximum number of values per call. Each value uses far more memory than the byte that it may come from. */
 const MAX_VALUES = 262_144;

@@ -26,7 +26,7 @@ export function presenceMethods(
     set_presence(L) {
       const connection = connections.at(L)?.connection;
       if (stack.type(L, 2) !== LUA_TYPE.table)
-        throw new ScriptError('bad argument #1 to \'set_presence\' (table with user and info expected)');
+        throw new ScriptError("bad argument #1 to 'set_presence' (table with user and info expected)");
       const said = new Options(stack, L, 2, 'conn:set_presence').only('user', 'info').utf8('user');
       const user = said ?? connection?.user ?? '';
       encoder ??= new JsonEncoder(stack);
@@ -79,7 +79,7 @@ export function presence(host: ScriptHost): MakeModule {
 const PROBLEMS: Readonly<Record<Extract<PresenceOutcome, { ok: false }>['reason'], string>> = {
   no_presence: 'the channel has no presence (set presence: true in its history policy)',
   not_ready: 'this node has not joined the cluster yet',
-  unavailable: 'the channel\'s leader did not respond in time',
+  unavailable: "the channel's leader did not respond in time",
 };
 
 function tableOf({ position, members, ok: _, ...counts }: Extract<PresenceOutcome, { ok: true }>): object {

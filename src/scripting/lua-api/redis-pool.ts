@@ -6,8 +6,8 @@
 import type { RedisConfig } from '../../config/schema.js';
 import { recordDrop } from '../../core/drop-reasons.js';
 import type { Log, Meter } from '../../core/ports.js';
+import { LuaApiError } from './module.js';
 import { NotReachable, placeOf, RedisConnection } from './redis-connection.js';
-import { LuaApiError } from './refused.js';
 
 /** Nil, an integer, bytes, an error or a list. An error inside a list takes the place of its element. */
 export type RedisReply = null | bigint | Buffer | LuaApiError | readonly RedisReply[];
@@ -143,7 +143,11 @@ export class RedisPool {
     this.wrong = now - this.replaceAt < IN_A_ROW_MS ? this.wrong + 1 : 0;
     this.replaceAt = now + (this.wrong === 0 ? 0 : backOff(this.wrong));
     if (this.wrong === 0) {
-      this.log.warn('Redis server is read-only or unavailable; reconnecting', { name: this.config.name, addr: this.place, problem });
+      this.log.warn('Redis server is read-only or unavailable; reconnecting', {
+        name: this.config.name,
+        addr: this.place,
+        problem,
+      });
     }
     for (const old of this.lanes) {
       if (old.pending > 0) this.retired.add(old);

@@ -2,8 +2,8 @@
 import type { RedisConfig } from '../../config/schema.js';
 import { LUA_TYPE, ScriptError } from '../vm/stack.js';
 import type { MakeModule, ModuleHost } from './module.js';
+import { LuaApiError } from './module.js';
 import { RedisPool, type RedisReply } from './redis-pool.js';
-import { LuaApiError } from './refused.js';
 
 export function redis(servers: readonly RedisConfig[]): MakeModule {
   return (vm) => {
@@ -13,7 +13,7 @@ export function redis(servers: readonly RedisConfig[]): MakeModule {
       lua: 'redis',
       internal: {
         /** Returns nil and an error if no pool has this name, and nothing otherwise. */
-        problem(L) {
+        check_name(L) {
           const name = stack.checkText(L, 1);
           return pools.has(name)
             ? 0

@@ -51,9 +51,7 @@ function wishAt(stack: Stack, L: number, at: number, channels: number): ClientSu
   if (since === undefined) return { positions };
   const wrong = validatePosition(since);
   if (wrong !== null) return `since: ${wrong}`;
-  return channels === 1
-    ? { positions, since: parsePosition(since)! }
-    : 'since requires exactly one channel';
+  return channels === 1 ? { positions, since: parsePosition(since)! } : 'since requires exactly one channel';
 }
 
 export function subscriptionMethods(

@@ -3,7 +3,7 @@
  * byte, so that splitting and searching are byte-exact.
  */
 import { utf8Size } from './json-decode.js';
-import { LuaApiError } from './refused.js';
+import { LuaApiError } from './module.js';
 
 /** A parsed query string. Keys are strings or integers, and values are strings or nested tables. */
 export type QueryTable = Map<string | number | bigint, string | QueryTable>;

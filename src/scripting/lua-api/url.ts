@@ -2,7 +2,7 @@
  * `mix.parse_url` splits a URL or relative reference (RFC 3986), given as a latin1 string. The fields follow Go's
  * net/url, which CONNMIX scripts expect.
  */
-import { LuaApiError } from './refused.js';
+import { LuaApiError } from './module.js';
 import { MAX_QUERY_BYTES, parseStr, percentDecode, type QueryTable } from './text.js';
 
 /** A missing part is an empty string. `host` includes the port, as in `example.com:8080`. */
@@ -40,7 +40,9 @@ export function parseUrl(text: string): UrlParts | LuaApiError {
   if (/%(?![0-9a-fA-F]{2})/.test(text)) return new LuaApiError('"%" must be followed by two hex digits');
   const [, scheme = '', authority, rest = '', query, rawFragment = ''] = PARTS.exec(text) ?? [];
   if (scheme !== '' && !/^[A-Za-z][A-Za-z0-9+.-]*$/.test(scheme)) {
-    return new LuaApiError(`"${scheme}" is not a scheme: expected a letter followed by letters, digits, "+", "-" or "."`);
+    return new LuaApiError(
+      `"${scheme}" is not a scheme: expected a letter followed by letters, digits, "+", "-" or "."`,
+    );
   }
   const at = (authority ?? '').lastIndexOf('@');
   const host = (authority ?? '').slice(at + 1);

@@ -10,7 +10,7 @@ local gmatch, gsub, match, find = string.gmatch, string.gsub, string.match, stri
 
 -- Truncates toward zero, like a C cast. Other values are returned unchanged, so that the wrapped function reports the
 -- error.
-local function whole(n)
+local function truncate(n)
   if math_type(n) ~= "float" then
     if type(n) ~= "string" then return n end
     n = tonumber(n) or n
@@ -19,39 +19,39 @@ local function whole(n)
   return tointeger(n >= 0 and floor(n) or ceil(n)) or n
 end
 
-local function is_cut(n)
+local function has_fraction(n)
   return math_type(n) == "float" and n % 1 ~= 0
 end
 
 local sub, byte, rep, char, format = string.sub, string.byte, string.rep, string.char, string.format
 
 function string.sub(s, i, j)
-  if math_type(i) == "float" then i = whole(i) end
-  if math_type(j) == "float" then j = whole(j) end
+  if math_type(i) == "float" then i = truncate(i) end
+  if math_type(j) == "float" then j = truncate(j) end
   return sub(s, i, j)
 end
 
 function string.byte(s, i, j)
-  if math_type(i) == "float" then i = whole(i) end
-  if math_type(j) == "float" then j = whole(j) end
+  if math_type(i) == "float" then i = truncate(i) end
+  if math_type(j) == "float" then j = truncate(j) end
   return byte(s, i, j)
 end
 
 function string.rep(s, n, separator)
-  if math_type(n) == "float" then n = whole(n) end
+  if math_type(n) == "float" then n = truncate(n) end
   return rep(s, n, separator)
 end
 
-local function cut_all(f, ...)
+local function call_truncated(f, ...)
   local list = { ... }
-  for i = 1, select("#", ...) do list[i] = whole(list[i]) end
+  for i = 1, select("#", ...) do list[i] = truncate(list[i]) end
   return f(unpack_list(list, 1, select("#", ...)))
 end
 
 -- Returns true if any argument has a fractional part. This avoids allocating a table in the common case.
-local function any_cut(...)
+local function any_fraction(...)
   for i = 1, select("#", ...) do
-    if is_cut((select(i, ...))) then return true end
+    if has_fraction((select(i, ...))) then return true end
   end
   return false
 end
@@ -60,7 +60,7 @@ end
 function string.char(...)
   local list = { ... }
   for i = 1, #list do
-    local n = whole(list[i])
+    local n = truncate(list[i])
     if math_type(n) == "integer" then n = n & 255 end
     list[i] = n
   end
@@ -69,23 +69,23 @@ end
 
 local random, seed = math.random, math.randomseed
 function math.random(...)
-  if any_cut(...) then return cut_all(random, ...) end
+  if any_fraction(...) then return call_truncated(random, ...) end
   return random(...)
 end
 
-function math.randomseed(...) return cut_all(seed, ...) end
+function math.randomseed(...) return call_truncated(seed, ...) end
 
 -- math.max and math.min convert numeric strings to numbers.
 for _, name in next, { "max", "min" } do
   local choose = math[name]
-  local function chosen(a, b, ...)
+  local function choose_numeric(a, b, ...)
     if type(a) == "string" then a = tonumber(a) or a end
     if b == nil then return choose(a) end
     if type(b) == "string" then b = tonumber(b) or b end
     if ... == nil then return choose(a, b) end
-    return chosen(choose(a, b), ...)
+    return choose_numeric(choose(a, b), ...)
   end
-  math[name] = chosen
+  math[name] = choose_numeric
 end
 
 -- tonumber(n, base) also accepts a value that is already a number.
@@ -97,11 +97,11 @@ end
 local INTEGER = { d = true, i = true, o = true, x = true, X = true, c = true, u = true }
 
 -- Truncates the arguments of integer conversions such as "%d".
-local function cut_format(text, ...)
+local function format_truncated(text, ...)
   local list, at = { ... }, 0
   for conversion in gmatch(gsub(text, "%%%%", ""), "%%[-+ #0]*%d*%.?%d*(%a)") do
     at = at + 1
-    if INTEGER[conversion] then list[at] = whole(list[at]) end
+    if INTEGER[conversion] then list[at] = truncate(list[at]) end
   end
   return format(text, unpack_list(list, 1, select("#", ...)))
 end
@@ -109,7 +109,7 @@ end
 function string.format(text, ...)
   for i = 1, select("#", ...) do
     local value = select(i, ...)
-    if is_cut(value) or type(value) == "string" and is_cut(tonumber(value)) then return cut_format(text, ...) end
+    if has_fraction(value) or type(value) == "string" and has_fraction(tonumber(value)) then return format_truncated(text, ...) end
   end
   return format(text, ...)
 end
@@ -117,17 +117,17 @@ end
 -- Patterns.
 
 -- In this dialect, a "%" in a replacement is literal unless a digit or another "%" follows it.
-local function plain_percent(c)
+local function escape_percent(c)
   if c == "" or find(c, "[^%d%%]") then return "%%" .. c end
 end
-local known, known_as
+local cached_replacement, cached_escaped
 
-function string.gsub(s, pattern, with, most)
-  if type(with) == "string" then
-    if with ~= known then known, known_as = with, gsub(with, "%%(.?)", plain_percent) end
-    with = known_as
+function string.gsub(s, pattern, replacement, limit)
+  if type(replacement) == "string" then
+    if replacement ~= cached_replacement then cached_replacement, cached_escaped = replacement, gsub(replacement, "%%(.?)", escape_percent) end
+    replacement = cached_escaped
   end
-  return gsub(s, pattern, with, most)
+  return gsub(s, pattern, replacement, limit)
 end
 
 -- An anchored pattern matches at most once. Lua 5.4 would treat the "^" as a literal character.
@@ -150,23 +150,23 @@ local insert, remove, concat, sort = table.insert, table.remove, table.concat, t
 function table.insert(t, ...)
   if select("#", ...) ~= 2 or type(t) ~= "table" then return insert(t, ...) end
   local at, value = ...
-  at = whole(at)
+  at = truncate(at)
   if math_type(at) == "integer" and (at < 1 or at > #t + 1) then t[at] = value return end
   return insert(t, at, value)
 end
 
 function table.remove(t, ...)
   if select("#", ...) == 0 or type(t) ~= "table" then return remove(t, ...) end
-  local at = whole((...))
+  local at = truncate((...))
   if math_type(at) == "integer" and (at < 1 or at > #t) then return nil end
   return remove(t, at)
 end
 
-function table.concat(t, separator, first, last) return concat(t, separator, whole(first), whole(last)) end
-function globals.unpack(t, first, last) return unpack_list(t, whole(first), whole(last)) end
+function table.concat(t, separator, first, last) return concat(t, separator, truncate(first), truncate(last)) end
+function globals.unpack(t, first, last) return unpack_list(t, truncate(first), truncate(last)) end
 
 -- A stable merge sort that tolerates inconsistent comparison functions.
-local function merge_sort(t, before)
+local function merge_sort(t, less)
   local count, width, from, to = #t, 1, {}, {}
   for i = 1, count do from[i] = t[i] end
   while width < count do
@@ -174,7 +174,7 @@ local function merge_sort(t, before)
       local a, b = first, first + width
       local middle, last = b, b + width
       for i = first, last <= count and last - 1 or count do
-        if a < middle and (b >= last or b > count or not before(from[b], from[a])) then
+        if a < middle and (b >= last or b > count or not less(from[b], from[a])) then
           to[i] = from[a]
           a = a + 1
         else
@@ -189,27 +189,27 @@ local function merge_sort(t, before)
 end
 
 -- Lua 5.4 may reject a comparison function that uses "<=", so fall back to the merge sort.
-function table.sort(t, before)
-  local ok, problem = pcall(sort, t, before)
+function table.sort(t, less)
+  local ok, err = pcall(sort, t, less)
   if ok then return end
-  if problem ~= "invalid order function for sorting" then error(problem, 0) end
-  merge_sort(t, before)
+  if err ~= "invalid order function for sorting" then error(err, 0) end
+  merge_sort(t, less)
 end
 
 -- Metatables.
 
 -- Without __le, Lua 5.1 evaluates "a <= b" as "not (b < a)".
-local function at_most(a, b) return (b < a) == false end
+local function less_or_equal(a, b) return (b < a) == false end
 
 function globals.setmetatable(t, meta)
-  if type(meta) == "table" and rawget(meta, "__lt") ~= nil and rawget(meta, "__le") == nil then rawset(meta, "__le", at_most) end
+  if type(meta) == "table" and rawget(meta, "__lt") ~= nil and rawget(meta, "__le") == nil then rawset(meta, "__le", less_or_equal) end
   return setmetatable(t, meta)
 end
 
 -- Functions that Lua 5.4 removed.
 
 function math.log10(x) return math.log(x, 10) end
-function math.ldexp(m, e) return m * 2.0 ^ whole(e) end
+function math.ldexp(m, e) return m * 2.0 ^ truncate(e) end
 function math.atan2(y, x) return math.atan(y, x) end
 function math.cosh(x) return (math.exp(x) + math.exp(-x)) / 2 end
 function math.sinh(x) return (math.exp(x) - math.exp(-x)) / 2 end

@@ -4,15 +4,15 @@
 -- This file runs once per VM. It receives the host functions (context.ts) and the connection's method table, which it
 -- extends. It returns the two setters that the API uses, which return an error message on failure.
 local host, methods = ...
-local kept, keep = debug.getuservalue, debug.setuservalue
+local get_slot, set_slot = debug.getuservalue, debug.setuservalue
 local type, next, error, tostring, tonumber = type, next, error, tostring, tonumber
 -- Indexes of the user values that hold the context and its size in bytes.
-local SLOT, SIZE_SLOT, MAX_DEPTH, MOST = 3, 4, 32, host.most
+local SLOT, SIZE_SLOT, MAX_DEPTH, MAX_BYTES = 3, 4, 32, host.max_bytes
 -- Approximate memory use of a table slot, an empty table and a string header.
 local VALUE_BYTES, TABLE_BYTES, STRING_BYTES = 20, 56, 24
-local TOO_LARGE = "the connection's context would exceed " .. MOST .. " bytes (lua.contextBytes)"
+local TOO_LARGE = "the connection's context would exceed " .. MAX_BYTES .. " bytes (lua.contextBytes)"
 
-local function own_size(value)
+local function shallow_size(value)
   local kind = type(value)
   if kind == "string" then return VALUE_BYTES + STRING_BYTES + #value end
   if kind == "table" then return VALUE_BYTES + TABLE_BYTES end
@@ -20,7 +20,7 @@ local function own_size(value)
 end
 
 local function size_of(value)
-  local size = own_size(value)
+  local size = shallow_size(value)
   if type(value) == "table" then
     for key, inner in next, value do size = size + size_of(key) + size_of(inner) end
   end
@@ -28,25 +28,25 @@ local function size_of(value)
 end
 
 local function too_large(level)
-  host.refused()
+  host.count_overflow()
   error(TOO_LARGE, level + 1)
 end
 
 -- Running size of the value being stored. Reads are not measured.
 local measured = 0
 
-local function copy(value, depth, level, is_kept)
-  if is_kept then
-    measured = measured + own_size(value)
-    if measured > MOST then too_large(level) end
+local function copy(value, depth, level, is_write)
+  if is_write then
+    measured = measured + shallow_size(value)
+    if measured > MAX_BYTES then too_large(level) end
   end
   local kind = type(value)
   if kind == "table" then
-    if is_kept and depth > MAX_DEPTH then error("a context can store tables only up to " .. MAX_DEPTH .. " levels deep", level) end
-    local to = next(value) == nil and host.same_emptiness(value) or {}
+    if is_write and depth > MAX_DEPTH then error("a context can store tables only up to " .. MAX_DEPTH .. " levels deep", level) end
+    local to = next(value) == nil and host.empty_like(value) or {}
     for key, inner in next, value do
-      local kept_key = copy(key, depth + 1, level + 1, is_kept)
-      to[kept_key] = copy(inner, depth + 1, level + 1, is_kept)
+      local copied_key = copy(key, depth + 1, level + 1, is_write)
+      to[copied_key] = copy(inner, depth + 1, level + 1, is_write)
     end
     return to
   end
@@ -64,38 +64,38 @@ end
 
 -- Stores a value, or returns false if it does not fit. `size` covers the key and the value.
 local function set(conn, key, value, size)
-  local context = kept(conn, SLOT)
+  local context = get_slot(conn, SLOT)
   local before = context and context[key]
-  local total = kept(conn, SIZE_SLOT) or 0
+  local total = get_slot(conn, SIZE_SLOT) or 0
   if before ~= nil then total = total - size_of(key) - size_of(before) end
   if value ~= nil then total = total + size end
-  if value ~= nil and total > MOST then return false end
+  if value ~= nil and total > MAX_BYTES then return false end
   if context == nil then
     if value == nil then return true end
     context = {}
-    keep(conn, context, SLOT)
+    set_slot(conn, context, SLOT)
   end
   context[key] = value
-  keep(conn, total, SIZE_SLOT)
+  set_slot(conn, total, SIZE_SLOT)
   if value ~= nil then host.wake(conn, key) end
   return true
 end
 
 local function set_all(conn, values, size)
-  keep(conn, values, SLOT)
-  keep(conn, size, SIZE_SLOT)
+  set_slot(conn, values, SLOT)
+  set_slot(conn, size, SIZE_SLOT)
   for key in next, values do host.wake(conn, key) end
 end
 
 function methods.context(conn)
   host.check(conn)
-  local context = kept(conn, SLOT)
+  local context = get_slot(conn, SLOT)
   return context and copy(context, 0, 3) or {}
 end
 
 function methods.context_value(conn, key)
   host.check(conn)
-  local context = kept(conn, SLOT)
+  local context = get_slot(conn, SLOT)
   if context == nil then return nil end
   return copy(context[key_of(key, "context_value", 3)], 0, 3)
 end
@@ -124,31 +124,31 @@ end
 function methods.wait_context_value(conn, key, seconds)
   host.check(conn)
   key = key_of(key, "wait_context_value", 3)
-  local context = kept(conn, SLOT)
+  local context = get_slot(conn, SLOT)
   if context == nil or context[key] == nil then
     if seconds ~= nil and tonumber(seconds) == nil then
       error("bad argument #2 to 'wait_context_value' (number expected, got " .. type(seconds) .. ")", 2)
     end
     if not host.wait(conn, key, seconds) then return nil end
-    context = kept(conn, SLOT)
+    context = get_slot(conn, SLOT)
     if context == nil then return nil end
   end
   return copy(context[key], 0, 3)
 end
 
-local function refused()
-  host.refused()
+local function size_error()
+  host.count_overflow()
   return TOO_LARGE
 end
 
 local function set_from_api(conn, key, value)
-  if not set(conn, key, value, size_of(key) + size_of(value)) then return refused() end
+  if not set(conn, key, value, size_of(key) + size_of(value)) then return size_error() end
 end
 
 local function set_all_from_api(conn, values)
   local size = 0
   for key, value in next, values do size = size + size_of(key) + size_of(value) end
-  if size > MOST then return refused() end
+  if size > MAX_BYTES then return size_error() end
   set_all(conn, values, size)
 end
 

@@ -4,10 +4,10 @@ local getinfo, gsub, type, running = debug.getinfo, string.gsub, type, coroutine
 debug = { traceback = debug.traceback }
 
 -- Lets scripts find source locations. It never returns functions, because some of them belong to the host.
-function debug.getinfo(thread, of, what)
-  if type(thread) ~= "thread" then thread, of, what = running(), thread, of end
+function debug.getinfo(thread, target, what)
+  if type(thread) ~= "thread" then thread, target, what = running(), thread, target end
   what = gsub(what or "nSlutr", "[fL]", "")
-  if thread == running() and type(of) == "number" then of = of + 1 end
-  local info = getinfo(thread, of, what)
+  if thread == running() and type(target) == "number" then target = target + 1 end
+  local info = getinfo(thread, target, what)
   return info
 end

@@ -15,17 +15,17 @@ end
 
 -- Returns a function that reports whether a handler has a `conn` parameter. It caches the result for the latest
 -- handler.
-local function asker()
-  local known, answer
+local function legacy_detector()
+  local cached_handler, cached_result
   return function(handler)
-    if handler ~= known then known, answer = handler, host.has_parameter(handler, "conn") end
-    return answer
+    if handler ~= cached_handler then cached_handler, cached_result = handler, host.has_parameter(handler, "conn") end
+    return cached_result
   end
 end
 
-local old_handshake, old_connect, old_close, old_input, old_decode, old_encode, old_packet =
-  asker(), asker(), asker(), asker(), asker(), asker(), asker()
-local known, is_old
+local legacy_handshake, legacy_connect, legacy_close, legacy_input, legacy_decode, legacy_encode, legacy_packet =
+  legacy_detector(), legacy_detector(), legacy_detector(), legacy_detector(), legacy_detector(), legacy_detector(), legacy_detector()
+local cached_handler, is_legacy
 
 local function message(data, binary)
   -- Skip rawget on this hot path. A WebSocket script almost always defines on_message.
@@ -33,41 +33,41 @@ local function message(data, binary)
   if handler == nil then return end
   local msg = { type = binary and "binary" or "text", data = data, finish = true }
   -- This is legacy_detector, inlined to save a call.
-  if handler ~= known then known, is_old = handler, host.has_parameter(handler, "conn") end
-  if is_old then return handler(msg, connection()) end
+  if handler ~= cached_handler then cached_handler, is_legacy = handler, host.has_parameter(handler, "conn") end
+  if is_legacy then return handler(msg, connection()) end
   return handler(msg)
 end
 
-local any_case = { __index = host.header }
+local case_insensitive = { __index = host.header }
 
 local function handshake(client_id, headers, server)
   local handler = env.on_handshake
-  headers = setmetatable(headers, any_case)
-  if old_handshake(handler) then return handler(headers, connection()) end
+  headers = setmetatable(headers, case_insensitive)
+  if legacy_handshake(handler) then return handler(headers, connection()) end
   return handler(client_id, headers, server)
 end
 
 -- Unlike on_handshake, on_sse must accept the client explicitly.
 local function events(client_id, headers, server, channels)
-  local yes, status, body = env.on_sse(client_id, {
-    channels = channels, headers = setmetatable(headers, any_case),
+  local accepted, status, body = env.on_sse(client_id, {
+    channels = channels, headers = setmetatable(headers, case_insensitive),
     uri = server.RequestUri, host = server.Host, remote_addr = server.RemoteAddr,
   })
-  if yes then return true end
+  if accepted then return true end
   return false, status, body
 end
 
 local function connected(client_id)
   local handler = rawget(env, "on_connect")
-  if handler ~= nil then return handler(old_connect(handler) and connection() or client_id) end
+  if handler ~= nil then return handler(legacy_connect(handler) and connection() or client_id) end
 end
 
 -- `name` is on_close, or on_disconnect for the clients of a protocol adapter.
-local function closed(name, client_id, problem)
+local function closed(name, client_id, err)
   local handler = rawget(env, name)
   if handler == nil then return end
-  if old_close(handler) then return handler(problem, connection()) end
-  return handler(client_id, problem)
+  if legacy_close(handler) then return handler(err, connection()) end
+  return handler(client_id, err)
 end
 
 local function gap(channel)
@@ -79,13 +79,13 @@ local function frame(buf)
   local input = rawget(env, "protocol_input")
   if input == nil then error("protocol_input is not defined", 0) end
   while host.begin(buf) do
-    local packet = host.take(buf, input(buf, old_input(input) and connection() or nil))
+    local packet = host.take(buf, input(buf, legacy_input(input) and connection() or nil))
     if packet == nil then return end
     local decode = rawget(env, "protocol_decode")
-    if decode ~= nil then packet = decode(packet, old_decode(decode) and connection() or nil) end
+    if decode ~= nil then packet = decode(packet, legacy_decode(decode) and connection() or nil) end
     if packet ~= nil then
       local handler = rawget(env, "on_message")
-      if handler ~= nil then handler(packet, old_packet(handler) and connection() or nil) end
+      if handler ~= nil then handler(packet, legacy_packet(handler) and connection() or nil) end
     end
   end
 end
@@ -93,7 +93,7 @@ end
 local function encode(data)
   local encoder = rawget(env, "protocol_encode")
   if encoder == nil then return data end
-  return encoder(data, old_encode(encoder) and connection() or nil)
+  return encoder(data, legacy_encode(encoder) and connection() or nil)
 end
 
 local function publication(channel, data, binary, position)
@@ -101,9 +101,9 @@ local function publication(channel, data, binary, position)
 end
 
 -- Calls a protocol adapter's hook by name (hook-call.ts).
-local function question(name, first, second)
+local function call_hook(name, first, second)
   local request = second or first
-  if type(request) == "table" and request.headers then setmetatable(request.headers, any_case) end
+  if type(request) == "table" and request.headers then setmetatable(request.headers, case_insensitive) end
   return env[name](first, second)
 end
 
@@ -111,4 +111,4 @@ local function presence(channel, event)
   return env.on_presence(channel, event)
 end
 
-return message, handshake, events, connected, closed, gap, frame, encode, publication, question, presence
+return message, handshake, events, connected, closed, gap, frame, encode, publication, call_hook, presence

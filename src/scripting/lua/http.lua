@@ -1,7 +1,7 @@
 -- mix.http.request, with case-insensitive response headers.
 local internal = ...
 local request, setmetatable, type, error = internal.request, setmetatable, type, error
-local any_case = { __index = internal.header }
+local case_insensitive = { __index = internal.header }
 mix.http = {}
 
 -- Check arguments here, because an error from the internal function would not include a function name.
@@ -15,6 +15,6 @@ function mix.http.request(method, url, options)
   check(method, 1)
   check(url, 2)
   local response, err = request(method, url, options)
-  if response then setmetatable(response.headers, any_case) end
+  if response then setmetatable(response.headers, case_insensitive) end
   return response, err
 end

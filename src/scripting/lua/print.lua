@@ -10,7 +10,7 @@ local function quoted(text)
   return (gsub(format("%q", text), "\\\n", "\\n"))
 end
 
-local function by_kind(a, b)
+local function compare_keys(a, b)
   if type(a) == type(b) and (type(a) == "number" or type(a) == "string") then return a < b end
   return type(a) < type(b)
 end
@@ -33,7 +33,7 @@ local function show_table(value, parts, depth, path)
     if not (math_type(key) == "integer" and key >= 1 and key <= length) then keys[#keys + 1] = key end
     if #keys > MAX_PARTS then break end
   end
-  sort(keys, by_kind)
+  sort(keys, compare_keys)
   for i = 1, #keys do
     if #parts > MAX_PARTS then break end
     local key = keys[i]

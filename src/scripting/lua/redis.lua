@@ -1,6 +1,6 @@
 -- mix.redis.connection returns one cached object per configured name.
 local internal = ...
-local command, problem = internal.command, internal.problem
+local command, check_name = internal.command, internal.check_name
 local setmetatable, error = setmetatable, error
 local connections = {}
 mix.redis = {}
@@ -8,7 +8,7 @@ mix.redis = {}
 function mix.redis.connection(name)
   local connection = connections[name]
   if connection then return connection end
-  local _, err = problem(name)
+  local _, err = check_name(name)
   if err then return nil, err end
   local methods = {}
   function methods.command(self, ...)

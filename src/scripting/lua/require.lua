@@ -4,9 +4,9 @@ local find, load, done = ...
 local env, error, type, setmetatable = _G, error, type, setmetatable
 -- Maps a path to a marker whose `by` field is the coroutine that is loading the module. The field is cleared when
 -- loading ends.
-local loading, ending = {}, { __close = done }
+local loading, marker_metatable = {}, { __close = done }
 -- Names that have been loaded. If a script removes one from package.loaded, the module is loaded again.
-local named = {}
+local loaded_names = {}
 local running = coroutine.running
 local loaded = {
   _G = env, string = string, table = table, math = math, coroutine = coroutine, utf8 = utf8, os = os, bit = bit,
@@ -27,19 +27,19 @@ function require(name)
     loaded[name] = value
     return value
   end
-  local path, problem = find(name)
-  if path == nil then error(problem, 2) end
+  local path, err = find(name)
+  if path == nil then error(err, 2) end
   value = loaded[path]
-  if value ~= nil and not named[name] then return value end
+  if value ~= nil and not loaded_names[name] then return value end
   if loading[path] and loading[path].by == running() then error("circular require: module '" .. name .. "' is already being loaded", 2) end
   local run
-  run, problem = load(env, path)
-  if run == nil then error(problem, 0) end
-  local mark <close> = setmetatable({ by = running() }, ending)
-  loading[path] = mark
+  run, err = load(env, path)
+  if run == nil then error(err, 0) end
+  local marker <close> = setmetatable({ by = running() }, marker_metatable)
+  loading[path] = marker
   value = run(name, path)
   if value == nil then value = loaded[name] end
   if value == nil then value = true end
-  loaded[path], loaded[name], named[name] = value, value, true
+  loaded[path], loaded[name], loaded_names[name] = value, value, true
   return value
 end

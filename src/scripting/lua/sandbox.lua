@@ -4,7 +4,7 @@
 -- This file runs once per VM and receives the host functions (sandbox.ts) and the strings.lua chunk. It returns a
 -- function that creates a version's environment, and a function that points string methods at that version.
 local host, make_strings = ...
-local tick, at, stopping, quick, WAIT = host.tick, host.at, host.stopping, host.quick, host.wait_token
+local tick, enter, stopping, quick, WAIT = host.tick, host.enter, host.stopping, host.quick, host.wait_token
 local type, next, select, error, rawget, rawset, rawlen = type, next, select, error, rawget, rawset, rawlen
 local math_type, tointeger, tonumber, maxinteger, ult = math.type, math.tointeger, tonumber, math.maxinteger, math.ult
 local pristine, metatable_of = _G, debug.getmetatable
@@ -16,7 +16,7 @@ local function copy(from)
   return to
 end
 
-local function bad(position, name, expected, value, level)
+local function bad_argument(position, name, expected, value, level)
   error("bad argument #" .. position .. " to '" .. name .. "' (" .. expected .. " expected, got "
     .. (value == nil and "no value" or type(value)) .. ")", level or 3)
 end
@@ -25,11 +25,11 @@ end
 local function integer(position, name, value)
   if math_type(value) == "integer" then return value end
   local number = tonumber(value)
-  if number == nil then bad(position, name, "number", value, 4) end
+  if number == nil then bad_argument(position, name, "number", value, 4) end
   return tointeger(number) or error("bad argument #" .. position .. " to '" .. name .. "' (number has no integer representation)", 3)
 end
 
-local strings = make_strings(host, copy, bad, integer)
+local strings = make_strings(host, copy, bad_argument, integer)
 
 -- Tables.
 
@@ -49,10 +49,10 @@ local function length_of(list)
 end
 
 -- A comparison function written in Lua lets the CPU limit interrupt the sort.
-function tables.sort(list, before)
+function tables.sort(list, compare)
   if type(list) == "table" and rawlen(list) > 100 then tick() end
-  if before == nil and (type(list) ~= "table" or is_virtual(list) or #list > 5000 or not quick()) then before = less end
-  return sort(list, before)
+  if compare == nil and (type(list) ~= "table" or is_virtual(list) or #list > 5000 or not quick()) then compare = less end
+  return sort(list, compare)
 end
 
 function tables.insert(list, ...)
@@ -123,58 +123,58 @@ end
 local create, resume, yield, running, close = coroutine.create, coroutine.resume, coroutine.yield, coroutine.running, coroutine.close
 local coroutines = copy(coroutine)
 -- Coroutines that scripts created. Only the scheduler may resume a callback's own coroutine.
-local made = setmetatable({}, { __mode = "k" })
-local again
+local script_coroutines = setmetatable({}, { __mode = "k" })
+local resume_tracked
 
 local function pump(co, self, ok, token, ...)
-  if ok and token == WAIT then return again(co, self, yield(WAIT)) end
-  at(self)
+  if ok and token == WAIT then return resume_tracked(co, self, yield(WAIT)) end
+  enter(self)
   return ok, token, ...
 end
 
-again = function(co, self, ...)
-  at(co)
+resume_tracked = function(co, self, ...)
+  enter(co)
   return pump(co, self, resume(co, ...))
 end
 
 function coroutines.create(f)
-  if type(f) ~= "function" then bad(1, "create", "function", f) end
+  if type(f) ~= "function" then bad_argument(1, "create", "function", f) end
   local co = create(f)
-  made[co] = true
+  script_coroutines[co] = true
   return co
 end
 
 function coroutines.resume(co, ...)
-  if type(co) ~= "thread" then bad(1, "resume", "coroutine", co) end
-  if not made[co] then return false, "cannot resume a callback" end
-  return again(co, running(), ...)
+  if type(co) ~= "thread" then bad_argument(1, "resume", "coroutine", co) end
+  if not script_coroutines[co] then return false, "cannot resume a callback" end
+  return resume_tracked(co, running(), ...)
 end
 
 -- __close handlers run on the coroutine being closed, so the CPU limit must track it.
-local function closing(co, self)
-  at(co)
-  local ok, problem = close(co)
-  at(self)
-  return ok, problem
+local function close_tracked(co, self)
+  enter(co)
+  local ok, err = close(co)
+  enter(self)
+  return ok, err
 end
 
 local function unwrap(co, ok, ...)
   if ok then return ... end
-  closing(co, running())
+  close_tracked(co, running())
   error((...), 0)
 end
 
 function coroutines.wrap(f)
-  if type(f) ~= "function" then bad(1, "wrap", "function", f) end
+  if type(f) ~= "function" then bad_argument(1, "wrap", "function", f) end
   local co = create(f)
-  made[co] = true
-  return function(...) return unwrap(co, again(co, running(), ...)) end
+  script_coroutines[co] = true
+  return function(...) return unwrap(co, resume_tracked(co, running(), ...)) end
 end
 
 function coroutines.close(co)
-  if type(co) ~= "thread" then bad(1, "close", "coroutine", co) end
-  if not made[co] then error("cannot close a callback", 2) end
-  return closing(co, running())
+  if type(co) ~= "thread" then bad_argument(1, "close", "coroutine", co) end
+  if not script_coroutines[co] then error("cannot close a callback", 2) end
+  return close_tracked(co, running())
 end
 
 -- Base functions.
@@ -206,17 +206,17 @@ end
 -- The CPU limit's hook is disabled while its error is being handled, so the message handler of a stopped callback is
 -- skipped.
 local function x_pcall(f, handler, ...)
-  if type(handler) ~= "function" then bad(2, "xpcall", "function", handler) end
-  return raw_xpcall(f, function(problem)
-    if stopping() then return problem end
-    return handler(problem)
+  if type(handler) ~= "function" then bad_argument(2, "xpcall", "function", handler) end
+  return raw_xpcall(f, function(err)
+    if stopping() then return err end
+    return handler(err)
   end, ...)
 end
 
-local MOST_SOURCE = 1024 * 1024
+local MAX_SOURCE_BYTES = 1024 * 1024
 
 local function load_in(env)
-  return function(chunk, name, mode, own)
+  return function(chunk, name, mode, chunk_env)
     if type(chunk) == "function" then
       local parts, size = {}, 0
       while true do
@@ -224,17 +224,17 @@ local function load_in(env)
         if part == nil or part == "" then break end
         if type(part) ~= "string" then return nil, "reader function must return a string" end
         size = size + #part
-        if size > MOST_SOURCE then return nil, "chunk is larger than 1 MB" end
+        if size > MAX_SOURCE_BYTES then return nil, "chunk is larger than 1 MB" end
         parts[#parts + 1] = part
       end
       chunk, name = concat_list(parts), name or "=(load)"
     end
-    if type(chunk) ~= "string" then bad(1, "load", "string", chunk) end
-    if #chunk > MOST_SOURCE then return nil, "chunk is larger than 1 MB" end
+    if type(chunk) ~= "string" then bad_argument(1, "load", "string", chunk) end
+    if #chunk > MAX_SOURCE_BYTES then return nil, "chunk is larger than 1 MB" end
     if #chunk > 1000 then tick() end
     if mode ~= nil and not find(mode, "t", 1, true) then return nil, "attempt to load a text chunk (mode is '" .. mode .. "')" end
-    if own == nil then own = env end
-    return raw_load(chunk, name or chunk, "t", own)
+    if chunk_env == nil then chunk_env = env end
+    return raw_load(chunk, name or chunk, "t", chunk_env)
   end
 end
 
@@ -262,8 +262,8 @@ local function make(version)
 end
 
 -- Lets ("x"):name() find the functions that this version added to its `string` table.
-local function show(version)
+local function activate(version)
   string_metatable.__index = strings_of[version] or strings
 end
 
-return make, show
+return make, activate

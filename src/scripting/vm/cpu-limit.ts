@@ -5,19 +5,13 @@
  */
 
 import { invariant } from '../../errors.js';
-import { LARGE_BLOCK_BYTES } from './allocator.js';
 import type { Stack } from './stack.js';
 import { ScriptError } from './stack.js';
+import { ALLOW_HOOK_OFFSET, LARGE_BLOCK_BYTES } from './wasm.js';
 
 const MASK_COUNT = 8;
 /** Default number of instructions between clock checks. */
 const PERIOD = 1000;
-/**
- * Offset of `allowhook` in lua_State (Lua 5.4, 32-bit). Lua clears it while a hook runs. If the hook raises an error,
- * only a pcall restores it, so `enter` restores it for a coroutine that died without one. Otherwise later code on that
- * thread, including __close handlers, could not be stopped.
- */
-const ALLOW_HOOK = 7;
 /**
  * The clock is also checked after this many coroutine switches, because a short coroutine never reaches its own hook
  * count.
@@ -49,7 +43,7 @@ export class CpuLimit {
   attach(stack: Stack, hook: number, L: number): void {
     this.stack = stack;
     this.hook = hook;
-    invariant(stack.heap()[L + ALLOW_HOOK] === 1, 'unsupported Lua build: lua_State has an unexpected layout');
+    invariant(stack.heap()[L + ALLOW_HOOK_OFFSET] === 1, 'unsupported Lua build: lua_State has an unexpected layout');
     stack.lua.lua_sethook(L, hook, MASK_COUNT, PERIOD);
   }
 
@@ -89,7 +83,7 @@ export class CpuLimit {
   /** Records that control has passed to thread `L`. */
   enter(L: number): void {
     this.running = L;
-    this.stack.heap()[L + ALLOW_HOOK] = 1;
+    this.stack.heap()[L + ALLOW_HOOK_OFFSET] = 1;
     // Stopping a callback stops all of its coroutines.
     if (this.stopping || (++this.entered % ENTERED_PER_LOOK === 0 && this.over())) this.stopSoon();
   }

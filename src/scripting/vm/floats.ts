@@ -17,7 +17,9 @@ const NOTHING_LIKE_IT = '01'.repeat(11);
 export function withOwnFloats(build: Buffer): Buffer {
   const code = build.toString('hex');
   if (code.match(CALL)?.length !== 2 || code.split(LOOKS_LIKE_INTEGER).length !== 2)
-    throw new Error('lua.dialect: connmix is not supported with this build of wasmoon; reinstall lumesh\'s dependencies');
+    throw new Error(
+      "lua.dialect: connmix is not supported with this build of wasmoon; reinstall lumesh's dependencies",
+    );
   return Buffer.from(code.replace(CALL, `$1${FD_READ}`).replace(LOOKS_LIKE_INTEGER, `${NOTHING_LIKE_IT}00`), 'hex');
 }
 

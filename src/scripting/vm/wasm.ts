@@ -9,7 +9,6 @@
 import { randomInt } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';
-import { LISTS_BYTES } from './allocator.js';
 import type { Dialect } from './dialect.js';
 import { wasmFile } from './files.js';
 import { withOwnFloats, writeFloat } from './floats.js';
@@ -134,6 +133,23 @@ export interface WasmLimits {
 const OVERHEAD_BYTES = 8 * 1024 * 1024;
 const SPARE_BYTES = 256 * 1024;
 const PAGE_BYTES = 65536;
+
+/**
+ * Offset of `allowhook` in lua_State, for which Lua has no API. Lua clears the field while a hook runs. If the hook
+ * raises an error, only a pcall restores it, so CpuLimit restores it for a coroutine that died without one. Otherwise
+ * later code on that thread, including __close handlers, could not be stopped.
+ */
+export const ALLOW_HOOK_OFFSET = 7;
+
+// These constants mirror wasm/allocator.wat. A test checks that they match.
+/** Allocations of at least this size are reported to JavaScript, which checks the CPU limit. */
+export const LARGE_BLOCK_BYTES = 65536;
+
+/** The largest block size that has a free list, and the size step between lists. */
+const SMALL_BYTES = 256;
+const STEP_BYTES = 16;
+/** Size of the array of free-list heads. The allocator's `lists` global must point to this many zeroed bytes. */
+export const LISTS_BYTES = (SMALL_BYTES / STEP_BYTES + 1) * 4;
 
 let plain: Promise<WebAssembly.Module> | undefined;
 let connmix: Promise<WebAssembly.Module> | undefined;

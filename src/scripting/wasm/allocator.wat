@@ -18,7 +18,7 @@
   ;; Total size of the blocks in the free lists.
   (global $kept (mut i32) (i32.const 0))
 
-  ;; Constants used below. A test compares them with allocator.ts.
+  ;; Constants used below. A test compares them with vm/wasm.ts.
   ;;   65536   minimum size of a large block
   ;;   256     largest block size that has a free list
   ;;   524288  maximum total size of the free lists

@@ -12,7 +12,7 @@ import {
   type HttpRequest,
   type HttpResponse,
 } from '../../../src/scripting/lua-api/http-client.js';
-import { LuaApiError } from '../../../src/scripting/lua-api/refused.js';
+import { LuaApiError } from '../../../src/scripting/lua-api/module.js';
 
 type Test = { teardown(fn: () => void): void };
 type Answer = (request: IncomingMessage, response: ServerResponse, body: Buffer) => void;
@@ -143,7 +143,7 @@ t.test('mix.http: follows redirects and sends the cookies that they set', async 
     seen: { method: 'POST', body: 'x' },
   });
   t.match(await ask({ url: `${base}/loop` }), { error: 'stopped after 10 redirects' });
-  t.match(await ask({ url: `${base}/mail` }), { error: /^redirected to a place that is none/ });
+  t.match(await ask({ url: `${base}/mail` }), { error: /^invalid redirect location/ });
 });
 
 t.test('mix.http: does not send credentials or cookies to another origin', async (t) => {
@@ -265,7 +265,11 @@ t.test('mix.http: supports TLS and rejects untrusted certificates', async (t) =>
 
 t.test('mix.http: returns descriptive errors', async (t) => {
   t.match(await ask({ url: `${base}/silent`, timeoutMs: 30 }), { error: `timeout: GET ${base} took over 30 ms` });
-  t.match(await ask({ url: `${base}/silent`, timeoutMs: 0.03 * 1001 }), { error: /took over 31 ms$/ }, 'a fractional timeout is rounded up');
+  t.match(
+    await ask({ url: `${base}/silent`, timeoutMs: 0.03 * 1001 }),
+    { error: /took over 31 ms$/ },
+    'a fractional timeout is rounded up',
+  );
   t.match(await ask({ url: `${base}/broken` }), { error: new RegExp(`^GET ${base}: `) });
   t.match(await ask({ url: 'http://127.0.0.1:1/' }), { error: /ECONNREFUSED/ });
   t.match(await ask({ url: 'ftp://x/' }), { error: '"ftp" is not http or https' });
@@ -282,9 +286,9 @@ t.test('mix.http: returns descriptive errors', async (t) => {
 t.test('mix.http: limits the response size and the number of in-flight requests', async (t) => {
   const bounded = clientWith({ maxResponseBytes: 4999, maxPending: 1 });
   const first = ask({ url: `${base}/large` }, bounded);
-  t.match(await ask({ url: `${base}/echo` }, bounded), { error: 'more than 1 requests are under way' });
-  t.same(drops, ['http_full'], 'the drop is counted');
-  t.match(await first, { error: 'the response has more than 4999 bytes (lua.http.maxResponseBytes)' });
+  t.match(await ask({ url: `${base}/echo` }, bounded), { error: 'more than 1 requests are in flight' });
+  t.strictSame(drops, ['http_full'], 'the drop is counted');
+  t.match(await first, { error: 'the response exceeds 4999 bytes (lua.http.maxResponseBytes)' });
   t.match(await ask({ url: `${base}/large` }, clientWith({ maxResponseBytes: 5000 })), { status: 200 });
 });
 

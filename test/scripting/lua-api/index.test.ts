@@ -66,7 +66,10 @@ t.test('Lua API: an invalid argument raises a script error', async (t) => {
     await raised('mix.http.request("GET", "http://x", {headers = {a = {}}})'),
     /headers.a must be a string, not table/,
   );
-  t.match(await raised('mix.http.request("GET", "http://x", {timeout = "soon"})'), /timeout must be seconds, or like/);
+  t.match(
+    await raised('mix.http.request("GET", "http://x", {timeout = "soon"})'),
+    /timeout must be a number of seconds or a duration/,
+  );
 });
 
 t.test('mix.jwt_verify: preserves 64-bit integers in claims', async (t) => {
@@ -87,7 +90,7 @@ t.test('mix.http.request: returns the status, body, cookies and case-insensitive
   t.teardown(() => server.closeAllConnections());
   t.teardown(() => server.close());
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/p`;
-  t.same(
+  t.strictSame(
     await results(
       `local r, err = mix.http.request("get", (...), { query = { ["a b"] = "ü&" }, timeout = 5 })
        return r.status_code, r.body == "\\0\\255", r.body_size, r.headers["x-url"], r.headers["X-URL"], r.cookies, r.url, err`,
@@ -104,15 +107,16 @@ t.test('mix.http.request: returns the status, body, cookies and case-insensitive
       null,
     ],
   );
-  t.same(await results('local r = mix.http.request("GET", (...), { query = "ü=1" }) return r.headers["x-url"]', url), [
-    '/p?%C3%BC=1',
-  ]);
-  t.same(await results('return mix.http.request("GET", (...)).headers["x-bytes"] == "\\xc3\\xbc"', url), [true]);
+  t.strictSame(
+    await results('local r = mix.http.request("GET", (...), { query = "ü=1" }) return r.headers["x-url"]', url),
+    ['/p?%C3%BC=1'],
+  );
+  t.strictSame(await results('return mix.http.request("GET", (...)).headers["x-bytes"] == "\\xc3\\xbc"', url), [true]);
   t.match(await results('return mix.http.request("GET", "http://127.0.0.1:1/")'), [null, /ECONNREFUSED/]);
 });
 
 t.test('mix.redis: returns errors for an unknown name and an unreachable server', async (t) => {
-  t.same(await results('return mix.redis.connection("other")'), [
+  t.strictSame(await results('return mix.redis.connection("other")'), [
     null,
     'the configuration has no Redis server "other" (lua.redis)',
   ]);
@@ -126,20 +130,19 @@ t.test('mix.redis: returns errors for an unknown name and an unreachable server'
   );
 });
 
-if (!hasRedis)
-  t.pass('redis-server is not installed (apt-get install redis-server)', { skip: true });
+if (!hasRedis) t.pass('redis-server is not installed (apt-get install redis-server)', { skip: true });
 else {
   t.test('mix.redis: converts replies to Lua values', async (t) => {
     await redisServer.start();
     t.teardown(() => redisServer.stop());
     await vm.run('r = mix.redis.connection("main") repeat until r:command("ping") == "PONG"');
-    t.same(
+    t.strictSame(
       await results(
         'return r:command("set", "k", 5), r:command("get", "k"), r:command("incr", "k"), r:command("get", "no")',
       ),
       ['OK', '5', 6, null],
     );
-    t.same(
+    t.strictSame(
       await results(
         'r:command("rpush", "l", "a", 1.5) return r:command("lrange", "l", 0, -1), r:command("mget", "k", "no")',
       ),
@@ -148,10 +151,14 @@ else {
         ['6', false],
       ],
     );
-    t.same(await results('return r:command("eval", "return {1, {redis.error_reply(\\"NO way\\")}}", 0)'), [
+    t.strictSame(await results('return r:command("eval", "return {1, {redis.error_reply(\\"NO way\\")}}", 0)'), [
       [1, [{ err: 'NO way' }]],
     ]);
-    t.equal(await vm.value('return mix.json_encode({ r:command("lrange", "none", 0, -1) })'), '[[]]', 'an empty reply list is encoded as an array');
+    t.equal(
+      await vm.value('return mix.json_encode({ r:command("lrange", "none", 0, -1) })'),
+      '[[]]',
+      'an empty reply list is encoded as an array',
+    );
     t.match(await results('return r:command("incr", "l")'), [null, /^WRONGTYPE/]);
     t.equal(
       await vm.value('r:command("set", "b", (...)) return r:command("get", "b")', Buffer.from([0, 255, 13, 10])),

@@ -1,10 +1,10 @@
 /** Tests pack and unpack with vectors from the PHP manual and php-src, and with round trips. */
 
 import t from 'tap';
+import { LuaApiError } from '../../../src/scripting/lua-api/module.js';
 import { NUMBER_CODES, type PackValue } from '../../../src/scripting/lua-api/php-format.js';
 import { phpPack } from '../../../src/scripting/lua-api/php-pack.js';
 import { phpUnpack } from '../../../src/scripting/lua-api/php-unpack.js';
-import { LuaApiError } from '../../../src/scripting/lua-api/refused.js';
 import fc from '../../property.js';
 
 const bytes = (text: string) => Buffer.from(text, 'latin1');
@@ -26,7 +26,7 @@ function unpacked(format: string, hex: string): unknown {
 }
 
 t.test('mix.php_pack: matches the results in the PHP manual and php-src', async (t) => {
-  t.equal(packed('nvc*', 0x1234n, 0x5678n, 65n, 66n), '123478564142', 'the manual\'s example matches');
+  t.equal(packed('nvc*', 0x1234n, 0x5678n, 65n, 66n), '123478564142', "the manual's example matches");
   const rows: [string, (PackValue | string)[], string][] = [
     ['A', ['foo'], '66'],
     ['A5', ['foo '], '666f6f2020'],
@@ -107,13 +107,13 @@ t.test('mix.php_pack and php_unpack: return an error that names the format code 
   t.equal(packed('H*', 'fg'), 'refused: type H: illegal hex digit "g"');
   t.equal(packed('H4', 'ff'), 'refused: type H: not enough characters in string');
   t.equal(packed('CX2', 1n), 'refused: type X: outside of string');
-  t.equal(packed('n', 'cat'), 'refused: type n: argument 1 is not a number that fits');
-  t.equal(packed('C', Number.NaN), 'refused: type C: argument 1 is not a number that fits');
-  t.match(packed('x99999999999'), /^refused: more than/);
-  t.match(packed('a999999999', 'x'), /^refused: more than/);
-  t.equal(unpacked('N', '0001'), 'refused: type N: not enough input, need 4 bytes but only 2 are there');
+  t.equal(packed('n', 'cat'), 'refused: type n: argument 1 is not a valid number');
+  t.equal(packed('C', Number.NaN), 'refused: type C: argument 1 is not a valid number');
+  t.match(packed('x99999999999'), /^refused: output exceeds/);
+  t.match(packed('a999999999', 'x'), /^refused: output exceeds/);
+  t.equal(unpacked('N', '0001'), 'refused: type N: not enough input, need 4 bytes but only 2 remain');
   t.equal(unpacked('y', '0001'), 'refused: type y: invalid format type');
-  t.equal(unpacked('a9', '0001'), 'refused: type a: not enough input, need 9 bytes but only 2 are there');
+  t.equal(unpacked('a9', '0001'), 'refused: type a: not enough input, need 9 bytes but only 2 remain');
   t.equal(unpacked('@9', '0001'), 'refused: type @: outside of string');
   t.equal(unpacked('X', '0001'), 'refused: type X: outside of string');
   t.equal(unpacked('C//C', '0001'), 'refused: empty part in format');

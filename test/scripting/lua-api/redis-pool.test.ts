@@ -15,7 +15,7 @@ t.test('mix.redis: the error for an unreachable server includes its address and 
     `refused: Redis "default" at ${addr} is not reachable: connect ECONNREFUSED ${addr}`,
   );
   t.match(await ask(pool, 'get k'), /^refused: "GET K" is not the name of a Redis command/);
-  t.match(await ask(pool, 'multi'), /^refused: MULTI needs a connection of its own/);
+  t.match(await ask(pool, 'multi'), /^refused: MULTI needs a dedicated connection/);
 });
 
 t.test('mix.redis: TLS connections send the host name with SNI', async (t) => {
@@ -36,8 +36,7 @@ t.test('mix.redis: TLS connections send the host name with SNI', async (t) => {
   }
 });
 
-if (!hasRedis)
-  t.pass('redis-server is not installed (apt-get install redis-server)', { skip: true });
+if (!hasRedis) t.pass('redis-server is not installed (apt-get install redis-server)', { skip: true });
 else {
   const server = new RedisServer(await claimPort());
   await server.start();
@@ -107,9 +106,9 @@ else {
   t.test('mix.redis: enforces the command timeout and the pending limit', async (t) => {
     const pool = poolOf(t, { addr: server.addr, poolSize: 1, timeoutSeconds: 1, maxPending: 2 });
     const [first, second, third] = [ask(pool, 'blpop', 'no', '0'), ask(pool, 'ping'), ask(pool, 'ping')];
-    t.equal(await third, 'refused: more than 2 commands wait for Redis "default" (maxPending)');
-    t.same(pool.drops, ['redis_full'], 'the drop is counted');
-    t.match(await first, /^refused: Redis "default" at .* did not answer within 1 s$/);
+    t.equal(await third, 'refused: more than 2 commands are pending for Redis "default" (maxPending)');
+    t.strictSame(pool.drops, ['redis_full'], 'the drop is counted');
+    t.match(await first, /^refused: Redis "default" at .* did not respond within 1 s$/);
     await second;
   });
 
@@ -118,12 +117,16 @@ else {
     t.equal(await ask(pool, 'ping'), 'PONG');
     const waiting = ask(pool, 'blpop', 'no', '0');
     await server.stop();
-    t.match(await waiting, /^refused: the connection to Redis .* broke; the command may or may not have run$/);
+    t.match(await waiting, /^refused: the connection to Redis .* was lost; the command may or may not have run$/);
     t.match(await ask(pool, 'ping'), /^refused: Redis .* is not reachable: connect ECONNREFUSED/);
     await server.start();
     let answer: unknown;
     do answer = await ask(pool, 'ping');
     while (answer !== 'PONG');
-    t.same(pool.lines.slice(-2), ['Redis is not reachable', 'Redis is reachable again'], 'the outage and the recovery are each logged once');
+    t.strictSame(
+      pool.lines.slice(-2),
+      ['Redis is not reachable', 'Redis is reachable again'],
+      'the outage and the recovery are each logged once',
+    );
   });
 }

@@ -46,8 +46,7 @@ async function address(t: Test, to: RedisServer) {
   return self;
 }
 
-if (!hasRedis)
-  t.pass('redis-server is not installed (apt-get install redis-server)', { skip: true });
+if (!hasRedis) t.pass('redis-server is not installed (apt-get install redis-server)', { skip: true });
 else {
   t.test('mix.redis: reconnects to the configured address when the server becomes a replica', async (t) => {
     const [before, after] = [await started(t), await started(t)];
@@ -61,7 +60,7 @@ else {
     t.equal(await ask(used, 'set', 'k', '2'), 'OK', 'the next command goes to the new primary');
     t.equal(await ask(poolOf(t, { addr: after.addr }), 'get', 'k'), '2');
     t.match(await blocked, /^refused: UNBLOCKED/, 'the in-flight command on the old server gets its reply');
-    t.same(used.lines, ['Redis answers that it is the wrong server']);
+    t.strictSame(used.lines, ['Redis server is read-only or unavailable; reconnecting']);
   });
 
   t.test('mix.redis: keeps reading from a replica without reconnecting for every command', async (t) => {
@@ -144,7 +143,7 @@ else {
     await nodes[to]!.stop();
     t.match(
       await ask(used, 'get', 'moving'),
-      /^refused: the connection to Redis .* broke|is not reachable|ECONNREFUSED/,
+      /^refused: the connection to Redis .* was lost|is not reachable|ECONNREFUSED/,
     );
     const alive = keys.filter((key) => key !== 'moving');
     const answers = await Promise.all(alive.map((key) => ask(used, 'get', key)));

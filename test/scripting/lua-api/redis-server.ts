@@ -4,8 +4,8 @@ import { once } from 'node:events';
 import { tmpdir } from 'node:os';
 import { schema } from '../../../src/config/schema.js';
 import type { Log } from '../../../src/core/ports.js';
+import { LuaApiError } from '../../../src/scripting/lua-api/module.js';
 import { RedisPool, type RedisReply } from '../../../src/scripting/lua-api/redis-pool.js';
-import { LuaApiError } from '../../../src/scripting/lua-api/refused.js';
 
 export const hasRedis = spawnSync('redis-server', ['--version']).status === 0;
 
@@ -40,7 +40,7 @@ export class RedisServer {
     this.child = child;
     let said = '';
     await new Promise<void>((resolve, reject) => {
-      child.once('exit', (code) => reject(new Error(`redis-server ended with ${code}: ${said}`)));
+      child.once('exit', (code) => reject(new Error(`redis-server exited with ${code}: ${said}`)));
       child.stdout.on('data', (chunk: Buffer) => {
         said += chunk.toString();
         if (/eady to accept connections|monitor master/.test(said)) resolve();

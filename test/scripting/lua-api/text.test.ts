@@ -3,7 +3,7 @@
 import t from 'tap';
 import { base64Decode, base64Encode } from '../../../src/scripting/lua-api/base64.js';
 import { digest, hmacSha256, toHex, uuid } from '../../../src/scripting/lua-api/hash.js';
-import { LuaApiError } from '../../../src/scripting/lua-api/refused.js';
+import { LuaApiError } from '../../../src/scripting/lua-api/module.js';
 import { parseStr, type QueryTable, strSplit } from '../../../src/scripting/lua-api/text.js';
 import { parseUrl, queryOf, type UrlParts } from '../../../src/scripting/lua-api/url.js';
 import fc from '../../property.js';
@@ -16,7 +16,7 @@ function plain(value: QueryTable | string | LuaApiError): unknown {
   return Object.fromEntries([...value].map(([key, inner]) => [key, plain(inner)]));
 }
 
-t.test('base64 follows RFC 4648 section 10', async (t) => {
+t.test('Base64: matches the vectors of RFC 4648 section 10', async (t) => {
   const vectors = {
     '': '',
     f: 'Zg==',

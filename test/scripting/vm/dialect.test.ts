@@ -104,7 +104,7 @@ t.test('Dialect connmix: is the default, and converts null in API context values
   const connection = connect();
   script.setContext(connection, { user: { id: 5, name: null }, list: [1, null, 3], none: null }, () => undefined);
   say(connection, '');
-  t.same(JSON.parse(connection.texts[0]!), { user: { id: 5 }, list: [1, null, 3] });
+  t.strictSame(JSON.parse(connection.texts[0]!), { user: { id: 5 }, list: [1, null, 3] });
 });
 
 t.test('Dialect connmix: supports Lua 5.1 modules', async (t) => {
@@ -129,7 +129,7 @@ t.test('Dialect connmix: supports Lua 5.1 modules', async (t) => {
   });
   const connection = connect();
   say(connection, 'Ann');
-  t.same(connection.texts, ['hello Ann nil chat.rooms chat.', 'niltrue true', 'false']);
+  t.strictSame(connection.texts, ['hello Ann nil chat.rooms chat.', 'niltrue true', 'false']);
 });
 
 t.test('Dialect connmix: ignores unknown string escapes and preserves line numbers', async (t) => {
@@ -140,7 +140,7 @@ t.test('Dialect connmix: ignores unknown string escapes and preserves line numbe
   const { connect, say, host } = await lab(t, entry);
   const connection = connect();
   say(connection, '');
-  t.same(connection.texts, [String.raw`/chat.(%d+) ABu4e2d \ "A" ${'\n'}it's-\/`]);
+  t.strictSame(connection.texts, [String.raw`/chat.(%d+) ABu4e2d \ "A" ${'\n'}it's-\/`]);
   t.match(host.errors.join(), /entry\.lua:4: here/);
   await t.rejects(lab(t, entry, { dialect: 'lua54' }), { message: /entry\.lua:2: invalid escape sequence/ });
 });
@@ -148,7 +148,7 @@ t.test('Dialect connmix: ignores unknown string escapes and preserves line numbe
 t.test('Dialect connmix: io.write logs one line per call', async (t) => {
   const { run, host } = await lab(t, RUN_ENTRY);
   t.equal(run('io.write("users: ", 5, " of ", 10/2, "\\n") io.write("\\n") return tostring(io.write("x"))'), 'true');
-  t.same(
+  t.strictSame(
     host.lines.map(({ message }) => message),
     ['users: 5 of 5', 'x'],
   );

@@ -4,8 +4,8 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import t from 'tap';
 import wabt from 'wabt';
-import { LARGE_BLOCK_BYTES, LISTS_BYTES } from '../../../src/scripting/vm/allocator.js';
 import { wasmFile } from '../../../src/scripting/vm/files.js';
+import { LARGE_BLOCK_BYTES, LISTS_BYTES } from '../../../src/scripting/vm/wasm.js';
 
 const root = new URL('../../../', import.meta.url);
 const folder = new URL('src/scripting/wasm/', root);
@@ -14,7 +14,7 @@ t.test('WebAssembly: each .wasm file matches its .wat source', async (t) => {
   const { parseWat } = await wabt();
   const names = readdirSync(folder);
   const texts = names.filter((name) => name.endsWith('.wat'));
-  t.same(
+  t.strictSame(
     names.filter((name) => name.endsWith('.wasm')),
     texts.map((name) => name.replace(/wat$/, 'wasm')),
   );
@@ -26,7 +26,7 @@ t.test('WebAssembly: each .wasm file matches its .wat source', async (t) => {
   }
 });
 
-t.test('Allocator: matches the constants in allocator.ts', async (t) => {
+t.test('Allocator: matches the constants in wasm.ts', async (t) => {
   const { lua, told } = fakeLua();
   const { exports } = await WebAssembly.instantiate(await wasmFile('allocator'), { lua });
   const { allocate, limit, lists } = exports as unknown as {
@@ -36,15 +36,19 @@ t.test('Allocator: matches the constants in allocator.ts', async (t) => {
   };
   [limit.value, lists.value] = [1e9, LISTS_AT];
   allocate(0, allocate(0, 0, 0, LARGE_BLOCK_BYTES - 1), LARGE_BLOCK_BYTES - 1, 0);
-  t.same(told, [], 'a block below the threshold is not reported');
+  t.strictSame(told, [], 'a block below the threshold is not reported');
   allocate(0, 0, 0, LARGE_BLOCK_BYTES);
-  t.same(told, [LARGE_BLOCK_BYTES], 'a block at the threshold is reported');
+  t.strictSame(told, [LARGE_BLOCK_BYTES], 'a block at the threshold is reported');
 
   const bytes = Buffer.from(lua.memory.buffer);
   for (let size = 1; size <= 1024; size++) allocate(0, allocate(0, 0, 0, size), size, 0);
   const end = LISTS_AT + LISTS_BYTES;
   t.not(bytes.readUInt32LE(end - 4), 0, 'the last free list is used');
-  t.same(bytes.subarray(end, FIRST_BLOCK), Buffer.alloc(FIRST_BLOCK - end), 'nothing is written after the free lists');
+  t.strictSame(
+    bytes.subarray(end, FIRST_BLOCK),
+    Buffer.alloc(FIRST_BLOCK - end),
+    'nothing is written after the free lists',
+  );
 });
 
 const LISTS_AT = 1024;

@@ -68,7 +68,7 @@ function pushSandbox(vm: Vm): 1 {
   // Negative budgets force every pattern through the interruptible matcher.
   const strings = luaFile('strings').toString();
   const eager = strings.replace('STEPS, FEW_STEPS = 5e6, 2e3', 'STEPS, FEW_STEPS = -1, -1');
-  if (eager === strings) throw new Error('strings.lua has its budgets elsewhere');
+  if (eager === strings) throw new Error('cannot find the step budgets in strings.lua');
   vm.compileOwn(luaFile('sandbox'), 'sandbox');
   pushGuards(vm, L);
   vm.compileOwn(Buffer.from(eager), 'strings');
