@@ -76,7 +76,9 @@ end
 
 if proxies.has("sub_refresh") then
   function on_sub_refresh(request)
-    if not request.token then return proxies.renew("sub_refresh", { user = request.user, channel = request.channel }) end
+    if not request.token then
+      return proxies.renew("sub_refresh", { user = request.user, channel = request.channel })
+    end
   end
 end
 

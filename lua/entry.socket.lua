@@ -35,6 +35,7 @@ local function handle_command(conn, line)
   return "error expected: subscribe CHANNEL, unsubscribe CHANNEL, publish CHANNEL TEXT, or login TOKEN"
 end
 
+-- Called when a client connects. Add your own setup here.
 function on_connect(client_id)
 end
 
@@ -43,5 +44,6 @@ function on_message(line)
   conn:send(handle_command(conn, line) .. "\n")
 end
 
+-- Called after a client has disconnected. Add your own cleanup here.
 function on_close(client_id, err)
 end

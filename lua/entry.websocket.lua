@@ -135,5 +135,6 @@ function on_gap(channel)
   return channel and '{"op":"gap","channel":' .. to_json(channel) .. "}"
 end
 
+-- Called after a client has disconnected. Add your own cleanup here.
 function on_close(client_id, err)
 end

@@ -26,7 +26,9 @@ end
 local include_meta, allow_empty = flag("proxy_include_connection_meta"), flag("proxy_allow_empty_response")
 
 local refresh_grace = math.tointeger(tonumber(option("proxy_refresh_grace") or 0) or -1)
-if not refresh_grace or refresh_grace < 0 then error("option proxy_refresh_grace: expected a whole number of seconds") end
+if not refresh_grace or refresh_grace < 0 then
+  error("option proxy_refresh_grace: expected a whole number of seconds")
+end
 
 local function header_names(name)
   local names = {}

@@ -128,7 +128,9 @@ local function run_handshake_callback(conn, request)
 end
 
 local function upgrade(conn, request)
-  if path_prefix and (request:match("^%S+ (%S*)") or ""):sub(1, #path_prefix) ~= path_prefix then return reject_upgrade(conn, "404 Not Found", "") end
+  if path_prefix and (request:match("^%S+ (%S*)") or ""):sub(1, #path_prefix) ~= path_prefix then
+    return reject_upgrade(conn, "404 Not Found", "")
+  end
   local key = header_value(request, "sec-websocket-key") or ""
   local wants_upgrade = (header_value(request, "upgrade") or ""):lower() == "websocket"
     and (header_value(request, "connection") or ""):lower():find("upgrade", 1, true)
@@ -187,7 +189,9 @@ end
 
 local function handle_close(conn, payload)
   if #payload > 0 then
-    if #payload == 1 or not is_valid_close_code((string.unpack(">I2", payload))) then return close_with_error(conn, 1002, "protocol error") end
+    if #payload == 1 or not is_valid_close_code((string.unpack(">I2", payload))) then
+      return close_with_error(conn, 1002, "protocol error")
+    end
     if not utf8.len(payload, 3) then return close_with_error(conn, 1007, "the reason is not UTF-8") end
   end
   conn:send(build_frame(CLOSE, payload:sub(1, 2)))
@@ -211,10 +215,14 @@ end
 local function handle_fragment(conn, opcode, payload, final)
   local count = (conn:context_value("ws.count") or 0) + 1
   local size = (conn:context_value("ws.size") or 0) + #payload
-  if size > websocket.max_message or count > websocket.max_fragments then return close_with_error(conn, 1009, "message too big") end
+  if size > websocket.max_message or count > websocket.max_fragments then
+    return close_with_error(conn, 1009, "message too big")
+  end
   if not final then
     -- Storing fails if the fragments exceed lua.contextBytes, which can be lower than max_message.
-    if not pcall(store_fragment, conn, opcode, count, size, payload) then return close_with_error(conn, 1009, "message too big") end
+    if not pcall(store_fragment, conn, opcode, count, size, payload) then
+      return close_with_error(conn, 1009, "message too big")
+    end
     return nil
   end
   local parts = {}
@@ -249,7 +257,9 @@ function websocket.decode(packet)
     return nil
   end
   local first_of_message = state == BETWEEN_MESSAGES
-  if (opcode == CONTINUATION) == first_of_message or opcode > BINARY then return close_with_error(conn, 1002, "protocol error") end
+  if (opcode == CONTINUATION) == first_of_message or opcode > BINARY then
+    return close_with_error(conn, 1002, "protocol error")
+  end
   if final and first_of_message then return build_message(conn, opcode, payload) end
   return handle_fragment(conn, first_of_message and opcode or state, payload, final)
 end

@@ -9,7 +9,7 @@ export interface UsedName {
   readonly line: number;
 }
 
-export interface Used {
+export interface ApiUsage {
   readonly names: readonly UsedName[];
   /** Names that the script defines itself, as in `function string.trim(s)` or `string.trim = …`. */
   readonly made: readonly string[];
@@ -18,27 +18,33 @@ export interface Used {
 }
 
 /** Matches a Lua comment or string literal, in the short or long-bracket form. */
-export const QUIET =
+export const COMMENT_OR_STRING =
   /--\[(=*)\[[\s\S]*?(?:\]\1\]|$)|--[^\n]*|\[(=*)\[[\s\S]*?(?:\]\2\]|$)|"(?:\\[\s\S]|[^"\\\n])*"|'(?:\\[\s\S]|[^'\\\n])*'/g;
 const REQUIRE = /\brequire\s*\(?\s*(["'])([^"'\n]+)\1/g;
 const LIBRARY =
   /(?<![\w.:]\s*)(?:(?:mix|io|os|string|table|math|debug|bit|coroutine|package|utf8)(?:\s*\.\s*[A-Za-z_]\w*)+|(?:dofile|loadfile)(?=\s*[("'])|arg\b(?!\s*=))/g;
-const MADE = /\bfunction\s+(\w+(?:\s*\.\s*\w+)+)|(?<![\w.:])(\w+(?:\s*\.\s*\w+)+)\s*=(?!=)/g;
+const DEFINITION = /\bfunction\s+(\w+(?:\s*\.\s*\w+)+)|(?<![\w.:])(\w+(?:\s*\.\s*\w+)+)\s*=(?!=)/g;
 /** Lua 5.1 defines an implicit `arg` table in vararg functions, unless the script declares its own `arg`. */
 const DECLARES_ARG = /\b(?:local|function|for)\b[^=)\n]*\barg\b/;
 const METHOD = /(?<![\w.:])conn\s*:\s*([A-Za-z_]\w*)/g;
 
 /** Returns each name once, with the line of its first use. */
-export function usedNames(text: string): Used {
-  const code = text.replace(QUIET, blank);
-  const withoutComments = text.replace(QUIET, (quiet) => (quiet.startsWith('--') ? blank(quiet) : quiet));
+export function usedNames(text: string): ApiUsage {
+  const code = text.replace(COMMENT_OR_STRING, blank);
+  const withoutComments = text.replace(COMMENT_OR_STRING, (token) => (token.startsWith('--') ? blank(token) : token));
   const names = [
-    ...found(code, LIBRARY, (match) => match[0].replace(/\s+/g, '')),
-    ...found(code, METHOD, (match) => `conn:${match[1]}`),
+    ...findMatches(code, LIBRARY, (match) => match[0].replace(/\s+/g, '')),
+    ...findMatches(code, METHOD, (match) => `conn:${match[1]}`),
   ];
-  const made = found(code, MADE, (match) => (match[1] ?? match[2]).replace(/\s+/g, '')).map(({ name }) => name);
+  const made = findMatches(code, DEFINITION, (match) => (match[1] ?? match[2]).replace(/\s+/g, '')).map(
+    ({ name }) => name,
+  );
   if (DECLARES_ARG.test(code)) made.push('arg');
-  return { names: once(names), made, modules: once(found(withoutComments, REQUIRE, (match) => match[2])) };
+  return {
+    names: firstUses(names),
+    made,
+    modules: firstUses(findMatches(withoutComments, REQUIRE, (match) => match[2])),
+  };
 }
 
 /** Replaces text with spaces, preserving its length and line breaks. */
@@ -46,14 +52,14 @@ function blank(text: string): string {
   return text.replace(/[^\n]/g, ' ');
 }
 
-function found(text: string, pattern: RegExp, nameOf: (match: RegExpMatchArray) => string): UsedName[] {
+function findMatches(text: string, pattern: RegExp, nameOf: (match: RegExpMatchArray) => string): UsedName[] {
   return [...text.matchAll(pattern)].map((match) => ({
     name: nameOf(match),
     line: text.slice(0, match.index).split('\n').length,
   }));
 }
 
-function once(names: readonly UsedName[]): UsedName[] {
+function firstUses(names: readonly UsedName[]): UsedName[] {
   const first = new Map<string, UsedName>();
   for (const used of names) if (!first.has(used.name)) first.set(used.name, used);
   return [...first.values()].sort((a, b) => a.line - b.line);

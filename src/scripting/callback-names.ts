@@ -5,27 +5,27 @@ import type { ServerConfig } from '../config/schema.js';
 type Protocol = ServerConfig['protocol'];
 
 const SHARED = ['on_message', 'on_close', 'on_publish', 'on_gap', 'on_presence'];
-const OWN: Readonly<Record<Protocol, readonly string[]>> = {
+const BY_PROTOCOL: Readonly<Record<Protocol, readonly string[]>> = {
   websocket: ['on_handshake', 'on_sse'],
   socket: ['on_connect', 'protocol_input', 'protocol_decode', 'protocol_encode'],
   centrifuge: ['on_connect', 'on_disconnect', 'on_subscribe', 'on_rpc', 'on_refresh', 'on_sub_refresh'],
 };
-const KNOWN = new Set([...SHARED, ...Object.values(OWN).flat()]);
+const KNOWN = new Set([...SHARED, ...Object.values(BY_PROTOCOL).flat()]);
 
 /** Returns the callbacks that a listener of this protocol calls. */
 export function callbacksOf(protocol: Protocol): string[] {
-  return [...SHARED, ...OWN[protocol]];
+  return [...SHARED, ...BY_PROTOCOL[protocol]];
 }
 
 /** Returns warnings for global functions that are misspelled callbacks or belong to another protocol. */
 export function neverCalled(functions: readonly string[], protocol: Protocol): string[] {
   const problems: string[] = [];
   for (const name of functions) {
-    const meant = KNOWN.has(name) ? null : nearest(name, callbacksOf(protocol));
-    if (meant !== null) problems.push(`script function ${name} is never called; did you mean ${meant}?`);
+    const suggestion = KNOWN.has(name) ? null : nearest(name, callbacksOf(protocol));
+    if (suggestion !== null) problems.push(`script function ${name} is never called; did you mean ${suggestion}?`);
   }
   // One script may serve listeners of several protocols.
-  if (functions.some((name) => OWN[protocol].includes(name))) return problems;
+  if (functions.some((name) => BY_PROTOCOL[protocol].includes(name))) return problems;
   const foreign = functions.find((name) => KNOWN.has(name) && !SHARED.includes(name));
   if (foreign !== undefined)
     problems.push(

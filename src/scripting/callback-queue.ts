@@ -5,7 +5,7 @@
  * later one.
  */
 import { clientFields, recordDrop } from '../core/drop-reasons.js';
-import { CallbackThrottle, PACE } from './callback-throttle.js';
+import { CallbackThrottle, DEFAULT_THROTTLE } from './callback-throttle.js';
 import type { ConnectionState, QueuedEvent } from './connection-state.js';
 import type { ScriptHost } from './host.js';
 import type { Scheduler } from './scheduler.js';
@@ -16,7 +16,7 @@ const MIN_PENDING_BYTES = 1024 * 1024;
 const LARGEST_MESSAGES = 4;
 
 export class CallbackQueue {
-  private readonly pace: CallbackThrottle;
+  private readonly throttle: CallbackThrottle;
   private readonly pendingBytes: number;
 
   constructor(
@@ -24,41 +24,45 @@ export class CallbackQueue {
     private readonly options: Pick<ScriptOptions, 'pendingMessages' | 'maxPayloadBytes' | 'pace'>,
     private readonly host: ScriptHost,
     /** Starts the callback for a queued event. Leaves `busy` set unless the callback has already finished. */
-    private readonly run: (state: ConnectionState, pending: QueuedEvent) => void,
+    private readonly run: (state: ConnectionState, event: QueuedEvent) => void,
   ) {
-    this.pace = new CallbackThrottle((state) => this.next(state), options.pace ?? PACE);
+    this.throttle = new CallbackThrottle((state) => this.drain(state), options.pace ?? DEFAULT_THROTTLE);
     this.pendingBytes = Math.max(MIN_PENDING_BYTES, LARGEST_MESSAGES * options.maxPayloadBytes);
   }
 
   /** Returns true if a callback for this connection may start immediately. */
-  free(state: ConnectionState): boolean {
+  canStart(state: ConnectionState): boolean {
     return (
-      !state.busy && !state.draining && state.queue === null && this.scheduler.running === null && this.pace.may(state)
+      !state.busy &&
+      !state.draining &&
+      state.queue === null &&
+      this.scheduler.running === null &&
+      this.throttle.tryStart(state)
     );
   }
 
   /** Returns true if another packet of the current batch may be handled in this event-loop iteration. */
-  mayGoOn(state: ConnectionState): boolean {
-    return this.pace.may(state);
+  canContinue(state: ConnectionState): boolean {
+    return this.throttle.tryStart(state);
   }
 
   /** Queues an event that cannot be handled immediately. */
-  add(state: ConnectionState, pending: QueuedEvent): void {
+  add(state: ConnectionState, event: QueuedEvent): void {
     state.queue ??= [];
-    state.queue.push(pending);
-    if (pending.kind === 'message') state.queuedBytes += pending.payload.length;
-    if (pending.kind !== 'closed' && pending.kind !== 'ended') this.bound(state);
-    if (!state.busy) this.scheduler.later(() => this.next(state));
+    state.queue.push(event);
+    if (event.kind === 'message') state.queuedBytes += event.payload.length;
+    if (event.kind !== 'closed' && event.kind !== 'ended') this.enforceLimits(state);
+    if (!state.busy) this.scheduler.later(() => this.drain(state));
   }
 
   /** Queues the bytes in a TCP client's `framing` buffer. One entry represents all consecutive chunks. */
   addBytes(state: ConnectionState): void {
     if (state.queue?.[state.queue.length - 1]?.kind !== 'bytes') this.add(state, { kind: 'bytes' });
-    else this.bound(state);
+    else this.enforceLimits(state);
   }
 
   /** Puts the packets left over from a batch at the front of the queue. */
-  again(state: ConnectionState): void {
+  requeueBytes(state: ConnectionState): void {
     state.queue ??= [];
     if (state.queue[0]?.kind !== 'bytes') state.queue.unshift({ kind: 'bytes' });
   }
@@ -66,28 +70,28 @@ export class CallbackQueue {
   /** Marks the connection's callback as finished and starts the next one. */
   ended(state: ConnectionState): void {
     state.busy = false;
-    if (state.queue !== null || state.paused) this.next(state);
+    if (state.queue !== null || state.paused) this.drain(state);
   }
 
   /** Runs queued events until a callback suspends or the connection has used its share of this iteration. */
-  next(state: ConnectionState): void {
+  drain(state: ConnectionState): void {
     if (state.draining) return;
     state.draining = true;
     while (!state.busy && state.queue !== null) {
-      if (state.queue.length > 0 && !this.pace.may(state)) {
-        this.pace.queue(state);
+      if (state.queue.length > 0 && !this.throttle.tryStart(state)) {
+        this.throttle.queue(state);
         this.pause(state);
         break;
       }
-      const pending = state.queue.shift();
-      if (pending === undefined) state.queue = null;
+      const event = state.queue.shift();
+      if (event === undefined) state.queue = null;
       else {
-        if (pending.kind === 'message') state.queuedBytes -= pending.payload.length;
-        this.run(state, pending);
+        if (event.kind === 'message') state.queuedBytes -= event.payload.length;
+        this.run(state, event);
       }
     }
     state.draining = false;
-    this.noteBytes(state);
+    this.updateBudget(state);
     if (state.paused && state.queue === null) {
       state.paused = false;
       if (!state.closed) state.connection.resume();
@@ -101,16 +105,16 @@ export class CallbackQueue {
   }
 
   /** Reports the connection's queued and partial-packet bytes to the inbound budget, and returns their number. */
-  noteBytes(state: ConnectionState): number {
+  updateBudget(state: ConnectionState): number {
     const bytes = state.queuedBytes + (state.framing?.length ?? 0);
     this.host.unfinished?.keeps(state, state.closed ? 0 : bytes);
     return bytes;
   }
 
-  private bound(state: ConnectionState): void {
+  private enforceLimits(state: ConnectionState): void {
     const { pendingMessages } = this.options;
     const messages = state.queue?.length ?? 0;
-    const bytes = this.noteBytes(state);
+    const bytes = this.updateBudget(state);
     if (messages < pendingMessages && bytes < this.pendingBytes) return;
     if (!state.paused) {
       this.host.meter.count('lua_pauses_total');

@@ -8,8 +8,8 @@ import type { Message } from '../core/message.js';
 import { CallbackQueue } from './callback-queue.js';
 import type { ConnectionState, Connections, QueuedEvent } from './connection-state.js';
 import { Framing } from './framing.js';
-import { type HandshakeDecision, pushUpgrade, REFUSED_BY_ERROR, readVerdict } from './handshake.js';
-import { type HookCall, HookResultReader, pushQuestion } from './hook-call.js';
+import { type HandshakeDecision, pushUpgrade, REJECTED_BY_ERROR, readDecision } from './handshake.js';
+import { type HookCall, HookResultReader, pushHookCall } from './hook-call.js';
 import type { ScriptConnection, ScriptHost } from './host.js';
 import { OutboundHooks } from './outbound-hooks.js';
 import type { Reloader } from './reloader.js';
@@ -17,17 +17,17 @@ import type { Outcome, Scheduler, Thread } from './scheduler.js';
 import type { ScriptErrors } from './script-errors.js';
 import type { ScriptOptions } from './script-options.js';
 import { CALLBACK_NAMES, type EntryName } from './script-version.js';
-import { tookNothing } from './tcp-buffer.js';
+import { handleInputError } from './tcp-buffer.js';
 import { REGISTRY } from './vm/stack.js';
 import { pushJson } from './vm/values.js';
 import type { Vm } from './vm/vm.js';
 
 /** A callback that has finished or failed to start. If there was no error, its results are on the stack of `L`. */
-type Rest = Pick<Thread<ConnectionState>, 'owner' | 'name' | 'L'>;
+type FinishedCallback = Pick<Thread<ConnectionState>, 'owner' | 'name' | 'L'>;
 /** Runs after a callback has finished and its error, if any, has been reported. */
-type After = (rest: Rest, outcome: Outcome) => void;
+type OnFinished = (finished: FinishedCallback, outcome: Outcome) => void;
 
-export interface CallbackParts {
+export interface CallbackDeps {
   readonly vm: Vm;
   readonly scheduler: Scheduler<ConnectionState>;
   readonly connections: Connections;
@@ -41,17 +41,17 @@ export type ContextDone = (problem: string | null) => void;
 
 /** Implements the script interfaces that the WebSocket and TCP listeners call. */
 export class Callbacks {
-  private readonly order: CallbackQueue;
-  private readonly presentation: OutboundHooks;
-  private readonly answers: HookResultReader;
+  private readonly queue: CallbackQueue;
+  private readonly outbound: OutboundHooks;
+  private readonly hookResults: HookResultReader;
 
-  constructor(protected readonly parts: CallbackParts) {
-    this.answers = new HookResultReader(parts.vm.stack);
-    this.order = new CallbackQueue(parts.scheduler, parts.options, parts.host, (state, pending) =>
-      this.runPending(state, pending),
+  constructor(protected readonly deps: CallbackDeps) {
+    this.hookResults = new HookResultReader(deps.vm.stack);
+    this.queue = new CallbackQueue(deps.scheduler, deps.options, deps.host, (state, pending) =>
+      this.runQueued(state, pending),
     );
-    this.presentation = new OutboundHooks({
-      vm: parts.vm,
+    this.outbound = new OutboundHooks({
+      vm: deps.vm,
       defines: (name) => this.defines(name),
       run: (state, entry, after, push) => this.start(state, entry, after, push, false),
       failed: (entry, error) => this.report({ owner: null, name: CALLBACK_NAMES[entry] }, error),
@@ -60,30 +60,34 @@ export class Callbacks {
 
   /** Returns true if the running version defines a global function with this name. */
   defines(name: string): boolean {
-    return this.parts.reloader.running.defines(name);
+    return this.deps.reloader.running.defines(name);
   }
 
   // WebSocket listeners.
 
-  handshake(connection: ScriptConnection, request: HandshakeRequest, done: (verdict: HandshakeDecision) => void): void {
-    const state = this.parts.connections.add(connection);
+  handshake(
+    connection: ScriptConnection,
+    request: HandshakeRequest,
+    done: (decision: HandshakeDecision) => void,
+  ): void {
+    const state = this.deps.connections.add(connection);
     if (!this.defines('on_handshake')) return done({ accept: true });
     /**
      * Null unless the client was accepted before on_handshake finished. True if it had already disconnected at that
      * point.
      */
-    let isGone: boolean | null = null;
-    state.letIn = () => {
-      state.letIn = null;
+    let wasDisconnected: boolean | null = null;
+    state.acceptEarly = () => {
+      state.acceptEarly = null;
       done({ accept: true });
-      isGone = !connection.isOpen && !connection.isEnding;
+      wasDisconnected = !connection.isOpen && !connection.isEnding;
     };
-    this.judge(state, request, undefined, (verdict) => {
-      state.letIn = null;
-      if (isGone === null) return this.decide(state, verdict, done);
-      if (!verdict.accept) state.refuse(1008, 'refused by on_handshake');
-      this.order.ended(state);
-      if (isGone) this.forgetUnopened(state, verdict.accept);
+    this.runHandshake(state, request, undefined, (decision) => {
+      state.acceptEarly = null;
+      if (wasDisconnected === null) return this.decide(state, decision, done);
+      if (!decision.accept) state.refuse(1008, 'refused by on_handshake');
+      this.queue.ended(state);
+      if (wasDisconnected) this.releaseUnopened(state, decision.accept);
     });
   }
 
@@ -92,12 +96,12 @@ export class Callbacks {
     connection: ScriptConnection,
     request: HandshakeRequest,
     channels: readonly string[],
-    done: (verdict: HandshakeDecision) => void,
+    done: (decision: HandshakeDecision) => void,
   ): void {
-    const state = this.parts.connections.add(connection);
+    const state = this.deps.connections.add(connection);
     if (this.defines('on_sse'))
-      return this.judge(state, request, channels, (verdict) => this.decide(state, verdict, done));
-    this.forgetUnopened(state);
+      return this.runHandshake(state, request, channels, (decision) => this.decide(state, decision, done));
+    this.releaseUnopened(state);
     done({
       accept: false,
       status: 404,
@@ -105,18 +109,18 @@ export class Callbacks {
     });
   }
 
-  private judge(
+  private runHandshake(
     state: ConnectionState,
     request: HandshakeRequest,
     channels: readonly string[] | undefined,
-    decide: (verdict: HandshakeDecision) => void,
+    decide: (decision: HandshakeDecision) => void,
   ): void {
-    const { scheduler, vm } = this.parts;
+    const { scheduler, vm } = this.deps;
     state.busy = true;
-    const after: After = (rest, { results, error }) => {
-      const verdict = error === null ? readVerdict(vm.stack, rest.L, results, request) : REFUSED_BY_ERROR;
-      if (typeof verdict === 'string') this.report(rest, verdict);
-      decide(typeof verdict === 'string' ? REFUSED_BY_ERROR : verdict);
+    const after: OnFinished = (finished, { results, error }) => {
+      const decision = error === null ? readDecision(vm.stack, finished.L, results, request) : REJECTED_BY_ERROR;
+      if (typeof decision === 'string') this.report(finished, decision);
+      decide(typeof decision === 'string' ? REJECTED_BY_ERROR : decision);
     };
     const push = (L: number): number => {
       vm.stack.pushText(L, state.connection.id);
@@ -127,29 +131,33 @@ export class Callbacks {
     scheduler.later(() => this.start(state, channels === undefined ? 'handshake' : 'events', after, push));
   }
 
-  private decide(state: ConnectionState, verdict: HandshakeDecision, done: (verdict: HandshakeDecision) => void): void {
-    done(verdict);
-    this.order.ended(state);
-    if (!verdict.accept) this.forgetUnopened(state);
-    else if (!state.connection.isOpen) setImmediate(() => state.connection.isOpen || this.forgetUnopened(state, true));
+  private decide(
+    state: ConnectionState,
+    decision: HandshakeDecision,
+    done: (decision: HandshakeDecision) => void,
+  ): void {
+    done(decision);
+    this.queue.ended(state);
+    if (!decision.accept) this.releaseUnopened(state);
+    else if (!state.connection.isOpen) setImmediate(() => state.connection.isOpen || this.releaseUnopened(state, true));
   }
 
   message(connection: ScriptConnection, data: Uint8Array, binary: boolean): void {
     const state = connection.scriptState as ConnectionState;
-    if (this.order.free(state)) this.runMessage(state, data, binary);
-    else this.order.add(state, { kind: 'message', payload: Buffer.from(data), binary });
+    if (this.queue.canStart(state)) this.runMessage(state, data, binary);
+    else this.queue.add(state, { kind: 'message', payload: Buffer.from(data), binary });
   }
 
   // TCP listeners.
 
   connected(connection: ScriptConnection): void {
-    const { connections, options, scheduler } = this.parts;
+    const { connections, options, scheduler } = this.deps;
     const state = connections.add(connection);
     state.framing = new Framing(options.maxPayloadBytes);
     state.busy = true;
     scheduler.later(() =>
-      this.start(state, 'connected', this.goOn, (L) => {
-        this.parts.vm.stack.pushText(L, connection.id);
+      this.start(state, 'connected', this.startNext, (L) => {
+        this.deps.vm.stack.pushText(L, connection.id);
         return 1;
       }),
     );
@@ -158,55 +166,55 @@ export class Callbacks {
   received(connection: ScriptConnection, chunk: Uint8Array): void {
     const state = connection.scriptState as ConnectionState;
     state.framing?.append(chunk);
-    if (this.order.free(state)) this.runFrames(state);
-    else this.order.addBytes(state);
+    if (this.queue.canStart(state)) this.runFrames(state);
+    else this.queue.addBytes(state);
   }
 
   /** Handles the client's half-close. The connection is closed after all its input has been processed. */
   ended(connection: ScriptConnection): void {
-    this.order.add(connection.scriptState as ConnectionState, { kind: 'ended' });
+    this.queue.add(connection.scriptState as ConnectionState, { kind: 'ended' });
   }
 
   /**
    * Returns true if another packet or adapter command from the same read may be handled in this event-loop iteration.
    */
   mayGoOn(connection: ScriptConnection): boolean {
-    return this.order.mayGoOn(connection.scriptState as ConnectionState);
+    return this.queue.canContinue(connection.scriptState as ConnectionState);
   }
 
   encode(connection: ScriptConnection, data: Uint8Array): Uint8Array | null {
-    return this.presentation.encode(connection.scriptState as ConnectionState, data);
+    return this.outbound.encode(connection.scriptState as ConnectionState, data);
   }
 
   // Protocol adapters.
 
   /** Registers an adapter's connection so that hooks can be called for it. No callback runs automatically. */
   begin(connection: ScriptConnection): void {
-    this.parts.connections.add(connection).farewell = null;
+    this.deps.connections.add(connection).closeCallback = null;
   }
   /** Marks the client as accepted, so that `on_disconnect` runs when it closes, even if it has closed already. */
   letIn(connection: ScriptConnection): void {
-    (connection.scriptState as ConnectionState).farewell = 'on_disconnect';
+    (connection.scriptState as ConnectionState).closeCallback = 'on_disconnect';
   }
 
   /** Calls a script function, in order with the connection's other callbacks unless the call is concurrent. */
-  ask(connection: ScriptConnection, question: HookCall): void {
+  ask(connection: ScriptConnection, hook: HookCall): void {
     const state = connection.scriptState as ConnectionState;
-    if (question.concurrent) this.parts.scheduler.later(() => this.runQuestion(state, question));
-    else if (this.order.free(state)) this.runQuestion(state, question);
-    else this.order.add(state, { kind: 'hook', call: question });
+    if (hook.concurrent) this.deps.scheduler.later(() => this.runHook(state, hook));
+    else if (this.queue.canStart(state)) this.runHook(state, hook);
+    else this.queue.add(state, { kind: 'hook', call: hook });
   }
 
-  private runQuestion(state: ConnectionState, question: HookCall): void {
-    if (!question.concurrent) state.busy = true;
-    const after: After = (rest, { results, error }) => {
-      const answers = error === null ? this.answers.read(rest.L, results, question) : null;
-      if (typeof answers === 'string') this.report(rest, answers);
+  private runHook(state: ConnectionState, hook: HookCall): void {
+    if (!hook.concurrent) state.busy = true;
+    const after: OnFinished = (finished, { results, error }) => {
+      const values = error === null ? this.hookResults.read(finished.L, results, hook) : null;
+      if (typeof values === 'string') this.report(finished, values);
       // Deliver the result first, because the next queued event may be the disconnect.
-      question.done(typeof answers === 'string' ? null : answers);
-      if (!question.concurrent) this.order.ended(state);
+      hook.done(typeof values === 'string' ? null : values);
+      if (!hook.concurrent) this.queue.ended(state);
     };
-    this.start(state, 'hook', after, (L) => pushQuestion(this.parts.vm.stack, L, question), true, question.name);
+    this.start(state, 'hook', after, (L) => pushHookCall(this.deps.vm.stack, L, hook), true, hook.name);
   }
 
   // All listeners.
@@ -216,15 +224,15 @@ export class Callbacks {
    * failed.
    */
   publication(message: Message): Message | null {
-    return this.presentation.publication(message);
+    return this.outbound.publication(message);
   }
 
   closed(connection: ScriptConnection, error: string | null): void {
     const state = connection.scriptState as ConnectionState | null;
     if (state === null || state.closed) return;
     state.end();
-    this.parts.host.unfinished?.forget(state);
-    this.order.add(state, { kind: 'closed', error: error ?? state.refusal });
+    this.deps.host.unfinished?.forget(state);
+    this.queue.add(state, { kind: 'closed', error: error ?? state.refusal });
   }
 
   /**
@@ -232,11 +240,11 @@ export class Callbacks {
    * be recovered, and the callback's result is sent to the subscribers that requested positions.
    */
   gap(channel: string | null, isFinal: boolean): void {
-    const { scheduler, vm, connections } = this.parts;
+    const { scheduler, vm, connections } = this.deps;
     scheduler.later(() => {
       if (!this.defines('on_gap')) return;
-      const after: After = (rest, { results }) => {
-        const notice = this.presentation.bytesAt(rest.L, results, 0);
+      const after: OnFinished = (finished, { results }) => {
+        const notice = this.outbound.bytesAt(finished.L, results, 0);
         if (notice !== null && channel !== null && isFinal) connections.notify(channel, notice);
       };
       this.start(null, 'gap', after, (L) => vm.stack.pushTextOrNil(L, channel));
@@ -248,7 +256,7 @@ export class Callbacks {
    * not defined.
    */
   presence(channel: string, event: object, done: () => void): void {
-    const { scheduler, vm } = this.parts;
+    const { scheduler, vm } = this.deps;
     scheduler.later(() => {
       if (!this.defines('on_presence')) return done();
       this.start(null, 'presence', done, (L) => {
@@ -261,12 +269,12 @@ export class Callbacks {
 
   /** Calls a function of lua/context.lua for a connection, bypassing the connection's callback queue. */
   protected context(connection: ScriptConnection, ref: number, args: readonly unknown[], done: ContextDone): void {
-    const { vm, scheduler, connections } = this.parts;
+    const { vm, scheduler, connections } = this.deps;
     const state = connection.scriptState as ConnectionState;
-    const after: After = (rest, outcome) => {
+    const after: OnFinished = (finished, outcome) => {
       if (outcome === NO_MEMORY) done(NO_MEMORY.error);
       else if (outcome.error !== null) done("the connection's script failed; see the log for details");
-      else done(outcome.results > 0 ? vm.stack.checkText(rest.L, 1) : null);
+      else done(outcome.results > 0 ? vm.stack.checkText(finished.L, 1) : null);
     };
     const push = (L: number): number => {
       connections.push(L, state);
@@ -279,26 +287,26 @@ export class Callbacks {
   /** Runs a timer's function. */
   timer(ref: number): void {
     const nothing = (): number => 0;
-    this.parts.scheduler.later(() => this.call(null, 'timer', BigInt(ref), nothing, nothing));
+    this.deps.scheduler.later(() => this.call(null, 'timer', BigInt(ref), nothing, nothing));
   }
 
   // Starting and finishing callbacks.
 
-  private runPending(state: ConnectionState, pending: QueuedEvent): void {
+  private runQueued(state: ConnectionState, pending: QueuedEvent): void {
     if (pending.kind === 'message') this.runMessage(state, pending.payload, pending.binary);
     else if (pending.kind === 'bytes') this.runFrames(state);
     else if (pending.kind === 'ended') state.connection.close();
-    else if (pending.kind === 'hook') this.runQuestion(state, pending.call);
-    else if (state.farewell === null) this.parts.connections.drop(state);
+    else if (pending.kind === 'hook') this.runHook(state, pending.call);
+    else if (state.closeCallback === null) this.deps.connections.drop(state);
     else {
-      const name = state.farewell;
+      const name = state.closeCallback;
       state.busy = true;
       const after = (): void => {
-        this.order.ended(state);
-        this.parts.connections.drop(state);
+        this.queue.ended(state);
+        this.deps.connections.drop(state);
       };
       const push = (L: number): number => {
-        const { stack } = this.parts.vm;
+        const { stack } = this.deps.vm;
         stack.pushText(L, name);
         stack.pushText(L, state.connection.id);
         stack.pushTextOrNil(L, pending.error);
@@ -310,10 +318,10 @@ export class Callbacks {
 
   /** This is the hot path, so it allocates no closure or object. */
   private runMessage(state: ConnectionState, data: Uint8Array, binary: boolean): void {
-    const { vm, scheduler, reloader } = this.parts;
+    const { vm, scheduler, reloader } = this.deps;
     const { stack } = vm;
-    const thread = scheduler.take(state, 'on_message', this.handled);
-    if (thread === null) return this.handled({ owner: state, name: 'on_message', L: 0 }, NO_MEMORY);
+    const thread = scheduler.take(state, 'on_message', this.onMessageFinished);
+    if (thread === null) return this.onMessageFinished({ owner: state, name: 'on_message', L: 0 }, NO_MEMORY);
     state.busy = true;
     const sp = stack.lua.stackSave();
     try {
@@ -323,24 +331,24 @@ export class Callbacks {
     } catch (thrown) {
       vm.recover(sp, thrown);
       scheduler.discard(thread);
-      return this.handled({ owner: state, name: 'on_message', L: 0 }, NO_MEMORY);
+      return this.onMessageFinished({ owner: state, name: 'on_message', L: 0 }, NO_MEMORY);
     }
     scheduler.start(thread, 2);
   }
 
-  private readonly handled = (rest: Rest, { error }: Outcome): void => {
-    if (error !== null) this.report(rest, error);
-    this.goOn(rest);
+  private readonly onMessageFinished = (finished: FinishedCallback, { error }: Outcome): void => {
+    if (error !== null) this.report(finished, error);
+    this.startNext(finished);
   };
 
   /** Lets the connection's next callback start. */
-  private readonly goOn = ({ owner }: Rest): void => this.order.ended(owner as ConnectionState);
+  private readonly startNext = ({ owner }: FinishedCallback): void => this.queue.ended(owner as ConnectionState);
 
   private runFrames(state: ConnectionState): void {
     state.busy = true;
     state.inInput = false;
-    this.start(state, 'frame', this.framed, (L) => {
-      this.parts.connections.pushBuffer(L, state);
+    this.start(state, 'frame', this.onFramesFinished, (L) => {
+      this.deps.connections.pushBuffer(L, state);
       return 1;
     });
   }
@@ -349,28 +357,28 @@ export class Callbacks {
    * Finishes a batch of packets. After an error in one packet, the remaining packets are still handled. After an error
    * in protocol_input, the connection waits for more bytes.
    */
-  private readonly framed = ({ owner }: Rest, { error }: Outcome): void => {
+  private readonly onFramesFinished = ({ owner }: FinishedCallback, { error }: Outcome): void => {
     const state = owner as ConnectionState;
     if (error !== null) {
-      if (state.inInput) tookNothing(state, this.parts.host);
-      else if (state.framing !== null && state.framing.length > 0) state.more = true;
+      if (state.inInput) handleInputError(state, this.deps.host);
+      else if (state.framing !== null && state.framing.length > 0) state.hasDeferredPackets = true;
     }
-    if (state.more) this.order.again(state);
-    state.more = false;
-    this.order.noteBytes(state);
-    this.order.ended(state);
+    if (state.hasDeferredPackets) this.queue.requeueBytes(state);
+    state.hasDeferredPackets = false;
+    this.queue.updateBudget(state);
+    this.queue.ended(state);
   };
 
   /** Calls an entry point of the running version with the arguments that `push` pushes. */
   private start(
     state: ConnectionState | null,
     entry: EntryName,
-    after: After,
+    after: OnFinished,
     push: (L: number) => number,
     mayWait = true,
     name: string = CALLBACK_NAMES[entry],
   ): void {
-    this.call(state, name, this.parts.reloader.running.entries[entry], after, push, mayWait);
+    this.call(state, name, this.deps.reloader.running.entries[entry], after, push, mayWait);
   }
 
   /** Calls any Lua function by its registry reference. */
@@ -378,14 +386,14 @@ export class Callbacks {
     state: ConnectionState | null,
     name: string,
     ref: bigint,
-    after: After,
+    after: OnFinished,
     push: (L: number) => number,
     mayWait = true,
   ): void {
-    const { vm, scheduler } = this.parts;
-    const ended: After = (rest, outcome) => {
-      if (outcome.error !== null) this.report(rest, outcome.error);
-      after(rest, outcome);
+    const { vm, scheduler } = this.deps;
+    const ended: OnFinished = (finished, outcome) => {
+      if (outcome.error !== null) this.report(finished, outcome.error);
+      after(finished, outcome);
     };
     const thread = scheduler.take(state, name, ended);
     if (thread !== null) {
@@ -402,15 +410,15 @@ export class Callbacks {
   }
 
   /** Releases a connection that never opened. If the script had accepted it, on_close still runs. */
-  private forgetUnopened(state: ConnectionState, wasLetIn = false): void {
-    if (wasLetIn) return this.closed(state.connection, '1006 abnormal closure');
+  private releaseUnopened(state: ConnectionState, wasAccepted = false): void {
+    if (wasAccepted) return this.closed(state.connection, '1006 abnormal closure');
     if (state.closed) return;
     state.end();
-    this.parts.connections.drop(state);
+    this.deps.connections.drop(state);
   }
 
-  private report({ owner, name }: Pick<Rest, 'owner' | 'name'>, error: string): void {
-    this.parts.errors.add(name, error, owner?.connection.id);
+  private report({ owner, name }: Pick<FinishedCallback, 'owner' | 'name'>, error: string): void {
+    this.deps.errors.add(name, error, owner?.connection.id);
   }
 }
 

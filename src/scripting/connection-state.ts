@@ -24,11 +24,11 @@ export class ConnectionState implements InboundSource {
   paused = false;
   closed = false;
   /** The callback to run when the connection closes. Null for an adapter client that was never accepted. */
-  farewell: 'on_close' | 'on_disconnect' | null = 'on_close';
+  closeCallback: 'on_close' | 'on_disconnect' | null = 'on_close';
   /**
    * Set while on_handshake runs. Accepts the client early if the script does something that needs an open connection.
    */
-  letIn: (() => void) | null = null;
+  acceptEarly: (() => void) | null = null;
   queue: QueuedEvent[] | null = null;
   queuedBytes = 0;
   /** Waiters by context key. They are called with false if the connection closes. */
@@ -36,13 +36,13 @@ export class ConnectionState implements InboundSource {
   /** The receive buffer of a TCP connection. */
   framing: Framing | null = null;
   /** True if the throttle deferred packets that are still in `framing`. */
-  more = false;
+  hasDeferredPackets = false;
   /**
    * State for callback-throttle.ts: whether the connection is in the run queue, the tick of its last callback, and how
    * many callbacks it has started and may start in that tick.
    */
-  inLine = false;
-  turn = 0;
+  inRunQueue = false;
+  tick = 0;
   used = 0;
   share = 0;
   /** True while protocol_input is running and has not yet returned a packet. */
@@ -67,9 +67,9 @@ export class ConnectionState implements InboundSource {
   }
 
   /** Disconnects a client because of its input. on_close receives the reason. */
-  refuse(code: number, why: string): void {
-    this.refusal = why;
-    this.connection.close(code, why);
+  refuse(code: number, reason: string): void {
+    this.refusal = reason;
+    this.connection.close(code, reason);
   }
 
   /**
@@ -89,13 +89,13 @@ export class ConnectionState implements InboundSource {
     if (seconds === null || this.closed) return;
     // Round to whole seconds, because Node.js groups timers with the same delay in one list.
     const step = Math.min(Math.ceil(seconds), LONGEST_TIMER_SECONDS);
-    const then = (): void => {
+    const onTimeout = (): void => {
       if (step < seconds) return this.closeAfter(seconds - step, code, reason);
       // As with conn:close, the client must be accepted before it can be closed.
-      this.letIn?.();
+      this.acceptEarly?.();
       this.connection.close(code, reason);
     };
-    this.closing = setTimeout(then, step * 1000).unref();
+    this.closing = setTimeout(onTimeout, step * 1000).unref();
   }
 
   /** Marks the connection as closed and wakes its waiters. */
@@ -141,8 +141,8 @@ export class Connections {
   private readonly states = new Map<number, ConnectionState>();
   private last = 0;
   /** Registry references of the metatables. */
-  private ofConnections = 0;
-  private ofBuffers = 0;
+  private connectionMetatable = 0;
+  private bufferMetatable = 0;
 
   constructor(
     private readonly stack: Stack,
@@ -152,13 +152,13 @@ export class Connections {
   /**
    * Sets the method tables (registry references) for connections and buffers. Must be called before the first callback.
    */
-  setMethods(ofConnections: number, ofBuffers: number): void {
-    this.ofConnections = this.keepMetatable(ofConnections, 'connection');
-    this.ofBuffers = this.keepMetatable(ofBuffers, 'buf');
+  setMethods(connectionMetatable: number, bufferMetatable: number): void {
+    this.connectionMetatable = this.createMetatable(connectionMetatable, 'connection');
+    this.bufferMetatable = this.createMetatable(bufferMetatable, 'buf');
   }
 
   /** Creates a protected metatable that exposes only the methods. */
-  private keepMetatable(methods: number, name: string): number {
+  private createMetatable(methods: number, name: string): number {
     const { L, stack } = this;
     stack.createTable(L, 0, 3);
     stack.pushKept(L, methods);
@@ -196,8 +196,8 @@ export class Connections {
   /** Releases a connection after its last callback. */
   drop(state: ConnectionState): void {
     this.states.delete(state.handle);
-    if (state.ref !== 0n) this.stack.release(this.L, Number(state.ref));
-    if (state.bufferRef !== 0n) this.stack.release(this.L, Number(state.bufferRef));
+    if (state.ref !== 0n) this.stack.unref(this.L, Number(state.ref));
+    if (state.bufferRef !== 0n) this.stack.unref(this.L, Number(state.bufferRef));
     state.ref = 0n;
     state.bufferRef = 0n;
   }
@@ -213,14 +213,14 @@ export class Connections {
       lua.lua_rawgeti(L, REGISTRY, state.ref);
       return;
     }
-    const own = lua.lua_newuserdatauv(L, USERDATA_BYTES, VALUES);
-    stack.setInt32At(own, CONNECTION_MARK);
-    stack.setInt32At(own + 4, state.handle);
+    const userdata = lua.lua_newuserdatauv(L, USERDATA_BYTES, VALUES);
+    stack.setInt32At(userdata, CONNECTION_MARK);
+    stack.setInt32At(userdata + 4, state.handle);
     stack.pushText(L, state.connection.id);
     lua.lua_setiuservalue(L, -2, ID_VALUE);
     stack.pushText(L, state.connection.remoteAddress);
     lua.lua_setiuservalue(L, -2, ADDRESS_VALUE);
-    stack.pushKept(L, this.ofConnections);
+    stack.pushKept(L, this.connectionMetatable);
     lua.lua_setmetatable(L, -2);
     stack.pushValue(L, -1);
     state.ref = BigInt(stack.keep(L));
@@ -233,10 +233,10 @@ export class Connections {
       stack.lua.lua_rawgeti(L, REGISTRY, state.bufferRef);
       return;
     }
-    const own = stack.lua.lua_newuserdatauv(L, USERDATA_BYTES, 0);
-    stack.setInt32At(own, BUFFER_MARK);
-    stack.setInt32At(own + 4, state.handle);
-    stack.pushKept(L, this.ofBuffers);
+    const userdata = stack.lua.lua_newuserdatauv(L, USERDATA_BYTES, 0);
+    stack.setInt32At(userdata, BUFFER_MARK);
+    stack.setInt32At(userdata + 4, state.handle);
+    stack.pushKept(L, this.bufferMetatable);
     stack.lua.lua_setmetatable(L, -2);
     stack.pushValue(L, -1);
     state.bufferRef = BigInt(stack.keep(L));
@@ -258,9 +258,9 @@ export class Connections {
   /**
    * Like `at`, for operations that need an open connection. Accepts the client early if on_handshake is still running.
    */
-  reached(L: number): ConnectionState | undefined {
+  openAt(L: number): ConnectionState | undefined {
     const state = this.at(L);
-    state?.letIn?.();
+    state?.acceptEarly?.();
     return state;
   }
 
@@ -277,8 +277,8 @@ export class Connections {
   private handleAt(L: number, mark: number, usage: string): number {
     const { stack } = this;
     // A light userdata is one of our constants and must not be dereferenced.
-    const own = stack.lua.lua_touserdata(L, 1);
-    if (own > LARGEST_CONSTANT && stack.int32At(own) === mark) return stack.int32At(own + 4);
+    const userdata = stack.lua.lua_touserdata(L, 1);
+    if (userdata > LARGEST_CONSTANT && stack.int32At(userdata) === mark) return stack.int32At(userdata + 4);
     throw new ScriptError(`call it with a colon: ${usage}`);
   }
 }

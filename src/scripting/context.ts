@@ -24,16 +24,16 @@ export function contextFunctions(
     },
     /** wait(conn, key, seconds) returns true when the key is set, or false on a timeout or close. */
     wait(L) {
-      const state = connections.reached(L);
+      const state = connections.openAt(L);
       const key = keyAt(stack, L);
       const seconds = stack.optNumber(L, 3);
       return wait(L, (resume) => {
-        const answer = (set: boolean) =>
+        const finish = (set: boolean) =>
           resume((L) => {
             stack.pushBoolean(L, set ? 1 : 0);
             return 1;
           });
-        if (state === undefined || state.closed || (seconds !== undefined && !(seconds > 0))) return answer(false);
+        if (state === undefined || state.closed || (seconds !== undefined && !(seconds > 0))) return finish(false);
         state.waiters ??= new Map();
         const waiting = state.waiters.get(key) ?? new Set();
         state.waiters.set(key, waiting);
@@ -41,7 +41,7 @@ export function contextFunctions(
         const end = (set: boolean): void => {
           stop();
           waiting.delete(end);
-          answer(set);
+          finish(set);
         };
         waiting.add(end);
         if (seconds !== undefined) {

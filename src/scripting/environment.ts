@@ -3,35 +3,35 @@
  * share no tables, so each one starts clean.
  */
 
-import type { MixModule } from './lua-api/module.js';
+import type { LuaModule } from './lua-api/module.js';
 import { pushGuards } from './sandbox.js';
 import { luaFile } from './vm/files.js';
 import type { Vm } from './vm/vm.js';
 
 export class Environments {
   /** Registry reference of the Lua function that creates a sandboxed global table. */
-  private readonly make: number;
-  private readonly showing: number;
+  private readonly createRef: number;
+  private readonly activateRef: number;
 
   constructor(
     private readonly vm: Vm,
-    private readonly modules: readonly MixModule[],
+    private readonly modules: readonly LuaModule[],
   ) {
     const { L, stack } = vm;
     this.compileWithoutLines('sandbox');
     pushGuards(vm, L);
     this.compileWithoutLines('strings');
     vm.call(L, 2, 2);
-    this.showing = stack.keep(L);
-    this.make = stack.keep(L);
+    this.activateRef = stack.keep(L);
+    this.createRef = stack.keep(L);
   }
 
   /**
    * Points string methods at this version's `string` table. The string metatable is the only state that versions share.
    */
-  show(generation: number): void {
+  activate(generation: number): void {
     const { L, stack } = this.vm;
-    stack.pushKept(L, this.showing);
+    stack.pushKept(L, this.activateRef);
     stack.pushCount(L, generation);
     this.vm.call(L, 1, 0);
   }
@@ -39,7 +39,7 @@ export class Environments {
   /** Pushes a new global table for a version onto the main thread's stack. */
   push(generation: number): void {
     const { L, stack } = this.vm;
-    stack.pushKept(L, this.make);
+    stack.pushKept(L, this.createRef);
     stack.pushCount(L, generation);
     this.vm.call(L, 1, 1);
     const env = stack.getTop(L);

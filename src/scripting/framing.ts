@@ -3,7 +3,7 @@
  * exceeds `maxPayloadBytes`, or if that many bytes arrive without a complete packet.
  */
 
-export type Taken =
+export type FrameResult =
   | { readonly is: 'packet'; readonly packet: Buffer }
   /** More bytes are needed. */
   | { readonly is: 'more' }
@@ -37,9 +37,9 @@ export class Framing {
   }
 
   /** At least doubles the capacity, so that a large packet is not copied again for each of its chunks. */
-  private grow(more: number): void {
+  private grow(extra: number): void {
     const { length } = this;
-    const grown = Buffer.allocUnsafe(Math.max(length + more, 2 * length));
+    const grown = Buffer.allocUnsafe(Math.max(length + extra, 2 * length));
     this.store.copy(grown, 0, this.start, this.end);
     this.store = grown;
     this.start = 0;
@@ -66,7 +66,7 @@ export class Framing {
   }
 
   /** Takes the first packet, given the size that protocol_input returned. */
-  take(size: number): Taken {
+  take(size: number): FrameResult {
     this.needed = 0;
     if (size < 0) return { is: 'close', why: 'refused by protocol_input' };
     if (size > this.maxPacketBytes || (size === 0 && this.length >= this.maxPacketBytes)) {

@@ -7,7 +7,7 @@ export type HandshakeDecision =
   | { readonly accept: true; readonly protocol?: string }
   | { readonly accept: false; readonly status: number; readonly body: string };
 
-export const REFUSED_BY_ERROR: HandshakeDecision = { accept: false, status: 500, body: 'on_handshake failed' };
+export const REJECTED_BY_ERROR: HandshakeDecision = { accept: false, status: 500, body: 'on_handshake failed' };
 
 /** Pushes the `headers` and `server` tables. */
 export function pushUpgrade(stack: Stack, L: number, request: HandshakeRequest): void {
@@ -55,7 +55,7 @@ function pushRecord(stack: Stack, L: number, record: Readonly<Record<string, str
  * Interprets the results of on_handshake: false rejects, a table may select a subprotocol, and any other value accepts.
  * Returns an error message if the results are invalid.
  */
-export function readVerdict(
+export function readDecision(
   stack: Stack,
   L: number,
   results: number,
@@ -63,7 +63,7 @@ export function readVerdict(
 ): HandshakeDecision | string {
   const first = stack.getTop(L) - results + 1;
   const type = results === 0 ? LUA_TYPE.nil : stack.type(L, first);
-  if (type === LUA_TYPE.table) return chosen(stack, L, first, request);
+  if (type === LUA_TYPE.table) return readSubprotocol(stack, L, first, request);
   // By Lua convention, `nil, err` means that a call failed. A failed check must not accept the client.
   if (type <= LUA_TYPE.nil && results > 1 && !stack.isNil(L, first + 1))
     return `on_handshake returned nil and "${stack.describe(L, first + 1)}"; return false to reject the client, or nothing to accept it`;
@@ -74,7 +74,12 @@ export function readVerdict(
 }
 
 /** Reads `protocol` from the returned table. It must be one that the client offered (RFC 6455, 4.1). */
-function chosen(stack: Stack, L: number, at: number, { headers }: HandshakeRequest): HandshakeDecision | string {
+function readSubprotocol(
+  stack: Stack,
+  L: number,
+  at: number,
+  { headers }: HandshakeRequest,
+): HandshakeDecision | string {
   stack.getField(L, at, 'protocol');
   const type = stack.type(L, -1);
   if (type === LUA_TYPE.nil) return { accept: true };

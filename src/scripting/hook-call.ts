@@ -24,14 +24,14 @@ export interface HookCall {
   /** Starts the function without waiting for the connection's other callbacks. The caller must await it before it reports the close. */
   readonly concurrent?: boolean;
   /** Called once, possibly synchronously. Null means that the hook failed and the error was logged. */
-  done(answers: readonly Answer[] | null): void;
+  done(values: readonly HookResult[] | null): void;
 }
 
-export type PlainAnswer = null | boolean | number | Buffer;
-export type Answer = PlainAnswer | ReadonlyMap<string, PlainAnswer>;
+export type PlainValue = null | boolean | number | Buffer;
+export type HookResult = PlainValue | ReadonlyMap<string, PlainValue>;
 
 /** Pushes the hook's name and arguments, and returns the number of values pushed. */
-export function pushQuestion(stack: Stack, L: number, { name, args, headers }: HookCall): number {
+export function pushHookCall(stack: Stack, L: number, { name, args, headers }: HookCall): number {
   stack.pushText(L, name);
   for (const arg of args) pushJson(stack, L, arg);
   if (headers !== undefined) {
@@ -49,22 +49,22 @@ export class HookResultReader {
   }
 
   /** Converts the top `results` values, or returns an error message if one cannot be converted. */
-  read(L: number, results: number, { name, whole = false }: HookCall): Answer[] | string {
+  read(L: number, results: number, { name, whole = false }: HookCall): HookResult[] | string {
     const first = this.stack.getTop(L) - results + 1;
-    const answers: Answer[] = [];
+    const values: HookResult[] = [];
     try {
       for (let at = first; at < first + results; at++) {
         const isTable = this.stack.type(L, at) === LUA_TYPE.table;
-        answers.push(isTable && !whole ? this.fields(L, at) : this.plain(L, at));
+        values.push(isTable && !whole ? this.fields(L, at) : this.plain(L, at));
       }
-      return answers;
+      return values;
     } catch (problem) {
-      if (problem instanceof Unreadable) return `${name} returned a value that cannot be sent: ${problem.text}`;
+      if (problem instanceof ConversionError) return `${name} returned a value that cannot be sent: ${problem.text}`;
       throw problem;
     }
   }
 
-  private plain(L: number, at: number): PlainAnswer {
+  private plain(L: number, at: number): PlainValue {
     const { stack } = this;
     const type = stack.type(L, at);
     if (type <= LUA_TYPE.nil || stack.isNull(L, at)) return null;
@@ -78,13 +78,13 @@ export class HookResultReader {
     stack.pushValue(L, at);
     const problem = this.encoder.encode(L);
     stack.setTop(L, -2);
-    if (problem !== null) throw new Unreadable(problem);
+    if (problem !== null) throw new ConversionError(problem);
     return Buffer.from(this.encoder.out.subarray(0, this.encoder.length));
   }
 
-  private fields(L: number, at: number): ReadonlyMap<string, PlainAnswer> {
+  private fields(L: number, at: number): ReadonlyMap<string, PlainValue> {
     const { stack } = this;
-    const found = new Map<string, PlainAnswer>();
+    const found = new Map<string, PlainValue>();
     stack.checkStack(L, 4);
     stack.pushNil(L);
     while (stack.next(L, at) !== 0) {
@@ -96,6 +96,6 @@ export class HookResultReader {
   }
 }
 
-class Unreadable {
+class ConversionError {
   constructor(readonly text: string) {}
 }

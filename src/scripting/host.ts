@@ -29,7 +29,7 @@ export interface ScriptHost extends Pick<Mesh, 'positionOf' | 'history' | 'prese
     connection: ScriptConnection,
     channel: string,
     done: (outcome: SubscribeOutcome) => void,
-    wish?: ClientSubscribeOptions,
+    options?: ClientSubscribeOptions,
   ): void;
   /**
    * Applies a change of the connection's `user` or `info` to presence, including the channels that it has already

@@ -12,13 +12,13 @@ import type { EntryName } from './script-version.js';
 import { LUA_TYPE } from './vm/stack.js';
 import type { Vm } from './vm/vm.js';
 
-type After = (rest: Pick<Thread<ConnectionState>, 'L'>, outcome: Outcome) => void;
+type OnFinished = (rest: Pick<Thread<ConnectionState>, 'L'>, outcome: Outcome) => void;
 
-export interface PresentationParts {
+export interface OutboundHookDeps {
   readonly vm: Vm;
   defines(name: string): boolean;
   /** Runs a callback synchronously, reports its error if any, and calls `after` before returning. */
-  run(state: ConnectionState | null, entry: EntryName, after: After, push: (L: number) => number): void;
+  run(state: ConnectionState | null, entry: EntryName, after: OnFinished, push: (L: number) => number): void;
   /** Reports a result that cannot be sent. */
   failed(entry: EntryName, error: string): void;
 }
@@ -29,13 +29,13 @@ const MAX_DEPTH = 16;
 export class OutboundHooks {
   private depth = 0;
 
-  constructor(private readonly parts: PresentationParts) {}
+  constructor(private readonly deps: OutboundHookDeps) {}
 
   /** Frames a payload for a connection. Returns null if the script failed or returned nothing. */
   encode(state: ConnectionState, data: Uint8Array): Uint8Array | null {
-    const { vm, run } = this.parts;
+    const { vm, run } = this.deps;
     let framed: Buffer | null = null;
-    const after: After = ({ L }, { results }) => {
+    const after: OnFinished = ({ L }, { results }) => {
       framed = this.bytesAt(L, results, 0);
     };
     run(state, 'encode', after, (L) => {
@@ -50,7 +50,7 @@ export class OutboundHooks {
    * nothing.
    */
   publication(message: Message): Message | null {
-    const { run, defines, failed } = this.parts;
+    const { run, defines, failed } = this.deps;
     if (!defines('on_publish')) return message;
     if (this.depth >= MAX_DEPTH) {
       failed('publication', `on_publish published recursively more than ${MAX_DEPTH} levels deep`);
@@ -58,7 +58,7 @@ export class OutboundHooks {
     }
     let data: Buffer | null = null;
     let binary = false;
-    const after: After = ({ L }, { results }) => {
+    const after: OnFinished = ({ L }, { results }) => {
       data = this.bytesAt(L, results, 0);
       binary = this.bytesAt(L, results, 1)?.toString() === 'binary';
     };
@@ -72,7 +72,7 @@ export class OutboundHooks {
   }
 
   private push(L: number, { channel, data, binary, position }: Message): number {
-    const { stack } = this.parts.vm;
+    const { stack } = this.deps.vm;
     stack.pushText(L, channel);
     stack.pushBytes(L, data);
     stack.pushBoolean(L, binary ? 1 : 0);
@@ -81,10 +81,10 @@ export class OutboundHooks {
   }
 
   /** Returns one of a callback's results as bytes, or null if it is empty or not a string. */
-  bytesAt(L: number, results: number, place: number): Buffer | null {
-    const { stack } = this.parts.vm;
-    if (results <= place) return null;
-    const at = stack.getTop(L) - results + 1 + place;
+  bytesAt(L: number, results: number, index: number): Buffer | null {
+    const { stack } = this.deps.vm;
+    if (results <= index) return null;
+    const at = stack.getTop(L) - results + 1 + index;
     if (stack.type(L, at) !== LUA_TYPE.string) return null;
     const bytes = stack.copyBytes(L, at);
     return bytes.length > 0 ? bytes : null;

@@ -10,10 +10,10 @@ import type { Timers } from './lua-api/timer.js';
 import type { ScriptAccess } from './script-access.js';
 import { ScriptFiles } from './script-files.js';
 import type { ScriptInfo, ScriptOptions } from './script-options.js';
-import { loadVersion, type ScriptVersion, type VersionParts } from './script-version.js';
+import { loadVersion, type ScriptVersion, type VersionDeps } from './script-version.js';
 
 /** Polls per reloadSeconds. One poll detects a change, and the next confirms that writing has finished. */
-const LOOKS = 2;
+const POLLS_PER_INTERVAL = 2;
 
 export class Reloader {
   reloads = 0;
@@ -22,7 +22,7 @@ export class Reloader {
   private version: ScriptVersion | null = null;
   private generation = 0;
   /** Number of load attempts, which is also the newest generation number. */
-  private tried = 0;
+  private attempts = 0;
   private watch: NodeJS.Timeout | undefined;
   private loadedAt = 0;
   private readonly changes = new FilePoller();
@@ -34,13 +34,13 @@ export class Reloader {
   constructor(
     private readonly options: Pick<ScriptOptions, 'protocol' | 'entry' | 'reloadSeconds'>,
     private readonly log: Log,
-    private readonly parts: VersionParts,
+    private readonly deps: VersionDeps,
     private readonly timers: Timers,
     private readonly access: ScriptAccess,
   ) {
     this.files = new ScriptFiles(options.entry);
     this.runningFiles = this.files;
-    parts.scheduler.show = (generation) => parts.environments.show(generation);
+    deps.scheduler.activate = (generation) => deps.environments.activate(generation);
   }
 
   /** The version that new callbacks use. */
@@ -58,14 +58,14 @@ export class Reloader {
   start(): string | null {
     const problem = this.load();
     if (problem === null && this.options.reloadSeconds > 0) {
-      this.watch = setInterval(() => this.look(), (this.options.reloadSeconds * 1000) / LOOKS).unref();
+      this.watch = setInterval(() => this.poll(), (this.options.reloadSeconds * 1000) / POLLS_PER_INTERVAL).unref();
     }
     return problem;
   }
 
   /** Reloads if a file has changed. A failed version is logged once and retried only after another change. */
-  private look(): void {
-    if (this.parts.scheduler.running !== null) return;
+  private poll(): void {
+    if (this.deps.scheduler.running !== null) return;
     const now = this.changes.since(this.files.seen);
     if (now !== null) this.reload(now);
   }
@@ -97,8 +97,8 @@ export class Reloader {
 
   /** `known` holds the current stamps of the previous version's files. */
   private load(known: Stamps = new Map()): string | null {
-    const { scheduler } = this.parts;
-    const generation = ++this.tried;
+    const { scheduler } = this.deps;
+    const generation = ++this.attempts;
     const files = new ScriptFiles(this.options.entry);
     this.files = files;
     const loaded = this.attempt(generation, files);
@@ -129,8 +129,8 @@ export class Reloader {
     let loaded = 'not enough memory' as ScriptVersion | string;
     this.access.beginLoad();
     try {
-      this.parts.vm.attempt(() => {
-        loaded = loadVersion(this.parts, generation, files);
+      this.deps.vm.attempt(() => {
+        loaded = loadVersion(this.deps, generation, files);
       });
     } catch (error) {
       loaded = (error as Error).message;

@@ -17,7 +17,7 @@ export function pushGuards(vm: Vm, L: number): void {
 }
 
 function guards({ stack, cpu }: Vm): Record<string, HostFunction> {
-  const look = () => cpu.tick();
+  const checkLimit = () => cpu.tick();
   return {
     tick() {
       cpu.tick();
@@ -37,14 +37,14 @@ function guards({ stack, cpu }: Vm): Record<string, HostFunction> {
       return 1;
     },
     find(L) {
-      const found = search(stack, L, look, true);
+      const found = search(stack, L, checkLimit, true);
       if (found === null) return nil(stack, L);
       stack.pushCount(L, found.first + 1);
       stack.pushCount(L, found.end);
       return 2 + (found.pattern === null ? 0 : pushCaptures(stack, L, found.pattern, found.subject));
     },
     match(L) {
-      const found = search(stack, L, look, false);
+      const found = search(stack, L, checkLimit, false);
       if (found === null) return nil(stack, L);
       return pushCapturesOrAll(stack, L, found);
     },
@@ -54,7 +54,7 @@ function guards({ stack, cpu }: Vm): Record<string, HostFunction> {
      */
     scan(L) {
       const subject = bytesAt(stack, L, 1);
-      const pattern = new LuaPattern(subject.bytes, bytesAt(stack, L, 2).bytes, look);
+      const pattern = new LuaPattern(subject.bytes, bytesAt(stack, L, 2).bytes, checkLimit);
       const last = stack.toNumber(L, 4) - 1;
       const anchored = stack.toBoolean(L, 5) === 1;
       for (let first = stack.toNumber(L, 3) - 1; first <= subject.bytes.length; first++) {
@@ -71,7 +71,7 @@ function guards({ stack, cpu }: Vm): Record<string, HostFunction> {
   };
 }
 
-interface Found {
+interface Match {
   readonly first: number;
   readonly end: number;
   /** Null for a plain-text search. */
@@ -94,19 +94,19 @@ function bytesAt(stack: Stack, L: number, at: number): { readonly pointer: numbe
 const SPECIAL = new Set(Buffer.from('^$*+?.([%-'));
 
 /** Finds the first match for the arguments (s, p, init, plain). */
-function search(stack: Stack, L: number, look: () => void, isFind: boolean): Found | null {
+function search(stack: Stack, L: number, checkLimit: () => void, isFind: boolean): Match | null {
   const init = Number(stack.checkInteger(L, 3));
   const subject = bytesAt(stack, L, 1);
-  const wanted = bytesAt(stack, L, 2).bytes;
+  const needle = bytesAt(stack, L, 2).bytes;
   const { length } = subject.bytes;
   const from = init > 0 ? init - 1 : init === 0 ? 0 : Math.max(0, length + init);
   if (from > length) return null;
-  if (isFind && (stack.toBoolean(L, 4) === 1 || !wanted.some((byte) => SPECIAL.has(byte)))) {
-    const first = indexOf(subject.bytes, wanted, from, look);
-    return first === -1 ? null : { first, end: first + wanted.length, pattern: null, subject: subject.pointer };
+  if (isFind && (stack.toBoolean(L, 4) === 1 || !needle.some((byte) => SPECIAL.has(byte)))) {
+    const first = indexOf(subject.bytes, needle, from, checkLimit);
+    return first === -1 ? null : { first, end: first + needle.length, pattern: null, subject: subject.pointer };
   }
-  const anchored = wanted[0] === CARET;
-  const pattern = new LuaPattern(subject.bytes, wanted, look);
+  const anchored = needle[0] === CARET;
+  const pattern = new LuaPattern(subject.bytes, needle, checkLimit);
   for (let first = from; first <= length; first++) {
     const end = pattern.match(first, anchored ? 1 : 0);
     if (end !== -1) return { first, end, pattern, subject: subject.pointer };
@@ -125,7 +125,7 @@ function pushCaptures(stack: Stack, L: number, pattern: LuaPattern, subject: num
   return pattern.level;
 }
 
-function pushCapturesOrAll(stack: Stack, L: number, { first, end, pattern, subject }: Found): number {
+function pushCapturesOrAll(stack: Stack, L: number, { first, end, pattern, subject }: Match): number {
   if (pattern !== null && pattern.level > 0) return pushCaptures(stack, L, pattern, subject);
   stack.pushLString(L, subject + first, end - first);
   return 1;

@@ -17,9 +17,9 @@ const LUA_BROKEN = -1;
 /** The value that a coroutine yields to suspend its callback. It is a light userdata, which scripts cannot create. */
 export const WAIT_TOKEN = 2;
 /** Maximum number of idle threads in the pool. Each uses about 1 KB. */
-const KEPT_IDLE = 256;
+const MAX_IDLE_THREADS = 256;
 /** Only one in this many callbacks is timed, because reading the clock twice is costly relative to a small callback. */
-const MEASURED = 32;
+const SAMPLE_INTERVAL = 32;
 
 /** The outcome of a callback: the number of results on top of its stack, or an error. */
 export interface Outcome {
@@ -65,15 +65,15 @@ export class Scheduler<Owner> {
   private readonly out: number;
   private closed = false;
   /** The version that string methods currently come from. */
-  private shown = 0;
+  private activeGeneration = 0;
   /** Points string methods at a version (environment.ts). Must be set before the first callback. */
-  show: (generation: number) => void = NOTHING;
+  activate: (generation: number) => void = NOOP;
 
   constructor(
     private readonly vm: Vm,
     private readonly maxWaiting: number,
     /** Receives the run time of each timed callback. */
-    private readonly ran: (ms: number) => void,
+    private readonly onTimed: (ms: number) => void,
   ) {
     this.out = vm.stack.lua.malloc(4);
   }
@@ -99,27 +99,27 @@ export class Scheduler<Owner> {
    */
   start(thread: Thread<Owner>, args: number): void {
     this.started[thread.name] = (this.started[thread.name] ?? 0) + 1;
-    const measured = this.counts.callbacks++ % MEASURED === 0;
+    const measured = this.counts.callbacks++ % SAMPLE_INTERVAL === 0;
     thread.ranMs = measured ? 0 : -1;
-    if (measured) this.vm.relieve();
+    if (measured) this.vm.collectIfNeeded();
     this.resume(thread, args);
   }
 
   /** Releases a thread that cannot be started because there was no memory for its arguments. */
   discard(thread: Thread<Owner>): void {
     thread.owner = null;
-    this.vm.stack.release(this.vm.L, thread.ref);
-    this.vm.relieve();
+    this.vm.stack.unref(this.vm.L, thread.ref);
+    this.vm.collectIfNeeded();
   }
 
   /** Returns a finished thread to the pool. */
-  private giveBack(thread: Thread<Owner>): void {
+  private recycle(thread: Thread<Owner>): void {
     const { stack } = this.vm;
     thread.owner = null;
     stack.lua.lua_settop(thread.L, 0);
     if (stack.failure?.L === thread.L) stack.failure = null;
-    if (this.idle.length < KEPT_IDLE) this.idle.push(thread);
-    else this.vm.stack.release(this.vm.L, thread.ref);
+    if (this.idle.length < MAX_IDLE_THREADS) this.idle.push(thread);
+    else this.vm.stack.unref(this.vm.L, thread.ref);
   }
 
   /** Runs `fn` now, or as soon as the running callback suspends or finishes. */
@@ -186,10 +186,10 @@ export class Scheduler<Owner> {
     this.running = thread;
     if (outer === null) cpu.begin(thread.L);
     else cpu.running = thread.L;
-    this.showVersion(thread);
-    const began = thread.ranMs < 0 ? 0 : performance.now();
+    this.activateVersion(thread);
+    const startedAt = thread.ranMs < 0 ? 0 : performance.now();
     const status = this.enter(thread, outerL, args);
-    if (thread.ranMs >= 0) thread.ranMs += performance.now() - began;
+    if (thread.ranMs >= 0) thread.ranMs += performance.now() - startedAt;
     this.running = outer;
     cpu.running = outerL;
     const stopped = cpu.stopping;
@@ -197,14 +197,14 @@ export class Scheduler<Owner> {
     if (status === LUA_YIELD && this.yieldedToHost(thread, results)) {
       stack.lua.lua_settop(thread.L, -1 - results);
     } else this.end(thread, status, results, stopped);
-    if (outer === null) this.settle();
-    else this.showVersion(outer);
+    if (outer === null) this.runDeferred();
+    else this.activateVersion(outer);
   }
 
-  private showVersion({ generation }: Thread<Owner>): void {
-    if (generation === this.shown) return;
-    this.shown = generation;
-    this.show(generation);
+  private activateVersion({ generation }: Thread<Owner>): void {
+    if (generation === this.activeGeneration) return;
+    this.activeGeneration = generation;
+    this.activate(generation);
   }
 
   /**
@@ -231,15 +231,15 @@ export class Scheduler<Owner> {
 
   private end(thread: Thread<Owner>, status: number, results: number, stopped: boolean): void {
     thread.ticket++;
-    if (thread.ranMs >= 0) this.ran(thread.ranMs);
+    if (thread.ranMs >= 0) this.onTimed(thread.ranMs);
     if (thread.waiting) {
       thread.waiting = false;
       this.counts.waiting--;
     }
     if (status === LUA_OK) {
-      if (stopped) this.vm.cpu.calm(thread.L);
+      if (stopped) this.vm.cpu.resetHook(thread.L);
       thread.done(thread, { results, error: null });
-      return this.giveBack(thread);
+      return this.recycle(thread);
     }
     this.counts.errors++;
     if (status === LUA_BROKEN)
@@ -247,11 +247,11 @@ export class Scheduler<Owner> {
         results: 0,
         error: 'the callback was aborted by an internal error; see the previous log entry',
       });
-    const error = this.explain(thread, status);
+    const error = this.formatError(thread, status);
     this.unwind(thread);
-    if (stopped) this.vm.cpu.calm(thread.L);
+    if (stopped) this.vm.cpu.resetHook(thread.L);
     thread.done(thread, { results: 0, error });
-    this.giveBack(thread);
+    this.recycle(thread);
   }
 
   /** Resets a failed thread. This runs its __close handlers, which are also subject to the limits. */
@@ -265,9 +265,9 @@ export class Scheduler<Owner> {
   }
 
   /** Ends the CPU time slice and runs deferred work. */
-  private settle(): void {
+  private runDeferred(): void {
     this.vm.cpu.end();
-    if (this.vm.isShort) this.vm.relieve();
+    if (this.vm.isOutOfMemory) this.vm.collectIfNeeded();
     while (this.deferred.length > 0 && this.running === null) {
       const due = this.deferred;
       this.deferred = [];
@@ -279,7 +279,7 @@ export class Scheduler<Owner> {
   }
 
   /** Returns the message and traceback of a failed thread, whose stack must still be intact. */
-  private explain(thread: Thread<Owner>, status: number): string {
+  private formatError(thread: Thread<Owner>, status: number): string {
     const { vm } = this;
     const { stack } = vm;
     const { lua } = stack;
@@ -297,7 +297,7 @@ export class Scheduler<Owner> {
     );
     const { failure } = stack;
     const reason =
-      failure?.L === thread.L && ABOUT_NIL.test(message) ? ` (an earlier call failed: ${failure.text})` : '';
+      failure?.L === thread.L && NIL_ERROR.test(message) ? ` (an earlier call failed: ${failure.text})` : '';
     return withPosition(withDialect(message + reason, vm.dialect), trace);
   }
 
@@ -310,13 +310,14 @@ export class Scheduler<Owner> {
     const { stack } = vm;
     const type = stack.type(L, -1);
     if (type === LUA_TYPE.string)
-      return stack.decode(stack.toLString(L, -1), Math.min(stack.lastLength(), LONGEST_ERROR));
+      return stack.decode(stack.toLString(L, -1), Math.min(stack.lastLength(), MAX_ERROR_BYTES));
     const text = `error object is a ${stack.typeName(type)} value`;
     if (type !== LUA_TYPE.number && type !== LUA_TYPE.table) return text;
     const json = new JsonEncoder(stack);
     let content = '';
     vm.attempt(() => {
-      if (json.encode(L) === null) content = `: ${json.out.toString('utf8', 0, Math.min(json.length, LONGEST_ERROR))}`;
+      if (json.encode(L) === null)
+        content = `: ${json.out.toString('utf8', 0, Math.min(json.length, MAX_ERROR_BYTES))}`;
     });
     return text + content;
   }
@@ -337,7 +338,7 @@ export class Scheduler<Owner> {
         owner: null,
         name: '',
         ranMs: -1,
-        done: NOTHING,
+        done: NOOP,
         ticket: 0,
         waiting: false,
         mayWait: true,
@@ -345,17 +346,17 @@ export class Scheduler<Owner> {
       };
     }
     stack.lua.lua_settop(L, 0);
-    this.vm.relieve();
+    this.vm.collectIfNeeded();
     return null;
   }
 }
 
 /** Error messages are truncated to this many bytes, because a script can raise any string. */
-const LONGEST_ERROR = 8192;
-const NOTHING = (): void => undefined;
+const MAX_ERROR_BYTES = 8192;
+const NOOP = (): void => undefined;
 
 /** Matches errors caused by using the nil result of a failed call, such as `mix.websocket():send(…)` in a timer. */
-const ABOUT_NIL = /(?: a nil value(?: \((?:local|upvalue) '[^']*'\))?|, got nil\))$/;
+const NIL_ERROR = /(?: a nil value(?: \((?:local|upvalue) '[^']*'\))?|, got nil\))$/;
 
 /**
  * Appends the traceback. An error without a position, such as a memory error, gets that of the innermost script line.

@@ -7,11 +7,11 @@ import { TokenBucket } from '../core/util/token-bucket.js';
  * Burst size and rate for logging errors. Further errors are only counted, and the next log entry reports their number.
  * A client can trigger thousands of errors per second, and each traceback can take kilobytes.
  */
-const LOGGED_AT_ONCE = 100;
+const LOG_BURST = 100;
 const LOGGED_PER_SECOND = 1;
 /** Maximum number of distinct errors to retain, and the maximum length of each. */
-const KEPT = 20;
-const KEPT_CHARACTERS = 4000;
+const MAX_RECENT_ERRORS = 20;
+const MAX_ERROR_LENGTH = 4000;
 
 export interface RecentError {
   /** Time of the latest occurrence, in Unix milliseconds. */
@@ -24,7 +24,7 @@ export interface RecentError {
 
 export class ScriptErrors {
   /** Keyed by callback and message, with the most recent last. */
-  private readonly kept = new Map<string, RecentError>();
+  private readonly recent = new Map<string, RecentError>();
   private readonly lines: TokenBucket;
   private notLogged = 0;
 
@@ -32,24 +32,24 @@ export class ScriptErrors {
     private readonly host: { readonly log: Log; readonly meter: Meter },
     private readonly now: () => number = () => performance.now(),
   ) {
-    this.lines = new TokenBucket(LOGGED_PER_SECOND, LOGGED_AT_ONCE, now());
+    this.lines = new TokenBucket(LOGGED_PER_SECOND, LOG_BURST, now());
   }
 
   latest(): RecentError[] {
-    return [...this.kept.values()].reverse();
+    return [...this.recent.values()].reverse();
   }
 
   /** Records an error. `client` is the ID of the callback's connection, if it has one. */
   add(callback: string, error: string, client: string | undefined): void {
     this.host.meter.count('lua_errors_total', 1, callback);
-    this.keep(callback, error.slice(0, KEPT_CHARACTERS));
+    this.remember(callback, error.slice(0, MAX_ERROR_LENGTH));
     if (this.mayLog()) this.host.log.error('script error', { event: 'script_failed', callback, client, error });
   }
 
-  private keep(callback: string, error: string): void {
+  private remember(callback: string, error: string): void {
     const key = `${callback} ${error}`;
-    const times = (this.kept.get(key)?.times ?? 0) + 1;
-    setBounded(this.kept, key, { at: Date.now(), callback, error, times }, KEPT);
+    const times = (this.recent.get(key)?.times ?? 0) + 1;
+    setBounded(this.recent, key, { at: Date.now(), callback, error, times }, MAX_RECENT_ERRORS);
   }
 
   private mayLog(): boolean {

@@ -10,13 +10,13 @@ import { isEmpty, stampOf } from '../config/file-poller.js';
 import { packagePath } from '../runtime/package-path.js';
 
 /** The folder of bundled modules. */
-const SHIPPED = packagePath('lua');
+const BUNDLED_FOLDER = packagePath('lua');
 const MAX_SCRIPT_BYTES = 4 * 1024 * 1024;
 const MAX_NAME_BYTES = 200;
 /** Maximum number of files per script. Missing modules count too, because they are also polled for changes. */
 const MAX_FILES = 1000;
 
-export interface ReadScript {
+export interface SourceFile {
   /** The path relative to the script folder, as shown in error messages. */
   readonly name: string;
   readonly text: Buffer;
@@ -31,16 +31,16 @@ export class ScriptFiles {
   /** Source text by file name, in the order in which the files were read. */
   readonly sources = new Map<string, string>();
   /** Paths of the files that were not empty when read. */
-  private readonly filled = new Set<string>();
+  private readonly nonEmpty = new Set<string>();
   /** Content hashes by file name. */
-  private readonly texts = new Map<string, string>();
+  private readonly hashes = new Map<string, string>();
 
   constructor(private readonly entryPath: string) {
     this.folder = dirname(entryPath);
   }
 
   /** Returns the entry file or an error message. */
-  entry(): ReadScript | string {
+  entry(): SourceFile | string {
     return this.read(this.entryPath);
   }
 
@@ -59,25 +59,25 @@ export class ScriptFiles {
     this.seen.set(path, stampOf(path));
     if (this.seen.get(path) !== '')
       return { problem: `module '${name}' refused: ${relative} resolves outside the script folder` };
-    const shipped = join(SHIPPED, relative);
-    if (isWithin(shipped, SHIPPED)) return { path: shipped };
+    const bundled = join(BUNDLED_FOLDER, relative);
+    if (isWithin(bundled, BUNDLED_FOLDER)) return { path: bundled };
     return {
       problem: `module '${name}' not found: no file ${relative} in the script folder or among the bundled modules`,
     };
   }
 
   /** Returns a file's contents or an error message. */
-  read(path: string): ReadScript | string {
+  read(path: string): SourceFile | string {
     const name = path === this.entryPath ? basename(path) : this.nameOf(path);
     const stamp = stampOf(path);
     this.seen.set(path, stamp);
     try {
       const text = readFileSync(path);
       if (text.length > MAX_SCRIPT_BYTES) return `${path}: larger than ${MAX_SCRIPT_BYTES} bytes`;
-      if (text.length > 0) this.filled.add(path);
-      this.texts.set(name, createHash('sha256').update(text).digest('hex'));
+      if (text.length > 0) this.nonEmpty.add(path);
+      this.hashes.set(name, createHash('sha256').update(text).digest('hex'));
       this.sources.set(name, text.toString());
-      return { name, text: withoutOpening(text) };
+      return { name, text: withoutPreamble(text) };
     } catch (error) {
       return `${path}: ${(error as NodeJS.ErrnoException).code === 'ENOENT' ? 'no such file' : (error as Error).message}`;
     }
@@ -85,13 +85,13 @@ export class ScriptFiles {
 
   /** Returns an 8-digit hash of the files that were read. It does not depend on their folder. */
   digest(): string {
-    const all = [...this.texts].map((one) => one.join(' ')).sort();
+    const all = [...this.hashes].map((one) => one.join(' ')).sort();
     return createHash('sha256').update(all.join('\n')).digest('hex').slice(0, 8);
   }
 
   private nameOf(path: string): string {
     const own = withSlash(this.folder);
-    return path.startsWith(own) ? path.slice(own.length) : path.slice(SHIPPED.length + 1);
+    return path.startsWith(own) ? path.slice(own.length) : path.slice(BUNDLED_FOLDER.length + 1);
   }
 
   /**
@@ -99,14 +99,14 @@ export class ScriptFiles {
    * new version.
    */
   emptied(): string | undefined {
-    return [...this.filled].find(isEmpty);
+    return [...this.nonEmpty].find(isEmpty);
   }
 }
 
 const BYTE_ORDER_MARK = Buffer.from('\ufeff');
 
 /** Skips a byte order mark and turns a leading `#` line into a comment, as Lua's own file loader does. */
-function withoutOpening(text: Buffer): Buffer {
+function withoutPreamble(text: Buffer): Buffer {
   const rest = text.indexOf(BYTE_ORDER_MARK) === 0 ? text.subarray(BYTE_ORDER_MARK.length) : text;
   return rest[0] === '#'.charCodeAt(0) ? Buffer.concat([Buffer.from('--'), rest]) : rest;
 }

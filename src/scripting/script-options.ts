@@ -3,7 +3,7 @@
  */
 import type { ClientsConfig } from '../config/clients-schema.js';
 import type { LuaConfig, ServerConfig } from '../config/schema.js';
-import type { PaceLimits } from './callback-throttle.js';
+import type { ThrottleLimits } from './callback-throttle.js';
 import type { RecentError } from './script-errors.js';
 
 export type ScriptOptions = Pick<ServerConfig, 'protocol' | 'bind' | 'entry' | 'options' | 'maxPayloadBytes'> &
@@ -24,7 +24,7 @@ export type ScriptOptions = Pick<ServerConfig, 'protocol' | 'bind' | 'entry' | '
     /**
      * Overrides the callback throttle, for tests and benchmarks that send many messages in one event-loop iteration.
      */
-    readonly pace?: PaceLimits;
+    readonly pace?: ThrottleLimits;
   };
 
 export interface ScriptStats {

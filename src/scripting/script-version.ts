@@ -3,8 +3,8 @@
 import type { Environments } from './environment.js';
 import type { HostFunction } from './lua-api/module.js';
 import type { Scheduler } from './scheduler.js';
-import type { ReadScript, ScriptFiles } from './script-files.js';
-import { IDLE_BACKSLASH, withoutIdleBackslashes } from './vm/dialect.js';
+import type { ScriptFiles, SourceFile } from './script-files.js';
+import { UNKNOWN_ESCAPE, withoutUnknownEscapes } from './vm/dialect.js';
 import { LUA_TYPE } from './vm/stack.js';
 import type { Vm } from './vm/vm.js';
 
@@ -38,30 +38,30 @@ export interface ScriptVersion {
   release(): void;
 }
 
-export interface VersionParts {
+export interface VersionDeps {
   readonly vm: Vm;
   readonly scheduler: Scheduler<unknown>;
   readonly environments: Environments;
   /** Host functions for lua/dispatch.lua and lua/require.lua. */
-  readonly dispatching: Readonly<Record<string, HostFunction>>;
-  readonly requiring: { readonly find: HostFunction; readonly load: HostFunction; readonly done: HostFunction };
+  readonly dispatchFunctions: Readonly<Record<string, HostFunction>>;
+  readonly requireHost: { readonly find: HostFunction; readonly load: HostFunction; readonly done: HostFunction };
 }
 
 /**
  * Compiles and runs the entry file in a new environment. On failure, returns an error message with the file and line.
  */
-export function loadVersion(parts: VersionParts, generation: number, files: ScriptFiles): ScriptVersion | string {
-  const { vm } = parts;
+export function loadVersion(deps: VersionDeps, generation: number, files: ScriptFiles): ScriptVersion | string {
+  const { vm } = deps;
   const { L, stack } = vm;
   const top = stack.getTop(L);
   try {
-    parts.environments.push(generation);
+    deps.environments.push(generation);
     const env = stack.getTop(L);
-    const entries = pushEntries(parts, env);
-    setRequire(parts, env);
-    const problem = runEntry(parts, env, files, generation);
+    const entries = pushEntries(deps, env);
+    setRequire(deps, env);
+    const problem = runEntry(deps, env, files, generation);
     if (problem !== null) {
-      for (const ref of Object.values(entries)) stack.release(L, Number(ref));
+      for (const ref of Object.values(entries)) stack.unref(L, Number(ref));
       return problem;
     }
     stack.pushValue(L, env);
@@ -112,13 +112,16 @@ function versionOf(
       return found;
     },
     release() {
-      stack.release(L, env);
-      for (const ref of Object.values(entries)) stack.release(L, Number(ref));
+      stack.unref(L, env);
+      for (const ref of Object.values(entries)) stack.unref(L, Number(ref));
     },
   };
 }
 
-function pushEntries({ vm, environments, dispatching }: VersionParts, env: number): Record<EntryName, bigint> {
+function pushEntries(
+  { vm, environments, dispatchFunctions: dispatching }: VersionDeps,
+  env: number,
+): Record<EntryName, bigint> {
   const { L, stack } = vm;
   environments.compileIn(env, 'dispatch');
   vm.pushFunctions(L, dispatching);
@@ -129,7 +132,7 @@ function pushEntries({ vm, environments, dispatching }: VersionParts, env: numbe
 }
 
 /** Runs the entry file on a scheduler thread, so that the limits apply and errors have a traceback. */
-function runEntry({ vm, scheduler }: VersionParts, env: number, files: ScriptFiles, generation: number): string | null {
+function runEntry({ vm, scheduler }: VersionDeps, env: number, files: ScriptFiles, generation: number): string | null {
   const { L, stack } = vm;
   const entry = files.entry();
   if (typeof entry === 'string') return entry;
@@ -150,25 +153,25 @@ function runEntry({ vm, scheduler }: VersionParts, env: number, files: ScriptFil
 /**
  * Compiles a script file with the table at index `env` as its globals, and pushes the function onto the main thread.
  */
-function compileIn(vm: Vm, env: number, file: ReadScript): string | null {
+function compileIn(vm: Vm, env: number, file: SourceFile): string | null {
   const name = `@${file.name}`;
   let problem = vm.compile(vm.L, file.text, name);
-  if (vm.dialect === 'connmix' && problem !== null && IDLE_BACKSLASH.test(problem))
-    problem = vm.compile(vm.L, withoutIdleBackslashes(file.text), name);
+  if (vm.dialect === 'connmix' && problem !== null && UNKNOWN_ESCAPE.test(problem))
+    problem = vm.compile(vm.L, withoutUnknownEscapes(file.text), name);
   if (problem !== null) return problem;
   vm.stack.pushValue(vm.L, env);
   vm.stack.lua.lua_setupvalue(vm.L, -2, 1);
   return null;
 }
 
-function setRequire({ vm, environments, requiring }: VersionParts, env: number): void {
+function setRequire({ vm, environments, requireHost: requiring }: VersionDeps, env: number): void {
   environments.compileIn(env, 'require');
   for (const fn of [requiring.find, requiring.load, requiring.done]) vm.pushFunction(vm.L, fn);
   vm.call(vm.L, 3, 0);
 }
 
 /** Returns the host functions for lua/require.lua. `files` returns the files of the loading or running version. */
-export function requireFunctions(vm: Vm, files: () => ScriptFiles): VersionParts['requiring'] {
+export function requireFunctions(vm: Vm, files: () => ScriptFiles): VersionDeps['requireHost'] {
   const { stack } = vm;
   return {
     find(L) {

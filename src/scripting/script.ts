@@ -6,21 +6,21 @@ import { ClientAccess } from '../access/client-access.js';
 import { mergeOptions } from '../access/listener-options.js';
 import { MeshError } from '../errors.js';
 import { setSharedInterval } from '../runtime/timers.js';
-import { type CallbackParts, Callbacks, type ContextDone } from './callbacks.js';
+import { type CallbackDeps, Callbacks, type ContextDone } from './callbacks.js';
 import { type ConnectionState, Connections } from './connection-state.js';
 import { contextFunctions } from './context.js';
 import { Environments } from './environment.js';
 import type { ScriptConnection, ScriptHost } from './host.js';
 import { connectionLookups, connectionMethods } from './lua-api/connection.js';
 import { library } from './lua-api/index.js';
-import type { MixModule, ModuleHost } from './lua-api/module.js';
+import type { LuaModule, ModuleHost } from './lua-api/module.js';
 import { Timers } from './lua-api/timer.js';
 import { Reloader } from './reloader.js';
 import { Scheduler } from './scheduler.js';
 import { ScriptAccess } from './script-access.js';
 import { ScriptErrors } from './script-errors.js';
 import type { ScriptInfo, ScriptOptions, ScriptStats } from './script-options.js';
-import { requireFunctions, type VersionParts } from './script-version.js';
+import { requireFunctions, type VersionDeps } from './script-version.js';
 import { bufferMethods, dispatchFunctions } from './tcp-buffer.js';
 import { luaFile } from './vm/files.js';
 import { LUA_TYPE } from './vm/stack.js';
@@ -59,19 +59,19 @@ export async function createScript(options: ScriptOptions, host: ScriptHost): Pr
     () => scheduler.running?.generation ?? scheduler.generation,
     () => scheduler.generation,
   );
-  const modules: MixModule[] = [
+  const modules: LuaModule[] = [
     ...library(options, host, access),
     connectionLookups(options.protocol === 'socket' ? 'socket' : 'websocket', current, connections, host),
     timers.module,
   ].map((make) => make(moduleHost));
-  const versionParts: VersionParts = {
+  const versionDeps: VersionDeps = {
     vm,
     scheduler: scheduler as Scheduler<unknown>,
     environments: new Environments(vm, modules),
-    dispatching: dispatchFunctions(stack, connections, host, ({ connection }) => script.mayGoOn(connection)),
-    requiring: requireFunctions(vm, () => reloader.files),
+    dispatchFunctions: dispatchFunctions(stack, connections, host, ({ connection }) => script.mayGoOn(connection)),
+    requireHost: requireFunctions(vm, () => reloader.files),
   };
-  const reloader: Reloader = new Reloader(options, host.log, versionParts, timers, access);
+  const reloader: Reloader = new Reloader(options, host.log, versionDeps, timers, access);
   const errors = new ScriptErrors(host);
   const script = new Script(
     { vm, scheduler, connections, host, options, reloader, errors },
@@ -82,10 +82,10 @@ export async function createScript(options: ScriptOptions, host: ScriptHost): Pr
   return script;
 }
 
-interface OwnParts {
+interface ScriptComponents {
   readonly access: ScriptAccess;
   readonly timers: Timers;
-  readonly modules: readonly MixModule[];
+  readonly modules: readonly LuaModule[];
   readonly methods: Methods;
 }
 
@@ -93,52 +93,52 @@ interface OwnParts {
 export class Script extends Callbacks {
   /** True until the script is closed. */
   loaded = true;
-  private readonly rest: () => void;
+  private readonly stopCounting: () => void;
 
   constructor(
-    parts: CallbackParts,
-    private readonly own: OwnParts,
+    deps: CallbackDeps,
+    private readonly components: ScriptComponents,
   ) {
-    super(parts);
-    this.rest = countRegularly(parts.scheduler, parts.host);
+    super(deps);
+    this.stopCounting = reportCounts(deps.scheduler, deps.host);
   }
 
   get access(): ScriptAccess {
-    return this.own.access;
+    return this.components.access;
   }
 
   /** Loads the script again, so that its top level reads changed options. */
   reload(): void {
-    this.parts.reloader.reload();
+    this.deps.reloader.reload();
   }
 
   /**
    * Sets a context key to a JSON value and wakes `conn:wait_context_value`. `done` receives an error message or null.
    */
   setContextValue(connection: ScriptConnection, key: string, value: unknown, done: ContextDone): void {
-    this.context(connection, this.own.methods.setValue, [key, value], done);
+    this.context(connection, this.components.methods.setValue, [key, value], done);
   }
   setContext(connection: ScriptConnection, values: Readonly<Record<string, unknown>>, done: ContextDone): void {
-    this.context(connection, this.own.methods.setAll, [values], done);
+    this.context(connection, this.components.methods.setAll, [values], done);
   }
 
   /** Returns true if the script can use an API name such as `mix.mesh.publish` or `conn:send`. */
   finds(name: string): boolean {
-    const { vm, reloader } = this.parts;
+    const { vm, reloader } = this.deps;
     if (!name.startsWith('conn:')) return reloader.running.finds(name);
     const { stack, L } = vm;
-    stack.pushKept(L, this.own.methods.ofConnections);
+    stack.pushKept(L, this.components.methods.connectionMethodsRef);
     const type = stack.getField(L, -1, name.slice('conn:'.length));
     stack.setTop(L, -3);
     return type === LUA_TYPE.function;
   }
 
   stats(): ScriptStats {
-    const { vm, scheduler, connections, reloader } = this.parts;
+    const { vm, scheduler, connections, reloader } = this.deps;
     return {
       ...scheduler.counts,
       connections: connections.size,
-      timers: this.own.timers.size,
+      timers: this.components.timers.size,
       reloads: reloader.reloads,
       memoryBytes: vm.memoryBytes,
       reservedBytes: vm.stack.lua.memory.buffer.byteLength,
@@ -147,25 +147,25 @@ export class Script extends Callbacks {
 
   /** Returns the script's status for the console and the command line. */
   about(): ScriptInfo {
-    return { ...this.parts.reloader.about(), latest: this.parts.errors.latest() };
+    return { ...this.deps.reloader.about(), latest: this.deps.errors.latest() };
   }
 
   close(): void {
     if (!this.loaded) return;
     this.loaded = false;
-    this.rest();
-    this.parts.reloader.close();
-    this.own.timers.close();
-    this.parts.scheduler.close();
-    this.parts.connections.wakeAll();
-    for (const module of this.own.modules) module.close?.();
+    this.stopCounting();
+    this.deps.reloader.close();
+    this.components.timers.close();
+    this.deps.scheduler.close();
+    this.deps.connections.wakeAll();
+    for (const module of this.components.modules) module.close?.();
   }
 }
 
 /** Registry references. */
 interface Methods {
   /** The method table of connections. */
-  readonly ofConnections: number;
+  readonly connectionMethodsRef: number;
   /** The context setters that the API uses. */
   readonly setAll: number;
   readonly setValue: number;
@@ -186,28 +186,28 @@ function makeMethods(
   stack.setField(L, 'max_bytes');
   vm.pushFunctions(L, connectionMethods(moduleHost, connections, host));
   stack.pushValue(L, -1);
-  const ofConnections = stack.keep(L);
+  const connectionMethodsRef = stack.keep(L);
   vm.call(L, 2, 2);
   const setAll = stack.keep(L);
   const setValue = stack.keep(L);
   vm.pushFunctions(L, bufferMethods(stack, connections));
-  connections.setMethods(ofConnections, stack.keep(L));
-  return { ofConnections, setAll, setValue };
+  connections.setMethods(connectionMethodsRef, stack.keep(L));
+  return { connectionMethodsRef, setAll, setValue };
 }
 
 /**
  * Reports callback counts periodically, which is cheaper than a metrics call per message. Returns a function that stops
  * it.
  */
-function countRegularly(scheduler: Scheduler<ConnectionState>, host: ScriptHost): () => void {
-  const told = new Map<string, number>();
+function reportCounts(scheduler: Scheduler<ConnectionState>, host: ScriptHost): () => void {
+  const reported = new Map<string, number>();
   return setSharedInterval(COUNT_MS, () => {
     for (const [name, count] of Object.entries(scheduler.started)) {
-      const more = count - (told.get(name) ?? 0);
-      if (more > 0) host.meter.count('lua_callbacks_total', more, name);
+      const delta = count - (reported.get(name) ?? 0);
+      if (delta > 0) host.meter.count('lua_callbacks_total', delta, name);
       // Start the error counter at 0, or Prometheus would miss its first increase.
-      if (!told.has(name)) host.meter.count('lua_errors_total', 0, name);
-      told.set(name, count);
+      if (!reported.has(name)) host.meter.count('lua_errors_total', 0, name);
+      reported.set(name, count);
     }
   });
 }

@@ -13,7 +13,7 @@ export function dispatchFunctions(
   connections: Connections,
   host: ScriptHost,
   /** Returns true if the connection may handle another packet in this event-loop iteration. */
-  mayGoOn: (state: ConnectionState) => boolean,
+  canContinue: (state: ConnectionState) => boolean,
 ): Record<string, HostFunction> {
   return {
     header: findHeader(stack),
@@ -22,9 +22,9 @@ export function dispatchFunctions(
       const state = connections.bufferAt(L);
       // Input that a client sent before it disconnected is still handled.
       let ready = state !== undefined && !state.connection.isEnding && state.framing?.begin() === true;
-      if (ready && !mayGoOn(state!)) {
+      if (ready && !canContinue(state!)) {
         ready = false;
-        state!.more = true;
+        state!.hasDeferredPackets = true;
       }
       stack.pushBoolean(L, ready ? 1 : 0);
       if (ready) state!.inInput = true;
@@ -66,7 +66,7 @@ export function dispatchFunctions(
 }
 
 /** Treats a failed protocol_input as a request for more bytes, so that the size limit still applies. */
-export function tookNothing(state: ConnectionState, host: ScriptHost): void {
+export function handleInputError(state: ConnectionState, host: ScriptHost): void {
   const taken = state.framing?.take(0);
   if (taken?.is === 'close') refuse(state, host, taken.why);
 }

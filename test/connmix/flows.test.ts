@@ -16,14 +16,14 @@ import { until } from '../until.js';
 
 const folder = fileURLToPath(new URL('./', import.meta.url));
 
-const asked: unknown[] = [];
+const loginRequests: unknown[] = [];
 const users = createServer((request, response) => {
   let body = '';
   request.on('data', (chunk) => {
     body += chunk;
   });
   request.on('end', () => {
-    asked.push([body, request.headers.authorization, request.headers['user-agent']]);
+    loginRequests.push([body, request.headers.authorization, request.headers['user-agent']]);
     response.end(body.includes('"ann"') ? '{"uid":1001}' : '{"uid":null}');
   });
 });
@@ -56,9 +56,9 @@ t.test('CONNMIX chat room: 1002 and 1002.0 name the same room, and an HTTP broad
   t.strictSame(await bob.ask('{"op":"join","room_id":1002.0}'), { status: 'success' });
   t.strictSame(await ann.ask('{"op":"join","room_id":null}'), { error: 'which room?' });
   t.strictSame(await bob.ask('{"op":"send","msg":"Hello"}'), { status: 'success' });
-  const [told, heard] = [await ann.text(), await bob.text()];
-  t.match(JSON.parse(told), { client_id: /^\d+$/, msg: 'Hello' });
-  t.equal(told, heard);
+  const [annMessage, bobMessage] = [await ann.text(), await bob.text()];
+  t.match(JSON.parse(annMessage), { client_id: /^\d+$/, msg: 'Hello' });
+  t.equal(annMessage, bobMessage);
   t.equal(await post(second, '/v1/mesh/publish', { c: 'room:1002', d: 'all', t: '' }), '{"E":null,"r":{"s":2,"f":0}}');
   t.strictSame([await ann.text(), await bob.text()], ['all', 'all']);
   t.strictSame(await bob.ask('{"op":"quit"}'), { status: 'success' });
@@ -85,7 +85,7 @@ t.test('CONNMIX message center: authenticates over HTTP and subscribes to privat
   t.strictSame(await ann.ask('{"op":"auth","token":"ann"}'), { result: true });
   t.strictSame(await ann.ask('{"op":"subscribe","channel":"@balance"}'), { result: true });
   t.strictSame(await ann.ask('{"op":"subscribe","channel":"BTC@depth"}'), { result: true });
-  t.strictSame(asked, [
+  t.strictSame(loginRequests, [
     ['{"token":""}', 'Basic Z2F0ZTp3YXk=', 'rooms'],
     ['{"token":"ann"}', 'Basic Z2F0ZTp3YXk=', 'rooms'],
   ]);
@@ -112,16 +112,16 @@ t.test(
       [],
     );
     await t.rejects(open(second, NEW, '/new?token=failed'), { message: /500/ });
-    const [told] = lines.splice(
+    const [annMessage] = lines.splice(
       lines.findIndex(({ level }) => level === 'error'),
       1,
     );
-    t.match(told.fields, { error: /on_handshake returned nil and / });
+    t.match(annMessage.fields, { error: /on_handshake returned nil and / });
   },
 );
 
 /** Starts the PHP backend and returns functions that read its output and stop it. */
-async function backEnd(): Promise<{ child: ChildProcess; line(): Promise<string>; stop(): Promise<unknown> }> {
+async function startBackend(): Promise<{ child: ChildProcess; line(): Promise<string>; stop(): Promise<unknown> }> {
   const child = spawn('php', [`${folder}client.php`, first.addresses.grpc], { stdio: ['pipe', 'pipe', 'inherit'] });
   const printed: string[] = [];
   createInterface({ input: child.stdout! }).on('line', (line) => printed.push(line));
@@ -143,7 +143,7 @@ t.test(
   'CONNMIX PHP backend: authenticates and subscribes users on both nodes, and publishes reach confirmed subscribers',
   { skip: missing('php', '--version') },
   async (t) => {
-    const php = await backEnd();
+    const php = await startBackend();
     t.strictSame([await php.line(), await php.line()].sort(), ['connected node-1', 'connected node-2']);
     const [ann, bob] = [await open(first, OLD, '/old?x=1'), await open(second, OLD, '/old')];
     const handshake = { kind: 'handshake', uid: 0, agent: '', kept: true };

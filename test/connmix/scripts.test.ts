@@ -17,10 +17,10 @@ const scripts = fileURLToPath(new URL('./lua/', import.meta.url));
 
 const redis = new RedisServer(await claimPort());
 if (hasRedis) await redis.start();
-const asked: unknown[] = [];
+const loginRequests: unknown[] = [];
 const users = createServer((request, response) => {
   const token = new URL(request.url ?? '', 'http://users').searchParams.get('token');
-  asked.push([request.url, request.headers['x-caller'], request.headers.cookie]);
+  loginRequests.push([request.url, request.headers['x-caller'], request.headers.cookie]);
   response.statusCode = token === 'wrong' ? 403 : 200;
   response.end(JSON.stringify({ id: Number(token), channels: ['everyone', `user:${token}`] }));
 });
@@ -105,7 +105,7 @@ async function popped(queue: Client): Promise<[string, string, Record<string, un
   return [event.p.t, event.p.c, event.p.d];
 }
 
-const letIn = (node: RunningNode, client: string, uid: number) =>
+const approveLogin = (node: RunningNode, client: string, uid: number) =>
   post(node, '/v1/conn/call', { c: client, f: 'set_context_value', a: ['uid', uid] });
 
 t.test('CONNMIX scripts: callbacks receive the documented arguments', async (t) => {
@@ -160,11 +160,11 @@ t.test(
     });
     t.strictSame([phone.rest().length, meter.rest().length], [0, 0], 'both logins are waiting for a context value');
 
-    t.equal(await letIn(second, phoneId, 1007), '{"E":null,"r":{"s":true}}');
-    t.equal(await letIn(first, meterId, 1008), '{"E":null,"r":{"s":true}}');
+    t.equal(await approveLogin(second, phoneId, 1007), '{"E":null,"r":{"s":true}}');
+    t.equal(await approveLogin(first, meterId, 1008), '{"E":null,"r":{"s":true}}');
     t.strictSame(JSON.parse(await phone.text()), { op: 'login', success: true, uid: 1007, queued: 1, name: 'Ann' });
     t.match(JSON.parse(await meter.next()), { op: 'login', success: true, uid: 1008, name: 'Bob' });
-    t.strictSame(asked.slice(1), [
+    t.strictSame(loginRequests.slice(1), [
       ['/user?token=7', 'websocket', 'session=s1'],
       ['/user?token=8', 'tcp', 'session=s1'],
     ]);

@@ -39,13 +39,13 @@ t.teardown(async () => {
   web.closeAllConnections();
 });
 
-const here = await Client.open(first.addresses.clients[0]!, '/chat?foo=bar');
-const there = await Client.open(second.addresses.clients[0]!, '/chat');
+const localClient = await Client.open(first.addresses.clients[0]!, '/chat?foo=bar');
+const remoteClient = await Client.open(second.addresses.clients[0]!, '/chat');
 const idOf = async (client: Client): Promise<string> => {
   client.send('return mix.websocket():client_id()');
   return client.text();
 };
-const [hereId, thereId] = [await idOf(here), await idOf(there)];
+const [localId, remoteId] = [await idOf(localClient), await idOf(remoteClient)];
 
 /** The documented signature, the Lua code to run, and its expected results as text. */
 type LuaRow = readonly [documented: string, code: string, ours: string | RegExp];
@@ -141,16 +141,16 @@ const REDIS: readonly LuaRow[] = [
 
 t.test('CONNMIX Lua API: every documented function returns the expected result', async (t) => {
   if (!hasRedis) t.comment('redis-server is not installed: the two rows of mix.redis were skipped');
-  for (const [documented, code, ours] of [...LUA, ...(hasRedis ? REDIS : [])]) {
-    here.send(code.replace('"ID"', `"${hereId}"`));
-    const answer = await here.text();
-    if (typeof ours === 'string') t.equal(answer, ours, documented);
-    else t.match(answer, ours, documented);
+  for (const [documented, code, expected] of [...LUA, ...(hasRedis ? REDIS : [])]) {
+    localClient.send(code.replace('"ID"', `"${localId}"`));
+    const response = await localClient.text();
+    if (typeof expected === 'string') t.equal(response, expected, documented);
+    else t.match(response, expected, documented);
   }
 });
 
 /** Opens a WebSocket to a node's API with an origin that has no port, as CONNMIX clients do. */
-async function back(node: typeof first): Promise<Client> {
+async function openApi(node: typeof first): Promise<Client> {
   return Client.open(node.addresses.api, '/ws/v1', { origin: 'http://127.0.0.1' });
 }
 
@@ -216,48 +216,48 @@ const CALLS: readonly (readonly [documented: string, request: string, answer: Re
 ];
 
 t.test('CONNMIX WebSocket API: supports every call and error code for a client on another node', async (t) => {
-  const api = await back(first);
-  for (const [documented, request, ours] of CALLS) {
-    api.send(request.replace('CLIENT', thereId));
-    const answer = await api.text();
-    if (typeof ours === 'string') t.equal(answer, ours, documented);
-    else t.match(answer, ours, documented);
+  const api = await openApi(first);
+  for (const [documented, request, expected] of CALLS) {
+    api.send(request.replace('CLIENT', remoteId));
+    const response = await api.text();
+    if (typeof expected === 'string') t.equal(response, expected, documented);
+    else t.match(response, expected, documented);
   }
-  t.strictSame(await there.next(), { data: Buffer.from('data'), binary: false });
-  t.strictSame(await there.next(), { data: Buffer.from([0, 255]), binary: true });
-  t.equal(await there.text(), 'data');
-  there.send('return mix.websocket():context()');
-  t.equal(await there.text(), '{"user_id":10000}');
-  t.strictSame(there.rest(), []);
+  t.strictSame(await remoteClient.next(), { data: Buffer.from('data'), binary: false });
+  t.strictSame(await remoteClient.next(), { data: Buffer.from([0, 255]), binary: true });
+  t.equal(await remoteClient.text(), 'data');
+  remoteClient.send('return mix.websocket():context()');
+  t.equal(await remoteClient.text(), '{"user_id":10000}');
+  t.strictSame(remoteClient.rest(), []);
   api.close();
 });
 
 t.test('CONNMIX HTTP API: supports both documented calls and their errors', async (t) => {
   const rows: readonly (readonly [string, string, unknown, string | RegExp])[] = [
-    ['POST /v1/mesh/send', '/v1/mesh/send', { c: thereId, d: 'data' }, '{"E":null,"r":{"s":true}}'],
+    ['POST /v1/mesh/send', '/v1/mesh/send', { c: remoteId, d: 'data' }, '{"E":null,"r":{"s":true}}'],
     ['401', '/v1/mesh/send', { c: '1463786910324359168', d: 'data' }, /^\{"E":\{"c":401,"m":".+"\}\}$/],
-    ['101', '/v1/mesh/send', { c: thereId }, /^\{"E":\{"c":101/],
+    ['101', '/v1/mesh/send', { c: remoteId }, /^\{"E":\{"c":101/],
     ['POST /v1/mesh/publish', '/v1/mesh/publish', { c: 'nobody', d: 'data' }, '{"E":null,"r":{"s":0,"f":0}}'],
     ['101', '/v1/mesh/publish', { c: '', d: 'data' }, /^\{"E":\{"c":101/],
   ];
-  for (const [documented, path, body, ours] of rows) {
-    const answer = await post(first, path, body);
-    if (typeof ours === 'string') t.equal(answer, ours, documented);
-    else t.match(answer, ours, documented);
+  for (const [documented, path, body, expected] of rows) {
+    const response = await post(first, path, body);
+    if (typeof expected === 'string') t.equal(response, expected, documented);
+    else t.match(response, expected, documented);
   }
-  t.equal(await there.text(), 'data');
+  t.equal(await remoteClient.text(), 'data');
 });
 
 t.test('CONNMIX queue: delivers a pushed value to the consumer on the same node', async (t) => {
-  const [mine, other] = [await back(first), await back(second)];
+  const [mine, other] = [await openApi(first), await openApi(second)];
   for (const api of [mine, other]) await api.ask('{"m":"queue.pop","p":{"t":["topic1"]},"i":1}');
-  here.send(
+  localClient.send(
     `return mix.queue.push("topic1", { frame = { type = "text", data = "json str", finish = true }, n = 10 / 2 })`,
   );
-  t.equal(await here.text(), '1');
+  t.equal(await localClient.text(), '1');
   t.strictSame(JSON.parse(await mine.text()), {
     e: 'queue.pop',
-    p: { n: 'node-1', c: hereId, t: 'topic1', d: { frame: { type: 'text', data: 'json str', finish: true }, n: 5 } },
+    p: { n: 'node-1', c: localId, t: 'topic1', d: { frame: { type: 'text', data: 'json str', finish: true }, n: 5 } },
     id: null,
   });
   other.send('ping');

@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs';
 import { SignJWT } from 'jose';
 import t from 'tap';
 import type { FakeConnection } from './fake-host.js';
-import { type Lab, lab, REQUEST } from './lab.js';
+import { type Harness, loadScript, REQUEST } from './lab.js';
 
 const entry = readFileSync(new URL('../../lua/entry.websocket.lua', import.meta.url), 'utf8');
 const SECRET = 'a secret that is long enough for tests';
@@ -16,28 +16,37 @@ interface Test {
   teardown(fn: () => void): void;
 }
 
-const open = (t: Test, options: Record<string, string | number> = {}, more: object = EVERYWHERE): Promise<Lab> =>
-  lab(t, entry, { ...more, options: Object.entries(options).map(([name, value]) => ({ name, value })) });
+const open = (t: Test, options: Record<string, string | number> = {}, more: object = EVERYWHERE): Promise<Harness> =>
+  loadScript(t, entry, { ...more, options: Object.entries(options).map(([name, value]) => ({ name, value })) });
 
 const token = (claims: Record<string, unknown>) =>
   new SignJWT(claims).setProtectedHeader({ alg: 'HS256' }).sign(Buffer.from(SECRET));
 
-interface Knock {
+interface UpgradeResult {
   readonly connection: FakeConnection;
-  readonly verdict: { readonly accept: boolean };
+  readonly decision: { readonly accept: boolean };
 }
 
 let last = 0;
 /** Sends an upgrade request and returns the connection and the handshake decision. */
-async function knock({ host, script }: Lab, query: string, authorization = '', origin = ''): Promise<Knock> {
+async function upgrade(
+  { host, script }: Harness,
+  query: string,
+  authorization = '',
+  origin = '',
+): Promise<UpgradeResult> {
   const connection = host.open(String(++last));
   const headers = Object.entries({ authorization, origin }).filter(([, value]) => value !== '');
   const request = { ...REQUEST, requestUri: `/${query}`, headers };
-  return { connection, verdict: await new Promise((resolve) => script.handshake(connection, request, resolve)) };
+  return { connection, decision: await new Promise((resolve) => script.handshake(connection, request, resolve)) };
 }
 
 /** Sends a request and returns "ok", the error text, or "closed" if the connection closed first. */
-async function ask({ connect, say }: Lab, request: object, connection = connect()): Promise<string> {
+async function sendRequest(
+  { connect, sendText: say }: Harness,
+  request: object,
+  connection = connect(),
+): Promise<string> {
   const before = connection.sent.length;
   say(connection, JSON.stringify(request));
   while (connection.isOpen && connection.sent.length === before) await new Promise(setImmediate);
@@ -50,11 +59,11 @@ const subscribe = (channel: string | string[]) => ({ op: 'subscribe', channel })
 t.test(
   'access.lua: without rules, allows all subscriptions, and allows publishing only on a loopback listener',
   async (t) => {
-    const [local, world] = [await open(t, {}, { bind: '127.0.0.1' }), await open(t)];
-    t.equal(await ask(local, publish('a')), 'ok');
-    t.equal(await ask(world, subscribe('a')), 'ok');
-    t.match(await ask(world, publish('a')), /clients may not publish to a/);
-    t.match(world.host.lines, [
+    const [local, remote] = [await open(t, {}, { bind: '127.0.0.1' }), await open(t)];
+    t.equal(await sendRequest(local, publish('a')), 'ok');
+    t.equal(await sendRequest(remote, subscribe('a')), 'ok');
+    t.match(await sendRequest(remote, publish('a')), /clients may not publish to a/);
+    t.match(remote.host.lines, [
       { level: 'info', message: /clients cannot publish on this listener; set clients.publish/ },
     ]);
     t.strictSame(local.host.lines, []);
@@ -66,8 +75,8 @@ t.test('access.lua: denies publishes from cross-origin pages on a loopback liste
     await open(t, {}, { bind: '127.0.0.1' }),
     await open(t, { publish: 'a' }, { bind: '127.0.0.1' }),
   ];
-  const from = async (here: Lab, origin: string) =>
-    ask(here, publish('a'), (await knock(here, '', '', origin)).connection);
+  const from = async (harness: Harness, origin: string) =>
+    sendRequest(harness, publish('a'), (await upgrade(harness, '', '', origin)).connection);
   for (const own of [
     '',
     'http://localhost:3000',
@@ -90,10 +99,10 @@ t.test('access.lua: denies publishes from cross-origin pages on a loopback liste
 
 t.test('access.lua: matches channel rules with wildcards and the {user} placeholder', async (t) => {
   const options = { token_hmac_secret: SECRET, subscribe: 'news.* user:{user}', publish: 'room.+%*' };
-  const here = await open(t, options);
-  const { connection } = await knock(here, `?token=${await token({ sub: 'a.b%' })}`);
+  const harness = await open(t, options);
+  const { connection } = await upgrade(harness, `?token=${await token({ sub: 'a.b%' })}`);
   t.equal(connection.user, 'a.b%');
-  for (const [request, may] of [
+  for (const [request, isAllowed] of [
     [subscribe('news.1'), true],
     [subscribe('newsx1'), false],
     [subscribe(['news.1', 'user:a.b%']), true],
@@ -104,50 +113,50 @@ t.test('access.lua: matches channel rules with wildcards and the {user} placehol
     [publish('room.+%1'), true],
     [publish('room.1'), false],
   ] as const) {
-    const answer = await ask(here, request, connection);
-    t.equal(answer === 'ok', may, `${request.op} ${request.channel}: ${answer}`);
+    const response = await sendRequest(harness, request, connection);
+    t.equal(response === 'ok', isAllowed, `${request.op} ${request.channel}: ${response}`);
   }
 });
 
 /** Opens two connections with a token that expires in a second (longer on a slow machine), and renews one of them. */
-async function soonOver(here: Lab) {
+async function openExpiring(harness: Harness) {
   for (let seconds = 1; ; seconds++) {
     const bearer = `Bearer ${await token({ sub: 'bob', exp: Math.floor(Date.now() / 1000) + seconds })}`;
-    const [short, renewed] = [await knock(here, '', bearer), await knock(here, '', bearer)];
-    if (!renewed.verdict.accept) continue;
-    const login = await ask(here, { op: 'login', token: await token({ sub: 'bob' }) }, renewed.connection);
+    const [short, renewed] = [await upgrade(harness, '', bearer), await upgrade(harness, '', bearer)];
+    if (!renewed.decision.accept) continue;
+    const login = await sendRequest(harness, { op: 'login', token: await token({ sub: 'bob' }) }, renewed.connection);
     if (login === 'ok') return { short, renewed };
   }
 }
 
 t.test('access.lua: matches rules with several wildcards without excessive backtracking', async (t) => {
-  const here = await open(t, { subscribe: 'a*b*c*d ab*ba' });
+  const harness = await open(t, { subscribe: 'a*b*c*d ab*ba' });
   for (const channel of ['abcd', 'a.b.c.d', 'axbbxccxdd', 'abba', 'ab.ba'])
-    t.equal(await ask(here, subscribe(channel)), 'ok', channel);
+    t.equal(await sendRequest(harness, subscribe(channel)), 'ok', channel);
   for (const channel of ['acbd', 'abcde', 'xabcd', 'aba', 'abc'.repeat(20_000)])
-    t.match(await ask(here, subscribe(channel)), /clients may not subscribe to/, channel.slice(0, 10));
+    t.match(await sendRequest(harness, subscribe(channel)), /clients may not subscribe to/, channel.slice(0, 10));
 });
 
 t.test('access.lua: requires a token in the URL or a header, and closes the connection when it expires', async (t) => {
-  const here = await open(t, { token_hmac_secret: SECRET });
-  t.match((await knock(here, '')).verdict, { accept: false, status: 401, body: /a token is needed/ });
-  t.match((await knock(here, '?token=wrong')).verdict, { accept: false, status: 401 });
-  const forever = await knock(here, `?token=${await token({ sub: 'ann' })}`);
-  t.match(forever.verdict, { accept: true });
+  const harness = await open(t, { token_hmac_secret: SECRET });
+  t.match((await upgrade(harness, '')).decision, { accept: false, status: 401, body: /a token is needed/ });
+  t.match((await upgrade(harness, '?token=wrong')).decision, { accept: false, status: 401 });
+  const forever = await upgrade(harness, `?token=${await token({ sub: 'ann' })}`);
+  t.match(forever.decision, { accept: true });
   t.equal(forever.connection.user, 'ann');
-  const { short, renewed } = await soonOver(here);
+  const { short, renewed } = await openExpiring(harness);
   t.match(
-    await ask(here, { op: 'login', token: await token({ sub: 'eve' }) }, renewed.connection),
+    await sendRequest(harness, { op: 'login', token: await token({ sub: 'eve' }) }, renewed.connection),
     /belongs to a different user/,
   );
   while (short.connection.isOpen) await new Promise(setImmediate);
   t.strictSame(short.connection.closes, [{ code: 4401, reason: 'the token has expired' }]);
   t.ok(renewed.connection.isOpen);
-  t.strictSame(here.host.errors, []);
+  t.strictSame(harness.host.errors, []);
 });
 
 t.test('access.lua: rejects invalid user tokens without raising a script error', async (t) => {
-  const here = await open(t, { token_hmac_secret: SECRET });
+  const harness = await open(t, { token_hmac_secret: SECRET });
   const good = await token({ sub: 'ann' });
   for (const query of [
     `?token[]=${good}`,
@@ -156,14 +165,14 @@ t.test('access.lua: rejects invalid user tokens without raising a script error',
     `?token=${await token({ sub: { name: 'ann' } })}`,
     `?token=${await token({ sub: 'ann', channel: '$one' })}`,
   ])
-    t.match((await knock(here, query)).verdict, { accept: false, status: 401 }, query.slice(0, 20));
-  t.strictSame(here.host.errors, []);
+    t.match((await upgrade(harness, query)).decision, { accept: false, status: 401 }, query.slice(0, 20));
+  t.strictSame(harness.host.errors, []);
 });
 
 t.test('access.lua: requires the configured token issuer and audience', async (t) => {
-  const here = await open(t, { token_hmac_secret: SECRET, token_issuer: 'shop', token_audience: 'chat' });
+  const harness = await open(t, { token_hmac_secret: SECRET, token_issuer: 'shop', token_audience: 'chat' });
   const accepts = async (claims: object) =>
-    (await knock(here, `?token=${await token({ sub: 'ann', ...claims })}`)).verdict.accept;
+    (await upgrade(harness, `?token=${await token({ sub: 'ann', ...claims })}`)).decision.accept;
   t.ok(await accepts({ iss: 'shop', aud: 'chat' }));
   t.notOk(await accepts({ iss: 'other', aud: 'chat' }));
   t.notOk(await accepts({ iss: 'shop' }));
@@ -183,21 +192,21 @@ t.test('access.lua: an invalid option prevents the listener from starting', asyn
 });
 
 t.test('access.lua: limits the publish rate of each client', async (t) => {
-  const here = await open(t, { publish: '*', publishes_per_second: 2 });
-  const connection = here.connect();
-  const answers = new Set<string>();
+  const harness = await open(t, { publish: '*', publishes_per_second: 2 });
+  const connection = harness.connect();
+  const responses = new Set<string>();
   const tooFast = 'publish: more than 2 publishes per second';
-  while (!answers.has(tooFast)) answers.add(await ask(here, publish('a'), connection));
-  t.ok(answers.has('ok'));
-  t.equal(await ask(here, publish('a')), 'ok', 'other clients are not limited');
+  while (!responses.has(tooFast)) responses.add(await sendRequest(harness, publish('a'), connection));
+  t.ok(responses.has('ok'));
+  t.equal(await sendRequest(harness, publish('a')), 'ok', 'other clients are not limited');
 });
 
 t.test('access.lua: applies the subscribe rules to server-sent events', async (t) => {
-  const here = await open(t, { token_hmac_secret: SECRET, subscribe: 'news.*' });
+  const harness = await open(t, { token_hmac_secret: SECRET, subscribe: 'news.*' });
   const follow = async (channel: string, query: string) => {
     const request = { ...REQUEST, requestUri: `/sse?channel=${channel}${query}`, headers: [] };
-    const connection = here.host.open(String(++last));
-    return new Promise((resolve) => here.script.events(connection, request, [channel], resolve));
+    const connection = harness.host.open(String(++last));
+    return new Promise((resolve) => harness.script.events(connection, request, [channel], resolve));
   };
   const right = `&token=${await token({ sub: 'ann' })}`;
   t.match(await follow('news.1', right), { accept: true });

@@ -1,5 +1,5 @@
 import t, { type Test } from 'tap';
-import { CallbackThrottle, PACE } from '../../src/scripting/callback-throttle.js';
+import { CallbackThrottle, DEFAULT_THROTTLE } from '../../src/scripting/callback-throttle.js';
 import { ConnectionState } from '../../src/scripting/connection-state.js';
 import type { ScriptConnection } from '../../src/scripting/host.js';
 
@@ -12,23 +12,23 @@ function flooded(t: Test) {
   const clock = { now: 0, slowMs: 0 };
   const done = new Map<ConnectionState, number>();
   const run = (state: ConnectionState): void => {
-    while (pace.may(state)) {
+    while (throttle.tryStart(state)) {
       clock.now += CALLBACK_MS + clock.slowMs;
       clock.slowMs = 0;
       done.set(state, (done.get(state) ?? 0) + 1);
     }
-    if (!over) pace.queue(state);
+    if (!isStopped) throttle.queue(state);
   };
-  let over = false;
+  let isStopped = false;
   t.teardown(() => {
-    over = true;
+    isStopped = true;
   });
-  const pace = new CallbackThrottle(run, PACE, () => clock.now);
+  const throttle = new CallbackThrottle(run, DEFAULT_THROTTLE, () => clock.now);
   const states = [1, 2, 3].map((handle) => new ConnectionState({} as ScriptConnection, handle));
   /**
    * Runs one tick in which other work takes `others` milliseconds, and returns the number of queued callbacks that ran.
    */
-  const turn = async (others: number): Promise<number> => {
+  const tick = async (others: number): Promise<number> => {
     const before = total();
     clock.now += others;
     await new Promise<void>((resolve) => setImmediate(resolve));
@@ -36,38 +36,38 @@ function flooded(t: Test) {
   };
   const total = () => [...done.values()].reduce((sum, count) => sum + count, 0);
   for (const state of states) run(state);
-  return { clock, turn, done, pace };
+  return { clock, turn: tick, done, pace: throttle };
 }
 
 t.test('CallbackThrottle: flooding clients share 1/16 of the time equally on a busy node', async (t) => {
-  const { turn, done, pace } = flooded(t);
-  await turn(1);
+  const { turn: tick, done, pace: throttle } = flooded(t);
+  await tick(1);
   const before = [...done.values()];
   let callbacks = 0;
-  for (let i = 0; i < 600; i++) callbacks += await turn(1);
+  for (let i = 0; i < 600; i++) callbacks += await tick(1);
   const part = (callbacks * CALLBACK_MS) / 600;
   t.ok(part > 0.058 && part < 0.067, `callbacks got ${part} ms per millisecond of other work`);
   const each = [...done.values()].map((count, i) => count - before[i]);
   t.ok(Math.max(...each) - Math.min(...each) <= 64, `the shares are about equal: ${each}`);
-  t.ok(pace.may(new ConnectionState({} as ScriptConnection, 4)), 'a new connection is served immediately');
+  t.ok(throttle.tryStart(new ConnectionState({} as ScriptConnection, 4)), 'a new connection is served immediately');
 });
 
 t.test('CallbackThrottle: one slow callback delays the run queue only briefly', async (t) => {
-  const { clock, turn } = flooded(t);
-  while ((await turn(1)) === 0);
+  const { clock, turn: tick } = flooded(t);
+  while ((await tick(1)) === 0);
   clock.slowMs = 1000;
-  while (clock.slowMs > 0) await turn(1);
-  let turns = 1;
-  while ((await turn(1)) === 0) turns++;
-  t.ok(turns < 100, `the queue resumed after ${turns} ticks of 1 ms`);
+  while (clock.slowMs > 0) await tick(1);
+  let ticks = 1;
+  while ((await tick(1)) === 0) ticks++;
+  t.ok(ticks < 100, `the queue resumed after ${ticks} ticks of 1 ms`);
 });
 
 t.test('CallbackThrottle: flooding clients get nearly all the time on an otherwise idle node', async (t) => {
-  const { clock, turn } = flooded(t);
-  await turn(1);
+  const { clock, turn: tick } = flooded(t);
+  await tick(1);
   const before = clock.now;
   let callbacks = 0;
-  for (let i = 0; i < 100; i++) callbacks += await turn(0.01);
+  for (let i = 0; i < 100; i++) callbacks += await tick(0.01);
   const part = (callbacks * CALLBACK_MS) / (clock.now - before);
   t.ok(part > 0.95, `callbacks got ${part} of the time`);
 });

@@ -3,10 +3,10 @@ import t from 'tap';
 import { InboundBudget } from '../../src/flow-control/inbound-budget.js';
 import { until } from '../until.js';
 import { FakeHost } from './fake-host.js';
-import { lab, REQUEST, RUN_ENTRY } from './lab.js';
+import { loadScript, REQUEST, RUN_ENTRY } from './lab.js';
 
 t.test('Callbacks: on_message receives and echoes messages byte for byte', async (t) => {
-  const { script, connect, host } = await lab(
+  const { script, connect, host } = await loadScript(
     t,
     'function on_message(msg) mix.websocket():send(msg.data, msg.type) end',
   );
@@ -27,7 +27,7 @@ t.test('Callbacks: on_message receives and echoes messages byte for byte', async
 });
 
 t.test('Callbacks: on_message receives type, data and finish', async (t) => {
-  const { say, connect } = await lab(
+  const { sendText: say, connect } = await loadScript(
     t,
     'function on_message(msg) mix.websocket():send(msg.type .. " " .. msg.data .. " " .. tostring(msg.finish)) end',
   );
@@ -53,25 +53,25 @@ t.test('Callbacks: on_handshake receives the request and accepts or rejects the 
       end
     end
     function on_message() mix.websocket():send(table.concat(seen, " ")) end`;
-  const verdicts = new Map<string, unknown>();
+  const decisions = new Map<string, unknown>();
   for (const refuse of ['', 'plain', 'full', 'error', 'failure', 'wait']) {
-    const { script, host } = await lab(t, entry, { options: [{ name: 'refuse', value: refuse }] });
-    script.handshake(host.open('77'), REQUEST, (verdict) => verdicts.set(refuse, verdict));
+    const { script, host } = await loadScript(t, entry, { options: [{ name: 'refuse', value: refuse }] });
+    script.handshake(host.open('77'), REQUEST, (decision) => decisions.set(refuse, decision));
     if (refuse !== '') continue;
     const connection = host.connections.get('77')!;
     script.message(connection, Buffer.from('?'), false);
     t.strictSame(connection.texts, ['77 abc abc a=1; b=2 GET /?a=1 HTTP/1.1 localhost 127.0.0.1:40000']);
   }
-  t.strictSame(verdicts.get(''), { accept: true });
-  t.strictSame(verdicts.get('plain'), { accept: false, status: 403, body: '' });
-  t.strictSame(verdicts.get('full'), { accept: false, status: 429, body: 'slow down' });
-  t.match(verdicts.get('error'), { accept: false, status: 500 });
-  t.match(verdicts.get('failure'), { accept: false, status: 500 }, 'returning nil and an error rejects the client');
-  t.strictSame(verdicts.get('wait'), { accept: false, status: 401, body: '' });
+  t.strictSame(decisions.get(''), { accept: true });
+  t.strictSame(decisions.get('plain'), { accept: false, status: 403, body: '' });
+  t.strictSame(decisions.get('full'), { accept: false, status: 429, body: 'slow down' });
+  t.match(decisions.get('error'), { accept: false, status: 500 });
+  t.match(decisions.get('failure'), { accept: false, status: 500 }, 'returning nil and an error rejects the client');
+  t.strictSame(decisions.get('wait'), { accept: false, status: 401, body: '' });
 });
 
 t.test('Callbacks: messages that arrive while on_handshake is suspended keep their order', async (t) => {
-  const { script, host } = await lab(
+  const { script, host } = await loadScript(
     t,
     `function on_handshake(id) mix.mesh.publish("c", "x") end
      function on_message(msg) mix.websocket():send(msg.data) end`,
@@ -91,7 +91,7 @@ t.test('Callbacks: messages that arrive while on_handshake is suspended keep the
 t.test(
   'Callbacks: on_handshake accepts the client early if it needs an open connection, and a later rejection or error closes it',
   async (t) => {
-    const { script, host } = await lab(
+    const { script, host } = await loadScript(
       t,
       `function on_handshake(id)
        local conn = mix.websocket()
@@ -105,18 +105,18 @@ t.test(
     host.immediate = false;
     for (const id of ['accepted', 'refused', 'fails', 'waits']) {
       const connection = host.open(id);
-      const verdicts: unknown[] = [];
+      const decisions: unknown[] = [];
       connection.onClose = () => script.closed(connection, null);
-      script.handshake(connection, REQUEST, (verdict) => verdicts.push(verdict));
-      t.strictSame(verdicts, [{ accept: true }], id);
+      script.handshake(connection, REQUEST, (decision) => decisions.push(decision));
+      t.strictSame(decisions, [{ accept: true }], id);
       script.message(connection, Buffer.from('a'), false);
       t.strictSame(connection.texts, [], 'messages stay queued until on_handshake finishes');
       host.release();
       if (id === 'waits') script.setContextValue(connection, 'uid', 7, () => undefined);
-      t.strictSame(verdicts.length, 1);
-      const isIn = id === 'accepted' || id === 'waits';
-      t.strictSame(connection.closes, isIn ? [] : [{ code: 1008, reason: 'refused by on_handshake' }], id);
-      if (isIn) t.strictSame(connection.texts, ['a']);
+      t.strictSame(decisions.length, 1);
+      const isAccepted = id === 'accepted' || id === 'waits';
+      t.strictSame(connection.closes, isAccepted ? [] : [{ code: 1008, reason: 'refused by on_handshake' }], id);
+      if (isAccepted) t.strictSame(connection.texts, ['a']);
     }
     const gone = host.open('gone');
     gone.isOpen = false;
@@ -131,26 +131,26 @@ t.test(
 );
 
 t.test('Callbacks: close_after accepts and closes a client while on_handshake is still suspended', async (t) => {
-  const { script, host } = await lab(
+  const { script, host } = await loadScript(
     t,
     'function on_handshake() mix.websocket():close_after(0, 4401, "late") mix.mesh.publish("c", "x") end',
   );
   host.immediate = false;
   const connection = host.open('1');
-  const verdicts: unknown[] = [];
+  const decisions: unknown[] = [];
   const closed = new Promise<void>((resolve) => {
     connection.onClose = resolve;
   });
-  script.handshake(connection, REQUEST, (verdict) => verdicts.push(verdict));
+  script.handshake(connection, REQUEST, (decision) => decisions.push(decision));
   await closed;
-  t.strictSame(verdicts, [{ accept: true }]);
+  t.strictSame(decisions, [{ accept: true }]);
   t.strictSame(connection.closes, [{ code: 4401, reason: 'late' }]);
 });
 
 t.test(
   'Callbacks: rejected, aborted and closed connections are released, and on_close runs only for accepted ones',
   async (t) => {
-    const { script, host, connect } = await lab(
+    const { script, host, connect } = await loadScript(
       t,
       `function on_handshake(id)
        mix.mesh.publish("c", "x")
@@ -176,7 +176,10 @@ t.test(
 );
 
 t.test('Callbacks: rejecting a client cancels its close_after timer', async (t) => {
-  const { script, host } = await lab(t, 'function on_handshake() mix.websocket():close_after(0) return false end');
+  const { script, host } = await loadScript(
+    t,
+    'function on_handshake() mix.websocket():close_after(0) return false end',
+  );
   const refused = host.open('1');
   script.handshake(refused, REQUEST, () => undefined);
   // Timers with the same delay fire in the order in which they were started.
@@ -185,7 +188,7 @@ t.test('Callbacks: rejecting a client cancels its close_after timer', async (t) 
 });
 
 t.test('Callbacks: on_close runs once, after all other callbacks, with the close reason', async (t) => {
-  const { script, connect, host } = await lab(
+  const { script, connect, host } = await loadScript(
     t,
     `function on_message(msg) mix.mesh.publish("c", "x") print("message " .. msg.data) end
      function on_close(id, err) print("closed " .. id .. " " .. tostring(err) .. " " .. mix.websocket():client_id()) end`,
@@ -203,7 +206,7 @@ t.test('Callbacks: on_close runs once, after all other callbacks, with the close
 });
 
 t.test('Callbacks: on_close runs after the callback that closed the connection', async (t) => {
-  const { script, connect, host } = await lab(
+  const { script, connect, host } = await loadScript(
     t,
     `function on_message(msg) mix.websocket():close(4000, "bye") print("after close: " .. tostring(mix.websocket():send("x"))) end
      function on_close(id, err) print("closed") end`,
@@ -219,7 +222,7 @@ t.test('Callbacks: on_close runs after the callback that closed the connection',
 });
 
 t.test('Connection methods: perform the operation or return a descriptive error', async (t) => {
-  const { run, host } = await lab(t, RUN_ENTRY);
+  const { run, host } = await loadScript(t, RUN_ENTRY);
   t.match(
     run('local c = mix.websocket() return c:client_id() .. " " .. c:remote_addr()'),
     /^10\d+ 127\.0\.0\.1:40000$/,
@@ -264,7 +267,12 @@ t.test('Connection methods: perform the operation or return a descriptive error'
 });
 
 t.test('Connection methods: on a closed connection, subscribe fails and unsubscribe succeeds', async (t) => {
-  const { script, connect, say, host } = await lab(
+  const {
+    script,
+    connect,
+    sendText: say,
+    host,
+  } = await loadScript(
     t,
     `local gone
      function on_message(msg)
@@ -272,12 +280,12 @@ t.test('Connection methods: on a closed connection, subscribe fails and unsubscr
        print(gone[msg.data](gone, "a"), gone[msg.data](gone, "a b"))
      end`,
   );
-  const [closes, asks] = [connect('1'), connect('2')];
+  const [closes, caller] = [connect('1'), connect('2')];
   say(closes, 'unsubscribe');
   script.closed(closes, null);
   for (const method of ['subscribe', 'psubscribe', 'unsubscribe', 'punsubscribe']) {
     host.subscriptions.length = 0;
-    say(asks, method);
+    say(caller, method);
     const kind = method.startsWith('p') ? 'pattern' : 'channel';
     const outcome = method.includes('un') ? 'nil' : 'connection closed';
     t.equal(
@@ -289,14 +297,17 @@ t.test('Connection methods: on a closed connection, subscribe fails and unsubscr
 });
 
 t.test('mix.connection: finds another local connection by its ID', async (t) => {
-  const { connect, say } = await lab(t, 'function on_message(msg) mix.connection(msg.data):send("hello") end');
+  const { connect, sendText: say } = await loadScript(
+    t,
+    'function on_message(msg) mix.connection(msg.data):send("hello") end',
+  );
   const [one, two] = [connect('1'), connect('2')];
   say(one, '2');
   t.strictSame(two.texts, ['hello']);
 });
 
 t.test('mix.mesh and mix.queue: publish, send and push, or return the reason for a failure', async (t) => {
-  const { run, host } = await lab(t, RUN_ENTRY);
+  const { run, host } = await loadScript(t, RUN_ENTRY);
   host.publishResult = { success: 7, fail: 1, unconfirmed: [] };
   t.equal(run('local s, f = mix.mesh.publish("c", "data") return s .. " " .. f'), '7 1');
   t.match(host.published.at(-1), { channel: 'c', text: 'data', binary: false });
@@ -318,7 +329,12 @@ t.test('mix.mesh and mix.queue: publish, send and push, or return the reason for
 });
 
 t.test('Scheduler: resumes thousands of suspended callbacks in any order, each with its own connection', async (t) => {
-  const { connect, say, host, script } = await lab(
+  const {
+    connect,
+    sendText: say,
+    host,
+    script,
+  } = await loadScript(
     t,
     `function on_message(msg)
        local id = mix.websocket():client_id()
@@ -345,7 +361,11 @@ t.test('Scheduler: resumes thousands of suspended callbacks in any order, each w
 });
 
 t.test('Scheduler: an asynchronous call inside a coroutine suspends the whole callback', async (t) => {
-  const { connect, say, host } = await lab(
+  const {
+    connect,
+    sendText: say,
+    host,
+  } = await loadScript(
     t,
     `function on_message(msg)
        local co = coroutine.wrap(function(a)
@@ -373,19 +393,23 @@ t.test('Scheduler: an asynchronous call inside a coroutine suspends the whole ca
 t.test('Scheduler: raises a clear error if a callback cannot be suspended', async (t) => {
   const host = new FakeHost();
   host.immediate = false;
-  const other = await lab(t, RUN_ENTRY, {}, host);
+  const other = await loadScript(t, RUN_ENTRY, {}, host);
   t.match(
     other.run('table.sort({ 2, 1 }, function(a, b) mix.mesh.publish("c", "x") return a < b end)'),
     /table\.sort or string\.gsub/,
   );
-  await t.rejects(lab(t, 'mix.mesh.publish("c", "x")', {}, host), /not possible at the top level/);
-  const yielding = await lab(t, 'function on_message() coroutine.yield(1) end');
-  yielding.say(yielding.connect(), '');
+  await t.rejects(loadScript(t, 'mix.mesh.publish("c", "x")', {}, host), /not possible at the top level/);
+  const yielding = await loadScript(t, 'function on_message() coroutine.yield(1) end');
+  yielding.sendText(yielding.connect(), '');
   t.match(yielding.host.errors[0], /entry\.lua:1: coroutine\.yield was called outside of a coroutine/);
 });
 
 t.test('Scheduler: fails only the callbacks that exceed the limit on suspended callbacks', async (t) => {
-  const { connect, say, host } = await lab(t, 'function on_message() mix.mesh.publish("c", "x") end', {
+  const {
+    connect,
+    sendText: say,
+    host,
+  } = await loadScript(t, 'function on_message() mix.mesh.publish("c", "x") end', {
     waitingCallbacks: 2,
   });
   host.immediate = false;
@@ -395,7 +419,12 @@ t.test('Scheduler: fails only the callbacks that exceed the limit on suspended c
 });
 
 t.test('CallbackQueue: pauses a client at the queue limit and disconnects it at twice the limit', async (t) => {
-  const { connect, say, host, script } = await lab(
+  const {
+    connect,
+    sendText: say,
+    host,
+    script,
+  } = await loadScript(
     t,
     'function on_message(msg) mix.mesh.publish("c", msg.data) end function on_close(id, err) print(err) end',
     { pendingMessages: 10 },
@@ -422,7 +451,7 @@ t.test(
     const host = new FakeHost();
     host.unfinished = new InboundBudget(20_000, host);
     const entry = 'function on_message(msg) mix.mesh.publish("c", msg.data) end';
-    const { connect, say } = await lab(t, entry, {}, host);
+    const { connect, sendText: say } = await loadScript(t, entry, {}, host);
     host.immediate = false;
     const [first, second] = [connect(), connect()];
     for (const connection of [first, second]) for (let i = 0; i < 4; i++) say(connection, String(i).repeat(5000));
@@ -440,7 +469,12 @@ t.test(
 );
 
 t.test('Script errors: are counted and logged with a traceback, and leave the connection open', async (t) => {
-  const { connect, say, host, script } = await lab(
+  const {
+    connect,
+    sendText: say,
+    host,
+    script,
+  } = await loadScript(
     t,
     'local function inner(x)\n  return x.y.z\nend\nfunction on_message(msg)\n  if msg.data == "bad" then inner({}) end\n  mix.websocket():send("fine")\nend',
   );
@@ -458,7 +492,7 @@ t.test('Script errors: are counted and logged with a traceback, and leave the co
 });
 
 t.test('Script errors: include the cause if the script used the nil result of a failed call', async (t) => {
-  const { say, connect, host } = await lab(t, 'function on_message(msg) load(msg.data)() end');
+  const { sendText: say, connect, host } = await loadScript(t, 'function on_message(msg) load(msg.data)() end');
   const reasons: Readonly<Record<string, string | null>> = {
     'mix.socket.tcp():send("x")': 'this is a websocket server',
     'local r = mix.redis.connection("a") print(r.x)': 'the configuration has no Redis server "a" (lua.redis)',
@@ -486,7 +520,7 @@ t.test('Script errors: values that are not strings get a readable message', asyn
     ['error(setmetatable({}, { __tostring = function() error("x") end }))', /a table value: \{\}$/m],
     ['error(mix.null)', /a userdata value$/m],
   ] as const) {
-    const { connect, say, host } = await lab(t, `function on_message() ${raise} end`);
+    const { connect, sendText: say, host } = await loadScript(t, `function on_message() ${raise} end`);
     say(connect(), '');
     t.match(host.errors[0], /entry\.lua:1: error object is /);
     t.match(host.errors[0], text, raise);
@@ -494,7 +528,7 @@ t.test('Script errors: values that are not strings get a readable message', asyn
 });
 
 t.test('Callbacks: a script that defines none raises no errors', async (t) => {
-  const { connect, say, script, host } = await lab(t, '');
+  const { connect, sendText: say, script, host } = await loadScript(t, '');
   const connection = connect();
   say(connection, 'x');
   script.closed(connection, null);
@@ -503,7 +537,7 @@ t.test('Callbacks: a script that defines none raises no errors', async (t) => {
 });
 
 t.test('Callbacks: on_gap receives the channel, or nil for all channels', async (t) => {
-  const { script, host } = await lab(t, 'function on_gap(channel) print(channel or "all") end');
+  const { script, host } = await loadScript(t, 'function on_gap(channel) print(channel or "all") end');
   script.gap('c', false);
   script.gap(null, false);
   t.strictSame(
@@ -515,10 +549,13 @@ t.test('Callbacks: on_gap receives the channel, or nil for all channels', async 
 t.test(
   'Callbacks: the result of on_gap is sent to position subscribers only if the gap is unrecoverable',
   async (t) => {
-    const { script, connect } = await lab(t, 'function on_gap(channel) return channel and "gap in " .. channel end');
+    const { script, connect } = await loadScript(
+      t,
+      'function on_gap(channel) return channel and "gap in " .. channel end',
+    );
     const [follower, other] = [connect(), connect()];
-    follower.follows.add('c');
-    other.follows.add('d');
+    follower.positionChannels.add('c');
+    other.positionChannels.add('d');
     script.gap('c', false);
     script.gap(null, false);
     t.strictSame(follower.texts, []);
@@ -528,7 +565,7 @@ t.test(
 );
 
 t.test('Callbacks: a presence event completes even if on_presence fails or is not defined', async (t) => {
-  const { script, host } = await lab(
+  const { script, host } = await loadScript(
     t,
     'function on_presence(channel, event) print(channel, event.user, event.info.a) if event.event == "leave" then error("no") end end',
   );
@@ -537,12 +574,12 @@ t.test('Callbacks: a presence event completes even if on_presence fails or is no
     await new Promise<void>((resolve) => script.presence('room.1', one, resolve));
   t.match(host.lines[0]?.message, /room\.1\s+ann\s+9007199254740993/);
   t.match(host.errors[0], /no/);
-  const { script: other } = await lab(t, '');
+  const { script: other } = await loadScript(t, '');
   await new Promise<void>((resolve) => other.presence('room.1', event, resolve));
 });
 
 t.test('mix.server.option and mix.log: read listener options and log at each level', async (t) => {
-  const { run, host } = await lab(t, RUN_ENTRY, {
+  const { run, host } = await loadScript(t, RUN_ENTRY, {
     options: [
       { name: 'path', value: '/x' },
       { name: 'n', value: 3 },
@@ -569,7 +606,7 @@ t.test('mix.timer: runs one-shot and repeating timers until they are canceled', 
       lines.push(message);
       if (message === 'end') resolve(lines);
     };
-    void lab(
+    void loadScript(
       t,
       `local n, id = 0, nil
        id = mix.timer.every(0.001, function()
@@ -605,25 +642,33 @@ t.test('mix.timer: supports delays beyond the setTimeout maximum', async (t) => 
   const host = new FakeHost();
   const lines: string[] = [];
   host.log.info = (message) => void lines.push(message);
-  await lab(
+  await loadScript(
     t,
     `mix.timer.after(5000000, function() print("after") end)
      mix.timer.every(2592000, function() print("every") end)`,
     {},
     host,
   );
-  const story: (number | string)[] = [];
+  const events: (number | string)[] = [];
   for (let fired = 0; fired < 5; fired++) {
     const { fn, ms } = long.shift()!;
     fn();
-    story.push(ms, ...lines.splice(0));
+    events.push(ms, ...lines.splice(0));
   }
-  const most = 2 ** 31 - 1;
-  t.strictSame(story, [most, most, most, 2_592_000_000 - most, 'every', 5_000_000_000 - 2 * most, 'after']);
+  const maxDelay = 2 ** 31 - 1;
+  t.strictSame(events, [
+    maxDelay,
+    maxDelay,
+    maxDelay,
+    2_592_000_000 - maxDelay,
+    'every',
+    5_000_000_000 - 2 * maxDelay,
+    'after',
+  ]);
 });
 
 t.test('os.time and os.date: convert and format calendar dates', async (t) => {
-  const { run } = await lab(t, RUN_ENTRY);
+  const { run } = await loadScript(t, RUN_ENTRY);
   t.equal(run('return os.date("!%Y-%m-%d %H:%M:%S %a %j %p %%", 0)'), '1970-01-01 00:00:00 Thu 001 AM %');
   t.equal(
     run(
@@ -644,15 +689,23 @@ t.test('os.time and os.date: convert and format calendar dates', async (t) => {
 });
 
 t.test('Script: a load error names the file and line', async (t) => {
-  await t.rejects(lab(t, 'function on_message(\n  x = = 1\nend'), /entry\.lua:2: .*unexpected symbol|entry\.lua:2:/);
-  await t.rejects(lab(t, 'x = 1\nlocal y = nil + 1'), /entry\.lua:2: attempt to perform arithmetic/);
-  await t.rejects(lab(t, {}), /entry\.lua: no such file/);
-  await t.rejects(lab(t, { 'entry.lua': 'require "m"', 'm.lua': 'x = = 1' }), /m\.lua:1:/);
-  await t.rejects(lab(t, 'while true do end', { cpuLimitMs: 20 }), /entry\.lua:1: stopped: ran longer/);
+  await t.rejects(
+    loadScript(t, 'function on_message(\n  x = = 1\nend'),
+    /entry\.lua:2: .*unexpected symbol|entry\.lua:2:/,
+  );
+  await t.rejects(loadScript(t, 'x = 1\nlocal y = nil + 1'), /entry\.lua:2: attempt to perform arithmetic/);
+  await t.rejects(loadScript(t, {}), /entry\.lua: no such file/);
+  await t.rejects(loadScript(t, { 'entry.lua': 'require "m"', 'm.lua': 'x = = 1' }), /m\.lua:1:/);
+  await t.rejects(loadScript(t, 'while true do end', { cpuLimitMs: 20 }), /entry\.lua:1: stopped: ran longer/);
 });
 
 t.test('Script: close cancels timers and does not resume suspended callbacks', async (t) => {
-  const { script, connect, say, host } = await lab(
+  const {
+    script,
+    connect,
+    sendText: say,
+    host,
+  } = await loadScript(
     t,
     'mix.timer.every(0.001, function() end) function on_message() mix.mesh.publish("c", "x") print("went on") end',
   );

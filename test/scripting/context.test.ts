@@ -1,10 +1,10 @@
 /** Tests per-connection context values and waiting for them. */
 import t from 'tap';
 import { until } from '../until.js';
-import { lab, RUN_ENTRY } from './lab.js';
+import { loadScript, RUN_ENTRY } from './lab.js';
 
 t.test('Context: stores copies of values by key and rejects unsupported values', async (t) => {
-  const { run, host } = await lab(t, RUN_ENTRY);
+  const { run, host } = await loadScript(t, RUN_ENTRY);
   const cases: readonly [string, string | RegExp][] = [
     ['c:set_context_value("k", 1) return c:context_value("k")', '1'],
     ['c:set_context_value("k", "x") c:set_context_value("k", nil) return c:context_value("k")', 'nil'],
@@ -30,15 +30,15 @@ t.test('Context: stores copies of values by key and rejects unsupported values',
     ['c:wait_context_value("k", "soon")', /number expected, got string/],
   ];
   for (const [code, expected] of cases) {
-    const answer = run(`local c = mix.websocket() ${code}`);
-    if (typeof expected === 'string') t.equal(answer, expected, code);
-    else t.match(answer, expected, code);
+    const result = run(`local c = mix.websocket() ${code}`);
+    if (typeof expected === 'string') t.equal(result, expected, code);
+    else t.match(result, expected, code);
   }
   t.strictSame(host.errors, []);
 });
 
 t.test('Context: each connection has its own values', async (t) => {
-  const { connect, say } = await lab(
+  const { connect, sendText: say } = await loadScript(
     t,
     `function on_message(msg)
        local conn = mix.websocket()
@@ -62,7 +62,7 @@ end
 function on_close() print("closed") end`;
 
 t.test('Context: wait_context_value returns when the API sets the key', async (t) => {
-  const { connect, say, script } = await lab(t, WAITER);
+  const { connect, sendText: say, script } = await loadScript(t, WAITER);
   const connection = connect();
   say(connection, 'uid');
   t.equal(script.stats().waiting, 1);
@@ -79,7 +79,7 @@ t.test('Context: wait_context_value returns when the API sets the key', async (t
 });
 
 t.test('Context: wait_context_value returns when another callback sets the key', async (t) => {
-  const { connect, say } = await lab(
+  const { connect, sendText: say } = await loadScript(
     t,
     `function on_message(msg)
        if msg.data == "wait" then return mix.websocket():send(tostring(mix.websocket():wait_context_value("k"))) end
@@ -95,7 +95,7 @@ t.test('Context: wait_context_value returns when another callback sets the key',
 });
 
 t.test('Context: wait_context_value returns nil on a timeout or close', async (t) => {
-  const { connect, say, script, host } = await lab(t, WAITER);
+  const { connect, sendText: say, script, host } = await loadScript(t, WAITER);
   const [late, closing] = [connect(), connect()];
   say(closing, 'uid');
   script.closed(closing, null);
@@ -108,7 +108,11 @@ t.test('Context: wait_context_value returns nil on a timeout or close', async (t
 });
 
 t.test('Context: converts JSON values from the API to Lua values', async (t) => {
-  const { connect, say, script } = await lab(
+  const {
+    connect,
+    sendText: say,
+    script,
+  } = await loadScript(
     t,
     'function on_message(msg) mix.websocket():send(mix.json_encode(mix.websocket():context())) end',
     { dialect: 'lua54' },
@@ -121,7 +125,13 @@ t.test('Context: converts JSON values from the API to Lua values', async (t) => 
 });
 
 t.test('Context: enforces lua.contextBytes for each connection separately', async (t) => {
-  const { run, connect, say, script, host } = await lab(t, RUN_ENTRY, { contextBytes: 2000, memoryLimitMb: 16 });
+  const {
+    run,
+    connect,
+    sendText: say,
+    script,
+    host,
+  } = await loadScript(t, RUN_ENTRY, { contextBytes: 2000, memoryLimitMb: 16 });
   const full = /code:1: the connection's context would exceed 2000 bytes \(lua\.contextBytes\)/;
   const cases: readonly [string, string | RegExp][] = [
     ['c:set_context_value("k", ("x"):rep(1800)) return #c:context_value("k")', '1800'],
@@ -146,21 +156,25 @@ t.test('Context: enforces lua.contextBytes for each connection separately', asyn
     ],
   ];
   for (const [code, expected] of cases) {
-    const answer = run(`local c = mix.websocket() ${code}`);
-    if (typeof expected === 'string') t.equal(answer, expected, code);
-    else t.match(answer, expected, code);
+    const result = run(`local c = mix.websocket() ${code}`);
+    if (typeof expected === 'string') t.equal(result, expected, code);
+    else t.match(result, expected, code);
   }
   const drops = host.counts.get('drops_total:context_full') ?? 0;
   t.equal(drops, 6);
 
   const connection = connect();
-  const told: (string | null)[] = [];
-  const tell = (problem: string | null) => void told.push(problem);
-  script.setContextValue(connection, 'k', 'x'.repeat(1000), tell);
-  script.setContextValue(connection, 'k2', ['x'.repeat(1000)], tell);
-  script.setContext(connection, { a: 'x'.repeat(1000), b: { c: 'x'.repeat(1000) } }, tell);
-  script.setContext(connection, { a: 'x'.repeat(1000) }, tell);
-  t.match(told, [null, /would exceed 2000 bytes/, /would exceed 2000 bytes/, null], 'the API receives the size errors');
+  const errors: (string | null)[] = [];
+  const record = (problem: string | null) => void errors.push(problem);
+  script.setContextValue(connection, 'k', 'x'.repeat(1000), record);
+  script.setContextValue(connection, 'k2', ['x'.repeat(1000)], record);
+  script.setContext(connection, { a: 'x'.repeat(1000), b: { c: 'x'.repeat(1000) } }, record);
+  script.setContext(connection, { a: 'x'.repeat(1000) }, record);
+  t.match(
+    errors,
+    [null, /would exceed 2000 bytes/, /would exceed 2000 bytes/, null],
+    'the API receives the size errors',
+  );
   say(connection, 'return #mix.websocket():context_value("a")');
   t.strictSame(connection.texts, ['1000']);
   t.strictSame(host.errors, []);

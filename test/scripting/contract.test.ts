@@ -11,7 +11,7 @@ import t from 'tap';
 import { schema } from '../../src/config/schema.js';
 import { claimPort } from '../ports.js';
 import { FakeHost } from './fake-host.js';
-import { lab } from './lab.js';
+import { loadScript } from './lab.js';
 import { hasRedis, RedisServer } from './lua-api/redis-server.js';
 
 /** Runs each message as Lua code and responds with the results. The script works on both listener types. */
@@ -120,7 +120,7 @@ const PURE: readonly Row[] = [
   ['local f = setfenv(loadstring("return x"), { x = 7 }) return f(), getfenv(f).x, getfenv(1) == _G', '7, 7, true'],
 ];
 
-const HERE: readonly Row[] = [
+const CONNECTION: readonly Row[] = [
   ['return mix.server.option("path"), mix.server.option("n"), mix.server.option("none")', '"/x", 3, nil'],
   ['return mix.connection("99")', /^nil, "no connection 99/],
   ['return conn:client_id(), conn:remote_addr()', '"1001", "127.0.0.1:40000"'],
@@ -219,7 +219,12 @@ const HTTP: readonly Row[] = [
 
 for (const protocol of ['websocket', 'socket'] as const) {
   t.test(`Lua API: every function returns the documented values on a ${protocol} listener`, async (t) => {
-    const { script, host, say, connect } = await lab(
+    const {
+      script,
+      host,
+      sendText: say,
+      connect,
+    } = await loadScript(
       t,
       ENTRY,
       {
@@ -232,14 +237,14 @@ for (const protocol of ['websocket', 'socket'] as const) {
     const connection = protocol === 'websocket' ? connect('1001') : host.open('1001', 'socket');
     if (protocol === 'socket') script.connected(connection);
     const own = protocol === 'websocket' ? WEBSOCKET : SOCKET;
-    for (const [code, returns] of [...PURE, ...HERE, ...HTTP, ...(hasRedis ? REDIS : []), ...own]) {
+    for (const [code, returns] of [...PURE, ...CONNECTION, ...HTTP, ...(hasRedis ? REDIS : []), ...own]) {
       connection.sent.length = 0;
       if (protocol === 'websocket') say(connection, code);
       else script.received(connection, Buffer.from(code));
       while (script.stats().waiting > 0) await new Promise(setImmediate);
-      const answer = connection.sent.at(-1)?.bytes.toString('latin1') ?? 'nothing';
-      if (typeof returns === 'string') t.equal(answer, Buffer.from(returns, 'latin1').toString('latin1'), code);
-      else t.match(answer, returns, code);
+      const result = connection.sent.at(-1)?.bytes.toString('latin1') ?? 'nothing';
+      if (typeof returns === 'string') t.equal(result, Buffer.from(returns, 'latin1').toString('latin1'), code);
+      else t.match(result, returns, code);
     }
     t.strictSame(host.errors, []);
     if (protocol === 'websocket') say(connection, CLOSE);
@@ -251,7 +256,8 @@ for (const protocol of ['websocket', 'socket'] as const) {
 
 t.test('Lua API: the contract cases cover every function in the reference', async (t) => {
   const reference = readFileSync(new URL('../../docs/reference/lua.md', import.meta.url), 'utf8');
-  const rows = [...PURE, ...HERE, ...REDIS, ...HTTP, ...WEBSOCKET].map(([code]) => code).join('\n') + CLOSE + ENTRY;
+  const rows =
+    [...PURE, ...CONNECTION, ...REDIS, ...HTTP, ...WEBSOCKET].map(([code]) => code).join('\n') + CLOSE + ENTRY;
   for (const [, name] of reference.matchAll(/^#### (\S+)/gm)) {
     t.ok(rows.includes(name!.replace('buf:', 'b:')), name);
   }

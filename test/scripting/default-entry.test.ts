@@ -3,15 +3,15 @@ import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import t from 'tap';
-import { lab } from './lab.js';
+import { loadScript } from './lab.js';
 
 const entry = readFileSync(join(dirname(fileURLToPath(import.meta.url)), '../../lua/entry.websocket.lua'), 'utf8');
 
 t.test('entry.websocket.lua: sends the documented responses', async (t) => {
-  const { connect, say, host } = await lab(t, entry);
+  const { connect, sendText: say, host } = await loadScript(t, entry);
   host.publishResult = { success: 2, fail: 0, unconfirmed: [] };
   const connection = connect('1');
-  const answers: readonly [string, object][] = [
+  const cases: readonly [string, object][] = [
     ['{"op":"subscribe","channel":"c"}', { op: 'subscribe', channel: 'c', success: true }],
     ['{"op":"unsubscribe","channel":"c"}', { op: 'unsubscribe', channel: 'c', success: true }],
     ['{"op":"subscribe","channel":["a","b"]}', { op: 'subscribe', channel: ['a', 'b'], success: true }],
@@ -19,9 +19,9 @@ t.test('entry.websocket.lua: sends the documented responses', async (t) => {
     ['{"op":"publish","channel":"c","data":"hi"}', { op: 'publish', success: 2, fail: 0 }],
     ['{"op":"ping"}', { op: 'pong' }],
   ];
-  for (const [request, answer] of answers) {
+  for (const [request, response] of cases) {
     say(connection, request);
-    t.strictSame(JSON.parse(connection.texts.at(-1) ?? ''), answer);
+    t.strictSame(JSON.parse(connection.texts.at(-1) ?? ''), response);
   }
   say(connection, '{"op":"subscribe","channel":"c","id":7}');
   t.equal(
@@ -40,7 +40,7 @@ t.test('entry.websocket.lua: sends the documented responses', async (t) => {
 });
 
 t.test('entry.websocket.lua: responds to invalid input with a specific error', async (t) => {
-  const { connect, say, script, host } = await lab(t, entry);
+  const { connect, sendText: say, script, host } = await loadScript(t, entry);
   const connection = connect();
   const bad: readonly [string, RegExp][] = [
     ['hello', /not JSON/],

@@ -53,10 +53,10 @@ export class FakeConnection implements ScriptConnection {
     return true;
   }
   /** Channels that this connection subscribed to with positions. */
-  readonly follows = new Set<string>();
+  readonly positionChannels = new Set<string>();
   setPublishHook(): void {}
   usesPublishHook(channel: string): boolean {
-    return this.follows.has(channel);
+    return this.positionChannels.has(channel);
   }
   replay(messages: readonly Message[]): void {
     for (const { data, binary } of messages) this.send(data, binary);
@@ -80,13 +80,13 @@ export class FakeHost implements ScriptHost {
   readonly pushed: { topic: string; clientId: string; json: string }[] = [];
   readonly subscriptions: string[] = [];
   /** Recorded subscribe options, idempotency keys and history queries. */
-  readonly wishes: (ClientSubscribeOptions | undefined)[] = [];
+  readonly subscribeOptions: (ClientSubscribeOptions | undefined)[] = [];
   readonly keys: (string | undefined)[] = [];
-  readonly questions: HistoryQuery[] = [];
+  readonly historyQueries: HistoryQuery[] = [];
   historyOutcome: HistoryOutcome = { ok: false, reason: 'no_history' };
   position: Position | null = null;
   presenceOutcome: PresenceOutcome = { ok: false, reason: 'no_presence' };
-  readonly shownAs: string[] = [];
+  readonly identities: string[] = [];
   readonly connections = new Map<string, FakeConnection>();
   unfinished?: InboundBudget;
   /** If true, asynchronous calls complete immediately. Otherwise they wait for `release()`. */
@@ -116,7 +116,7 @@ export class FakeHost implements ScriptHost {
   }
   /** Completes all pending asynchronous calls. */
   release(): void {
-    for (const go of this.held.splice(0)) go();
+    for (const callback of this.held.splice(0)) callback();
   }
   get errors(): string[] {
     return this.lines
@@ -128,24 +128,24 @@ export class FakeHost implements ScriptHost {
     connection: ScriptConnection,
     channel: string,
     done: (outcome: SubscribeOutcome) => void,
-    wish?: ClientSubscribeOptions,
+    options?: ClientSubscribeOptions,
   ): void {
     this.subscriptions.push(`${connection.id} + ${channel}`);
-    this.wishes.push(wish);
-    this.answer(() => done(this.subscribeOutcome));
+    this.subscribeOptions.push(options);
+    this.complete(() => done(this.subscribeOutcome));
   }
   positionOf(): Position | null {
     return this.position;
   }
-  history(_channel: string, question: HistoryQuery, done: (outcome: HistoryOutcome) => void): void {
-    this.questions.push(question);
-    this.answer(() => done(this.historyOutcome));
+  history(_channel: string, query: HistoryQuery, done: (outcome: HistoryOutcome) => void): void {
+    this.historyQueries.push(query);
+    this.complete(() => done(this.historyOutcome));
   }
   presence(_channel: string, _limit: object, done: (outcome: PresenceOutcome) => void): void {
-    this.answer(() => done(this.presenceOutcome));
+    this.complete(() => done(this.presenceOutcome));
   }
   shown({ id, user, info }: ScriptConnection): void {
-    this.shownAs.push(`${id} ${user} ${info}`);
+    this.identities.push(`${id} ${user} ${info}`);
   }
   unsubscribe(connection: ScriptConnection, channel: string): void {
     this.subscriptions.push(`${connection.id} - ${channel}`);
@@ -164,12 +164,12 @@ export class FakeHost implements ScriptHost {
     if (channel === 'refused') return 'the queue is full';
     const bytes = Buffer.from(data);
     this.published.push({ channel, text: bytes.toString(), bytes, binary });
-    if (done !== null) this.answer(() => done(this.publishResult));
+    if (done !== null) this.complete(() => done(this.publishResult));
     return null;
   }
   send(clientId: string, data: Uint8Array, binary: boolean, done: (error: string | null) => void): void {
     this.sends.push({ clientId, text: Buffer.from(data).toString(), binary });
-    this.answer(() => done(this.connections.has(clientId) ? null : 'no such connection'));
+    this.complete(() => done(this.connections.has(clientId) ? null : 'no such connection'));
   }
   connection(clientId: string): ScriptConnection | undefined {
     return this.connections.get(clientId);
@@ -187,8 +187,8 @@ export class FakeHost implements ScriptHost {
   private line(level: LogLine['level'], message: string, fields: Readonly<Record<string, unknown>>): void {
     this.lines.push({ level, message, fields });
   }
-  private answer(go: () => void): void {
-    if (this.immediate) go();
-    else this.held.push(go);
+  private complete(callback: () => void): void {
+    if (this.immediate) callback();
+    else this.held.push(callback);
   }
 }

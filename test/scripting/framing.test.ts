@@ -3,7 +3,7 @@
 import t from 'tap';
 import { Framing } from '../../src/scripting/framing.js';
 import fc from '../property.js';
-import { type Lab, lab } from './lab.js';
+import { type Harness, loadScript } from './lab.js';
 
 const LINES = `
 function protocol_input(buf)
@@ -21,11 +21,11 @@ function on_message(line)
   conn:send(line .. ";")
 end`;
 
-async function socketLab(t: Parameters<typeof lab>[0], entry: string, options = {}): Promise<Lab> {
-  return lab(t, entry, { protocol: 'socket', maxPayloadBytes: 100, ...options });
+async function loadTcpScript(t: Parameters<typeof loadScript>[0], entry: string, options = {}): Promise<Harness> {
+  return loadScript(t, entry, { protocol: 'socket', maxPayloadBytes: 100, ...options });
 }
 
-function open({ host, script }: Lab, id = '1') {
+function open({ host, script }: Harness, id = '1') {
   const connection = host.open(id, 'socket');
   script.connected(connection);
   const receive = (text: string | Uint8Array) => script.received(connection, Buffer.from(text as string));
@@ -34,7 +34,7 @@ function open({ host, script }: Lab, id = '1') {
 }
 
 t.test('Framing: delivers complete packets in order for any chunk boundaries', async (t) => {
-  const here = await socketLab(t, LINES);
+  const harness = await loadTcpScript(t, LINES);
   let id = 0;
   fc.assert(
     fc.property(
@@ -42,7 +42,7 @@ t.test('Framing: delivers complete packets in order for any chunk boundaries', a
       fc.array(fc.integer({ min: 1, max: 20 }), { minLength: 1, maxLength: 40 }),
       (lines, cuts) => {
         const wanted = lines.map((line) => `x${line}`);
-        const { receive, text } = open(here, String(++id));
+        const { receive, text } = open(harness, String(++id));
         const bytes = Buffer.from(wanted.map((line) => `${line}\n`).join(''));
         for (let at = 0, i = 0; at < bytes.length; i++) {
           const next = at + cuts[i % cuts.length];
@@ -54,7 +54,7 @@ t.test('Framing: delivers complete packets in order for any chunk boundaries', a
     ),
     { numRuns: 60 },
   );
-  t.strictSame(here.host.errors, []);
+  t.strictSame(harness.host.errors, []);
 });
 
 t.test('Framing: copies a large packet a logarithmic number of times', async (t) => {
@@ -71,36 +71,36 @@ t.test('Framing: copies a large packet a logarithmic number of times', async (t)
 });
 
 t.test('Framing: holds later packets while a callback is suspended', async (t) => {
-  const here = await socketLab(t, LINES);
-  here.host.immediate = false;
-  const { receive, text } = open(here);
+  const harness = await loadTcpScript(t, LINES);
+  harness.host.immediate = false;
+  const { receive, text } = open(harness);
   receive('a\nwait\nb\n');
   receive('c\n');
   t.equal(text(), 'a;');
-  here.host.release();
+  harness.host.release();
   t.equal(text(), 'a;wait;b;c;');
 });
 
 t.test('Framing: continues with the next packet after an error', async (t) => {
-  const here = await socketLab(t, LINES);
-  const { receive, text, connection } = open(here);
+  const harness = await loadTcpScript(t, LINES);
+  const { receive, text, connection } = open(harness);
   receive('a\nbad\nb\n');
   t.equal(text(), 'a;b;');
-  t.match(here.host.errors[0], /bad line/);
+  t.match(harness.host.errors[0], /bad line/);
   t.equal(connection.isOpen, true);
 });
 
 t.test('Framing: handles no packets after a close', async (t) => {
-  const here = await socketLab(t, LINES);
-  const { receive, text, connection } = open(here);
+  const harness = await loadTcpScript(t, LINES);
+  const { receive, text, connection } = open(harness);
   receive('a\nclose\nb\n');
   t.equal(text(), 'a;');
   t.equal(connection.isOpen, false);
 });
 
 t.test('Framing: clear_buffer discards the remaining input', async (t) => {
-  const here = await socketLab(t, LINES);
-  const { receive, text } = open(here);
+  const harness = await loadTcpScript(t, LINES);
+  const { receive, text } = open(harness);
   receive('clear\nb\nc');
   receive('d\n');
   t.equal(text(), 'clear;d;');
@@ -119,13 +119,13 @@ t.test(
       ['an endless loop is stopped', 'while true do end', /stopped/],
     ];
     for (const [what, body, problem] of cases) {
-      const here = await socketLab(t, `function protocol_input(buf) ${body} end`, { cpuLimitMs: 20 });
-      const { receive, connection } = open(here);
+      const harness = await loadTcpScript(t, `function protocol_input(buf) ${body} end`, { cpuLimitMs: 20 });
+      const { receive, connection } = open(harness);
       receive('abc');
       t.equal(connection.isOpen, problem !== null, `${what}: only a rejection closes the connection`);
-      t.equal(here.host.errors.length, problem === null ? 0 : 1, what);
+      t.equal(harness.host.errors.length, problem === null ? 0 : 1, what);
       if (problem === null) continue;
-      t.match(here.host.errors[0], problem, what);
+      t.match(harness.host.errors[0], problem, what);
       receive('x'.repeat(97));
       t.equal(connection.isOpen, false, `${what}: the size limit still applies`);
     }
@@ -138,19 +138,19 @@ t.test('Framing: reports the reason for rejected input to on_close and the log',
     ['return 101', 'packet too large', 'packet_too_large'],
     ['mix.socket.tcp():close(1008, "no") return 0', 'nil', undefined],
   ];
-  for (const [body, told, reason] of cases) {
+  for (const [body, closeReason, reason] of cases) {
     const entry = `function protocol_input(buf) ${body} end function on_close(id, err) print(id, err) end`;
-    const here = await socketLab(t, entry);
-    const { receive, connection } = open(here);
-    connection.onClose = () => here.script.closed(connection, null);
+    const harness = await loadTcpScript(t, entry);
+    const { receive, connection } = open(harness);
+    connection.onClose = () => harness.script.closed(connection, null);
     receive('abc');
-    t.equal(here.host.lines.at(-1)?.message, `1\t${told}`, body);
-    t.equal(here.host.lines.find(({ level }) => level === 'warn')?.fields.reason, reason, body);
+    t.equal(harness.host.lines.at(-1)?.message, `1\t${closeReason}`, body);
+    t.equal(harness.host.lines.find(({ level }) => level === 'warn')?.fields.reason, reason, body);
   }
 });
 
 t.test('Framing: calls protocol_input again after an error when more bytes arrive', async (t) => {
-  const here = await socketLab(
+  const harness = await loadTcpScript(
     t,
     `function protocol_input(buf)
        if buf:length() < 4 then error("too early") end
@@ -158,26 +158,26 @@ t.test('Framing: calls protocol_input again after an error when more bytes arriv
      end
      function on_message(packet) mix.socket.tcp():send(packet .. ";") end`,
   );
-  const { receive, text } = open(here);
+  const { receive, text } = open(harness);
   receive('ab');
   receive('cdef');
   receive('gh');
   t.equal(text(), 'abcd;efgh;');
-  t.equal(here.host.errors.length, 2);
+  t.equal(harness.host.errors.length, 2);
 });
 
 t.test('Framing: closes the connection when a partial packet reaches the size limit', async (t) => {
-  const here = await socketLab(t, LINES);
-  const { receive, connection } = open(here);
+  const harness = await loadTcpScript(t, LINES);
+  const { receive, connection } = open(harness);
   for (let i = 0; i < 9; i++) receive('0123456789');
   t.equal(connection.isOpen, true);
   receive('0123456789');
   t.equal(connection.isOpen, false);
-  t.equal(here.host.counts.get('drops_total:packet_too_large'), 1);
+  t.equal(harness.host.counts.get('drops_total:packet_too_large'), 1);
 });
 
 t.test('Framing: does not call protocol_input again until the announced size has arrived', async (t) => {
-  const here = await socketLab(
+  const harness = await loadTcpScript(
     t,
     `asked = 0
      function protocol_input(buf)
@@ -189,17 +189,17 @@ t.test('Framing: does not call protocol_input again until the announced size has
      end
      function on_message(packet) mix.socket.tcp():send(asked .. ":" .. packet:sub(2)) end`,
   );
-  const { receive, text } = open(here);
+  const { receive, text } = open(harness);
   receive([50, ...Buffer.from('a'.repeat(10))] as unknown as Uint8Array);
   receive('a'.repeat(39));
   t.equal(text(), '');
   receive('a');
   t.equal(text(), `2:${'a'.repeat(50)}`);
-  t.strictSame(here.host.errors, []);
+  t.strictSame(harness.host.errors, []);
 });
 
 t.test('Framing: protocol_decode may return any value, and nil skips the packet', async (t) => {
-  const here = await socketLab(
+  const harness = await loadTcpScript(
     t,
     `function protocol_input(buf) return 1 end
      function protocol_decode(packet)
@@ -210,14 +210,14 @@ t.test('Framing: protocol_decode may return any value, and nil skips the packet'
      end
      function on_message(v) mix.socket.tcp():send(type(v) .. ";") end`,
   );
-  const { receive, text } = open(here);
+  const { receive, text } = open(harness);
   receive('txnef');
   t.equal(text(), 'table;number;boolean;');
-  t.equal(here.host.errors.length, 1);
+  t.equal(harness.host.errors.length, 1);
 });
 
 t.test("Framing: protocol_encode runs with the recipient's connection, even during another callback", async (t) => {
-  const here = await socketLab(
+  const harness = await loadTcpScript(
     t,
     `${LINES}
      function on_connect(id) mix.socket.tcp():set_context_value("mark", id) end
@@ -231,15 +231,15 @@ t.test("Framing: protocol_encode runs with the recipient's connection, even duri
      end
      function on_message(line) mix.mesh.publish("c", line) mix.socket.tcp():send("mine " .. mix.socket.tcp():client_id()) end`,
   );
-  const [one, two] = [open(here, '1'), open(here, '2')];
-  const encode = (text: string) => here.script.encode(two.connection, Buffer.from(text))?.toString();
+  const [one, two] = [open(harness, '1'), open(harness, '2')];
+  const encode = (text: string) => harness.script.encode(two.connection, Buffer.from(text))?.toString();
   t.equal(encode('x'), '2:x');
   for (const text of ['empty', 'nil', 'number', 'error', 'wait']) t.equal(encode(text), undefined, text);
-  t.equal(here.host.errors.length, 2);
-  t.match(here.host.errors[1], /protocol_encode/);
+  t.equal(harness.host.errors.length, 2);
+  t.match(harness.host.errors[1], /protocol_encode/);
   const frames: (string | undefined)[] = [];
-  const publish = here.host.publish.bind(here.host);
-  here.host.publish = (...args) => {
+  const publish = harness.host.publish.bind(harness.host);
+  harness.host.publish = (...args) => {
     frames.push(encode(args[1].toString()));
     return publish(...args);
   };
@@ -249,19 +249,19 @@ t.test("Framing: protocol_encode runs with the recipient's connection, even duri
 });
 
 t.test('Framing: sends bytes unchanged if protocol_encode is not defined', async (t) => {
-  const here = await socketLab(t, 'function protocol_input(buf) return buf:length() end');
-  const { connection } = open(here);
-  t.strictSame(here.script.encode(connection, Buffer.from([1, 2])), Buffer.from([1, 2]));
+  const harness = await loadTcpScript(t, 'function protocol_input(buf) return buf:length() end');
+  const { connection } = open(harness);
+  t.strictSame(harness.script.encode(connection, Buffer.from([1, 2])), Buffer.from([1, 2]));
 });
 
 t.test('Framing: pauses a client that keeps sending while its callback is suspended', async (t) => {
-  const here = await socketLab(t, LINES, { maxPayloadBytes: 65536 });
-  here.host.immediate = false;
-  const { receive, connection, text } = open(here);
+  const harness = await loadTcpScript(t, LINES, { maxPayloadBytes: 65536 });
+  harness.host.immediate = false;
+  const { receive, connection, text } = open(harness);
   receive('wait\n');
   for (let i = 0; i < 20; i++) receive(`${'x'.repeat(60_000)}\n`);
   t.equal(connection.pauses, 1);
-  here.host.release();
+  harness.host.release();
   t.equal(connection.resumes, 1);
   t.equal(text().length, 5 + 20 * 60_001);
 });

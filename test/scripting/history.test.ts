@@ -1,7 +1,7 @@
 /** Tests the Lua API for channels with history: positions, history reads and `on_publish`. */
 import t from 'tap';
 import type { Message } from '../../src/core/message.js';
-import { lab, REQUEST, RUN_ENTRY } from './lab.js';
+import { loadScript, REQUEST, RUN_ENTRY } from './lab.js';
 
 const message = (text: string, offset: number): Message => ({
   channel: 'room.1',
@@ -11,7 +11,7 @@ const message = (text: string, offset: number): Message => ({
 });
 
 t.test('conn:subscribe: accepts a position and returns the recovery result', async (t) => {
-  const { run, host } = await lab(t, RUN_ENTRY);
+  const { run, host } = await loadScript(t, RUN_ENTRY);
   host.subscribeOutcome = {
     ok: true,
     degraded: false,
@@ -25,7 +25,7 @@ t.test('conn:subscribe: accepts a position and returns the recovery result', asy
     recovered: true,
     replayed: 1,
   });
-  t.strictSame(host.wishes.at(-1), { since: { epoch: 'a-1', offset: 8 }, positions: true });
+  t.strictSame(host.subscribeOptions.at(-1), { since: { epoch: 'a-1', offset: 8 }, positions: true });
   host.position = { epoch: 'a-1', offset: 11 };
   t.match(
     JSON.parse(subscribe('{}')),
@@ -39,7 +39,7 @@ t.test('conn:subscribe: accepts a position and returns the recovery result', asy
 });
 
 t.test('mix.mesh.publish: accepts an idempotency key and returns the position or a replication error', async (t) => {
-  const { run, host } = await lab(t, RUN_ENTRY);
+  const { run, host } = await loadScript(t, RUN_ENTRY);
   const publish = (args: string) =>
     run(
       `local s, f, err, at = mix.mesh.publish("room.1", "hi"${args}) return s .. f .. " " .. tostring(err) .. " " .. tostring(at)`,
@@ -55,7 +55,7 @@ t.test('mix.mesh.publish: accepts an idempotency key and returns the position or
 });
 
 t.test('mix.mesh.history: returns the retained messages of a channel', async (t) => {
-  const { run, host } = await lab(t, RUN_ENTRY);
+  const { run, host } = await loadScript(t, RUN_ENTRY);
   const read = (options: string) =>
     run(`local h, err = mix.mesh.history("room.1"${options}) return err or mix.json_encode(h)`);
   t.match(read(''), /no history/);
@@ -66,7 +66,7 @@ t.test('mix.mesh.history: returns the retained messages of a channel', async (t)
     recovered: true,
     messages: [{ data: 'x', type: 'text', position: 'a-1:3' }],
   });
-  t.strictSame(host.questions.at(-1), { limit: 5, reverse: true, since: { epoch: '', offset: 0 } });
+  t.strictSame(host.historyQueries.at(-1), { limit: 5, reverse: true, since: { epoch: '', offset: 0 } });
   host.historyOutcome = { ...host.historyOutcome, messages: [] };
   t.match(read(''), /"messages":\[\]/, 'no messages are encoded as an empty array');
   t.match(read(', { limit = 0.5 }'), /limit must be a whole number/);
@@ -74,7 +74,7 @@ t.test('mix.mesh.history: returns the retained messages of a channel', async (t)
 });
 
 t.test('on_publish: formats messages for subscribers that requested positions', async (t) => {
-  const { script, host } = await lab(
+  const { script, host } = await loadScript(
     t,
     `function on_publish(channel, message)
        if message.data == "fail" then error("no") end
@@ -98,18 +98,18 @@ t.test('on_publish: formats messages for subscribers that requested positions', 
 });
 
 t.test('on_sse: receives the request and must accept it explicitly', async (t) => {
-  const ask = async (lua: string) => {
-    const { script, host } = await lab(t, lua);
-    const verdicts: unknown[] = [];
-    script.events(host.open('1'), REQUEST, ['a', 'b'], (verdict) => verdicts.push(verdict));
-    return verdicts[0];
+  const authorize = async (lua: string) => {
+    const { script, host } = await loadScript(t, lua);
+    const decisions: unknown[] = [];
+    script.events(host.open('1'), REQUEST, ['a', 'b'], (decision) => decisions.push(decision));
+    return decisions[0];
   };
-  t.match(await ask(''), { accept: false, status: 404, body: /does not define on_sse/ });
-  t.match(await ask('function on_sse() end'), { accept: false, status: 403 });
-  t.match(await ask('function on_sse() return false, 401, "who?" end'), { status: 401, body: 'who?' });
-  t.match(await ask('function on_sse() error("no") end'), { accept: false, status: 500 });
-  const looks = `function on_sse(id, r)
+  t.match(await authorize(''), { accept: false, status: 404, body: /does not define on_sse/ });
+  t.match(await authorize('function on_sse() end'), { accept: false, status: 403 });
+  t.match(await authorize('function on_sse() return false, 401, "who?" end'), { status: 401, body: 'who?' });
+  t.match(await authorize('function on_sse() error("no") end'), { accept: false, status: 500 });
+  const inspecting = `function on_sse(id, r)
     return id == "1" and #r.channels == 2 and r.channels[2] == "b" and r.headers["HOST"] == "localhost" and r.uri == "/?a=1"
   end`;
-  t.strictSame(await ask(looks), { accept: true });
+  t.strictSame(await authorize(inspecting), { accept: true });
 });

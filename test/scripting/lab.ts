@@ -7,7 +7,7 @@ import { createScript, type Script } from '../../src/scripting/script.js';
 import type { ScriptOptions } from '../../src/scripting/script-options.js';
 import { type FakeConnection, FakeHost } from './fake-host.js';
 
-export interface Lab {
+export interface Harness {
   readonly host: FakeHost;
   readonly script: Script;
   readonly folder: string;
@@ -15,7 +15,7 @@ export interface Lab {
   /** Opens a WebSocket connection and completes its handshake. */
   connect(id?: string): FakeConnection;
   /** Sends a text message to on_message. */
-  say(connection: FakeConnection, text: string): void;
+  sendText(connection: FakeConnection, text: string): void;
   /** Runs Lua code in a message callback and returns its result as text, or "error: …". */
   run(code: string): string;
 }
@@ -27,14 +27,18 @@ interface Test {
 
 const defaults = schema.parse({});
 /** Disables throttling, because tests send many messages in one event-loop iteration. */
-const AT_ONCE = { share: Number.POSITIVE_INFINITY, few: Number.POSITIVE_INFINITY, atOnceMs: Number.POSITIVE_INFINITY };
+const UNTHROTTLED = {
+  share: Number.POSITIVE_INFINITY,
+  few: Number.POSITIVE_INFINITY,
+  atOnceMs: Number.POSITIVE_INFINITY,
+};
 
-export async function lab(
+export async function loadScript(
   t: Test,
   files: string | Readonly<Record<string, string>>,
   options: Partial<ScriptOptions> = {},
   host: FakeHost = new FakeHost(),
-): Promise<Lab> {
+): Promise<Harness> {
   const folder = mkdtempSync(join(tmpdir(), 'lumesh-lua-'));
   t.teardown(() => rmSync(folder, { recursive: true, force: true }));
   const write = (name: string, text: string): void => {
@@ -49,7 +53,7 @@ export async function lab(
       ...defaults.servers[0],
       bind: '127.0.0.1',
       reloadSeconds: 0,
-      pace: AT_ONCE,
+      pace: UNTHROTTLED,
       ...options,
       entry: join(folder, 'entry.lua'),
     },
@@ -62,13 +66,14 @@ export async function lab(
     script.handshake(connection, REQUEST, () => undefined);
     return connection;
   };
-  const say = (connection: FakeConnection, text: string): void => script.message(connection, Buffer.from(text), false);
+  const sendText = (connection: FakeConnection, text: string): void =>
+    script.message(connection, Buffer.from(text), false);
   const run = (code: string): string => {
     const connection = connect();
-    say(connection, code);
+    sendText(connection, code);
     return connection.texts.join('|');
   };
-  return { host, script, folder, write, connect, say, run };
+  return { host, script, folder, write, connect, sendText, run };
 }
 
 export const REQUEST = {

@@ -2,7 +2,7 @@
 import t from 'tap';
 import { ScriptErrors } from '../../src/scripting/script-errors.js';
 import { FakeHost } from './fake-host.js';
-import { lab, RUN_ENTRY } from './lab.js';
+import { loadScript, RUN_ENTRY } from './lab.js';
 
 /** Infinite or very long computations, each in a different part of the language or library. */
 const ENDLESS: Readonly<Record<string, string>> = {
@@ -74,7 +74,7 @@ t.test('CPU limit: stops every kind of runaway code', async (t) => {
   for (const [what, code] of Object.entries(ENDLESS)) {
     await t.test(what, async (t) => {
       const limits = { cpuLimitMs: 30, memoryLimitMb: 64 };
-      const { say, connect, run, host } = await lab(t, RUN_ENTRY, limits);
+      const { sendText: say, connect, run, host } = await loadScript(t, RUN_ENTRY, limits);
       say(connect(), code);
       t.match(host.errors.join(), /stopped: ran longer than 30 ms|not enough memory/);
       t.equal(run('return 1 + 1'), '2', 'the VM still runs other callbacks');
@@ -83,7 +83,11 @@ t.test('CPU limit: stops every kind of runaway code', async (t) => {
 });
 
 t.test('CPU limit: still applies after a callback was stopped, including in its __close handler', async (t) => {
-  const { say, connect, host } = await lab(t, 'function on_message(msg) load(msg.data, "=code")() end', {
+  const {
+    sendText: say,
+    connect,
+    host,
+  } = await loadScript(t, 'function on_message(msg) load(msg.data, "=code")() end', {
     cpuLimitMs: 10,
   });
   const close = 'local x <close> = setmetatable({}, { __close = function() while true do end end })';
@@ -102,19 +106,19 @@ t.test('CPU limit: still applies after a callback was stopped, including in its 
 });
 
 t.test('VM: supports deep recursion, and pcall catches a stack overflow', async (t) => {
-  const { run } = await lab(t, RUN_ENTRY, { cpuLimitMs: 1000 });
+  const { run } = await loadScript(t, RUN_ENTRY, { cpuLimitMs: 1000 });
   t.equal(run('local function f(n) return n == 0 and 0 or 1 + f(n - 1) end return f(150000)'), '150000');
   t.match(run('local function f(n) return 1 + f(n) end return select(2, pcall(f))'), 'stack overflow');
 });
 
 t.test('CPU limit: the error names the file and line', async (t) => {
-  const { say, connect, host } = await lab(
-    t,
-    'function on_message(msg)\n  local n = 0\n  while true do n = n + 1 end\nend',
-    {
-      cpuLimitMs: 10,
-    },
-  );
+  const {
+    sendText: say,
+    connect,
+    host,
+  } = await loadScript(t, 'function on_message(msg)\n  local n = 0\n  while true do n = n + 1 end\nend', {
+    cpuLimitMs: 10,
+  });
   say(connect(), 'x');
   t.match(host.errors[0], /entry\.lua:3: stopped: ran longer than 10 ms/);
   t.match(host.errors[0], /stack traceback/);
@@ -136,7 +140,7 @@ t.test('CPU limit: reports the looping line even if the script catches errors', 
       const loops = { 'in Lua': 'while true do end', 'in a pattern': 'string.find(("a"):rep(1e5), ".-.-.-.-b")' };
       for (const [where, loop] of Object.entries(loops)) {
         const script = `local function spin()\n  ${loop}\nend\nfunction on_message()\n  ${call}\n  mix.websocket():send("on")\nend`;
-        const { say, connect, host } = await lab(t, script, { cpuLimitMs: 10 });
+        const { sendText: say, connect, host } = await loadScript(t, script, { cpuLimitMs: 10 });
         const connection = connect();
         for (let i = 0; i < 2; i++) say(connection, 'x');
         t.strictSame(connection.texts, [], where);
@@ -149,7 +153,7 @@ t.test('CPU limit: reports the looping line even if the script catches errors', 
 });
 
 t.test('Memory limit: stops every kind of runaway allocation', async (t) => {
-  const hungry: Readonly<Record<string, string>> = {
+  const allocations: Readonly<Record<string, string>> = {
     strings: 'local s = "x" while true do s = s .. s end',
     'string.rep': 'return string.rep("x", 1 << 40)',
     'a repeated separator': 'return #string.rep("", 1 << 30, "xxxxxxxxxxxxxxxx")',
@@ -163,11 +167,11 @@ t.test('Memory limit: stops every kind of runaway allocation', async (t) => {
     'string.pack': 'return #string.pack("c2000000000", "")',
     'a wide format': 'return #string.format("%99999d", 1)',
   };
-  for (const [what, code] of Object.entries(hungry)) {
+  for (const [what, code] of Object.entries(allocations)) {
     await t.test(what, async (t) => {
-      const { run, script, host } = await lab(t, RUN_ENTRY, { memoryLimitMb: 16, cpuLimitMs: 5000 });
-      const answer = run(code);
-      t.match(answer + host.errors.join(), /not enough memory|too large|too many results|invalid (conversion|format)/);
+      const { run, script, host } = await loadScript(t, RUN_ENTRY, { memoryLimitMb: 16, cpuLimitMs: 5000 });
+      const result = run(code);
+      t.match(result + host.errors.join(), /not enough memory|too large|too many results|invalid (conversion|format)/);
       t.ok(script.stats().memoryBytes <= 16 * 1024 * 1024);
       t.equal(run('return 1 + 1'), '2', 'the VM still runs other callbacks');
     });
@@ -175,24 +179,29 @@ t.test('Memory limit: stops every kind of runaway allocation', async (t) => {
 });
 
 t.test('Memory limit: the pattern cache does not fill the VM', async (t) => {
-  const { run } = await lab(t, RUN_ENTRY, { memoryLimitMb: 4 });
+  const { run } = await loadScript(t, RUN_ENTRY, { memoryLimitMb: 4 });
   for (let i = 0; i < 70; i++) t.equal(run(`return string.find("a", string.rep("a", 60000) .. ${i})`), 'nil');
 });
 
 t.test('Memory limit: the error names the file and line', async (t) => {
-  const { say, connect, host } = await lab(
-    t,
-    'function on_message(msg)\n  local t = {}\n  while true do t[#t + 1] = {} end\nend',
-    {
-      memoryLimitMb: 8,
-    },
-  );
+  const {
+    sendText: say,
+    connect,
+    host,
+  } = await loadScript(t, 'function on_message(msg)\n  local t = {}\n  while true do t[#t + 1] = {} end\nend', {
+    memoryLimitMb: 8,
+  });
   say(connect(), 'x');
   t.match(host.errors[0], /entry\.lua:3: not enough memory \(lua\.memoryLimitMb\)/);
 });
 
 t.test('Memory limit: the VM recovers from garbage left by a failed callback', async (t) => {
-  const { say, connect, run, host } = await lab(
+  const {
+    sendText: say,
+    connect,
+    run,
+    host,
+  } = await loadScript(
     t,
     `${RUN_ENTRY}
      function fill()
@@ -209,7 +218,7 @@ t.test('Memory limit: the VM recovers from garbage left by a failed callback', a
 });
 
 t.test('Scheduler: does not count a call that failed to suspend as waiting', async (t) => {
-  const { say, connect, run, host, script } = await lab(t, RUN_ENTRY, { waitingCallbacks: 3 });
+  const { sendText: say, connect, run, host, script } = await loadScript(t, RUN_ENTRY, { waitingCallbacks: 3 });
   host.immediate = false;
   const wait = 'coroutine.wrap(function() mix.mesh.publish("c", "x") end)';
   for (let i = 0; i < 5; i++) {
@@ -228,7 +237,7 @@ t.test('Scheduler: does not count a call that failed to suspend as waiting', asy
 });
 
 t.test('Logging: truncates long messages', async (t) => {
-  const { run, say, connect, host } = await lab(t, 'function on_message(msg) load(msg.data)() end');
+  const { run, sendText: say, connect, host } = await loadScript(t, 'function on_message(msg) load(msg.data)() end');
   for (const code of ['mix.log(mix.INFO, long)', 'print(long)', 'error(long)']) {
     say(connect(), `long = string.rep("x", 1000000) ${code}`);
   }
@@ -241,7 +250,7 @@ t.test('Logging: truncates long messages', async (t) => {
 });
 
 t.test('VM: unbounded recursion raises a Lua error and leaves the VM usable', async (t) => {
-  const { run, host } = await lab(t, RUN_ENTRY);
+  const { run, host } = await loadScript(t, RUN_ENTRY);
   const deep: readonly string[] = [
     'local function f(n) return 1 + f(n + 1) end return f(1)',
     'local function f() return pcall(f) end return f()',
@@ -261,7 +270,7 @@ t.test('VM: unbounded recursion raises a Lua error and leaves the VM usable', as
 });
 
 t.test('Memory limit: a full VM rejects allocations and recovers when memory is freed', async (t) => {
-  const { run, script, connect, host } = await lab(
+  const { run, script, connect, host } = await loadScript(
     t,
     `${RUN_ENTRY}
      function fill()
@@ -288,9 +297,9 @@ t.test('Memory limit: a full VM rejects allocations and recovers when memory is 
 });
 
 t.test('Allocator: reuses freed small blocks for other sizes without overlap and within the limit', async (t) => {
-  const { run, script } = await lab(t, RUN_ENTRY, { memoryLimitMb: 8, cpuLimitMs: 20_000 });
+  const { run, script } = await loadScript(t, RUN_ENTRY, { memoryLimitMb: 8, cpuLimitMs: 20_000 });
   // Fill most of the memory with blocks of each size in turn.
-  const answer = run(`
+  const result = run(`
     for size = 8, 300, 36 do
       local kept = {}
       for i = 1, 4e6 // (size + 64) do kept[i] = string.format("%" .. math.min(size, 99) .. "d", i) .. ("x"):rep(size - 99) end
@@ -299,7 +308,7 @@ t.test('Allocator: reuses freed small blocks for other sizes without overlap and
       end
     end
     return "no overlap"`);
-  t.equal(answer, 'no overlap');
+  t.equal(result, 'no overlap');
   t.ok(script.stats().reservedBytes <= 16 * 1024 * 1024);
 });
 

@@ -2,7 +2,7 @@
 import t from 'tap';
 import { schema } from '../../src/config/schema.js';
 import { until } from '../until.js';
-import { lab, RUN_ENTRY } from './lab.js';
+import { loadScript, RUN_ENTRY } from './lab.js';
 
 const MISTYPED: Readonly<Record<string, string>> = {
   'return mix.websocket():subscribe("a", { sinse = "0" })':
@@ -17,15 +17,15 @@ const MISTYPED: Readonly<Record<string, string>> = {
 };
 
 t.test('Lua API: an unknown option raises an error that suggests the closest name', async (t) => {
-  const { run } = await lab(t, RUN_ENTRY);
+  const { run } = await loadScript(t, RUN_ENTRY);
   for (const [code, problem] of Object.entries(MISTYPED)) {
-    const said = run(code);
-    t.ok(said.startsWith('error: ') && said.includes(problem), code, { said });
+    const result = run(code);
+    t.ok(result.startsWith('error: ') && result.includes(problem), code, { said: result });
   }
 });
 
 t.test('mix.http.request: an unknown option logs one warning instead of raising an error', async (t) => {
-  const { run, host } = await lab(t, RUN_ENTRY);
+  const { run, host } = await loadScript(t, RUN_ENTRY);
   for (let i = 0; i < 2; i++) run('local r = mix.http.request("GET", "nowhere", { timout = 3 })');
   t.match(host.lines, [
     {
@@ -39,7 +39,7 @@ t.test('mix.http.request: an unknown option logs one warning instead of raising 
 
 t.test('Lua API: an argument error names the function that the script called', async (t) => {
   const redis = schema.parse({ lua: { redis: [{}] } }).lua.redis;
-  const { run } = await lab(t, RUN_ENTRY, { redis });
+  const { run } = await loadScript(t, RUN_ENTRY, { redis });
   t.match(run('mix.redis.connection("default").command("get", "k")'), /code:1: call it with a colon: redis:command/);
   t.match(
     run('return mix.http.request("http://127.0.0.1/")'),
@@ -49,30 +49,30 @@ t.test('Lua API: an argument error names the function that the script called', a
 });
 
 t.test('mix.server.option: warns about a misspelled listener option', async (t) => {
-  const asks =
+  const entry =
     'mix.server.option("subscribe") mix.server.option("path") function on_message() mix.server.option("later") end';
   const options = ['subcribe', 'path', 'later', 'mine'].map((name) => ({ name, value: 'x' }));
-  const { host } = await lab(t, asks, { options });
+  const { host } = await loadScript(t, entry, { options });
   await until(() => host.lines.length > 0);
   t.match(host.lines, [{ level: 'warn', message: /"subcribe" is not used by the script; did you mean "subscribe"/ }]);
   t.equal(host.lines.length, 1);
 });
 
 t.test('Script: warns about functions that look like callbacks but are never called', async (t) => {
-  const told = async (protocol: 'websocket' | 'socket' | 'centrifuge', ...names: string[]) => {
-    const { host } = await lab(t, names.map((name) => `function ${name}() end`).join('\n'), { protocol });
+  const warningsFor = async (protocol: 'websocket' | 'socket' | 'centrifuge', ...names: string[]) => {
+    const { host } = await loadScript(t, names.map((name) => `function ${name}() end`).join('\n'), { protocol });
     return host.lines.map(({ message }) => message);
   };
-  t.strictSame(await told('websocket', 'on_mesage', 'on_login', 'helper'), [
+  t.strictSame(await warningsFor('websocket', 'on_mesage', 'on_login', 'helper'), [
     'script function on_mesage is never called; did you mean on_message?',
   ]);
-  t.strictSame(await told('websocket', 'protocol_input', 'on_message'), [
+  t.strictSame(await warningsFor('websocket', 'protocol_input', 'on_message'), [
     "script function protocol_input is never called because the listener's protocol is websocket (servers[].protocol)",
   ]);
   t.strictSame(
-    await told('socket', 'on_handshake', 'on_connect', 'on_message'),
+    await warningsFor('socket', 'on_handshake', 'on_connect', 'on_message'),
     [],
     'a script for both protocols causes no warning',
   );
-  t.strictSame(await told('centrifuge', 'on_connect', 'on_rpc', 'on_gap'), []);
+  t.strictSame(await warningsFor('centrifuge', 'on_connect', 'on_rpc', 'on_gap'), []);
 });

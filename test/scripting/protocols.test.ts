@@ -137,8 +137,8 @@ t.test(
       `${Array.from({ length: 3000 }, (_, n) => `publish nobody:${n} x`).join('\n')}\n${'y'.repeat(600)}\n`,
     );
     for (let n = 0; n < 3000; n++) {
-      const answer = await lines.line();
-      if (answer !== 'success 0 fail 0') t.fail(`answer ${n} is ${answer}`);
+      const response = await lines.line();
+      if (response !== 'success 0 fail 0') t.fail(`answer ${n} is ${response}`);
     }
     t.match(await lines.line(), /^error expected/, 'a 600-byte line is handled');
     lines.socket.on('error', () => undefined);
@@ -204,8 +204,8 @@ t.test('protocols.websocket: handles frames that are split or coalesced across r
   const binary = (n: number) => masked(0x82, String(n).padStart(5, '0'));
   client.socket.write(Buffer.from(Array.from({ length: 3000 }, (_, n) => binary(n)).flat()));
   for (let n = 0; n < 3000; n++) {
-    const answer = await client.take(() => 7);
-    if (answer.toString('latin1', 2) !== String(n).padStart(5, '0')) t.fail(`answer ${n} is ${answer}`);
+    const response = await client.take(() => 7);
+    if (response.toString('latin1', 2) !== String(n).padStart(5, '0')) t.fail(`answer ${n} is ${response}`);
   }
   client.socket.setNoDelay(true);
   for (const byte of [...masked(0x02, 'by '), ...masked(0x00, ''), ...masked(0x80, 'bytes')]) {
@@ -220,7 +220,7 @@ t.test('protocols.websocket: handles frames that are split or coalesced across r
 });
 
 t.test('protocols.websocket: echoes the close code and ignores frames after the close', async (t) => {
-  for (const [payload, answer] of [
+  for (const [payload, response] of [
     [[], [0x88, 0]],
     [
       [0x03, 0xe8],
@@ -233,7 +233,7 @@ t.test('protocols.websocket: echoes the close code and ignores frames after the 
   ] as const) {
     const client = await upgraded();
     client.socket.write(Buffer.from([...masked(0x88, payload), ...masked(0x89, 'ping'), ...masked(0x82, 'x')]));
-    t.strictSame([...(await client.take(() => answer.length))], answer);
+    t.strictSame([...(await client.take(() => response.length))], response);
     await once(client.socket, 'end');
     t.equal(client.left, 0, 'nothing is sent after the close frame');
   }
@@ -285,27 +285,27 @@ t.test('protocols.websocket: closes with the appropriate code on a protocol viol
 
 t.test('protocols.jsonrpc: responds to invalid requests with the standard error codes', async (t) => {
   const client = await tcp(ports[2]);
-  const ask = async (line: string): Promise<{ error?: { code: number }; result?: unknown; id: unknown }> => {
+  const call = async (line: string): Promise<{ error?: { code: number }; result?: unknown; id: unknown }> => {
     client.socket.write(`${line}\n`);
     return JSON.parse(await client.line());
   };
-  t.match(await ask('{'), { id: null, error: { code: -32700 } });
-  t.match(await ask('[1]'), { id: null, error: { code: -32600 } });
+  t.match(await call('{'), { id: null, error: { code: -32700 } });
+  t.match(await call('[1]'), { id: null, error: { code: -32600 } });
   t.match(
-    await ask('{"id":7,"method":"ping"}'),
+    await call('{"id":7,"method":"ping"}'),
     { id: 7, result: 'pong' },
     'the version may be omitted, as in CONNMIX',
   );
-  t.match(await ask('{"jsonrpc":"2.0","id":{},"method":"ping"}'), { id: null, error: { code: -32600 } });
-  t.match(await ask('{"jsonrpc":"2.0","id":"a","method":"nothing"}'), { id: 'a', error: { code: -32601 } });
-  t.match(await ask('{"jsonrpc":"2.0","id":2,"method":"subscribe"}'), { id: 2, error: { code: -32602 } });
-  t.match(await ask('{"jsonrpc":"2.0","id":2,"method":"publish","params":["c",5]}'), {
+  t.match(await call('{"jsonrpc":"2.0","id":{},"method":"ping"}'), { id: null, error: { code: -32600 } });
+  t.match(await call('{"jsonrpc":"2.0","id":"a","method":"nothing"}'), { id: 'a', error: { code: -32601 } });
+  t.match(await call('{"jsonrpc":"2.0","id":2,"method":"subscribe"}'), { id: 2, error: { code: -32602 } });
+  t.match(await call('{"jsonrpc":"2.0","id":2,"method":"publish","params":["c",5]}'), {
     id: 2,
     error: { code: -32602 },
   });
   client.socket.write('{"jsonrpc":"2.0","method":"ping"}\n{"jsonrpc":"2.0","method":"nothing"}\n');
   t.match(
-    await ask('{"jsonrpc":"2.0","id":3,"method":"ping"}'),
+    await call('{"jsonrpc":"2.0","id":3,"method":"ping"}'),
     { id: 3, result: 'pong' },
     'a notification gets no response',
   );
@@ -338,13 +338,13 @@ t.test('entry.socket.lua: requires a login before subscribing if tokens are conf
   t.teardown(() => client.destroy());
   const reader = new Reader(client);
   const token = await new SignJWT({ sub: 'ann' }).setProtectedHeader({ alg: 'HS256' }).sign(Buffer.from(SECRET));
-  for (const [line, answer] of [
+  for (const [line, response] of [
     ['subscribe news', 'error log in first'],
     ['login nonsense', /^error .*token/],
     [`login ${token}`, 'ok'],
     ['subscribe news', 'ok'],
   ] as const) {
     client.write(`${line}\n`);
-    t.match(await reader.line(), answer, line.slice(0, 20));
+    t.match(await reader.line(), response, line.slice(0, 20));
   }
 });

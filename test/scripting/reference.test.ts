@@ -9,7 +9,7 @@ import type { Connections } from '../../src/scripting/connection-state.js';
 import type { ScriptHost } from '../../src/scripting/host.js';
 import { connectionMethods } from '../../src/scripting/lua-api/connection.js';
 import { connmix } from '../../src/scripting/lua-api/connmix.js';
-import { inLua } from '../../src/scripting/lua-api/index.js';
+import { luaModule } from '../../src/scripting/lua-api/index.js';
 import { json } from '../../src/scripting/lua-api/json.js';
 import { print } from '../../src/scripting/lua-api/log.js';
 import type { ModuleHost } from '../../src/scripting/lua-api/module.js';
@@ -17,7 +17,7 @@ import { pure } from '../../src/scripting/lua-api/utilities.js';
 import { bufferMethods } from '../../src/scripting/tcp-buffer.js';
 import { luaFile } from '../../src/scripting/vm/files.js';
 import type { Stack } from '../../src/scripting/vm/stack.js';
-import { lab, RUN_ENTRY } from './lab.js';
+import { loadScript, RUN_ENTRY } from './lab.js';
 import { BareVm } from './lua-api/bare-vm.js';
 
 const docs = new URL('../../docs/', import.meta.url);
@@ -27,7 +27,7 @@ const entries = reference
   .slice(1)
   .map((text) => ({ name: text.slice(0, text.indexOf('\n')), text }));
 
-const vm = await BareVm.open(inLua('lua51'), connmix, inLua('bit'), json, pure, print);
+const vm = await BareVm.open(luaModule('lua51'), connmix, luaModule('bit'), json, pure, print);
 await vm.run('function compiles(text, name) return (select(2, loadstring(text, "=" .. name))) end');
 
 t.test('Lua reference: every entry has a signature, a description and an example', async (t) => {
@@ -65,7 +65,7 @@ const GRANTED = `
   if rawget(_ENV, "on_message") then on_message(msg) end`;
 
 t.test('Lua reference: every example runs', async (t) => {
-  const { host, run } = await lab(t, RUN_ENTRY, {
+  const { host, run } = await loadScript(t, RUN_ENTRY, {
     redis: schema.parse({ lua: { redis: [{ name: 'main' }, { name: 'default' }] } }).lua.redis,
   });
   const position = { epoch: 'a-1', offset: 1 };
@@ -120,7 +120,7 @@ end
 
 t.test('Lua reference: lists exactly the functions that scripts can use', async (t) => {
   const redisServer = schema.parse({ lua: { redis: [{ name: 'main' }] } }).lua.redis;
-  const { run } = await lab(t, { 'entry.lua': WALK }, { redis: redisServer });
+  const { run } = await loadScript(t, { 'entry.lua': WALK }, { redis: redisServer });
   const globals = run('')
     .split(' ')
     .filter((name) => !STANDARD.has(name) && name !== 'on_message')
@@ -151,6 +151,6 @@ t.test('Lua reference: lists exactly the functions that scripts can use', async 
       if value and type(value[method]) ~= "function" then out[#out + 1] = name end
     end
     return table.concat(out, " ")`;
-  const other = await lab(t, RUN_ENTRY, { redis: redisServer });
+  const other = await loadScript(t, RUN_ENTRY, { redis: redisServer });
   t.equal(other.run(found), '', 'every method is callable');
 });

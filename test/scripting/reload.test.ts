@@ -4,17 +4,17 @@ import { join } from 'node:path';
 import t from 'tap';
 import { ScriptFiles } from '../../src/scripting/script-files.js';
 import { FakeHost } from './fake-host.js';
-import { type Lab, lab, RUN_ENTRY } from './lab.js';
+import { type Harness, loadScript, RUN_ENTRY } from './lab.js';
 
 /** Creates a harness with reloading enabled. `next` resolves when a matching line is logged. */
 async function watched(
-  t: Parameters<typeof lab>[0],
+  t: Parameters<typeof loadScript>[0],
   files: Record<string, string>,
-  options: Parameters<typeof lab>[2] = {},
+  options: Parameters<typeof loadScript>[2] = {},
 ) {
   const host = new FakeHost();
   const waiting: { pattern: RegExp; resolve: (line: string) => void }[] = [];
-  const tell = (message: string, fields: Readonly<Record<string, unknown>> = {}): void => {
+  const record = (message: string, fields: Readonly<Record<string, unknown>> = {}): void => {
     const line = `${message} ${JSON.stringify(fields)}`;
     host.lines.push({ level: 'info', message: line, fields });
     for (const wait of [...waiting]) {
@@ -23,17 +23,26 @@ async function watched(
       wait.resolve(line);
     }
   };
-  host.log.info = tell;
-  host.log.error = tell;
-  const here: Lab = await lab(t, files, { ...options, reloadSeconds: 0.005 }, host);
-  return { ...here, next: (pattern: RegExp) => new Promise<string>((resolve) => waiting.push({ pattern, resolve })) };
+  host.log.info = record;
+  host.log.error = record;
+  const harness: Harness = await loadScript(t, files, { ...options, reloadSeconds: 0.005 }, host);
+  return {
+    ...harness,
+    next: (pattern: RegExp) => new Promise<string>((resolve) => waiting.push({ pattern, resolve })),
+  };
 }
 
 const RELOADED = /scripts reloaded/;
 const REFUSED = /script reload failed/;
 
 t.test('Reloader: loads a changed entry file or module and preserves contexts', async (t) => {
-  const { write, connect, say, next, script } = await watched(t, {
+  const {
+    write,
+    connect,
+    sendText: say,
+    next,
+    script,
+  } = await watched(t, {
     'entry.lua': `local m = require "lib.m"
       function on_message(msg)
         local conn = mix.websocket()
@@ -44,13 +53,13 @@ t.test('Reloader: loads a changed entry file or module and preserves contexts', 
   });
   const connection = connect();
   say(connection, 'kept');
-  let swap = next(RELOADED);
+  let reloaded = next(RELOADED);
   write('lib/m.lua', 'return { name = "m2" }');
-  await swap;
+  await reloaded;
   say(connection, '');
-  swap = next(RELOADED);
+  reloaded = next(RELOADED);
   write('entry.lua', 'function on_message(msg) mix.websocket():send("two " .. mix.websocket():context_value("k")) end');
-  await swap;
+  await reloaded;
   say(connection, '');
   t.strictSame(connection.texts, ['one m1 kept', 'one m2 kept', 'two kept']);
   t.equal(script.stats().reloads, 2);
@@ -59,7 +68,14 @@ t.test('Reloader: loads a changed entry file or module and preserves contexts', 
 t.test(
   'Reloader: keeps the running version and logs the cause if a new one fails, then loads a later fix',
   async (t) => {
-    const { write, connect, say, next, script, folder } = await watched(t, {
+    const {
+      write,
+      connect,
+      sendText: say,
+      next,
+      script,
+      folder,
+    } = await watched(t, {
       'entry.lua': 'function on_message() mix.websocket():send("one") end',
     });
     const connection = connect();
@@ -86,9 +102,9 @@ t.test(
     let refused = next(REFUSED);
     write('entry.lua', 'local m = require "m" function on_message() mix.websocket():send(m) end');
     await refused;
-    const swap = next(RELOADED);
+    const reloaded = next(RELOADED);
     write('m.lua', 'return "now it is there"');
-    await swap;
+    await reloaded;
     say(connection, '');
     t.equal(connection.texts.at(-1), 'now it is there');
 
@@ -110,25 +126,25 @@ t.test('Reloader: ignores files that are still being written, and reports an emp
     return setTimeout(() => undefined, 0);
   };
   const real = t.intercept(globalThis, 'setInterval', { value: keep });
-  const answering = (text: string) => `function on_message() mix.websocket():send(require "m") end -- ${text}`;
-  const files = { 'entry.lua': answering('one'), 'm.lua': 'return "one"' };
-  const { write, run, host } = await lab(t, files, { reloadSeconds: 1 });
+  const entryWith = (text: string) => `function on_message() mix.websocket():send(require "m") end -- ${text}`;
+  const files = { 'entry.lua': entryWith('one'), 'm.lua': 'return "one"' };
+  const { write, run, host } = await loadScript(t, files, { reloadSeconds: 1 });
   real.restore();
-  const look = () => {
+  const poll = () => {
     for (const fn of due) fn();
   };
   const steps: readonly (readonly [string, string, string])[] = [
     ['entry.lua', '', 'one'],
     ['entry.lua', '-- the beginning of a script', 'one'],
-    ['entry.lua', answering('two'), 'one'],
+    ['entry.lua', entryWith('two'), 'one'],
     ['m.lua', 'return "two"', 'one'],
   ];
-  for (const [name, text, answer] of steps) {
+  for (const [name, text, expected] of steps) {
     write(name, text);
-    look();
-    t.equal(run(''), answer);
+    poll();
+    t.equal(run(''), expected);
   }
-  look();
+  poll();
   t.equal(run(''), 'two', 'the new version runs once the files are stable');
   for (const [name, text, problem] of [
     ['entry.lua', '', /entry\.lua: the file has become empty/],
@@ -136,20 +152,21 @@ t.test('Reloader: ignores files that are still being written, and reports an emp
     ['m.lua', '', /m\.lua: the file has become empty/],
   ] as const) {
     write(name, text);
-    const told = host.lines.length;
-    for (let i = 0; i < 5; i++) look();
+    const logged = host.lines.length;
+    for (let i = 0; i < 5; i++) poll();
     t.equal(run(''), 'two');
-    t.equal(host.lines.length, told + 1, 'the failure is logged once');
+    t.equal(host.lines.length, logged + 1, 'the failure is logged once');
     t.match(host.lines.at(-1), { level: 'error', fields: { problem } });
   }
 });
 
 t.test('Reloader: loads a fixed script on an idle node after a version exceeded the CPU limit', async (t) => {
-  const { write, connect, say, next } = await watched(
-    t,
-    { 'entry.lua': 'function on_message() mix.websocket():send("one") end' },
-    { cpuLimitMs: 5 },
-  );
+  const {
+    write,
+    connect,
+    sendText: say,
+    next,
+  } = await watched(t, { 'entry.lua': 'function on_message() mix.websocket():send("one") end' }, { cpuLimitMs: 5 });
   const endless = ['while true do end', 'coroutine.wrap(function() while true do end end)()'];
   for (const [round, broken] of [...endless, ...endless].entries()) {
     const refused = next(REFUSED);
@@ -165,15 +182,21 @@ t.test('Reloader: loads a fixed script on an idle node after a version exceeded 
 });
 
 t.test('Reloader: a suspended callback finishes in the version in which it started', async (t) => {
-  const { write, connect, say, next, host } = await watched(t, {
+  const {
+    write,
+    connect,
+    sendText: say,
+    next,
+    host,
+  } = await watched(t, {
     'entry.lua': 'local v = "old" function on_message() mix.mesh.publish("c", "x") mix.websocket():send(v) end',
   });
   host.immediate = false;
   const connection = connect();
   say(connection, '');
-  const swap = next(RELOADED);
+  const reloaded = next(RELOADED);
   write('entry.lua', 'function on_message() mix.websocket():send("new") end');
-  await swap;
+  await reloaded;
   say(connection, '');
   t.strictSame(connection.texts, []);
   host.release();
@@ -181,7 +204,13 @@ t.test('Reloader: a suspended callback finishes in the version in which it start
 });
 
 t.test("Reloader: string methods come from the running callback's version", async (t) => {
-  const { write, connect, say, next, host } = await watched(t, {
+  const {
+    write,
+    connect,
+    sendText: say,
+    next,
+    host,
+  } = await watched(t, {
     'entry.lua': `function string.mark(s) return s .. " old" end
       function on_message(msg)
         if msg.data == "wait" then mix.mesh.publish("c", "x") end
@@ -195,12 +224,12 @@ t.test("Reloader: string methods come from the running callback's version", asyn
   say(one, 'after a failed version');
   host.immediate = false;
   say(two, 'wait');
-  const swap = next(RELOADED);
+  const reloaded = next(RELOADED);
   write(
     'entry.lua',
     'function string.mark(s) return s .. " new" end function on_message(msg) mix.websocket():send(msg.data:mark()) end',
   );
-  await swap;
+  await reloaded;
   say(one, 'after the swap');
   host.release();
   say(one, 'at last');
@@ -209,7 +238,14 @@ t.test("Reloader: string methods come from the running callback's version", asyn
 });
 
 t.test("Reloader: cancels an old version's timers and rejects new ones from its callbacks", async (t) => {
-  const { write, connect, say, next, host, script } = await watched(t, {
+  const {
+    write,
+    connect,
+    sendText: say,
+    next,
+    host,
+    script,
+  } = await watched(t, {
     'entry.lua': `mix.timer.every(0.001, function() print("old tick") end)
       function on_message()
         mix.mesh.publish("c", "x")
@@ -220,10 +256,10 @@ t.test("Reloader: cancels an old version's timers and rejects new ones from its 
   host.immediate = false;
   const connection = connect();
   say(connection, '');
-  const swap = next(RELOADED);
+  const reloaded = next(RELOADED);
   const tick = next(/new tick/);
   write('entry.lua', 'mix.timer.every(0.001, function() print("new tick") end)');
-  await swap;
+  await reloaded;
   await tick;
   host.release();
   t.match(connection.texts[0], /has been replaced/);
@@ -233,7 +269,7 @@ t.test("Reloader: cancels an old version's timers and rejects new ones from its 
 });
 
 t.test('require: loads a module once, passes its name, and detects cycles', async (t) => {
-  const { host } = await lab(t, {
+  const { host } = await loadScript(t, {
     'entry.lua': `local a, b = require "sub.m", require "sub/m"
       print(a == b, a.name, package.loaded["sub.m"] == a, require("string") == string, require("mix") == mix, require("debug") == debug)
       package.preload["in.the.same.file"] = function(name) return { name = name } end
@@ -249,7 +285,7 @@ t.test('require: loads a module once, passes its name, and detects cycles', asyn
 });
 
 t.test('require: reloads a module that was removed from package.loaded', async (t) => {
-  const { run, write } = await lab(t, { 'entry.lua': RUN_ENTRY, 'sub/m.lua': 'return 1' });
+  const { run, write } = await loadScript(t, { 'entry.lua': RUN_ENTRY, 'sub/m.lua': 'return 1' });
   t.equal(run('return require "sub.m"'), '1');
   write('sub/m.lua', 'return 2');
   t.equal(run('return require "sub.m"'), '1');
@@ -258,7 +294,7 @@ t.test('require: reloads a module that was removed from package.loaded', async (
 });
 
 t.test('require: finds modules for a script in the root directory', async (t) => {
-  const { folder } = await lab(t, { 'entry.lua': '', 'm.lua': 'return 1' });
+  const { folder } = await loadScript(t, { 'entry.lua': '', 'm.lua': 'return 1' });
   const files = new ScriptFiles('/entry.lua');
   const path = join(folder, 'm.lua');
   t.strictSame(files.find(`${folder.slice(1)}/m`), { path });
@@ -266,7 +302,11 @@ t.test('require: finds modules for a script in the root directory', async (t) =>
 });
 
 t.test('require: can load a module again after its top level failed or was stopped, and lets it suspend', async (t) => {
-  const { connect, say, host } = await lab(
+  const {
+    connect,
+    sendText: say,
+    host,
+  } = await loadScript(
     t,
     {
       'entry.lua': `tries = 0
@@ -285,7 +325,11 @@ t.test('require: can load a module again after its top level failed or was stopp
 });
 
 t.test('require: two callbacks can load a module that suspends', async (t) => {
-  const { connect, say, host } = await lab(t, {
+  const {
+    connect,
+    sendText: say,
+    host,
+  } = await loadScript(t, {
     'entry.lua': 'function on_message(msg) mix.websocket():send(require "waits") end',
     'waits.lua': 'return "counts: " .. mix.mesh.publish("c", "x")',
   });
@@ -300,9 +344,9 @@ t.test('require: two callbacks can load a module that suspends', async (t) => {
 t.test('Reloader: repeated reloads do not leak memory', async (t) => {
   const { write, next, script } = await watched(t, { 'entry.lua': 'big = string.rep("x", 1000000)' });
   for (let i = 0; i < 10; i++) {
-    const swap = next(RELOADED);
+    const reloaded = next(RELOADED);
     write('entry.lua', `big = string.rep("${i % 10}", 1000000 + ${i})`);
-    await swap;
+    await reloaded;
   }
   t.ok(script.stats().memoryBytes < 6_000_000, `${script.stats().memoryBytes} bytes`);
 });

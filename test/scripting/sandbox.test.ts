@@ -2,10 +2,10 @@
 import { symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { lab, RUN_ENTRY } from './lab.js';
+import { loadScript, RUN_ENTRY } from './lab.js';
 
 t.test('Sandbox: omits functions that could reach the host', async (t) => {
-  const { run } = await lab(t, RUN_ENTRY, { dialect: 'lua54' });
+  const { run } = await loadScript(t, RUN_ENTRY, { dialect: 'lua54' });
   const absent = [
     ...['io', 'dofile', 'loadfile', 'package.loadlib', 'package.searchers', 'string.dump', 'js', 'warn'],
     ...['os.execute', 'os.exit', 'os.remove', 'os.rename', 'os.getenv', 'os.tmpname', 'os.setlocale'],
@@ -33,7 +33,7 @@ t.test('Sandbox: omits functions that could reach the host', async (t) => {
 });
 
 t.test('Sandbox: debug.getinfo returns source locations but no functions', async (t) => {
-  const { run } = await lab(t, RUN_ENTRY, { dialect: 'connmix' });
+  const { run } = await loadScript(t, RUN_ENTRY, { dialect: 'connmix' });
   const where = `
     local function log(text) local at = debug.getinfo(2, "Sl") return at.short_src .. ":" .. at.currentline .. " " .. text end
     local text = log("here")
@@ -56,7 +56,7 @@ t.test('Sandbox: debug.getinfo returns source locations but no functions', async
 });
 
 t.test('Sandbox: io has only write in the connmix dialect', async (t) => {
-  const { run } = await lab(t, RUN_ENTRY, { dialect: 'connmix' });
+  const { run } = await loadScript(t, RUN_ENTRY, { dialect: 'connmix' });
   t.equal(
     run('local names = {} for name in pairs(io) do names[#names + 1] = name end return table.concat(names)'),
     'write',
@@ -65,7 +65,7 @@ t.test('Sandbox: io has only write in the connmix dialect', async (t) => {
 });
 
 t.test('Sandbox: blocks escape attempts', async (t) => {
-  const { run, host } = await lab(t, RUN_ENTRY, { dialect: 'lua54' });
+  const { run, host } = await loadScript(t, RUN_ENTRY, { dialect: 'lua54' });
   const attempts: readonly [string, string | RegExp][] = [
     // The shared string metatable.
     ['return getmetatable("").__index', /attempt to index a boolean value/],
@@ -120,22 +120,22 @@ t.test('Sandbox: blocks escape attempts', async (t) => {
     ['return coroutine.wrap(function() error("in") end)()', /error: code:1: in/],
   ];
   for (const [code, expected] of attempts) {
-    const answer = run(code);
-    if (expected instanceof RegExp) t.match(answer, expected, code);
-    else t.equal(answer, expected, code);
+    const result = run(code);
+    if (expected instanceof RegExp) t.match(result, expected, code);
+    else t.equal(result, expected, code);
   }
   t.strictSame(host.errors, []);
 });
 
 t.test('Sandbox: require does not follow a symbolic link out of the script folder', async (t) => {
-  const { folder, run } = await lab(t, RUN_ENTRY);
+  const { folder, run } = await loadScript(t, RUN_ENTRY);
   const outside = t.testdir({ 'secret.lua': 'return "secret"' });
   symlinkSync(join(outside, 'secret.lua'), join(folder, 'outside.lua'));
   t.match(run('return require "outside"'), /resolves outside the script folder/);
 });
 
 t.test('Sandbox: limits the length and number of module names', async (t) => {
-  const { run, host } = await lab(t, RUN_ENTRY, { cpuLimitMs: 60_000 });
+  const { run, host } = await loadScript(t, RUN_ENTRY, { cpuLimitMs: 60_000 });
   t.match(run('return require(string.rep("a.", 50000) .. "b")'), /refused: the name exceeds 200 bytes/);
   run('for i = 1, 2000 do pcall(require, "m" .. i) end');
   t.match(run('return require "one_more"'), /refused: the script has already requested 1000 files/);
@@ -143,13 +143,13 @@ t.test('Sandbox: limits the length and number of module names', async (t) => {
 });
 
 t.test('Sandbox: each VM has a different random seed', async (t) => {
-  const draw = async () => (await lab(t, RUN_ENTRY)).run('return math.random(1 << 60)');
+  const draw = async () => (await loadScript(t, RUN_ENTRY)).run('return math.random(1 << 60)');
   t.not(await draw(), await draw());
 });
 
 t.test('Sandbox: changes by one script are invisible to another', async (t) => {
-  const first = await lab(t, RUN_ENTRY);
-  const second = await lab(t, RUN_ENTRY);
+  const first = await loadScript(t, RUN_ENTRY);
+  const second = await loadScript(t, RUN_ENTRY);
   first.run('string.twice = function(s) return s .. s end mix.json_encode = nil x_global = 1');
   t.equal(
     first.run('return ("ab"):twice()'),
@@ -162,7 +162,7 @@ t.test('Sandbox: changes by one script are invisible to another', async (t) => {
 });
 
 t.test("Sandbox: errors from wrapped functions point to the script's line", async (t) => {
-  const { run } = await lab(t, RUN_ENTRY);
+  const { run } = await loadScript(t, RUN_ENTRY);
   t.equal(run('local x = string.find()'), "error: code:1: bad argument #1 to 'find' (string expected, got no value)");
   t.equal(
     run('local x = string.gsub("x", nil)'),

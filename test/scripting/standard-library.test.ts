@@ -2,10 +2,10 @@
 import { execFileSync } from 'node:child_process';
 import t from 'tap';
 import { missing } from '../missing.js';
-import { lab, RUN_ENTRY } from './lab.js';
+import { loadScript, RUN_ENTRY } from './lab.js';
 
 const skip = missing('lua5.4', '-v');
-const { run } = await lab(t, RUN_ENTRY, { dialect: 'lua54', cpuLimitMs: 60_000 });
+const { run } = await loadScript(t, RUN_ENTRY, { dialect: 'lua54', cpuLimitMs: 60_000 });
 
 const PRELUDE = `
   local lines = {}

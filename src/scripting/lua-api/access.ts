@@ -3,12 +3,12 @@ import { MeshError } from '../../errors.js';
 import { Rejected } from '../../jwt/verification-key.js';
 import type { ScriptAccess } from '../script-access.js';
 import { ScriptError } from '../vm/stack.js';
-import type { MakeModule } from './module.js';
+import type { ModuleFactory } from './module.js';
 
 /** The limit of `conn:set_user`. */
 const MAX_USER_BYTES = 255;
 
-export function access(script: ScriptAccess): MakeModule {
+export function access(script: ScriptAccess): ModuleFactory {
   const { listener } = script;
   return ({ stack, wait, connection }) => {
     const pushFlag = (L: number, flag: boolean | null): 1 => {

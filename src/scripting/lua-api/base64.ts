@@ -13,8 +13,8 @@ export function base64Encode(bytes: Buffer): Buffer | LuaApiError {
 export function base64Decode(text: Buffer): Buffer | LuaApiError {
   if (text.length > MAX_BYTES) return new LuaApiError(`input exceeds ${MAX_BYTES} bytes`);
   const digits = text.toString('latin1').replace(/[\r\n]+/g, '');
-  const foreign = /[^A-Za-z0-9+/=]/.exec(digits);
-  if (foreign !== null) return new LuaApiError(`not base64: invalid byte 0x${hex(foreign[0])}`);
+  const invalid = /[^A-Za-z0-9+/=]/.exec(digits);
+  if (invalid !== null) return new LuaApiError(`not base64: invalid byte 0x${hex(invalid[0])}`);
   if (!/^[^=]*={0,2}$/.test(digits)) return new LuaApiError('not base64: misplaced "=" padding');
   if (digits.length % 4 !== 0) return new LuaApiError(`not base64: the length ${digits.length} is not a multiple of 4`);
   return Buffer.from(digits, 'base64');

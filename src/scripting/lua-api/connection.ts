@@ -6,12 +6,12 @@ import { isUtf8 } from 'node:buffer';
 import type { ConnectionState, Connections } from '../connection-state.js';
 import type { ScriptHost } from '../host.js';
 import { ScriptError, type Stack } from '../vm/stack.js';
-import type { HostFunction, MakeModule, ModuleHost } from './module.js';
+import type { HostFunction, ModuleFactory, ModuleHost } from './module.js';
 import { presenceMethods } from './presence.js';
 import { subscriptionMethods } from './subscription.js';
 
 /** Error messages for a failed send. */
-const SEND_PROBLEMS = {
+const SEND_ERRORS = {
   dropped: "dropped: the client's send buffer is full",
   slow_consumer: "slow consumer: the client's send buffer is full and its connection is closing",
   closed: 'connection closed',
@@ -19,7 +19,7 @@ const SEND_PROBLEMS = {
 } as const;
 
 const NORMAL_CLOSE = 1000;
-const MOST_USER_BYTES = 255;
+const MAX_USER_BYTES = 255;
 
 const LETTER_T = 116;
 const LETTER_B = 98;
@@ -82,8 +82,8 @@ export function connectionMethods(
       if (!stack.isNil(L, 2) && !isText(stack.checkBytes(L, 2)))
         throw new ScriptError("bad argument #1 to 'set_user' (not valid UTF-8)");
       const user = stack.optText(L, 2) ?? '';
-      if (Buffer.byteLength(user) > MOST_USER_BYTES)
-        throw new ScriptError(`bad argument #1 to 'set_user' (user ID exceeds ${MOST_USER_BYTES} bytes)`);
+      if (Buffer.byteLength(user) > MAX_USER_BYTES)
+        throw new ScriptError(`bad argument #1 to 'set_user' (user ID exceeds ${MAX_USER_BYTES} bytes)`);
       const connection = connections.at(L)?.connection;
       if (connection === undefined) return 0;
       connection.user = user;
@@ -91,16 +91,16 @@ export function connectionMethods(
       return 0;
     },
     send(L) {
-      const connection = connections.reached(L)?.connection;
+      const connection = connections.openAt(L)?.connection;
       const binary = isBinary(stack, L, 3);
       const payload = stack.checkView(L, 2);
-      if (connection === undefined) return stack.pushTextOrNil(L, SEND_PROBLEMS.closed);
+      if (connection === undefined) return stack.pushTextOrNil(L, SEND_ERRORS.closed);
       if (!binary && connection.protocol === 'websocket' && !isText(payload)) return stack.pushTextOrNil(L, NOT_UTF8);
       const outcome = connection.send(payload, binary);
-      return stack.pushTextOrNil(L, outcome === 'sent' ? null : SEND_PROBLEMS[outcome]);
+      return stack.pushTextOrNil(L, outcome === 'sent' ? null : SEND_ERRORS[outcome]);
     },
     close(L) {
-      const connection = connections.reached(L)?.connection;
+      const connection = connections.openAt(L)?.connection;
       connection?.close(closeCode(stack, L, 2, 'close'), stack.optText(L, 3) ?? '');
       return 0;
     },
@@ -129,23 +129,23 @@ export function connectionLookups(
   current: () => ConnectionState | null,
   connections: Connections,
   host: ScriptHost,
-): MakeModule {
+): ModuleFactory {
   return ({ stack }) => {
-    const mine =
-      (asked: 'websocket' | 'socket'): HostFunction =>
+    const currentConnection =
+      (expected: 'websocket' | 'socket'): HostFunction =>
       (L) => {
         const state = current();
-        if (protocol !== asked) return stack.pushFailure(L, `this is a ${protocol} server`);
+        if (protocol !== expected) return stack.pushFailure(L, `this is a ${protocol} server`);
         if (state === null) return stack.pushFailure(L, 'this callback has no connection');
         connections.push(L, state);
         return 1;
       };
     return {
       functions: {
-        'mix.websocket': mine('websocket'),
-        'mix.socket.tcp': mine('socket'),
+        'mix.websocket': currentConnection('websocket'),
+        'mix.socket.tcp': currentConnection('socket'),
         'mix.connection'(L) {
-          if (stack.getTop(L) === 0) return mine(protocol)(L);
+          if (stack.getTop(L) === 0) return currentConnection(protocol)(L);
           const id = stack.checkText(L, 1);
           const found = host.connection(id)?.scriptState as ConnectionState | undefined;
           if (found === undefined || found === null)

@@ -22,7 +22,7 @@ const DEFAULT_TIMEOUT_MS = 10_000;
 /** Limit on the total size of in-flight request bodies. */
 const MAX_PENDING_BYTES = 64 * 1024 * 1024;
 /** The maximum delay of setTimeout. */
-const LONGEST_TIMEOUT_MS = 2 ** 31 - 1;
+const MAX_TIMEOUT_MS = 2 ** 31 - 1;
 
 export interface HttpRequest {
   readonly method: string;
@@ -63,23 +63,26 @@ export class HttpClient {
 
   constructor(
     private readonly config: HttpClientConfig,
-    private readonly tell: { readonly log: Log; readonly meter: Meter },
+    private readonly context: { readonly log: Log; readonly meter: Meter },
   ) {
     this.connections = new HttpConnections(config.connections);
   }
 
-  async request(asked: HttpRequest): Promise<HttpResponse | LuaApiError> {
-    const first = firstHop(asked);
+  async request(request: HttpRequest): Promise<HttpResponse | LuaApiError> {
+    const first = firstHop(request);
     if (first instanceof LuaApiError) return first;
     if (this.pending >= this.config.maxPending) {
-      return this.full(first, `more than ${this.config.maxPending} requests are in flight (lua.http.maxPending)`);
+      return this.rejectOverLimit(
+        first,
+        `more than ${this.config.maxPending} requests are in flight (lua.http.maxPending)`,
+      );
     }
-    const size = asked.body?.length ?? 0;
+    const size = request.body?.length ?? 0;
     if (this.pendingBytes + size > MAX_PENDING_BYTES) {
-      return this.full(first, `in-flight request bodies exceed ${MAX_PENDING_BYTES} bytes`);
+      return this.rejectOverLimit(first, `in-flight request bodies exceed ${MAX_PENDING_BYTES} bytes`);
     }
     // AbortSignal.timeout requires an integer, and 2.01 * 1000 is slightly less than 2010.
-    const timeoutMs = Math.min(Math.ceil(asked.timeoutMs ?? DEFAULT_TIMEOUT_MS), LONGEST_TIMEOUT_MS);
+    const timeoutMs = Math.min(Math.ceil(request.timeoutMs ?? DEFAULT_TIMEOUT_MS), MAX_TIMEOUT_MS);
     const signal = AbortSignal.timeout(timeoutMs);
     this.pending++;
     this.pendingBytes += size;
@@ -87,8 +90,8 @@ export class HttpClient {
       return await this.follow(first, signal);
     } catch (error) {
       if (signal.aborted)
-        return new LuaApiError(`timeout: ${asked.method} ${first.url.origin} took over ${timeoutMs} ms`);
-      return new LuaApiError(`${asked.method} ${first.url.origin}: ${connectionErrorText(error as Error)}`);
+        return new LuaApiError(`timeout: ${request.method} ${first.url.origin} took over ${timeoutMs} ms`);
+      return new LuaApiError(`${request.method} ${first.url.origin}: ${connectionErrorText(error as Error)}`);
     } finally {
       this.pending--;
       this.pendingBytes -= size;
@@ -100,26 +103,26 @@ export class HttpClient {
     this.connections.close();
   }
 
-  private full({ url }: Hop, problem: string): LuaApiError {
-    recordDrop(this.tell, 'http_full', { address: url.origin });
+  private rejectOverLimit({ url }: Hop, problem: string): LuaApiError {
+    recordDrop(this.context, 'http_full', { address: url.origin });
     return new LuaApiError(problem);
   }
 
   private async follow(hop: Hop, signal: AbortSignal): Promise<HttpResponse | LuaApiError> {
     const received = new Map<string, string>();
     for (let hops = 0; ; hops++) {
-      const answer = await this.ask(hop, signal);
-      const headers = flatten(answer.headersDistinct);
-      for (const { name, value, isGone } of setCookies(answer.headers['set-cookie'])) {
+      const response = await this.sendHop(hop, signal);
+      const headers = flatten(response.headersDistinct);
+      for (const { name, value, isExpired } of setCookies(response.headers['set-cookie'])) {
         for (const cookies of [received, hop.cookies]) {
-          if (isGone) cookies.delete(name);
+          if (isExpired) cookies.delete(name);
           else cookies.set(name, value);
         }
       }
       const location = headers.get('location');
-      const status = answer.statusCode ?? 0;
+      const status = response.statusCode ?? 0;
       const { maxResponseBytes } = this.config;
-      const body = await bodyOf(answer, maxResponseBytes);
+      const body = await bodyOf(response, maxResponseBytes);
       if (![301, 302, 303, 307, 308].includes(status) || location === undefined) {
         if (body !== null) return { status, headers, cookies: received, body, url: hop.url.href };
         return new LuaApiError(`the response exceeds ${maxResponseBytes} bytes (lua.http.maxResponseBytes)`);
@@ -134,7 +137,7 @@ export class HttpClient {
    * Sends one request. A server may close a keep-alive connection just as a request is sent, so an idempotent request
    * is retried once (RFC 9110, 9.2.2).
    */
-  private async ask(hop: Hop, signal: AbortSignal): Promise<IncomingMessage> {
+  private async sendHop(hop: Hop, signal: AbortSignal): Promise<IncomingMessage> {
     const { method, url, body } = hop;
     const headers = Object.fromEntries(hop.headers);
     if (hop.cookies.size > 0) headers.cookie = cookieHeader(headers.cookie, hop.cookies);
@@ -170,39 +173,39 @@ async function bodyOf(response: IncomingMessage, maxBytes: number): Promise<Buff
 /** Valid method, header and cookie names (RFC 9110, 5.6.2). */
 const TOKEN = /^[!#$%&'*+.^_`|~0-9A-Za-z-]+$/;
 
-function firstHop(asked: HttpRequest): Hop | LuaApiError {
-  const url = httpUrl(asked.url);
+function firstHop(request: HttpRequest): Hop | LuaApiError {
+  const url = httpUrl(request.url);
   if (url instanceof LuaApiError) return url;
-  if (!TOKEN.test(asked.method)) return new LuaApiError(`"${asked.method}" is not an HTTP method`);
-  if (asked.method === 'CONNECT') return new LuaApiError('the CONNECT method is not supported');
-  if (asked.query !== undefined && asked.query !== '') {
-    url.search = url.search === '' ? asked.query : `${url.search}&${asked.query}`;
+  if (!TOKEN.test(request.method)) return new LuaApiError(`"${request.method}" is not an HTTP method`);
+  if (request.method === 'CONNECT') return new LuaApiError('the CONNECT method is not supported');
+  if (request.query !== undefined && request.query !== '') {
+    url.search = url.search === '' ? request.query : `${url.search}&${request.query}`;
   }
   const headers = new Map<string, string>();
-  for (const [name, value] of asked.headers ?? []) {
+  for (const [name, value] of request.headers ?? []) {
     if (!TOKEN.test(name)) return new LuaApiError(`${JSON.stringify(name)} is not a header name`);
     if (/[\r\n\0]/.test(value)) return new LuaApiError(`the value of header ${name} contains a line break or NUL`);
     if (RESERVED_HEADERS.has(name.toLowerCase())) return new LuaApiError(`scripts cannot set the ${name} header`);
     headers.set(name.toLowerCase(), value);
   }
-  const [declared, length] = [headers.get('content-length'), asked.body?.length ?? 0];
+  const [declared, length] = [headers.get('content-length'), request.body?.length ?? 0];
   if (declared !== undefined && length > 0 && Number(declared) !== length)
     return new LuaApiError(
-      `${asked.method} ${url.origin}: the content-length header is ${declared}, but the body has ${length} bytes`,
+      `${request.method} ${url.origin}: the content-length header is ${declared}, but the body has ${length} bytes`,
     );
   headers.delete('content-length');
-  for (const [name, value] of asked.cookies ?? []) {
+  for (const [name, value] of request.cookies ?? []) {
     if (!TOKEN.test(name) || /[\r\n\0;]/.test(value)) {
       return new LuaApiError(`${JSON.stringify(`${name}=${value}`)} is not a cookie`);
     }
   }
   const fromUrl = takeBasicCredentials(url);
-  const { auth } = asked;
-  const login = auth
+  const { auth } = request;
+  const authorization = auth
     ? `Basic ${Buffer.from(`${auth.username}:${auth.password}`, 'latin1').toString('base64')}`
     : fromUrl;
-  if (login !== null && !headers.has('authorization')) headers.set('authorization', login);
-  return { method: asked.method, url, body: asked.body, headers, cookies: new Map(asked.cookies ?? []) };
+  if (authorization !== null && !headers.has('authorization')) headers.set('authorization', authorization);
+  return { method: request.method, url, body: request.body, headers, cookies: new Map(request.cookies ?? []) };
 }
 
 /**
@@ -249,7 +252,7 @@ interface SetCookie {
   readonly name: string;
   readonly value: string;
   /** True if the cookie has already expired, which is how a server deletes it (RFC 6265, 5.3). */
-  readonly isGone: boolean;
+  readonly isExpired: boolean;
 }
 
 /**
@@ -264,8 +267,8 @@ function setCookies(header: string | string[] | undefined): SetCookie[] {
     const { name, value, expires } = cookie;
     // undici ignores a negative Max-Age.
     const maxAge = /;\s*max-age\s*=\s*-[0-9]/i.test(line) ? 0 : cookie.maxAge;
-    const isGone = maxAge === undefined ? expires !== undefined && Number(expires) <= Date.now() : maxAge <= 0;
-    return [{ name, value, isGone }];
+    const isExpired = maxAge === undefined ? expires !== undefined && Number(expires) <= Date.now() : maxAge <= 0;
+    return [{ name, value, isExpired }];
   });
 }
 

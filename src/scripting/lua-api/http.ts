@@ -3,22 +3,22 @@ import type { HttpClientConfig } from '../../config/schema.js';
 import { findHeader, headerName } from '../handshake.js';
 import { ScriptError, type Stack } from '../vm/stack.js';
 import { durationMs, HttpClient, type HttpRequest, type HttpResponse } from './http-client.js';
-import type { MakeModule } from './module.js';
+import type { ModuleFactory } from './module.js';
 import { LuaApiError } from './module.js';
 import { Options, pushTable } from './tables.js';
 import { percentEncode } from './text.js';
 
-export function http(config: HttpClientConfig): MakeModule {
+export function http(config: HttpClientConfig): ModuleFactory {
   return ({ stack, wait, meter, log, where }) => {
     const client = new HttpClient(config, { log, meter });
-    const told = new Set<string>();
+    const warned = new Set<string>();
     /**
      * CONNMIX ignores unknown options and its scripts must run unchanged, so each unknown option only logs one warning.
      */
     const warn = (L: number): void => {
       const problem = optionsOf(stack, L).unknown(OPTIONS);
-      if (problem === null || told.has(problem) || told.size >= MOST_TOLD) return;
-      told.add(problem);
+      if (problem === null || warned.has(problem) || warned.size >= MAX_WARNINGS) return;
+      warned.add(problem);
       log.warn(problem, { script: where(L) });
     };
     return {
@@ -26,13 +26,13 @@ export function http(config: HttpClientConfig): MakeModule {
       internal: {
         header: findHeader(stack),
         request(L) {
-          const asked = readRequest(stack, L);
+          const httpRequest = readRequest(stack, L);
           warn(L);
           return wait(L, (resume) => {
-            client.request(asked).then((answer) =>
+            client.request(httpRequest).then((response) =>
               resume((L) => {
-                if (answer instanceof LuaApiError) return stack.pushFailure(L, answer.error);
-                pushTable(stack, L, responseTable(answer));
+                if (response instanceof LuaApiError) return stack.pushFailure(L, response.error);
+                pushTable(stack, L, responseTable(response));
                 return 1;
               }),
             );
@@ -46,7 +46,7 @@ export function http(config: HttpClientConfig): MakeModule {
 
 const OPTIONS = ['query', 'cookies', 'headers', 'body', 'timeout', 'auth'];
 /** Maximum number of distinct unknown-option warnings. */
-const MOST_TOLD = 100;
+const MAX_WARNINGS = 100;
 
 const optionsOf = (stack: Stack, L: number) => new Options(stack, L, 3, 'mix.http.request');
 

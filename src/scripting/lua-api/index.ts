@@ -10,7 +10,7 @@ import { json } from './json.js';
 import { jwt } from './jwt.js';
 import { log, print } from './log.js';
 import { mesh } from './mesh.js';
-import type { MakeModule } from './module.js';
+import type { ModuleFactory } from './module.js';
 import { os } from './os.js';
 import { presence } from './presence.js';
 import { queue } from './queue.js';
@@ -19,15 +19,15 @@ import { server } from './server.js';
 import { pure } from './utilities.js';
 
 /** Creates a module that consists only of a file in ../lua. */
-export const inLua =
-  (lua: string): MakeModule =>
+export const luaModule =
+  (lua: string): ModuleFactory =>
   () => ({ lua });
 
-export function library(options: ScriptOptions, host: ScriptHost, scriptAccess: ScriptAccess): MakeModule[] {
+export function library(options: ScriptOptions, host: ScriptHost, scriptAccess: ScriptAccess): ModuleFactory[] {
   return [
-    inLua('lua51'),
+    luaModule('lua51'),
     ...(options.dialect === 'connmix' ? [connmix] : []),
-    inLua('bit'),
+    luaModule('bit'),
     os,
     print,
     log,

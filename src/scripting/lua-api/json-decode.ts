@@ -13,7 +13,7 @@ const MIN_INTEGER = -(2n ** 63n);
 const SMALL = Array.from({ length: 1025 }, (_, i) => BigInt(i));
 
 /** Maximum number of slots to preallocate in a table. */
-const MAX_EXPECTED = 32;
+const MAX_PRESIZE = 32;
 
 /** A syntax error. It is thrown during parsing and caught in `decode`. */
 class Malformed {
@@ -54,10 +54,10 @@ export class JsonDecoder {
     this.at = 0;
     const top = this.lua.getTop(L);
     try {
-      this.space();
+      this.skipWhitespace();
       if (this.text[this.at] === LETTER_N) this.top();
       else this.value(0);
-      this.space();
+      this.skipWhitespace();
       if (this.at < length) throw new Malformed('unexpected text after the value', this.at);
       return null;
     } catch (error) {
@@ -65,7 +65,7 @@ export class JsonDecoder {
       this.lua.setTop(L, top);
       return `${error.text} at byte ${error.at + 1}`;
     } finally {
-      if (this.text.length > KEPT_BYTES) this.text = new Uint8Array(4096);
+      if (this.text.length > MAX_RETAINED_BYTES) this.text = new Uint8Array(4096);
     }
   }
 
@@ -103,7 +103,7 @@ export class JsonDecoder {
     this.enter(depth);
     lua.createTable(L, 0, this.fields[depth]!);
     this.at++;
-    this.space();
+    this.skipWhitespace();
     if (text[this.at] === CLOSE_BRACE) {
       this.at++;
       return;
@@ -111,21 +111,21 @@ export class JsonDecoder {
     for (let count = 1; ; count++) {
       if (text[this.at] !== QUOTE) throw this.unexpected('a quoted key');
       this.string();
-      this.space();
+      this.skipWhitespace();
       if (text[this.at] !== COLON) throw this.unexpected('":"');
       this.at++;
-      this.space();
+      this.skipWhitespace();
       this.value(depth);
       lua.rawSet(L, -3);
-      this.space();
+      this.skipWhitespace();
       const next = text[this.at];
       this.at++;
       if (next === CLOSE_BRACE) {
-        this.fields[depth] = Math.min(count, MAX_EXPECTED);
+        this.fields[depth] = Math.min(count, MAX_PRESIZE);
         return;
       }
       if (next !== COMMA) throw this.unexpected('"," or "}"', this.at - 1);
-      this.space();
+      this.skipWhitespace();
     }
   }
 
@@ -133,7 +133,7 @@ export class JsonDecoder {
     const { lua, L, text } = this;
     this.enter(depth);
     this.at++;
-    this.space();
+    this.skipWhitespace();
     if (text[this.at] === CLOSE_BRACKET) {
       this.at++;
       return lua.pushEmptyArray(L);
@@ -142,15 +142,15 @@ export class JsonDecoder {
     for (let index = 1; ; index++) {
       this.value(depth);
       lua.rawSetI(L, -2, index < SMALL.length ? SMALL[index]! : BigInt(index));
-      this.space();
+      this.skipWhitespace();
       const next = text[this.at];
       this.at++;
       if (next === CLOSE_BRACKET) {
-        this.elements[depth] = Math.min(index, MAX_EXPECTED);
+        this.elements[depth] = Math.min(index, MAX_PRESIZE);
         return;
       }
       if (next !== COMMA) throw this.unexpected('"," or "]"', this.at - 1);
-      this.space();
+      this.skipWhitespace();
     }
   }
 
@@ -159,7 +159,7 @@ export class JsonDecoder {
     if (this.lua.checkStack(this.L, 4) === 0) throw new Malformed('Lua stack exhausted', this.at);
   }
 
-  private space(): void {
+  private skipWhitespace(): void {
     const { text } = this;
     let byte = text[this.at];
     while (byte === 0x20 || byte === 0x0a || byte === 0x0d || byte === 0x09) byte = text[++this.at];
@@ -214,7 +214,7 @@ export class JsonDecoder {
     }
     this.at = at + 1;
     this.lua.pushBytes(this.L, out, length);
-    if (out.length > KEPT_BYTES) this.unescaped = new Uint8Array(256);
+    if (out.length > MAX_RETAINED_BYTES) this.unescaped = new Uint8Array(256);
   }
 
   /** Decodes the escape sequence at `this.at` and returns the new length of `out`. */
@@ -329,7 +329,7 @@ export class JsonDecoder {
 }
 
 /** Buffers that grow beyond this size are released after use. */
-const KEPT_BYTES = 1024 * 1024;
+const MAX_RETAINED_BYTES = 1024 * 1024;
 const QUOTE = 0x22;
 const PLUS = 0x2b;
 const COMMA = 0x2c;

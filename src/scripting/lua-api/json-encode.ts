@@ -9,7 +9,7 @@ import { MAX_JSON_DEPTH, utf8Size } from './json-decode.js';
 const MAX_JSON_BYTES = 16 * 1024 * 1024;
 
 /** An unencodable value. It is thrown during encoding and caught in `encode`. */
-class Impossible {
+class Unencodable {
   constructor(
     readonly text: string,
     /** Stack index of the value. */
@@ -38,14 +38,14 @@ export class JsonEncoder {
     this.length = 0;
     this.undone = 0;
     this.heap = this.lua.heap();
-    if (this.out.length > KEPT_BYTES) this.out = Buffer.allocUnsafe(4096);
+    if (this.out.length > MAX_RETAINED_BYTES) this.out = Buffer.allocUnsafe(4096);
     const top = this.lua.getTop(L);
     try {
       this.value(top, 0);
-      this.bound(0, top);
+      this.checkSize(0, top);
       return null;
     } catch (error) {
-      if (!(error instanceof Impossible)) throw error;
+      if (!(error instanceof Unencodable)) throw error;
       const text = `cannot encode ${this.path(top, error.at)}${error.text}`;
       this.lua.setTop(L, top);
       return text;
@@ -64,7 +64,7 @@ export class JsonEncoder {
     if (type === TYPE_BOOLEAN) return this.word(lua.toBoolean(L, at) === 1 ? 'true' : 'false');
     if (type === TYPE_LIGHT_USERDATA && lua.isNull(L, at)) return this.word('null');
     if (type === TYPE_LIGHT_USERDATA && lua.isEmptyArray(L, at)) return this.word('[]');
-    throw new Impossible(`a ${lua.typeName(type)}`, at);
+    throw new Unencodable(`a ${lua.typeName(type)}`, at);
   }
 
   /**
@@ -73,8 +73,8 @@ export class JsonEncoder {
    */
   private table(at: number, depth: number): void {
     const { lua, L } = this;
-    if (depth > MAX_JSON_DEPTH) throw new Impossible(this.whyDeep(at), at);
-    if (lua.checkStack(L, 4) === 0) throw new Impossible('a table: Lua stack exhausted', at);
+    if (depth > MAX_JSON_DEPTH) throw new Unencodable(this.depthError(at), at);
+    if (lua.checkStack(L, 4) === 0) throw new Unencodable('a table: Lua stack exhausted', at);
     this.heap = lua.heap();
     lua.pushNil(L);
     if (lua.next(L, at) === 0) return this.word(lua.isEmptyArray(L, at) ? '[]' : '{}');
@@ -91,7 +91,7 @@ export class JsonEncoder {
    */
   private undo(length: number, at: number): void {
     this.undone += this.length - length;
-    if (this.undone > MAX_JSON_BYTES) throw new Impossible('a value with too many arrays filled out of order', at);
+    if (this.undone > MAX_JSON_BYTES) throw new Unencodable('a value with too many arrays filled out of order', at);
     this.length = length;
   }
 
@@ -99,7 +99,8 @@ export class JsonEncoder {
     const { lua, L } = this;
     this.byte(OPEN_BRACE);
     do {
-      if (lua.type(L, at + 1) !== TYPE_STRING) throw new Impossible('a table with both string and non-string keys', at);
+      if (lua.type(L, at + 1) !== TYPE_STRING)
+        throw new Unencodable('a table with both string and non-string keys', at);
       this.string(at + 1);
       this.byte(COLON);
       this.value(at + 2, depth);
@@ -138,14 +139,14 @@ export class JsonEncoder {
     lua.pushNil(L);
     for (; lua.next(L, at) !== 0; lua.setTop(L, at + 1)) {
       if (lua.type(L, at + 1) !== TYPE_NUMBER)
-        throw new Impossible('a table with non-string keys that is not an array', at);
+        throw new Unencodable('a table with non-string keys that is not an array', at);
       const key = lua.toNumber(L, at + 1);
-      if (!Number.isSafeInteger(key) || key < 1) throw new Impossible(`a table with the key ${key}`, at);
+      if (!Number.isSafeInteger(key) || key < 1) throw new Unencodable(`a table with the key ${key}`, at);
       largest = Math.max(largest, key);
       count++;
     }
-    if (largest !== count && !(lua.nullIsNil && largest - count <= Math.max(count, FEW_HOLES))) {
-      throw new Impossible(`a sparse array (${count} values, the last at ${largest}): use string keys`, at);
+    if (largest !== count && !(lua.nullIsNil && largest - count <= Math.max(count, MIN_ALLOWED_HOLES))) {
+      throw new Unencodable(`a sparse array (${count} values, the last at ${largest}): use string keys`, at);
     }
     this.byte(OPEN_BRACKET);
     for (let index = 1; index <= largest; index++) {
@@ -164,7 +165,7 @@ export class JsonEncoder {
     const heap = this.heap;
     const pointer = lua.toLString(L, at);
     const size = lua.lastLength();
-    this.bound(size, at);
+    this.checkSize(size, at);
     this.reserve(size * 6 + 2, at);
     const { out } = this;
     let to = this.length;
@@ -174,7 +175,7 @@ export class JsonEncoder {
       const byte = heap[from]!;
       if (byte >= 0x80) {
         const width = utf8Size(heap, from);
-        if (width === 0 || from + width > end) throw new Impossible('a string that is not UTF-8', at);
+        if (width === 0 || from + width > end) throw new Unencodable('a string that is not UTF-8', at);
         for (let i = 0; i < width; i++) out[to++] = heap[from + i]!;
         from += width - 1;
         continue;
@@ -199,7 +200,7 @@ export class JsonEncoder {
       else this.word(String(value));
     } else if (lua.isInteger(L, at) === 1) this.word(lua.toInteger(L, at).toString());
     else if (Number.isFinite(value)) this.word(String(value));
-    else throw new Impossible(`the number ${value}`, at);
+    else throw new Unencodable(`the number ${value}`, at);
   }
 
   /** Writes the sign of -0 and returns the digit "0". */
@@ -223,17 +224,17 @@ export class JsonEncoder {
   private reserve(size: number, at: number): void {
     const needed = this.length + size;
     if (needed <= this.out.length) return;
-    this.bound(0, at);
+    this.checkSize(0, at);
     const larger = Buffer.allocUnsafe(needed * 2);
     this.out.copy(larger, 0, 0, this.length);
     this.out = larger;
   }
 
-  private bound(more: number, at: number): void {
-    if (this.length + more > MAX_JSON_BYTES) throw new Impossible(`a value of more than ${MAX_JSON_BYTES} bytes`, at);
+  private checkSize(more: number, at: number): void {
+    if (this.length + more > MAX_JSON_BYTES) throw new Unencodable(`a value of more than ${MAX_JSON_BYTES} bytes`, at);
   }
 
-  private whyDeep(at: number): string {
+  private depthError(at: number): string {
     const { lua, L } = this;
     const self = lua.toPointer(L, at);
     for (let index = at - 2; index > 0 && lua.type(L, index) === TYPE_TABLE; index -= 2) {
@@ -263,8 +264,8 @@ export class JsonEncoder {
  * In the dialect where null is nil, holes are encoded as null. An array may have as many holes as values, or this many
  * if that is more.
  */
-const FEW_HOLES = 16;
-const KEPT_BYTES = 1024 * 1024;
+const MIN_ALLOWED_HOLES = 16;
+const MAX_RETAINED_BYTES = 1024 * 1024;
 const TYPE_NIL = 0;
 const TYPE_BOOLEAN = 1;
 const TYPE_LIGHT_USERDATA = 2;

@@ -2,9 +2,9 @@
 
 import { JsonDecoder } from './json-decode.js';
 import { JsonEncoder } from './json-encode.js';
-import type { MakeModule } from './module.js';
+import type { ModuleFactory } from './module.js';
 
-export const json: MakeModule = ({ stack }) => {
+export const json: ModuleFactory = ({ stack }) => {
   const encoder = new JsonEncoder(stack);
   const decoder = new JsonDecoder(stack);
   return {

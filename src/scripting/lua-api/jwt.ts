@@ -4,12 +4,12 @@ import { Rejected } from '../../jwt/verification-key.js';
 import { verifyToken } from '../../jwt/verify.js';
 import { ScriptError } from '../vm/stack.js';
 import { JsonDecoder } from './json-decode.js';
-import type { MakeModule } from './module.js';
+import type { ModuleFactory } from './module.js';
 import { Options } from './tables.js';
 
 const OPTIONS = ['issuer', 'audience', 'algorithms', 'clock_tolerance'];
 
-export const jwt: MakeModule = ({ stack, wait, log, meter, connection }) => {
+export const jwt: ModuleFactory = ({ stack, wait, log, meter, connection }) => {
   const rejections = new RejectionLog(log, meter);
   const decoder = new JsonDecoder(stack);
 

@@ -1,28 +1,28 @@
 /** Logging from scripts: `mix.log`, its levels, and `print`. */
 import type { Log } from '../../core/ports.js';
 import { ScriptError, type Stack } from '../vm/stack.js';
-import type { MakeModule } from './module.js';
+import type { ModuleFactory } from './module.js';
 
 const LEVELS: readonly (keyof Log)[] = ['debug', 'info', 'warn', 'error'];
 /** Longer log lines are truncated before they are copied out of the VM. */
-export const LONGEST_LINE = 8192;
+export const MAX_LINE_BYTES = 8192;
 
 /** Converts any Lua value to a log line. */
-export function line(stack: Stack, L: number, at: number): string {
+export function toLogLine(stack: Stack, L: number, at: number): string {
   const pointer = stack.lua.luaL_tolstring(L, at, 0);
   const length = stack.rawLength(L, -1);
-  const text = stack.decode(pointer, Math.min(length, LONGEST_LINE));
+  const text = stack.decode(pointer, Math.min(length, MAX_LINE_BYTES));
   stack.setTop(L, -2);
-  return length > LONGEST_LINE ? `${text}…` : text;
+  return length > MAX_LINE_BYTES ? `${text}…` : text;
 }
 
-export const log: MakeModule = ({ stack, log, where }) => ({
+export const log: ModuleFactory = ({ stack, log, where }) => ({
   functions: {
     'mix.log'(L) {
       const level = LEVELS[stack.checkNumber(L, 1)];
       if (level === undefined)
         throw new ScriptError("bad argument #1 to 'log' (mix.DEBUG, INFO, WARN or ERROR expected)");
-      log[level](line(stack, L, 2), { script: where(L) });
+      log[level](toLogLine(stack, L, 2), { script: where(L) });
       stack.pushBoolean(L, 1);
       return 1;
     },
@@ -33,11 +33,11 @@ export const log: MakeModule = ({ stack, log, where }) => ({
 });
 
 /** `print` writes its arguments as one log line. lua/print.lua does the formatting. */
-export const print: MakeModule = ({ stack, log, where }) => ({
+export const print: ModuleFactory = ({ stack, log, where }) => ({
   lua: 'print',
   internal: {
     write(L) {
-      log.info(line(stack, L, 1), { script: where(L) });
+      log.info(toLogLine(stack, L, 1), { script: where(L) });
       return 0;
     },
   },

@@ -7,39 +7,39 @@ import type { ConnectionState } from '../connection-state.js';
 import type { ScriptHost } from '../host.js';
 import type { Stack } from '../vm/stack.js';
 import { isBinary, isText, NOT_UTF8 } from './connection.js';
-import type { MakeModule } from './module.js';
+import type { ModuleFactory } from './module.js';
 import { Options, pushTable, type TableValue } from './tables.js';
 
-interface Asked {
+interface SendArguments {
   readonly to: string;
   readonly payload: Buffer;
   readonly binary: boolean;
 }
 
-export function mesh(host: ScriptHost): MakeModule {
+export function mesh(host: ScriptHost): ModuleFactory {
   return ({ stack, wait, connection }) => ({
     functions: {
       'mix.mesh.publish'(L) {
-        const asked = readPublish(stack, L);
-        if (typeof asked === 'string') return refuse(stack, L, asked);
+        const args = readPublish(stack, L);
+        if (typeof args === 'string') return pushPublishError(stack, L, args);
         return wait(L, (resume) => {
           const done = (result: PublishResult): void => resume((L) => pushResult(stack, L, result));
-          const refused = host.publish(asked.to, asked.payload, asked.binary, done, asked);
-          if (refused !== null) resume((L) => refuse(stack, L, refused));
+          const refused = host.publish(args.to, args.payload, args.binary, done, args);
+          if (refused !== null) resume((L) => pushPublishError(stack, L, refused));
         });
       },
       'mix.mesh.publish_nowait'(L) {
-        const asked = readPublish(stack, L);
-        if (typeof asked === 'string') return stack.pushTextOrNil(L, asked);
-        return stack.pushTextOrNil(L, host.publish(asked.to, asked.payload, asked.binary, null, asked));
+        const args = readPublish(stack, L);
+        if (typeof args === 'string') return stack.pushTextOrNil(L, args);
+        return stack.pushTextOrNil(L, host.publish(args.to, args.payload, args.binary, null, args));
       },
       'mix.mesh.history'(L) {
-        const asked = readHistory(stack, L);
-        if (typeof asked === 'string') return stack.pushFailure(L, asked);
+        const args = readHistory(stack, L);
+        if (typeof args === 'string') return stack.pushFailure(L, args);
         return wait(L, (resume) => {
-          host.history(asked.channel, asked.question, (outcome) =>
+          host.history(args.channel, args.query, (outcome) =>
             resume((L) => {
-              if (!outcome.ok) return stack.pushFailure(L, HISTORY_PROBLEMS[outcome.reason]);
+              if (!outcome.ok) return stack.pushFailure(L, HISTORY_ERRORS[outcome.reason]);
               pushTable(stack, L, historyTable(outcome));
               return 1;
             }),
@@ -47,12 +47,12 @@ export function mesh(host: ScriptHost): MakeModule {
         });
       },
       'mix.mesh.send'(L) {
-        const asked = read(stack, L);
-        if (typeof asked === 'string') return stack.pushTextOrNil(L, asked);
+        const args = read(stack, L);
+        if (typeof args === 'string') return stack.pushTextOrNil(L, args);
         const own = connection();
-        if (own?.id === asked.to) (own.scriptState as ConnectionState).letIn?.();
+        if (own?.id === args.to) (own.scriptState as ConnectionState).acceptEarly?.();
         return wait(L, (resume) => {
-          host.send(asked.to, asked.payload, asked.binary, (problem) => resume((L) => stack.pushTextOrNil(L, problem)));
+          host.send(args.to, args.payload, args.binary, (problem) => resume((L) => stack.pushTextOrNil(L, problem)));
         });
       },
     },
@@ -76,7 +76,7 @@ function pushResult(stack: Stack, L: number, { success, fail, problem, position 
  * Pushes 0, 0 and the error. The counts are always numbers, so a script can compare them without checking the error
  * first.
  */
-function refuse(stack: Stack, L: number, problem: string): 3 {
+function pushPublishError(stack: Stack, L: number, problem: string): 3 {
   stack.pushCount(L, 0);
   stack.pushCount(L, 0);
   stack.pushText(L, problem);
@@ -84,7 +84,7 @@ function refuse(stack: Stack, L: number, problem: string): 3 {
 }
 
 /** Reads the arguments (recipient, data [, type]). */
-function read(stack: Stack, L: number): Asked | string {
+function read(stack: Stack, L: number): SendArguments | string {
   const binary = isBinary(stack, L, 3);
   const to = stack.checkText(L, 1);
   const payload = stack.copyBytes(L, 2);
@@ -96,32 +96,32 @@ function read(stack: Stack, L: number): Asked | string {
 function readPublish(
   stack: Stack,
   L: number,
-): (Asked & { readonly key?: string; readonly traceparent?: string }) | string {
+): (SendArguments & { readonly key?: string; readonly traceparent?: string }) | string {
   if (!isText(stack.checkBytes(L, 1))) return NOT_UTF8_CHANNEL;
-  const asked = read(stack, L);
-  if (typeof asked === 'string') return asked;
-  const wrong = validateChannelName(asked.to);
-  if (wrong !== null || stack.isNil(L, 4)) return wrong ?? asked;
+  const args = read(stack, L);
+  if (typeof args === 'string') return args;
+  const invalid = validateChannelName(args.to);
+  if (invalid !== null || stack.isNil(L, 4)) return invalid ?? args;
   const options = new Options(stack, L, 4, 'mix.mesh.publish').only('key', 'traceparent');
   const key = options.utf8('key');
-  return validateKey(key) ?? { ...asked, key, traceparent: options.text('traceparent') };
+  return validateKey(key) ?? { ...args, key, traceparent: options.text('traceparent') };
 }
 
 /** Reads the arguments (channel [, { limit, since, reverse }]). */
-function readHistory(stack: Stack, L: number): { channel: string; question: HistoryQuery } | string {
+function readHistory(stack: Stack, L: number): { channel: string; query: HistoryQuery } | string {
   if (!isText(stack.checkBytes(L, 1))) return NOT_UTF8_CHANNEL;
   const channel = stack.checkText(L, 1);
   const options = new Options(stack, L, 2, 'mix.mesh.history').only('limit', 'since', 'reverse');
-  const question = parseHistoryQuery({
+  const query = parseHistoryQuery({
     since: options.text('since'),
     limit: options.number('limit'),
     reverse: options.flag('reverse'),
   });
-  const wrong = validateChannelName(channel);
-  return wrong !== null || typeof question === 'string' ? (wrong ?? (question as string)) : { channel, question };
+  const invalid = validateChannelName(channel);
+  return invalid !== null || typeof query === 'string' ? (invalid ?? (query as string)) : { channel, query };
 }
 
-const HISTORY_PROBLEMS: Readonly<Record<Extract<HistoryOutcome, { ok: false }>['reason'], string>> = {
+const HISTORY_ERRORS: Readonly<Record<Extract<HistoryOutcome, { ok: false }>['reason'], string>> = {
   no_history: 'the channel has no history (see the history setting)',
   not_ready: 'this node has not joined the cluster yet',
   unavailable: "the channel's leader did not respond in time",

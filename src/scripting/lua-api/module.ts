@@ -33,7 +33,7 @@ export type PushResults = (L: number) => number;
 /** Completes an asynchronous call. Call it once, synchronously or later. It does nothing after the script is closed. */
 export type Resume = (push: PushResults) => void;
 
-export interface MixModule {
+export interface LuaModule {
   /** Functions by the dotted name that scripts use, such as 'mix.md5' or 'print'. */
   readonly functions?: Readonly<Record<string, HostFunction>>;
   /**
@@ -68,7 +68,7 @@ export interface ModuleHost {
   connection(): ScriptConnection | null;
 }
 
-export type MakeModule = (vm: ModuleHost) => MixModule;
+export type ModuleFactory = (vm: ModuleHost) => LuaModule;
 
 /** A failure that a Lua API function returns to the script as `nil, error`. */
 

@@ -1,17 +1,17 @@
 /** The subset of Lua's `os` library that scripts can use: time, date, clock and difftime. */
 import { LUA_TYPE, ScriptError, type Stack } from '../vm/stack.js';
 import { fromWallClock, isDaylightSaving, utcOffset, utcSeconds, zoneAbbreviation } from './local-time.js';
-import type { MakeModule } from './module.js';
+import type { ModuleFactory } from './module.js';
 
 const DAYS = ['Sunday', 'Monday', 'Tuesday', 'Wednesday', 'Thursday', 'Friday', 'Saturday'];
 const MONTHS = [
   ...['January', 'February', 'March', 'April', 'May', 'June'],
   ...['July', 'August', 'September', 'October', 'November', 'December'],
 ];
-const LONGEST_FORMAT = 1000;
+const MAX_FORMAT_LENGTH = 1000;
 
 /** A broken-down time, either local or UTC. */
-interface Moment {
+interface DateFields {
   readonly year: number;
   readonly month: number;
   readonly day: number;
@@ -24,7 +24,7 @@ interface Moment {
   readonly utc: boolean;
 }
 
-export const os: MakeModule = ({ stack }) => ({
+export const os: ModuleFactory = ({ stack }) => ({
   functions: {
     'os.time'(L) {
       stack.pushCount(L, stack.isNil(L, 1) ? Math.floor(Date.now() / 1000) : timeOf(stack, L));
@@ -39,22 +39,22 @@ export const os: MakeModule = ({ stack }) => ({
       return 1;
     },
     'os.date'(L) {
-      const asked = stack.optText(L, 1) ?? '%c';
+      const requested = stack.optText(L, 1) ?? '%c';
       const seconds = Math.floor(stack.optNumber(L, 2) ?? Date.now() / 1000);
-      const utc = asked.startsWith('!');
-      const moment = momentOf(seconds, utc);
-      const format = utc ? asked.slice(1) : asked;
-      if (format.length > LONGEST_FORMAT) throw new ScriptError("bad argument #1 to 'date' (format too long)");
+      const utc = requested.startsWith('!');
+      const date = dateFieldsOf(seconds, utc);
+      const format = utc ? requested.slice(1) : requested;
+      if (format.length > MAX_FORMAT_LENGTH) throw new ScriptError("bad argument #1 to 'date' (format too long)");
       if (format.startsWith('*t')) {
         stack.createTable(L, 0, 9);
-        setDateFields(stack, L, moment, seconds);
-      } else stack.pushText(L, formatted(format, moment, seconds));
+        setDateFields(stack, L, date, seconds);
+      } else stack.pushText(L, formatted(format, date, seconds));
       return 1;
     },
   },
 });
 
-function momentOf(seconds: number, utc: boolean): Moment {
+function dateFieldsOf(seconds: number, utc: boolean): DateFields {
   const at = new Date(seconds * 1000);
   if (Number.isNaN(at.getTime())) throw new ScriptError("bad argument #2 to 'date' (time out of bounds)");
   const offset = utc ? 0 : utcOffset(seconds);
@@ -75,7 +75,12 @@ function momentOf(seconds: number, utc: boolean): Moment {
 }
 
 /** Writes the date into the table at the top of the stack. */
-function setDateFields(stack: Stack, L: number, { offsetMinutes: _, utc, ...fields }: Moment, seconds: number): void {
+function setDateFields(
+  stack: Stack,
+  L: number,
+  { offsetMinutes: _, utc, ...fields }: DateFields,
+  seconds: number,
+): void {
   for (const [name, value] of Object.entries(fields)) {
     stack.pushCount(L, value);
     stack.setField(L, name);
@@ -107,13 +112,13 @@ function timeOf(stack: Stack, L: number): number {
   if (Number.isNaN(new Date(seconds * 1000).getTime()))
     throw new ScriptError('time result cannot be represented in this installation');
   stack.setTop(L, 1);
-  setDateFields(stack, L, momentOf(seconds, false), seconds);
+  setDateFields(stack, L, dateFieldsOf(seconds, false), seconds);
   return seconds;
 }
 
-const two = (value: number): string => String(value).padStart(2, '0');
+const twoDigits = (value: number): string => String(value).padStart(2, '0');
 
-function formatted(format: string, m: Moment, seconds: number): string {
+function formatted(format: string, m: DateFields, seconds: number): string {
   // The modifiers E and O have no effect in the C locale.
   return format.replace(/%(?:E(?=[cCxXyY])|O(?=[deHImMSuUVwWy]))?([\s\S]?)/g, (_, code: string) =>
     conversion(code, m, seconds),
@@ -121,18 +126,19 @@ function formatted(format: string, m: Moment, seconds: number): string {
 }
 
 /** Returns the week number of the year, for weeks that start `after` days after Sunday. */
-const weeks = ({ yday, wday }: Moment, after: number): number => Math.floor((yday + 6 - ((wday + 6 - after) % 7)) / 7);
+const weeks = ({ yday, wday }: DateFields, after: number): number =>
+  Math.floor((yday + 6 - ((wday + 6 - after) % 7)) / 7);
 
 /** Returns the ISO 8601 year and week number, which are those of the week's Thursday. */
-function isoWeek({ year, month, day, wday }: Moment): readonly [year: number, week: number] {
+function isoWeek({ year, month, day, wday }: DateFields): readonly [year: number, week: number] {
   const thursday = utcSeconds(year, month, day + 4 - (wday === 1 ? 7 : wday - 1));
-  const its = new Date(thursday * 1000).getUTCFullYear();
-  return [its, 1 + Math.floor((thursday - utcSeconds(its, 1, 1)) / (7 * 86_400))];
+  const isoYear = new Date(thursday * 1000).getUTCFullYear();
+  return [isoYear, 1 + Math.floor((thursday - utcSeconds(isoYear, 1, 1)) / (7 * 86_400))];
 }
 
 /** Formats one C99 strftime conversion in the C locale. */
-function conversion(code: string, m: Moment, seconds: number): string {
-  const again = (format: string) => formatted(format, m, seconds);
+function conversion(code: string, m: DateFields, seconds: number): string {
+  const expand = (format: string) => formatted(format, m, seconds);
   const hour12 = m.hour % 12 === 0 ? 12 : m.hour % 12;
   const day = DAYS[m.wday - 1];
   const month = MONTHS[m.month - 1];
@@ -142,39 +148,39 @@ function conversion(code: string, m: Moment, seconds: number): string {
     A: () => day,
     b: () => month.slice(0, 3),
     B: () => month,
-    c: () => again('%a %b %e %H:%M:%S %Y'),
-    C: () => two(Math.floor(m.year / 100)),
-    d: () => two(m.day),
-    D: () => again('%m/%d/%y'),
+    c: () => expand('%a %b %e %H:%M:%S %Y'),
+    C: () => twoDigits(Math.floor(m.year / 100)),
+    d: () => twoDigits(m.day),
+    D: () => expand('%m/%d/%y'),
     e: () => String(m.day).padStart(2),
-    F: () => again('%Y-%m-%d'),
-    g: () => two(isoWeek(m)[0] % 100),
+    F: () => expand('%Y-%m-%d'),
+    g: () => twoDigits(isoWeek(m)[0] % 100),
     G: () => String(isoWeek(m)[0]),
     h: () => month.slice(0, 3),
-    H: () => two(m.hour),
-    I: () => two(hour12),
+    H: () => twoDigits(m.hour),
+    I: () => twoDigits(hour12),
     j: () => String(m.yday).padStart(3, '0'),
-    m: () => two(m.month),
-    M: () => two(m.min),
+    m: () => twoDigits(m.month),
+    M: () => twoDigits(m.min),
     n: () => '\n',
     p: () => (m.hour < 12 ? 'AM' : 'PM'),
-    r: () => again('%I:%M:%S %p'),
-    R: () => again('%H:%M'),
+    r: () => expand('%I:%M:%S %p'),
+    R: () => expand('%H:%M'),
     s: () => String(seconds),
-    S: () => two(m.sec),
+    S: () => twoDigits(m.sec),
     t: () => '\t',
-    T: () => again('%H:%M:%S'),
+    T: () => expand('%H:%M:%S'),
     u: () => String(m.wday === 1 ? 7 : m.wday - 1),
-    U: () => two(weeks(m, 0)),
-    V: () => two(isoWeek(m)[1]),
+    U: () => twoDigits(weeks(m, 0)),
+    V: () => twoDigits(isoWeek(m)[1]),
     w: () => String(m.wday - 1),
-    W: () => two(weeks(m, 1)),
-    x: () => again('%m/%d/%y'),
-    X: () => again('%H:%M:%S'),
-    y: () => two(m.year % 100),
+    W: () => twoDigits(weeks(m, 1)),
+    x: () => expand('%m/%d/%y'),
+    X: () => expand('%H:%M:%S'),
+    y: () => twoDigits(m.year % 100),
     Y: () => String(m.year),
-    z: () => `${m.offsetMinutes < 0 ? '-' : '+'}${two(Math.floor(zone / 60))}${two(zone % 60)}`,
-    Z: () => (m.utc ? 'UTC' : (zoneAbbreviation(seconds) ?? again('%z').replace(/00$/, ''))),
+    z: () => `${m.offsetMinutes < 0 ? '-' : '+'}${twoDigits(Math.floor(zone / 60))}${twoDigits(zone % 60)}`,
+    Z: () => (m.utc ? 'UTC' : (zoneAbbreviation(seconds) ?? expand('%z').replace(/00$/, ''))),
     '%': () => '%',
   };
   const text = texts[code];

@@ -36,7 +36,7 @@ function read(step: Step, input: Buffer, at: number, into: Unpacked): number | L
   switch (code) {
     case 'x':
       if (count < 0) return input.length;
-      return at + count <= input.length ? at + count : shortage(step, 1, input.length - at);
+      return at + count <= input.length ? at + count : notEnoughInput(step, 1, input.length - at);
     case 'X':
       if (count < 0) return new LuaApiError('type X: "*" is not allowed');
       return count <= at ? at - count : new LuaApiError('type X: outside of string');
@@ -57,7 +57,7 @@ function read(step: Step, input: Buffer, at: number, into: Unpacked): number | L
 function readText(step: Step, input: Buffer, at: number, into: Unpacked): number | LuaApiError {
   const { code, count } = step;
   const size = count < 0 ? input.length - at : count;
-  if (at + size > input.length) return shortage(step, size, input.length - at);
+  if (at + size > input.length) return notEnoughInput(step, size, input.length - at);
   let end = at + size;
   if (code === 'A') while (end > at && PADDING.has(input[end - 1]!)) end--;
   else if (code === 'Z') {
@@ -72,7 +72,7 @@ const PADDING: ReadonlySet<number> = new Set([0, 9, 10, 13, 32]);
 
 function readHex(step: Step, input: Buffer, at: number, into: Unpacked): number | LuaApiError {
   const size = step.count < 0 ? input.length - at : Math.ceil(step.count / 2);
-  if (at + size > input.length) return shortage(step, size, input.length - at);
+  if (at + size > input.length) return notEnoughInput(step, size, input.length - at);
   let digits = input.toString('hex', at, at + size);
   if (step.code === 'h') digits = digits.replace(/(.)(.)/g, '$2$1');
   if (step.count >= 0) digits = digits.slice(0, step.count);
@@ -83,9 +83,9 @@ function readHex(step: Step, input: Buffer, at: number, into: Unpacked): number 
 function readNumbers(step: Step, input: Buffer, at: number, into: Unpacked): number | LuaApiError {
   const number = NUMBER_CODES.get(step.code);
   if (number === undefined) return new LuaApiError(`type ${step.code}: invalid format type`);
-  const there = Math.floor((input.length - at) / number.size);
-  const count = step.count < 0 ? there : step.count;
-  if (count > there) return shortage(step, number.size, input.length - at - there * number.size);
+  const available = Math.floor((input.length - at) / number.size);
+  const count = step.count < 0 ? available : step.count;
+  if (count > available) return notEnoughInput(step, number.size, input.length - at - available * number.size);
   if (into.size + count > MAX_VALUES) return new LuaApiError(`more than ${MAX_VALUES} values`);
   for (let i = 0; i < count; i++) {
     into.set(key(step, i + 1, step.count === 1), number.read(input, at + i * number.size));
@@ -102,6 +102,6 @@ function key({ name }: Step, index: number, single: boolean): string | number {
   return /^(0|[1-9][0-9]{0,14})$/.test(text) ? Number(text) : text;
 }
 
-function shortage({ code }: Step, needed: number, there: number): LuaApiError {
-  return new LuaApiError(`type ${code}: not enough input, need ${needed} bytes but only ${there} remain`);
+function notEnoughInput({ code }: Step, needed: number, available: number): LuaApiError {
+  return new LuaApiError(`type ${code}: not enough input, need ${needed} bytes but only ${available} remain`);
 }

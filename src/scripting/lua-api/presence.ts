@@ -13,7 +13,7 @@ import type { ScriptHost } from '../host.js';
 import { LUA_TYPE, ScriptError, type Stack } from '../vm/stack.js';
 import { pushJson } from '../vm/values.js';
 import { JsonEncoder } from './json-encode.js';
-import type { HostFunction, MakeModule, ModuleHost } from './module.js';
+import type { HostFunction, ModuleFactory, ModuleHost } from './module.js';
 import { Options } from './tables.js';
 
 export function presenceMethods(
@@ -27,8 +27,8 @@ export function presenceMethods(
       const connection = connections.at(L)?.connection;
       if (stack.type(L, 2) !== LUA_TYPE.table)
         throw new ScriptError("bad argument #1 to 'set_presence' (table with user and info expected)");
-      const said = new Options(stack, L, 2, 'conn:set_presence').only('user', 'info').utf8('user');
-      const user = said ?? connection?.user ?? '';
+      const requestedUser = new Options(stack, L, 2, 'conn:set_presence').only('user', 'info').utf8('user');
+      const user = requestedUser ?? connection?.user ?? '';
       encoder ??= new JsonEncoder(stack);
       const info = readInfo(stack, encoder, L);
       const problem = typeof info === 'string' ? validateIdentity({ user, info }) : info.problem;
@@ -45,14 +45,14 @@ export function presenceMethods(
 /** Returns the `info` field as JSON, or an empty string if it is absent. */
 function readInfo(stack: Stack, encoder: JsonEncoder, L: number): string | { readonly problem: string } {
   const top = stack.getTop(L);
-  const isThere = stack.getField(L, 2, 'info') > LUA_TYPE.nil;
-  const problem = isThere ? encoder.encode(L) : null;
+  const isPresent = stack.getField(L, 2, 'info') > LUA_TYPE.nil;
+  const problem = isPresent ? encoder.encode(L) : null;
   stack.setTop(L, top);
   if (problem !== null) return { problem: `info: ${problem}` };
-  return isThere ? Buffer.from(encoder.out.subarray(0, encoder.length)).toString() : '';
+  return isPresent ? Buffer.from(encoder.out.subarray(0, encoder.length)).toString() : '';
 }
 
-export function presence(host: ScriptHost): MakeModule {
+export function presence(host: ScriptHost): ModuleFactory {
   return ({ stack, wait }) => ({
     functions: {
       /** Takes the arguments (channel [, { limit }]). */
@@ -60,12 +60,12 @@ export function presence(host: ScriptHost): MakeModule {
         if (!isUtf8(stack.checkBytes(L, 1))) return stack.pushFailure(L, NOT_UTF8_CHANNEL);
         const channel = stack.checkText(L, 1);
         const limit = new Options(stack, L, 2, 'mix.mesh.presence').only('limit').number('limit');
-        const wrong = validateChannelName(channel) ?? validateLimit(limit);
-        if (wrong !== null) return stack.pushFailure(L, wrong);
+        const invalid = validateChannelName(channel) ?? validateLimit(limit);
+        if (invalid !== null) return stack.pushFailure(L, invalid);
         return wait(L, (resume) => {
           host.presence(channel, { limit }, (outcome) =>
             resume((L) => {
-              if (!outcome.ok) return stack.pushFailure(L, PROBLEMS[outcome.reason]);
+              if (!outcome.ok) return stack.pushFailure(L, PRESENCE_ERRORS[outcome.reason]);
               pushJson(stack, L, tableOf(outcome));
               return 1;
             }),
@@ -76,7 +76,7 @@ export function presence(host: ScriptHost): MakeModule {
   });
 }
 
-const PROBLEMS: Readonly<Record<Extract<PresenceOutcome, { ok: false }>['reason'], string>> = {
+const PRESENCE_ERRORS: Readonly<Record<Extract<PresenceOutcome, { ok: false }>['reason'], string>> = {
   no_presence: 'the channel has no presence (set presence: true in its history policy)',
   not_ready: 'this node has not joined the cluster yet',
   unavailable: "the channel's leader did not respond in time",

@@ -1,9 +1,9 @@
 /** `mix.queue.push` queues a value as JSON for backends. */
 import type { ScriptHost } from '../host.js';
 import { JsonEncoder } from './json-encode.js';
-import type { MakeModule } from './module.js';
+import type { ModuleFactory } from './module.js';
 
-export function queue(host: ScriptHost): MakeModule {
+export function queue(host: ScriptHost): ModuleFactory {
   return ({ stack, connection }) => {
     const encoder = new JsonEncoder(stack);
     return {

@@ -9,6 +9,7 @@ import { isIP } from 'node:net';
 import type * as IoRedis from 'ioredis';
 import type { RedisConfig } from '../../config/schema.js';
 import { messageOf } from '../../errors.js';
+import { withSentinelTls } from './sentinel-tls.js';
 
 const load = createRequire(import.meta.url);
 /** ioredis is loaded on first use, because most nodes never connect to Redis. */
@@ -18,12 +19,12 @@ const CONNECT_TIMEOUT_MS = 5000;
 /** Interval for refreshing a cluster's slot map, in addition to the refresh after each MOVED. */
 const SLOTS_REFRESH_MS = 10_000;
 /** Maximum delay between readiness checks while a server is loading its data. */
-const LONGEST_LOADING_MS = 10_000;
+const MAX_LOADING_RETRY_MS = 10_000;
 
-export interface LaneEvents {
+export interface ConnectionEvents {
   ready(): void;
   /** Called when the connection has failed or closed. */
-  over(lane: RedisConnection): void;
+  ended(connection: RedisConnection): void;
 }
 
 /** The command was not sent because there is no connection. */
@@ -33,34 +34,34 @@ export class RedisConnection {
   /** Number of commands that are queued or awaiting a reply. */
   pending = 0;
   /** The most recent connection error. */
-  problem: string | null = null;
+  lastError: string | null = null;
   private readonly client: IoRedis.Redis | IoRedis.Cluster;
-  private readonly up: Promise<void>;
+  private readonly connected: Promise<void>;
   /** True once the connection has been established. */
-  wasUp = false;
+  wasConnected = false;
   private closed = false;
   /** A retired connection takes no new commands and closes after its last reply. */
   private isRetired = false;
 
   /** Connects after `delayMs`. */
-  constructor(config: RedisConfig, delayMs: number, events: LaneEvents) {
+  constructor(config: RedisConfig, delayMs: number, events: ConnectionEvents) {
     this.client = clientOf(config);
-    const note = (error: Error): void => {
+    const recordError = (error: Error): void => {
       const { lastNodeError } = error as Error & { lastNodeError?: Error };
-      this.problem =
+      this.lastError =
         lastNodeError?.message || messageOf(error) || (error as NodeJS.ErrnoException).code || 'unknown error';
     };
-    this.client.on('error', note);
-    this.client.on('node error', note);
-    this.client.on('end', () => events.over(this));
-    this.up = this.connect(delayMs, config.db).then(
+    this.client.on('error', recordError);
+    this.client.on('node error', recordError);
+    this.client.on('end', () => events.ended(this));
+    this.connected = this.connect(delayMs, config.db).then(
       () => {
-        this.wasUp = true;
-        this.problem = null;
+        this.wasConnected = true;
+        this.lastError = null;
         events.ready();
       },
       (error: Error) => {
-        this.problem ??= error.message;
+        this.lastError ??= error.message;
         this.close();
       },
     );
@@ -72,10 +73,10 @@ export class RedisConnection {
   async send(name: string, args: readonly Buffer[]): Promise<unknown> {
     this.pending++;
     try {
-      if (!this.wasUp) await this.up;
-      if (!this.wasUp) throw new NotReachable(this.problem ?? 'the connection was closed');
+      if (!this.wasConnected) await this.connected;
+      if (!this.wasConnected) throw new NotReachable(this.lastError ?? 'the connection was closed');
       // An uppercase name bypasses ioredis's reply transformers for HGETALL and similar commands.
-      return await this.client.sendCommand(new (ioredis().Command)(name, [...args], { replyEncoding: null }));
+      return await this.client.callBuffer(name, [...args]);
     } finally {
       this.pending--;
       if (this.isRetired && this.pending === 0) this.close();
@@ -116,7 +117,7 @@ function clientOf(config: RedisConfig): IoRedis.Redis | IoRedis.Cluster {
     // Integers arrive as JavaScript strings, which keeps 64-bit values exact. All other replies arrive as buffers.
     stringNumbers: true,
     connectTimeout: CONNECT_TIMEOUT_MS,
-    maxLoadingRetryTime: LONGEST_LOADING_MS,
+    maxLoadingRetryTime: MAX_LOADING_RETRY_MS,
     ...(timeoutSeconds > 0 ? { commandTimeout: timeoutSeconds * 1000 } : {}),
     maxRetriesPerRequest: 0,
     autoResendUnfulfilledCommands: false,
@@ -152,24 +153,8 @@ function clientOf(config: RedisConfig): IoRedis.Redis | IoRedis.Cluster {
     sentinelRetryStrategy: () => null,
     // Sentinels announce a new primary immediately. The old primary keeps accepting writes for about ten more seconds.
     failoverDetector: true,
-    Connector: quietSentinels(tls),
+    ...(tls ? { Connector: withSentinelTls(ioredis().SentinelConnector, serverNameOf) } : {}),
   });
-}
-
-/** ioredis prints errors of Sentinel connections that have no error listener, such as those of failoverDetector. */
-function quietSentinels(tls: boolean) {
-  return class extends ioredis().SentinelConnector {
-    constructor(options: unknown) {
-      super(options as IoRedis.SentinelConnectionOptions);
-      const own = this as unknown as { connectToSentinel(to: { host: string }, options?: object): IoRedis.Redis };
-      const connectToSentinel = own.connectToSentinel.bind(this);
-      own.connectToSentinel = (to, options) =>
-        connectToSentinel(to, { ...options, ...(tls ? { tls: serverNameOf(to.host) } : {}) }).on(
-          'error',
-          () => undefined,
-        );
-    }
-  };
 }
 
 /** The TLS option for Server Name Indication, which Node.js does not send by default. IP addresses are not valid server names. */
@@ -189,7 +174,7 @@ function addressOf(addr: string): { host: string; port: number } {
 }
 
 /** Describes the server's address for logs and error messages. */
-export function placeOf({ addr, sentinels, sentinelMaster, cluster }: RedisConfig): string {
+export function describeServer({ addr, sentinels, sentinelMaster, cluster }: RedisConfig): string {
   if (cluster.length > 0) return `cluster ${cluster.join(',')}`;
   return sentinels.length > 0 ? `primary "${sentinelMaster}" of ${sentinels.join(',')}` : addr;
 }

@@ -7,15 +7,15 @@ import type { RedisConfig } from '../../config/schema.js';
 import { recordDrop } from '../../core/drop-reasons.js';
 import type { Log, Meter } from '../../core/ports.js';
 import { LuaApiError } from './module.js';
-import { NotReachable, placeOf, RedisConnection } from './redis-connection.js';
+import { describeServer, NotReachable, RedisConnection } from './redis-connection.js';
 
 /** Nil, an integer, bytes, an error or a list. An error inside a list takes the place of its element. */
 export type RedisReply = null | bigint | Buffer | LuaApiError | readonly RedisReply[];
 
 const FIRST_RETRY_MS = 100;
-const LONGEST_RETRY_MS = 2000;
+const MAX_RETRY_MS = 2000;
 /** Wrong-server errors within this interval of each other count as consecutive. */
-const IN_A_ROW_MS = 10_000;
+const CONSECUTIVE_WINDOW_MS = 10_000;
 /** Limit on the total size of pending commands. */
 const MAX_PENDING_BYTES = 64 * 1024 * 1024;
 
@@ -33,8 +33,8 @@ const UNSHAREABLE = new Set(
 const WRONG_SERVER = /(^|-)(READONLY|LOADING|MASTERDOWN|CLUSTERDOWN)\b/;
 
 export class RedisPool {
-  private readonly place: string;
-  private lanes: RedisConnection[] = [];
+  private readonly address: string;
+  private connections: RedisConnection[] = [];
   /** Replaced connections that still have pending commands. */
   private readonly retired = new Set<RedisConnection>();
   private pending = 0;
@@ -43,11 +43,11 @@ export class RedisPool {
   /** Number of consecutive failed connection attempts. */
   private failures = 0;
   /** True after the server has been logged as unreachable. */
-  private isAway = false;
+  private isUnreachable = false;
   /**
    * Number of consecutive wrong-server errors, and the earliest time at which the next one replaces the connections.
    */
-  private wrong = 0;
+  private wrongServerErrors = 0;
   private replaceAt = Number.NEGATIVE_INFINITY;
 
   constructor(
@@ -55,7 +55,7 @@ export class RedisPool {
     readonly log: Log,
     readonly meter: Meter,
   ) {
-    this.place = placeOf(config);
+    this.address = describeServer(config);
   }
 
   /** Sends a command (its name, then its arguments) and returns the reply. */
@@ -70,107 +70,108 @@ export class RedisPool {
     }
     if (this.closed) return new LuaApiError('the node is shutting down');
     if (this.pending >= this.config.maxPending) {
-      return this.full(
+      return this.rejectOverLimit(
         `more than ${this.config.maxPending} commands are pending for Redis "${this.config.name}" (maxPending)`,
       );
     }
     const size = words.reduce((sum, word) => sum + word.length, 0);
     if (this.pendingBytes + size > MAX_PENDING_BYTES) {
-      return this.full(`pending commands for Redis "${this.config.name}" exceed ${MAX_PENDING_BYTES} bytes`);
+      return this.rejectOverLimit(`pending commands for Redis "${this.config.name}" exceed ${MAX_PENDING_BYTES} bytes`);
     }
-    const lane = this.calmest();
+    const connection = this.leastBusy();
     this.pending++;
     this.pendingBytes += size;
     try {
-      return reply(await lane.send(name, args));
+      return reply(await connection.send(name, args));
     } catch (error) {
       const { message } = error as Error;
-      if ((error as Error).name === 'ReplyError' && WRONG_SERVER.test(message)) this.replace(lane, message);
-      return new LuaApiError(this.explain(error as Error));
+      if ((error as Error).name === 'ReplyError' && WRONG_SERVER.test(message)) this.replace(connection, message);
+      return new LuaApiError(this.describeError(error as Error));
     } finally {
       this.pending--;
       this.pendingBytes -= size;
-      if (lane.pending === 0) this.retired.delete(lane);
+      if (connection.pending === 0) this.retired.delete(connection);
     }
   }
 
   close(): void {
     this.closed = true;
-    for (const lane of [...this.lanes, ...this.retired]) lane.close();
+    for (const connection of [...this.connections, ...this.retired]) connection.close();
   }
 
-  private full(problem: string): LuaApiError {
+  private rejectOverLimit(problem: string): LuaApiError {
     recordDrop(this, 'redis_full', { redis: this.config.name });
     return new LuaApiError(problem);
   }
 
   /** Returns the least busy connection, or a new one if all are busy and the pool is not full. */
-  private calmest(): RedisConnection {
+  private leastBusy(): RedisConnection {
     let best: RedisConnection | undefined;
-    for (const lane of this.lanes) if (best === undefined || lane.pending < best.pending) best = lane;
-    if (best !== undefined && (best.pending === 0 || this.lanes.length >= this.config.poolSize)) return best;
-    const lane = new RedisConnection(this.config, this.failures === 0 ? 0 : backOff(this.failures), {
-      ready: () => this.reachable(),
-      over: (lane) => this.over(lane),
+    for (const connection of this.connections)
+      if (best === undefined || connection.pending < best.pending) best = connection;
+    if (best !== undefined && (best.pending === 0 || this.connections.length >= this.config.poolSize)) return best;
+    const connection = new RedisConnection(this.config, this.failures === 0 ? 0 : backOff(this.failures), {
+      ready: () => this.onConnected(),
+      ended: (connection) => this.onEnded(connection),
     });
-    this.lanes.push(lane);
-    return lane;
+    this.connections.push(connection);
+    return connection;
   }
 
-  private reachable(): void {
+  private onConnected(): void {
     this.failures = 0;
-    if (!this.isAway) return;
-    this.isAway = false;
-    this.log.info('Redis is reachable again', { name: this.config.name, addr: this.place });
+    if (!this.isUnreachable) return;
+    this.isUnreachable = false;
+    this.log.info('Redis is reachable again', { name: this.config.name, addr: this.address });
   }
 
-  private over(lane: RedisConnection): void {
-    this.retired.delete(lane);
-    if (!this.lanes.includes(lane)) return;
-    this.lanes = this.lanes.filter((other) => other !== lane);
+  private onEnded(connection: RedisConnection): void {
+    this.retired.delete(connection);
+    if (!this.connections.includes(connection)) return;
+    this.connections = this.connections.filter((other) => other !== connection);
     if (this.closed) return;
-    if (!lane.wasUp) this.failures++;
-    if (this.isAway || (lane.wasUp && this.lanes.length > 0)) return;
-    this.isAway = true;
-    const problem = lane.problem ?? 'the connection was closed';
-    this.log.warn('Redis is not reachable', { name: this.config.name, addr: this.place, problem });
+    if (!connection.wasConnected) this.failures++;
+    if (this.isUnreachable || (connection.wasConnected && this.connections.length > 0)) return;
+    this.isUnreachable = true;
+    const problem = connection.lastError ?? 'the connection was closed';
+    this.log.warn('Redis is not reachable', { name: this.config.name, addr: this.address, problem });
   }
 
   /** Retires all connections after a wrong-server error, so that the next command resolves the address again. */
-  private replace(lane: RedisConnection, problem: string): void {
+  private replace(connection: RedisConnection, problem: string): void {
     const now = performance.now();
-    if (now < this.replaceAt || !this.lanes.includes(lane)) return;
-    this.wrong = now - this.replaceAt < IN_A_ROW_MS ? this.wrong + 1 : 0;
-    this.replaceAt = now + (this.wrong === 0 ? 0 : backOff(this.wrong));
-    if (this.wrong === 0) {
+    if (now < this.replaceAt || !this.connections.includes(connection)) return;
+    this.wrongServerErrors = now - this.replaceAt < CONSECUTIVE_WINDOW_MS ? this.wrongServerErrors + 1 : 0;
+    this.replaceAt = now + (this.wrongServerErrors === 0 ? 0 : backOff(this.wrongServerErrors));
+    if (this.wrongServerErrors === 0) {
       this.log.warn('Redis server is read-only or unavailable; reconnecting', {
         name: this.config.name,
-        addr: this.place,
+        addr: this.address,
         problem,
       });
     }
-    for (const old of this.lanes) {
+    for (const old of this.connections) {
       if (old.pending > 0) this.retired.add(old);
       old.retire();
     }
-    this.lanes = [];
+    this.connections = [];
   }
 
-  private explain(error: Error): string {
+  private describeError(error: Error): string {
     const { name, timeoutSeconds } = this.config;
     if (error.name === 'ReplyError') return error.message;
-    const which = `Redis "${name}" at ${this.place}`;
-    if (error.message === 'Command timed out') return `${which} did not respond within ${timeoutSeconds} s`;
-    if (error instanceof NotReachable) return `${which} is not reachable: ${error.message}`;
+    const server = `Redis "${name}" at ${this.address}`;
+    if (error.message === 'Command timed out') return `${server} did not respond within ${timeoutSeconds} s`;
+    if (error instanceof NotReachable) return `${server} is not reachable: ${error.message}`;
     if (error.name === 'MaxRetriesPerRequestError' || error.message === 'Connection is closed.') {
-      return `the connection to ${which} was lost; the command may or may not have run`;
+      return `the connection to ${server} was lost; the command may or may not have run`;
     }
-    return `${which}: ${error.message}`;
+    return `${server}: ${error.message}`;
   }
 }
 
 function backOff(times: number): number {
-  return Math.min(FIRST_RETRY_MS * 2 ** Math.min(times, 10), LONGEST_RETRY_MS);
+  return Math.min(FIRST_RETRY_MS * 2 ** Math.min(times, 10), MAX_RETRY_MS);
 }
 
 function reply(value: unknown): RedisReply {

@@ -1,11 +1,11 @@
 /** `mix.redis`: looks up pools by their configured names and converts replies to Lua values. */
 import type { RedisConfig } from '../../config/schema.js';
 import { LUA_TYPE, ScriptError } from '../vm/stack.js';
-import type { MakeModule, ModuleHost } from './module.js';
+import type { ModuleFactory, ModuleHost } from './module.js';
 import { LuaApiError } from './module.js';
 import { RedisPool, type RedisReply } from './redis-pool.js';
 
-export function redis(servers: readonly RedisConfig[]): MakeModule {
+export function redis(servers: readonly RedisConfig[]): ModuleFactory {
   return (vm) => {
     const { stack } = vm;
     const pools = new Map(servers.map((server) => [server.name, new RedisPool(server, vm.log, vm.meter)]));

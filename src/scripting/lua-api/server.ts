@@ -4,11 +4,11 @@ import { nearest } from '../../config/errors.js';
 import type { ServerConfig } from '../../config/schema.js';
 import type { Log } from '../../core/ports.js';
 import type { ScriptAccess } from '../script-access.js';
-import type { MakeModule } from './module.js';
+import type { ModuleFactory } from './module.js';
 
-export function server({ options, bind }: Pick<ServerConfig, 'options' | 'bind'>, access: ScriptAccess): MakeModule {
+export function server({ options, bind }: Pick<ServerConfig, 'options' | 'bind'>, access: ScriptAccess): ModuleFactory {
   return ({ stack, log }) => {
-    const asked = watchNames(
+    const lookup = watchNames(
       options.map(({ name }) => name),
       log,
     );
@@ -18,7 +18,7 @@ export function server({ options, bind }: Pick<ServerConfig, 'options' | 'bind'>
           const name = stack.checkText(L, 1);
           const value = access.listener.options.get(name)?.value;
           access.loading?.optionsRead.add(name);
-          asked(name);
+          lookup(name);
           if (value === undefined) stack.pushNil(L);
           else if (typeof value === 'string') stack.pushText(L, value);
           else if (typeof value === 'boolean') stack.pushBoolean(L, value ? 1 : 0);
@@ -36,27 +36,33 @@ export function server({ options, bind }: Pick<ServerConfig, 'options' | 'bind'>
 }
 
 /** Maximum number of missing option names to remember for spelling suggestions. */
-const MOST_MISSED = 100;
+const MAX_MISSING_NAMES = 100;
 
 /**
  * Warns about misspelled options. The configuration accepts any option name, and a typo such as `subcribe` would allow
  * all subscriptions. After the script runs, the options that it did not read are compared with those that it looked up
  * and did not find.
  */
-function watchNames(given: readonly string[], log: Log): (asked: string) => void {
-  const open = new Set(given);
-  const missed = new Set<string>();
+function watchNames(configured: readonly string[], log: Log): (lookup: string) => void {
+  const unread = new Set(configured);
+  const missing = new Set<string>();
   const compare = (): void => {
-    for (const name of open) {
-      const meant = nearest(name, [...missed]);
-      if (meant === null) continue;
-      open.delete(name);
-      log.warn(`listener option "${name}" is not used by the script; did you mean "${meant}"?`);
+    for (const name of unread) {
+      const suggestion = nearest(name, [...missing]);
+      if (suggestion === null) continue;
+      unread.delete(name);
+      log.warn(`listener option "${name}" is not used by the script; did you mean "${suggestion}"?`);
     }
   };
-  return (asked) => {
-    if (open.delete(asked) || given.includes(asked) || missed.has(asked) || missed.size >= MOST_MISSED) return;
-    if (open.size > 0) queueMicrotask(compare);
-    missed.add(asked);
+  return (lookup) => {
+    if (
+      unread.delete(lookup) ||
+      configured.includes(lookup) ||
+      missing.has(lookup) ||
+      missing.size >= MAX_MISSING_NAMES
+    )
+      return;
+    if (unread.size > 0) queueMicrotask(compare);
+    missing.add(lookup);
   };
 }

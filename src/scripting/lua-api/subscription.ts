@@ -14,43 +14,43 @@ import { Options, pushTable } from './tables.js';
 const REPLACED = '\ufffd';
 
 /** Reads names from arguments 2 to `last`, or from a list in argument 2. Returns an error message if one is invalid. */
-function namesAt(stack: Stack, L: number, last: number, what: SubscriptionKind): string[] | string {
+function namesAt(stack: Stack, L: number, last: number, target: SubscriptionKind): string[] | string {
   const names: string[] = [];
   if (stack.type(L, 2) !== LUA_TYPE.table) {
     for (let at = 2; at <= last; at++) {
-      const wrong = addName(stack, L, at, what, names);
-      if (wrong !== null) return wrong;
+      const invalid = addName(stack, L, at, target, names);
+      if (invalid !== null) return invalid;
     }
   } else {
-    if (last > 2) return `pass each ${what.kind} either in one list or as a separate argument`;
+    if (last > 2) return `pass each ${target.kind} either in one list or as a separate argument`;
     const at = stack.getTop(L) + 1;
     for (let i = 1, length = stack.rawLength(L, 2); i <= length; i++) {
       const type = stack.rawGetI(L, 2, BigInt(i));
-      if (type !== LUA_TYPE.string) return `a ${what.kind} must be a string, not ${stack.typeName(type)}`;
-      const wrong = addName(stack, L, at, what, names);
-      if (wrong !== null) return wrong;
+      if (type !== LUA_TYPE.string) return `a ${target.kind} must be a string, not ${stack.typeName(type)}`;
+      const invalid = addName(stack, L, at, target, names);
+      if (invalid !== null) return invalid;
       stack.setTop(L, at - 1);
     }
   }
-  return names.length === 0 ? `no ${what.kind} was given` : names;
+  return names.length === 0 ? `no ${target.kind} was given` : names;
 }
 
 function addName(stack: Stack, L: number, at: number, { kind, problem, name }: SubscriptionKind, to: string[]) {
   const text = stack.checkText(L, at);
   if (text.includes(REPLACED) && !isUtf8(stack.checkBytes(L, at))) return NOT_UTF8.replace('channel', kind);
-  const wrong = problem(text);
-  if (wrong === null) to.push(name(text));
-  return wrong;
+  const invalid = problem(text);
+  if (invalid === null) to.push(name(text));
+  return invalid;
 }
 
 /** Reads the `{ since, positions }` options. Returns an error message if they are invalid. */
-function wishAt(stack: Stack, L: number, at: number, channels: number): ClientSubscribeOptions | string {
+function optionsAt(stack: Stack, L: number, at: number, channels: number): ClientSubscribeOptions | string {
   const options = new Options(stack, L, at, 'conn:subscribe').only('since', 'positions');
   const since = options.text('since');
   const positions = options.flag('positions') ?? false;
   if (since === undefined) return { positions };
-  const wrong = validatePosition(since);
-  if (wrong !== null) return `since: ${wrong}`;
+  const invalid = validatePosition(since);
+  if (invalid !== null) return `since: ${invalid}`;
   return channels === 1 ? { positions, since: parsePosition(since)! } : 'since requires exactly one channel';
 }
 
@@ -60,40 +60,40 @@ export function subscriptionMethods(
   host: ScriptHost,
 ): Record<string, HostFunction> {
   const subscribe =
-    (what: SubscriptionKind): HostFunction =>
+    (target: SubscriptionKind): HostFunction =>
     (L) => {
-      const connection = connections.reached(L)?.connection;
+      const connection = connections.openAt(L)?.connection;
       const top = stack.getTop(L);
-      const hasWish = what.kind === 'channel' && top > 2 && stack.type(L, top) === LUA_TYPE.table;
-      const names = namesAt(stack, L, hasWish ? top - 1 : top, what);
+      const hasOptions = target.kind === 'channel' && top > 2 && stack.type(L, top) === LUA_TYPE.table;
+      const names = namesAt(stack, L, hasOptions ? top - 1 : top, target);
       if (typeof names === 'string') return stack.pushTextOrNil(L, names);
-      const wish = hasWish ? wishAt(stack, L, top, names.length) : undefined;
-      if (typeof wish === 'string') return stack.pushTextOrNil(L, wish);
+      const options = hasOptions ? optionsAt(stack, L, top, names.length) : undefined;
+      if (typeof options === 'string') return stack.pushTextOrNil(L, options);
       if (connection === undefined || !connection.isOpen) return stack.pushTextOrNil(L, SUBSCRIBE_ERRORS.closed);
       return wait(L, (resume) => {
         let left = names.length;
         let failed: string | null = null;
-        const one = (outcome: SubscribeOutcome): void => {
+        const onSubscribed = (outcome: SubscribeOutcome): void => {
           if (!outcome.ok) failed ??= SUBSCRIBE_ERRORS[outcome.reason];
           if (--left > 0) return;
           const history = outcome.ok && names.length === 1 ? outcome.history : undefined;
           resume((L) => {
             stack.pushTextOrNil(L, failed);
-            return history === undefined ? 1 : pushBeginning(stack, L, history, host.positionOf(names[0]));
+            return history === undefined ? 1 : pushRecovery(stack, L, history, host.positionOf(names[0]));
           });
         };
-        for (const name of names) host.subscribe(connection, name, one, wish);
+        for (const name of names) host.subscribe(connection, name, onSubscribed, options);
       });
     };
   const unsubscribe =
-    (what: SubscriptionKind): HostFunction =>
+    (target: SubscriptionKind): HostFunction =>
     (L) => {
       const connection = connections.at(L)?.connection;
       if (stack.getTop(L) === 1) {
-        if (connection !== undefined) host.unsubscribeAll(connection, what.kind);
+        if (connection !== undefined) host.unsubscribeAll(connection, target.kind);
         return stack.pushTextOrNil(L, null);
       }
-      const names = namesAt(stack, L, stack.getTop(L), what);
+      const names = namesAt(stack, L, stack.getTop(L), target);
       if (typeof names === 'string') return stack.pushTextOrNil(L, names);
       if (connection !== undefined) for (const name of names) host.unsubscribe(connection, name);
       return stack.pushTextOrNil(L, null);
@@ -110,7 +110,7 @@ export function subscriptionMethods(
  * Pushes the recovery result as the second return value. `now` includes messages that arrived before the script
  * resumed.
  */
-function pushBeginning(
+function pushRecovery(
   stack: Stack,
   L: number,
   { position, recovered, reason, replay, streamed = 0 }: RecoveryResult,

@@ -55,7 +55,7 @@ export class Options {
     private readonly where: string,
   ) {
     this.present = !stack.isNil(L, at);
-    if (this.present && stack.type(L, at) !== LUA_TYPE.table) throw this.wrong(`argument #${at}`, 'a table', at);
+    if (this.present && stack.type(L, at) !== LUA_TYPE.table) throw this.typeError(`argument #${at}`, 'a table', at);
   }
 
   /** Raises an error if the table has any other key. */
@@ -99,14 +99,14 @@ export class Options {
 
   number(key: string): number | undefined {
     return this.read(key, (at) => {
-      if (this.stack.type(this.L, at) !== LUA_TYPE.number) throw this.wrong(key, 'a number', at);
+      if (this.stack.type(this.L, at) !== LUA_TYPE.number) throw this.typeError(key, 'a number', at);
       return this.stack.toNumber(this.L, at);
     });
   }
 
   flag(key: string): boolean | undefined {
     return this.read(key, (at) => {
-      if (this.stack.type(this.L, at) !== LUA_TYPE.boolean) throw this.wrong(key, 'true or false', at);
+      if (this.stack.type(this.L, at) !== LUA_TYPE.boolean) throw this.typeError(key, 'true or false', at);
       return this.stack.toBoolean(this.L, at) === 1;
     });
   }
@@ -123,7 +123,7 @@ export class Options {
   /** Reads a table of strings. */
   map(key: string): Map<string, string> | undefined {
     return this.read(key, (at) => {
-      if (this.stack.type(this.L, at) !== LUA_TYPE.table) throw this.wrong(key, 'a table', at);
+      if (this.stack.type(this.L, at) !== LUA_TYPE.table) throw this.typeError(key, 'a table', at);
       return this.entries(at, key);
     });
   }
@@ -160,11 +160,11 @@ export class Options {
   private textAt(at: number, key: string, expected: string): string {
     const { stack, L } = this;
     const type = stack.type(L, at);
-    if (type !== LUA_TYPE.string && type !== LUA_TYPE.number) throw this.wrong(key, expected, at);
+    if (type !== LUA_TYPE.string && type !== LUA_TYPE.number) throw this.typeError(key, expected, at);
     return stack.checkBytes(L, at).toString('latin1');
   }
 
-  private wrong(what: string, expected: string, at: number): ScriptError {
+  private typeError(what: string, expected: string, at: number): ScriptError {
     const found = this.stack.typeName(this.stack.type(this.L, at));
     return new ScriptError(`${this.where}: ${what} must be ${expected}, not ${found}`);
   }

@@ -9,7 +9,7 @@ import { LuaApiError } from './module.js';
 export type QueryTable = Map<string | number | bigint, string | QueryTable>;
 
 /** The largest index in each table, after which `[]` appends. */
-type Lasts = Map<QueryTable, number>;
+type LastIndexes = Map<QueryTable, number>;
 
 /** Limits for one query string, similar to PHP's max_input_vars and max_input_nesting_level. */
 export const MAX_QUERY_BYTES = 1024 * 1024;
@@ -44,7 +44,7 @@ export function* strSplit(text: Buffer, separator: Buffer): Generator<readonly [
 export function parseStr(text: string): QueryTable | LuaApiError {
   if (text.length > MAX_QUERY_BYTES) return new LuaApiError(`input exceeds ${MAX_QUERY_BYTES} bytes`);
   const root: QueryTable = new Map();
-  const lasts: Lasts = new Map();
+  const lastIndexes: LastIndexes = new Map();
   let variables = 0;
   for (const pair of text.split('&')) {
     if (pair === '') continue;
@@ -52,14 +52,14 @@ export function parseStr(text: string): QueryTable | LuaApiError {
     const equals = pair.indexOf('=');
     const [name = ''] = percentDecode(equals < 0 ? pair : pair.slice(0, equals), true).split('\0', 1);
     const value = equals < 0 ? '' : percentDecode(pair.slice(equals + 1), true);
-    const problem = place(root, lasts, name.replace(/^ +/, ''), value);
+    const problem = place(root, lastIndexes, name.replace(/^ +/, ''), value);
     if (problem !== null) return new LuaApiError(problem);
   }
   return root;
 }
 
 /** Stores a value under a name such as `c[k][]`. As in PHP, a name with nothing before its first bracket is skipped. */
-function place(root: QueryTable, lasts: Lasts, name: string, value: string): string | null {
+function place(root: QueryTable, lastIndexes: LastIndexes, name: string, value: string): string | null {
   const open = name.indexOf('[');
   const hasPath = open > 0 && name.indexOf(']', open) > 0;
   const first = (hasPath ? name.slice(0, open) : name).replace(/[. []/g, '_');
@@ -75,7 +75,7 @@ function place(root: QueryTable, lasts: Lasts, name: string, value: string): str
   if (path.length > MAX_NESTING) return `a name with more than ${MAX_NESTING} levels`;
   let table = root;
   for (let i = 0; i < path.length - 1; i++) {
-    const key = keyOf(path[i]!, table, lasts);
+    const key = keyOf(path[i]!, table, lastIndexes);
     let next = table.get(key);
     if (!(next instanceof Map)) {
       next = new Map();
@@ -83,20 +83,20 @@ function place(root: QueryTable, lasts: Lasts, name: string, value: string): str
     }
     table = next;
   }
-  table.set(keyOf(path[path.length - 1]!, table, lasts), value);
+  table.set(keyOf(path[path.length - 1]!, table, lastIndexes), value);
   return null;
 }
 
 /** Converts a path segment to a key. Indexes are 64-bit as in PHP, so those beyond 2^53 become bigints. */
-function keyOf(part: string, table: QueryTable, lasts: Lasts): string | number | bigint {
-  const last = lasts.get(table) ?? 0;
+function keyOf(part: string, table: QueryTable, lastIndexes: LastIndexes): string | number | bigint {
+  const last = lastIndexes.get(table) ?? 0;
   if (part !== '' && !/^(0|-?[1-9][0-9]{0,18})$/.test(part)) return part;
   const key = part === '' ? last + 1 : Number(part);
   if (!Number.isSafeInteger(key)) {
     const wide = BigInt(part || key);
     return BigInt.asIntN(64, wide) === wide ? wide : part;
   }
-  if (key > last) lasts.set(table, key);
+  if (key > last) lastIndexes.set(table, key);
   return key;
 }
 

@@ -1,11 +1,11 @@
 /** `mix.timer`. A timer belongs to the script version that created it and is canceled when that version is replaced. */
 import { setLongTimeout } from '../../runtime/timers.js';
 import { ScriptError, type Stack } from '../vm/stack.js';
-import type { MakeModule } from './module.js';
+import type { ModuleFactory } from './module.js';
 
 /** Maximum number of active timers per script. */
-const MOST_TIMERS = 10_000;
-const SHORTEST_MS = 1;
+const MAX_TIMERS = 10_000;
+const MIN_DELAY_MS = 1;
 
 interface Timer {
   readonly generation: number;
@@ -33,7 +33,7 @@ export class Timers {
     return this.timers.size;
   }
 
-  readonly module: MakeModule = () => ({
+  readonly module: ModuleFactory = () => ({
     functions: {
       'mix.timer.after': (L) => this.set(L, false),
       'mix.timer.every': (L) => this.set(L, true),
@@ -53,26 +53,26 @@ export class Timers {
     for (const id of this.timers.keys()) this.cancel(id);
   }
 
-  private set(L: number, again: boolean): number {
+  private set(L: number, repeats: boolean): number {
     const { stack } = this;
     const seconds = stack.checkNumber(L, 1);
     stack.lua.luaL_checktype(L, 2, 6);
     if (!(seconds >= 0)) {
-      const name = again ? 'every' : 'after';
+      const name = repeats ? 'every' : 'after';
       throw new ScriptError(`bad argument #1 to '${name}' (seconds must not be negative, got ${seconds})`);
     }
     const generation = this.generation();
     if (generation < this.current()) {
       return stack.pushFailure(L, 'cannot create a timer: this version of the script has been replaced');
     }
-    if (this.timers.size >= MOST_TIMERS) return stack.pushFailure(L, `more than ${MOST_TIMERS} timers`);
-    const ms = Math.max(SHORTEST_MS, seconds * 1000);
+    if (this.timers.size >= MAX_TIMERS) return stack.pushFailure(L, `more than ${MAX_TIMERS} timers`);
+    const ms = Math.max(MIN_DELAY_MS, seconds * 1000);
     const id = ++this.last;
     stack.pushValue(L, 2);
     const ref = stack.keep(L);
     const timer: Timer = { generation, ref, stop: () => {} };
     const wait = (): void => {
-      timer.stop = setLongTimeout(ms, again ? next : () => this.fire(id));
+      timer.stop = setLongTimeout(ms, repeats ? next : () => this.fire(id));
     };
     const next = (): void => {
       wait();
@@ -96,7 +96,7 @@ export class Timers {
     if (timer === undefined) return false;
     timer.stop();
     this.timers.delete(id);
-    this.stack.release(this.L, timer.ref);
+    this.stack.unref(this.L, timer.ref);
     return true;
   }
 }

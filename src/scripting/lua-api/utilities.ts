@@ -2,7 +2,7 @@
 import { LUA_TYPE, ScriptError, type Stack } from '../vm/stack.js';
 import { base64Decode, base64Encode } from './base64.js';
 import { digest, hmacSha256, toHex, uuid } from './hash.js';
-import type { HostFunction, MakeModule } from './module.js';
+import type { HostFunction, ModuleFactory } from './module.js';
 import { LuaApiError } from './module.js';
 import type { PackValue } from './php-format.js';
 import { phpPack } from './php-pack.js';
@@ -13,12 +13,12 @@ import { parseUrl, queryOf } from './url.js';
 
 type Functions = Record<string, HostFunction>;
 
-export const pure: MakeModule = ({ stack }) => ({
+export const pure: ModuleFactory = ({ stack }) => ({
   functions: { ...digests(stack), ...codecs(stack), ...texts(stack) },
 });
 
 /** Pushes a result, or nil and an error. */
-function answer(stack: Stack, L: number, result: TableValue | LuaApiError): number {
+function pushResult(stack: Stack, L: number, result: TableValue | LuaApiError): number {
   if (result instanceof LuaApiError) return stack.pushFailure(L, result.error);
   pushTable(stack, L, result);
   return 1;
@@ -27,30 +27,30 @@ function answer(stack: Stack, L: number, result: TableValue | LuaApiError): numb
 function digests(stack: Stack): Functions {
   const bytes = (L: number) => stack.checkBytes(L, 1);
   return {
-    'mix.md5': (L) => answer(stack, L, toHex(digest('md5', bytes(L)))),
-    'mix.md5_bin': (L) => answer(stack, L, digest('md5', bytes(L))),
-    'mix.sha1': (L) => answer(stack, L, toHex(digest('sha1', bytes(L)))),
-    'mix.sha1_bin': (L) => answer(stack, L, digest('sha1', bytes(L))),
-    'mix.sha256': (L) => answer(stack, L, toHex(digest('sha256', bytes(L)))),
-    'mix.hmac_sha256': (L) => answer(stack, L, toHex(hmacSha256(stack.copyBytes(L, 1), stack.checkBytes(L, 2)))),
-    'mix.uuid': (L) => answer(stack, L, uuid()),
-    'mix.now_ms': (L) => answer(stack, L, BigInt(Date.now())),
+    'mix.md5': (L) => pushResult(stack, L, toHex(digest('md5', bytes(L)))),
+    'mix.md5_bin': (L) => pushResult(stack, L, digest('md5', bytes(L))),
+    'mix.sha1': (L) => pushResult(stack, L, toHex(digest('sha1', bytes(L)))),
+    'mix.sha1_bin': (L) => pushResult(stack, L, digest('sha1', bytes(L))),
+    'mix.sha256': (L) => pushResult(stack, L, toHex(digest('sha256', bytes(L)))),
+    'mix.hmac_sha256': (L) => pushResult(stack, L, toHex(hmacSha256(stack.copyBytes(L, 1), stack.checkBytes(L, 2)))),
+    'mix.uuid': (L) => pushResult(stack, L, uuid()),
+    'mix.now_ms': (L) => pushResult(stack, L, BigInt(Date.now())),
   };
 }
 
 function codecs(stack: Stack): Functions {
   return {
-    'mix.base64_encode': (L) => answer(stack, L, base64Encode(stack.checkBytes(L, 1))),
-    'mix.base64_decode': (L) => answer(stack, L, base64Decode(stack.checkBytes(L, 1))),
+    'mix.base64_encode': (L) => pushResult(stack, L, base64Encode(stack.checkBytes(L, 1))),
+    'mix.base64_decode': (L) => pushResult(stack, L, base64Decode(stack.checkBytes(L, 1))),
     'mix.php_pack'(L) {
       const format = stack.checkBytes(L, 1).toString('latin1');
       const values: PackValue[] = [];
       for (let at = 2; at <= stack.getTop(L); at++) values.push(packValue(stack, L, at));
-      return answer(stack, L, phpPack(format, values));
+      return pushResult(stack, L, phpPack(format, values));
     },
     'mix.php_unpack'(L) {
       const format = stack.checkBytes(L, 1).toString('latin1');
-      return answer(stack, L, phpUnpack(format, stack.copyBytes(L, 2)));
+      return pushResult(stack, L, phpUnpack(format, stack.copyBytes(L, 2)));
     },
     'mix.bytes_tostring'(L) {
       stack.checkTable(L, 1);
@@ -66,7 +66,7 @@ function codecs(stack: Stack): Functions {
         out[i] = byte;
         stack.setTop(L, 1);
       }
-      return answer(stack, L, out);
+      return pushResult(stack, L, out);
     },
   };
 }
@@ -86,7 +86,7 @@ function texts(stack: Stack): Functions {
   const latin1 = (L: number) => stack.checkBytes(L, 1).toString('latin1');
   const parts: HostFunction = (L) => {
     const url = parseUrl(latin1(L));
-    return answer(stack, L, url instanceof LuaApiError ? url : new Map(Object.entries(url)));
+    return pushResult(stack, L, url instanceof LuaApiError ? url : new Map(Object.entries(url)));
   };
   return {
     'mix.str_split'(L) {
@@ -100,10 +100,10 @@ function texts(stack: Stack): Functions {
         stack.pushLString(L, pointer + from, to - from);
         stack.rawSetI(L, -2, BigInt(++count));
       }
-      stack.keepEmptyArray(L);
+      stack.markAsArray(L);
       return 1;
     },
-    'mix.parse_str': (L) => answer(stack, L, parseStr(queryOf(latin1(L)))),
+    'mix.parse_str': (L) => pushResult(stack, L, parseStr(queryOf(latin1(L)))),
     'mix.parse_url': parts,
     'mix.url_parse': parts,
   };

@@ -109,7 +109,9 @@ end
 function string.format(text, ...)
   for i = 1, select("#", ...) do
     local value = select(i, ...)
-    if has_fraction(value) or type(value) == "string" and has_fraction(tonumber(value)) then return format_truncated(text, ...) end
+    if has_fraction(value) or type(value) == "string" and has_fraction(tonumber(value)) then
+      return format_truncated(text, ...)
+    end
   end
   return format(text, ...)
 end
@@ -124,7 +126,9 @@ local cached_replacement, cached_escaped
 
 function string.gsub(s, pattern, replacement, limit)
   if type(replacement) == "string" then
-    if replacement ~= cached_replacement then cached_replacement, cached_escaped = replacement, gsub(replacement, "%%(.?)", escape_percent) end
+    if replacement ~= cached_replacement then
+      cached_replacement, cached_escaped = replacement, gsub(replacement, "%%(.?)", escape_percent)
+    end
     replacement = cached_escaped
   end
   return gsub(s, pattern, replacement, limit)
@@ -202,7 +206,9 @@ end
 local function less_or_equal(a, b) return (b < a) == false end
 
 function globals.setmetatable(t, meta)
-  if type(meta) == "table" and rawget(meta, "__lt") ~= nil and rawget(meta, "__le") == nil then rawset(meta, "__le", less_or_equal) end
+  if type(meta) == "table" and rawget(meta, "__lt") ~= nil and rawget(meta, "__le") == nil then
+    rawset(meta, "__le", less_or_equal)
+  end
   return setmetatable(t, meta)
 end
 

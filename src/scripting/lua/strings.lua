@@ -51,7 +51,8 @@ local function analyze(p)
   end
   cache_bytes = cache_bytes + 100 + #p
   if cache_bytes > MAX_CACHE_BYTES then native_limit, unchecked_limit, cache_bytes = {}, {}, 100 + #p end
-  native_limit[p], unchecked_limit[p] = max_subject_length(STEPS / branches, repetitions), max_subject_length(FEW_STEPS / branches, repetitions)
+  native_limit[p] = max_subject_length(STEPS / branches, repetitions)
+  unchecked_limit[p] = max_subject_length(FEW_STEPS / branches, repetitions)
 end
 
 local function is_quick(s, p)
@@ -135,7 +136,9 @@ end
 local function slow_gsub(s, p, repl, limit)
   local kind = type(repl)
   if kind == "number" then repl, kind = tostring(repl), "string" end
-  if kind ~= "string" and kind ~= "table" and kind ~= "function" then bad_argument(3, "gsub", "string/function/table", repl) end
+  if kind ~= "string" and kind ~= "table" and kind ~= "function" then
+    bad_argument(3, "gsub", "string/function/table", repl)
+  end
   local anchored = byte(p, 1) == 94
   if anchored then p = sub(p, 2) end
   local parts, count, from, last, copied = {}, 0, 1, 0, 1

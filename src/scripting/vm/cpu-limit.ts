@@ -16,12 +16,12 @@ const PERIOD = 1000;
  * The clock is also checked after this many coroutine switches, because a short coroutine never reaches its own hook
  * count.
  */
-const ENTERED_PER_LOOK = 64;
-const SHORTEST_PERIOD = 20;
+const SWITCHES_PER_CHECK = 64;
+const MIN_PERIOD = 20;
 /** Maximum number of stripped runtime frames between a host function and the script line that called it. */
 const LEVELS = 5;
 /** Approximate number of bytes that instructions may process between clock checks. */
-const BYTES_PER_LOOK = 200_000_000;
+const BYTES_PER_CHECK = 200_000_000;
 
 export class CpuLimit {
   /** The running thread: either the callback's own, or a coroutine that its script resumed. */
@@ -61,20 +61,20 @@ export class CpuLimit {
   }
 
   /** Restores the normal hook period on a thread. */
-  calm(L: number): void {
+  resetHook(L: number): void {
     this.stack.lua.lua_sethook(L, this.hook, MASK_COUNT, this.period);
   }
 
   /** Called by Lua between instructions of `L`. */
   onHook(L: number): void {
-    if (this.stopping || this.over()) this.stop(L);
-    else if (this.stack.lua.lua_gethookcount(L) !== this.period) this.calm(L);
+    if (this.stopping || this.isExpired()) this.stop(L);
+    else if (this.stack.lua.lua_gethookcount(L) !== this.period) this.resetHook(L);
   }
 
   /** Checks the limit before a potentially slow native call. Throws if the time is up. */
   tick(): void {
-    if (this.stopping || this.over()) {
-      this.pass(this.running);
+    if (this.stopping || this.isExpired()) {
+      this.markStopping(this.running);
       this.enter(this.running);
       throw new ScriptError(this.text());
     }
@@ -85,7 +85,7 @@ export class CpuLimit {
     this.running = L;
     this.stack.heap()[L + ALLOW_HOOK_OFFSET] = 1;
     // Stopping a callback stops all of its coroutines.
-    if (this.stopping || (++this.entered % ENTERED_PER_LOOK === 0 && this.over())) this.stopSoon();
+    if (this.stopping || (++this.entered % SWITCHES_PER_CHECK === 0 && this.isExpired())) this.stopSoon();
   }
 
   /**
@@ -93,7 +93,7 @@ export class CpuLimit {
    * retry.
    */
   onRefused(): void {
-    if (this.running !== 0 && (this.stopping || this.over())) this.stopSoon();
+    if (this.running !== 0 && (this.stopping || this.isExpired())) this.stopSoon();
   }
 
   /**
@@ -103,10 +103,10 @@ export class CpuLimit {
   onLarge(oldBytes: number, newBytes: number): void {
     const before = oldBytes >= LARGE_BLOCK_BYTES ? oldBytes : 0;
     this.largeBytes = Math.max(0, this.largeBytes - before + (newBytes >= LARGE_BLOCK_BYTES ? newBytes : 0));
-    this.period = Math.max(SHORTEST_PERIOD, Math.min(PERIOD, Math.floor(BYTES_PER_LOOK / this.largeBytes)));
+    this.period = Math.max(MIN_PERIOD, Math.min(PERIOD, Math.floor(BYTES_PER_CHECK / this.largeBytes)));
     if (newBytes <= before || this.running === 0) return;
-    if (this.stopping || this.over()) this.stopSoon();
-    else if (this.period < PERIOD) this.calm(this.running);
+    if (this.stopping || this.isExpired()) this.stopSoon();
+    else if (this.period < PERIOD) this.resetHook(this.running);
   }
 
   /** True if the VM holds no large strings, so that thousands of comparisons are fast. */
@@ -117,7 +117,7 @@ export class CpuLimit {
   /**
    * Returns true if the deadline has passed. Outside a callback, only the runtime's own code runs, and it has no limit.
    */
-  private over(): boolean {
+  private isExpired(): boolean {
     if (this.running === 0) return false;
     const now = performance.now();
     if (this.deadline === 0) this.deadline = now + this.limitMs;
@@ -130,7 +130,7 @@ export class CpuLimit {
   }
 
   private stop(L: number): void {
-    this.pass(L);
+    this.markStopping(L);
     const { lua } = this.stack;
     lua.lua_sethook(L, this.hook, MASK_COUNT, 1);
     this.stack.pushText(L, this.reason);
@@ -138,14 +138,14 @@ export class CpuLimit {
   }
 
   /** Marks the callback as stopping and records the position at which it first exceeded the limit. */
-  private pass(L: number): void {
+  private markStopping(L: number): void {
     if (this.stopping) return;
     this.stopping = true;
-    this.reason = this.place(L) + this.text();
+    this.reason = this.position(L) + this.text();
   }
 
   /** Returns "file:line: " for the innermost script frame on `L`. */
-  private place(L: number): string {
+  private position(L: number): string {
     const { lua } = this.stack;
     let place = '';
     for (let level = 0; level < LEVELS && place === ''; level++) {

@@ -8,20 +8,22 @@
  * This file handles those escapes, and adds a hint to errors that the wrong dialect probably caused.
  */
 import type { LuaConfig } from '../../config/schema.js';
-import { QUIET } from '../api-usage-scanner.js';
+import { COMMENT_OR_STRING } from '../api-usage-scanner.js';
 
 export type Dialect = LuaConfig['dialect'];
 
 /** Matches Lua 5.4's errors for unknown escapes. Lua 5.1 ignores the backslash in such an escape. */
-export const IDLE_BACKSLASH = /invalid escape sequence|hexadecimal digit expected|missing '\{'/;
+export const UNKNOWN_ESCAPE = /invalid escape sequence|hexadecimal digit expected|missing '\{'/;
 const BACKSLASH = /(\\(?:x[\da-fA-F]{2}|u\{|[abfnrtvz\\"'\r\n\d]))|\\/g;
 
-export function withoutIdleBackslashes(text: Buffer): Buffer {
+export function withoutUnknownEscapes(text: Buffer): Buffer {
   const isText = /^["']/;
-  const better = text
+  const rewritten = text
     .toString('latin1')
-    .replace(QUIET, (quiet) => (isText.test(quiet) ? quiet.replace(BACKSLASH, (_, kept = '') => kept) : quiet));
-  return Buffer.from(better, 'latin1');
+    .replace(COMMENT_OR_STRING, (token) =>
+      isText.test(token) ? token.replace(BACKSLASH, (_, validEscape = '') => validEscape) : token,
+    );
+  return Buffer.from(rewritten, 'latin1');
 }
 
 /** Names that exist only in the `connmix` dialect, as they appear in Lua's error messages. */

@@ -11,16 +11,16 @@
 const CALL = /(41fa2420..41106a10)ee04/g;
 const FD_READ = '8b00';
 const LOOKS_LIKE_INTEGER = Buffer.from('-0123456789\0').toString('hex');
-const NOTHING_LIKE_IT = '01'.repeat(11);
+const NEVER_MATCHES = '01'.repeat(11);
 
 /** Returns the binary patched to call `writeFloat`. Throws if it is not the expected build. */
-export function withOwnFloats(build: Buffer): Buffer {
+export function patchFloatFormatting(build: Buffer): Buffer {
   const code = build.toString('hex');
   if (code.match(CALL)?.length !== 2 || code.split(LOOKS_LIKE_INTEGER).length !== 2)
     throw new Error(
       "lua.dialect: connmix is not supported with this build of wasmoon; reinstall lumesh's dependencies",
     );
-  return Buffer.from(code.replace(CALL, `$1${FD_READ}`).replace(LOOKS_LIKE_INTEGER, `${NOTHING_LIKE_IT}00`), 'hex');
+  return Buffer.from(code.replace(CALL, `$1${FD_READ}`).replace(LOOKS_LIKE_INTEGER, `${NEVER_MATCHES}00`), 'hex');
 }
 
 /** Replaces snprintf(text, size, "%.14g", &value). Writes at most 25 characters and returns their number. */

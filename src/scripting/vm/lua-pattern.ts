@@ -8,7 +8,7 @@ import { ScriptError } from './stack.js';
 const MAX_CAPTURES = 32;
 /** Maximum recursion depth, as in Lua's matcher. */
 const MAX_DEPTH = 200;
-const STEPS_PER_LOOK = 4096;
+const STEPS_PER_CHECK = 4096;
 
 const CAPTURE_OPEN = -1;
 const CAPTURE_POSITION = -2;
@@ -25,13 +25,13 @@ export class LuaPattern {
   readonly lengths = new Int32Array(MAX_CAPTURES);
   level = 0;
   private depth = 0;
-  private behind = 0;
+  private nextPatternIndex = 0;
   private steps = 0;
 
   constructor(
     private readonly subject: Uint8Array,
     private readonly pattern: Uint8Array,
-    private readonly look: () => void,
+    private readonly checkLimit: () => void,
   ) {}
 
   match(from: number, patternFrom: number): number {
@@ -51,7 +51,7 @@ export class LuaPattern {
     let p = patternFrom;
     let found = -1;
     for (;;) {
-      if (++this.steps % STEPS_PER_LOOK === 0) this.look();
+      if (++this.steps % STEPS_PER_CHECK === 0) this.checkLimit();
       if (p === pattern.length) {
         found = s;
         break;
@@ -75,7 +75,7 @@ export class LuaPattern {
         if (after === -1) break;
         if (after !== NOT_SPECIAL) {
           s = after;
-          p = this.behind;
+          p = this.nextPatternIndex;
           continue;
         }
       }
@@ -115,19 +115,21 @@ export class LuaPattern {
     const { subject, pattern } = this;
     const letter = pattern[p + 1];
     if (letter === LETTER_B) {
-      this.behind = p + 4;
+      this.nextPatternIndex = p + 4;
       return this.balance(s, p + 2);
     }
     if (letter === LETTER_F) {
       const set = p + 2;
       if (pattern[set] !== SET) throw new ScriptError("missing '[' after '%f' in pattern");
-      this.behind = this.itemEnd(set);
+      this.nextPatternIndex = this.itemEnd(set);
       const before = s === 0 ? 0 : subject[s - 1];
       const here = s === subject.length ? 0 : subject[s];
-      return !this.inSet(before, set, this.behind - 1) && this.inSet(here, set, this.behind - 1) ? s : -1;
+      return !this.inSet(before, set, this.nextPatternIndex - 1) && this.inSet(here, set, this.nextPatternIndex - 1)
+        ? s
+        : -1;
     }
     if (letter >= DIGIT_0 && letter <= DIGIT_9) {
-      this.behind = p + 2;
+      this.nextPatternIndex = p + 2;
       return this.backReference(s, letter);
     }
     return NOT_SPECIAL;
@@ -137,7 +139,7 @@ export class LuaPattern {
     let count = 0;
     while (this.single(s + count, p, end)) {
       count++;
-      if (++this.steps % STEPS_PER_LOOK === 0) this.look();
+      if (++this.steps % STEPS_PER_CHECK === 0) this.checkLimit();
     }
     for (; count >= 0; count--) {
       const found = this.at(s + count, end + 1);
@@ -181,7 +183,7 @@ export class LuaPattern {
     const [begin, end] = [pattern[p], pattern[p + 1]];
     let nested = 1;
     for (let i = s + 1; i < subject.length; i++) {
-      if (++this.steps % STEPS_PER_LOOK === 0) this.look();
+      if (++this.steps % STEPS_PER_CHECK === 0) this.checkLimit();
       if (subject[i] === end) {
         if (--nested === 0) return i + 1;
       } else if (subject[i] === begin) nested++;
@@ -292,20 +294,20 @@ function classOf(c: number, lower: number): boolean | undefined {
 }
 
 /** Returns the first index of `wanted` at or after `from`, or -1. Uses Knuth-Morris-Pratt, so the time is linear. */
-export function indexOf(subject: Uint8Array, wanted: Uint8Array, from: number, look: () => void): number {
+export function indexOf(subject: Uint8Array, wanted: Uint8Array, from: number, checkLimit: () => void): number {
   if (wanted.length === 0) return from;
   const back = new Int32Array(wanted.length);
   for (let i = 1, k = 0; i < wanted.length; i++) {
     while (k > 0 && wanted[i] !== wanted[k]) k = back[k - 1];
     if (wanted[i] === wanted[k]) k++;
     back[i] = k;
-    if (i % STEPS_PER_LOOK === 0) look();
+    if (i % STEPS_PER_CHECK === 0) checkLimit();
   }
   for (let i = from, k = 0; i < subject.length; i++) {
     while (k > 0 && subject[i] !== wanted[k]) k = back[k - 1];
     if (subject[i] === wanted[k]) k++;
     if (k === wanted.length) return i - k + 1;
-    if (i % STEPS_PER_LOOK === 0) look();
+    if (i % STEPS_PER_CHECK === 0) checkLimit();
   }
   return -1;
 }

@@ -25,7 +25,7 @@ export const LUA_TYPE = {
 export const REGISTRY = -1001000;
 
 /** The scratch buffer stays allocated up to this size. */
-const KEPT_SCRATCH_BYTES = 65536;
+const SCRATCH_BYTES = 65536;
 /** Up to this length, copying text with a JavaScript loop is faster than a native call. */
 const SHORT = 24;
 
@@ -73,7 +73,7 @@ export class Stack {
   /** Address for the output parameters of Lua API calls. */
   private readonly out: number;
   private scratch: number;
-  private scratchBytes = KEPT_SCRATCH_BYTES;
+  private scratchBytes = SCRATCH_BYTES;
   private emptyArrayMetatable = 0;
 
   constructor(readonly lua: LuaExports) {
@@ -96,7 +96,7 @@ export class Stack {
     this.toPointer = lua.lua_topointer;
     this.next = lua.lua_next;
     this.out = lua.malloc(16);
-    this.scratch = lua.malloc(KEPT_SCRATCH_BYTES);
+    this.scratch = lua.malloc(SCRATCH_BYTES);
   }
 
   /** Returns a view of VM memory, which is valid until the next call that may allocate. */
@@ -133,13 +133,13 @@ export class Stack {
   }
 
   /** Returns a borrowed view of VM memory. A Uint8Array is cheaper to create than a Buffer. */
-  lend(pointer: number, length: number): Uint8Array {
+  borrow(pointer: number, length: number): Uint8Array {
     return new Uint8Array(this.heap().buffer, pointer, length);
   }
   /** Returns a borrowed view of a string argument. Raises "bad argument" for other types. */
   checkView(L: number, at: number): Uint8Array {
     const pointer = this.lua.luaL_checklstring(L, at, this.out);
-    return this.lend(pointer, this.lastLength());
+    return this.borrow(pointer, this.lastLength());
   }
   /** Like checkView, but returns a Buffer. */
   checkBytes(L: number, at: number): Buffer {
@@ -215,17 +215,17 @@ export class Stack {
 
   /** Pushes `length` bytes as a string. */
   pushBytes(L: number, bytes: Uint8Array, length: number = bytes.length): void {
-    const pointer = this.room(length);
+    const pointer = this.reserveScratch(length);
     this.heap().set(length === bytes.length ? bytes : bytes.subarray(0, length), pointer);
     this.lua.lua_pushlstring(L, pointer, length);
-    this.tidy();
+    this.trimScratch();
   }
   /** Pushes text as UTF-8. */
   pushText(L: number, text: string): void {
-    const pointer = this.room(text.length * 3);
+    const pointer = this.reserveScratch(text.length * 3);
     const length = this.write(text, pointer);
     this.lua.lua_pushlstring(L, pointer, length);
-    this.tidy();
+    this.trimScratch();
   }
   /** Pushes text, or nil for null. Returns 1, the number of results. */
   pushTextOrNil(L: number, text: string | null): 1 {
@@ -260,10 +260,10 @@ export class Stack {
   /** Pushes a new table with space for `length` values. It encodes as `[]` while it is empty. */
   createList(L: number, length: number): void {
     this.lua.lua_createtable(L, length, 0);
-    this.keepEmptyArray(L);
+    this.markAsArray(L);
   }
   /** Marks the table at the top of the stack so that it encodes as `[]` while it is empty. */
-  keepEmptyArray(L: number): void {
+  markAsArray(L: number): void {
     if (this.emptyArrayMetatable === 0) {
       this.lua.lua_createtable(L, 0, 1);
       // sandbox.lua recognizes the metatable by this field.
@@ -311,13 +311,13 @@ export class Stack {
   pushKept(L: number, ref: number): void {
     this.lua.lua_rawgeti(L, REGISTRY, BigInt(ref));
   }
-  release(L: number, ref: number): void {
+  unref(L: number, ref: number): void {
     this.lua.luaL_unref(L, REGISTRY, ref);
   }
 
   /** Copies text to the scratch buffer as a NUL-terminated string, which is valid until the next push. */
   cString(text: string): number {
-    const pointer = this.room(text.length * 3 + 1);
+    const pointer = this.reserveScratch(text.length * 3 + 1);
     this.heap()[pointer + this.write(text, pointer)] = 0;
     return pointer;
   }
@@ -334,7 +334,7 @@ export class Stack {
   }
 
   /** Returns a scratch buffer of at least `bytes` bytes. */
-  private room(bytes: number): number {
+  private reserveScratch(bytes: number): number {
     if (bytes > this.scratchBytes) {
       this.lua.free(this.scratch);
       this.scratch = this.lua.malloc(bytes);
@@ -346,13 +346,13 @@ export class Stack {
     }
     return this.scratch;
   }
-  private tidy(): void {
-    if (this.scratchBytes > KEPT_SCRATCH_BYTES) this.shrink();
+  private trimScratch(): void {
+    if (this.scratchBytes > SCRATCH_BYTES) this.shrink();
   }
   private shrink(): void {
     if (this.scratch !== 0) this.lua.free(this.scratch);
-    this.scratch = this.lua.malloc(KEPT_SCRATCH_BYTES);
-    this.scratchBytes = KEPT_SCRATCH_BYTES;
+    this.scratch = this.lua.malloc(SCRATCH_BYTES);
+    this.scratchBytes = SCRATCH_BYTES;
   }
 }
 

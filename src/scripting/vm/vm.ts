@@ -19,8 +19,8 @@ export interface VmOptions {
 const LIBRARIES = ['coroutine', 'debug', 'math', 'string', 'table', 'utf8'] as const;
 
 /** The VM counts as nearly full above this fraction of its memory limit. */
-const CROWDED = 7 / 8;
-const MOST_PATIENCE = 256;
+const NEARLY_FULL = 7 / 8;
+const MAX_SKIPPED_CHECKS = 256;
 
 export class Vm {
   readonly stack: Stack;
@@ -31,11 +31,11 @@ export class Vm {
   private stripper = 0;
   private collector = 0;
   /** True if an allocation has failed since the last full collection between callbacks. */
-  isShort = false;
+  isOutOfMemory = false;
   private collectAbove: number;
   /** Backoff for a nearly full VM: checks skipped since the last collection, and how many to skip before the next. */
-  private passedOver = 0;
-  private patience = 1;
+  private skippedChecks = 0;
+  private checksToSkip = 1;
 
   private constructor(
     readonly wasm: Wasm,
@@ -66,7 +66,7 @@ export class Vm {
         memoryBytes,
         large: (oldBytes, newBytes) => cpu.onLarge(oldBytes, newBytes),
         refused() {
-          if (vm !== undefined) vm.isShort = true;
+          if (vm !== undefined) vm.isOutOfMemory = true;
           cpu.onRefused();
         },
       },
@@ -137,30 +137,30 @@ export class Vm {
    * limit, and its emergency collection does not cover thread stacks or long string buffers. Without this, a VM full of
    * garbage would fail every callback. If the VM stays nearly full, collections back off exponentially.
    */
-  relieve(): void {
-    if (this.cpu.running !== 0 || !(this.isShort || this.wasm.used() > this.collectAbove || this.isDue())) return;
+  collectIfNeeded(): void {
+    if (this.cpu.running !== 0 || !(this.isOutOfMemory || this.wasm.used() > this.collectAbove || this.isDue())) return;
     this.stack.pushKept(this.L, this.collector);
     this.call(this.L, 0, 0);
-    this.isShort = false;
+    this.isOutOfMemory = false;
     // Set the threshold halfway to the limit, so that a VM with much live data is not collected constantly.
     this.collectAbove = (this.wasm.used() + this.memoryLimitBytes) / 2;
-    this.passedOver = 0;
-    this.patience = this.isCrowded ? Math.min(this.patience * 2, MOST_PATIENCE) : 1;
+    this.skippedChecks = 0;
+    this.checksToSkip = this.isNearlyFull ? Math.min(this.checksToSkip * 2, MAX_SKIPPED_CHECKS) : 1;
   }
 
-  private get isCrowded(): boolean {
-    return this.wasm.used() > this.memoryLimitBytes * CROWDED;
+  private get isNearlyFull(): boolean {
+    return this.wasm.used() > this.memoryLimitBytes * NEARLY_FULL;
   }
 
   private isDue(): boolean {
-    return this.isCrowded && ++this.passedOver > this.patience;
+    return this.isNearlyFull && ++this.skippedChecks > this.checksToSkip;
   }
 
   /** Compiles Lua source and pushes the function, or returns the syntax error. */
   compile(L: number, text: Uint8Array, chunkName: string): string | null {
     const { lua } = this.stack;
-    const mode = this.keepText('t');
-    const name = this.keepText(chunkName);
+    const mode = this.allocateText('t');
+    const name = this.allocateText(chunkName);
     const source = lua.malloc(text.length + 1);
     try {
       if (source === 0) return `${chunkName}: not enough memory`;
@@ -244,7 +244,7 @@ export class Vm {
     this.stripper = this.stack.keep(this.L);
   }
 
-  private keepText(text: string): number {
+  private allocateText(text: string): number {
     const bytes = Buffer.from(`${text}\0`);
     const pointer = this.stack.lua.malloc(bytes.length);
     if (pointer === 0) throw new ScriptError('not enough memory');

@@ -11,7 +11,7 @@ import { readFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';
 import type { Dialect } from './dialect.js';
 import { wasmFile } from './files.js';
-import { withOwnFloats, writeFloat } from './floats.js';
+import { patchFloatFormatting, writeFloat } from './floats.js';
 
 /** The exports of the Lua build that lumesh uses. Pointers are numbers, and Lua integers are BigInts. */
 export interface LuaExports {
@@ -20,7 +20,7 @@ export interface LuaExports {
   stackRestore(pointer: number): void;
   malloc(size: number): number;
   free(pointer: number): void;
-  lua_newstate(allocate: number, own: number): number;
+  lua_newstate(allocate: number, userData: number): number;
   lua_newthread(L: number): number;
   lua_resetthread(L: number, from: number): number;
   lua_gettop(L: number): number;
@@ -159,11 +159,11 @@ export async function loadWasm(limits: WasmLimits, dialect: Dialect): Promise<Wa
   const build = () => readFile(createRequire(import.meta.url).resolve('wasmoon/dist/glue.wasm'));
   if (dialect === 'connmix')
     connmix ??= build()
-      .then(withOwnFloats)
+      .then(patchFloatFormatting)
       .then((bytes) => WebAssembly.compile(bytes));
   else plain ??= build().then((bytes) => WebAssembly.compile(bytes));
-  const most = { bytes: limits.memoryBytes };
-  const instance = await instantiateLua(await (dialect === 'connmix' ? connmix : plain)!, most);
+  const budget = { bytes: limits.memoryBytes };
+  const instance = await instantiateLua(await (dialect === 'connmix' ? connmix : plain)!, budget);
   const exports = instance.exports as unknown as LuaExports & Runtime;
   exports.emscripten_stack_init();
   exports.__wasm_call_ctors();
@@ -182,7 +182,7 @@ export async function loadWasm(limits: WasmLimits, dialect: Dialect): Promise<Wa
     limit: { value: number };
     lists: { value: number };
   };
-  limit.value = most.bytes;
+  limit.value = budget.bytes;
   lists.value = exports.malloc(LISTS_BYTES);
   Buffer.from(exports.memory.buffer).fill(0, lists.value, lists.value + LISTS_BYTES);
   const table = exports.__indirect_function_table;
@@ -196,11 +196,11 @@ export async function loadWasm(limits: WasmLimits, dialect: Dialect): Promise<Wa
     lua: exports,
     used: () => used.value >>> 0,
     withSpare(run) {
-      limit.value = most.bytes = limits.memoryBytes + SPARE_BYTES;
+      limit.value = budget.bytes = limits.memoryBytes + SPARE_BYTES;
       try {
         run();
       } finally {
-        limit.value = most.bytes = limits.memoryBytes;
+        limit.value = budget.bytes = limits.memoryBytes;
       }
     },
     allocator: pointerOf(allocate),
@@ -212,7 +212,7 @@ export async function loadWasm(limits: WasmLimits, dialect: Dialect): Promise<Wa
 
 async function instantiateLua(
   module: WebAssembly.Module,
-  most: { readonly bytes: number },
+  budget: { readonly bytes: number },
 ): Promise<WebAssembly.Instance> {
   const absent = (name: string) => () => {
     throw new Error(`the Lua build called the unavailable import ${name}`);
@@ -254,7 +254,7 @@ async function instantiateLua(
     emscripten_date_now: () => randomInt(2 ** 47),
     emscripten_resize_heap(bytes: number): number {
       const now = runtime.memory.buffer.byteLength;
-      const end = Math.max(now, most.bytes + OVERHEAD_BYTES);
+      const end = Math.max(now, budget.bytes + OVERHEAD_BYTES);
       if (bytes >>> 0 > end) return 0;
       const pages = Math.ceil((Math.min(end, Math.max(bytes >>> 0, now * 1.2)) - now) / PAGE_BYTES);
       try {

@@ -1,6 +1,6 @@
 /** A minimal VM for testing the Lua API. It registers modules and runs chunks as coroutines, without the sandbox. */
 import type { Log } from '../../../src/core/ports.js';
-import type { HostFunction, MakeModule, PushResults } from '../../../src/scripting/lua-api/module.js';
+import type { HostFunction, ModuleFactory, PushResults } from '../../../src/scripting/lua-api/module.js';
 import { luaFile } from '../../../src/scripting/vm/files.js';
 import { ScriptError, Stack } from '../../../src/scripting/vm/stack.js';
 import { loadWasm } from '../../../src/scripting/vm/wasm.js';
@@ -22,7 +22,7 @@ export class BareVm {
     this.counts = wasm.lua.malloc(4);
   }
 
-  static async open(...modules: MakeModule[]): Promise<BareVm> {
+  static async open(...modules: ModuleFactory[]): Promise<BareVm> {
     const wasm = await loadWasm({ memoryBytes: 256 * 1024 * 1024, large() {}, refused() {} }, 'lua54');
     const { lua } = wasm;
     const stack = new Stack(lua);
@@ -63,7 +63,7 @@ export class BareVm {
       if (status !== 0) throw new Error(stack.describe(co, -1));
       return Array.from({ length: stack.getTop(co) }, (_, i) => this.read(co, i + 1));
     } finally {
-      stack.release(L, kept);
+      stack.unref(L, kept);
     }
   }
 
@@ -76,7 +76,7 @@ export class BareVm {
     for (const close of this.closers) close();
   }
 
-  private add(make: MakeModule): void {
+  private add(make: ModuleFactory): void {
     const { stack, lines } = this;
     const note = (message: string) => void lines.push(message);
     const log: Log = { debug: note, info: note, warn: note, error: note };
@@ -115,7 +115,7 @@ export class BareVm {
     this.load(co, code, '=start');
     push(co);
     if (lua.lua_resume(co, 0, 1, this.counts) !== 0) throw new Error(stack.describe(co, -1));
-    stack.release(L, kept);
+    stack.unref(L, kept);
   }
 
   private pushFunction(L: number, fn: HostFunction): void {

@@ -1,6 +1,6 @@
 /** Tests that a Lua API call that exceeds the memory limit raises a script error and leaves the VM usable. */
 import t from 'tap';
-import { lab, RUN_ENTRY } from '../lab.js';
+import { loadScript, RUN_ENTRY } from '../lab.js';
 
 const CALLS: Readonly<Record<string, string>> = {
   'decoding a wide array': 'return #mix.json_decode("[" .. string.rep("0,", 900000) .. "0]")',
@@ -15,7 +15,7 @@ const CALLS: Readonly<Record<string, string>> = {
 
 for (const [name, code] of Object.entries(CALLS)) {
   t.test(`Memory limit: ${name} fails and leaves the VM usable`, async (t) => {
-    const { run, host } = await lab(t, RUN_ENTRY, { memoryLimitMb: 8, cpuLimitMs: 60_000 });
+    const { run, host } = await loadScript(t, RUN_ENTRY, { memoryLimitMb: 8, cpuLimitMs: 60_000 });
     for (let i = 0; i < 3; i++) {
       t.match(run(code), /^error: .*(not enough memory|attempt to get length of a nil value)/);
       t.equal(run('return mix.json_encode(mix.json_decode("[1,{}]"))'), '[1,{}]');

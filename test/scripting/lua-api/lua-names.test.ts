@@ -1,10 +1,10 @@
 /** Tests the parts of the API that are written in Lua: the Lua 5.1 functions, `bit` and `print`. */
 import t from 'tap';
-import { inLua } from '../../../src/scripting/lua-api/index.js';
+import { luaModule } from '../../../src/scripting/lua-api/index.js';
 import { print } from '../../../src/scripting/lua-api/log.js';
 import { BareVm } from './bare-vm.js';
 
-const vm = await BareVm.open(inLua('lua51'), inLua('bit'), print);
+const vm = await BareVm.open(luaModule('lua51'), luaModule('bit'), print);
 
 /** Runs a chunk and returns its result or its error message. */
 async function run(code: string): Promise<unknown> {

@@ -5,17 +5,17 @@ import { createServer } from 'node:tls';
 import { fileURLToPath } from 'node:url';
 import t from 'tap';
 import { claimPort } from '../../ports.js';
-import { ask, hasRedis, poolOf, RedisServer } from './redis-server.js';
+import { hasRedis, poolOf, RedisServer, runCommand } from './redis-server.js';
 
 t.test('mix.redis: the error for an unreachable server includes its address and the cause', async (t) => {
   const addr = `127.0.0.1:${await claimPort()}`;
   const pool = poolOf(t, { addr });
   t.equal(
-    await ask(pool, 'get', 'k'),
+    await runCommand(pool, 'get', 'k'),
     `refused: Redis "default" at ${addr} is not reachable: connect ECONNREFUSED ${addr}`,
   );
-  t.match(await ask(pool, 'get k'), /^refused: "GET K" is not the name of a Redis command/);
-  t.match(await ask(pool, 'multi'), /^refused: MULTI needs a dedicated connection/);
+  t.match(await runCommand(pool, 'get k'), /^refused: "GET K" is not the name of a Redis command/);
+  t.match(await runCommand(pool, 'multi'), /^refused: MULTI needs a dedicated connection/);
 });
 
 t.test('mix.redis: TLS connections send the host name with SNI', async (t) => {
@@ -31,7 +31,7 @@ t.test('mix.redis: TLS connections send the host name with SNI', async (t) => {
   const addr = `localhost:${(server.address() as AddressInfo).port}`;
   for (const settings of [{ addr }, { sentinels: [addr] }, { cluster: [addr] }]) {
     names.length = 0;
-    await ask(poolOf(t, { ...settings, tls: true }), 'ping');
+    await runCommand(poolOf(t, { ...settings, tls: true }), 'ping');
     t.strictSame([...new Set(names)], ['localhost'], Object.keys(settings)[0]);
   }
 });
@@ -44,27 +44,27 @@ else {
 
   t.test('mix.redis: preserves reply types', async (t) => {
     const pool = poolOf(t, { addr: server.addr, poolSize: 2 });
-    t.equal(await ask(pool, 'set', 'k', 'v'), 'OK');
-    t.equal(await ask(pool, 'GET', 'k'), 'v');
-    t.equal(await ask(pool, 'get', 'nothing'), null);
-    t.equal(await ask(pool, 'incr', 'n'), 1n);
-    t.equal(await ask(pool, 'incrby', 'n', '9223372036854775806'), 9223372036854775807n, 'integers are exact');
-    t.equal(await ask(pool, 'get', 'n'), '9223372036854775807', 'a numeric bulk string stays a string');
+    t.equal(await runCommand(pool, 'set', 'k', 'v'), 'OK');
+    t.equal(await runCommand(pool, 'GET', 'k'), 'v');
+    t.equal(await runCommand(pool, 'get', 'nothing'), null);
+    t.equal(await runCommand(pool, 'incr', 'n'), 1n);
+    t.equal(await runCommand(pool, 'incrby', 'n', '9223372036854775806'), 9223372036854775807n, 'integers are exact');
+    t.equal(await runCommand(pool, 'get', 'n'), '9223372036854775807', 'a numeric bulk string stays a string');
     const bytes = Buffer.from(Array.from({ length: 256 }, (_, i) => i));
-    t.equal(await ask(pool, 'set', bytes, bytes), 'OK');
-    t.equal(await ask(pool, 'get', bytes), bytes.toString('latin1'), 'keys and values are binary-safe');
-    t.equal(await ask(pool, 'set', 'empty', ''), 'OK');
-    t.equal(await ask(pool, 'get', 'empty'), '');
-    await ask(pool, 'hset', 'h', 'a', '1', 'b', '2');
-    t.strictSame(await ask(pool, 'hgetall', 'h'), ['a', '1', 'b', '2'], 'an HGETALL reply stays a list');
-    t.strictSame(await ask(pool, 'eval', 'return {1, "x", {2, false, {}}, redis.error_reply("NO way")}', '0'), [
+    t.equal(await runCommand(pool, 'set', bytes, bytes), 'OK');
+    t.equal(await runCommand(pool, 'get', bytes), bytes.toString('latin1'), 'keys and values are binary-safe');
+    t.equal(await runCommand(pool, 'set', 'empty', ''), 'OK');
+    t.equal(await runCommand(pool, 'get', 'empty'), '');
+    await runCommand(pool, 'hset', 'h', 'a', '1', 'b', '2');
+    t.strictSame(await runCommand(pool, 'hgetall', 'h'), ['a', '1', 'b', '2'], 'an HGETALL reply stays a list');
+    t.strictSame(await runCommand(pool, 'eval', 'return {1, "x", {2, false, {}}, redis.error_reply("NO way")}', '0'), [
       1n,
       'x',
       [2n, null, []],
       'refused: NO way',
     ]);
-    t.match(await ask(pool, 'incr', 'k'), /^refused: ERR value is not an integer/);
-    t.match(await ask(pool, 'nosuchcommand'), /^refused: ERR unknown command/);
+    t.match(await runCommand(pool, 'incr', 'k'), /^refused: ERR value is not an integer/);
+    t.match(await runCommand(pool, 'nosuchcommand'), /^refused: ERR unknown command/);
   });
 
   t.test('mix.redis: supports TLS and rejects untrusted certificates', async (t) => {
@@ -74,38 +74,42 @@ else {
     const secure = new RedisServer(port, ['--port', '0', '--tls-port', String(port), ...certificate]);
     await secure.start();
     t.teardown(() => secure.stop());
-    const [strange, trusting] = [
+    const [untrusting, trusting] = [
       poolOf(t, { addr: secure.addr, tls: true }),
       poolOf(t, { addr: secure.addr, tls: true }),
     ];
-    t.match(await ask(strange, 'get', 'k'), /is not reachable: self-signed certificate/);
+    t.match(await runCommand(untrusting, 'get', 'k'), /is not reachable: self-signed certificate/);
     process.env.NODE_TLS_REJECT_UNAUTHORIZED = '0';
     t.teardown(() => delete process.env.NODE_TLS_REJECT_UNAUTHORIZED);
     const value = 'v'.repeat(1_000_000);
-    t.equal(await ask(trusting, 'set', 'k', value), 'OK');
-    t.equal(await ask(trusting, 'get', 'k'), value);
+    t.equal(await runCommand(trusting, 'set', 'k', value), 'OK');
+    t.equal(await runCommand(trusting, 'get', 'k'), value);
   });
 
   t.test('mix.redis: commands fail if the configured database does not exist', async (t) => {
     const inDatabase = (db: number) => poolOf(t, { addr: server.addr, db });
     const missing = inDatabase(20);
     for (let i = 0; i < 2; i++)
-      t.match(await ask(missing, 'set', 'where', '20'), /cannot select database 20 .*DB index is out of range/);
-    t.equal(await ask(inDatabase(3), 'set', 'where', '3'), 'OK');
-    t.equal(await ask(inDatabase(3), 'get', 'where'), '3');
-    t.equal(await ask(inDatabase(0), 'get', 'where'), null);
+      t.match(await runCommand(missing, 'set', 'where', '20'), /cannot select database 20 .*DB index is out of range/);
+    t.equal(await runCommand(inDatabase(3), 'set', 'where', '3'), 'OK');
+    t.equal(await runCommand(inDatabase(3), 'get', 'where'), '3');
+    t.equal(await runCommand(inDatabase(0), 'get', 'where'), null);
   });
 
   t.test('mix.redis: a blocking command does not delay other commands', async (t) => {
     const pool = poolOf(t, { addr: server.addr, poolSize: 2 });
-    const blocked = ask(pool, 'blpop', 'list', '0');
-    t.equal(await ask(pool, 'rpush', 'list', 'x'), 1n);
+    const blocked = runCommand(pool, 'blpop', 'list', '0');
+    t.equal(await runCommand(pool, 'rpush', 'list', 'x'), 1n);
     t.strictSame(await blocked, ['list', 'x']);
   });
 
   t.test('mix.redis: enforces the command timeout and the pending limit', async (t) => {
     const pool = poolOf(t, { addr: server.addr, poolSize: 1, timeoutSeconds: 1, maxPending: 2 });
-    const [first, second, third] = [ask(pool, 'blpop', 'no', '0'), ask(pool, 'ping'), ask(pool, 'ping')];
+    const [first, second, third] = [
+      runCommand(pool, 'blpop', 'no', '0'),
+      runCommand(pool, 'ping'),
+      runCommand(pool, 'ping'),
+    ];
     t.equal(await third, 'refused: more than 2 commands are pending for Redis "default" (maxPending)');
     t.strictSame(pool.drops, ['redis_full'], 'the drop is counted');
     t.match(await first, /^refused: Redis "default" at .* did not respond within 1 s$/);
@@ -114,15 +118,15 @@ else {
 
   t.test('mix.redis: fails pending commands when the connection breaks, then reconnects', async (t) => {
     const pool = poolOf(t, { addr: server.addr, poolSize: 1 });
-    t.equal(await ask(pool, 'ping'), 'PONG');
-    const waiting = ask(pool, 'blpop', 'no', '0');
+    t.equal(await runCommand(pool, 'ping'), 'PONG');
+    const waiting = runCommand(pool, 'blpop', 'no', '0');
     await server.stop();
     t.match(await waiting, /^refused: the connection to Redis .* was lost; the command may or may not have run$/);
-    t.match(await ask(pool, 'ping'), /^refused: Redis .* is not reachable: connect ECONNREFUSED/);
+    t.match(await runCommand(pool, 'ping'), /^refused: Redis .* is not reachable: connect ECONNREFUSED/);
     await server.start();
-    let answer: unknown;
-    do answer = await ask(pool, 'ping');
-    while (answer !== 'PONG');
+    let reply: unknown;
+    do reply = await runCommand(pool, 'ping');
+    while (reply !== 'PONG');
     t.strictSame(
       pool.lines.slice(-2),
       ['Redis is not reachable', 'Redis is reachable again'],

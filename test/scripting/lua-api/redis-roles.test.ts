@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import t from 'tap';
 import type { RedisPool } from '../../../src/scripting/lua-api/redis-pool.js';
 import { claimPort } from '../../ports.js';
-import { ask, hasRedis, poolOf, RedisServer } from './redis-server.js';
+import { hasRedis, poolOf, RedisServer, runCommand } from './redis-server.js';
 
 type Test = { teardown(fn: () => unknown): void };
 
@@ -16,7 +16,7 @@ const folder = t.testdir();
 async function until(of: RedisPool, wanted: RegExp, ...words: string[]): Promise<void> {
   while (
     !wanted.test(
-      JSON.stringify(await ask(of, ...words), (_, value) => (typeof value === 'bigint' ? Number(value) : value)),
+      JSON.stringify(await runCommand(of, ...words), (_, value) => (typeof value === 'bigint' ? Number(value) : value)),
     )
   );
 }
@@ -52,13 +52,13 @@ else {
     const [before, after] = [await started(t), await started(t)];
     const name = await address(t, before);
     const used = poolOf(t, { addr: name.addr, poolSize: 2 });
-    const blocked = ask(used, 'blpop', 'list', '0');
-    t.equal(await ask(used, 'set', 'k', '1'), 'OK');
+    const blocked = runCommand(used, 'blpop', 'list', '0');
+    t.equal(await runCommand(used, 'set', 'k', '1'), 'OK');
     name.to = after;
-    await ask(poolOf(t, { addr: before.addr }), 'replicaof', '127.0.0.1', String(after.port));
-    t.match(await ask(used, 'set', 'k', '2'), /^refused: READONLY/);
-    t.equal(await ask(used, 'set', 'k', '2'), 'OK', 'the next command goes to the new primary');
-    t.equal(await ask(poolOf(t, { addr: after.addr }), 'get', 'k'), '2');
+    await runCommand(poolOf(t, { addr: before.addr }), 'replicaof', '127.0.0.1', String(after.port));
+    t.match(await runCommand(used, 'set', 'k', '2'), /^refused: READONLY/);
+    t.equal(await runCommand(used, 'set', 'k', '2'), 'OK', 'the next command goes to the new primary');
+    t.equal(await runCommand(poolOf(t, { addr: after.addr }), 'get', 'k'), '2');
     t.match(await blocked, /^refused: UNBLOCKED/, 'the in-flight command on the old server gets its reply');
     t.strictSame(used.lines, ['Redis server is read-only or unavailable; reconnecting']);
   });
@@ -66,45 +66,45 @@ else {
   t.test('mix.redis: keeps reading from a replica without reconnecting for every command', async (t) => {
     const [primary, replica] = [await started(t), await started(t)];
     const name = await address(t, replica);
-    await ask(poolOf(t, { addr: primary.addr }), 'set', 'k', 'v');
+    await runCommand(poolOf(t, { addr: primary.addr }), 'set', 'k', 'v');
     const used = poolOf(t, { addr: name.addr, poolSize: 1 });
-    await ask(used, 'replicaof', '127.0.0.1', String(primary.port));
+    await runCommand(used, 'replicaof', '127.0.0.1', String(primary.port));
     await until(used, /"v"/, 'get', 'k');
     for (let i = 0; i < 100; i++) {
-      t.match(await ask(used, 'set', 'k', '1'), /^refused: READONLY/);
-      t.equal(await ask(used, 'get', 'k'), 'v');
+      t.match(await runCommand(used, 'set', 'k', '1'), /^refused: READONLY/);
+      t.equal(await runCommand(used, 'get', 'k'), 'v');
     }
     t.ok(name.connections < 50, `${name.connections} connections for 200 commands`);
   });
 
   t.test('mix.redis: uses the primary that Sentinel reports, and follows a failover', async (t) => {
     const [one, two] = [await started(t), await started(t)];
-    await ask(poolOf(t, { addr: two.addr }), 'replicaof', '127.0.0.1', String(one.port));
+    await runCommand(poolOf(t, { addr: two.addr }), 'replicaof', '127.0.0.1', String(one.port));
     // Wait for replication first, because Sentinel would need ten more seconds to discover a late replica.
     await until(poolOf(t, { addr: two.addr }), /master_link_status:up/, 'info', 'replication');
     await until(poolOf(t, { addr: one.addr }), /state=online/, 'info', 'replication');
     const file = join(folder, 'sentinel.conf');
     writeFileSync(file, `sentinel monitor main 127.0.0.1 ${one.port} 1\n`);
     const sentinel = await started(t, file, '--sentinel');
-    const nobody = `127.0.0.1:${await claimPort()}`;
-    const used = poolOf(t, { sentinels: [nobody, sentinel.addr], sentinelMaster: 'main', poolSize: 2 });
-    t.equal(await ask(used, 'set', 'k', '1'), 'OK');
-    t.match(String(await ask(used, 'info', 'server')), new RegExp(`tcp_port:${one.port}`));
+    const unusedAddress = `127.0.0.1:${await claimPort()}`;
+    const used = poolOf(t, { sentinels: [unusedAddress, sentinel.addr], sentinelMaster: 'main', poolSize: 2 });
+    t.equal(await runCommand(used, 'set', 'k', '1'), 'OK');
+    t.match(String(await runCommand(used, 'info', 'server')), new RegExp(`tcp_port:${one.port}`));
 
-    const asked = poolOf(t, { addr: sentinel.addr });
-    await until(asked, /"master-link-status","ok"/, 'sentinel', 'replicas', 'main');
-    t.equal(await ask(asked, 'sentinel', 'failover', 'main'), 'OK');
+    const sentinelPool = poolOf(t, { addr: sentinel.addr });
+    await until(sentinelPool, /"master-link-status","ok"/, 'sentinel', 'replicas', 'main');
+    t.equal(await runCommand(sentinelPool, 'sentinel', 'failover', 'main'), 'OK');
     await until(used, new RegExp(`tcp_port:${two.port}`), 'info', 'server');
     await until(used, /OK/, 'set', 'k', '2');
-    t.equal(await ask(poolOf(t, { addr: two.addr }), 'get', 'k'), '2');
+    t.equal(await runCommand(poolOf(t, { addr: two.addr }), 'get', 'k'), '2');
 
-    const lost = poolOf(t, { sentinels: [nobody], sentinelMaster: 'main' });
+    const lost = poolOf(t, { sentinels: [unusedAddress], sentinelMaster: 'main' });
     t.match(
-      await ask(lost, 'get', 'k'),
+      await runCommand(lost, 'get', 'k'),
       /^refused: Redis "default" at primary "main" of .* is not reachable: All sentinels are unreachable/,
     );
     const unknown = poolOf(t, { sentinels: [sentinel.addr], sentinelMaster: 'other' });
-    t.match(await ask(unknown, 'get', 'k'), /^refused: .* is not reachable: /);
+    t.match(await runCommand(unknown, 'get', 'k'), /^refused: .* is not reachable: /);
   });
 
   t.test('mix.redis: discovers a cluster from one node and routes commands by key', async (t) => {
@@ -116,38 +116,38 @@ else {
       [10923, 16383],
     ] as const;
     for (const [i, [from, to]] of ranges.entries())
-      await ask(admins[i]!, 'cluster', 'addslotsrange', `${from}`, `${to}`);
+      await runCommand(admins[i]!, 'cluster', 'addslotsrange', `${from}`, `${to}`);
     for (const { port, bus } of nodes.slice(1))
-      await ask(admins[0]!, 'cluster', 'meet', '127.0.0.1', `${port}`, `${bus}`);
+      await runCommand(admins[0]!, 'cluster', 'meet', '127.0.0.1', `${port}`, `${bus}`);
     for (const admin of admins) {
       await until(admin, /cluster_state:ok.*cluster_slots_ok:16384.*cluster_known_nodes:3/s, 'cluster', 'info');
     }
 
-    const nobody = `127.0.0.1:${await claimPort()}`;
-    const used = poolOf(t, { cluster: [nobody, nodes[0]!.addr], poolSize: 2 });
+    const unusedAddress = `127.0.0.1:${await claimPort()}`;
+    const used = poolOf(t, { cluster: [unusedAddress, nodes[0]!.addr], poolSize: 2 });
     const keys = Array.from({ length: 30 }, (_, i) => `key:${i}`);
-    for (const key of keys) t.equal(await ask(used, 'set', key, key), 'OK');
-    for (const key of keys) t.equal(await ask(used, 'get', key), key);
-    for (const admin of admins) t.ok(Number(await ask(admin, 'dbsize')) > 0, 'every node stores some keys');
-    t.equal(await ask(used, 'eval', 'return redis.call("get", KEYS[1])', '1', 'key:3'), 'key:3');
-    t.match(await ask(used, 'mget', 'key:1', 'key:2', 'key:3'), /^refused: CROSSSLOT/);
+    for (const key of keys) t.equal(await runCommand(used, 'set', key, key), 'OK');
+    for (const key of keys) t.equal(await runCommand(used, 'get', key), key);
+    for (const admin of admins) t.ok(Number(await runCommand(admin, 'dbsize')) > 0, 'every node stores some keys');
+    t.equal(await runCommand(used, 'eval', 'return redis.call("get", KEYS[1])', '1', 'key:3'), 'key:3');
+    t.match(await runCommand(used, 'mget', 'key:1', 'key:2', 'key:3'), /^refused: CROSSSLOT/);
 
-    const slot = String(await ask(used, 'cluster', 'keyslot', 'moving'));
+    const slot = String(await runCommand(used, 'cluster', 'keyslot', 'moving'));
     const from = ranges.findIndex(([first, last]) => Number(slot) >= first && Number(slot) <= last);
     const to = (from + 1) % 3;
-    const id = String(await ask(admins[to]!, 'cluster', 'myid'));
-    for (const at of [to, from]) t.equal(await ask(admins[at]!, 'cluster', 'setslot', slot, 'node', id), 'OK');
-    t.equal(await ask(used, 'set', 'moving', 'x'), 'OK', 'a command follows a moved slot');
-    t.equal(await ask(admins[to]!, 'get', 'moving'), 'x');
+    const id = String(await runCommand(admins[to]!, 'cluster', 'myid'));
+    for (const at of [to, from]) t.equal(await runCommand(admins[at]!, 'cluster', 'setslot', slot, 'node', id), 'OK');
+    t.equal(await runCommand(used, 'set', 'moving', 'x'), 'OK', 'a command follows a moved slot');
+    t.equal(await runCommand(admins[to]!, 'get', 'moving'), 'x');
 
     await nodes[to]!.stop();
     t.match(
-      await ask(used, 'get', 'moving'),
+      await runCommand(used, 'get', 'moving'),
       /^refused: the connection to Redis .* was lost|is not reachable|ECONNREFUSED/,
     );
     const alive = keys.filter((key) => key !== 'moving');
-    const answers = await Promise.all(alive.map((key) => ask(used, 'get', key)));
-    t.ok(answers.filter((answer, i) => answer === alive[i]).length > 5, 'keys on the remaining nodes are still served');
+    const replies = await Promise.all(alive.map((key) => runCommand(used, 'get', key)));
+    t.ok(replies.filter((reply, i) => reply === alive[i]).length > 5, 'keys on the remaining nodes are still served');
   });
 }
 

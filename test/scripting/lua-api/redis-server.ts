@@ -38,12 +38,12 @@ export class RedisServer {
     ];
     const child = spawn('redis-server', args, { stdio: ['ignore', 'pipe', 'ignore'] });
     this.child = child;
-    let said = '';
+    let output = '';
     await new Promise<void>((resolve, reject) => {
-      child.once('exit', (code) => reject(new Error(`redis-server exited with ${code}: ${said}`)));
+      child.once('exit', (code) => reject(new Error(`redis-server exited with ${code}: ${output}`)));
       child.stdout.on('data', (chunk: Buffer) => {
-        said += chunk.toString();
-        if (/eady to accept connections|monitor master/.test(said)) resolve();
+        output += chunk.toString();
+        if (/eady to accept connections|monitor master/.test(output)) resolve();
       });
     });
   }
@@ -66,8 +66,8 @@ export interface TestPool extends RedisPool {
 export function poolOf(t: { teardown(fn: () => unknown): void }, settings: object): TestPool {
   const lines: string[] = [];
   const drops: string[] = [];
-  const note = (message: string) => void lines.push(message);
-  const log: Log = { debug: note, info: note, warn: note, error: note };
+  const record = (message: string) => void lines.push(message);
+  const log: Log = { debug: record, info: record, warn: record, error: record };
   const meter = { count: (_: string, __?: number, reason = '') => void drops.push(reason), observe() {} };
   const pool = new RedisPool(schema.parse({ lua: { redis: [settings] } }).lua.redis[0]!, log, meter);
   t.teardown(() => pool.close());
@@ -75,7 +75,7 @@ export function poolOf(t: { teardown(fn: () => unknown): void }, settings: objec
 }
 
 /** Runs a command and returns its reply, with bytes as latin1 and an error as text. */
-export async function ask(pool: RedisPool, ...words: (string | Buffer)[]): Promise<unknown> {
+export async function runCommand(pool: RedisPool, ...words: (string | Buffer)[]): Promise<unknown> {
   return plain(await pool.command(words.map((word) => Buffer.from(word as string))));
 }
 function plain(reply: RedisReply): unknown {

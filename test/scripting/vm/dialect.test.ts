@@ -3,7 +3,7 @@
  */
 import t, { type Test } from 'tap';
 import { withDialect } from '../../../src/scripting/vm/dialect.js';
-import { lab, RUN_ENTRY } from '../lab.js';
+import { loadScript, RUN_ENTRY } from '../lab.js';
 
 /** Lua expressions and their results in each dialect. "error" means any error. */
 const ROWS: readonly (readonly [code: string, connmix: string, lua54: string])[] = [
@@ -88,7 +88,7 @@ const ROWS: readonly (readonly [code: string, connmix: string, lua54: string])[]
 
 for (const [i, dialect] of (['connmix', 'lua54'] as const).entries()) {
   t.test(`Dialect ${dialect}: expressions have the expected results`, async (t) => {
-    const { run } = await lab(t, RUN_ENTRY, { dialect });
+    const { run } = await loadScript(t, RUN_ENTRY, { dialect });
     for (const row of ROWS) {
       const found = run(`return (${row[0]})`);
       t.equal(found.startsWith('error') ? 'error' : found, row[i + 1], row[0]);
@@ -97,7 +97,11 @@ for (const [i, dialect] of (['connmix', 'lua54'] as const).entries()) {
 }
 
 t.test('Dialect connmix: is the default, and converts null in API context values to nil', async (t) => {
-  const { connect, say, script } = await lab(
+  const {
+    connect,
+    sendText: say,
+    script,
+  } = await loadScript(
     t,
     'function on_message(msg) mix.websocket():send(mix.json_encode(mix.websocket():context())) end',
   );
@@ -108,7 +112,7 @@ t.test('Dialect connmix: is the default, and converts null in API context values
 });
 
 t.test('Dialect connmix: supports Lua 5.1 modules', async (t) => {
-  const { connect, say } = await lab(t, {
+  const { connect, sendText: say } = await loadScript(t, {
     'entry.lua': `
       require "chat.rooms"
       local strict = require("strict")
@@ -137,16 +141,16 @@ t.test('Dialect connmix: ignores unknown string escapes and preserves line numbe
     local path = "\/chat\.(%d+) \x41\u{42}\u4e2d \\ \"\065\" \
 "
     function on_message() mix.websocket():send(path .. 'it\'s\-' .. [[\/]]) error("here") end`;
-  const { connect, say, host } = await lab(t, entry);
+  const { connect, sendText: say, host } = await loadScript(t, entry);
   const connection = connect();
   say(connection, '');
   t.strictSame(connection.texts, [String.raw`/chat.(%d+) ABu4e2d \ "A" ${'\n'}it's-\/`]);
   t.match(host.errors.join(), /entry\.lua:4: here/);
-  await t.rejects(lab(t, entry, { dialect: 'lua54' }), { message: /entry\.lua:2: invalid escape sequence/ });
+  await t.rejects(loadScript(t, entry, { dialect: 'lua54' }), { message: /entry\.lua:2: invalid escape sequence/ });
 });
 
 t.test('Dialect connmix: io.write logs one line per call', async (t) => {
-  const { run, host } = await lab(t, RUN_ENTRY);
+  const { run, host } = await loadScript(t, RUN_ENTRY);
   t.equal(run('io.write("users: ", 5, " of ", 10/2, "\\n") io.write("\\n") return tostring(io.write("x"))'), 'true');
   t.strictSame(
     host.lines.map(({ message }) => message),
@@ -157,7 +161,11 @@ t.test('Dialect connmix: io.write logs one line per call', async (t) => {
 
 t.test('Dialect lua54: errors from CONNMIX features name the line and the dialect setting', async (t) => {
   const failing = async (t: Test, code: string) => {
-    const { host, connect, say } = await lab(t, `function on_message(msg)\n  ${code}\nend`, { dialect: 'lua54' });
+    const {
+      host,
+      connect,
+      sendText: say,
+    } = await loadScript(t, `function on_message(msg)\n  ${code}\nend`, { dialect: 'lua54' });
     say(connect(), 'x');
     return host.errors.join();
   };
@@ -172,7 +180,7 @@ t.test('Dialect lua54: errors from CONNMIX features name the line and the dialec
     /entry\.lua:2: .*lua\.dialect: lua54.*null is mix\.null/,
   );
   t.match(await failing(t, 'print(string.format("%d", 3.7))'), /entry\.lua:2: .*lua\.dialect: lua54/);
-  await t.rejects(lab(t, 'print(1)\nmodule("x")', { dialect: 'lua54' }), {
+  await t.rejects(loadScript(t, 'print(1)\nmodule("x")', { dialect: 'lua54' }), {
     message: /entry\.lua:2: .*lua\.dialect: lua54/,
   });
   t.equal(
@@ -183,7 +191,7 @@ t.test('Dialect lua54: errors from CONNMIX features name the line and the dialec
 });
 
 t.test('ScriptFiles: accepts a byte order mark and a shebang line', async (t) => {
-  const { run } = await lab(t, {
+  const { run } = await loadScript(t, {
     'entry.lua': `\ufeff#!/usr/bin/lua\r\n${RUN_ENTRY}`,
     'marked.lua': '\ufeffreturn "marked"',
     'empty.lua': '#',

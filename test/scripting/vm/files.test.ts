@@ -27,7 +27,7 @@ t.test('WebAssembly: each .wasm file matches its .wat source', async (t) => {
 });
 
 t.test('Allocator: matches the constants in wasm.ts', async (t) => {
-  const { lua, told } = fakeLua();
+  const { lua, told: reported } = fakeLua();
   const { exports } = await WebAssembly.instantiate(await wasmFile('allocator'), { lua });
   const { allocate, limit, lists } = exports as unknown as {
     allocate(own: number, pointer: number, old: number, size: number): number;
@@ -36,9 +36,9 @@ t.test('Allocator: matches the constants in wasm.ts', async (t) => {
   };
   [limit.value, lists.value] = [1e9, LISTS_AT];
   allocate(0, allocate(0, 0, 0, LARGE_BLOCK_BYTES - 1), LARGE_BLOCK_BYTES - 1, 0);
-  t.strictSame(told, [], 'a block below the threshold is not reported');
+  t.strictSame(reported, [], 'a block below the threshold is not reported');
   allocate(0, 0, 0, LARGE_BLOCK_BYTES);
-  t.strictSame(told, [LARGE_BLOCK_BYTES], 'a block at the threshold is reported');
+  t.strictSame(reported, [LARGE_BLOCK_BYTES], 'a block at the threshold is reported');
 
   const bytes = Buffer.from(lua.memory.buffer);
   for (let size = 1; size <= 1024; size++) allocate(0, allocate(0, 0, 0, size), size, 0);
@@ -56,7 +56,7 @@ const FIRST_BLOCK = 4096;
 
 /** Fake imports for the allocator, with a bump allocator as realloc. */
 function fakeLua() {
-  const told: number[] = [];
+  const reported: number[] = [];
   let next = FIRST_BLOCK;
   const lua = {
     memory: new WebAssembly.Memory({ initial: 32 }),
@@ -65,10 +65,10 @@ function fakeLua() {
       return next - size;
     },
     free() {},
-    large: (_old: number, size: number) => void told.push(size),
+    large: (_old: number, size: number) => void reported.push(size),
     refused() {},
   };
-  return { lua, told };
+  return { lua, told: reported };
 }
 
 t.test('Lua files: luacheck reports no warnings', async (t) => {

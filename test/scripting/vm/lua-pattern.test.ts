@@ -10,7 +10,7 @@ import fc from '../../property.js';
 const silent = { debug() {}, info() {}, warn() {}, error() {} };
 
 /** Returns a function that runs a string call with both the interruptible matcher and the built-in one. */
-async function twoWorlds(): Promise<
+async function createComparer(): Promise<
   (call: string, args: readonly (string | number | boolean)[]) => { ours: string; native: string }
 > {
   const vm = await Vm.create({ dialect: 'lua54', cpuLimitMs: 60_000, memoryLimitMb: 64 }, silent);
@@ -124,7 +124,7 @@ const pattern = fc
 const init = fc.integer({ min: -30, max: 30 });
 
 t.test('Lua patterns: find, match, gmatch and gsub agree with the built-in matcher', async (t) => {
-  const compare = await twoWorlds();
+  const compare = await createComparer();
   const agree = (call: string, args: readonly (string | number | boolean)[]): boolean => {
     const { ours, native } = compare(call, args);
     // An unused unfinished capture is an error in our gsub but not in Lua's.
@@ -159,7 +159,7 @@ t.test('Lua patterns: find, match, gmatch and gsub agree with the built-in match
 });
 
 t.test('Lua patterns: every class, and arbitrary pattern text, match as in the VM', async (t) => {
-  const compare = await twoWorlds();
+  const compare = await createComparer();
   const differences: unknown[] = [];
   const check = (call: string, ...args: (string | number)[]): void => {
     const { ours, native } = compare(call, args);
