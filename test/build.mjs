@@ -3,7 +3,7 @@
  * much faster than starting a TypeScript loader in each of several hundred test processes.
  */
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { dirname, join, resolve } from 'node:path';
+import { dirname, join, relative, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { transform } from 'esbuild';
 
@@ -11,7 +11,9 @@ const OUTPUT = 'build';
 
 /** Compiles one TypeScript file into the output folder. `text` replaces the file's contents in mutation tests. */
 export async function compile(path, output = OUTPUT, text = readFileSync(path, 'utf8')) {
+  const keepAlive = `./${relative(dirname(path), 'test/keep-alive.js')}`;
   const { code } = await transform(text, {
+    banner: path.endsWith('.test.ts') ? `import ${JSON.stringify(keepAlive)};` : '',
     loader: 'ts',
     target: 'node20',
     sourcemap: 'inline',

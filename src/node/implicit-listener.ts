@@ -15,11 +15,13 @@ import type { Script } from '../scripting/script.js';
  * place or mount their own over them. A test fails and prints the new value when the code of one of these scripts changes.
  */
 export const RELEASED_SCRIPTS: ReadonlySet<string> = new Set([
-  '9266f78a6341ca90', // entry.websocket.lua, since 0.1.0
+  '9266f78a6341ca90', // entry.websocket.lua, 0.1.0
   '4b6c0337ee7e9933', // entry.centrifuge.lua, 0.1.0
   '045267d75a0b1d70', // access.lua, 0.1.0
-  'cb3c0ea25bfb3dfb', // rate.lua, since 0.1.0
-  '478f9d2b4ceac82a', // access.lua
+  'cb3c0ea25bfb3dfb', // rate.lua, 0.1.0
+  '65cae8b190b8f042', // entry.websocket.lua
+  'f5fd052a2ceb44a5', // access.lua
+  'fbcb70cfab2083b5', // rate.lua
 ]);
 
 /** Ignores comments and whitespace. */

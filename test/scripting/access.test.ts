@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs';
 import { SignJWT } from 'jose';
 import t from 'tap';
 import type { FakeConnection } from './fake-host.js';
-import { type Harness, loadScript, REQUEST } from './lab.js';
+import { type Harness, loadScript, REQUEST } from './harness.js';
 
 const entry = readFileSync(new URL('../../lua/entry.websocket.lua', import.meta.url), 'utf8');
 const SECRET = 'a secret that is long enough for tests';

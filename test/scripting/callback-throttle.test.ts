@@ -36,11 +36,11 @@ function flooded(t: Test) {
   };
   const total = () => [...done.values()].reduce((sum, count) => sum + count, 0);
   for (const state of states) run(state);
-  return { clock, turn: tick, done, pace: throttle };
+  return { clock, tick, done, throttle };
 }
 
 t.test('CallbackThrottle: flooding clients share 1/16 of the time equally on a busy node', async (t) => {
-  const { turn: tick, done, pace: throttle } = flooded(t);
+  const { tick, done, throttle } = flooded(t);
   await tick(1);
   const before = [...done.values()];
   let callbacks = 0;
@@ -53,7 +53,7 @@ t.test('CallbackThrottle: flooding clients share 1/16 of the time equally on a b
 });
 
 t.test('CallbackThrottle: one slow callback delays the run queue only briefly', async (t) => {
-  const { clock, turn: tick } = flooded(t);
+  const { clock, tick } = flooded(t);
   while ((await tick(1)) === 0);
   clock.slowMs = 1000;
   while (clock.slowMs > 0) await tick(1);
@@ -63,7 +63,7 @@ t.test('CallbackThrottle: one slow callback delays the run queue only briefly', 
 });
 
 t.test('CallbackThrottle: flooding clients get nearly all the time on an otherwise idle node', async (t) => {
-  const { clock, turn: tick } = flooded(t);
+  const { clock, tick } = flooded(t);
   await tick(1);
   const before = clock.now;
   let callbacks = 0;

@@ -3,7 +3,7 @@ import t from 'tap';
 import { InboundBudget } from '../../src/flow-control/inbound-budget.js';
 import { until } from '../until.js';
 import { FakeHost } from './fake-host.js';
-import { loadScript, REQUEST, RUN_ENTRY } from './lab.js';
+import { loadScript, REQUEST, RUN_ENTRY } from './harness.js';
 
 t.test('Callbacks: on_message receives and echoes messages byte for byte', async (t) => {
   const { script, connect, host } = await loadScript(

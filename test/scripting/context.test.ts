@@ -1,7 +1,7 @@
 /** Tests per-connection context values and waiting for them. */
 import t from 'tap';
 import { until } from '../until.js';
-import { loadScript, RUN_ENTRY } from './lab.js';
+import { loadScript, RUN_ENTRY } from './harness.js';
 
 t.test('Context: stores copies of values by key and rejects unsupported values', async (t) => {
   const { run, host } = await loadScript(t, RUN_ENTRY);

@@ -11,7 +11,7 @@ import t from 'tap';
 import { schema } from '../../src/config/schema.js';
 import { claimPort } from '../ports.js';
 import { FakeHost } from './fake-host.js';
-import { loadScript } from './lab.js';
+import { loadScript } from './harness.js';
 import { hasRedis, RedisServer } from './lua-api/redis-server.js';
 
 /** Runs each message as Lua code and responds with the results. The script works on both listener types. */

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import t from 'tap';
-import { loadScript } from './lab.js';
+import { loadScript } from './harness.js';
 
 const entry = readFileSync(join(dirname(fileURLToPath(import.meta.url)), '../../lua/entry.websocket.lua'), 'utf8');
 

@@ -3,7 +3,7 @@
 import t from 'tap';
 import { Framing } from '../../src/scripting/framing.js';
 import fc from '../property.js';
-import { type Harness, loadScript } from './lab.js';
+import { type Harness, loadScript } from './harness.js';
 
 const LINES = `
 function protocol_input(buf)

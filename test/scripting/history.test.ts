@@ -1,7 +1,7 @@
 /** Tests the Lua API for channels with history: positions, history reads and `on_publish`. */
 import t from 'tap';
 import type { Message } from '../../src/core/message.js';
-import { loadScript, REQUEST, RUN_ENTRY } from './lab.js';
+import { loadScript, REQUEST, RUN_ENTRY } from './harness.js';
 
 const message = (text: string, offset: number): Message => ({
   channel: 'room.1',

@@ -2,7 +2,7 @@
 import t from 'tap';
 import { ScriptErrors } from '../../src/scripting/script-errors.js';
 import { FakeHost } from './fake-host.js';
-import { loadScript, RUN_ENTRY } from './lab.js';
+import { loadScript, RUN_ENTRY } from './harness.js';
 
 /** Infinite or very long computations, each in a different part of the language or library. */
 const ENDLESS: Readonly<Record<string, string>> = {

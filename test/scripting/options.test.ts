@@ -2,7 +2,7 @@
 import t from 'tap';
 import { schema } from '../../src/config/schema.js';
 import { until } from '../until.js';
-import { loadScript, RUN_ENTRY } from './lab.js';
+import { loadScript, RUN_ENTRY } from './harness.js';
 
 const MISTYPED: Readonly<Record<string, string>> = {
   'return mix.websocket():subscribe("a", { sinse = "0" })':

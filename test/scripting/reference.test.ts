@@ -17,7 +17,7 @@ import { pure } from '../../src/scripting/lua-api/utilities.js';
 import { bufferMethods } from '../../src/scripting/tcp-buffer.js';
 import { luaFile } from '../../src/scripting/vm/files.js';
 import type { Stack } from '../../src/scripting/vm/stack.js';
-import { loadScript, RUN_ENTRY } from './lab.js';
+import { loadScript, RUN_ENTRY } from './harness.js';
 import { BareVm } from './lua-api/bare-vm.js';
 
 const docs = new URL('../../docs/', import.meta.url);

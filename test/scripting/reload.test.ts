@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import t from 'tap';
 import { ScriptFiles } from '../../src/scripting/script-files.js';
 import { FakeHost } from './fake-host.js';
-import { type Harness, loadScript, RUN_ENTRY } from './lab.js';
+import { type Harness, loadScript, RUN_ENTRY } from './harness.js';
 
 /** Creates a harness with reloading enabled. `next` resolves when a matching line is logged. */
 async function watched(

@@ -2,7 +2,7 @@
 import { symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { loadScript, RUN_ENTRY } from './lab.js';
+import { loadScript, RUN_ENTRY } from './harness.js';
 
 t.test('Sandbox: omits functions that could reach the host', async (t) => {
   const { run } = await loadScript(t, RUN_ENTRY, { dialect: 'lua54' });

@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import t from 'tap';
 import { missing } from '../missing.js';
-import { loadScript, RUN_ENTRY } from './lab.js';
+import { loadScript, RUN_ENTRY } from './harness.js';
 
 const skip = missing('lua5.4', '-v');
 const { run } = await loadScript(t, RUN_ENTRY, { dialect: 'lua54', cpuLimitMs: 60_000 });

@@ -108,7 +108,7 @@ t.test('no subprotocol is named unless the script chooses one that was offered',
     500,
     'one that was not offered is an error of the script',
   );
-  t.match(choosing.host.errors.join(), /chose the subprotocol mqtt, which the client does not offer/);
+  t.match(choosing.host.errors.join(), /chose the subprotocol mqtt, which the client did not offer/);
 });
 
 t.test('two lines of cookies are one for the script', async (t) => {

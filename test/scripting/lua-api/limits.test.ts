@@ -1,6 +1,6 @@
 /** Tests that a Lua API call that exceeds the memory limit raises a script error and leaves the VM usable. */
 import t from 'tap';
-import { loadScript, RUN_ENTRY } from '../lab.js';
+import { loadScript, RUN_ENTRY } from '../harness.js';
 
 const CALLS: Readonly<Record<string, string>> = {
   'decoding a wide array': 'return #mix.json_decode("[" .. string.rep("0,", 900000) .. "0]")',

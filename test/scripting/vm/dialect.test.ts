@@ -3,7 +3,7 @@
  */
 import t, { type Test } from 'tap';
 import { withDialect } from '../../../src/scripting/vm/dialect.js';
-import { loadScript, RUN_ENTRY } from '../lab.js';
+import { loadScript, RUN_ENTRY } from '../harness.js';
 
 /** Lua expressions and their results in each dialect. "error" means any error. */
 const ROWS: readonly (readonly [code: string, connmix: string, lua54: string])[] = [

@@ -3,6 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { schema } from '../../src/config/schema.js';
+import type { ThrottleLimits } from '../../src/scripting/callback-throttle.js';
 import { createScript, type Script } from '../../src/scripting/script.js';
 import type { ScriptOptions } from '../../src/scripting/script-options.js';
 import { type FakeConnection, FakeHost } from './fake-host.js';
@@ -27,9 +28,9 @@ interface Test {
 
 const defaults = schema.parse({});
 /** Disables throttling, because tests send many messages in one event-loop iteration. */
-const UNTHROTTLED = {
+const UNTHROTTLED: ThrottleLimits = {
   share: Number.POSITIVE_INFINITY,
-  few: Number.POSITIVE_INFINITY,
+  burst: Number.POSITIVE_INFINITY,
   atOnceMs: Number.POSITIVE_INFINITY,
 };
 
