@@ -9,7 +9,7 @@ import type { Log, Meter } from '../../core/ports.js';
 import { LuaApiError } from './module.js';
 import { describeServer, NotReachable, RedisConnection } from './redis-connection.js';
 
-/** Nil, an integer, bytes, an error or a list. An error inside a list takes the place of its element. */
+/** Nil, an integer, bytes, an error or a list. A list may contain errors. */
 export type RedisReply = null | bigint | Buffer | LuaApiError | readonly RedisReply[];
 
 const FIRST_RETRY_MS = 100;

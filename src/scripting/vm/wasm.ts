@@ -120,7 +120,7 @@ export interface Wasm {
 
 export interface WasmLimits {
   /**
-   * Maximum number of bytes that Lua may allocate. Beyond it, Lua collects garbage and then raises "not enough memory".
+   * Maximum number of bytes that Lua may allocate. At the limit, Lua collects garbage and then raises "not enough memory".
    */
   readonly memoryBytes: number;
   /** Called before a block of at least LARGE_BLOCK_BYTES is allocated, resized or freed. */

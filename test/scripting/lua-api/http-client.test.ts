@@ -180,13 +180,13 @@ async function rawServer(t: Test, ...connections: (string | null)[][]) {
   server.listen(0, '127.0.0.1');
   await once(server, 'listening');
   t.teardown(() => server.close());
-  return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, heard: received };
+  return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, received };
 }
 
 const OK = 'HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok';
 
 t.test('mix.http: preserves non-ASCII header bytes and percent-encodes them in a redirect location', async (t) => {
-  const { url, heard: received } = await rawServer(
+  const { url, received } = await rawServer(
     t,
     ['HTTP/1.1 302 Found\r\nLocation: /m\xc3\xbcll?\xff\r\nSet-Cookie: a=\xc3\xbc\r\nContent-Length: 0\r\n\r\n', OK],
     [OK],
@@ -233,7 +233,7 @@ t.test('mix.http: retries an idempotent request if the server closed the keep-al
     ['PUT', true],
     ['POST', false],
   ] as const) {
-    const { url, heard: received } = await rawServer(t, [OK, null], [OK]);
+    const { url, received } = await rawServer(t, [OK, null], [OK]);
     const one = clientWith({ connections: 1 });
     t.match(await send({ url }, one), { status: 200 });
     const result = await send({ method, url, ...(method === 'GET' ? {} : { body }) }, one);
@@ -241,7 +241,7 @@ t.test('mix.http: retries an idempotent request if the server closed the keep-al
     else t.match(result, { error: new RegExp(`^POST ${url}: `) }, 'a non-idempotent request fails');
     t.equal(received.filter((text) => text.startsWith(method)).length, (method === 'GET' ? 1 : 0) + (repeated ? 2 : 1));
   }
-  const { url, heard: received } = await rawServer(t, [null]);
+  const { url, received } = await rawServer(t, [null]);
   t.match(await send({ url }), { error: /^GET / });
   t.equal(received.length, 2, 'the request is retried only once');
 });

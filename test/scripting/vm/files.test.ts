@@ -27,7 +27,7 @@ t.test('WebAssembly: each .wasm file matches its .wat source', async (t) => {
 });
 
 t.test('Allocator: matches the constants in wasm.ts', async (t) => {
-  const { lua, told: reported } = fakeLua();
+  const { lua, reported } = fakeLua();
   const { exports } = await WebAssembly.instantiate(await wasmFile('allocator'), { lua });
   const { allocate, limit, lists } = exports as unknown as {
     allocate(own: number, pointer: number, old: number, size: number): number;
@@ -68,7 +68,7 @@ function fakeLua() {
     large: (_old: number, size: number) => void reported.push(size),
     refused() {},
   };
-  return { lua, told: reported };
+  return { lua, reported };
 }
 
 t.test('Lua files: luacheck reports no warnings', async (t) => {
