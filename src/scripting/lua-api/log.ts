@@ -8,7 +8,7 @@ const LEVELS: readonly (keyof Log)[] = ['debug', 'info', 'warn', 'error'];
 export const MAX_LINE_BYTES = 8192;
 
 /** Converts any Lua value to a log line. */
-export function toLogLine(stack: Stack, L: number, at: number): string {
+function toLogLine(stack: Stack, L: number, at: number): string {
   const pointer = stack.lua.luaL_tolstring(L, at, 0);
   const length = stack.rawLength(L, -1);
   const text = stack.decode(pointer, Math.min(length, MAX_LINE_BYTES));
