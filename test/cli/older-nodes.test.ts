@@ -47,7 +47,7 @@ async function olderNode(t: Test): Promise<string> {
 t.test('CLI: commands print the available fields when a node omits others', async (t) => {
   const options = { api: await olderNode(t), limit: 10, interval: 0, once: true };
   const cases: [RegExp, (print: (text: string) => void) => Promise<void>][] = [
-    [/old \(asked\) +alive +127.*\nsparse +alive/, (print) => members(options, print)],
+    [/old \(self\) +alive +127.*\nsparse +alive/, (print) => members(options, print)],
     [/old +2 +yes/, (print) => channel(options, 'news', print)],
     [/news +\? +\?/, (print) => channels(options, undefined, print)],
     [/17 +old/, (print) => connections(options, print)],
