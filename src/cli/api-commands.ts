@@ -187,8 +187,10 @@ export async function presence(
   ]);
   if (rows.length > 0) print(table(['CLIENT', 'USER', 'INFO'], rows));
   const shown = result.complete ? '' : `; showing the first ${rows.length}`;
-  print(`${result.clients} clients, ${result.users} users${shown}`);
+  print(`${plural(result.clients, 'client')}, ${plural(result.users, 'user')}${shown}`);
 }
+
+const plural = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? '' : 's'}`;
 
 function milliseconds(value: number | null | undefined): string {
   return value === null || value === undefined ? '-' : `${value.toFixed(1)} ms`;

@@ -1,5 +1,8 @@
 /** `lumesh config`: prints the settings, checks a configuration or hashes a password. */
+
 import { randomBytes, scryptSync } from 'node:crypto';
+import { createInterface } from 'node:readline';
+import { Writable } from 'node:stream';
 import { Document, isMap, isScalar } from 'yaml';
 import { ConfigError } from '../config/errors.js';
 import { settings } from '../config/introspection.js';
@@ -128,4 +131,20 @@ export function hashPassword(password: string): string {
   const salt = randomBytes(16);
   const hash = scryptSync(password, salt, 32, { N: n, r, p });
   return `scrypt$${n}$${r}$${p}$${salt.toString('base64')}$${hash.toString('base64')}`;
+}
+
+/** Reads a password from the first non-empty line of standard input. On a terminal, prompts without echoing. */
+export async function readPassword(): Promise<string> {
+  const atTerminal = process.stdin.isTTY === true;
+  const discard = new Writable({ write: (_chunk, _encoding, done) => done() });
+  // On a terminal, readline disables echo and writes the input to `output` instead, which discards it.
+  const lines = createInterface({ input: process.stdin, output: discard, terminal: atTerminal });
+  if (atTerminal) process.stderr.write('Password: ');
+  try {
+    for await (const line of lines) if (line !== '') return line;
+  } finally {
+    lines.close();
+    if (atTerminal) process.stderr.write('\n');
+  }
+  throw new CommandError(EXIT.usage, 'no password was given: expected a line on standard input');
 }

@@ -68,7 +68,8 @@ export async function connections(options: ConnectionOptions, print: Print): Pro
         one.id,
         one.node,
         one.user || '-',
-        one.address ?? '?',
+        // Port 0 means that the client's port is unknown.
+        one.address?.replace(/:0$/, '') ?? '?',
         one.protocol ?? '?',
         one.seconds === undefined ? '?' : formatDuration(one.seconds),
         one.waitingBytes === undefined ? '?' : `${one.waitingBytes} B`,

@@ -6,11 +6,10 @@ import { redactUrls } from '../config/redact.js';
 import { readVariable } from '../config/variables.js';
 import { InvariantError } from '../errors.js';
 import { version } from '../runtime/version.js';
-import { checkConfig, hashPassword, printConfig } from './config-command.js';
+import { checkConfig, hashPassword, printConfig, readPassword } from './config-command.js';
 import { configFile, fileArgument } from './config-file.js';
 import { demo } from './demo.js';
 import { CommandError, EXIT } from './exit.js';
-import { readSecret } from './read-password.js';
 
 const print = (text: string) => void process.stdout.write(`${text}\n`);
 
@@ -269,7 +268,7 @@ function configuration(root: Command): void {
       '[password]',
       'the password; omit it or use - to read standard input, which keeps it out of the process list',
     )
-    .action(async (given) => print(hashPassword(given === undefined || given === '-' ? await readSecret() : given)));
+    .action(async (given) => print(hashPassword(given === undefined || given === '-' ? await readPassword() : given)));
 }
 
 function collect(value: string, before: readonly string[]): string[] {

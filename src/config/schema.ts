@@ -50,7 +50,7 @@ const cluster = z.strictObject({
   ring: z
     .strictObject({
       replicateAllUpTo: integer(
-        'Up to this cluster size, every node knows all subscriptions and a publish takes one hop. Larger clusters look up inactive channels on their owners. A higher value uses more memory and traffic on every node. Must be the same on all nodes.',
+        'Up to this cluster size, subscriptions are registered on every node and a publish takes one hop. Larger clusters look up inactive channels on their owners. A higher value uses more memory and traffic on every node. Must be the same on all nodes.',
         8,
         0,
         1024,
@@ -286,7 +286,7 @@ const lua = z.strictObject({
     unit: 's',
   }),
   contextBytes: integer(
-    'Maximum size of one connection’s context. Setting a value beyond it is an error. All connections of a listener share `memoryLimitMb`.',
+    'Maximum size of one connection’s context. Setting a value that exceeds the limit is an error. All connections of a listener share `memoryLimitMb`.',
     65536,
     256,
     1073741824,
@@ -295,7 +295,7 @@ const lua = z.strictObject({
   queue: z
     .strictObject({
       maxBytes: integer(
-        'Maximum total size of all `mix.queue` topics, including unacknowledged values. A push beyond it fails.',
+        'Maximum total size of all `mix.queue` topics, including unacknowledged values. A push that exceeds the limit fails.',
         67108864,
         65536,
         17179869184,

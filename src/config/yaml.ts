@@ -1,7 +1,7 @@
 /** Parses YAML for the configuration. Errors give the position but never quote the input, which may be a secret. */
 import { type ErrorCode, LineCounter, parseDocument, visit } from 'yaml';
 
-/** An unquoted number whose spelling differs from its value, such as `1.10`. A text setting takes the spelling. */
+/** An unquoted number whose spelling differs from its value, such as `1.10`. A string setting takes the spelling. */
 export class NumberLiteral {
   constructor(
     readonly value: number,

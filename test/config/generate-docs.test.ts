@@ -8,10 +8,10 @@ t.test('Configuration reference: matches the schema (regenerate it with npm run 
   t.equal(file, configurationDoc());
 });
 
-/** They are compared with the clock now and then. */
+/** These durations are compared with the clock and never passed to a timer. */
 const FOR_NO_TIMER = ['history.0.ttlSeconds', 'historyMetaTtlSeconds'];
 
-t.test('no time may be set that a timer does not take: beyond 31 bits of milliseconds it fires at once', async (t) => {
+t.test('schema: timer durations are below 2^31 ms, above which a timer fires immediately', async (t) => {
   const times = settings().filter(({ unit }) => unit === 's' || unit === 'ms');
   const msOf = ({ expected, unit }: (typeof times)[number]) =>
     Number(/ to ([0-9.]+)$/.exec(expected)?.[1]) * (unit === 's' ? 1000 : 1);

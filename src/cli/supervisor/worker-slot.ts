@@ -70,7 +70,7 @@ export class WorkerSlot {
     return this.missedChecks > STUCK;
   }
 
-  /** Records an exit. `how` is a signal name or a text such as "code 1". */
+  /** Records an exit. `status` is a signal name or a string such as "code 1". */
   ended(status: string): void {
     this.child = null;
     this.reportedState = null;
