@@ -32,7 +32,7 @@ export function normalize(
     if (text === undefined) return undefined;
     if (text !== value) {
       if (text === '' && !['string', 'union', 'array'].includes(node.def.type)) return undefined;
-      // A variable's value has no type of its own, and must not be expanded a second time.
+      // A variable's value is untyped and must not be expanded a second time.
       return convert(type, fromText(node, text), path, { ...context, expand: (same) => same });
     }
   }
