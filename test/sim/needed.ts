@@ -1,13 +1,18 @@
-/** A rule shown to be needed: a story that keeps every promise with all rules, and breaks one when that rule is left out. */
+/** Proves that a safety rule is needed with a scripted scenario. */
 import t from 'tap';
 import type { SafetyRule } from '../../src/sim/safety-rules.js';
 import type { Stage } from './stage.js';
 
-export function needed(rule: SafetyRule, title: string, story: (without?: SafetyRule) => Stage): void {
+/** Adds a test that `story` passes with all rules, and that `violation` is the first invariant it breaks without `rule`. */
+export function needed(
+  rule: SafetyRule,
+  title: string,
+  story: (without?: SafetyRule) => Stage,
+  violation = 'coverage',
+): void {
   t.test(`${title} (without: ${rule})`, async (t) => {
     t.strictSame(story().end(), [], 'with all rules nothing is broken');
-    const stage = story(rule);
-    t.not(stage.end().length, 0, 'without it something is');
-    t.comment(stage.breaches[0]);
+    const [first] = story(rule).end();
+    t.equal(first?.split(':')[0], violation, `without the rule, "${violation}" is violated`);
   });
 }

@@ -17,6 +17,14 @@ const TUNING = {
   lookupGiveUpMs: 1900,
 } as const;
 
+/** Without these rules an owner's directory lacks a subscription. Without the others a subscriber misses a message. */
+const DIRECTORY_RULES: readonly SafetyRule[] = [
+  'all-owners-acknowledge',
+  'sync-after-registers',
+  'versioned-register-ack',
+  'gen-in-digest',
+];
+
 const told = new Set<SafetyRule>();
 
 function mesh(nodes: number, without: SafetyRule | undefined, tuning: Swarm['tuning'] = {}): Stage {
@@ -25,7 +33,7 @@ function mesh(nodes: number, without: SafetyRule | undefined, tuning: Swarm['tun
 
 function tell(rule: SafetyRule, title: string, story: (without?: SafetyRule) => Stage): void {
   told.add(rule);
-  needed(rule, title, story);
+  needed(rule, title, story, DIRECTORY_RULES.includes(rule) ? 'a sync mark means all rows' : 'coverage');
 }
 
 /** Calls `then` when a frame of that kind arrives at that site for the first time, before it is looked at. */
