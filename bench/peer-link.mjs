@@ -45,7 +45,7 @@ async function ours(dialTo, hear) {
     },
     received(id, _lane, frames) {
       if (frames[0].kind === 'publish') {
-        links.send(id, 'data', [{ kind: 'delivered', seq: frames[0].seq, counts: [frames.length, 1, 0] }]);
+        links.send(id, 'data', [{ kind: 'publishAck', seq: frames[0].seq, counts: [frames.length, 1, 0] }]);
       } else for (const frame of frames) hear.acknowledged(frame.counts[0]);
     },
     drained() {},

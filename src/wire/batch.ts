@@ -35,13 +35,13 @@ export class BatchWriter {
   add(frame: WireFrame): boolean {
     switch (frame.kind) {
       case 'publish':
-      case 'delivered':
-      case 'ask':
-      case 'reply':
+      case 'publishAck':
+      case 'rpcRequest':
+      case 'rpcResponse':
       case 'append':
       case 'appended':
-      case 'store':
-      case 'stored': {
+      case 'replicate':
+      case 'replicateAck': {
         if (!this.open(BUSY[frame.kind], busySize(frame))) return false;
         this.at = encodeFast(this.slab, this.at, frame);
         return true;

@@ -6,7 +6,7 @@ import { type ByteReader, MalformedBatch, UnknownEnumValue, writeVarint } from '
 import type { ChannelInterner } from './string-interner.js';
 
 /** Their numbers in `Frame`. */
-export const HISTORY = { append: 9, appended: 10, store: 11, stored: 12 } as const;
+export const HISTORY = { append: 9, appended: 10, replicate: 11, replicateAck: 12 } as const;
 export type HistoryFrame = Append | Appended | Replicate | ReplicateAck;
 
 const OUTCOMES = ['accepted', 'known', 'refused'] as const;
@@ -40,21 +40,21 @@ export function historySize(frame: HistoryFrame): number {
         to.numberSize(frame.fail) +
         sum(frame.unconfirmed, utf8Length)
       );
-    case 'store':
+    case 'replicate':
       return (
         to.textSize(frame.channel) +
         to.textSize(frame.epoch) +
         to.numberSize(frame.from) +
         sum(frame.entries, entrySize) +
-        sum(frame.lineage, epochSize) +
+        sum(frame.epochHistory, epochSize) +
         to.numberSize(frame.base) +
         to.numberSize(frame.size) +
         to.numberSize(frame.ttlMs) +
-        to.numberSize(frame.due) +
+        to.numberSize(frame.notifyOffset) +
         to.numberSize(frame.id) +
-        to.numberSize(frame.removed)
+        to.numberSize(frame.purgedOffset)
       );
-    case 'stored':
+    case 'replicateAck':
       return to.numberSize(frame.first) + to.numberSize(frame.last) + to.flagSize(frame.fits);
   }
 }
@@ -77,8 +77,8 @@ function entrySize({ key, binary, data, ageMs, by, seq, headers }: StoredEntry):
   );
 }
 
-function epochSize({ epoch, from, loose }: Epoch): number {
-  return to.textSize(epoch) + to.numberSize(from) + to.flagSize(loose);
+function epochSize({ epoch, from, unverified }: Epoch): number {
+  return to.textSize(epoch) + to.numberSize(from) + to.flagSize(unverified);
 }
 
 // ── writing ──
@@ -107,9 +107,9 @@ export function writeHistory(bytes: Buffer, start: number, frame: HistoryFrame):
       at = to.putNumber(bytes, at, to.VARINT_6, frame.fail);
       for (const nodeId of frame.unconfirmed) at = to.putElement(bytes, at, to.BYTES_7, nodeId);
       return at;
-    case 'store':
+    case 'replicate':
       return writeStore(bytes, at, frame);
-    case 'stored':
+    case 'replicateAck':
       at = to.putNumber(bytes, at, to.VARINT_1, frame.first);
       at = to.putNumber(bytes, at, to.VARINT_2, frame.last);
       return to.putFlag(bytes, at, to.VARINT_3, frame.fits);
@@ -124,19 +124,19 @@ function writeStore(bytes: Buffer, start: number, frame: Replicate): number {
     bytes[at] = to.BYTES_4;
     at = writeEntry(bytes, writeVarint(bytes, at + 1, entrySize(entry)), entry);
   }
-  for (const one of frame.lineage) {
+  for (const one of frame.epochHistory) {
     bytes[at] = to.BYTES_5;
     at = writeVarint(bytes, at + 1, epochSize(one));
     at = to.putText(bytes, at, to.BYTES_1, one.epoch);
     at = to.putNumber(bytes, at, to.VARINT_2, one.from);
-    at = to.putFlag(bytes, at, to.VARINT_3, one.loose);
+    at = to.putFlag(bytes, at, to.VARINT_3, one.unverified);
   }
   at = to.putNumber(bytes, at, to.VARINT_6, frame.base);
   at = to.putNumber(bytes, at, to.VARINT_7, frame.size);
   at = to.putNumber(bytes, at, to.VARINT_8, frame.ttlMs);
-  at = to.putNumber(bytes, at, to.VARINT_9, frame.due);
+  at = to.putNumber(bytes, at, to.VARINT_9, frame.notifyOffset);
   at = to.putNumber(bytes, at, to.VARINT_10, frame.id);
-  return to.putNumber(bytes, at, to.VARINT_11, frame.removed);
+  return to.putNumber(bytes, at, to.VARINT_11, frame.purgedOffset);
 }
 
 function writeEntry(bytes: Buffer, start: number, { key, binary, data, ageMs, by, seq, headers }: StoredEntry): number {
@@ -158,7 +158,7 @@ export function readHistory(number: number, from: ByteReader, names: ChannelInte
       return readAppend(from, names);
     case HISTORY.appended:
       return readAppended(from, names);
-    case HISTORY.store:
+    case HISTORY.replicate:
       return readStore(from, names);
     default:
       return readStored(from);
@@ -222,13 +222,13 @@ function readStore(from: ByteReader, names: ChannelInterner): Replicate {
   let base = 0;
   let size = 0;
   let ttlMs = 0;
-  let due = 0;
+  let notifyOffset = 0;
   let id = 0;
-  let removed = 0;
+  let purgedOffset = 0;
   let channel = '';
   let epoch = '';
   let entries: StoredEntry[] | null = null;
-  const lineage: Epoch[] = [];
+  const epochHistory: Epoch[] = [];
   while (from.at < from.end) {
     const tag = from.varint();
     if (tag === to.BYTES_1) channel = names.next(from);
@@ -237,18 +237,31 @@ function readStore(from: ByteReader, names: ChannelInterner): Replicate {
     // Most are of one entry, and the first push to an empty array makes room for 17.
     else if (tag === to.BYTES_4 && entries === null) entries = [readEntry(from, from.span())];
     else if (tag === to.BYTES_4) entries!.push(readEntry(from, from.span()));
-    else if (tag === to.BYTES_5) lineage.push(readEpoch(from, from.span()));
+    else if (tag === to.BYTES_5) epochHistory.push(readEpoch(from, from.span()));
     else if (tag === to.VARINT_6) base = from.varint();
     else if (tag === to.VARINT_7) size = from.varint();
     else if (tag === to.VARINT_8) ttlMs = from.varint();
-    else if (tag === to.VARINT_9) due = from.varint();
+    else if (tag === to.VARINT_9) notifyOffset = from.varint();
     else if (tag === to.VARINT_10) id = from.varint();
-    else if (tag === to.VARINT_11) removed = from.varint();
+    else if (tag === to.VARINT_11) purgedOffset = from.varint();
     else from.skip(tag);
   }
-  if (channel === '') throw new MalformedBatch('a store without a channel');
+  if (channel === '') throw new MalformedBatch('a replicate frame without a channel');
   const all = entries ?? [];
-  return { kind: 'store', id, channel, epoch, from: first, entries: all, lineage, base, size, ttlMs, due, removed };
+  return {
+    kind: 'replicate',
+    id,
+    channel,
+    epoch,
+    from: first,
+    entries: all,
+    epochHistory,
+    base,
+    size,
+    ttlMs,
+    notifyOffset,
+    purgedOffset,
+  };
 }
 
 function readEntry(from: ByteReader, stop: number): StoredEntry {
@@ -277,16 +290,16 @@ function readEntry(from: ByteReader, stop: number): StoredEntry {
 function readEpoch(from: ByteReader, stop: number): Epoch {
   let epoch = '';
   let start = 0;
-  let loose = false;
+  let unverified = false;
   while (from.at < stop) {
     const tag = from.varint();
     if (tag === to.BYTES_1) epoch = from.text();
     else if (tag === to.VARINT_2) start = from.varint();
-    else if (tag === to.VARINT_3) loose = from.varint() !== 0;
+    else if (tag === to.VARINT_3) unverified = from.varint() !== 0;
     else from.skip(tag);
   }
   if (from.at !== stop) throw new MalformedBatch('an epoch goes over its end');
-  return { epoch, from: start, loose };
+  return { epoch, from: start, unverified };
 }
 
 function readStored(from: ByteReader): ReplicateAck {
@@ -300,5 +313,5 @@ function readStored(from: ByteReader): ReplicateAck {
     else if (tag === to.VARINT_3) fits = from.varint() !== 0;
     else from.skip(tag);
   }
-  return { kind: 'stored', first, last, fits };
+  return { kind: 'replicateAck', first, last, fits };
 }

@@ -31,7 +31,7 @@ import {
 import type { ChannelInterner } from './string-interner.js';
 
 /** The frames that are written here, with their numbers in `Frame`; all other kinds go by reflection (frame-registry.ts). */
-export const BUSY = { publish: 1, delivered: 2, ask: 3, reply: 4, ...HISTORY } as const;
+export const BUSY = { publish: 1, publishAck: 2, rpcRequest: 3, rpcResponse: 4, ...HISTORY } as const;
 export type BusyFrame = Publish | PublishAck | RpcRequest | RpcResponse | HistoryFrame;
 
 const BY_HAND: boolean[] = [];
@@ -51,11 +51,11 @@ export function busySize(frame: BusyFrame): number {
         numberSize(frame.offset) +
         textSize(frame.headers)
       );
-    case 'delivered':
+    case 'publishAck':
       return numberSize(frame.seq) + bytesSize(packedLength(frame.counts));
-    case 'ask':
+    case 'rpcRequest':
       return numberSize(frame.id) + textSize(frame.op) + bytesSize(frame.body.length);
-    case 'reply':
+    case 'rpcResponse':
       return numberSize(frame.id) + flagSize(frame.ok) + bytesSize(frame.body.length);
     default:
       return historySize(frame);
@@ -74,14 +74,14 @@ export function encodeFast(bytes: Buffer, start: number, frame: BusyFrame): numb
       at = putText(bytes, at, BYTES_5, frame.epoch);
       at = putNumber(bytes, at, VARINT_6, frame.offset);
       return putText(bytes, at, BYTES_7, frame.headers);
-    case 'delivered':
+    case 'publishAck':
       at = putNumber(bytes, at, VARINT_1, frame.seq);
       return putPacked(bytes, at, BYTES_2, frame.counts);
-    case 'ask':
+    case 'rpcRequest':
       at = putNumber(bytes, at, VARINT_1, frame.id);
       at = putText(bytes, at, BYTES_2, frame.op);
       return putBytes(bytes, at, BYTES_3, frame.body);
-    case 'reply':
+    case 'rpcResponse':
       at = putNumber(bytes, at, VARINT_1, frame.id);
       at = putFlag(bytes, at, VARINT_2, frame.ok);
       return putBytes(bytes, at, BYTES_3, frame.body);
@@ -97,11 +97,11 @@ export function decodeFast(number: number, from: ByteReader, names: ChannelInter
   switch (number) {
     case BUSY.publish:
       return readPublish(from, names);
-    case BUSY.delivered:
+    case BUSY.publishAck:
       return readDelivered(from);
-    case BUSY.ask:
+    case BUSY.rpcRequest:
       return readAsk(from);
-    case BUSY.reply:
+    case BUSY.rpcResponse:
       return readReply(from);
     default:
       return readHistory(number, from, names);
@@ -145,7 +145,7 @@ function readDelivered(from: ByteReader): PublishAck {
     else from.skip(tag);
   }
   if (counts.length % 3 !== 0) throw new MalformedBatch(`${counts.length} counts are no triples`);
-  return { kind: 'delivered', seq, counts };
+  return { kind: 'publishAck', seq, counts };
 }
 
 function readAsk(from: ByteReader): RpcRequest {
@@ -159,7 +159,7 @@ function readAsk(from: ByteReader): RpcRequest {
     else if (tag === BYTES_3) body = from.view();
     else from.skip(tag);
   }
-  return { kind: 'ask', id, op, body };
+  return { kind: 'rpcRequest', id, op, body };
 }
 
 function readReply(from: ByteReader): RpcResponse {
@@ -173,5 +173,5 @@ function readReply(from: ByteReader): RpcResponse {
     else if (tag === BYTES_3) body = from.view();
     else from.skip(tag);
   }
-  return { kind: 'reply', id, ok, body };
+  return { kind: 'rpcResponse', id, ok, body };
 }

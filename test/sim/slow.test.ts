@@ -13,7 +13,7 @@ t.test('who finds a node under another address breaks no session with it, howeve
     [1, 0],
   ])
     cluster.slow(stage.site(from), stage.site(to), 800, ['data']);
-  const sessions = stage.frames('numbering');
+  const sessions = stage.frames('sequenceStart');
   stage.run(20_000);
   t.same(sessions, []);
   t.same(stage.end(), []);
@@ -57,7 +57,7 @@ t.test('a link is not given up while what it has carried is answered, though it 
   const [{ mesh, endpoint }] = stage.sim.cluster.nodes;
   const [{ link }] = endpoint.openLinks();
   stage.sim.cluster.hold(stage.site(0), stage.site(1), ['data']);
-  const answer: Frame = { kind: 'reply', id: 0, ok: true, body: new Uint8Array() };
+  const answer: Frame = { kind: 'rpcResponse', id: 0, ok: true, body: new Uint8Array() };
   for (let i = 0; i < 8; i++) {
     stage.run(2000);
     t.ok(mesh.members()[0].connected);

@@ -80,9 +80,9 @@ function ofKind(kind: string): fc.Arbitrary<Frame> {
     );
   }
   const record = ofMessage(typeOf(MESSAGE_OF.get(kind)!)).map((fields) => ({ kind, ...fields }) as unknown as Frame);
-  if (kind !== 'delivered') return record;
+  if (kind !== 'publishAck') return record;
   const triples = fc.array(fc.tuple(large, large, large), { maxLength: 5 });
-  return fc.tuple(large, triples).map(([seq, counts]) => ({ kind: 'delivered', seq, counts: counts.flat() }));
+  return fc.tuple(large, triples).map(([seq, counts]) => ({ kind: 'publishAck', seq, counts: counts.flat() }));
 }
 
 /** Any frame of a lane. */

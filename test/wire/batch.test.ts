@@ -160,7 +160,7 @@ t.test('what a node would not send is refused with words that name it', async (t
     ['a member without state', Buffer.from('0a07aa0104120228094a', 'hex'), 'control', /./],
     ['a publish without a channel', one({ publish: { seq: 1 } }), 'data', /without a channel/],
     ['a channel with white space', one({ publish: { channel: 'a b' } }), 'data', /white space/],
-    ['counts that are no triples', one({ delivered: { counts: [1, 2] } }), 'data', /no triples/],
+    ['counts that are no triples', one({ publishAck: { counts: [1, 2] } }), 'data', /no triples/],
     ['a number over 2^53', Buffer.from('0a0b0a09080fffffffffffffff', 'hex'), 'data', /./],
     ['a relay in a relay', one({ relay: { frames: [{ relay: {} }] } }), 'control', /relay: a relay frame in it/],
     ['an empty frame', Buffer.from([0x0a, 0]), 'data', /./],

@@ -7,28 +7,28 @@ export interface Epoch {
   readonly epoch: string;
   readonly from: number;
   /** Written while members had different rules, so that others may have published past it: its positions are not recoverable. */
-  readonly loose: boolean;
+  readonly unverified: boolean;
 }
 /** "These are the rules of history that I have", the first frame of a session; a node without rules sends none. */
 export interface HistoryRulesFrame {
   readonly kind: 'historyRules';
   readonly hash: string;
 }
-export interface HaveEntry {
+export interface ReplicaStateEntry {
   readonly channel: string;
-  readonly lineage: readonly Epoch[];
+  readonly epochHistory: readonly Epoch[];
   /** Last offset, and the oldest that is still there (top + 1 when none is). */
-  readonly top: number;
-  readonly first: number;
+  readonly lastOffset: number;
+  readonly firstOffset: number;
   /** First offset that the world outside was not told of, as far as the sender knows; 0: it is told of nothing. */
-  readonly due: number;
+  readonly notifyOffset: number;
   /** Last offset that was removed (Stream.removed). */
-  readonly removed: number;
+  readonly purgedOffset: number;
 }
 /** To the sequencer in the sender's view, between ANN and SYNC: the copies that the sender holds. */
 export interface ReplicaState {
-  readonly kind: 'have';
-  readonly entries: readonly HaveEntry[];
+  readonly kind: 'replicaState';
+  readonly entries: readonly ReplicaStateEntry[];
 }
 
 // ── history, on the data lane ──
@@ -72,7 +72,7 @@ export interface StoredEntry {
 }
 /** From the sequencer to another keeper: keep these, behind what you have. */
 export interface Replicate {
-  readonly kind: 'store';
+  readonly kind: 'replicate';
   /** Number of this frame among those of the session. */
   readonly id: number;
   readonly channel: string;
@@ -82,25 +82,25 @@ export interface Replicate {
   readonly from: number;
   readonly entries: readonly StoredEntry[];
   /** Not empty: the copy becomes this one, and of its own entries it keeps those up to `base`. */
-  readonly lineage: readonly Epoch[];
+  readonly epochHistory: readonly Epoch[];
   readonly base: number;
   readonly size: number;
   readonly ttlMs: number;
   /** First offset that the world outside was not told of; 0: it is told of nothing. */
-  readonly due: number;
+  readonly notifyOffset: number;
   /** Nothing up to that offset is kept any more. */
-  readonly removed: number;
+  readonly purgedOffset: number;
 }
 /** From the sequencer to another keeper: the world outside was told of all before that offset. */
 export interface NotifyOffset {
-  readonly kind: 'told';
+  readonly kind: 'notifyOffset';
   readonly channel: string;
   readonly epoch: string;
-  readonly due: number;
+  readonly notifyOffset: number;
 }
 /** The answer to the Store frames with these numbers. */
 export interface ReplicateAck {
-  readonly kind: 'stored';
+  readonly kind: 'replicateAck';
   readonly first: number;
   readonly last: number;
   /** False: it did not fit what is there; send all of it. */
@@ -108,32 +108,32 @@ export interface ReplicateAck {
 }
 /** From the sequencer to a node that is no keeper: forget the copy. */
 export interface DropReplica {
-  readonly kind: 'forget';
+  readonly kind: 'dropReplica';
   readonly channel: string;
   readonly epoch: string;
 }
 export interface DropReplicaAck {
-  readonly kind: 'forgot';
+  readonly kind: 'dropReplicaAck';
   readonly channel: string;
   readonly epoch: string;
 }
 /** From a new sequencer to who holds the longest copy: send it. */
 export interface FetchLog {
-  readonly kind: 'pull';
+  readonly kind: 'fetchLog';
   readonly channel: string;
 }
 export interface FetchLogResponse {
-  readonly kind: 'pulled';
+  readonly kind: 'fetchLogResponse';
   readonly channel: string;
-  readonly lineage: readonly Epoch[];
-  readonly top: number;
+  readonly epochHistory: readonly Epoch[];
+  readonly lastOffset: number;
   /** Offset of the first entry. */
-  readonly first: number;
+  readonly firstOffset: number;
   readonly entries: readonly StoredEntry[];
   readonly size: number;
   readonly ttlMs: number;
-  readonly due: number;
-  readonly removed: number;
+  readonly notifyOffset: number;
+  readonly purgedOffset: number;
 }
 /** "What came after this position?", to the sequencer. */
 export interface Read {
@@ -157,19 +157,19 @@ export interface ReadAnswer {
   readonly id: number;
   /** ok: here it is; refused: the answering node is not the sequencer, ask again; the others say why there is nothing after that position. */
   readonly outcome: 'ok' | 'refused' | 'unknown_epoch' | 'future' | 'too_old' | 'rules_differ';
-  readonly lineage: readonly Epoch[];
+  readonly epochHistory: readonly Epoch[];
   /** Last offset that all keepers have. */
-  readonly top: number;
-  /** Offset of the first entry; the answer may end before `top` when it would be too long. */
-  readonly first: number;
+  readonly lastOffset: number;
+  /** Offset of the first entry; the answer may end before `lastOffset` when it would be too long. */
+  readonly firstOffset: number;
   readonly entries: readonly StoredEntry[];
 }
 /** From a new sequencer to interested nodes: where the channel stands. */
 export interface StreamPosition {
-  readonly kind: 'head';
+  readonly kind: 'streamPosition';
   readonly channel: string;
-  readonly lineage: readonly Epoch[];
-  readonly top: number;
+  readonly epochHistory: readonly Epoch[];
+  readonly lastOffset: number;
 }
 
 export type HistoryDataFrame =

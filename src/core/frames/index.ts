@@ -208,7 +208,7 @@ export interface RelayEnd {
 // ── data lane ──
 /** First data frame of every session: my numbered frames are of `epoch`, the next one is `first` (rule 16). */
 export interface SequenceStart {
-  readonly kind: 'numbering';
+  readonly kind: 'sequenceStart';
   readonly epoch: number;
   readonly first: number;
 }
@@ -233,19 +233,19 @@ export interface Dropped {
 }
 /** Counts of the numbered frames from `seq` on, in order: triples of (how many frames, success of each, fail of each). */
 export interface PublishAck {
-  readonly kind: 'delivered';
+  readonly kind: 'publishAck';
   readonly seq: number;
   readonly counts: readonly number[];
 }
 /** A request to the node itself: `op` names it (send, call, channel …), `body` is its own business. */
 export interface RpcRequest {
-  readonly kind: 'ask';
+  readonly kind: 'rpcRequest';
   readonly id: number;
   readonly op: string;
   readonly body: Uint8Array;
 }
 export interface RpcResponse {
-  readonly kind: 'reply';
+  readonly kind: 'rpcResponse';
   readonly id: number;
   readonly ok: boolean;
   readonly body: Uint8Array;

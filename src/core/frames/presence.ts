@@ -12,7 +12,7 @@ export interface PresenceUpdateMember {
 
 /** "These clients of mine are on the channel now, those no more." */
 export interface PresenceUpdate {
-  readonly kind: 'attend';
+  readonly kind: 'presenceUpdate';
   readonly channel: string;
   readonly rows: readonly PresenceUpdateMember[];
   readonly gone: readonly string[];
@@ -23,23 +23,23 @@ export interface PresenceUpdate {
   readonly more: boolean;
 }
 
-export interface RollEntry {
+export interface PresenceDigestEntry {
   readonly channel: string;
   readonly sum: number;
 }
 
 /** To each member, in a new session and once a view is announced: "of the channels that are yours in it, I have clients on these". */
 export interface PresenceDigest {
-  readonly kind: 'roll';
+  readonly kind: 'presenceDigest';
   readonly digest: string;
-  readonly entries: readonly RollEntry[];
+  readonly entries: readonly PresenceDigestEntry[];
   readonly first: boolean;
   readonly more: boolean;
 }
 
 /** From the sequencer: "what you say of these differs from what I have; tell me all of it". */
 export interface PresenceResync {
-  readonly kind: 'recall';
+  readonly kind: 'presenceResync';
   readonly channels: readonly string[];
 }
 

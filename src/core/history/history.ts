@@ -56,7 +56,7 @@ export interface StreamReport {
   readonly position: Position | null;
   readonly entries: number;
   readonly bytes: number;
-  /** Null: this node holds no copy. */
+  /** This node's replica, or null. The field names are fixed because the report is sent to other nodes as JSON. */
   readonly copy: {
     readonly lineage: readonly { readonly epoch: string; readonly from: number; readonly loose: boolean }[];
     readonly top: number;
@@ -146,9 +146,9 @@ export class History {
   }
 
   /** Announces the stream's position to the interested nodes. Called once all replicas have the log that this leader inherited. */
-  leadershipBegan({ name: channel, lineage, lead, hidden }: Stream): void {
+  leadershipBegan({ name: channel, epochHistory, lead, hidden }: Stream): void {
     if (hidden) this.presence.began(channel);
-    const head: StreamPosition = { kind: 'head', channel, lineage, top: lead!.committed };
+    const head: StreamPosition = { kind: 'streamPosition', channel, epochHistory, lastOffset: lead!.committed };
     for (const peer of this.interestedPeers(channel)) if (peer.session !== null) peer.outbox.sendUnsequenced(head);
     this.receivers.onHead(head);
   }
@@ -253,7 +253,7 @@ export class History {
     this.reader.read({ ...this.readRequest(name, null), what: 'members', limit }, (answer) => {
       const listing = answer?.entries[0];
       if (answer === null || listing === undefined) none();
-      else done(positionAt(answer.lineage, answer.top), listing.data);
+      else done(positionAt(answer.epochHistory, answer.lastOffset), listing.data);
     });
   }
 
@@ -306,8 +306,8 @@ export class History {
     return this.replica.reportState(only);
   }
 
-  control(peer: Peer, frame: ControlFrame & { readonly kind: 'historyRules' | 'have' }): void {
-    if (frame.kind === 'have') return this.leadership.onHave(peer, frame);
+  control(peer: Peer, frame: ControlFrame & { readonly kind: 'historyRules' | 'replicaState' }): void {
+    if (frame.kind === 'replicaState') return this.leadership.onHave(peer, frame);
     this.policyCheck.told(peer, frame.hash);
   }
 
@@ -317,28 +317,28 @@ export class History {
         return this.onAppend(peer, frame);
       case 'appended':
         return this.producer.onAppended(peer, frame);
-      case 'store':
+      case 'replicate':
         return this.replica.onStore(peer, frame);
-      case 'told':
+      case 'notifyOffset':
         return this.replica.onTold(peer, frame);
-      case 'stored':
+      case 'replicateAck':
         return this.replicator.onStored(peer, frame);
-      case 'forget':
+      case 'dropReplica':
         return this.replica.onForget(peer, frame);
-      case 'forgot': {
+      case 'dropReplicaAck': {
         const stream = this.streams.find(frame.channel);
         if (stream?.lead?.epoch === frame.epoch) this.replicator.onForgot(stream, stream.lead, peer);
         return;
       }
-      case 'pull':
+      case 'fetchLog':
         return this.replica.onPull(peer, frame);
-      case 'pulled':
+      case 'fetchLogResponse':
         return this.leadership.onPulled(peer, frame);
       case 'read':
         return this.onRead(peer, frame);
       case 'readAnswer':
         return this.reader.onAnswer(peer, frame);
-      case 'head':
+      case 'streamPosition':
         return this.receivers.onHead(frame);
     }
   }
@@ -380,15 +380,19 @@ export class History {
 
   explain(channel: string): StreamReport {
     const stream = this.streams.find(channel);
-    const held = stream !== undefined && stream.lineage.length > 0 ? stream : null;
+    const held = stream !== undefined && stream.epochHistory.length > 0 ? stream : null;
     return {
       channel,
       keepers: this.peers.view.ring.replicas(channel),
       leads: held?.lead?.ready ?? false,
-      position: held && positionAt(held.lineage, held.lead?.committed ?? held.top),
+      position: held && positionAt(held.epochHistory, held.lead?.committed ?? held.lastOffset),
       entries: held?.log.length ?? 0,
       bytes: held?.log.size ?? 0,
-      copy: held && { lineage: held.lineage, top: held.top, first: held.first },
+      copy: held && {
+        lineage: held.epochHistory.map(({ epoch, from, unverified }) => ({ epoch, from, loose: unverified })),
+        top: held.lastOffset,
+        first: held.firstOffset,
+      },
     };
   }
 

@@ -43,25 +43,26 @@ export class InternalStreams {
   }
 
   /** The world outside is to be told from that offset on; 0: of nothing. */
-  tellFrom({ stream, lead }: LedStream, due: number): void {
-    if (stream.notifyOffset === due) return;
-    stream.notifyOffset = due;
+  tellFrom({ stream, lead }: LedStream, notifyOffset: number): void {
+    if (stream.notifyOffset === notifyOffset) return;
+    stream.notifyOffset = notifyOffset;
     this.history.replicator.told(stream, lead);
   }
 
   /** It was told up to there. Where another node leads the stream by now, that one hears of it. */
   told(name: string, last: Position): void {
-    const due = last.offset + 1;
+    const notifyOffset = last.offset + 1;
     const stream = this.streams.find(name);
     if (stream !== undefined && containsPosition(stream, last))
-      stream.notifyOffset = laterDue(stream.notifyOffset, due);
-    this.replicateNotifyOffset(name, last.epoch, due);
+      stream.notifyOffset = laterDue(stream.notifyOffset, notifyOffset);
+    this.replicateNotifyOffset(name, last.epoch, notifyOffset);
   }
 
   /** Sends the notification offset to the replicas, or to the leader if another node leads the stream now. */
-  replicateNotifyOffset(name: string, epoch: string, due: number): void {
+  replicateNotifyOffset(name: string, epoch: string, notifyOffset: number): void {
     const led = this.led(name);
     if (led !== null) this.history.replicator.told(led.stream, led.lead);
-    else this.history.leaderOf(name)?.outbox.sendUnsequenced({ kind: 'told', channel: name, epoch, due });
+    else
+      this.history.leaderOf(name)?.outbox.sendUnsequenced({ kind: 'notifyOffset', channel: name, epoch, notifyOffset });
   }
 }

@@ -1,6 +1,6 @@
 /**
  * Do all members have the same rules of history? Where they differ, some nodes publish past the sequencers. Then nothing can be
- * recovered, and what is written meanwhile proves nothing (Epoch.loose).
+ * recovered, and what is written meanwhile proves nothing (Epoch.unverified).
  */
 import type { CoreContext } from '../context.js';
 import type { Peer } from '../peers/peer.js';

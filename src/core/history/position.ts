@@ -7,11 +7,13 @@ import type { Epoch } from '../frames/history.js';
 import type { Position } from '../message.js';
 
 export type EpochHistory = readonly Epoch[];
+/** The part of an epoch history that maps offsets to epochs. */
+type EpochStarts = readonly Pick<Epoch, 'epoch' | 'from'>[];
 
 /** A copy as it is compared: its epochs, oldest first, and its last offset. */
 export interface LogRange {
-  readonly lineage: EpochHistory;
-  readonly top: number;
+  readonly epochHistory: EpochHistory;
+  readonly lastOffset: number;
 }
 
 /** Epochs that a lineage keeps; positions of older ones are forgotten. */
@@ -40,51 +42,51 @@ export function validatePosition(text: unknown): string | null {
 }
 
 /** Last offset of the epoch at that place. */
-export function endOf({ lineage, top }: LogRange, at: number): number {
-  return at + 1 < lineage.length ? lineage[at + 1].from - 1 : top;
+export function endOf({ epochHistory, lastOffset }: LogRange, at: number): number {
+  return at + 1 < epochHistory.length ? epochHistory[at + 1].from - 1 : lastOffset;
 }
 
 /** Place of the epoch in the lineage, -1 when it is not there. */
-export function epochIndex(lineage: EpochHistory, epoch: string): number {
-  return lineage.findIndex((one) => one.epoch === epoch);
+export function epochIndex(epochHistory: EpochHistory, epoch: string): number {
+  return epochHistory.findIndex((one) => one.epoch === epoch);
 }
 
 /** Place of the epoch that wrote that offset. What was before the first one is given to the first. */
-export function placeAt(lineage: EpochHistory, offset: number): number {
-  let at = lineage.length - 1;
-  while (at > 0 && lineage[at].from > offset) at--;
+export function placeAt(epochHistory: EpochStarts, offset: number): number {
+  let at = epochHistory.length - 1;
+  while (at > 0 && epochHistory[at].from > offset) at--;
   return at;
 }
 
 /** The position of that offset: its epoch is the one that wrote it, never one that has written nothing yet. */
-export function positionAt(lineage: EpochHistory, offset: number): Position {
-  return { epoch: lineage[placeAt(lineage, offset)].epoch, offset };
+export function positionAt(epochHistory: EpochStarts, offset: number): Position {
+  return { epoch: epochHistory[placeAt(epochHistory, offset)].epoch, offset };
 }
 
 /** The position is one of that copy: its epoch wrote it there, or begins right after it. */
 export function containsPosition(extent: LogRange, { epoch, offset }: Position): boolean {
-  const at = epochIndex(extent.lineage, epoch);
-  return at >= 0 && offset >= extent.lineage[at].from - 1 && offset <= endOf(extent, at);
+  const at = epochIndex(extent.epochHistory, epoch);
+  return at >= 0 && offset >= extent.epochHistory[at].from - 1 && offset <= endOf(extent, at);
 }
 
 /** The position of that offset where its epoch is any of the same history (Since.anyEpoch); null when it is of another one. */
-export function positionIn({ lineage, top }: LogRange, { epoch, offset }: Position): Position | null {
-  return epochIndex(lineage, epoch) >= 0 && offset <= top ? positionAt(lineage, offset) : null;
+export function positionIn({ epochHistory, lastOffset }: LogRange, { epoch, offset }: Position): Position | null {
+  return epochIndex(epochHistory, epoch) >= 0 && offset <= lastOffset ? positionAt(epochHistory, offset) : null;
 }
 
 /** Everything in `a` is in `b` as well, as far as offsets go. Epochs that have written nothing do not count. */
 export function isPrefix(a: LogRange, b: LogRange): boolean {
-  if (a.lineage.length === 0) return true;
-  const last = placeAt(a.lineage, a.top);
-  const { epoch, from } = a.lineage[last];
-  const at = epochIndex(b.lineage, epoch);
-  return at >= 0 && b.lineage[at].from === from && a.top <= Math.max(endOf(b, at), from - 1);
+  if (a.epochHistory.length === 0) return true;
+  const last = placeAt(a.epochHistory, a.lastOffset);
+  const { epoch, from } = a.epochHistory[last];
+  const at = epochIndex(b.epochHistory, epoch);
+  return at >= 0 && b.epochHistory[at].from === from && a.lastOffset <= Math.max(endOf(b, at), from - 1);
 }
 
-/** The lineage with one more epoch, which begins after `top`. An epoch that wrote nothing gives its place, unless it is the root. */
-export function continued(lineage: EpochHistory, top: number, epoch: Epoch): Epoch[] {
-  const kept = [...lineage];
-  while (kept.length > 1 && kept[kept.length - 1].from > top) kept.pop();
+/** The lineage with one more epoch, which begins after `lastOffset`. An epoch that wrote nothing gives its place, unless it is the root. */
+export function continued(epochHistory: EpochHistory, lastOffset: number, epoch: Epoch): Epoch[] {
+  const kept = [...epochHistory];
+  while (kept.length > 1 && kept[kept.length - 1].from > lastOffset) kept.pop();
   kept.push(epoch);
   return kept.slice(-MAX_EPOCHS);
 }

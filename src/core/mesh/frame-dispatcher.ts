@@ -49,12 +49,12 @@ export interface IncomingDeps {
 
 /** To what went over the data lane. */
 const ANSWERS: ReadonlySet<DataFrame['kind']> = new Set<DataFrame['kind']>([
-  'delivered',
-  'reply',
+  'publishAck',
+  'rpcResponse',
   'appended',
-  'stored',
-  'forgot',
-  'pulled',
+  'replicateAck',
+  'dropReplicaAck',
+  'fetchLogResponse',
   'readAnswer',
   'canaryEcho',
 ]);
@@ -123,7 +123,7 @@ export class FrameDispatcher {
         return to.relays.onRelay(peer, frame);
       case 'relayEnd':
         return to.relays.onRelayEnd(peer, frame);
-      case 'have':
+      case 'replicaState':
         if (!isValidHistoryFrame(frame)) return this.misfit(peer, frame);
         return to.needHistory().control(peer, frame);
       case 'historyRules':
@@ -153,7 +153,7 @@ export class FrameDispatcher {
         if (!peer.inbox.accepts(frame.seq)) return this.misfit(peer, frame);
         if (peer.inbox.isRepeated) return peer.inbox.count(0, 0);
         return to.router.onPublish(peer, frame);
-      case 'delivered':
+      case 'publishAck':
         if (!peer.outbox.delivered(frame.seq, frame.counts)) this.misfit(peer, frame);
         if (this.deps.leave() !== null) to.turn.checkSoon();
         return;
@@ -164,31 +164,31 @@ export class FrameDispatcher {
         if (frame.channels.length === 0) this.deps.gap(null, peer, 'its queue for this node was full');
         for (const channel of frame.channels) this.deps.gap(channel, peer, 'its queue for this node was full');
         return;
-      case 'numbering':
+      case 'sequenceStart':
         return this.numbering(peer, frame);
       case 'relay':
         return to.relays.onRelay(peer, frame);
-      case 'ask':
+      case 'rpcRequest':
         return to.asks.onRequest(peer, frame);
-      case 'reply':
+      case 'rpcResponse':
         return to.asks.onResponse(frame);
       case 'append':
       case 'appended':
-      case 'store':
-      case 'stored':
-      case 'told':
-      case 'forget':
-      case 'forgot':
-      case 'pull':
-      case 'pulled':
+      case 'replicate':
+      case 'replicateAck':
+      case 'notifyOffset':
+      case 'dropReplica':
+      case 'dropReplicaAck':
+      case 'fetchLog':
+      case 'fetchLogResponse':
       case 'read':
       case 'readAnswer':
-      case 'head':
+      case 'streamPosition':
         if (!isValidHistoryFrame(frame)) return this.misfit(peer, frame);
         return to.needHistory().data(peer, frame);
-      case 'attend':
-      case 'roll':
-      case 'recall':
+      case 'presenceUpdate':
+      case 'presenceDigest':
+      case 'presenceResync':
         return to.needPresence().data(peer, frame);
       case 'canary':
         return peer.outbox.sendUnsequenced({ kind: 'canaryEcho', id: frame.id });

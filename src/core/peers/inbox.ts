@@ -57,7 +57,7 @@ export class Inbox {
   /** The counts to send back now; null when there are none. */
   takeCounts(): PublishAck | null {
     if (this.counts.length === 0) return null;
-    const frame = { kind: 'delivered', seq: this.countsFrom, counts: this.counts } as const;
+    const frame = { kind: 'publishAck', seq: this.countsFrom, counts: this.counts } as const;
     this.counts = [];
     return frame;
   }

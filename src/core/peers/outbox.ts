@@ -282,7 +282,7 @@ export class Outbox {
     while (this.firstSeq <= upTo) this.shift();
     this.compact();
     this.nextToSend = this.firstSeq;
-    this.loose.unshift({ kind: 'numbering', epoch: this.epoch, first: this.firstSeq });
+    this.loose.unshift({ kind: 'sequenceStart', epoch: this.epoch, first: this.firstSeq });
     this.wake();
   }
 

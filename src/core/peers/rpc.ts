@@ -49,7 +49,7 @@ export class PeerRpc {
     this.openOf.set(peer, open);
     const id = ++this.lastId;
     this.questions.set(id, { peer, bytes: body.length, deadline: this.clock.now() + this.limits.askTimeoutMs, done });
-    peer.outbox.sendUnsequenced({ kind: 'ask', id, op, body });
+    peer.outbox.sendUnsequenced({ kind: 'rpcRequest', id, op, body });
     if (!this.timing) this.time(this.limits.askTimeoutMs);
   }
 
@@ -74,7 +74,7 @@ export class PeerRpc {
   onRequest(peer: Peer, { id, op, body }: RpcRequest): void {
     const { session } = peer;
     const reply = (ok: boolean, answer: Uint8Array): void => {
-      if (peer.session === session) peer.outbox.sendUnsequenced({ kind: 'reply', id, ok, body: answer });
+      if (peer.session === session) peer.outbox.sendUnsequenced({ kind: 'rpcResponse', id, ok, body: answer });
     };
     try {
       this.give(op, body, reply);

@@ -56,13 +56,13 @@ export class Corrections {
     const before = this.reported.get(channel);
     if (before !== undefined && !containsPosition(stream, before.position)) this.handOver(channel, before);
     const members = [...roster.all()];
-    for (const { data } of stream.log.from(Math.max(stream.notifyOffset, stream.first))) {
+    for (const { data } of stream.log.from(Math.max(stream.notifyOffset, stream.firstOffset))) {
       const entry = readEntry(data) ?? readCorrection(data);
       if (entry !== null && 'event' in entry)
         members.push({ client: entry.client, user: entry.user, info: entry.info });
     }
     if (members.length === 0) return;
-    const reported = this.advance(channel, positionAt(stream.lineage, lead.committed));
+    const reported = this.advance(channel, positionAt(stream.epochHistory, lead.committed));
     for (const member of members) reported.members.set(member.client, member);
   }
 

@@ -4,7 +4,7 @@
  */
 import { utf8Length } from '../channel-name.js';
 import { recordDrop } from '../drop-reasons.js';
-import type { PresenceDigest, PresenceFrame, PresenceUpdate, RollEntry } from '../frames/presence.js';
+import type { PresenceDigest, PresenceDigestEntry, PresenceFrame, PresenceUpdate } from '../frames/presence.js';
 import type { Clock, Log, Meter, PresenceIdentity, Subscriber } from '../ports.js';
 import type { Placeholder } from '../routing/subscription-registry.js';
 import type { Confirmations } from './confirmations.js';
@@ -187,7 +187,15 @@ export class LocalPresence {
     for (let i = 0; i === 0 || i < rows.length; i += FRAME_MEMBERS) {
       const more = i + FRAME_MEMBERS < rows.length;
       const part = rows.slice(i, i + FRAME_MEMBERS);
-      const frame: PresenceUpdate = { kind: 'attend', channel, rows: part, gone: more ? [] : gone, sum, whole, more };
+      const frame: PresenceUpdate = {
+        kind: 'presenceUpdate',
+        channel,
+        rows: part,
+        gone: more ? [] : gone,
+        sum,
+        whole,
+        more,
+      };
       this.deps.send(nodeId, frame);
     }
   }
@@ -213,13 +221,13 @@ export class LocalPresence {
     }
     this.flush();
     const digest = this.deps.digest();
-    const ofNode = new Map<string, RollEntry[]>(nodeIds.map((nodeId) => [nodeId, []]));
+    const ofNode = new Map<string, PresenceDigestEntry[]>(nodeIds.map((nodeId) => [nodeId, []]));
     for (const [channel, { sum }] of this.here) ofNode.get(this.deps.sequencer(channel) ?? '')?.push({ channel, sum });
     for (const [nodeId, entries] of ofNode) {
       for (let i = 0; i === 0 || i < entries.length; i += FRAME_CHANNELS) {
         const more = i + FRAME_CHANNELS < entries.length;
         const frame: PresenceDigest = {
-          kind: 'roll',
+          kind: 'presenceDigest',
           digest,
           entries: entries.slice(i, i + FRAME_CHANNELS),
           first: i === 0,

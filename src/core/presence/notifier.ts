@@ -49,7 +49,7 @@ export class PresenceNotifier {
     const { led, channel } = sheet;
     const { stream } = led;
     const isThere = this.outside.isThere();
-    this.deps.streams.tellFrom(led, isThere ? stream.notifyOffset || stream.top + 1 : 0);
+    this.deps.streams.tellFrom(led, isThere ? stream.notifyOffset || stream.lastOffset + 1 : 0);
     if (!isThere) return;
     this.deps.corrections.opened(sheet);
     this.committed(channel, stream.notifyOffset);
@@ -76,18 +76,18 @@ export class PresenceNotifier {
   private tell(channel: string, led: LedStream, offset: number): void {
     const { stream, lead } = led;
     if (stream.notifyOffset === 0) this.deps.streams.tellFrom(led, offset);
-    const from = Math.max(stream.notifyOffset, stream.first);
+    const from = Math.max(stream.notifyOffset, stream.firstOffset);
     if (from > stream.notifyOffset) this.deps.meter.count('presence_untold_total', from - stream.notifyOffset);
     const entries = stream.log.from(from, Math.min(AT_ONCE, lead.committed - from + 1));
     if (entries.length === 0) return;
     const events = entries.flatMap(({ offset, data }) => {
-      const position = positionAt(stream.lineage, offset);
+      const position = positionAt(stream.epochHistory, offset);
       const event = presenceEvent({ channel: stream.name, data, binary: false, position });
       if (event !== null) return event;
       const correction = readCorrection(data);
       return correction === null ? [] : { ...correction, channel, id: formatPosition(position) };
     });
-    const last = positionAt(stream.lineage, from + entries.length - 1);
+    const last = positionAt(stream.epochHistory, from + entries.length - 1);
     this.telling.add(channel);
     if (events.length === 0) return this.told(channel, last);
     const delivered = this.deps.corrections.delivering(channel, events, last);

@@ -43,8 +43,8 @@ export class PresenceLog {
     private readonly streams: Pick<InternalStreams, 'write'>,
   ) {
     const { stream } = led;
-    this.floor = stream.first;
-    this.listedAt = stream.first - 1;
+    this.floor = stream.firstOffset;
+    this.listedAt = stream.firstOffset - 1;
     this.read();
   }
 
@@ -53,7 +53,7 @@ export class PresenceLog {
     const { stream } = this.led;
     let list: MemberSet | null = null;
     let from = 0;
-    for (const { offset, data } of stream.log.from(stream.first)) {
+    for (const { offset, data } of stream.log.from(stream.firstOffset)) {
       const entry = readEntry(data);
       if (entry === null) continue;
       if ('event' in entry) {
@@ -98,12 +98,12 @@ export class PresenceLog {
   }
 
   private listIfDue(): boolean {
-    return this.led.stream.top - this.listedAt < LIST_AFTER + 2 * this.roster.clients || this.list();
+    return this.led.stream.lastOffset - this.listedAt < LIST_AFTER + 2 * this.roster.clients || this.list();
   }
 
   private append(data: Uint8Array): boolean {
     const { stream } = this.led;
-    const next = stream.top + 1;
+    const next = stream.lastOffset + 1;
     const due = stream.notifyOffset === 0 ? next : Math.max(stream.notifyOffset, next - MAX_UNTOLD);
     const size = Math.max(KEPT, next + 1 - Math.min(this.floor, due));
     return this.streams.write(this.led, data, { size, ttlMs: this.roster.clients > 0 ? FOREVER : EMPTY_MS });
@@ -114,7 +114,7 @@ export class PresenceLog {
     const { roster, led } = this;
     const { clients, users } = roster;
     const pieces = inPieces(roster.all());
-    const from = led.stream.top + 1;
+    const from = led.stream.lastOffset + 1;
     this.listedAt = from - 1 + pieces.length;
     this.listing = { from, to: this.listedAt };
     return pieces.every((members, i) =>
@@ -124,8 +124,8 @@ export class PresenceLog {
 
   /** Epochs are forgotten with what was written in them: before that, who is there is written anew. */
   renew(): void {
-    const { lineage } = this.led.stream;
-    if (this.roster.clients > 0 && placeAt(lineage, this.floor) < lineage.length - OLD_EPOCHS) this.list();
+    const { epochHistory } = this.led.stream;
+    if (this.roster.clients > 0 && placeAt(epochHistory, this.floor) < epochHistory.length - OLD_EPOCHS) this.list();
   }
 
   /** All keepers have that entry. */

@@ -177,7 +177,7 @@ export class Presence {
       return;
     }
     const member = peers.view.members.find((one) => one.boot === boot);
-    if (member !== undefined) this.send(member.nodeId, { kind: 'recall', channels: [channel] });
+    if (member !== undefined) this.send(member.nodeId, { kind: 'presenceResync', channels: [channel] });
   }
 
   // ── what the node does ──
@@ -252,13 +252,13 @@ export class Presence {
   }
 
   data(peer: Peer, frame: DataFrame & PresenceFrame): void {
-    if (frame.kind === 'recall') this.attendance.onRecall(peer.nodeId, frame.channels);
+    if (frame.kind === 'presenceResync') this.attendance.onRecall(peer.nodeId, frame.channels);
     else this.take(peer.record.boot, frame);
   }
 
   private take(boot: number, frame: PresenceFrame): void {
-    if (frame.kind === 'attend') this.recorder.onAttend(boot, frame);
-    else if (frame.kind === 'roll') this.recorder.onRoll(boot, frame);
+    if (frame.kind === 'presenceUpdate') this.recorder.onAttend(boot, frame);
+    else if (frame.kind === 'presenceDigest') this.recorder.onRoll(boot, frame);
   }
 
   sessionLost(peer: Peer): void {

@@ -99,7 +99,7 @@ const OVERRIDES: Readonly<Record<SafetyRule, (node: MeshComponents) => void>> = 
   },
   'history-barrier': ({ history }) => override(history?.leadership, 'mayStart', alwaysTrue),
   'history-replicate-first': ({ history }) => {
-    override(history?.leader, 'known', () => (stream) => stream.top);
+    override(history?.leader, 'known', () => (stream) => stream.lastOffset);
     override(history?.replicator, 'appended', (appended) => (stream, lead) => {
       appended(stream, lead);
       if (lead.replicaIds.length > 0) history!.leader.commit(stream);
@@ -117,7 +117,8 @@ const OVERRIDES: Readonly<Record<SafetyRule, (node: MeshComponents) => void>> = 
       registerInterest(recovery, allowDegraded);
     });
     recoveries.startReading = (recovery) => {
-      if (recovery.top !== null) receivers.find(recovery.name)!.begin(recovery.lineage, recovery.top);
+      if (recovery.lastOffset !== null)
+        receivers.find(recovery.name)!.begin(recovery.epochHistory, recovery.lastOffset);
       recoveries.join(recovery);
     };
   },

@@ -7,7 +7,7 @@ import { StreamStore } from '../../../src/core/history/storage/stream-store.js';
 import { DEFAULTS } from '../../../src/core/mesh-options.js';
 import type { Clock } from '../../../src/core/ports.js';
 
-export const epoch = (name: string, from = 1, loose = false): Epoch => ({ epoch: name, from, loose });
+export const epoch = (name: string, from = 1, unverified = false): Epoch => ({ epoch: name, from, unverified });
 
 export const entry = (more: Partial<StoredEntry> = {}): StoredEntry => ({
   key: '',

@@ -12,8 +12,8 @@ import { epoch } from './kept.js';
 
 t.test('an offset is found under any epoch of the same history, and under no other', async (t) => {
   const stream = {
-    lineage: [epoch('a-1'), epoch('b-1', 41)],
-    top: 60,
+    epochHistory: [epoch('a-1'), epoch('b-1', 41)],
+    lastOffset: 60,
   };
   t.same(positionIn(stream, { epoch: 'a-1', offset: 57 }), { epoch: 'b-1', offset: 57 });
   t.same(positionIn(stream, { epoch: 'b-1', offset: 20 }), { epoch: 'a-1', offset: 20 });
@@ -32,7 +32,7 @@ t.test('a position is read as it was written, and anything else is refused in wo
   t.match(validatePosition('x'.repeat(100)), /, not "x{40}"$/);
 });
 
-const TWO = { lineage: [epoch('a-1', 1), epoch('b-1', 41)], top: 60 };
+const TWO = { epochHistory: [epoch('a-1', 1), epoch('b-1', 41)], lastOffset: 60 };
 
 t.test('a copy holds the positions that its epochs wrote, and the one right before each', async (t) => {
   const held = (name: string, offsets: number[]) =>
@@ -43,21 +43,24 @@ t.test('a copy holds the positions that its epochs wrote, and the one right befo
 });
 
 t.test('a copy is the beginning of another one when its last epoch is there, no longer than there', async (t) => {
-  const a = (top: number) => ({ lineage: [epoch('a-1', 1)], top });
-  t.ok(isPrefix({ lineage: [], top: 9 }, TWO));
+  const a = (lastOffset: number) => ({ epochHistory: [epoch('a-1', 1)], lastOffset });
+  t.ok(isPrefix({ epochHistory: [], lastOffset: 9 }, TWO));
   t.ok(isPrefix(a(40), TWO));
   t.notOk(isPrefix(a(41), TWO));
   t.ok(isPrefix(TWO, TWO));
   t.notOk(isPrefix(TWO, a(60)));
-  t.notOk(isPrefix({ lineage: [epoch('a-1', 2)], top: 9 }, TWO), 'of that name, but begun elsewhere');
-  t.ok(isPrefix({ lineage: [epoch('a-1', 1), epoch('c-1', 41)], top: 40 }, TWO), 'an epoch without messages');
+  t.notOk(isPrefix({ epochHistory: [epoch('a-1', 2)], lastOffset: 9 }, TWO), 'of that name, but begun elsewhere');
+  t.ok(
+    isPrefix({ epochHistory: [epoch('a-1', 1), epoch('c-1', 41)], lastOffset: 40 }, TWO),
+    'an epoch without messages',
+  );
 });
 
 t.test(
   'an epoch without messages gives its place to the next one, unless it is the root; eight are kept',
   async (t) => {
-    const names = (top: number, lineage = TWO.lineage) =>
-      continued(lineage, top, epoch('n-1', top + 1)).map((one) => one.epoch);
+    const names = (lastOffset: number, epochHistory = TWO.epochHistory) =>
+      continued(epochHistory, lastOffset, epoch('n-1', lastOffset + 1)).map((one) => one.epoch);
     t.same(names(60), ['a-1', 'b-1', 'n-1']);
     t.same(names(41), ['a-1', 'b-1', 'n-1']);
     t.same(names(40), ['a-1', 'n-1']);

@@ -21,7 +21,7 @@ function turning() {
   const peer = (nodeId: string, owed = 0) => {
     const send = ({ kind }: Frame): void => void log.push(`${nodeId} ${kind}`);
     const outbox = { takesData: true, sendControl: send, sendUnsequenced: send, flush: say(`${nodeId} flushed`) };
-    const takeCounts = () => (owed-- > 0 ? { kind: 'delivered' } : null);
+    const takeCounts = () => (owed-- > 0 ? { kind: 'publishAck' } : null);
     const due = { awake: false, counts: false, goodbye: false };
     return { nodeId, session: { link: 1 }, due, inbox: { takeCounts }, outbox } as unknown as Peer;
   };
@@ -55,7 +55,7 @@ t.test('counts leave a turn after the messages, whatever else is sent to that pe
   turn.countSoon(a);
   turn.wake(a);
   t.same(end(), ['view', 'acks of views', 'a flushed']);
-  t.same(end(), ['a delivered', 'a flushed']);
+  t.same(end(), ['a publishAck', 'a flushed']);
   t.same(end(), []);
   const full = peer('full', 1);
   (full.outbox as { takesData: boolean }).takesData = false;
@@ -70,7 +70,7 @@ t.test('a goodbye is answered once, and the last turn sends everything at once',
   turn.answerGoodbye(a);
   turn.countSoon(b);
   turn.last();
-  t.same(did(), ['view', 'acks of views', 'a goodbyeAck', 'a flushed', 'b delivered', 'b flushed']);
+  t.same(did(), ['view', 'acks of views', 'a goodbyeAck', 'a flushed', 'b publishAck', 'b flushed']);
   end();
   turn.wake(a);
   t.same(end().slice(2), ['a flushed']);

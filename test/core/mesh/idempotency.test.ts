@@ -70,7 +70,7 @@ t.test('Idempotency: the oldest keys are evicted and counted at the memory limit
 
 t.test('Idempotency: a publish without a key sends no request', async (t) => {
   const { stage, publish } = setUp('plain');
-  const requests = stage.frames('ask');
+  const requests = stage.frames('rpcRequest');
   publish(1, 'text');
   t.strictSame(requests, []);
 });

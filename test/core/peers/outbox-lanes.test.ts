@@ -237,7 +237,7 @@ t.test(
     publish();
     outbox.flush(2, 0);
     t.match(sent[0].frames, [
-      { kind: 'numbering', epoch: 7, first: 2 },
+      { kind: 'sequenceStart', epoch: 7, first: 2 },
       { kind: 'publish', seq: 2 },
     ]);
   },

@@ -28,7 +28,7 @@ function outboxOf(epoch = 7) {
     return taken;
   };
   const seqs = (): number[] =>
-    sent.flatMap((frame) => ('seq' in frame && frame.kind !== 'delivered' ? [frame.seq] : []));
+    sent.flatMap((frame) => ('seq' in frame && frame.kind !== 'publishAck' ? [frame.seq] : []));
   return { outbox, sent, results, publish, seqs };
 }
 
@@ -112,7 +112,7 @@ t.test('nothing is given up where the other side has acknowledged more since it 
   sent.length = 0;
   outbox.sessionBegins(7, 1);
   outbox.flush(2, 0);
-  t.match(sent[0], { kind: 'numbering', epoch: 7, first: 3 });
+  t.match(sent[0], { kind: 'sequenceStart', epoch: 7, first: 3 });
   t.same(seqs(), [3]);
 });
 
@@ -129,7 +129,7 @@ t.test('a session that comes back goes on after the last number that arrived', a
   sent.length = 0;
   outbox.sessionBegins(7, 2);
   outbox.flush(2, 0);
-  t.match(sent[0], { kind: 'numbering', epoch: 7, first: 3 });
+  t.match(sent[0], { kind: 'sequenceStart', epoch: 7, first: 3 });
   t.same(seqs(), [3]);
 });
 
@@ -161,7 +161,7 @@ t.test('a peer that knows another numbering is not sent what it may have got', a
   sent.length = 0;
   outbox.sessionBegins(99, 1);
   outbox.flush(2, 0);
-  t.match(sent, [{ kind: 'numbering', epoch: 7, first: 2 }]);
+  t.match(sent, [{ kind: 'sequenceStart', epoch: 7, first: 2 }]);
 });
 
 t.test('an inbox knows a resumed numbering from a hole and from a new one', async (t) => {
@@ -190,6 +190,6 @@ t.test('counts of equal results gather into runs', async (t) => {
     inbox.accepts(seq);
     inbox.count(success, 0);
   }
-  t.same(inbox.takeCounts(), { kind: 'delivered', seq: 10, counts: [2, 1, 0, 1, 0, 0] });
+  t.same(inbox.takeCounts(), { kind: 'publishAck', seq: 10, counts: [2, 1, 0, 1, 0, 0] });
   t.equal(inbox.takeCounts(), null);
 });

@@ -37,7 +37,7 @@ t.test('so many questions may wait for one peer; an answer makes room for the ne
   for (const name of ['a', 'b', 'c']) ask(one, name);
   ask(other, 'd');
   t.same(run(0), ['c: queue_full']);
-  asks.onResponse({ kind: 'reply', id: sent[0].id, ok: true, body: nothing });
+  asks.onResponse({ kind: 'rpcResponse', id: sent[0].id, ok: true, body: nothing });
   ask(one, 'e');
   t.same(run(1999), ['a: answered']);
   t.same(run(1), ['b: timeout', 'd: timeout', 'e: timeout']);
@@ -51,7 +51,7 @@ t.test('one question may be as large as it likes, and several no larger together
   ask(one, 'c', 0);
   ask(peer('other'), 'd', 1000);
   t.same(run(0), ['c: queue_full']);
-  asks.onResponse({ kind: 'reply', id: sent[1].id, ok: true, body: nothing });
+  asks.onResponse({ kind: 'rpcResponse', id: sent[1].id, ok: true, body: nothing });
   ask(one, 'e', 1);
   ask(one, 'f', 1);
   t.same(run(0), ['b: answered', 'f: queue_full']);
@@ -89,9 +89,9 @@ t.test('an answer is sent once, and only in the session in which it was asked fo
   const one = peer('one');
   const replies: ((ok: boolean, body: Uint8Array) => void)[] = [];
   asks.handle('op', (_, reply) => void replies.push(reply));
-  for (const id of [7, 8]) asks.onRequest(one, { kind: 'ask', id, op: 'op', body: nothing });
+  for (const id of [7, 8]) asks.onRequest(one, { kind: 'rpcRequest', id, op: 'op', body: nothing });
   for (const ok of [true, false]) replies[0](ok, nothing);
-  t.match(sent, [{ kind: 'reply', id: 7, ok: true }]);
+  t.match(sent, [{ kind: 'rpcResponse', id: 7, ok: true }]);
   (one as { session: unknown }).session = {};
   replies[1](true, nothing);
   t.equal(sent.length, 1);

@@ -312,8 +312,8 @@ t.test('Sessions: a peer supports only the features that both sides listed', asy
 
 t.test('Sessions: frames queued between sessions are discarded if the new session has fewer features', async (t) => {
   for (const [features, expected] of [
-    [['shared'], ['numbering', 'canary']],
-    [[], ['numbering']],
+    [['shared'], ['sequenceStart', 'canary']],
+    [[], ['sequenceStart']],
   ]) {
     const other = record('other', 2);
     const { sessions, peers, sent, hears } = among(other);

@@ -21,7 +21,7 @@ t.test('one who comes is told of at once, a storm in frames for many', async (t)
   };
   const told: { channel: string; rows: number }[] = [];
   const send = (_: string, frame: PresenceFrame): void => {
-    if (frame.kind === 'attend') told.push({ channel: frame.channel, rows: frame.rows.length });
+    if (frame.kind === 'presenceUpdate') told.push({ channel: frame.channel, rows: frame.rows.length });
   };
   const attendance = new LocalPresence({
     confirmations,
@@ -82,7 +82,7 @@ t.test(
     join('elsewhere', 'one');
     t.equal(attendance.size, 1601);
     attendance.onRecall('n1', ['wide', 'even', 'unknown']);
-    const attends = frames.splice(0).flatMap((frame) => (frame.kind === 'attend' ? [frame] : []));
+    const attends = frames.splice(0).flatMap((frame) => (frame.kind === 'presenceUpdate' ? [frame] : []));
     t.same(
       attends.map(({ channel, rows, gone, whole, more }) => [channel, rows.length, gone.length, whole, more].join(' ')),
       [
@@ -95,8 +95,8 @@ t.test(
     );
     t.equal(new Set(attends.flatMap(({ rows }) => rows.map(({ client }) => client))).size, 700);
     for (const _ of attendance.rollTo(['n1']));
-    t.equal(frames[0].kind, 'attend', 'sums are of what was told before');
-    const rolls = frames.flatMap((frame) => (frame.kind === 'roll' ? [frame] : []));
+    t.equal(frames[0].kind, 'presenceUpdate', 'sums are of what was told before');
+    const rolls = frames.flatMap((frame) => (frame.kind === 'presenceDigest' ? [frame] : []));
     t.same(
       rolls.map(({ digest, entries, first, more }) => [digest, entries.length, first, more].join(' ')),
       ['view 500 true true', 'view 102 false false'],
@@ -116,7 +116,7 @@ t.test(
       meter: { count: (name, _by, label) => void counted.push(`${name}/${label}`) },
       sequencer: () => 'n1',
       send: (_, frame) => {
-        if (frame.kind !== 'attend') return;
+        if (frame.kind !== 'presenceUpdate') return;
         told.push(
           [
             frame.channel,

@@ -7,7 +7,7 @@ t.test('a list that comes in several frames is handed over whole, with the last 
   const report = new Reports().of(1);
   report.asked.add('c');
   const attend = (client: string, more: boolean, sum = 5) =>
-    report.onAttend({ kind: 'attend', channel: 'c', rows: [row(client)], gone: [], sum, whole: true, more });
+    report.onAttend({ kind: 'presenceUpdate', channel: 'c', rows: [row(client)], gone: [], sum, whole: true, more });
   t.same([attend('1', true), attend('2', true)], [null, null]);
   t.ok(report.asked.has('c'));
   t.same(attend('3', false)?.rows, [row('1'), row('2'), row('3')]);
@@ -19,7 +19,7 @@ t.test('a list that comes in several frames is handed over whole, with the last 
 t.test('a roll counts when it is complete, and each begins anew', async (t) => {
   const reports = new Reports();
   const roll = (channel: string, first: boolean, more: boolean): boolean =>
-    reports.onRoll(1, { kind: 'roll', digest: 'd', entries: [{ channel, sum: 1 }], first, more });
+    reports.onRoll(1, { kind: 'presenceDigest', digest: 'd', entries: [{ channel, sum: 1 }], first, more });
   t.equal(roll('a', true, true), false);
   t.equal(reports.of(1).digest, '');
   t.equal(roll('b', false, false), true);

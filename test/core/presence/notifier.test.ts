@@ -14,7 +14,7 @@ import { epoch } from '../history/kept.js';
 /** The sequencer of a room, whose world outside listens or not; `heard` has whom it was told of. */
 function telling() {
   const stream = new Stream(presenceStreamOf('room'), new EntryLog(new BlockCursor(new BlockAllocator())));
-  stream.lineage = [epoch('e')];
+  stream.epochHistory = [epoch('e')];
   const led: LedStream = { stream, lead: new LeaderState('e', 0) };
   const sheet = new PresenceLog('room', led, { write: () => true });
   const ends: (() => void)[] = [];
@@ -35,13 +35,13 @@ function telling() {
   });
   const write = (client: string): void => {
     const data = writeChange({ event: 'join', client, user: '', info: '', clients: 1, users: 1 });
-    stream.log.push(++stream.top, { key: '', by: 0, seq: 0, binary: false, data, headers: '' }, 0);
-    led.lead.committed = stream.top;
+    stream.log.push(++stream.lastOffset, { key: '', by: 0, seq: 0, binary: false, data, headers: '' }, 0);
+    led.lead.committed = stream.lastOffset;
   };
   const turn = (...clients: string[]): void => {
     for (const client of clients) {
       write(client);
-      herald.committed('room', stream.top);
+      herald.committed('room', stream.lastOffset);
     }
     for (let end = ends.shift(); end !== undefined; end = ends.shift()) end();
   };

@@ -26,9 +26,9 @@ function stream() {
   };
   const takeOver = (): PresenceLog => {
     const name = `e-${++epochs}`;
-    const lineage = continued(stream.lineage, stream.top, epoch(name, stream.top + 1));
-    streams.resetLog(stream, lineage, stream.top, stream.top + 1);
-    const lead = new LeaderState(name, stream.top);
+    const epochHistory = continued(stream.epochHistory, stream.lastOffset, epoch(name, stream.lastOffset + 1));
+    streams.resetLog(stream, epochHistory, stream.lastOffset, stream.lastOffset + 1);
+    const lead = new LeaderState(name, stream.lastOffset);
     stream.lead = lead;
     const sheet = new PresenceLog('c', { stream, lead }, { write });
     sheet.renew();
@@ -62,7 +62,7 @@ t.test('the stream grows with who is there, not with who came and went', async (
     sheet.write('join', member(i));
     sheet.write('leave', member(i));
     // All keepers have it.
-    sheet.committed(one.top);
+    sheet.committed(one.lastOffset);
   }
   t.ok(one.log.length < 100, `${one.log.length} entries`);
   t.strictSame([...takeOver().roster.all()], [member(1)]);
@@ -73,7 +73,7 @@ t.test('a list follows 16 entries and two for each member; what it makes needles
   const sheet = takeOver();
   sheet.write('join', member(1));
   const churn = (upTo: number): number => {
-    while (one.top < upTo) sheet.write(sheet.roster.clients === 1 ? 'join' : 'leave', member(2));
+    while (one.lastOffset < upTo) sheet.write(sheet.roster.clients === 1 ? 'join' : 'leave', member(2));
     return one.maxEntries;
   };
   t.same([churn(5), churn(16), churn(18)], [16, 16, 18], 'all since the beginning, and 16 at least');

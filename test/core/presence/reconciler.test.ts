@@ -50,7 +50,7 @@ function recording(limits: Partial<RecorderLimits> = {}) {
     streams.rule(stream, rule);
     streams.append(stream, entry({ by: 0, seq: 0, data }));
     const change = readEntry(data)!;
-    entries.push({ channel: stream.name, binary: false, data, position: { epoch: 'e', offset: stream.top } });
+    entries.push({ channel: stream.name, binary: false, data, position: { epoch: 'e', offset: stream.lastOffset } });
     if ('event' in change) written.push(`${change.event} ${change.user}${change.info}`);
     return true;
   };
@@ -78,11 +78,11 @@ function recording(limits: Partial<RecorderLimits> = {}) {
   ): void => {
     const { gone = [], sum = sumOf(rows), whole = false, channel = 'c' } = more;
     const frame = { channel, rows, gone: gone.map(({ client }) => client), sum, whole, more: false };
-    recorder.onAttend(boot, { kind: 'attend', ...frame });
+    recorder.onAttend(boot, { kind: 'presenceUpdate', ...frame });
   };
   const roll = (boot: number, sums: Record<string, number>, digest = 'd'): void => {
     const entries = Object.entries(sums).map(([channel, sum]) => ({ channel, sum }));
-    recorder.onRoll(boot, { kind: 'roll', digest, entries, first: true, more: false });
+    recorder.onRoll(boot, { kind: 'presenceDigest', digest, entries, first: true, more: false });
   };
   const run = (ms = 20): string[] => {
     pass(ms);

@@ -14,7 +14,7 @@ interface Node {
   nodeId: string;
   session: object | null;
   resumable: boolean;
-  mayBeOwed: boolean;
+  isRoutable: boolean;
   synced: string;
   announced: string;
 }
@@ -40,7 +40,7 @@ function routing(count = 3, limits: object = {}) {
     const expire = (): boolean => waiting.length > 0;
     const refuse = (channel: string): void => void refused.push(`${nodeId} ${channel}`);
     const outbox = { publish, expire, refuse };
-    return { nodeId, session: {}, resumable: true, mayBeOwed: true, synced: 'd', announced: 'd', outbox } as Node;
+    return { nodeId, session: {}, resumable: true, isRoutable: true, synced: 'd', announced: 'd', outbox } as Node;
   });
   const peers = {
     selfId: 'me',
@@ -94,7 +94,7 @@ t.test(
     inView[1].synced = '';
     inView[0].synced = '';
     t.same(publish(), ['n1 c', 'n2 c'], 'to each once');
-    inView[0].mayBeOwed = false;
+    inView[0].isRoutable = false;
     t.same(publish(), ['n2 c']);
     t.same(publish('other'), ['n2 other']);
   },
@@ -155,7 +155,7 @@ t.test('who owns nothing asks, alone it delivers to itself, and what cannot wait
 
 t.test('what no owner could be asked about was missed by all but those that are joining', async (t) => {
   const { router, inView, refused } = routing();
-  inView[1].mayBeOwed = false;
+  inView[1].isRoutable = false;
   router.giveUp({ message: { channel: 'c', binary: false, data: new Uint8Array() }, pending: null });
   t.same(refused, ['n1 c', 'n3 c']);
 });

@@ -94,10 +94,10 @@ export class PagedRead {
   private read(request: ReadRequest): void {
     this.deps.read(request, (answer) => {
       if (answer === null) return this.done({ ok: false, reason: 'unavailable' });
-      const { lineage, top } = answer;
+      const { epochHistory, lastOffset } = answer;
       const isFirstPage = request.what === 'after' && this.found.length === 0;
       const outcome = isFirstPage && exceedsSize(answer, request.size) ? 'too_old' : answer.outcome;
-      const position = positionAt(lineage, top);
+      const position = positionAt(epochHistory, lastOffset);
       const { since } = this.question;
       const own = outcome === 'unknown_epoch' && since?.anyEpoch ? positionIn(answer, since) : null;
       if (own !== null && own.epoch !== request.epoch) return this.read({ ...request, ...own });
@@ -106,7 +106,7 @@ export class PagedRead {
       const messages = this.deps.messages(answer);
       this.add(messages);
       const last = messages.at(-1)?.position;
-      if (last !== undefined && last.offset < top && (this.newest || !this.isFull))
+      if (last !== undefined && last.offset < lastOffset && (this.newest || !this.isFull))
         return this.read({ ...this.request, what: 'after', ...last, limit: this.rest });
       this.end(position);
     });

@@ -34,7 +34,7 @@ export class StreamReceiver {
   sequencer = 0;
   /** Who got what was read from the sequencer before it came by itself: its publisher asks then. Null while there is nothing of the kind. */
   private healed: Map<string, Delivered> | null = null;
-  private lineage: EpochHistory = [];
+  private epochHistory: EpochHistory = [];
   private held: Message[] = [];
   private heldBytes = 0;
   private recentBytes = 0;
@@ -66,27 +66,27 @@ export class StreamReceiver {
   }
 
   private verdict({ epoch, offset }: Position): 'next' | 'old' | 'ahead' {
-    const { position, lineage } = this;
+    const { position, epochHistory } = this;
     if (position === null) return 'next';
     if (epoch === position.epoch) {
       if (offset <= position.offset) return 'old';
       return offset === position.offset + 1 && !this.hasEnded(epoch, offset) ? 'next' : 'ahead';
     }
-    const here = epochIndex(lineage, position.epoch);
-    const there = epochIndex(lineage, epoch);
+    const here = epochIndex(epochHistory, position.epoch);
+    const there = epochIndex(epochHistory, epoch);
     if (here < 0 || there < 0) return 'ahead';
     if (there < here) return 'old';
     const continues =
       offset === position.offset + 1 &&
-      placeAt(lineage, offset) === there &&
-      containsPosition({ lineage, top: Number.POSITIVE_INFINITY }, position);
+      placeAt(epochHistory, offset) === there &&
+      containsPosition({ epochHistory, lastOffset: Number.POSITIVE_INFINITY }, position);
     return continues ? 'next' : 'ahead';
   }
 
   /** Somebody else has written that offset, as far as is known here. */
   private hasEnded(epoch: string, offset: number): boolean {
-    const at = epochIndex(this.lineage, epoch);
-    return at >= 0 && placeAt(this.lineage, offset) !== at;
+    const at = epochIndex(this.epochHistory, epoch);
+    return at >= 0 && placeAt(this.epochHistory, offset) !== at;
   }
 
   private accept(message: Message): Delivered {
@@ -121,9 +121,10 @@ export class StreamReceiver {
 
   /** What comes here after that position goes on from it: both are of one stream, as far as is known. */
   goesOnFrom(position: Position): boolean {
-    const { position: here, lineage } = this;
+    const { position: here, epochHistory } = this;
     return (
-      here !== null && (here.epoch === position.epoch || containsPosition({ lineage, top: here.offset }, position))
+      here !== null &&
+      (here.epoch === position.epoch || containsPosition({ epochHistory, lastOffset: here.offset }, position))
     );
   }
 
@@ -179,7 +180,7 @@ export class StreamReceiver {
   }
 
   private apply(answer: ReadReply): void {
-    this.lineage = answer.lineage;
+    this.epochHistory = answer.epochHistory;
     if (answer.outcome !== 'ok') return this.reset(answer);
     let healed = 0;
     for (const message of messagesOf(this.name, answer)) {
@@ -191,7 +192,7 @@ export class StreamReceiver {
     }
     if (healed > 0) this.context.meter.count('history_received_total', healed, 'healed');
     this.drain();
-    if (this.position !== null && this.position.offset < answer.top) return this.fill();
+    if (this.position !== null && this.position.offset < answer.lastOffset) return this.fill();
     if (this.held.length === 0) return;
     if (this.reads >= MAX_READS) return this.giveUpHeld();
     this.context.clock.after(AGAIN_MS, () => this.fill());
@@ -206,23 +207,23 @@ export class StreamReceiver {
   }
 
   /** What came after the last message cannot be had: the channel goes on from what is held of it, or from its top. */
-  private reset({ lineage, top, outcome }: ReadReply): void {
+  private reset({ epochHistory, lastOffset, outcome }: ReadReply): void {
     this.context.meter.count('history_received_total', 1, 'reset');
-    const position = positionAt(lineage, Math.min(top, this.heldFrom(lineage) - 1));
+    const position = positionAt(epochHistory, Math.min(lastOffset, this.heldFrom(epochHistory) - 1));
     this.jump(position, `its history does not reach back to the last message (${outcome})`);
     this.reads = 0;
     this.history.recoveries.moved(this.name);
     this.drain();
     if (this.held.length > 0) this.context.clock.after(AGAIN_MS, () => this.fill());
-    else this.expect(top);
+    else this.expect(lastOffset);
   }
 
   /** Offset of the first message of that stream from which on there is no hole in what is held. */
-  private heldFrom(lineage: EpochHistory): number {
+  private heldFrom(epochHistory: EpochHistory): number {
     let first = Number.POSITIVE_INFINITY;
     let last = -1;
     for (const { position } of this.held) {
-      if (!containsPosition({ lineage, top: Number.POSITIVE_INFINITY }, position!)) continue;
+      if (!containsPosition({ epochHistory, lastOffset: Number.POSITIVE_INFINITY }, position!)) continue;
       if (position!.offset !== last + 1) first = position!.offset;
       last = position!.offset;
     }
@@ -232,11 +233,12 @@ export class StreamReceiver {
   // ── what others tell ──
 
   /** Where the channel stands, as its sequencer says. */
-  head(lineage: EpochHistory, top: number): void {
-    this.lineage = lineage;
+  head(epochHistory: EpochHistory, lastOffset: number): void {
+    this.epochHistory = epochHistory;
     if (this.position === null) return;
     this.drain();
-    if (!containsPosition({ lineage, top }, this.position) || this.position.offset < top) this.fill();
+    if (!containsPosition({ epochHistory, lastOffset }, this.position) || this.position.offset < lastOffset)
+      this.fill();
   }
 
   /** It should come to that offset by itself, soon. */
@@ -248,10 +250,10 @@ export class StreamReceiver {
   }
 
   /** Nothing came here yet: live messages go on from there. */
-  begin(lineage: EpochHistory, top: number): void {
-    if (this.position !== null) return this.expect(top);
-    this.lineage = lineage;
-    this.position = positionAt(lineage, top);
+  begin(epochHistory: EpochHistory, lastOffset: number): void {
+    if (this.position !== null) return this.expect(lastOffset);
+    this.epochHistory = epochHistory;
+    this.position = positionAt(epochHistory, lastOffset);
     this.history.recoveries.moved(this.name);
   }
 }
@@ -284,8 +286,8 @@ export class StreamReceivers {
     this.byName.delete(name);
   }
 
-  onHead({ channel, lineage, top }: StreamPosition): void {
-    this.byName.get(channel)?.head(lineage, top);
+  onHead({ channel, epochHistory, lastOffset }: StreamPosition): void {
+    this.byName.get(channel)?.head(epochHistory, lastOffset);
   }
 
   /** Messages of that peer may have been missed: of one channel, or of all whose sequencer it is. */

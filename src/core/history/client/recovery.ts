@@ -40,8 +40,8 @@ interface Recovery {
   /** Cancels the read timeout, or the timer that polls the subscriber's send buffer. */
   cancelTimer: Cancel;
   /** The last offset that the reads reached; null while they go on. */
-  top: number | null;
-  lineage: EpochHistory;
+  lastOffset: number | null;
+  epochHistory: EpochHistory;
   /** Ends the interest that it holds. */
   leave: Cancel;
   over: boolean;
@@ -104,8 +104,8 @@ export class RecoveryCoordinator {
       streamed: 0,
       streamedTo: null,
       cancelTimer: () => {},
-      top: null,
-      lineage: [],
+      lastOffset: null,
+      epochHistory: [],
       leave: () => {},
       over: false,
     };
@@ -164,7 +164,7 @@ export class RecoveryCoordinator {
     if (known) return done(known);
     this.read(name, null, (answer) => {
       const follower = this.history.receivers.find(name);
-      if (answer?.outcome === 'ok') follower?.begin(answer.lineage, answer.top);
+      if (answer?.outcome === 'ok') follower?.begin(answer.epochHistory, answer.lastOffset);
       done(follower?.position ?? null);
     });
   }
@@ -206,22 +206,23 @@ export class RecoveryCoordinator {
         recovery.replay.push(message);
         recovery.bytes += bytesOf(message);
       }
-      const reached = answer.first - 1 + answer.entries.length;
+      const reached = answer.firstOffset - 1 + answer.entries.length;
       const isTooLarge =
         recovery.replay.length > this.context.tuning.historyHeld ||
         recovery.bytes > this.context.tuning.historyHeldBytes;
-      if (!isPresence && recovery.replay.length > 0 && (reached < answer.top || isTooLarge)) {
-        this.history.receivers.find(name)?.begin(answer.lineage, answer.top);
+      if (!isPresence && recovery.replay.length > 0 && (reached < answer.lastOffset || isTooLarge)) {
+        this.history.receivers.find(name)?.begin(answer.epochHistory, answer.lastOffset);
         if (subscriber.replay !== undefined) return this.streamPage(recovery);
         // A caller that asked for the newest messages may select among them, so it needs them in one piece.
         if (subscriber.acceptsPartialReplay && since.offset >= 0) return this.endPartial(recovery);
       }
       if (isTooLarge) return this.fail(recovery, 'held_too_much', answer);
       // The newest messages are told to anybody; whether more than those can be promised, a read from where they end says.
-      if (reached < answer.top || after.offset < 0) return this.readMore(recovery, positionAt(answer.lineage, reached));
-      recovery.top = answer.top;
-      recovery.lineage = answer.lineage;
-      this.history.receivers.find(name)?.begin(answer.lineage, answer.top);
+      if (reached < answer.lastOffset || after.offset < 0)
+        return this.readMore(recovery, positionAt(answer.epochHistory, reached));
+      recovery.lastOffset = answer.lastOffset;
+      recovery.epochHistory = answer.epochHistory;
+      this.history.receivers.find(name)?.begin(answer.epochHistory, answer.lastOffset);
       this.join(recovery);
     });
   }
@@ -262,18 +263,18 @@ export class RecoveryCoordinator {
 
   /** When the channel has come to where the reads ended here, too, everything after that is live or was kept since. */
   join(recovery: Recovery): void {
-    const { name, top, replay } = recovery;
+    const { name, lastOffset, replay } = recovery;
     const follower = this.history.receivers.find(name);
-    if (top === null || recovery.over || !follower?.recent || !follower.position) return;
-    if (follower.position.offset < top) return;
-    const kept = follower.recent.filter(({ position }) => position!.offset > top);
+    if (lastOffset === null || recovery.over || !follower?.recent || !follower.position) return;
+    if (follower.position.offset < lastOffset) return;
+    const kept = follower.recent.filter(({ position }) => position!.offset > lastOffset);
     const next = kept[0]?.position?.offset;
-    const isSame = follower.goesOnFrom(positionAt(recovery.lineage, top));
-    const isWhole = isSame && (follower.position.offset === top || next === top + 1);
+    const isSame = follower.goesOnFrom(positionAt(recovery.epochHistory, lastOffset));
+    const isWhole = isSame && (follower.position.offset === lastOffset || next === lastOffset + 1);
     if (!isWhole) {
       // The channel began anew, here or where it was read: one of the two has yet to hear of that.
       if (!isSame) follower.fill();
-      recovery.top = null;
+      recovery.lastOffset = null;
       return this.readMore(recovery, replay.at(-1)?.position ?? recovery.streamedTo ?? recovery.since);
     }
     this.complete(recovery, follower.position, [...replay, ...kept]);
@@ -295,7 +296,7 @@ export class RecoveryCoordinator {
   private fail(recovery: Recovery, reason: RecoveryFailure, answer?: ReadReply): void {
     const { name, subscriber, done, degraded } = recovery;
     const follower = this.history.receivers.find(name);
-    if (answer) follower?.begin(answer.lineage, answer.top);
+    if (answer) follower?.begin(answer.epochHistory, answer.lastOffset);
     const position = follower?.position ?? null;
     // Nobody knows where the channel stands: nothing can be promised from here on either. Nor where this node is behind the
     // subscriber, which would get again what it has.

@@ -46,7 +46,7 @@ export interface ReplicaProgress {
   sent: number;
   acked: number;
   /** Nothing up to that offset is kept there any more, as it has acknowledged. */
-  removed: number;
+  purgedOffset: number;
   /** Number of the frame by which it is asked whether it still follows, until that one or a later one is answered; 0: it is not asked. */
   asked: number;
 }
@@ -112,8 +112,8 @@ export class LeaderState {
     return true;
   }
 
-  /** Nothing is under way, and all keepers have everything up to `top`. */
-  isIdle(top: number): boolean {
+  /** Nothing is under way, and all keepers have everything up to `lastOffset`. */
+  isIdle(lastOffset: number): boolean {
     const {
       ready,
       isDirty,
@@ -125,6 +125,6 @@ export class LeaderState {
       removals,
     } = this;
     if (!ready || isDirty || delivering || open.length > 0 || forgetting.size > 0 || removals.length > 0) return false;
-    return copies.length === others.length && copies.every((copy) => isOpen(copy) && copy.acked === top);
+    return copies.length === others.length && copies.every((copy) => isOpen(copy) && copy.acked === lastOffset);
   }
 }

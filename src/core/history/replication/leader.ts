@@ -106,7 +106,7 @@ export class Leader {
     if (open !== undefined) open.join(answer, isSame);
     // The sequencer before had it, and perhaps not all keepers.
     else if (!lead.ready) this.appendLater(stream, peer, request, answer);
-    else answer({ ...REFUSED, outcome: 'known', ...positionAt(stream.lineage, offset) });
+    else answer({ ...REFUSED, outcome: 'known', ...positionAt(stream.epochHistory, offset) });
   }
 
   /** A channel may outlive thousands of processes that published there. Of who is gone that counts which is still kept, as for the next sequencer. */
@@ -140,7 +140,7 @@ export class Leader {
 
   /** What the sequencer before had not delivered when it gave the stream up: its publishers ask again, and hear of it. */
   resume(stream: Stream, lead: LeaderState, delivered: number): void {
-    lead.committed = Math.max(delivered, stream.first - 1);
+    lead.committed = Math.max(delivered, stream.firstOffset - 1);
     for (const entry of stream.log.from(lead.committed + 1)) {
       const open = new UncommittedEntry(entry.offset, { ...entry, ageMs: 0 }, NOBODY);
       lead.uncommitted.push(open);
@@ -184,7 +184,7 @@ export class Leader {
     const { offset, entry } = open;
     this.openBytes -= openBytesOf(entry);
     lead.committed = offset;
-    const position = positionAt(stream.lineage, offset);
+    const position = positionAt(stream.epochHistory, offset);
     const { epoch } = position;
     const tell = ({ success, fail, unconfirmed }: PublishResult): void =>
       open.tellPublisher({ outcome: 'accepted', epoch, offset, success, fail, unconfirmed });
@@ -212,7 +212,7 @@ export class Leader {
   /** Whoever waits for it is told, once no node of the view has any of it. */
   private tellRemoved(stream: Stream, lead: LeaderState): void {
     if (lead.removals.length === 0 || this.known(stream, lead) === null) return;
-    const isOver = ({ upTo }: PendingPurge): boolean => lead.progress.every(({ removed }) => removed >= upTo);
+    const isOver = ({ upTo }: PendingPurge): boolean => lead.progress.every(({ purgedOffset }) => purgedOffset >= upTo);
     const over = lead.removals.filter(isOver);
     lead.removals = lead.removals.filter((removal) => !over.includes(removal));
     for (const { done } of over) done(true);

@@ -5,7 +5,7 @@
  */
 
 import type { CoreContext } from '../../context.js';
-import type { Epoch, FetchLogResponse, HaveEntry, ReplicaState, StoredEntry } from '../../frames/history.js';
+import type { Epoch, FetchLogResponse, ReplicaState, ReplicaStateEntry, StoredEntry } from '../../frames/history.js';
 import type { Peer, Session } from '../../peers/peer.js';
 import type { History } from '../history.js';
 import { continued, isPrefix, type LogRange } from '../position.js';
@@ -29,7 +29,7 @@ interface PendingFetch {
 /** From where a lead goes on. */
 interface Beginning {
   readonly root?: ResetReason;
-  readonly top?: number;
+  readonly lastOffset?: number;
   /** Last offset that was delivered. */
   readonly delivered?: number;
   /** This node's own lead until now. */
@@ -109,25 +109,25 @@ export class Leadership {
   start(stream: Stream): void {
     if (!this.waiting.has(stream) || !this.mayStart()) return;
     // Nobody knows of it, and nobody asks for it.
-    if (stream.lineage.length === 0 && stream.replicaReports === null && stream.waitingForLeader === null) return;
-    let best: Stream | HaveEntry = stream;
+    if (stream.epochHistory.length === 0 && stream.replicaReports === null && stream.waitingForLeader === null) return;
+    let best: Stream | ReplicaStateEntry = stream;
     let from: Peer | null = null;
     for (const [peer, have] of stream.replicaReports ?? []) {
-      if (!isPrefix(best, have) || (isPrefix(have, best) && best.first <= have.first)) continue;
+      if (!isPrefix(best, have) || (isPrefix(have, best) && best.firstOffset <= have.firstOffset)) continue;
       best = have;
       from = peer;
     }
     const all = [stream, ...(stream.replicaReports?.values() ?? [])];
-    const divergedTop = all.every((one) => isPrefix(one, best)) ? null : Math.max(...all.map((one) => one.top));
+    const divergedTop = all.every((one) => isPrefix(one, best)) ? null : Math.max(...all.map((one) => one.lastOffset));
     // If the copies have diverged, `best` is the longest one on this node's branch, and its entries are retained.
     if (divergedTop !== null && (from === null || stream.hidden))
-      return this.begin(stream, { root: 'diverged', top: divergedTop });
+      return this.begin(stream, { root: 'diverged', lastOffset: divergedTop });
     const delivered = this.deliveredOf(stream, best);
     if (from === null) return this.begin(stream, { delivered });
     if (!from.session || this.pulls.size >= MAX_PULLS) return;
     this.waiting.delete(stream);
     this.pulls.set(stream, { peer: from, session: from.session, delivered, divergedTop, first: 0, entries: [] });
-    from.outbox.sendUnsequenced({ kind: 'pull', channel: stream.name });
+    from.outbox.sendUnsequenced({ kind: 'fetchLog', channel: stream.name });
   }
 
   /**
@@ -135,11 +135,11 @@ export class Leadership {
    * last sequencer is gone, all of it counts as delivered.
    */
   private deliveredOf(stream: Stream, best: LogRange): number {
-    const { epoch } = best.lineage.at(-1) ?? { epoch: '' };
-    const isOf = (boot: number, { lineage }: LogRange): boolean =>
-      epoch.startsWith(beginningOf(boot)) && lineage.at(-1)?.epoch === epoch;
-    if (isOf(this.context.boot, stream)) return stream.top;
-    for (const [peer, have] of stream.replicaReports ?? []) if (isOf(peer.record.boot, have)) return have.top;
+    const { epoch } = best.epochHistory.at(-1) ?? { epoch: '' };
+    const isOf = (boot: number, { epochHistory }: LogRange): boolean =>
+      epoch.startsWith(beginningOf(boot)) && epochHistory.at(-1)?.epoch === epoch;
+    if (isOf(this.context.boot, stream)) return stream.lastOffset;
+    for (const [peer, have] of stream.replicaReports ?? []) if (isOf(peer.record.boot, have)) return have.lastOffset;
     // More may have come since its copies were told of.
     return Number.POSITIVE_INFINITY;
   }
@@ -150,11 +150,23 @@ export class Leadership {
   }
 
   /** The longest copy, or a piece of it. */
-  onPulled(peer: Peer, { channel, lineage, top, first, entries, due, removed, ...rule }: FetchLogResponse): void {
+  onPulled(
+    peer: Peer,
+    {
+      channel,
+      epochHistory,
+      lastOffset,
+      firstOffset: first,
+      entries,
+      notifyOffset,
+      purgedOffset,
+      ...rule
+    }: FetchLogResponse,
+  ): void {
     const stream = this.streams.find(channel);
     const pull = stream && this.pulls.get(stream);
     if (!stream || pull?.peer !== peer || pull.session !== peer.session || stream.lead !== null) return;
-    if (lineage.length === 0) {
+    if (epochHistory.length === 0) {
       this.pulls.delete(stream);
       stream.replicaReports?.delete(peer);
       if (stream.replicaReports?.size === 0) stream.replicaReports = null;
@@ -163,29 +175,29 @@ export class Leadership {
     }
     if (pull.entries.length === 0) pull.first = first;
     for (const entry of entries) pull.entries.push(entry);
-    if (first - 1 + entries.length < top) return;
+    if (first - 1 + entries.length < lastOffset) return;
     this.pulls.delete(stream);
-    const gone = Math.max(stream.purgedOffset, removed);
-    this.streams.resetLog(stream, lineage, 0, pull.first);
+    const gone = Math.max(stream.purgedOffset, purgedOffset);
+    this.streams.resetLog(stream, epochHistory, 0, pull.first);
     this.streams.rule(stream, rule);
     this.streams.store(stream, pull.entries);
     this.streams.remove(stream, gone);
     // This node may have told more, of its own shorter copy.
-    stream.notifyOffset = laterDue(due, stream.notifyOffset);
+    stream.notifyOffset = laterDue(notifyOffset, stream.notifyOffset);
     if (pull.divergedTop === null) this.begin(stream, { delivered: pull.delivered });
-    else this.begin(stream, { root: 'diverged', top: Math.max(pull.divergedTop, stream.top) });
+    else this.begin(stream, { root: 'diverged', lastOffset: Math.max(pull.divergedTop, stream.lastOffset) });
     this.check();
   }
 
   /** Goes on under an epoch of its own; with `root`, after that offset, under one whose past cannot be proved. */
-  private begin(stream: Stream, { root, top = stream.top, before, delivered }: Beginning): void {
-    this.openEpoch(stream, root, top);
-    for (const { due, removed } of stream.replicaReports?.values() ?? []) {
-      stream.notifyOffset = laterDue(stream.notifyOffset, due);
-      this.streams.remove(stream, removed);
+  private begin(stream: Stream, { root, lastOffset = stream.lastOffset, before, delivered }: Beginning): void {
+    this.openEpoch(stream, root, lastOffset);
+    for (const { notifyOffset, purgedOffset } of stream.replicaReports?.values() ?? []) {
+      stream.notifyOffset = laterDue(stream.notifyOffset, notifyOffset);
+      this.streams.remove(stream, purgedOffset);
     }
-    const lead = new LeaderState(stream.lineage.at(-1)!.epoch, stream.top);
-    if (delivered !== undefined && delivered < top) this.history.leader.resume(stream, lead, delivered);
+    const lead = new LeaderState(stream.epochHistory.at(-1)!.epoch, stream.lastOffset);
+    if (delivered !== undefined && delivered < lastOffset) this.history.leader.resume(stream, lead, delivered);
     if (stream.lead === null) this.leading++;
     stream.lead = lead;
     this.waiting.delete(stream);
@@ -197,23 +209,26 @@ export class Leadership {
     this.history.leader.commit(stream);
   }
 
-  private openEpoch(stream: Stream, root: ResetReason | undefined, top: number): void {
+  private openEpoch(stream: Stream, root: ResetReason | undefined, lastOffset: number): void {
     const differ = this.isLoose(stream);
     const { meter, log, boot } = this.context;
-    const isNew = stream.lineage.length === 0 && root === undefined;
-    const reason = root ?? (!isNew && stream.lineage.at(-1)!.loose !== differ ? 'rules' : null);
+    const isNew = stream.epochHistory.length === 0 && root === undefined;
+    const reason = root ?? (!isNew && stream.epochHistory.at(-1)!.unverified !== differ ? 'rules' : null);
     const own: Epoch = {
       epoch: `${beginningOf(boot)}${(++this.lastEpoch).toString(36)}`,
-      from: top + 1,
-      loose: differ,
+      from: lastOffset + 1,
+      unverified: differ,
     };
     // After a partition, the entries of one branch stay readable. They move to the root epoch because every older position, even one
     // in the common prefix, is followed by messages of the discarded branch and must not be reported as recovered.
     if (root === 'diverged' && !stream.hidden) {
-      const removed = Math.max(0, ...[...(stream.replicaReports?.values() ?? [])].map((have) => have.removed));
-      this.streams.rebase(stream, own, removed);
-    } else if (isNew || reason !== null) this.streams.resetLog(stream, [own], 0, top + 1);
-    else this.appendEpoch(stream, top, own);
+      const purgedOffset = Math.max(
+        0,
+        ...[...(stream.replicaReports?.values() ?? [])].map((have) => have.purgedOffset),
+      );
+      this.streams.rebase(stream, own, purgedOffset);
+    } else if (isNew || reason !== null) this.streams.resetLog(stream, [own], 0, lastOffset + 1);
+    else this.appendEpoch(stream, lastOffset, own);
     if (reason !== null) {
       meter.count('history_roots_total', 1, reason);
       log.warn('the past of a channel cannot be proved: its older positions are not recoverable', {
@@ -225,12 +240,12 @@ export class Leadership {
 
   /** Rule H5: entries after `lastOffset` are written in the new leader's own epoch. */
   appendEpoch(stream: Stream, lastOffset: number, own: Epoch): void {
-    stream.lineage = continued(stream.lineage, lastOffset, own);
+    stream.epochHistory = continued(stream.epochHistory, lastOffset, own);
   }
 
   /** While members have different rules, some publish past the stream: what is written now is no proof of anything. */
   private checkRules(stream: Stream, lead: LeaderState): void {
-    if (stream.lineage.at(-1)!.loose === this.isLoose(stream)) return;
+    if (stream.epochHistory.at(-1)!.unverified === this.isLoose(stream)) return;
     this.history.leader.refuse(lead);
     this.begin(stream, { root: 'rules', before: lead });
   }
@@ -262,7 +277,8 @@ export class Leadership {
     stream.lead = null;
     this.leading--;
     this.history.leader.refuse(lead);
-    if (stream.top > lead.committed) this.streams.resetLog(stream, stream.lineage, lead.committed, lead.committed + 1);
+    if (stream.lastOffset > lead.committed)
+      this.streams.resetLog(stream, stream.epochHistory, lead.committed, lead.committed + 1);
   }
 
   // ── what others hold ──
@@ -278,17 +294,17 @@ export class Leadership {
   }
 
   /** A copy turns up while this node leads: it is a part of this one, or it goes on from it, or both sides of a partition wrote. */
-  private reconcileReport(stream: Stream, lead: LeaderState, peer: Peer, have: HaveEntry): void {
+  private reconcileReport(stream: Stream, lead: LeaderState, peer: Peer, have: ReplicaStateEntry): void {
     if (isPrefix(have, stream)) {
-      stream.notifyOffset = laterDue(stream.notifyOffset, have.due);
-      if (have.removed > stream.purgedOffset) this.history.leader.remove(stream, lead, have.removed);
+      stream.notifyOffset = laterDue(stream.notifyOffset, have.notifyOffset);
+      if (have.purgedOffset > stream.purgedOffset) this.history.leader.remove(stream, lead, have.purgedOffset);
       if (!lead.replicaIds.includes(peer.nodeId)) this.history.replicator.dropReplica(stream, lead, peer.nodeId);
       return;
     }
     this.stepDown(stream, lead);
     if (!isPrefix(stream, have)) {
-      const top = Math.max(stream.top, have.top);
-      return this.begin(stream, { root: 'diverged', top, before: lead });
+      const lastOffset = Math.max(stream.lastOffset, have.lastOffset);
+      return this.begin(stream, { root: 'diverged', lastOffset, before: lead });
     }
     this.waiting.add(stream);
     this.start(stream);

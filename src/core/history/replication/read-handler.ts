@@ -14,20 +14,20 @@ import { CHUNK_BYTES, chunks } from './replica.js';
 export type ReadRequest = Omit<Read, 'kind' | 'id'>;
 export type ReadReply = Omit<ReadAnswer, 'kind' | 'id'>;
 
-const REFUSED: ReadReply = { outcome: 'refused', lineage: [], top: 0, first: 1, entries: [] };
+const REFUSED: ReadReply = { outcome: 'refused', epochHistory: [], lastOffset: 0, firstOffset: 1, entries: [] };
 
 /**
  * Whether a reply starts before the newest `size` messages. A sequencer briefly retains more than `size` messages for publish retries
  * and for nodes that repair a gap, but clients must not see them.
  */
-export function exceedsSize({ outcome, first, top }: ReadReply, size: number): boolean {
-  return outcome === 'ok' && top - first >= size;
+export function exceedsSize({ outcome, firstOffset: first, lastOffset }: ReadReply, size: number): boolean {
+  return outcome === 'ok' && lastOffset - first >= size;
 }
 
 /** Converts the entries of a reply to messages with their positions. */
-export function messagesOf(channel: string, { lineage, first, entries }: ReadReply): Message[] {
+export function messagesOf(channel: string, { epochHistory, firstOffset: first, entries }: ReadReply): Message[] {
   return entries.map(({ data, binary, headers }, i) => {
-    return { channel, data, binary, position: positionAt(lineage, first + i), headers };
+    return { channel, data, binary, position: positionAt(epochHistory, first + i), headers };
   });
 }
 
@@ -49,7 +49,7 @@ export class ReadHandler {
       return reply(REFUSED);
     }
     if (lead === null || !lead.ready) {
-      if (stream.lineage.length === 0) this.streams.rule(stream, request);
+      if (stream.epochHistory.length === 0) this.streams.rule(stream, request);
       return this.park(stream, request, reply);
     }
     stream.touchedAt = this.context.clock.now();
@@ -72,18 +72,18 @@ export class ReadHandler {
   }
 
   /** This node knows nothing of that position. Another one may have given it, which went on while this one stood still. */
-  private isStrange({ lineage }: Stream, lead: LeaderState, { what, epoch, offset }: ReadRequest): boolean {
+  private isStrange({ epochHistory }: Stream, lead: LeaderState, { what, epoch, offset }: ReadRequest): boolean {
     if (what !== 'after' || epoch === '' || lead.replicaIds.length === 0) return false;
-    return positionIn({ lineage, top: lead.committed }, { epoch, offset }) === null;
+    return positionIn({ epochHistory, lastOffset: lead.committed }, { epoch, offset }) === null;
   }
 
   /** The list as it is after the last entry, once all keepers have that one: no later sequencer can know of another list there. */
   private members(stream: Stream, lead: LeaderState, limit: number, reply: (answer: ReadReply) => void): void {
     const data = this.history.presence.members(stream.name, limit);
     if (data === null) return reply(REFUSED);
-    const { lineage, top } = stream;
+    const { epochHistory, lastOffset } = stream;
     const entries = [{ ...NO_DEDUP_KEY, binary: false, data, ageMs: 0, headers: '' }];
-    const answer: ReadReply = { outcome: 'ok', lineage, top, first: top + 1, entries };
+    const answer: ReadReply = { outcome: 'ok', epochHistory, lastOffset, firstOffset: lastOffset + 1, entries };
     this.replyWhenCommitted(lead, answer, reply);
   }
 
@@ -95,9 +95,9 @@ export class ReadHandler {
   }
 
   private remove(stream: Stream, lead: LeaderState, reply: (answer: ReadReply) => void): void {
-    const top = lead.committed;
-    this.history.leader.remove(stream, lead, top, (isGone) =>
-      reply(isGone ? this.found(stream, top, top + 1, 0) : REFUSED),
+    const lastOffset = lead.committed;
+    this.history.leader.remove(stream, lead, lastOffset, (isGone) =>
+      reply(isGone ? this.found(stream, lastOffset, lastOffset + 1, 0) : REFUSED),
     );
   }
 
@@ -105,35 +105,42 @@ export class ReadHandler {
     const { committed } = lead;
     const { what, limit } = request;
     if (what === 'newest') {
-      const from = Math.max(stream.first, committed - Math.min(limit, stream.maxEntries) + 1);
+      const from = Math.max(stream.firstOffset, committed - Math.min(limit, stream.maxEntries) + 1);
       return this.found(stream, committed, from, limit);
     }
     const why = what === 'head' ? null : this.problem(stream, committed, request);
     if (why !== null)
-      return { outcome: why, lineage: stream.lineage, top: committed, first: committed + 1, entries: [] };
+      return {
+        outcome: why,
+        epochHistory: stream.epochHistory,
+        lastOffset: committed,
+        firstOffset: committed + 1,
+        entries: [],
+      };
     return this.found(stream, committed, what === 'head' ? committed + 1 : request.offset + 1, limit);
   }
 
-  private found(stream: Stream, top: number, from: number, limit: number): ReadReply {
-    const wanted = Math.max(0, Math.min(limit, top - from + 1));
+  private found(stream: Stream, lastOffset: number, from: number, limit: number): ReadReply {
+    const wanted = Math.max(0, Math.min(limit, lastOffset - from + 1));
     const [entries] = chunks(this.history.replica.toWireEntries(stream.log.from(from, wanted, CHUNK_BYTES)));
-    return { outcome: 'ok', lineage: stream.lineage, top, first: from, entries };
+    return { outcome: 'ok', epochHistory: stream.epochHistory, lastOffset, firstOffset: from, entries };
   }
 
   /** Why it cannot be told what came after that position; null when it can. */
   private problem(
     stream: Stream,
-    top: number,
+    lastOffset: number,
     { epoch, offset }: ReadRequest,
   ): Exclude<ReadReply['outcome'], 'ok' | 'refused'> | null {
-    const { lineage } = stream;
+    const { epochHistory } = stream;
     if (!stream.hidden && this.history.policyCheck.differs) return 'rules_differ';
-    const at = epoch === '' && offset === 0 ? 0 : epochIndex(lineage, epoch);
+    const at = epoch === '' && offset === 0 ? 0 : epochIndex(epochHistory, epoch);
     if (at < 0) return 'unknown_epoch';
-    if (lineage.slice(at).some(({ loose }) => loose)) return 'rules_differ';
-    if (epoch === '') return lineage[0].from === 1 && stream.first === 1 ? null : 'too_old';
-    if (offset > endOf({ lineage, top }, at)) return at === lineage.length - 1 ? 'future' : 'unknown_epoch';
-    if (offset < lineage[at].from - 1) return 'unknown_epoch';
-    return offset + 1 < stream.first ? 'too_old' : null;
+    if (epochHistory.slice(at).some(({ unverified }) => unverified)) return 'rules_differ';
+    if (epoch === '') return epochHistory[0].from === 1 && stream.firstOffset === 1 ? null : 'too_old';
+    if (offset > endOf({ epochHistory, lastOffset }, at))
+      return at === epochHistory.length - 1 ? 'future' : 'unknown_epoch';
+    if (offset < epochHistory[at].from - 1) return 'unknown_epoch';
+    return offset + 1 < stream.firstOffset ? 'too_old' : null;
   }
 }

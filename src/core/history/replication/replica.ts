@@ -8,9 +8,9 @@ import type {
   DropReplica,
   FetchLog,
   FetchLogResponse,
-  HaveEntry,
   NotifyOffset,
   ReplicaState,
+  ReplicaStateEntry,
   Replicate,
   StoredEntry,
 } from '../../frames/history.js';
@@ -50,33 +50,37 @@ export class Replica {
     const held = this.streams.find(frame.channel);
     const fits =
       this.isLeader(peer, frame.channel, held) &&
-      (frame.lineage.length > 0 ? this.renew(frame, held) : this.extend(frame, held));
+      (frame.epochHistory.length > 0 ? this.renew(frame, held) : this.extend(frame, held));
     this.answer(peer, frame.id, fits);
   }
 
   /** The copy becomes another one, or there is one from now on. */
   private renew(
-    { channel, from, entries, lineage, base, size, ttlMs, due, removed }: Replicate,
+    { channel, from, entries, epochHistory, base, size, ttlMs, notifyOffset, purgedOffset }: Replicate,
     held: Stream | undefined,
   ): boolean {
     if (held !== undefined) this.history.leadership.close(held);
-    if (base > 0 && (held?.top ?? 0) < base) return false;
+    if (base > 0 && (held?.lastOffset ?? 0) < base) return false;
     const stream = this.streams.get(channel);
     const before = Math.min(stream.notifyOffset, base + 1);
-    this.streams.resetLog(stream, lineage, base, from);
+    this.streams.resetLog(stream, epochHistory, base, from);
     this.streams.rule(stream, { size, ttlMs });
     this.streams.store(stream, entries);
-    this.streams.remove(stream, removed);
-    stream.notifyOffset = laterDue(due, before);
+    this.streams.remove(stream, purgedOffset);
+    stream.notifyOffset = laterDue(notifyOffset, before);
     return true;
   }
 
   private extend(frame: Replicate, stream: Stream | undefined): boolean {
-    if (stream === undefined || stream.lineage.at(-1)?.epoch !== frame.epoch || stream.top !== frame.from - 1)
+    if (
+      stream === undefined ||
+      stream.epochHistory.at(-1)?.epoch !== frame.epoch ||
+      stream.lastOffset !== frame.from - 1
+    )
       return false;
     this.streams.rule(stream, frame);
     this.streams.store(stream, frame.entries);
-    this.streams.remove(stream, frame.removed);
+    this.streams.remove(stream, frame.purgedOffset);
     return true;
   }
 
@@ -93,7 +97,7 @@ export class Replica {
   }
 
   private tell(peer: Peer, { session, first, last, fits }: Run): void {
-    if (peer.session === session) peer.outbox.sendUnsequenced({ kind: 'stored', first, last, fits });
+    if (peer.session === session) peer.outbox.sendUnsequenced({ kind: 'replicateAck', first, last, fits });
   }
 
   flush(): void {
@@ -101,17 +105,19 @@ export class Replica {
     this.answers.clear();
   }
 
-  onTold(peer: Peer, { channel, epoch, due }: NotifyOffset): void {
+  onTold(peer: Peer, { channel, epoch, notifyOffset }: NotifyOffset): void {
     const stream = this.streams.find(channel);
     if (stream === undefined) return;
     if (this.isLeader(peer, channel, stream)) {
-      if (stream.lineage.at(-1)?.epoch === epoch) stream.notifyOffset = due;
+      if (stream.epochHistory.at(-1)?.epoch === epoch) stream.notifyOffset = notifyOffset;
       return;
     }
     // It was being told when another node took over: that has happened, whoever says so.
     const have = stream.replicaReports?.get(peer);
-    if (have !== undefined) stream.replicaReports!.set(peer, { ...have, due: laterDue(have.due, due) });
-    if (containsPosition(stream, { epoch, offset: due - 1 })) stream.notifyOffset = laterDue(stream.notifyOffset, due);
+    if (have !== undefined)
+      stream.replicaReports!.set(peer, { ...have, notifyOffset: laterDue(have.notifyOffset, notifyOffset) });
+    if (containsPosition(stream, { epoch, offset: notifyOffset - 1 }))
+      stream.notifyOffset = laterDue(stream.notifyOffset, notifyOffset);
   }
 
   onForget(peer: Peer, { channel, epoch }: DropReplica): void {
@@ -121,7 +127,7 @@ export class Replica {
       this.history.leadership.close(stream);
       this.streams.drop(stream);
     }
-    peer.outbox.sendUnsequenced({ kind: 'forgot', channel, epoch });
+    peer.outbox.sendUnsequenced({ kind: 'dropReplicaAck', channel, epoch });
   }
 
   /** Rule H3. Each message asks: who the sequencer is stays with the stream while the ring is the same. */
@@ -138,20 +144,20 @@ export class Replica {
   /** A new sequencer asks for the longest copy. By now it may be forgotten: then it hears of an empty one. */
   onPull(peer: Peer, { channel }: FetchLog): void {
     const stream = this.streams.find(channel) ?? this.streams.blank(channel);
-    const { lineage, top, maxEntries: size, ttlMs, notifyOffset: due, purgedOffset: removed } = stream;
-    let first = stream.first;
+    const { epochHistory, lastOffset, maxEntries: size, ttlMs, notifyOffset, purgedOffset } = stream;
+    let first = stream.firstOffset;
     for (const entries of chunks(this.toWireEntries(stream.log.from(first)))) {
       const frame: FetchLogResponse = {
-        kind: 'pulled',
+        kind: 'fetchLogResponse',
         channel,
-        lineage,
-        top,
-        first,
+        epochHistory,
+        lastOffset,
+        firstOffset: first,
         entries,
         size,
         ttlMs,
-        due,
-        removed,
+        notifyOffset,
+        purgedOffset,
       };
       peer.outbox.sendUnsequenced(frame);
       first += entries.length;
@@ -171,25 +177,25 @@ export class Replica {
    * yields after each, since there may be many; its end comes before SYNC, so that a sync mark says that all copies are known.
    */
   *reportState(only: Peer | null): Generator<null, void> {
-    const outgoing = new Map<Peer, HaveEntry[]>();
+    const outgoing = new Map<Peer, ReplicaStateEntry[]>();
     for (const name of this.streams.names()) {
       yield null;
       const sequencer = this.history.peers.view.ring.replicas(name)[0];
       if (sequencer === undefined || sequencer === this.context.selfId) continue;
       const stream = this.streams.find(name);
-      if (stream === undefined || stream.lineage.length === 0) continue;
+      if (stream === undefined || stream.epochHistory.length === 0) continue;
       this.history.leadership.close(stream);
       const peer = this.history.peers.find(sequencer);
       if (!peer?.session || (only !== null && peer !== only)) continue;
-      const { lineage, top, first, notifyOffset: due, purgedOffset: removed } = stream;
-      const entry = { channel: name, lineage, top, first, due, removed };
+      const { epochHistory, lastOffset, firstOffset, notifyOffset, purgedOffset } = stream;
+      const entry = { channel: name, epochHistory, lastOffset, firstOffset, notifyOffset, purgedOffset };
       const entries = outgoing.get(peer);
       if (entries) entries.push(entry);
       else outgoing.set(peer, [entry]);
     }
     for (const [peer, entries] of outgoing) {
       for (let i = 0; i < entries.length; i += HAVES) {
-        const frame: ReplicaState = { kind: 'have', entries: entries.slice(i, i + HAVES) };
+        const frame: ReplicaState = { kind: 'replicaState', entries: entries.slice(i, i + HAVES) };
         peer.outbox.sendControl(frame);
       }
     }

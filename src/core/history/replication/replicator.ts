@@ -16,7 +16,7 @@ import { isOpen } from './leader-state.js';
 import { chunks } from './replica.js';
 
 /** The keeper has it already. */
-const NO_LINEAGE: readonly Epoch[] = [];
+const NO_EPOCH_HISTORY: readonly Epoch[] = [];
 
 export class Replicator {
   /** Streams of which a keeper needs a whole copy, or a node has to forget its own. */
@@ -55,7 +55,7 @@ export class Replicator {
   /** Last offset that all other keepers have; null when one has nothing yet. */
   ackedByAll(stream: Stream, { replicaIds: others, progress: copies }: LeaderState): number | null {
     if (copies.length < others.length) return null;
-    let low = stream.top;
+    let low = stream.lastOffset;
     for (const copy of copies) {
       if (!isOpen(copy)) return null;
       if (copy.acked < low) low = copy.acked;
@@ -94,7 +94,8 @@ export class Replicator {
     if (!peer?.inView) return;
     lead.mustForget(nodeId, peer.session);
     this.needsOf(nodeId).add(stream);
-    if (peer.session !== null) peer.outbox.sendUnsequenced({ kind: 'forget', channel: stream.name, epoch: lead.epoch });
+    if (peer.session !== null)
+      peer.outbox.sendUnsequenced({ kind: 'dropReplica', channel: stream.name, epoch: lead.epoch });
   }
 
   /** It has told everything that it holds: what it did not take or did not forget when it was told is told again. */
@@ -125,7 +126,7 @@ export class Replicator {
     if (!fresh && lead.pendingDrops.get(peer.nodeId) === peer.session) return;
     if (stream.replicaReports?.has(peer)) {
       lead.mustForget(peer.nodeId, peer.session);
-      peer.outbox.sendUnsequenced({ kind: 'forget', channel: stream.name, epoch: lead.epoch });
+      peer.outbox.sendUnsequenced({ kind: 'dropReplica', channel: stream.name, epoch: lead.epoch });
     } else this.onForgot(stream, lead, peer);
   }
 
@@ -140,18 +141,19 @@ export class Replicator {
   /** Everything that the keeper lacks, as far as it has told what it has. */
   private sendWhole(stream: Stream, lead: LeaderState, peer: Peer): void {
     const have = stream.replicaReports?.get(peer);
-    const fits = have !== undefined && isPrefix(have, stream) && have.top + 1 >= stream.first && have.top > 0;
-    const base = fits ? Math.min(have.top, stream.top) : 0;
+    const fits =
+      have !== undefined && isPrefix(have, stream) && have.lastOffset + 1 >= stream.firstOffset && have.lastOffset > 0;
+    const base = fits ? Math.min(have.lastOffset, stream.lastOffset) : 0;
     stream.replicaReports?.delete(peer);
     if (stream.replicaReports?.size === 0) stream.replicaReports = null;
-    const copy = { peer, session: peer.session!, sent: stream.top, acked: 0, removed: 0, asked: 0 };
+    const copy = { peer, session: peer.session!, sent: stream.lastOffset, acked: 0, purgedOffset: 0, asked: 0 };
     lead.progress = [...lead.progress, copy];
-    const first = base > 0 ? base + 1 : stream.first;
+    const first = base > 0 ? base + 1 : stream.firstOffset;
     this.send(
       stream,
       lead,
       copy,
-      stream.lineage,
+      stream.epochHistory,
       base,
       first,
       chunks(this.history.replica.toWireEntries(stream.log.from(first))),
@@ -163,33 +165,33 @@ export class Replicator {
     stream: Stream,
     lead: LeaderState,
     copy: ReplicaProgress,
-    lineage: readonly Epoch[],
+    epochHistory: readonly Epoch[],
     base: number,
     first: number,
     parts: readonly (readonly StoredEntry[])[],
   ): number {
     const underWay = this.underWayIn(copy.session);
-    const { name: channel, maxEntries: size, ttlMs, notifyOffset: due, purgedOffset: removed } = stream;
+    const { name: channel, maxEntries: size, ttlMs, notifyOffset, purgedOffset } = stream;
     const { epoch } = lead;
     let from = first;
     let id = 0;
     for (const part of parts) {
-      const isWhole = lineage.length > 0 && from === first;
-      id = underWay.add({ stream, lead, copy, top: from - 1 + part.length, removed, isWhole });
-      const told = isWhole ? lineage : NO_LINEAGE;
+      const isWhole = epochHistory.length > 0 && from === first;
+      id = underWay.add({ stream, lead, copy, lastOffset: from - 1 + part.length, purgedOffset, isWhole });
+      const told = isWhole ? epochHistory : NO_EPOCH_HISTORY;
       copy.peer.outbox.sendUnsequenced({
-        kind: 'store',
+        kind: 'replicate',
         id,
         channel,
         epoch,
         from,
         entries: part,
-        lineage: told,
+        epochHistory: told,
         base,
         size,
         ttlMs,
-        due,
-        removed,
+        notifyOffset,
+        purgedOffset,
       });
       from += part.length;
     }
@@ -208,14 +210,15 @@ export class Replicator {
   }
 
   private sendEmptyAppend(stream: Stream, lead: LeaderState, copy: ReplicaProgress): number {
-    return this.send(stream, lead, copy, NO_LINEAGE, 0, copy.sent + 1, [[]]);
+    return this.send(stream, lead, copy, NO_EPOCH_HISTORY, 0, copy.sent + 1, [[]]);
   }
 
   /** The world outside was told of more: whoever leads the stream next goes on from there. */
   told(stream: Stream, lead: LeaderState): void {
-    const { name: channel, notifyOffset: due } = stream;
+    const { name: channel, notifyOffset } = stream;
     for (const copy of lead.progress)
-      if (isOpen(copy)) copy.peer.outbox.sendUnsequenced({ kind: 'told', channel, epoch: lead.epoch, due });
+      if (isOpen(copy))
+        copy.peer.outbox.sendUnsequenced({ kind: 'notifyOffset', channel, epoch: lead.epoch, notifyOffset });
   }
 
   /** There is an entry more: it leaves at the end of the turn, with others. */
@@ -241,8 +244,8 @@ export class Replicator {
     let from = 0;
     let parts: readonly (readonly StoredEntry[])[] = [];
     for (const copy of lead.progress) {
-      if (!isOpen(copy) || copy.sent >= stream.top) continue;
-      if (copy.sent + 1 < stream.first) {
+      if (!isOpen(copy) || copy.sent >= stream.lastOffset) continue;
+      if (copy.sent + 1 < stream.firstOffset) {
         this.need(stream, lead, copy.peer.nodeId);
         continue;
       }
@@ -250,8 +253,8 @@ export class Replicator {
         from = copy.sent + 1;
         parts = chunks(this.since(stream, lead, from));
       }
-      copy.sent = stream.top;
-      this.send(stream, lead, copy, NO_LINEAGE, 0, from, parts);
+      copy.sent = stream.lastOffset;
+      this.send(stream, lead, copy, NO_EPOCH_HISTORY, 0, from, parts);
     }
   }
 
@@ -268,12 +271,12 @@ export class Replicator {
   onStored(peer: Peer, { first, last, fits }: ReplicateAck): void {
     const underWay = this.underWayIn(peer.session!);
     const before = underWay.whole;
-    underWay.answered(first, last, ({ stream, lead, copy, top, removed }, id) => {
+    underWay.answered(first, last, ({ stream, lead, copy, lastOffset, purgedOffset }, id) => {
       if (stream.lead !== lead || !lead.progress.includes(copy)) return;
       if (!fits) return this.need(stream, lead, peer.nodeId);
       if (id >= copy.asked) copy.asked = 0;
-      if (top > copy.acked) copy.acked = top;
-      if (removed > copy.removed) copy.removed = removed;
+      if (lastOffset > copy.acked) copy.acked = lastOffset;
+      if (purgedOffset > copy.purgedOffset) copy.purgedOffset = purgedOffset;
       this.history.leader.commit(stream);
     });
     if (underWay.whole < before || !fits) this.pump(peer.nodeId);
@@ -296,9 +299,9 @@ export interface Sent {
   readonly lead: LeaderState;
   readonly copy: ReplicaProgress;
   /** Last offset that it has then. */
-  readonly top: number;
+  readonly lastOffset: number;
   /** And up to where nothing is kept. */
-  readonly removed: number;
+  readonly purgedOffset: number;
   /** It begins a whole copy. */
   readonly isWhole: boolean;
 }

@@ -10,25 +10,34 @@ const LAST_OFFSET = 1e15 - 1;
 
 const isOffset = (offset: number): boolean => offset > 0 && offset <= LAST_OFFSET;
 
-function isLineage(lineage: EpochHistory): boolean {
-  return lineage.every(({ from }, i) => isOffset(from) && (i === 0 || lineage[i - 1].from <= from));
+function isLineage(epochHistory: EpochHistory): boolean {
+  return epochHistory.every(({ from }, i) => isOffset(from) && (i === 0 || epochHistory[i - 1].from <= from));
 }
 
-const isCopy = ({ lineage, top }: { readonly lineage: EpochHistory; readonly top: number }): boolean =>
-  isLineage(lineage) && top <= LAST_OFFSET;
+const isCopy = ({
+  epochHistory,
+  lastOffset,
+}: {
+  readonly epochHistory: EpochHistory;
+  readonly lastOffset: number;
+}): boolean => isLineage(epochHistory) && lastOffset <= LAST_OFFSET;
 
 export function isValidHistoryFrame(frame: ReplicaState | HistoryDataFrame): boolean {
   switch (frame.kind) {
-    case 'have':
-      return frame.entries.every((have) => have.lineage.length > 0 && isCopy(have));
-    case 'store':
-      return isOffset(frame.from) && isLineage(frame.lineage) && (frame.base === 0 || frame.from === frame.base + 1);
-    case 'pulled':
-      return isOffset(frame.first) && isCopy(frame);
+    case 'replicaState':
+      return frame.entries.every((have) => have.epochHistory.length > 0 && isCopy(have));
+    case 'replicate':
+      return (
+        isOffset(frame.from) && isLineage(frame.epochHistory) && (frame.base === 0 || frame.from === frame.base + 1)
+      );
+    case 'fetchLogResponse':
+      return isOffset(frame.firstOffset) && isCopy(frame);
     case 'readAnswer':
-      return frame.outcome === 'refused' || (frame.lineage.length > 0 && isOffset(frame.first) && isCopy(frame));
-    case 'head':
-      return frame.lineage.length > 0 && isCopy(frame);
+      return (
+        frame.outcome === 'refused' || (frame.epochHistory.length > 0 && isOffset(frame.firstOffset) && isCopy(frame))
+      );
+    case 'streamPosition':
+      return frame.epochHistory.length > 0 && isCopy(frame);
     default:
       return true;
   }

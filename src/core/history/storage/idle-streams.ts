@@ -42,16 +42,16 @@ export class IdleStreamPacker {
     hidden,
     waitingForLeader: parked,
     replicaReports: haves,
-    lineage,
+    epochHistory,
     lead,
     checkedViewDigest: seen,
-    top,
+    lastOffset,
   }: Stream): boolean {
-    if (hidden || parked !== null || lineage.length === 0) return false;
+    if (hidden || parked !== null || epochHistory.length === 0) return false;
     const { keepers, selfId, digest } = this.deps;
     const isLooked = seen === digest();
     if (lead === null) return haves === null && (isLooked || seen === '') && keepers(name)[0] !== selfId;
-    if (!isLooked || !lead.isIdle(top)) return false;
+    if (!isLooked || !lead.isIdle(lastOffset)) return false;
     // What the keepers told of their copies is known better by now.
     for (const peer of haves?.keys() ?? []) if (!lead.replicaIds.includes(peer.nodeId)) return false;
     return true;
@@ -59,21 +59,21 @@ export class IdleStreamPacker {
 
   /** Returns the place where it sleeps. `wakeAt`: when something of it is to go. */
   lay(stream: Stream, wakeAt: number): number {
-    const { lead, lineage, log } = stream;
+    const { lead, epochHistory, log } = stream;
     const cursor = log.end();
     const { place } = cursor;
     cursor.writeSigned(Math.round(wakeAt));
     cursor.writeNumber(log.length);
     log.save(cursor);
     cursor.writeSigned(Math.floor(stream.touchedAt));
-    cursor.writeNumber(stream.top);
+    cursor.writeNumber(stream.lastOffset);
     cursor.writeNumber(stream.maxEntries);
     cursor.writeNumber(stream.ttlMs);
     cursor.writeNumber(stream.purgedOffset);
-    cursor.writeNumber(lineage.length);
-    for (const { epoch, from, loose } of lineage) {
+    cursor.writeNumber(epochHistory.length);
+    for (const { epoch, from, unverified } of epochHistory) {
       cursor.writeText(epoch);
-      cursor.writeNumber(2 * from + (loose ? 1 : 0));
+      cursor.writeNumber(2 * from + (unverified ? 1 : 0));
     }
     cursor.writeNumber(lead === null ? 0 : this.crewOf(stream.name, lead).number);
     if (lead !== null) writeLast(cursor, lead.last);
@@ -96,40 +96,40 @@ export class IdleStreamPacker {
     stream.log.load(cursor, length);
     stream.touchedAt = cursor.readSigned();
     stream.latestAt = stream.touchedAt;
-    stream.top = cursor.readNumber();
+    stream.lastOffset = cursor.readNumber();
     stream.maxEntries = cursor.readNumber();
     stream.ttlMs = cursor.readNumber();
     stream.purgedOffset = cursor.readNumber();
-    const lineage: Epoch[] = [];
+    const epochHistory: Epoch[] = [];
     for (let left = cursor.readNumber(); left > 0; left--) {
       const epoch = cursor.readText();
       const from = cursor.readNumber();
-      lineage.push({ epoch, from: Math.floor(from / 2), loose: from % 2 === 1 });
+      epochHistory.push({ epoch, from: Math.floor(from / 2), unverified: from % 2 === 1 });
     }
-    stream.lineage = lineage;
+    stream.epochHistory = epochHistory;
     const crew = this.crews.get(cursor.readNumber());
     if (crew !== undefined) this.resume(stream, crew, readLast(cursor));
     stream.log.open(place);
   }
 
   private resume(stream: Stream, crew: ReplicaSet, last: Map<number, number> | null): void {
-    const { lineage, top, purgedOffset: removed } = stream;
-    const lead = new LeaderState(lineage[lineage.length - 1].epoch, top);
+    const { epochHistory, lastOffset, purgedOffset } = stream;
+    const lead = new LeaderState(epochHistory[epochHistory.length - 1].epoch, lastOffset);
     lead.ready = true;
     lead.last = last;
     lead.replicaIds = crew.others;
     lead.progress = crew.copies.map(({ peer, session }) => ({
       peer,
       session,
-      sent: top,
-      acked: top,
-      removed,
+      sent: lastOffset,
+      acked: lastOffset,
+      purgedOffset,
       asked: 0,
     }));
     stream.lead = lead;
     // Else its sequencer looks again who its keepers are (replication/leadership.ts).
     const isPresent = crew.digest === this.deps.digest() && this.present.get(this.deps.keepers(stream.name)) === crew;
-    if (isPresent && lead.isIdle(top)) stream.checkedViewDigest = crew.digest;
+    if (isPresent && lead.isIdle(lastOffset)) stream.checkedViewDigest = crew.digest;
     if (--crew.sleepers === 0 && !isPresent) this.crews.delete(crew.number);
   }
 

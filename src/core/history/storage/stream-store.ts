@@ -83,7 +83,7 @@ export class StreamStore {
   }
   /** Something is known of one. */
   get holdsAny(): boolean {
-    for (const held of this.byName.values()) if (typeof held === 'number' || held.lineage.length > 0) return true;
+    for (const held of this.byName.values()) if (typeof held === 'number' || held.epochHistory.length > 0) return true;
     return false;
   }
   awake(): Stream[] {
@@ -162,7 +162,7 @@ export class StreamStore {
   /** One more entry; returns its offset. */
   append(stream: Stream, entry: StoredEntry): number {
     const now = this.clock.now();
-    const offset = ++stream.top;
+    const offset = ++stream.lastOffset;
     stream.log.push(offset, entry, now - entry.ageMs);
     this.entries++;
     this.touch(stream, now);
@@ -187,29 +187,29 @@ export class StreamStore {
   }
 
   /** The copy is another one from here on: of its own entries it keeps those up to `base`. The next entry is `from`. */
-  resetLog(stream: Stream, lineage: readonly Epoch[], base: number, from: number): void {
+  resetLog(stream: Stream, epochHistory: readonly Epoch[], base: number, from: number): void {
     const { log } = stream;
     const { length } = log;
     if (base > 0) log.cut(base);
     else log.clear();
     this.entries += log.length - length;
-    stream.lineage = lineage;
-    stream.top = from - 1;
+    stream.epochHistory = epochHistory;
+    stream.lastOffset = from - 1;
     // It was said of the entries that are kept, not of others that get their offsets.
     stream.purgedOffset = Math.min(stream.purgedOffset, base);
     stream.touchedAt = this.clock.now();
     // Positions before the oldest epoch cannot be told any more.
-    while (log.length > 0 && log.first! < lineage[0].from) this.shift(stream);
+    while (log.length > 0 && log.first! < epochHistory[0].from) this.shift(stream);
   }
 
   /**
-   * Replaces the lineage with a root epoch and appends the entries after offset `removed` to it again. The entries keep their order,
+   * Replaces the lineage with a root epoch and appends the entries after offset `purgedOffset` to it again. The entries keep their order,
    * age and idempotency keys, but get new positions.
    */
-  rebase(stream: Stream, root: Epoch, removed: number): void {
-    const entries = stream.log.from(removed + 1);
+  rebase(stream: Stream, root: Epoch, purgedOffset: number): void {
+    const entries = stream.log.from(purgedOffset + 1);
     this.resetLog(stream, [root], 0, root.from);
-    for (const entry of entries) stream.log.push(++stream.top, entry, entry.at);
+    for (const entry of entries) stream.log.push(++stream.lastOffset, entry, entry.at);
     this.entries += entries.length;
   }
 
@@ -218,9 +218,9 @@ export class StreamStore {
    * was, since it may come to nothing.
    */
   trim(stream: Stream, now = this.clock.now()): void {
-    const { log, maxEntries: size, ttlMs, top, touchedAt } = stream;
-    const last = stream.lead?.committed ?? top;
-    if (touchedAt <= now - ttlMs && top <= last) return this.empty(stream);
+    const { log, maxEntries: size, ttlMs, lastOffset, touchedAt } = stream;
+    const last = stream.lead?.committed ?? lastOffset;
+    if (touchedAt <= now - ttlMs && lastOffset <= last) return this.empty(stream);
     while (log.length > 0 && log.first! <= last) {
       const newer = last - log.first!;
       if ((newer < size || this.isRecent(log, newer, now)) && log.firstAt > now - ttlMs) return;
@@ -278,8 +278,8 @@ export class StreamStore {
   /** Forgets it; what others are known to have of it stays known. Who leads it stops to. */
   drop(stream: Stream): void {
     this.empty(stream);
-    stream.lineage = [];
-    stream.top = 0;
+    stream.epochHistory = [];
+    stream.lastOffset = 0;
     stream.notifyOffset = 0;
     stream.purgedOffset = 0;
     stream.checkedViewDigest = '';
@@ -293,7 +293,7 @@ export class StreamStore {
   /** Nothing is known of it and nobody waits for it. */
   release(stream: Stream): void {
     if (
-      stream.lineage.length === 0 &&
+      stream.epochHistory.length === 0 &&
       stream.replicaReports === null &&
       stream.waitingForLeader === null &&
       stream.lead === null

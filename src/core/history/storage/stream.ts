@@ -1,5 +1,5 @@
 /** What a node knows of one channel with history: its copy, and what is under way on it. All of a node's are storage/stream-store.ts. */
-import type { HaveEntry } from '../../frames/history.js';
+import type { ReplicaStateEntry } from '../../frames/history.js';
 import type { Peer } from '../../peers/peer.js';
 import { channelOfPresenceStream } from '../../presence-stream-name.js';
 import type { EpochHistory, LogRange } from '../position.js';
@@ -18,9 +18,9 @@ export interface ReplicaPlacement {
 
 export class Stream implements LogRange {
   /** Empty: nothing is known of its past. */
-  lineage: EpochHistory = [];
+  epochHistory: EpochHistory = [];
   /** Last offset; 0 before the first. */
-  top = 0;
+  lastOffset = 0;
   /** The channel's rule: this node's, or that of who publishes and asks. */
   maxEntries = 1000;
   ttlMs = 3_600_000;
@@ -39,7 +39,7 @@ export class Stream implements LogRange {
   /** Digest of the view in which this node last looked whether it is. */
   checkedViewDigest = '';
   /** Copies of others, as they told since their last announcement. */
-  replicaReports: Map<Peer, HaveEntry> | null = null;
+  replicaReports: Map<Peer, ReplicaStateEntry> | null = null;
   /** What waits for a lead; null: nothing. */
   waitingForLeader: (() => void)[] | null = null;
   /** It tells the presence of a channel. Only its sequencer writes there, so that different rules are no harm to its past. */
@@ -53,7 +53,7 @@ export class Stream implements LogRange {
   }
 
   /** Offset of the oldest entry, or of the next one. */
-  get first(): number {
-    return this.log.first ?? this.top + 1;
+  get firstOffset(): number {
+    return this.log.first ?? this.lastOffset + 1;
   }
 }

@@ -35,7 +35,7 @@ t.test('an idempotency key has 1 to 255 bytes, or there is none', async (t) => {
 
 /** One question about a channel's past, against a sequencer that answers in pieces. */
 
-const LINEAGE = [epoch('a-1'), epoch('b-1', 31)];
+const EPOCH_HISTORY = [epoch('a-1'), epoch('b-1', 31)];
 const TOP = 130;
 const PIECE = 7;
 
@@ -52,12 +52,12 @@ function extract(question: HistoryQuery, maxBytes = 1e6) {
   const read = (request: ReadRequest, done: (answer: ReadReply | null) => void): void => {
     reads.push(request);
     const { what, limit, epoch, offset } = request;
-    const isKnown = what !== 'after' || LINEAGE.some((one) => one.epoch === epoch && one.from <= offset + 1);
+    const isKnown = what !== 'after' || EPOCH_HISTORY.some((one) => one.epoch === epoch && one.from <= offset + 1);
     const first = what === 'head' ? TOP + 1 : what === 'newest' ? TOP - limit + 1 : offset + 1;
     const length = isKnown ? Math.max(0, Math.min(limit, PIECE, TOP - first + 1)) : 0;
     const messages = Array.from({ length }, (_, i) => message(first + i));
     const outcome = isKnown ? 'ok' : 'unknown_epoch';
-    done({ outcome, lineage: LINEAGE, top: TOP, first, entries: messages } as unknown as ReadReply);
+    done({ outcome, epochHistory: EPOCH_HISTORY, lastOffset: TOP, first, entries: messages } as unknown as ReadReply);
   };
   const { epoch, offset } = question.since ?? { epoch: '', offset: 0 };
   const what = offset < 0 ? 'newest' : question.since ? 'after' : 'head';

@@ -8,7 +8,7 @@ import type { Peer } from '../../../../src/core/peers/peer.js';
 import { testClock } from '../../test-clock.js';
 import { stubHistory, testContext } from '../kept.js';
 
-const REPLY: ReadReply = { outcome: 'ok', lineage: [], top: 5, first: 6, entries: [] };
+const REPLY: ReadReply = { outcome: 'ok', epochHistory: [], lastOffset: 5, firstOffset: 6, entries: [] };
 const request = (channel: string): ReadRequest => ({
   channel,
   what: 'after',
@@ -47,7 +47,7 @@ function reading() {
   );
   const told: string[] = [];
   const read = (channel: string): void =>
-    reader.read(request(channel), (answer) => void told.push(`${channel} ${answer?.top ?? 'nothing'}`));
+    reader.read(request(channel), (answer) => void told.push(`${channel} ${answer?.lastOffset ?? 'nothing'}`));
   const run = (ms: number): string[] => {
     pass(ms);
     return told.splice(0);

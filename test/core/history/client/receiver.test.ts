@@ -48,12 +48,12 @@ function following(later: (ms: number, fn: () => void) => void = () => {}) {
   follower.take(message(1));
   const answer = (...found: number[]): void => answerOf(found.at(-1) ?? 1, ...found);
   /** The sequencer has more than it tells at once. */
-  const answerOf = (top: number, ...found: number[]): void => {
+  const answerOf = (lastOffset: number, ...found: number[]): void => {
     asked.shift()!.done({
       outcome: 'ok',
-      lineage: [epoch('a-1')],
-      top,
-      first: found[0] ?? top + 1,
+      epochHistory: [epoch('a-1')],
+      lastOffset,
+      firstOffset: found[0] ?? lastOffset + 1,
       entries: found.map(() => entry()),
     });
   };
@@ -149,16 +149,16 @@ t.test(
   async (t) => {
     const delays: number[] = [];
     const { follower, delivered, asked, counted, gaps } = following((ms) => void delays.push(ms));
-    const lineage = [epoch('a-1')];
+    const epochHistory = [epoch('a-1')];
     for (const offset of [4, 8]) follower.take(message(offset));
-    asked.shift()!.done({ outcome: 'too_old', lineage, top: 7, first: 8, entries: [] });
+    asked.shift()!.done({ outcome: 'too_old', epochHistory, lastOffset: 7, firstOffset: 8, entries: [] });
     t.match(gaps, [/does not reach back to the last message \(too_old\)/]);
     t.same(counted, ['1 reset']);
     t.same(offsets(delivered), [1, 8]);
     t.same(follower.position, { epoch: 'a-1', offset: 8 });
     t.same(delays, [], 'nothing is open');
     follower.take(message(20));
-    asked.shift()!.done({ outcome: 'too_old', lineage, top: 15, first: 16, entries: [] });
+    asked.shift()!.done({ outcome: 'too_old', epochHistory, lastOffset: 15, firstOffset: 16, entries: [] });
     t.same(delays, [50], 'what is between is looked for soon');
   },
 );
@@ -169,8 +169,8 @@ t.test(
     const { follower, delivered, asked, gaps } = following((_ms, fn) => fn());
     const anew = (offset: number): Message => ({ ...message(offset), position: { epoch: 'b-1', offset } });
     for (const offset of [1, 2]) follower.take(anew(offset));
-    const lineage = [epoch('b-1')];
-    asked.shift()!.done({ outcome: 'unknown_epoch', lineage, top: 3, first: 4, entries: [] });
+    const epochHistory = [epoch('b-1')];
+    asked.shift()!.done({ outcome: 'unknown_epoch', epochHistory, lastOffset: 3, firstOffset: 4, entries: [] });
     t.equal(gaps.length, 1);
     t.same(offsets(delivered), [1, 1, 2]);
     t.same(asked.shift()!.after, { epoch: 'b-1', offset: 2 }, 'the next one is on its way, or is looked for');
@@ -206,14 +206,14 @@ t.test('what the sequencer never knows of is given up after four reads', async (
 
 t.test('where the channel stands is compared with what came, and read where it is behind', async (t) => {
   const { follower, asked, answer, delivered } = following();
-  const lineage = [epoch('a-1'), epoch('b-1', 3)];
-  follower.head(lineage, 1);
+  const epochHistory = [epoch('a-1'), epoch('b-1', 3)];
+  follower.head(epochHistory, 1);
   t.same(asked, []);
-  follower.head(lineage, 2);
+  follower.head(epochHistory, 2);
   t.equal(asked.length, 1);
   answer(2);
   const next = { ...message(3), position: { epoch: 'b-1', offset: 3 } };
-  follower.head(lineage, 2);
+  follower.head(epochHistory, 2);
   t.same(follower.take({ ...next, position: { epoch: 'b-1', offset: 4 } }), { success: 7, fail: 0 }, 'too early');
   t.equal(asked.length, 1);
   t.same(follower.take(message(3)), { success: 7, fail: 0 }, 'another one wrote that');
@@ -239,10 +239,10 @@ t.test('a channel that should have come further by itself is read when it has no
     delays.push(ms);
     waiting.push(fn);
   });
-  const lineage = [epoch('a-1')];
-  follower.begin(lineage, 1);
+  const epochHistory = [epoch('a-1')];
+  follower.begin(epochHistory, 1);
   t.same(delays, []);
-  for (const top of [2, 3]) follower.begin(lineage, top);
+  for (const lastOffset of [2, 3]) follower.begin(epochHistory, lastOffset);
   t.same(delays, [200, 200]);
   follower.take(message(2));
   waiting.shift()!();
@@ -252,8 +252,8 @@ t.test('a channel that should have come further by itself is read when it has no
   asked.shift()!.done(null);
   follower.over = true;
   waiting.at(-1)!();
-  follower.head(lineage, 9);
-  follower.begin(lineage, 9);
+  follower.head(epochHistory, 9);
+  follower.begin(epochHistory, 9);
   t.equal(asked.length, 0, 'nobody is there any more');
 });
 

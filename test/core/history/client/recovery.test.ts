@@ -9,7 +9,7 @@ import type { Subscriber } from '../../../../src/core/ports.js';
 import { testClock } from '../../test-clock.js';
 import { entry, epoch, readRequest, stubHistory, testContext } from '../kept.js';
 
-const LINEAGE = [epoch('a-1')];
+const EPOCH_HISTORY = [epoch('a-1')];
 const at = (offset: number): Position => ({ epoch: 'a-1', offset });
 const message = (offset: number): Message => ({
   channel: 'c',
@@ -75,10 +75,14 @@ function returning(limits = { historyHeld: 5, historyHeldBytes: 1000 }) {
   const come = (since: Since | null, degraded = false): void =>
     recoveries.subscribe(subscriber, 'c', since, degraded, (outcome) => outcomes.push(outcome));
   const know = (outcome: SubscribeOutcome = { ok: true, degraded: false }): void => attending.shift()!(outcome);
-  const answer = (first: number, count: number, top: number, outcome: ReadReply['outcome'] = 'ok'): void =>
-    questions
-      .shift()!
-      .done({ outcome, lineage: LINEAGE, top, first, entries: Array(count).fill(entry({ data: message(0).data })) });
+  const answer = (first: number, count: number, lastOffset: number, outcome: ReadReply['outcome'] = 'ok'): void =>
+    questions.shift()!.done({
+      outcome,
+      epochHistory: EPOCH_HISTORY,
+      lastOffset,
+      firstOffset: first,
+      entries: Array(count).fill(entry({ data: message(0).data })),
+    });
   const live = (...offsets: number[]): void => {
     for (const offset of offsets) follower.take(message(offset));
   };
@@ -125,7 +129,7 @@ t.test(
 
 t.test('what came live while it read is told with the rest, without a hole and without doubles', async (t) => {
   const { follower, come, know, answer, live, told } = returning();
-  follower.begin(LINEAGE, 5);
+  follower.begin(EPOCH_HISTORY, 5);
   come(at(3));
   know();
   live(6, 7);
@@ -136,7 +140,7 @@ t.test('what came live while it read is told with the rest, without a hole and w
 
 t.test('where the node is behind what was read, it joins when the node has come as far', async (t) => {
   const { follower, come, know, answer, live, told } = returning();
-  follower.begin(LINEAGE, 5);
+  follower.begin(EPOCH_HISTORY, 5);
   come(at(3));
   know();
   answer(4, 4, 7);
@@ -175,7 +179,7 @@ t.test('without an answer in time it is on the channel only where this node know
   run(1);
   t.same([told(), seated.size], [['timeout'], 0]);
   const other = returning();
-  other.follower.begin(LINEAGE, 5);
+  other.follower.begin(EPOCH_HISTORY, 5);
   other.come(at(3));
   other.know();
   other.questions[0].done(null);
@@ -190,7 +194,7 @@ t.test('without an answer in time it is on the channel only where this node know
 
 t.test('who is ahead of its node would get messages twice, and has to come again', async (t) => {
   const { follower, come, know, questions, told } = returning();
-  follower.begin(LINEAGE, 5);
+  follower.begin(EPOCH_HISTORY, 5);
   come(at(9));
   know();
   questions[0].done(null);
@@ -199,12 +203,18 @@ t.test('who is ahead of its node would get messages twice, and has to come again
 
 t.test('a channel that begins anew while somebody comes back is not taken for the one before', async (t) => {
   const { follower, holes, questions, come, know, answer, told } = returning();
-  follower.begin(LINEAGE, 5);
+  follower.begin(EPOCH_HISTORY, 5);
   come(at(7));
   know();
   answer(8, 0, 7);
   t.same(told(), [], 'this node is behind what was read');
-  const anew: ReadReply = { outcome: 'unknown_epoch', lineage: [epoch('b-1', 8)], top: 7, first: 8, entries: [] };
+  const anew: ReadReply = {
+    outcome: 'unknown_epoch',
+    epochHistory: [epoch('b-1', 8)],
+    lastOffset: 7,
+    firstOffset: 8,
+    entries: [],
+  };
   follower.fill();
   holes[0](anew);
   questions[0].done(anew);
@@ -213,18 +223,18 @@ t.test('a channel that begins anew while somebody comes back is not taken for th
 
 t.test('what came before a channel began anew is not told as what came after it', async (t) => {
   const { follower, holes, questions, come, know, live, told } = returning();
-  follower.begin(LINEAGE, 5);
+  follower.begin(EPOCH_HISTORY, 5);
   come({ epoch: '', offset: 0 });
   know();
   live(6, 7);
-  const lineage = [epoch('b-1')];
+  const epochHistory = [epoch('b-1')];
   follower.fill();
-  holes[0]({ outcome: 'unknown_epoch', lineage, top: 2, first: 3, entries: [] });
+  holes[0]({ outcome: 'unknown_epoch', epochHistory, lastOffset: 2, firstOffset: 3, entries: [] });
   questions[0].done({
     outcome: 'ok',
-    lineage,
-    top: 2,
-    first: 1,
+    epochHistory,
+    lastOffset: 2,
+    firstOffset: 1,
     entries: Array(2).fill(entry({ data: message(0).data })),
   });
   t.same(told(), [[2, true, null, [1, 2]]]);

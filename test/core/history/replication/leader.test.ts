@@ -100,7 +100,7 @@ t.test('an entry is delivered when all keepers have it, in order, and its publis
   t.same(have(3), [], 'somebody has a copy who may have none');
   took.lead!.forgot('x');
   t.same([have(3), told()], [['3: 3'], ['3 accepted 3 3']]);
-  t.equal(stream.top, 3);
+  t.equal(stream.lastOffset, 3);
 });
 
 t.test('what was published already is known, under its key from anybody, and else by its number', async (t) => {
@@ -204,9 +204,9 @@ t.test('an entry stays until all keepers have it, and then as long as the last p
   const { stream, all, append, lead, have } = leading();
   lead();
   for (const seq of [1, 2, 3, 4]) append(seq, { size: 2 });
-  t.same([stream.first, all.appends], [1, 4]);
+  t.same([stream.firstOffset, all.appends], [1, 4]);
   have(3);
-  t.equal(stream.first, 2, 'the fourth takes nothing of their place yet');
+  t.equal(stream.firstOffset, 2, 'the fourth takes nothing of their place yet');
   append(5, { size: 9 });
   append(6);
   t.equal(stream.maxEntries, 100);
@@ -271,7 +271,7 @@ t.test('what is removed is gone when all keepers say so; what is under way, and 
   const { sequencer, stream, append, lead, have, told, took } = leading();
   lead();
   const { lead: led } = took;
-  const copy = { removed: 0 } as ReplicaProgress;
+  const copy = { purgedOffset: 0 } as ReplicaProgress;
   led!.progress = [copy];
   const removed: boolean[] = [];
   const remove = (): void => sequencer.remove(stream, led!, led!.committed, (isGone) => removed.push(isGone));
@@ -280,9 +280,9 @@ t.test('what is removed is gone when all keepers say so; what is under way, and 
   told();
   led!.last = null;
   remove();
-  t.same([stream.first, stream.top, removed], [3, 3, []]);
+  t.same([stream.firstOffset, stream.lastOffset, removed], [3, 3, []]);
   t.same([have(3), removed], [['3: 1'], []], 'a keeper has not said so');
-  copy.removed = 2;
+  copy.purgedOffset = 2;
   led!.mustForget('x', null);
   have(3);
   t.same(removed, [], 'somebody has a copy who may have none');

@@ -23,7 +23,7 @@ function taking(atOnce = 100) {
   const pulls: string[] = [];
   const nodes = ['a', 'b'].map((nodeId) => {
     const sendUnsequenced = (frame: Frame): void =>
-      void (frame.kind === 'pull' && pulls.push(`${nodeId} ${frame.channel}`));
+      void (frame.kind === 'fetchLog' && pulls.push(`${nodeId} ${frame.channel}`));
     return { nodeId, record: { boot: Number.parseInt(nodeId, 36) }, session: {}, outbox: { sendUnsequenced } };
   });
   const [a, b] = nodes as unknown as Peer[];
@@ -68,33 +68,36 @@ function taking(atOnce = 100) {
       },
     }),
   );
-  const have = (peer: Peer, top: number, lineage = [epoch('e-1')], first = 1, channel = 'c'): void =>
-    succession.onHave(peer, { kind: 'have', entries: [{ channel, lineage, top, first, due: 0, removed: 0 }] });
+  const have = (peer: Peer, lastOffset: number, epochHistory = [epoch('e-1')], first = 1, channel = 'c'): void =>
+    succession.onHave(peer, {
+      kind: 'replicaState',
+      entries: [{ channel, epochHistory, lastOffset, firstOffset: first, notifyOffset: 0, purgedOffset: 0 }],
+    });
   const pulled = (
     peer: Peer,
-    top: number,
-    first: number,
+    lastOffset: number,
+    firstOffset: number,
     count: number,
-    lineage = [epoch('e-1')],
+    epochHistory = [epoch('e-1')],
     channel = 'c',
   ): void =>
     succession.onPulled(peer, {
-      kind: 'pulled',
+      kind: 'fetchLogResponse',
       channel,
-      lineage,
-      top,
-      first,
+      epochHistory,
+      lastOffset,
+      firstOffset,
       entries: Array(count).fill(entry),
       size: 100,
       ttlMs: 1e6,
-      due: 0,
-      removed: 0,
+      notifyOffset: 0,
+      purgedOffset: 0,
     });
   const is = (channel = 'c'): string => {
     const stream = streams.find(channel);
     if (stream === undefined) return 'nothing';
-    const epochs = stream.lineage.map(({ epoch, from }) => `${epoch}@${from}`).join(' ');
-    return `${stream.lead === null ? 'waits' : 'leads'} ${stream.first} to ${stream.top}: ${epochs}`;
+    const epochs = stream.epochHistory.map(({ epoch, from }) => `${epoch}@${from}`).join(' ');
+    return `${stream.lead === null ? 'waits' : 'leads'} ${stream.firstOffset} to ${stream.lastOffset}: ${epochs}`;
   };
   /** This node holds a copy itself. */
   const hold = (count: number, name = 'e-1'): Stream => {
@@ -222,10 +225,10 @@ t.test('a fetched copy may be gone by then, or its session lost: the next best i
 });
 
 t.test('a copy that turns up later is a part, goes on from this one, or makes it begin anew', async (t) => {
-  const begun = (top: number, lineage = [epoch('e-1')]) => {
+  const begun = (lastOffset: number, epochHistory = [epoch('e-1')]) => {
     const all = taking();
     all.succession.leadOf(all.hold(5));
-    all.have(all.a, top, lineage);
+    all.have(all.a, lastOffset, epochHistory);
     return [all.is(), ...all.pulls, ...all.refused];
   };
   t.same(begun(4), ['leads 1 to 5: e-1@1 z-1@6']);

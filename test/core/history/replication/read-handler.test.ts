@@ -21,8 +21,8 @@ function answering() {
   const clock = { now: () => time.now, after: () => () => {}, defer: () => {} };
   const streams = awakeStreams(clock);
   const stream = streams.get('c');
-  const lineage = [epoch('a-1', 1), epoch('b-1', 4)];
-  streams.resetLog(stream, lineage, 0, 1);
+  const epochHistory = [epoch('a-1', 1), epoch('b-1', 4)];
+  streams.resetLog(stream, epochHistory, 0, 1);
   streams.rule(stream, { size: 100, ttlMs: 1000 });
   for (let i = 0; i < 7; i++) streams.append(stream, entry);
   const lead = new LeaderState('b-1', 6);
@@ -61,11 +61,11 @@ function answering() {
   const told = (): string =>
     replies
       .splice(0)
-      .map(({ outcome, top, first, entries }) =>
-        outcome === 'ok' ? `${first} to ${first + entries.length - 1} of ${top}` : outcome,
+      .map(({ outcome, lastOffset, firstOffset: first, entries }) =>
+        outcome === 'ok' ? `${first} to ${first + entries.length - 1} of ${lastOffset}` : outcome,
       )
       .join();
-  return { time, state, streams, stream, last, lineage, parked, removals, read, told };
+  return { time, state, streams, stream, last, epochHistory, parked, removals, read, told };
 }
 
 t.test('only what all keepers have is told: after a position, the newest, or where the channel stands', async (t) => {
@@ -84,7 +84,7 @@ t.test('only what all keepers have is told: after a position, the newest, or whe
 });
 
 t.test('a position that this stream does not go on from is answered with why', async (t) => {
-  const { state, stream, lineage, read } = answering();
+  const { state, stream, epochHistory, read } = answering();
   const after = (...positions: string[]): string[] => positions.map((position) => read('after', position));
   t.same(after('x-1:2', 'a-1:4', 'b-1:2', 'b-1:7'), ['unknown_epoch', 'unknown_epoch', 'unknown_epoch', 'future']);
   t.equal(read('after', 'b-1:3'), '4 to 6 of 6', 'an epoch begins right behind the one before');
@@ -93,9 +93,9 @@ t.test('a position that this stream does not go on from is answered with why', a
   state.differs = true;
   t.same([read('after', 'b-1:5'), read('newest', '', 1)], ['rules_differ', '6 to 6 of 6']);
   state.differs = false;
-  stream.lineage = [lineage[0], { ...lineage[1], loose: true }];
+  stream.epochHistory = [epochHistory[0], { ...epochHistory[1], unverified: true }];
   t.same(after('a-1:2', 'b-1:5'), ['rules_differ', 'rules_differ']);
-  stream.lineage = [{ ...lineage[0], loose: true }, lineage[1]];
+  stream.epochHistory = [{ ...epochHistory[0], unverified: true }, epochHistory[1]];
   t.same(after('a-1:2', 'b-1:5'), ['rules_differ', '6 to 6 of 6'], 'that was before');
 });
 

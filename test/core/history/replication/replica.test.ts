@@ -46,23 +46,23 @@ function keeping() {
       epoch: 'e-1',
       from: 1,
       entries,
-      lineage: [],
+      epochHistory: [],
       base: 0,
       size: 50,
       ttlMs: 1e6,
-      due: 0,
-      removed: 0,
+      notifyOffset: 0,
+      purgedOffset: 0,
     };
-    keeper.onStore(peerOf(by)!, { kind: 'store', id: ++id, ...frame, ...more });
+    keeper.onStore(peerOf(by)!, { kind: 'replicate', id: ++id, ...frame, ...more });
     const stream = streams.find(more.channel ?? 'c');
-    return stream === undefined ? 'nothing' : `${stream.first} to ${stream.top}`;
+    return stream === undefined ? 'nothing' : `${stream.firstOffset} to ${stream.lastOffset}`;
   };
   const answers = (): string[] => {
     keeper.flush();
     return sent
       .splice(0)
       .map(({ to, frame }) =>
-        frame.kind === 'stored' ? `${to}: ${frame.first} to ${frame.last} ${frame.fits}` : `${to}: ${frame.kind}`,
+        frame.kind === 'replicateAck' ? `${to}: ${frame.first} to ${frame.last} ${frame.fits}` : `${to}: ${frame.kind}`,
       );
   };
   const wait = (ms: number): void => {
@@ -75,7 +75,7 @@ t.test('a copy begins with its lineage and goes on where it ends; what does not 
   const { streams, yielded, store, answers, flushes } = keeping();
   t.equal(store('a', 2), 'nothing', 'there is no copy that this could go on from');
   t.same(answers(), ['a: 1 to 1 false']);
-  t.equal(store('a', 3, { lineage: [epoch('e-1')] }), '1 to 3');
+  t.equal(store('a', 3, { epochHistory: [epoch('e-1')] }), '1 to 3');
   t.equal(store('a', 2, { from: 4, size: 40 }), '1 to 5');
   t.equal(streams.find('c')!.maxEntries, 40, 'the rule of who published last');
   t.equal(store('a', 2, { from: 7 }), '1 to 5');
@@ -83,14 +83,14 @@ t.test('a copy begins with its lineage and goes on where it ends; what does not 
   t.equal(store('b', 2, { from: 6 }), '1 to 5', 'it is not the sequencer');
   t.same(answers(), ['a: 2 to 3 true', 'a: 4 to 5 false', 'b: 6 to 6 false']);
   t.ok(flushes() > 0);
-  t.equal(store('a', 1, { lineage: [epoch('e-1'), epoch('f-1', 4)], base: 3, from: 4 }), '1 to 4');
-  t.equal(store('a', 1, { lineage: [epoch('f-1')], base: 9, from: 10 }), '1 to 4', 'it has less than that');
+  t.equal(store('a', 1, { epochHistory: [epoch('e-1'), epoch('f-1', 4)], base: 3, from: 4 }), '1 to 4');
+  t.equal(store('a', 1, { epochHistory: [epoch('f-1')], base: 9, from: 10 }), '1 to 4', 'it has less than that');
   t.same(yielded, ['c', 'c']);
 });
 
 t.test('answers of a session that is over are not sent in the next one', async (t) => {
   const { nodes, store, answers } = keeping();
-  store('a', 1, { lineage: [epoch('e-1')] });
+  store('a', 1, { epochHistory: [epoch('e-1')] });
   nodes.get('a')!.session = {};
   store('a', 1, { from: 2 });
   t.same(answers(), ['a: 2 to 2 true']);
@@ -98,25 +98,31 @@ t.test('answers of a session that is over are not sent in the next one', async (
 
 t.test('a copy is forgotten at the word of its sequencer, and given to whoever asks', async (t) => {
   const { keeper, streams, peerOf, sent, yielded, store, answers, wait } = keeping();
-  store('a', 2, { lineage: [epoch('e-1')] });
+  store('a', 2, { epochHistory: [epoch('e-1')] });
   answers();
-  keeper.onForget(peerOf('b')!, { kind: 'forget', channel: 'c', epoch: 'e-1' });
+  keeper.onForget(peerOf('b')!, { kind: 'dropReplica', channel: 'c', epoch: 'e-1' });
   t.same(answers(), []);
   wait(500);
-  keeper.onPull(peerOf('b')!, { kind: 'pull', channel: 'c' });
+  keeper.onPull(peerOf('b')!, { kind: 'fetchLog', channel: 'c' });
   t.match(sent.pop()!.frame, {
-    kind: 'pulled',
-    lineage: [{ epoch: 'e-1' }],
-    top: 2,
-    first: 1,
+    kind: 'fetchLogResponse',
+    epochHistory: [{ epoch: 'e-1' }],
+    lastOffset: 2,
+    firstOffset: 1,
     entries: [{ ageMs: 600 }, { ageMs: 600 }],
   });
   yielded.length = 0;
-  keeper.onForget(peerOf('a')!, { kind: 'forget', channel: 'c', epoch: 'e-1' });
-  t.same([answers(), yielded], [['a: forgot'], ['c']]);
+  keeper.onForget(peerOf('a')!, { kind: 'dropReplica', channel: 'c', epoch: 'e-1' });
+  t.same([answers(), yielded], [['a: dropReplicaAck'], ['c']]);
   t.equal(streams.size, 0);
-  keeper.onPull(peerOf('b')!, { kind: 'pull', channel: 'c' });
-  t.match(sent.pop()!.frame, { kind: 'pulled', lineage: [], top: 0, first: 1, entries: [] });
+  keeper.onPull(peerOf('b')!, { kind: 'fetchLog', channel: 'c' });
+  t.match(sent.pop()!.frame, {
+    kind: 'fetchLogResponse',
+    epochHistory: [],
+    lastOffset: 0,
+    firstOffset: 1,
+    entries: [],
+  });
   t.equal(streams.size, 0);
 });
 
@@ -124,22 +130,22 @@ t.test('a long copy is given in pieces, each of which says where it begins', asy
   const { keeper, peerOf, sent, store, answers } = keeping();
   const data = new Uint8Array(300_000);
   const entries = [1, 2, 3].map((seq) => entry({ seq, data }));
-  store('a', 0, { lineage: [epoch('e-1')], entries });
+  store('a', 0, { epochHistory: [epoch('e-1')], entries });
   answers();
-  keeper.onPull(peerOf('b')!, { kind: 'pull', channel: 'c' });
+  keeper.onPull(peerOf('b')!, { kind: 'fetchLog', channel: 'c' });
   t.match(
     sent.map(({ frame }) => frame),
     [
-      { top: 3, first: 1, entries: { length: 2 } },
-      { top: 3, first: 3, entries: { length: 1 } },
+      { lastOffset: 3, firstOffset: 1, entries: { length: 2 } },
+      { lastOffset: 3, firstOffset: 3, entries: { length: 1 } },
     ],
   );
 });
 
 t.test('each sequencer is told of its streams here, in frames of 500', async (t) => {
   const { keeper, streams, nodes, peerOf, sent, yielded, store } = keeping();
-  for (let i = 0; i < 501; i++) store('a', 1, { channel: `c${i}`, lineage: [epoch('e-1')] });
-  store('b', 1, { channel: 'b', lineage: [epoch('e-1')], due: 1 });
+  for (let i = 0; i < 501; i++) store('a', 1, { channel: `c${i}`, epochHistory: [epoch('e-1')] });
+  store('b', 1, { channel: 'b', epochHistory: [epoch('e-1')], notifyOffset: 1 });
   streams.resetLog(streams.get('mine'), [epoch('e-1')], 0, 1);
   streams.get('blank');
   yielded.length = 0;
@@ -150,7 +156,9 @@ t.test('each sequencer is told of its streams here, in frames of 500', async (t)
   };
   t.same(tell(null), ['a 500', 'a 1', 'b 1']);
   t.equal(yielded.length, 502);
-  t.match((sent.at(-1)!.frame as ReplicaState).entries, [{ channel: 'b', top: 1, first: 1, due: 1 }]);
+  t.match((sent.at(-1)!.frame as ReplicaState).entries, [
+    { channel: 'b', lastOffset: 1, firstOffset: 1, notifyOffset: 1 },
+  ]);
   t.same(tell(peerOf('b')!), ['b 1']);
   nodes.get('a')!.session = null;
   t.same(tell(null), ['b 1']);
@@ -158,15 +166,18 @@ t.test('each sequencer is told of its streams here, in frames of 500', async (t)
 
 t.test('a copy that is renewed keeps how far the world was told of what it had already', async (t) => {
   const { streams, store, answers } = keeping();
-  store('a', 5, { lineage: [epoch('e-1')], size: 40, ttlMs: 500, due: 3 });
+  store('a', 5, { epochHistory: [epoch('e-1')], size: 40, ttlMs: 500, notifyOffset: 3 });
   const stream = streams.find('c')!;
   t.same([stream.notifyOffset, stream.maxEntries, stream.ttlMs], [3, 40, 500]);
-  t.equal(store('a', 1, { lineage: [epoch('e-1'), epoch('f-1', 6)], from: 6, base: 5, due: 2 }), '1 to 6');
+  t.equal(
+    store('a', 1, { epochHistory: [epoch('e-1'), epoch('f-1', 6)], from: 6, base: 5, notifyOffset: 2 }),
+    '1 to 6',
+  );
   t.equal(stream.notifyOffset, 3, 'what one of the two was told of has happened');
-  store('a', 1, { lineage: [epoch('e-1'), epoch('f-1', 6)], from: 2, base: 1, due: 1 });
+  store('a', 1, { epochHistory: [epoch('e-1'), epoch('f-1', 6)], from: 2, base: 1, notifyOffset: 1 });
   t.equal(stream.notifyOffset, 2, 'but not for what is another entry now');
-  t.equal(store('a', 0, { lineage: [epoch('e-1')], from: 4, base: 3 }), '1 to 2', 'it has less than that');
-  t.equal(store('a', 0, { channel: 'd', lineage: [epoch('e-1')], from: 2, base: 1 }), 'nothing');
+  t.equal(store('a', 0, { epochHistory: [epoch('e-1')], from: 4, base: 3 }), '1 to 2', 'it has less than that');
+  t.equal(store('a', 0, { channel: 'd', epochHistory: [epoch('e-1')], from: 2, base: 1 }), 'nothing');
   t.same(answers(), ['a: 1 to 3 true', 'a: 4 to 5 false']);
 });
 
@@ -181,10 +192,10 @@ t.test('how far the world outside was told goes to whoever leads the stream by n
       leaderOf: () => peerOf('a'),
     }),
   );
-  store('a', 5, { lineage: [epoch('e-1')], due: 2 });
+  store('a', 5, { epochHistory: [epoch('e-1')], notifyOffset: 2 });
   const stream = streams.find('c')!;
-  const told = (by: string, due: number, name = 'e-1'): number => {
-    keeper.onTold(peerOf(by)!, { kind: 'told', channel: 'c', epoch: name, due });
+  const told = (by: string, notifyOffset: number, name = 'e-1'): number => {
+    keeper.onTold(peerOf(by)!, { kind: 'notifyOffset', channel: 'c', epoch: name, notifyOffset });
     return stream.notifyOffset;
   };
   t.same([told('a', 4), told('a', 5, 'x-1'), told('a', 3)], [4, 4, 3], 'its sequencer knows best');
@@ -193,17 +204,24 @@ t.test('how far the world outside was told goes to whoever leads the stream by n
     [5, 5, 5, 5],
     'another one says what it told',
   );
-  const have = { channel: 'c', lineage: [epoch('e-1')], top: 9, first: 1, due: 3, removed: 0 };
+  const have = {
+    channel: 'c',
+    epochHistory: [epoch('e-1')],
+    lastOffset: 9,
+    firstOffset: 1,
+    notifyOffset: 3,
+    purgedOffset: 0,
+  };
   stream.replicaReports = new Map([[peerOf('b')!, have]]);
   told('b', 9);
-  t.equal(stream.replicaReports.get(peerOf('b')!)!.due, 9, 'of entries that only it has');
-  keeper.onTold(peerOf('b')!, { kind: 'told', channel: 'unknown', epoch: 'e-1', due: 1 });
+  t.equal(stream.replicaReports.get(peerOf('b')!)!.notifyOffset, 9, 'of entries that only it has');
+  keeper.onTold(peerOf('b')!, { kind: 'notifyOffset', channel: 'unknown', epoch: 'e-1', notifyOffset: 1 });
   t.equal(streams.find('unknown'), undefined);
 
   sent.length = 0;
   hidden.told('c', { epoch: 'e-1', offset: 5 });
   t.equal(stream.notifyOffset, 6);
-  t.same(sent, [{ to: 'a', frame: { kind: 'told', channel: 'c', epoch: 'e-1', due: 6 } }]);
+  t.same(sent, [{ to: 'a', frame: { kind: 'notifyOffset', channel: 'c', epoch: 'e-1', notifyOffset: 6 } }]);
   hidden.told('c', { epoch: 'x-1', offset: 7 });
   t.equal(stream.notifyOffset, 6, 'it was another stream');
   const lead = new LeaderState('e-1', 5);
@@ -220,12 +238,16 @@ t.test('how far the world outside was told goes to whoever leads the stream by n
 
 t.test('what was removed is kept by no copy, until another stream has its offsets', async (t) => {
   const { store } = keeping();
-  const lineage = [epoch('e-1')];
-  t.equal(store('a', 5, { lineage }), '1 to 5');
-  t.equal(store('a', 0, { from: 6, removed: 3 }), '4 to 5');
-  t.equal(store('a', 1, { from: 6, removed: 3 }), '4 to 6');
-  t.equal(store('a', 1, { lineage, base: 6, from: 7, removed: 5 }), '6 to 7', 'a copy that goes on in another session');
-  t.equal(store('a', 2, { lineage: [epoch('f-1')], epoch: 'f-1' }), '1 to 2');
+  const epochHistory = [epoch('e-1')];
+  t.equal(store('a', 5, { epochHistory }), '1 to 5');
+  t.equal(store('a', 0, { from: 6, purgedOffset: 3 }), '4 to 5');
+  t.equal(store('a', 1, { from: 6, purgedOffset: 3 }), '4 to 6');
+  t.equal(
+    store('a', 1, { epochHistory, base: 6, from: 7, purgedOffset: 5 }),
+    '6 to 7',
+    'a copy that goes on in another session',
+  );
+  t.equal(store('a', 2, { epochHistory: [epoch('f-1')], epoch: 'f-1' }), '1 to 2');
 });
 
 t.test('entries go into as many frames as their payloads need, in order and at least one', async (t) => {

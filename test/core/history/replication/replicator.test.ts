@@ -19,11 +19,11 @@ function copying(...synced: string[]) {
   const nodes = new Map(
     ['a', 'b'].map((nodeId) => {
       const sendUnsequenced = (frame: Frame): void => {
-        if (frame.kind === 'store') {
+        if (frame.kind === 'replicate') {
           ids.get(nodeId)!.push(frame.id);
-          const what = frame.lineage.length > 0 ? `whole after ${frame.base}` : 'more';
+          const what = frame.epochHistory.length > 0 ? `whole after ${frame.base}` : 'more';
           sent.push(`${nodeId}: ${frame.channel} ${what}, ${frame.from} to ${frame.from + frame.entries.length - 1}`);
-        } else if (frame.kind === 'told') sent.push(`${nodeId}: told ${frame.due}`);
+        } else if (frame.kind === 'notifyOffset') sent.push(`${nodeId}: told ${frame.notifyOffset}`);
         else sent.push(`${nodeId}: ${frame.kind}`);
       };
       return [
@@ -54,7 +54,7 @@ function copying(...synced: string[]) {
   );
   const add = (stream: Stream, count: number, bytes = 1): void => {
     const data = new Uint8Array(bytes);
-    for (let i = 0; i < count; i++) streams.append(stream, entry({ seq: stream.top + 1, data }));
+    for (let i = 0; i < count; i++) streams.append(stream, entry({ seq: stream.lastOffset + 1, data }));
   };
   const lead = (name: string, count: number): { stream: Stream; lead: LeaderState } => {
     const stream = streams.get(name);
@@ -66,7 +66,7 @@ function copying(...synced: string[]) {
   const peer = (nodeId: string): Peer => nodes.get(nodeId) as unknown as Peer;
   const stored = (nodeId: string, fits = true): void => {
     const all = ids.get(nodeId)!.splice(0);
-    copies.onStored(peer(nodeId), { kind: 'stored', first: all[0], last: all.at(-1)!, fits });
+    copies.onStored(peer(nodeId), { kind: 'replicateAck', first: all[0], last: all.at(-1)!, fits });
   };
   const told = (): string[] => sent.splice(0);
   const counts = (): number[] => [progress, flushes];
@@ -78,7 +78,7 @@ t.test('a keeper that refuses more than it was sent gets it again, once', async 
   const { stream, lead } = leadOf('c', 5);
   copies.setReplicas(stream, lead, ['a']);
   told();
-  copies.onStored(peer('a'), { kind: 'stored', first: 1, last: 1e9, fits: false });
+  copies.onStored(peer('a'), { kind: 'replicateAck', first: 1, last: 1e9, fits: false });
   t.same(told(), ['a: c whole after 0, 1 to 5']);
 });
 
@@ -109,12 +109,15 @@ t.test('a keeper gets a whole copy once it has told what it holds, and then what
 });
 
 t.test('a keeper that holds the beginning gets the rest, one that holds something else gets all', async (t) => {
-  const after = (top: number, name = 'e-1', gone = 0): string[] => {
+  const after = (lastOffset: number, name = 'e-1', gone = 0): string[] => {
     const { copies, lead: leadOf, peer, told } = copying('a');
     const { stream, lead } = leadOf('c', 5);
     for (let i = 0; i < gone; i++) stream.log.shift();
     stream.replicaReports = new Map([
-      [peer('a'), { channel: 'c', lineage: [epoch(name)], top, first: 1, due: 0, removed: 0 }],
+      [
+        peer('a'),
+        { channel: 'c', epochHistory: [epoch(name)], lastOffset, firstOffset: 1, notifyOffset: 0, purgedOffset: 0 },
+      ],
     ]);
     copies.setReplicas(stream, lead, ['a']);
     t.equal(stream.replicaReports, null);
@@ -161,7 +164,7 @@ t.test('a keeper still follows when it answers what it was asked, not what it wa
   copies.confirmLeadership(stream, lead);
   t.same(told(), ['a: c more, 3 to 2', 'b: c more, 3 to 2'], 'each is asked once');
   const isDoubted = [2, 3].map((id) => {
-    copies.onStored(peer('a'), { kind: 'stored', first: id, last: id, fits: true });
+    copies.onStored(peer('a'), { kind: 'replicateAck', first: id, last: id, fits: true });
     return lead.isDoubted;
   });
   t.same(isDoubted, [true, false]);
@@ -188,20 +191,27 @@ t.test('who is no keeper any more has to forget, and is asked again until it is 
   stored('a');
   told();
   copies.setReplicas(stream, lead, ['b']);
-  t.same(told(), ['a: forget', 'b: c whole after 0, 1 to 1']);
+  t.same(told(), ['a: dropReplica', 'b: c whole after 0, 1 to 1']);
   t.same([...lead.pendingDrops.keys()], ['a']);
-  const have = { channel: 'c', lineage: [epoch('e-1')], top: 1, first: 1, due: 0, removed: 0 };
+  const have = {
+    channel: 'c',
+    epochHistory: [epoch('e-1')],
+    lastOffset: 1,
+    firstOffset: 1,
+    notifyOffset: 0,
+    purgedOffset: 0,
+  };
   stream.replicaReports = new Map([[peer('a'), have]]);
   copies.onForgot(stream, lead, peer('a'));
   t.same([lead.pendingDrops.size, stream.replicaReports, counts()[0]], [0, null, 2]);
   copies.onForgot(stream, lead, peer('a'));
   t.equal(counts()[0], 2);
   copies.dropReplica(stream, lead, 'a');
-  t.same(told(), ['a: forget']);
+  t.same(told(), ['a: dropReplica']);
   nodes.get('a')!.session = {};
   stream.replicaReports = new Map([[peer('a'), have]]);
   copies.synced('a');
-  t.same(told(), ['a: forget'], 'it still holds one');
+  t.same(told(), ['a: dropReplica'], 'it still holds one');
   const other = leadOf('d', 1);
   copies.setReplicas(other.stream, other.lead, ['a']);
   t.same([told(), lead.pendingDrops.size], [['a: d whole after 0, 1 to 1'], 1], 'it is told once in a session');
@@ -213,11 +223,11 @@ t.test('who is no keeper any more has to forget, and is asked again until it is 
   copies.setReplicas(stream, lead, ['b']);
   t.equal(lead.pendingDrops.size, 0, 'it is gone');
   copies.dropReplica(stream, lead, 'a');
-  t.same([told(), lead.pendingDrops.size], [['a: forget'], 0]);
+  t.same([told(), lead.pendingDrops.size], [['a: dropReplica'], 0]);
   nodes.get('a')!.inView = true;
   stream.replicaReports = new Map([[peer('a'), have]]);
   copies.setReplicas(stream, lead, ['b']);
-  t.same(told(), ['a: forget'], 'it told of a copy');
+  t.same(told(), ['a: dropReplica'], 'it told of a copy');
 });
 
 t.test('what was under way when a session ended is sent anew', async (t) => {
@@ -248,7 +258,7 @@ t.test('a long copy comes in pieces, and who is so far behind that some is gone 
   nodes.get('b')!.session = null;
   add(stream, 3);
   copies.appended(stream, lead);
-  while (stream.first < 5) stream.log.shift();
+  while (stream.firstOffset < 5) stream.log.shift();
   copies.flush();
   t.same(told(), ['a: c whole after 0, 5 to 6']);
   add(stream, 1);

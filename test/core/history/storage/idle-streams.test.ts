@@ -40,7 +40,7 @@ function world() {
   };
   const write = (name: string, texts: string[]): Stream => {
     const stream = streams.get(name);
-    if (stream.lineage.length === 0) stream.lineage = [epoch('e1-é', 1, true)];
+    if (stream.epochHistory.length === 0) stream.epochHistory = [epoch('e1-é', 1, true)];
     for (const text of texts) streams.append(stream, entry({ by: 7, data: Buffer.from(text) }));
     return stream;
   };
@@ -64,14 +64,14 @@ function sleepsAndWakes(t: Test, past: number): void {
   const stream = streams.find('other')!;
   t.not(stream, before);
   t.strictSame(texts(stream), ['two', 'three', 'four']);
-  const { lineage, top, first, purgedOffset: removed, maxEntries: size, ttlMs } = stream;
+  const { epochHistory, lastOffset, firstOffset, purgedOffset, maxEntries: size, ttlMs } = stream;
   t.strictSame(
-    { lineage, top, first, removed, size, ttlMs },
+    { epochHistory, lastOffset, firstOffset, purgedOffset, size, ttlMs },
     {
-      lineage: [epoch('e1-é', past + 1, true)],
-      top: past + 4,
-      first: past + 2,
-      removed: past + 1,
+      epochHistory: [epoch('e1-é', past + 1, true)],
+      lastOffset: past + 4,
+      firstOffset: past + 2,
+      purgedOffset: past + 1,
       size: 3,
       ttlMs: 10_000,
     },
@@ -105,7 +105,7 @@ t.test('a stream that slept for long is compressed until somebody asks for its e
   const small = streams.bytes;
   t.ok(small < plain / 2, `${small} of ${plain} bytes`);
   // A view has changed: who looks at it only to see whose it is leaves it as it is.
-  t.equal(streams.find('other')!.first, 1);
+  t.equal(streams.find('other')!.firstOffset, 1);
   endTurn();
   t.equal(streams.bytes, small);
   write('other', ['one more']);
@@ -125,9 +125,9 @@ t.test(
     const peer = { nodeId: 'b', session: {} as Session | null } as Peer;
     const led = write('mine', ['one']);
     const lead = new LeaderState('e1-é', 0);
-    Object.assign(led, { lead, seen: view.digest });
-    Object.assign(lead, { ready: true, committed: 1, others: ['b'], last: new Map([[7, 1]]) });
-    lead.progress = [{ peer, session: peer.session!, sent: 1, acked: 0, removed: 0, asked: 0 }];
+    Object.assign(led, { lead, checkedViewDigest: view.digest });
+    Object.assign(lead, { ready: true, committed: 1, replicaIds: ['b'], last: new Map([[7, 1]]) });
+    lead.progress = [{ peer, session: peer.session!, sent: 1, acked: 0, purgedOffset: 0, asked: 0 }];
     endTurn();
     t.equal(streams.find('mine'), led, 'a keeper has not acknowledged');
     lead.progress[0].acked = 1;
@@ -151,7 +151,7 @@ t.test(
 
 t.test('a lead is idle when nothing is under way, and all keepers have everything', async (t) => {
   const session = {} as Session;
-  const copy = { peer: { session } as Peer, session, sent: 3, acked: 3, removed: 0, asked: 0 };
+  const copy = { peer: { session } as Peer, session, sent: 3, acked: 3, purgedOffset: 0, asked: 0 };
   const idle = (more: Partial<LeaderState>): boolean =>
     Object.assign(new LeaderState('e-1', 3), { ready: true, replicaIds: ['a'], progress: [copy], ...more }).isIdle(3);
   t.ok(idle({}));

@@ -45,7 +45,7 @@ t.test('whatever is added, taken away and read, it is what a list would have', a
       const blocks = new BlockAllocator();
       const log = new EntryLog(new BlockCursor(blocks));
       let list: Entry[] = [];
-      let top = ahead;
+      let lastOffset = ahead;
       let at = 1000;
       const seen: [Entry, string][] = [];
       for (const [what, ...how] of steps) {
@@ -53,8 +53,8 @@ t.test('whatever is added, taken away and read, it is what a list would have', a
           for (const entry of how[0] as Content[]) {
             // Times are kept in steps of 50 ms.
             at += 50 * ((how[1] as number) % 7);
-            log.push(++top, entry, at);
-            list.push({ ...entry, offset: top, at });
+            log.push(++lastOffset, entry, at);
+            list.push({ ...entry, offset: lastOffset, at });
           }
         } else if (what === 'shift') {
           for (let left = Math.min(how[0] as number, list.length); left > 0; left--) {
@@ -62,16 +62,16 @@ t.test('whatever is added, taken away and read, it is what a list would have', a
             list.shift();
           }
         } else if (what === 'cut') {
-          top = Math.max(top - (how[0] as number), list[0]?.offset ?? top);
-          log.cut(top);
-          list = list.filter(({ offset }) => offset <= top);
+          lastOffset = Math.max(lastOffset - (how[0] as number), list[0]?.offset ?? lastOffset);
+          log.cut(lastOffset);
+          list = list.filter(({ offset }) => offset <= lastOffset);
         } else if (what === 'rest') log.rest();
         else {
           log.compress();
           t.equal(log.find(list.at(-1) ?? NOBODY) !== undefined, list.length > 0);
         }
         t.equal(blocks.size, log.size);
-        const from = (list[0]?.offset ?? top) + (limit % 20);
+        const from = (list[0]?.offset ?? lastOffset) + (limit % 20);
         t.strictSame(log.from(from, limit), list.filter(({ offset }) => offset >= from).slice(0, limit));
         t.equal(log.first, list[0]?.offset);
         if (list.length > 0) t.equal(log.firstAt, list[0].at);

@@ -17,12 +17,12 @@ function keeping(some: Partial<StreamLimits> = {}) {
   const streams = new StreamStore(clock, meter, { ...limits, ...some }, () => RULE, ROLES);
   const add = (name: string, count: number, bytes = 1, ageMs = 0): void => {
     const stream = streams.get(name);
-    if (stream.lineage.length === 0) streams.resetLog(stream, [epoch('a-1')], 0, 1);
+    if (stream.epochHistory.length === 0) streams.resetLog(stream, [epoch('a-1')], 0, 1);
     for (let i = 0; i < count; i++)
       streams.append(stream, {
         key: '',
         by: 1,
-        seq: stream.top + 1,
+        seq: stream.lastOffset + 1,
         binary: false,
         data: new Uint8Array(bytes),
         ageMs,
@@ -32,7 +32,7 @@ function keeping(some: Partial<StreamLimits> = {}) {
   };
   const kept = (name: string): string => {
     const stream = streams.find(name);
-    return stream === undefined ? 'nothing' : `${stream.first} to ${stream.top}`;
+    return stream === undefined ? 'nothing' : `${stream.firstOffset} to ${stream.lastOffset}`;
   };
   return { streams, add, run, kept, counted };
 }
@@ -147,7 +147,7 @@ t.test('what not all keepers have stays, however much it is, and nothing goes fo
   ]) {
     stream.lead.committed = committed;
     streams.trim(stream);
-    t.equal(stream.first, first);
+    t.equal(stream.firstOffset, first);
   }
 });
 
@@ -155,21 +155,21 @@ t.test('a channel that somebody waits for stays when it is forgotten, without it
   const { streams, add } = keeping();
   const dropped: string[] = [];
   streams.dropped = ({ name }) => void dropped.push(name);
-  const reasons = { lead: new LeaderState('a-1', 0), haves: new Map(), parked: [] };
+  const reasons = { lead: new LeaderState('a-1', 0), replicaReports: new Map(), waitingForLeader: [] };
   for (const [name, reason] of Object.entries(reasons)) {
     t.notOk(streams.holdsAny);
     const stream = streams.get(name);
-    Object.assign(stream, { [name]: reason, due: 2 });
+    Object.assign(stream, { [name]: reason, notifyOffset: 2 });
     add(name, 3);
     t.ok(streams.holdsAny);
     streams.drop(stream);
-    t.match(streams.find(name), { top: 0, due: 0, lineage: [] });
+    t.match(streams.find(name), { lastOffset: 0, notifyOffset: 0, epochHistory: [] });
     streams.release(stream);
     Object.assign(stream, { [name]: null });
     streams.release(stream);
     t.equal(streams.find(name), undefined);
   }
-  t.same(dropped, ['lead', 'lead', 'haves', 'haves', 'parked', 'parked']);
+  t.same(dropped, ['lead', 'lead', 'replicaReports', 'replicaReports', 'waitingForLeader', 'waitingForLeader']);
 });
 
 t.test('where names alone are too many, the oldest are forgotten, but none that tells who is there', async (t) => {
