@@ -1,3 +1,4 @@
+/** The context that the core's components receive. */
 import type { Tuning } from './mesh-options.js';
 import type { Ports } from './ports.js';
 

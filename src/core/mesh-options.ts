@@ -109,7 +109,7 @@ export interface Tuning {
   readonly historyMetaTtlMs: number;
   /** A stream that is used again within that time stays awake (history/storage/idle-streams.ts). Higher: more memory, less work for channels that are used now and then. */
   readonly historyAwakeMs: number;
-  /** One that has slept for so long is compressed (history/storage/compress.ts). Higher: the same. */
+  /** One that has slept for so long is compressed (history/storage/log.ts). Higher: the same. */
   readonly historyCompressMs: number;
   /** Publishes on channels with history that may wait for their sequencer at the publishing node, and their bytes. */
   readonly historyQueue: number;

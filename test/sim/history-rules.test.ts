@@ -18,7 +18,9 @@ for (const rule of RULE_NAMES.filter((name) => typeof RULES[name].rule === 'stri
 /** Recovers a client while its node's registration is delayed, publishes during the delay, and returns what the client receives. */
 function recoverWithDelayedRegistration(without?: SafetyRule): { recovered: unknown; received: string[] } {
   const stage = new KeptStage({}, without).ready().run(100);
-  const leader = stage.owners('h0')[0];
+  const leader = stage.sim.cluster.sites.findIndex(
+    ({ nodeId }) => nodeId === stage.node(0).mesh.explainHistory('h0')!.keepers[0],
+  );
   const node = (leader + 1) % 3;
   stage.say(leader, 'h0', 'before');
   const since = stage.node(leader).mesh.explainHistory('h0')!.position!;

@@ -1,6 +1,6 @@
 /**
  * Who belongs to the mesh, as this node sees it: the table of members, and what changes it (news, probes, lost links). The
- * view that follows from it is peers/views.ts. SWIM with Lifeguard; docs/routing.md "Identity and view" and rules 11, 12 and
+ * view that follows from it is peers/view.ts. SWIM with Lifeguard; docs/routing.md "Identity and view" and rules 11, 12 and
  * 18. Which record wins is member.ts; sessions and announcements are the mesh's.
  */
 import type { Identity, MemberRecord, MembershipFrame } from '../frames/index.js';

@@ -4,7 +4,7 @@
 
 import type { CoreContext } from '../context.js';
 import { FEATURES } from '../features.js';
-import type { MemberRecord, MembershipFrame } from '../frames/index.js';
+import type { MembershipFrame } from '../frames/index.js';
 import { History } from '../history/history.js';
 import { Deduplicator } from '../idempotency/deduplicator.js';
 import { KeyReplicas } from '../idempotency/key-replicas.js';
@@ -24,7 +24,7 @@ import { PeerRpc } from '../peers/rpc.js';
 import { SessionManager } from '../peers/session-manager.js';
 import { ViewTracker } from '../peers/view.js';
 import { ViewAnnouncer } from '../peers/view-announcer.js';
-import type { Delivered, LinkEvents, Ports } from '../ports.js';
+import type { Delivered, Ports } from '../ports.js';
 import { Presence } from '../presence/presence.js';
 import { presenceStreamOf } from '../presence-stream-name.js';
 import type { ChannelState } from '../routing/channel-state.js';
@@ -39,23 +39,8 @@ import { Router } from '../routing/router.js';
 import { SubscriptionRegistry } from '../routing/subscription-registry.js';
 import { FlushScheduler } from './flush-scheduler.js';
 import { FrameDispatcher } from './frame-dispatcher.js';
-import type { GracefulLeave } from './graceful-leave.js';
 import type { Mesh } from './mesh.js';
 import { PeerLifecycle } from './peer-lifecycle.js';
-
-/** What the parts ask of the Mesh that holds them. */
-export interface MeshDeps extends LinkEvents {
-  readonly boot: number;
-  /** Looks at what waits for this node to be settled. */
-  check(): void;
-  isOver(): boolean;
-  newClientId(): string;
-  leave(): GracefulLeave | null;
-  /** `peer`: from whom messages may have been missed; null: from whoever published. */
-  gap(channel: string | null, peer: Peer | null, why: string): void;
-  /** Another living process has this node's name. */
-  replaced(by: MemberRecord): void;
-}
 
 export class MeshComponents {
   readonly tuning: Tuning;
@@ -111,7 +96,48 @@ export class MeshComponents {
     this.tuning = tuning;
     this.context = { selfId: options.node.nodeId, boot: mesh.boot, tuning, clock, log, meter };
     this.channels = new ChannelTable();
-    this.membership = new Membership({ ...options.node, boot: mesh.boot }, PROFILES[tuning.profile], {
+    this.membership = this.createMembership();
+    this.views = new ViewTracker(this.membership, tuning, log, (change) => this.neighbours.viewChanged(change));
+    this.peers = new PeerTable(options.node.nodeId, this.views.now);
+    this.absences = new LostInstances();
+    this.relays = new RelayedLinks(ports.links, this.peers, clock, tuning, mesh);
+    this.sessions = this.createSessionManager();
+    this.seeds = new Seeds(tuning, {
+      ...ports,
+      state: () => (!this.gate.open ? 'joining' : this.peers.inView.length === 0 ? 'alone' : 'together'),
+      found: (addresses) => this.neighbours.seedsFound(addresses),
+    });
+    this.gate = this.createJoinGate();
+    this.dialer = this.createDialer();
+    this.announcer = new ViewAnnouncer(this.peers, this.membership, () => this.turn.checkSoon());
+    this.turn = this.createFlushScheduler();
+    this.owners = new Owners(this.peers);
+    this.leases = new LeaseGrants(this.channels, this.peers, clock, tuning);
+    this.interests = this.createInterests();
+    this.subscribers = this.createSubscriptionRegistry();
+    this.directory = this.createDirectory();
+    this.router = new Router(this.channels, this.peers, this.owners, this, ports, tuning);
+    this.lookups = new Lookups(this.channels, this.peers, this.owners, this.router, ports, tuning);
+    this.traffic = new ChannelStats(clock);
+    this.asks = new PeerRpc(clock, tuning);
+    this.keyReplicas = new KeyReplicas(mesh.boot, this.peers, this.asks, ports, tuning);
+    this.deduplicator = new Deduplicator(mesh.boot, this.keyReplicas, ports, tuning);
+    this.canaries = new Canaries(this.peers, clock, tuning.canaryEveryMs);
+    this.neighbours = new PeerLifecycle(this, { ...ports, links: this.relays }, tuning, (channel, peer, why) =>
+      mesh.raiseGap(channel, peer, why),
+    );
+    this.incoming = new FrameDispatcher(this, {
+      now: () => clock.now(),
+      leave: () => mesh.leaving,
+      gap: (channel, peer, why) => mesh.raiseGap(channel, peer, why),
+    });
+    this.tellsPresence = options.history?.some(({ presence }) => presence) ?? false;
+    if (options.history?.length) this.needHistory();
+  }
+
+  private createMembership(): Membership {
+    const { options, ports, mesh, tuning } = this;
+    return new Membership({ ...options.node, boot: mesh.boot }, PROFILES[tuning.profile], {
       ...ports,
       send: (nodeId, frame) => this.sendTo(nodeId, frame),
       changed: (returned) => this.views.follow(returned),
@@ -119,11 +145,11 @@ export class MeshComponents {
       isReady: () => this.gate.open,
       replaced: (by) => mesh.replaced(by),
     });
-    this.views = new ViewTracker(this.membership, tuning, log, (change) => this.neighbours.viewChanged(change));
-    this.peers = new PeerTable(options.node.nodeId, this.views.now);
-    this.absences = new LostInstances();
-    this.relays = new RelayedLinks(ports.links, this.peers, clock, tuning, mesh);
-    this.sessions = new SessionManager(
+  }
+
+  private createSessionManager(): SessionManager {
+    const { options, ports, mesh, tuning } = this;
+    return new SessionManager(
       this.membership,
       this.peers,
       { ...ports, links: this.relays },
@@ -143,51 +169,63 @@ export class MeshComponents {
         dialEnded: (address, end, why) => this.neighbours.dialEnded(address, end, why),
       },
     );
-    this.seeds = new Seeds(tuning, {
-      ...ports,
-      state: () => (!this.gate.open ? 'joining' : this.peers.inView.length === 0 ? 'alone' : 'together'),
-      found: (addresses) => this.neighbours.seedsFound(addresses),
-    });
-    this.gate = new JoinGate(
+  }
+
+  private createJoinGate(): JoinGate {
+    const { options, ports, tuning } = this;
+    return new JoinGate(
       {
         peers: this.peers,
         seeds: this.seeds,
-        clock: clock,
+        clock: ports.clock,
         selfAddress: options.node.address,
         failureAt: (address) => this.dialer.failureAt(address),
         askAgain: () => this.neighbours.askAgain(),
       },
       tuning,
     );
-    this.dialer = new Dialer(tuning, {
+  }
+
+  private createDialer(): Dialer {
+    const { ports, tuning } = this;
+    return new Dialer(tuning, {
       ...ports,
       wanted: (address) => this.isWanted(address),
       isDialing: (address) => this.sessions.isDialing(address),
       dial: (address) => this.sessions.dial(address),
       strays: () => this.strays(),
     });
-    this.announcer = new ViewAnnouncer(this.peers, this.membership, () => this.turn.checkSoon());
-    this.turn = new FlushScheduler(
-      clock,
+  }
+
+  private createFlushScheduler(): FlushScheduler {
+    const { ports, mesh } = this;
+    return new FlushScheduler(
+      ports.clock,
       this.membership,
       this.announcer,
       { takeAcks: (peer) => this.directory.takeAcks(peer) },
       () => mesh.check(),
       () => this.history?.gather(),
     );
-    this.owners = new Owners(this.peers);
-    this.leases = new LeaseGrants(this.channels, this.peers, clock, tuning);
-    this.interests = new Interests(
+  }
+
+  private createInterests(): Interests {
+    const { ports, tuning } = this;
+    return new Interests(
       this.channels,
       this.peers,
       this.owners,
       this.leases,
-      clock,
+      ports.clock,
       tuning,
       (channel) => this.subscribers.reevaluate(channel),
       (only) => this.besides(only),
     );
-    this.subscribers = new SubscriptionRegistry(
+  }
+
+  private createSubscriptionRegistry(): SubscriptionRegistry {
+    const { ports, tuning } = this;
+    return new SubscriptionRegistry(
       this.channels,
       {
         want: (channel) => {
@@ -209,36 +247,23 @@ export class MeshComponents {
         isListed: ({ name }, subscriber) => !this.tellsPresence || this.presence!.isListed(name, subscriber),
       },
       ports.sockets,
-      clock,
+      ports.clock,
       ports,
       tuning,
     );
-    this.directory = new Directory(
+  }
+
+  private createDirectory(): Directory {
+    const { ports, tuning } = this;
+    return new Directory(
       this.channels,
       this.peers,
       this.owners,
       this.leases,
       (peer) => this.turn.wake(peer),
-      clock,
+      ports.clock,
       tuning,
     );
-    this.router = new Router(this.channels, this.peers, this.owners, this, ports, tuning);
-    this.lookups = new Lookups(this.channels, this.peers, this.owners, this.router, ports, tuning);
-    this.traffic = new ChannelStats(clock);
-    this.asks = new PeerRpc(clock, tuning);
-    this.keyReplicas = new KeyReplicas(mesh.boot, this.peers, this.asks, ports, tuning);
-    this.deduplicator = new Deduplicator(mesh.boot, this.keyReplicas, ports, tuning);
-    this.canaries = new Canaries(this.peers, clock, tuning.canaryEveryMs);
-    this.neighbours = new PeerLifecycle(this, { ...ports, links: this.relays }, tuning, (channel, peer, why) =>
-      mesh.raiseGap(channel, peer, why),
-    );
-    this.incoming = new FrameDispatcher(this, {
-      now: () => clock.now(),
-      leave: () => mesh.leaving,
-      gap: (channel, peer, why) => mesh.raiseGap(channel, peer, why),
-    });
-    this.tellsPresence = options.history?.some(({ presence }) => presence) ?? false;
-    if (options.history?.length) this.needHistory();
   }
 
   /** Returns false only for a simulated node that behaves like an older release. */

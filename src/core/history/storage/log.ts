@@ -211,7 +211,7 @@ export class EntryLog {
     this.rest();
   }
 
-  // ── compressed (storage/compress.ts), until somebody asks for an entry ──
+  // ── compressed, until somebody asks for an entry ──
 
   get isCompressed(): boolean {
     return this.compressed > 0;
@@ -366,7 +366,7 @@ const MAX_COMPRESSED = 65_536;
 const OPTIONS = { windowBits: 12, memLevel: 5 };
 
 /** Null where it would save less than an eighth. */
-export function compress(bytes: Uint8Array): Uint8Array | null {
+function compress(bytes: Uint8Array): Uint8Array | null {
   const piece = deflateRawSync(bytes, OPTIONS);
   return piece.length < (bytes.length * 7) / 8 ? piece : null;
 }
