@@ -1,5 +1,5 @@
 /**
- * The HTTP client behind `mix.http` (docs/lua.md). It follows redirects, carries cookies between them, limits the response size, and
+ * The HTTP client behind `mix.http`. It follows redirects, carries cookies between them, limits the response size, and
  * applies one timeout to the whole request. Header strings have one character per byte.
  */
 

@@ -242,15 +242,11 @@ async function instantiateLua(
     _emscripten_throw_longjmp(): never {
       throw UNWIND;
     },
-    /**
-     * Called for an error outside any protected call, which happens if a push from JavaScript reaches the memory limit.
-     */
+    /** Handles an error outside any protected call, as when a push from JavaScript reaches the memory limit. */
     abort(): never {
       throw new LuaPanic();
     },
-    /**
-     * Lua uses the time only to seed math.random and string hashing. Nodes that start together must not share a seed.
-     */
+    /** Lua uses the time only as a random seed, which must differ between nodes that start together. */
     emscripten_date_now: () => randomInt(2 ** 47),
     emscripten_resize_heap(bytes: number): number {
       const now = runtime.memory.buffer.byteLength;
