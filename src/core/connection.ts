@@ -29,7 +29,7 @@ export interface Connection extends Subscriber {
   /** The script's own notes on this connection; the gateway never looks. */
   scriptState: unknown;
   /** Who has to know of its subscriptions; null where the mesh alone does. */
-  readonly adapter?: AdapterSession | null;
+  readonly adapter: AdapterSession | null;
   /**
    * Its messages of that channel are what the script makes of them (`publication`), or their bytes. To be set before it subscribes;
    * forgotten when it leaves the channel.

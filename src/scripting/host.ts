@@ -8,7 +8,7 @@ import type { InboundBudget } from '../flow-control/inbound-budget.js';
 /** The part of a client connection that scripts use. */
 export type ScriptConnection = Omit<
   Connection,
-  'contexts' | 'door' | 'deliver' | 'bufferedBytes' | 'ageSeconds' | 'maxSubscriptions' | 'maxPatterns'
+  'contexts' | 'adapter' | 'deliver' | 'bufferedBytes' | 'ageSeconds' | 'maxSubscriptions' | 'maxPatterns'
 >;
 
 /** `length` is the topic's length after the push. `error` is the message that the script receives. */

@@ -46,10 +46,6 @@ export class OutputBatcher {
     return rows.push({ before: row, piece, bytes: bytes + piece.length, longer: 0, joined: null }) - 1;
   }
 
-  bytesOf(row: number): number {
-    return this.rows[row].bytes;
-  }
-
   all(row: number): Uint8Array {
     const { before, joined, piece } = this.rows[row];
     if (before === 0) return piece;
@@ -78,8 +74,8 @@ export class OutputBuffer extends Session {
   protocol: Protocol = 2;
   /** The row that will be written at the end of this tick, or 0 if there is none. */
   private row = 0;
-  /** The socket's buffer size when the row began. Reading it for every message would slow down fan-out. */
-  private bytesBeforeRow = 0;
+  /** The row's size plus the socket's buffer size when the row began. Recomputing it for every message would slow down fan-out. */
+  private bytesWithRow = 0;
   private isClosed = false;
 
   constructor(
@@ -92,7 +88,7 @@ export class OutputBuffer extends Session {
   }
 
   get bufferedBytes(): number {
-    return this.row === 0 ? this.socket.writableLength : this.bytesBeforeRow + this.outputs.bytesOf(this.row);
+    return this.row === 0 ? this.socket.writableLength : this.bytesWithRow;
   }
 
   override get socketBufferedBytes(): number {
@@ -103,9 +99,10 @@ export class OutputBuffer extends Session {
   write(piece: Uint8Array): boolean {
     if (this.isClosed || this.admit(piece.length) !== 'sent') return false;
     if (this.row === 0) {
-      this.bytesBeforeRow = this.socket.writableLength;
+      this.bytesWithRow = this.socket.writableLength;
       this.outputs.add(this);
     }
+    this.bytesWithRow += piece.length;
     this.row = this.outputs.and(this.row, piece);
     return true;
   }
