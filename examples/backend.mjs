@@ -1,7 +1,7 @@
-/** What the examples' back ends share: a small HTTP server for JSON, and calls of lumesh's HTTP API. No framework. */
+/** Shared code for the example backends: a small JSON HTTP server and a client for lumesh's HTTP API. */
 import { createServer } from 'node:http';
 
-/** Set once the node is up; before that, the usual address. */
+/** The API address. run.mjs replaces this default when the node is ready. */
 let lumesh = 'http://127.0.0.1:6789';
 const ready = [];
 
@@ -13,13 +13,15 @@ process.on('message', (report) => {
 process.once('SIGTERM', () => process.exit(0));
 process.once('disconnect', () => process.exit(0));
 
-/** Calls `fn` with the API's address as soon as it is known. Started by hand, that is at once. */
+/**
+ * Calls `fn` with the API address when the node is ready, or immediately if the backend was started without run.mjs.
+ */
 export function whenLumeshIsUp(fn) {
   if (process.send) ready.push(fn);
   else fn(lumesh);
 }
 
-/** Publishes to everybody on a channel; the counts of connections that got it and that could not. */
+/** Publishes a message and returns the numbers of successful and failed deliveries. */
 export async function publish(channel, message) {
   const response = await fetch(`${lumesh}/v1/mesh/publish`, {
     method: 'POST',
@@ -31,7 +33,7 @@ export async function publish(channel, message) {
   return { success: counts.s, fail: counts.f };
 }
 
-/** Serves `routes`: "POST /login" → (body, url) => [status, answer]. */
+/** Serves `routes`, which maps a key such as "POST /login" to `(body, url) => [status, responseBody]`. */
 export function serve(usualPort, routes) {
   const server = createServer(async (request, response) => {
     const url = new URL(request.url, 'http://localhost');
@@ -50,6 +52,6 @@ export function serve(usualPort, routes) {
   server.listen(Number(process.env.PORT ?? usualPort), '127.0.0.1', () => {
     const { port } = server.address();
     if (process.send) process.send({ kind: 'ready', port });
-    else console.log(`back end on http://127.0.0.1:${port}`);
+    else console.log(`backend listening on http://127.0.0.1:${port}`);
   });
 }

@@ -1,4 +1,4 @@
-/** A WebSocket client for the demos: JSON in both directions, and `next` to wait for one message. */
+/** A WebSocket client for the demos that sends and receives JSON. */
 import { once } from 'node:events';
 import { WebSocket } from 'ws';
 
@@ -14,7 +14,7 @@ export class Client {
     });
     socket.on('close', (code, reason) => {
       this.closed = { code, reason: reason.toString() };
-      for (const { reject } of this.#waiting.splice(0)) reject(new Error(`closed with ${code} ${reason}`));
+      for (const { reject } of this.#waiting.splice(0)) reject(new Error(`connection closed with ${code} ${reason}`));
     });
   }
 
@@ -28,7 +28,7 @@ export class Client {
     this.socket.send(JSON.stringify(message));
   }
 
-  /** The first message, received already or yet to come, that has these fields. */
+  /** Resolves with the first buffered or future message that has these fields. */
   next(fields) {
     return new Promise((resolve, reject) => {
       this.#waiting.push({ fields, resolve, reject });
@@ -36,7 +36,7 @@ export class Client {
     });
   }
 
-  /** Sends a request and waits for the answer with the same `op`. */
+  /** Sends a request and waits for the response with the same `op`. */
   ask(message) {
     this.send(message);
     return this.next({ op: message.op });

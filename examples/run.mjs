@@ -1,8 +1,10 @@
 /**
- * Runs one example: its back end, one lumesh node with its configuration, and the demo that plays its clients.
- *   npm run example message-center            (or: node examples/run.mjs message-center)
- * The node and the back end stay until Ctrl-C. Options: --once ends after the demo, --free takes free ports instead of the
- * usual ones (both used by the tests).
+ * Runs an example: its backend, one lumesh node, and a demo that acts as the clients.
+ *
+ *   npm run example message-center
+ *
+ * The node and the backend keep running until Ctrl-C. `--once` exits after the demo, and `--free` uses free ports
+ * instead of the default ones.
  */
 import { fork } from 'node:child_process';
 import { existsSync, readdirSync } from 'node:fs';
@@ -12,19 +14,19 @@ import { fileURLToPath } from 'node:url';
 const here = dirname(fileURLToPath(import.meta.url));
 const main = join(here, '..', 'dist', 'main.js');
 
-/** Starts a program and waits until it says `{ kind: 'ready', … }` over its IPC channel. */
+/** Forks a program and waits until it sends `{ kind: 'ready', … }` over its IPC channel. */
 async function started(children, name, file, args, env) {
   const child = fork(file, args, { env: { ...process.env, ...env }, stdio: ['ignore', 'inherit', 'inherit', 'ipc'] });
   children.push(child);
   return new Promise((resolve, reject) => {
-    child.once('exit', (code, signal) => reject(new Error(`${name} ended before it was ready (${code ?? signal})`)));
+    child.once('exit', (code, signal) => reject(new Error(`${name} exited before it was ready (${code ?? signal})`)));
     child.on('message', (report) => {
       if (report.kind === 'ready') resolve(report);
     });
   });
 }
 
-/** Starts back end and node; `stop` ends both. The addresses are "host:port". */
+/** Starts the backend and the node. Returns their addresses and a `stop` function that terminates both. */
 export async function startExample(name, { free = false } = {}) {
   const folder = join(here, name);
   const children = [];
@@ -36,7 +38,7 @@ export async function startExample(name, { free = false } = {}) {
     await Promise.all(ends);
   };
   try {
-    const backend = await started(children, 'the back end', join(folder, 'backend.mjs'), [], free ? { PORT: '0' } : {});
+    const backend = await started(children, 'the backend', join(folder, 'backend.mjs'), [], free ? { PORT: '0' } : {});
     const ports = [
       'cluster.port=0',
       'api.port=0',
@@ -47,7 +49,7 @@ export async function startExample(name, { free = false } = {}) {
     ];
     const set = [
       `servers.0.options.0.value=http://127.0.0.1:${backend.port}`,
-      // A machine to try things on may allow few open files; the node would begin with a warning of that.
+      // A low limit avoids a startup warning on machines that allow few open files.
       'servers.0.maxConnections=500',
       ...(free ? ports : []),
     ];
@@ -71,24 +73,24 @@ async function run([name, ...flags]) {
   const names = readdirSync(here).filter((entry) => existsSync(join(here, entry, 'demo.mjs')));
   if (!names.includes(name)) {
     console.error(
-      `usage: npm run example NAME\nNAME is one of ${names.join(', ')}: examples/README.md says what they show`,
+      `usage: npm run example NAME\nNAME is one of ${names.join(', ')}; see examples/README.md`,
     );
     return 2;
   }
   if (!existsSync(main)) {
-    console.error('lumesh is not built yet: npm run build');
+    console.error('lumesh is not built; run npm run build');
     return 2;
   }
   const example = await startExample(name, { free: flags.includes('--free') });
   const ended = new Promise((resolve) => process.once('SIGINT', resolve).once('SIGTERM', resolve));
   try {
     console.log(
-      `clients connect to ${example.clients}, the back end is ${example.backend}, lumesh's API ${example.lumesh}\n`,
+      `clients: ${example.clients}, backend: ${example.backend}, lumesh API: ${example.lumesh}\n`,
     );
     const { demo } = await import(`./${name}/demo.mjs`);
     await demo(example, (line) => console.log(line));
     if (!flags.includes('--once')) {
-      console.log('\nBoth stay until Ctrl-C: try the lines of the README.');
+      console.log('\nThe node and the backend are still running. Try the commands in the README, or press Ctrl-C to stop.');
       await ended;
     }
   } finally {

@@ -1,11 +1,13 @@
 /**
- * Makes what runs: dist/main.js, the command line, and dist/index.js, the library. Nearly all that they import lies beside them in few
- * files, of src/ and of packages alike: a node has 950 modules, and to find and read each took half of its start.
+ * Bundles the command line (dist/main.js) and the library (dist/index.js) with most of their dependencies. Bundling
+ * shortens startup, because a node would otherwise resolve and read hundreds of modules.
  */
 import { readFileSync, rmSync } from 'node:fs';
 import { build } from 'esbuild';
 
-/** Packages that read files which lie beside them go on to find them where they are installed. */
+/**
+ * Rewrites `__dirname` in packages that read their own data files, so that it still refers to the installed package.
+ */
 const places = {
   name: 'places',
   setup({ onLoad }) {
@@ -22,11 +24,11 @@ const SETTINGS = {
   target: 'node20',
   format: 'esm',
   plugins: [places],
-  // Asked for their place only.
+  // These paths are only resolved, never loaded.
   external: ['@grpc/grpc-js/build/*', '@grpc/reflection/build/*', 'grpc-health-check/build/*'],
-  // For packages that are no ES modules.
+  // CommonJS dependencies need `require`.
   banner: {
-    js: "import { createRequire as forPackages } from 'node:module'; const require = forPackages(import.meta.url);",
+    js: 'import { createRequire as createBundleRequire } from \'node:module\'; const require = createBundleRequire(import.meta.url);',
   },
 };
 
@@ -36,7 +38,7 @@ if (process.argv[1] === import.meta.filename) {
     ...SETTINGS,
     entryPoints: ['src/main.ts', 'src/index.ts'],
     outdir: 'dist',
-    // What not everybody needs, as most commands do, is loaded apart.
+    // Code splitting lets each command load only the code that it needs.
     splitting: true,
     chunkNames: 'parts/[name]-[hash]',
     sourcemap: true,

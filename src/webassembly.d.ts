@@ -1,4 +1,4 @@
-/** The part of the global WebAssembly that is used here; Node's types leave it out. */
+/** Declares the parts of the WebAssembly global that lumesh uses, which Node.js's types omit. */
 declare namespace WebAssembly {
   class Memory {
     constructor(size: { readonly initial: number });

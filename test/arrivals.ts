@@ -1,7 +1,7 @@
-/** What arrives, kept in order until a test asks for it. */
+/** Collects items in arrival order and lets a test wait for them. */
 export class Arrivals<T> {
   readonly all: T[] = [];
-  /** So many of them were asked for by `next`, the last ones perhaps before they came. */
+  /** Number of items requested through `next`, including ones that have not arrived yet. */
   private asked = 0;
   private waiting: { readonly count: number; readonly resolve: () => void }[] = [];
 
@@ -13,20 +13,20 @@ export class Arrivals<T> {
     for (const { resolve } of due) resolve();
   }
 
-  /** Each once, one after the other. */
+  /** Resolves with the next item. Each item is returned once. */
   async next(): Promise<T> {
     const place = this.asked++;
     await this.reaches(place + 1);
     return this.all[place];
   }
 
-  /** The first `count` items, whoever else asked for them. */
+  /** Resolves with the first `count` items, regardless of calls to `next`. */
   async first(count: number): Promise<T[]> {
     await this.reaches(count);
     return this.all.slice(0, count);
   }
 
-  /** Those that `next` has not given out. */
+  /** Returns the items that `next` has not returned. */
   rest(): T[] {
     return this.all.slice(this.asked);
   }

@@ -1,4 +1,7 @@
-/** Benchmarks measure by hand what is inside, and so they break unseen. Those that need neither other programs nor a quiet machine run here. */
+/**
+ * Runs the benchmarks that need neither other programs nor an idle machine. They use internal APIs, so they could
+ * otherwise break unnoticed.
+ */
 import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { promisify } from 'node:util';
@@ -7,7 +10,7 @@ import t from 'tap';
 const ALONE = ['lua-json', 'publish-hops', 'rest-traffic', 'view-change'];
 
 for (const name of ALONE) {
-  t.test(`bench/${name}.mjs has a result`, async (t) => {
+  t.test(`Benchmarks: bench/${name}.mjs prints a result`, async (t) => {
     const { stdout } = await promisify(execFile)(process.execPath, [`bench/${name}.mjs`, '--quick']);
     const [result] = [JSON.parse(stdout.trim().split('\n').at(-1)!)].flat();
     t.match(result, { claim: String, ours: Number, baseline: Number, ratio: Number, unit: String });
@@ -16,10 +19,10 @@ for (const name of ALONE) {
 
 const UNITS: Readonly<Record<string, number>> = { M: 1e6, k: 1e3 };
 
-t.test('every figure of the README is one that was recorded', async (t) => {
+t.test('README: every performance figure matches a recorded result', async (t) => {
   const read = (path: string) => readFileSync(new URL(`../${path}`, import.meta.url), 'utf8');
   const rows = Object.values<{ ours: number; baseline: number }>(JSON.parse(read('bench/results.json')));
-  // Some are recorded as microseconds, and told as a rate.
+  // Some results are recorded in microseconds and quoted as a rate.
   const recorded = rows.flatMap(({ ours, baseline }) => [ours, baseline, 1e6 / ours, 1e6 / baseline]);
   const [, section = ''] = read('README.md').split('## Performance');
   const table = section.split('\n## ')[0]?.match(/^\|.*\|$/gm) ?? [];

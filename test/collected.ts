@@ -1,7 +1,7 @@
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 
-/** Whether V8 gives up what `ref` stands for, some turns of the event loop later at most: nothing holds it any more. */
+/** Returns true if the target of `ref` is garbage-collected within 100 event-loop iterations. */
 export async function isCollected(ref: WeakRef<object>): Promise<boolean> {
   setFlagsFromString('--expose-gc');
   const collect = runInNewContext('gc') as () => void;

@@ -9,14 +9,14 @@ function listening(port: number): Promise<Server> {
   });
 }
 
-t.test('claimed ports can be listened on, and nobody else gets them', async (t) => {
+t.test('claimPorts: concurrent claims return distinct, free ports', async (t) => {
   const claims = await Promise.all(Array.from({ length: 20 }, () => claimPorts(4)));
   const ports = claims.flat();
   t.equal(new Set(ports).size, 80);
   for (const port of ports) (await listening(port)).close();
 });
 
-t.test('a claimed port is free again when its process has ended, for the one that comes back', async (t) => {
+t.test('claimPorts: a claimed port can be reused after its server closes', async (t) => {
   const port = await claimPort();
   const first = await listening(port);
   const accepted = new Promise<void>((resolve) => first.once('connection', (socket) => resolve(void socket.destroy())));
@@ -29,6 +29,6 @@ t.test('a claimed port is free again when its process has ended, for the one tha
   second.close();
 });
 
-t.test('more ports than a block has are refused', async (t) => {
+t.test('claimPorts: rejects a request for more ports than a block has', async (t) => {
   await t.rejects(claimPorts(40), /a block has 39 ports/);
 });

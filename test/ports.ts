@@ -1,21 +1,21 @@
 /**
- * Ports for processes that must know theirs before they listen, or come back on it after a restart. A port that was free a
- * moment ago will not do: anybody's outgoing connection, or listening on port 0, may get it before the process does. So these
- * lie below the range from which the kernel hands out ports, and a block of them belongs to whoever listens on its first one.
+ * Reserves ports for processes that must know their port in advance or reuse it after a restart. A port that was just
+ * free is not safe, because the kernel can assign it to any outgoing connection or port-0 listener. These ports are
+ * below the ephemeral range, and a process reserves a block of them by listening on its first port.
  */
 import { createServer, type Server } from 'node:net';
 
 const LOWEST = 20_000;
-/** Below the kernel's own range: 32768 and up on Linux, 49152 and up elsewhere. */
+/** The ephemeral range starts at 32768 on Linux and at 49152 elsewhere. */
 const HIGHEST = 32_000;
-/** All blocks have one size, so that none begins within another. */
+/** A fixed block size keeps blocks from overlapping. */
 const BLOCK = 40;
 const BLOCKS = (HIGHEST - LOWEST) / BLOCK;
 
-/** So many ports of loopback that are free, and that no other test process is given while this one lives. */
+/** Returns `count` free loopback ports that stay reserved until this process exits. */
 export async function claimPorts(count: number): Promise<number[]> {
   if (count >= BLOCK) throw new Error(`a block has ${BLOCK - 1} ports, not ${count}`);
-  // Beginning anywhere: test processes that start together need not try the same blocks.
+  // A random start reduces contention between test processes.
   const start = Math.floor(Math.random() * BLOCKS);
   for (let i = 0; i < BLOCKS; i++) {
     const first = LOWEST + ((start + i) % BLOCKS) * BLOCK;
@@ -42,7 +42,7 @@ async function areFree(ports: readonly number[]): Promise<boolean> {
   return servers.every((server) => server !== null);
 }
 
-/** Null when the port is taken. */
+/** Resolves to null if the port is in use. */
 function listen(port: number): Promise<Server | null> {
   return new Promise((resolve) => {
     const server = createServer();

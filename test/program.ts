@@ -1,4 +1,4 @@
-/** The program that tests start as processes of their own. */
+/** The path of the built program, for tests that start it as a child process. */
 import { existsSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 

@@ -1,4 +1,4 @@
-/** fast-check with the same inputs in each run, so that a test fails for what was changed. `SEED=2 npm test` tries others. */
+/** fast-check with a fixed seed, so that runs are reproducible. Use `SEED=2 npm test` to try other inputs. */
 import fc from 'fast-check';
 
 fc.configureGlobal({ seed: Number(process.env.SEED ?? 1) });

@@ -1,4 +1,4 @@
-/** Real proxies before some ports of this machine, for the time of a test. */
+/** Starts real reverse proxies in front of local ports for the duration of a test. */
 import { spawn } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -6,7 +6,7 @@ import type { Test } from 'tap';
 import { Running } from './cli/running.js';
 import { claimPorts } from './ports.js';
 
-/** Starts a program that ends with the test; resolves when something answers behind it. */
+/** Starts a proxy that is killed when the test ends. Resolves when `isReady` returns true. */
 export async function startFront(
   t: Test,
   [program, ...args]: readonly [string, ...string[]],
@@ -24,7 +24,10 @@ export async function startFront(
   }
 }
 
-/** A configuration of nginx around what stands in `http`: it stays in its folder, and ends when it is killed. */
+/**
+ * Wraps the contents of an `http` block in a configuration that runs nginx as one foreground process, with its files in
+ * `folder`.
+ */
 export function nginxConfig(folder: string, http: string): string {
   const temp = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((of) => `${of}_temp_path ${folder}/${of};`);
   return `daemon off; master_process off; error_log stderr; pid ${folder}/pid; events { worker_connections 512; }
@@ -33,13 +36,13 @@ export function nginxConfig(folder: string, http: string): string {
 
 export interface Front {
   readonly ports: readonly number[];
-  /** Directives for all requests. */
+  /** Directives for the `location /` block. */
   readonly location: string;
-  /** What answers when nginx and the ports are up. */
+  /** A path that responds when nginx and the upstream servers are ready. */
   readonly probe: string;
 }
 
-/** The ports see the Host "api". Resolves with the URL of nginx. */
+/** Starts nginx and resolves with its URL. The upstream servers see the Host header "api". */
 export async function startNginx(t: Test, { ports, location, probe }: Front): Promise<string> {
   const folder = t.testdir({});
   const [port] = await claimPorts(1);

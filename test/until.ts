@@ -1,10 +1,10 @@
-/** Waiting for what no event tells of. */
+/** Polls for conditions that have no event to wait for. */
 
-/** Only what never happens takes so long, also on a machine that is busy: no test measures it. */
+/** Long enough that only a real failure reaches it, even on a busy machine. */
 const PATIENCE_MS = 120_000;
 const MOST_PAUSE_MS = 100;
 
-/** Asks again until the answer is yes; `what` is what a failure says was waited for. */
+/** Polls until the condition is true. `what` describes it in the timeout error. */
 export async function until(question: () => Promise<boolean> | boolean, what = String(question)): Promise<void> {
   const end = performance.now() + PATIENCE_MS;
   for (let pauseMs = 1; !(await question()); pauseMs = Math.min(2 * pauseMs, MOST_PAUSE_MS)) {

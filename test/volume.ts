@@ -1,4 +1,6 @@
-/** A folder as a kubelet mounts it from a ConfigMap or Secret: files are links through `..data`, which is swapped in one step. */
+/**
+ * Emulates a ConfigMap or Secret volume. Its files are symbolic links through `..data`, which is replaced atomically.
+ */
 import { mkdirSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
@@ -8,7 +10,7 @@ export class Volume {
   constructor(
     readonly folder: string,
     files: Readonly<Record<string, string>>,
-    /** Gives a new file its owner and mode, before anybody sees it. */
+    /** Sets the owner and mode of a new file before it becomes visible. */
     private readonly own: (path: string) => void = () => undefined,
   ) {
     mkdirSync(folder, { recursive: true });
@@ -16,7 +18,7 @@ export class Volume {
     for (const name of Object.keys(files)) symlinkSync(join('..data', name), join(folder, name));
   }
 
-  /** New contents of all files, seen at once. */
+  /** Replaces the contents of all files atomically. */
   put(files: Readonly<Record<string, string>>): void {
     const version = `..2026_01_01_00_00_00.${++this.versions}`;
     mkdirSync(join(this.folder, version));

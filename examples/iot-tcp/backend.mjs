@@ -1,4 +1,4 @@
-/** The devices' back end: takes readings from lumesh's queue, keeps them, and sends commands to devices. */
+/** The IoT backend. It consumes readings from lumesh's queue, stores them, and sends commands to devices. */
 import { WebSocket } from 'ws';
 import { publish, serve, whenLumeshIsUp } from '../backend.mjs';
 
@@ -11,14 +11,14 @@ serve(8080, {
     return [200, readings.filter((reading) => device === null || reading.device === device)];
   },
 
-  /** { device, command } → whether the device is connected, to whichever node. */
+  /** Sends { device, command } and reports whether the device received it, on any node. */
   'POST /commands': async ({ device, command }) => {
     const counts = await publish(`device:${device}`, { command });
     return [200, { delivered: counts.success === 1 }];
   },
 });
 
-/** Several back ends may consume the same topic: each reading goes to one of them. */
+/** Several backends can consume the same topic. Each reading goes to one of them. */
 whenLumeshIsUp((url) => {
   const api = new WebSocket(`${url.replace('http', 'ws')}/ws/v1`);
   api.on('open', () => api.send(JSON.stringify({ m: 'queue.pop', p: { t: ['readings'] }, i: 1 })));
@@ -28,5 +28,5 @@ whenLumeshIsUp((url) => {
     readings.push(message.p.d);
     if (readings.length > KEPT) readings.shift();
   });
-  api.on('error', (error) => console.error(`lumesh is not reachable: ${error.message}`));
+  api.on('error', (error) => console.error(`cannot connect to lumesh: ${error.message}`));
 });

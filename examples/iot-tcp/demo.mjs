@@ -1,4 +1,4 @@
-/** Two devices send readings over TCP, one gets a command; a third has the wrong key. */
+/** One device sends readings over TCP, a second receives a command, and a third is rejected for a wrong key. */
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { COMMAND, decoder, ERROR, hello, reading, STORED, WELCOME } from './frames.mjs';
@@ -23,7 +23,7 @@ class Device {
     return device;
   }
 
-  /** The next frame of this type; its body. */
+  /** Resolves with the body of the next frame of this type. */
   next(type) {
     return new Promise((resolve, reject) => {
       this.#waiting = { type, resolve, reject };
@@ -44,13 +44,13 @@ export async function demo({ clients, backend }, say) {
   meter.socket.write(hello('meter-1'));
   await meter.next(WELCOME);
   say('meter-1: welcome');
-  // Many frames in one packet, and one frame in two packets: the protocol script sorts them out.
+  // Send several frames in one write and split one frame across two. The protocol script reassembles them.
   const third = reading(3, 17, 22.5);
   meter.socket.write(Buffer.concat([reading(1, 17, 21.5), reading(2, 17, 22), third.subarray(0, 6)]));
   meter.socket.write(third.subarray(6));
   for (let i = 1; i <= 3; i++) say(`meter-1: reading ${(await meter.next(STORED)).readUInt32BE(0)} is stored`);
   meter.socket.write(reading(4, 17, Number.NaN));
-  say(`meter-1: a reading of a broken sensor is refused, ${await meter.next(ERROR)}`);
+  say(`meter-1: a NaN reading is rejected: ${await meter.next(ERROR)}`);
 
   const valve = await Device.open(clients);
   valve.socket.write(hello('valve-7'));
@@ -70,6 +70,6 @@ export async function demo({ clients, backend }, say) {
 
   let stored = [];
   while (stored.length < 3) stored = await (await fetch(`${backend}/readings?device=meter-1`)).json();
-  say(`back end: has ${stored.map(({ value }) => value).join(', ')} of meter-1`);
+  say(`backend: stored ${stored.map(({ value }) => value).join(', ')} for meter-1`);
   for (const { socket } of [meter, valve, thief]) socket.destroy();
 }

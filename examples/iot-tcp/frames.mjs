@@ -1,4 +1,4 @@
-/** The devices' protocol (see lua/entry.lua) on the device's side. */
+/** The device side of the binary protocol that lua/entry.lua describes. */
 import { createHmac } from 'node:crypto';
 
 export const HELLO = 1;
@@ -27,7 +27,7 @@ export function reading(sequence, sensor, value) {
   return encode(READING, body);
 }
 
-/** Collects chunks and calls `take(type, body)` for each whole frame. */
+/** Returns a function that buffers chunks and calls `onFrame(type, body)` for each complete frame. */
 export function decoder(take) {
   let bytes = Buffer.alloc(0);
   return (chunk) => {

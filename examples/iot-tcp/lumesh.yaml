@@ -5,5 +5,5 @@ servers:
     idleTimeoutSeconds: 120
     options:
       - { name: backend, value: "http://127.0.0.1:8080" }
-      # The devices' keys are made of it. In production: from a file or secret store.
+      # Device keys are derived from this secret. In production, load it from a file or a secret store.
       - { name: device_secret, value: "only-for-this-example" }

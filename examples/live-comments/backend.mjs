@@ -1,9 +1,9 @@
-/** The comments' back end: keeps them, and refuses what nobody should read. */
+/** The comments backend. It stores comments and rejects spam. */
 import { serve } from '../backend.mjs';
 
 const KEPT = 50;
 const REFUSED = /\bspam\b/i;
-/** Video → its latest comments. */
+/** The latest comments by video ID. */
 const comments = new Map();
 let lastId = 0;
 
@@ -11,7 +11,7 @@ serve(8080, {
   'GET /comments': (_, url) => [200, comments.get(Number(url.searchParams.get('video'))) ?? []],
 
   'POST /comments': ({ video, name, text }) => {
-    if (REFUSED.test(text)) return [422, { error: 'this comment is not welcome' }];
+    if (REFUSED.test(text)) return [422, { error: 'this comment looks like spam' }];
     const comment = { id: ++lastId, name, text };
     const list = comments.get(video) ?? [];
     list.push(comment);

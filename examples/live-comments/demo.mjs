@@ -1,4 +1,4 @@
-/** Three viewers of one video and one of another; comments arrive where they belong. */
+/** Three viewers watch one video and a fourth watches another. Each receives only the comments on their video. */
 import { Client } from '../client.mjs';
 
 export async function demo({ clients }, say) {

@@ -1,4 +1,4 @@
-/** The exchange's back end: signs tokens, takes orders, and pushes prices through lumesh's WebSocket API. */
+/** The exchange backend. It signs tokens, accepts orders, and publishes prices through lumesh's WebSocket API. */
 import { createHmac } from 'node:crypto';
 import { WebSocket } from 'ws';
 import { publish, serve, whenLumeshIsUp } from '../backend.mjs';
@@ -18,7 +18,7 @@ let lastOrder = 0;
 serve(8080, {
   'POST /token': ({ uid }) => [200, { token: signToken(String(uid)) }],
 
-  /** { uid, symbol, amount } → the order; its owner hears of it wherever it is connected. */
+  /** Fills the order { uid, symbol, amount } and notifies its owner on whichever node they are connected to. */
   'POST /orders': async ({ uid, symbol, amount }) => {
     const order = { op: 'order', id: ++lastOrder, symbol, amount, price: prices[symbol], state: 'filled' };
     await publish(`orders:${uid}`, order);
@@ -26,10 +26,10 @@ serve(8080, {
   },
 });
 
-/** One connection for all prices: nothing waits for an answer before the next price goes out ("a": false). */
+/** Publishes all prices over one connection. With `a: false`, the publisher does not wait for delivery counts. */
 whenLumeshIsUp((url) => {
   const api = new WebSocket(`${url.replace('http', 'ws')}/ws/v1`);
-  api.on('error', (error) => console.error(`lumesh is not reachable: ${error.message}`));
+  api.on('error', (error) => console.error(`cannot connect to lumesh: ${error.message}`));
   const timer = setInterval(() => {
     if (api.readyState !== WebSocket.OPEN) return;
     for (const symbol of Object.keys(prices)) {

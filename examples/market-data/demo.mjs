@@ -1,4 +1,4 @@
-/** A visitor watches prices; a trader also sees its own orders, and nobody else's. */
+/** A visitor watches prices. Two traders authenticate, and each receives only their own orders. */
 import { Client } from '../client.mjs';
 
 export async function demo({ clients, backend }, say) {
@@ -12,9 +12,9 @@ export async function demo({ clients, backend }, say) {
     say(`visitor: ${symbol} is at ${price}`);
   }
   const refused = await visitor.ask({ op: 'subscribe', channels: ['orders'] });
-  say(`visitor: orders are refused, ${refused.error}`);
+  say(`visitor: cannot subscribe to orders: ${refused.error}`);
   const forged = await visitor.ask({ op: 'auth', token: 'eyJhbGciOiJub25lIn0.eyJzdWIiOiI3In0.' });
-  say(`visitor: a forged token is refused${forged.error ? '' : ' NOT'}`);
+  say(`visitor: a forged token is ${forged.error ? 'rejected' : 'ACCEPTED'}`);
 
   const traders = {};
   for (const uid of ['7', '8']) {

@@ -5,5 +5,5 @@ servers:
     options:
       - { name: backend, value: "http://127.0.0.1:8080" }
       - { name: path, value: / }
-      # Shared with the back end, which signs tokens with it. In production: from a file or secret store.
+      # The backend signs tokens with this secret. In production, load it from a file or a secret store.
       - { name: token_secret, value: "only-for-this-example-0123456789abcdef" }

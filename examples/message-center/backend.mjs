@@ -1,4 +1,4 @@
-/** The message center's back end: knows whose token it is, and sends messages to users. */
+/** The message center backend. It maps tokens to users and sends messages to users. */
 import { publish, serve } from '../backend.mjs';
 
 const users = {
@@ -9,7 +9,7 @@ const users = {
 serve(8080, {
   'POST /login': ({ token }) => (Object.hasOwn(users, token) ? [200, users[token]] : [401, { error: 'unknown token' }]),
 
-  /** { uid, text } → how many of the user's devices got it. */
+  /** Sends { uid, text } and returns the number of devices that received it. */
   'POST /messages': async ({ uid, text }) => {
     const { success } = await publish(`user:${uid}`, { op: 'message', text, sentAt: new Date().toISOString() });
     return [200, { devices: success }];

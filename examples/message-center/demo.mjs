@@ -1,4 +1,4 @@
-/** Ann logs in with three devices, Bob with one; the back end sends each a message. */
+/** Ann logs in on three devices and Bob on one. The backend sends each user a message. */
 import { Client } from '../client.mjs';
 
 export async function demo({ clients, backend }, say) {
@@ -17,7 +17,7 @@ export async function demo({ clients, backend }, say) {
   const send = async (uid, text) => {
     const body = JSON.stringify({ uid, text });
     const { devices } = await (await fetch(`${backend}/messages`, { method: 'POST', body })).json();
-    say(`back end: "${text}" to user ${uid} reached ${devices} device(s)`);
+    say(`backend: "${text}" to user ${uid} reached ${devices} device(s)`);
   };
   await send(1001, 'Your parcel has arrived');
   for (const [name, device] of Object.entries({ phone, pc, tablet })) {

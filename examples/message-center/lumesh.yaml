@@ -1,4 +1,4 @@
-# One node for the message center. Add nodes by giving them cluster.seeds: [127.0.0.1:6788] and ports of their own.
+# A single node. To add nodes, give each one its own ports and set cluster.seeds: [127.0.0.1:6788].
 servers:
   - port: 6790
     protocol: websocket

@@ -94,7 +94,7 @@ export class TokenVerifier {
       const user = userId(Object.hasOwn(claims, this.userClaim) ? claims[this.userClaim] : null);
       return user === null ? new Rejected(`the token's ${this.userClaim} is not a valid user ID`) : { user, claims };
     } catch (error) {
-      return new Rejected(`its claims cannot be read: ${(error as Error).message}`);
+      return new Rejected(`cannot parse the token's claims: ${(error as Error).message}`);
     }
   }
 

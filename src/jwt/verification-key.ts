@@ -1,26 +1,26 @@
 /**
- * Keys that tokens are checked with, from whatever text people have of one. The key alone decides which algorithms are possible: a
- * secret allows HMAC, a public key only what its own kind signs. So no token can choose to be checked with a public key as if it
- * were a secret.
+ * Parses token verification keys. The key alone determines the allowed algorithms: HMAC for a secret, and the key
+ * type's own algorithms for a public key. This prevents algorithm confusion, in which a token has a public key used as
+ * an HMAC secret.
  */
 import { createPublicKey, createSecretKey, type JsonWebKey, type KeyObject } from 'node:crypto';
 import type { JWTVerifyGetKey } from 'jose';
 
-/** A key with the algorithms that it allows. */
+/** A key and the algorithms that it can verify. */
 export interface VerificationKey {
   readonly key: KeyObject;
   readonly algorithms: readonly string[];
 }
 
-/** Keys that are found by what a token says of itself. */
+/** A key set that selects a key by the token's header. */
 export interface FoundKeys {
   readonly find: JWTVerifyGetKey;
   readonly algorithms: readonly string[];
 }
 
-/** Why a key or a token is not taken. */
+/** The reason that a key or token was rejected. */
 export class Rejected {
-  static readonly MISSING = new Rejected('a token is needed: ?token=… or Authorization: Bearer …', 'missing');
+  static readonly MISSING = new Rejected('a token is required: ?token=… or Authorization: Bearer …', 'missing');
 
   constructor(
     readonly error: string,
@@ -36,7 +36,7 @@ const HMAC = ['HS256', 'HS384', 'HS512'];
 const RSA = ['RS256', 'RS384', 'RS512', 'PS256', 'PS384', 'PS512'];
 const CURVES: Readonly<Record<string, string>> = { prime256v1: 'ES256', secp384r1: 'ES384', secp521r1: 'ES512' };
 
-/** Keys by their text, since parsing one costs more than a check. */
+/** Caches parsed keys by their text, because parsing costs more than verifying a token. */
 const known = new Map<string, VerificationKey | Rejected>();
 const MAX_KNOWN = 64;
 
@@ -51,16 +51,16 @@ export function importKey(text: Buffer): VerificationKey | Rejected {
   return key;
 }
 
-/** What can be read as a public key is never taken for a secret: anybody could sign with it. */
+/** Never treats a public key as a secret, because anyone could then sign tokens with it. */
 function parseKey(text: Buffer): VerificationKey | Rejected {
   const written = text.toString('latin1').trim();
   if (written === '') return new Rejected('the key is empty');
   if (written.includes('-----BEGIN')) {
-    if (written.includes('PRIVATE KEY-----')) return new Rejected('a private key was given: give the public one');
+    if (written.includes('PRIVATE KEY-----')) return new Rejected('a private key was given; use the public key');
     const key = publicKey(() => createPublicKey(written));
     return key === null ? new Rejected('the PEM text is not a public key or certificate') : allow(key);
   }
-  if (/^(ssh-|ecdsa-sha2-)/.test(written)) return new Rejected('an SSH key was given: give the public key as PEM');
+  if (/^(ssh-|ecdsa-sha2-)/.test(written)) return new Rejected('an SSH key was given; use a public key in PEM format');
   if (written.startsWith('{')) return parseJwk(written, text);
   for (const der of [text, Buffer.from(written, 'base64')]) {
     const key =
@@ -71,7 +71,10 @@ function parseKey(text: Buffer): VerificationKey | Rejected {
   return { key: createSecretKey(text), algorithms: HMAC };
 }
 
-/** A JSON Web Key (RFC 7517): public, or a secret of kty "oct". JSON without a kty is a secret like any other text. */
+/**
+ * Parses a JSON Web Key (RFC 7517): a public key, or a secret with kty "oct". JSON without a kty is treated as a plain
+ * secret.
+ */
 function parseJwk(written: string, text: Buffer): VerificationKey | Rejected {
   let jwk: { kty?: unknown; k?: unknown; keys?: unknown };
   try {
@@ -79,7 +82,7 @@ function parseJwk(written: string, text: Buffer): VerificationKey | Rejected {
   } catch {
     return { key: createSecretKey(text), algorithms: HMAC };
   }
-  if (jwk.keys !== undefined) return new Rejected('a JSON Web Key Set was given: give one key of it');
+  if (jwk.keys !== undefined) return new Rejected('a JSON Web Key Set was given; use a single key from it');
   if (jwk.kty === undefined) return { key: createSecretKey(text), algorithms: HMAC };
   if (jwk.kty === 'oct') {
     if (typeof jwk.k !== 'string' || jwk.k === '') return new Rejected('the JSON Web Key has no "k"');
@@ -103,5 +106,5 @@ function allow(key: KeyObject): VerificationKey | Rejected {
   if (kind === 'ed25519') return { key, algorithms: ['EdDSA', 'Ed25519'] };
   const algorithm = CURVES[key.asymmetricKeyDetails?.namedCurve ?? ''];
   if (kind === 'ec' && algorithm !== undefined) return { key, algorithms: [algorithm] };
-  return new Rejected(`a key of type ${kind} cannot check tokens`);
+  return new Rejected(`a key of type ${kind} cannot verify tokens`);
 }

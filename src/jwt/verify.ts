@@ -1,4 +1,4 @@
-/** Checks of JSON Web Tokens (RFC 7519) through jose: signature, times, issuer and audience. For scripts and doors. */
+/** Verifies JSON Web Tokens (RFC 7519) with jose: the signature, validity period, issuer and audience. */
 import { errors, type JWTClaimVerificationOptions, jwtVerify, UnsecuredJWT } from 'jose';
 import { KeysUnavailable } from './jwks.js';
 import { type FoundKeys, importKey, Rejected, type VerificationKey } from './verification-key.js';
@@ -7,11 +7,11 @@ export interface TokenOptions {
   readonly issuer?: readonly string[];
   readonly audience?: readonly string[];
   readonly algorithms?: readonly string[];
-  /** Seconds by which clocks may differ. */
+  /** Allowed clock skew in seconds. */
   readonly clockTolerance?: number;
 }
 
-/** The token's claims as JSON text, once all was found right. `key`: any text of one. */
+/** Verifies a token and returns its claims as JSON. `key` can be in any format that `importKey` accepts. */
 export async function verifyToken(token: string, key: Buffer, options: TokenOptions): Promise<Buffer | Rejected> {
   const usable = importKey(key);
   return usable instanceof Rejected ? usable : verifyWith(token, usable, options);
@@ -25,7 +25,7 @@ export async function verifyWith(
   const algorithms = options.algorithms ?? key.algorithms;
   for (const name of algorithms) {
     if (!key.algorithms.includes(name)) {
-      return new Rejected(`algorithm ${name} does not go with this key, which allows ${key.algorithms.join(', ')}`);
+      return new Rejected(`algorithm ${name} is not supported by this key, which allows ${key.algorithms.join(', ')}`);
     }
   }
   const checks = {
@@ -63,7 +63,7 @@ function explain(error: Error): string {
     if (error.claim === 'nbf' && error.reason !== 'invalid') return 'the token is not valid yet';
     return error.reason === 'missing'
       ? `the token has no ${error.claim}`
-      : `the token's ${error.claim} is not the right one`;
+      : `the token's ${error.claim} does not have the expected value`;
   }
   if (error instanceof errors.JWSSignatureVerificationFailed) return 'the signature does not match';
   if (error instanceof errors.JOSEAlgNotAllowed) return "the token's algorithm is not allowed with this key";

@@ -1,15 +1,15 @@
-/** Socket addresses as text: one form for each address, whichever way it came. */
+/** Parses and formats socket addresses, with one canonical text form for each address. */
 import { isIP, type Socket, SocketAddress } from 'node:net';
 
-/** Where a client is. */
+/** An IP address and port. */
 export interface Endpoint {
-  /** IPv4, or IPv6 in its short form. */
+  /** An IPv4 address, or an IPv6 address in compressed form. */
   readonly ip: string;
-  /** 0 where nobody said it. */
+  /** 0 if unknown. */
   readonly port: number;
 }
 
-/** The other side of a socket; "unknown" where it has gone. */
+/** Returns the remote end of a socket. The IP is "unknown" if the socket has closed. */
 export function remoteEndpoint({
   remoteAddress,
   remotePort,
@@ -17,12 +17,15 @@ export function remoteEndpoint({
   return { ip: plainIp(remoteAddress ?? '') ?? 'unknown', port: remotePort ?? 0 };
 }
 
-/** "ip:port"; IPv6 in brackets. */
+/** Formats an endpoint as "ip:port", with brackets around an IPv6 address. */
 export function endpointText({ ip, port }: Endpoint): string {
   return ip.includes(':') ? `[${ip}]:${port}` : `${ip}:${port}`;
 }
 
-/** An address in its usual form: IPv6 shortened and without a zone, IPv4 that came mapped into IPv6 as IPv4. Null when it is none. */
+/**
+ * Returns the canonical form of an IP address, or null if it is invalid. IPv6 is compressed and loses its zone.
+ * IPv4-mapped IPv6 becomes IPv4.
+ */
 export function plainIp(text: string): string | null {
   const address = text.split('%', 1)[0];
   const family = isIP(address);
@@ -32,7 +35,7 @@ export function plainIp(text: string): string | null {
   return short.startsWith('::ffff:') && short.includes('.') ? short.slice(7) : short;
 }
 
-/** Reads `1.2.3.4`, `1.2.3.4:567`, `2001:db8::1` and `[2001:db8::1]:567`; null for anything else. */
+/** Parses `1.2.3.4`, `1.2.3.4:567`, `2001:db8::1` or `[2001:db8::1]:567`. Returns null for anything else. */
 export function parseEndpoint(text: string): Endpoint | null {
   const parts = /^\[([^\]]+)\](?::([0-9]{1,5}))?$|^([^:]+):([0-9]{1,5})$/.exec(text);
   const ip = plainIp(parts?.[1] ?? parts?.[3] ?? text);
@@ -40,7 +43,7 @@ export function parseEndpoint(text: string): Endpoint | null {
   return ip === null || port > 65535 ? null : { ip, port };
 }
 
-/** Text of the 4 or 16 bytes of an address; "unknown" for anything else. */
+/** Formats a 4-byte or 16-byte IP address. Returns "unknown" for any other length. */
 export function ipOfBytes(bytes: Uint8Array): string {
   if (bytes.length === 4) return bytes.join('.');
   if (bytes.length !== 16) return 'unknown';

@@ -1,6 +1,6 @@
 /**
- * TCP ports of this machine, for all that listen: opening one with uWebSockets.js, finding one that is free, and why one could not
- * be opened, in words for the person who configured it. And the addresses that they may be reached at.
+ * Opens TCP listening ports with uWebSockets.js or node:net, explains why a port could not be opened, and lists the
+ * host's addresses.
  */
 
 import type { TemplatedApp, us_listen_socket } from 'uWebSockets.js';
@@ -9,24 +9,27 @@ import { type AddressInfo, createServer, type ListenOptions, type Server } from 
 import { type NetworkInterfaceInfo, networkInterfaces } from 'node:os';
 import { MeshError } from '../errors.js';
 
-/** The listen call as the library has it; its types lack the form with both host and options. */
+/** The overload of `listen` with both a host and options, which the library's types omit. */
 type Listen = (host: string, port: number, options: number, done: (socket: us_listen_socket | false) => void) => void;
 const SHARED = 0;
 const EXCLUSIVE = 1;
 
 /**
- * For connections that may be silent for long. Firewalls and NAT forget such ones without a word, the first after a minute: the kernel
- * asks the other side before that, which keeps the way open, and ends the connection when there is no answer.
+ * TCP keep-alive delay for connections that can be idle for long. Some firewalls and NAT devices silently drop a
+ * connection after one idle minute. Probing earlier keeps it open and detects a dead remote end.
  */
 export const KEEP_ALIVE_MS = 30_000;
 
-/** How often another free port is looked for when somebody took the last one before it was opened. */
+/** Number of attempts for port 0. Another process can take a free port before this one binds it. */
 const TRIES = 10;
 
-/** Listens on exactly that port, which other processes of the user may share or not; null when it could not be opened. */
+/**
+ * Listens on the port, and returns null on failure. With `share`, other processes of the same user can listen on it
+ * too.
+ */
 export function listenOn(app: TemplatedApp, bind: string, port: number, share: boolean): us_listen_socket | null {
   let opened: us_listen_socket | null = null;
-  // Calls back before it returns.
+  // The callback is synchronous.
   (app.listen as unknown as Listen).call(app, bind, port, share ? SHARED : EXCLUSIVE, (socket) => {
     opened = socket || null;
   });
@@ -34,8 +37,9 @@ export function listenOn(app: TemplatedApp, bind: string, port: number, share: b
 }
 
 /**
- * Opens a port, any free one for port 0, and returns its number; a MeshError says why it could not. uWebSockets.js is always given
- * a number: a port that it takes by itself can't be shared, nor be opened again after it was closed for a while.
+ * Opens a port, or any free port for 0, and returns its number. Throws a MeshError with the cause on failure.
+ * uWebSockets.js always receives an explicit number, because a port that it picks itself cannot be shared or reopened
+ * later.
  */
 export async function openPort(bind: string, port: number, open: (port: number) => boolean): Promise<number> {
   for (let tries = port === 0 ? TRIES : 1; ; tries--) {
@@ -45,7 +49,10 @@ export async function openPort(bind: string, port: number, open: (port: number) 
   }
 }
 
-/** Opens a port with a server of node:net, any free one for 0, and returns its number; a MeshError says why it could not. */
+/**
+ * Makes a node:net server listen on a port, or any free port for 0, and returns its number. Throws a MeshError with the
+ * cause on failure.
+ */
 export async function openServer(
   server: Server,
   bind: string,
@@ -61,36 +68,39 @@ export async function openServer(
   return (server.address() as AddressInfo).port;
 }
 
-/** Free for the moment: until it is opened anybody may take it. */
+/** Returns a port that is currently free. Another process can still take it. */
 async function freePort(bind: string): Promise<number> {
   const probe = await probePort(bind, 0);
   if (typeof probe === 'string') throw await portError(bind, 0, probe);
   return probe;
 }
 
-/** The error for a port that could not be opened; asks the operating system for the reason, which uWebSockets.js keeps to itself. */
+/**
+ * Builds the error for a port that could not be opened. uWebSockets.js does not report the cause, so without `code` the
+ * port is probed to find it.
+ */
 export async function portError(bind: string, port: number, code?: string): Promise<MeshError> {
   const reason = code ?? (await probePort(bind, port));
   const where = `port ${port} on ${bind}`;
   if (reason === 'EADDRINUSE') return new MeshError('invalid_argument', `${where} ${IN_USE}. Free it, or set another`);
-  if (reason === 'EACCES') return new MeshError('invalid_argument', `${where} may not be opened by this user`);
+  if (reason === 'EACCES') return new MeshError('invalid_argument', `${where}: permission denied; use a port above 1023 or grant CAP_NET_BIND_SERVICE`);
   if (reason === 'EADDRNOTAVAIL' || reason === 'ENOTFOUND' || reason === 'EAI_AGAIN') {
-    return new MeshError('invalid_argument', `${where} can't be opened: this machine has no address ${bind}`);
+    return new MeshError('invalid_argument', `${where}: this machine has no address ${bind}`);
   }
   return new MeshError(
     'invalid_argument',
-    `${where} can't be opened${typeof reason === 'string' ? `: ${reason}` : ''}`,
+    `${where}${typeof reason === 'string' ? `: ${reason}` : ''}`,
   );
 }
 
-const IN_USE = 'is taken by another process';
+const IN_USE = 'address already in use';
 
 /** Returns true if the error, or one whose message it repeats, is portError's report of a port that is in use. */
 export function isPortInUse(error: unknown): boolean {
   return error instanceof MeshError && error.message.includes(IN_USE);
 }
 
-/** Opens and closes it: the port's number, or the system's code for why it can't be opened. */
+/** Opens and closes a port. Returns its number, or the system error code on failure. */
 function probePort(bind: string, port: number): Promise<number | string> {
   return new Promise((resolve) => {
     const probe = createServer();
@@ -102,7 +112,10 @@ function probePort(bind: string, port: number): Promise<number | string> {
   });
 }
 
-/** The addresses that this machine has; none where the process may not ask, as under systemd's RestrictAddressFamilies without AF_NETLINK. */
+/**
+ * Returns the host's addresses, or an empty list if the process cannot query them, as under systemd's
+ * RestrictAddressFamilies without AF_NETLINK.
+ */
 export function ownAddresses(list = networkInterfaces): NetworkInterfaceInfo[] {
   try {
     return Object.values(list()).flatMap((addresses) => addresses ?? []);

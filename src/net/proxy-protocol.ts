@@ -1,26 +1,29 @@
 /**
- * What a TCP proxy writes in front of a connection to say who the client is: the PROXY protocol, versions 1 (text) and 2
- * (binary). Source: https://www.haproxy.org/download/2.9/doc/proxy-protocol.txt
+ * Parses the PROXY protocol header, versions 1 (text) and 2 (binary), in which a TCP proxy passes on the client's
+ * address. Specification: https://www.haproxy.org/download/2.9/doc/proxy-protocol.txt
  */
 import type { Socket } from 'node:net';
 import { type Endpoint, ipOfBytes, plainIp } from './address.js';
 
 export type ProxyHeader =
-  /** It may still become one: wait for more bytes. */
+  /** The bytes are a prefix of a header. Wait for more. */
   | { readonly is: 'more' }
-  /** The connection does not begin with one. */
+  /** The connection does not start with a header. */
   | { readonly is: 'none' }
-  /** `length` bytes; `client` is null where the proxy speaks for itself (LOCAL, UNKNOWN) or of something that has no address. */
+  /**
+   * A header of `length` bytes. `client` is null for the proxy's own connections (LOCAL, UNKNOWN) and for non-IP
+   * address families.
+   */
   | { readonly is: 'header'; readonly length: number; readonly client: Endpoint | null }
   | { readonly is: 'broken'; readonly why: string };
 
-/** A proxy may also connect for itself, and wait for the first word. */
+/** How long to wait for a header. A proxy may connect without one and wait for the server to send first. */
 const WAIT_MS = 3000;
 
 /**
- * Reads what a trusted proxy says before anybody else sees its connection. Then `done` is called, with the socket paused and all in it that came
- * behind the header; `client` is null where the proxy speaks for itself, or says nothing. A connection that ends before is nobody's;
- * one with a broken header is cut, and `broken` told why.
+ * Reads the PROXY header from a trusted proxy's connection, then calls `done` with the socket paused and the remaining
+ * bytes pushed back. `client` is null if there is no header or it has no client address. A malformed header destroys
+ * the socket and calls `broken`. If the connection closes first, neither callback is called.
  */
 export function awaitProxyHeader(
   socket: Socket,
@@ -53,11 +56,11 @@ export function awaitProxyHeader(
 }
 
 const V1_START = Buffer.from('PROXY ');
-/** The longest line with its end, by the specification. */
+/** The specification's maximum line length, including CRLF. */
 const V1_LONGEST = 107;
 const V2_START = Buffer.from('\r\n\r\n\0\r\nQUIT\n', 'latin1');
 const V2_FIXED = 16;
-/** Far more than all known extensions take; a longer one is refused rather than collected. */
+/** Longer headers are rejected instead of buffered. The limit leaves ample room for all known extensions. */
 const V2_LONGEST = 4096;
 
 export function readProxyHeader(bytes: Uint8Array): ProxyHeader {
@@ -66,7 +69,7 @@ export function readProxyHeader(bytes: Uint8Array): ProxyHeader {
   return { is: 'none' };
 }
 
-/** Whether one of the two begins with the other. */
+/** Returns true if either argument is a prefix of the other. */
 function begins(bytes: Uint8Array, start: Buffer): boolean {
   const length = Math.min(bytes.length, start.length);
   return start.subarray(0, length).equals(bytes.subarray(0, length));
@@ -76,7 +79,7 @@ function readText(bytes: Uint8Array): ProxyHeader {
   const text = Buffer.from(bytes.subarray(0, V1_LONGEST)).toString('latin1');
   const end = text.indexOf('\r\n');
   if (end < 0)
-    return text.length < V1_LONGEST ? { is: 'more' } : { is: 'broken', why: `no line of ${V1_LONGEST} bytes` };
+    return text.length < V1_LONGEST ? { is: 'more' } : { is: 'broken', why: `no line ending within ${V1_LONGEST} bytes` };
   const line = text.slice(0, end);
   const length = end + 2;
   if (/^PROXY UNKNOWN( |$)/.test(line)) return { is: 'header', length, client: null };
@@ -97,12 +100,12 @@ function readBinary(bytes: Uint8Array): ProxyHeader {
   const command = header[12] & 15;
   const family = header[13] >> 4;
   const length = V2_FIXED + header.readUInt16BE(14);
-  if (version !== 2 || command > PROXY) return { is: 'broken', why: `version and command are ${header[12]}` };
+  if (version !== 2 || command > PROXY) return { is: 'broken', why: `unsupported version and command byte ${header[12]}` };
   if (length > V2_LONGEST) return { is: 'broken', why: `${length} bytes` };
   if (header.length < length) return { is: 'more' };
   const ipBytes = family === INET ? 4 : family === INET6 ? 16 : 0;
   if (command === LOCAL || ipBytes === 0) return { is: 'header', length, client: null };
-  if (length < V2_FIXED + 2 * ipBytes + 4) return { is: 'broken', why: 'too short for its addresses' };
+  if (length < V2_FIXED + 2 * ipBytes + 4) return { is: 'broken', why: 'the header is too short for its address family' };
   const ip = ipOfBytes(header.subarray(V2_FIXED, V2_FIXED + ipBytes));
   return { is: 'header', length, client: { ip, port: header.readUInt16BE(V2_FIXED + 2 * ipBytes) } };
 }

@@ -1,6 +1,6 @@
 /**
- * TLS of the ports: their certificates, and connections that were accepted before, and perhaps begun by a proxy. For these it does what
- * tls.Server does for those that it accepts itself.
+ * Loads listener certificates and starts TLS on sockets that were already accepted, possibly after a PROXY header. It
+ * does for those sockets what tls.Server does for its own.
  */
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
@@ -8,20 +8,24 @@ import type { Socket } from 'node:net';
 import { createSecureContext, type SecureContext, type SecureContextOptions, TLSSocket } from 'node:tls';
 import { MeshError } from '../errors.js';
 
-/** TLS must be agreed within this. */
+/** Timeout for the TLS handshake. */
 const HANDSHAKE_MS = 10_000;
-const WHY = 'This port speaks TLS: ask it by https.\n';
-/** Answer to a request that came without TLS. */
+const WHY = 'This port requires TLS. Use https.\n';
+/** The response to a plaintext HTTP request. */
 const NO_TLS = `HTTP/1.1 400 Bad Request\r\nconnection: close\r\ncontent-type: text/plain\r\ncontent-length: ${WHY.length}\r\n\r\n${WHY}`;
 
-/** It emits 'secure' when TLS is agreed. `protocols`: what may be agreed on (ALPN). */
+/**
+ * Starts server-side TLS on a socket. The result emits 'secure' after the handshake. `protocols` lists the ALPN
+ * protocols to offer.
+ */
 export function wrapTls(raw: Socket, secureContext: SecureContext, protocols?: readonly string[]): TLSSocket {
-  // One that fails its handshake ends like any other that says nothing useful.
+  // The TLS socket reports errors. This listener prevents an unhandled 'error' event on the raw socket.
   raw.on('error', () => undefined);
   const options = { isServer: true, secureContext, ALPNProtocols: protocols, allowHalfOpen: true };
   const socket = new TLSSocket(raw, options as object);
   const late = setTimeout(() => socket.destroy(), HANDSHAKE_MS).unref();
-  // Node.js keeps errors of TLS to itself here: nothing would be read any more, and the connection would stay.
+  // Without a tls.Server, Node.js reports TLS errors only through this event, and would leave the connection open but
+  // unread.
   socket.on('_tlsError', (error: NodeJS.ErrnoException) => {
     if (error.code === 'ERR_SSL_HTTP_REQUEST') raw.write(NO_TLS);
     socket.destroy(error);
@@ -29,31 +33,37 @@ export function wrapTls(raw: Socket, secureContext: SecureContext, protocols?: r
   socket.once('close', () => clearTimeout(late));
   return socket.once('secure', () => {
     clearTimeout(late);
-    // HTTP/2 says nothing on a socket that is still connecting.
+    // node:http2 does not write to a socket while this flag is set.
     Object.assign(socket, { secureConnecting: false });
   });
 }
 
-/** PEM files; empty names for no TLS. */
+/** Paths of PEM files. Empty paths disable TLS. */
 export interface TlsFiles {
   readonly cert: string;
   readonly key: string;
 }
 
 export interface PortCertificate {
-  /** Both files, to see whether either has changed. */
+  /** The contents of both files, used to detect a change. */
   readonly text: string;
   readonly context: SecureContext;
 }
 
-/** Throws where certificate and key don't fit. OpenSSL takes a pair of different kinds (RSA, ECDSA), and then fails every handshake. */
+/**
+ * Creates a TLS context, and throws if the key does not match the certificate. OpenSSL accepts a pair of different
+ * types (RSA and ECDSA) and then fails every handshake.
+ */
 export function secureContextOf(options: SecureContextOptions & { cert: Buffer; key: Buffer }): SecureContext {
   const context = createSecureContext(options);
   if (new X509Certificate(options.cert).checkPrivateKey(createPrivateKey(options.key))) return context;
-  throw new Error('the certificate is that of another key');
+  throw new Error('the certificate does not match the private key');
 }
 
-/** Null without TLS. A MeshError names the file that is missing, or says that the two don't fit. */
+/**
+ * Loads a certificate, or returns null if TLS is disabled. Throws a MeshError if a file is unreadable or the two do not
+ * match.
+ */
 export function readCertificate(files: TlsFiles): PortCertificate | null {
   if (files.cert === '') return null;
   const [cert, key] = [read(files.cert), read(files.key)];
@@ -61,7 +71,7 @@ export function readCertificate(files: TlsFiles): PortCertificate | null {
     return { text: `${cert}${key}`, context: secureContextOf({ cert, key }) };
   } catch (error) {
     const why = (error as Error).message;
-    throw new MeshError('invalid_argument', `${files.cert} and ${files.key} are no certificate and its key: ${why}`);
+    throw new MeshError('invalid_argument', `cannot load TLS certificate ${files.cert} with key ${files.key}: ${why}`);
   }
 }
 
@@ -69,6 +79,6 @@ function read(path: string): Buffer {
   try {
     return readFileSync(path);
   } catch (error) {
-    throw new MeshError('invalid_argument', `TLS file can't be read: ${(error as Error).message}`);
+    throw new MeshError('invalid_argument', `cannot read TLS file: ${(error as Error).message}`);
   }
 }

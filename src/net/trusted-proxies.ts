@@ -1,11 +1,11 @@
 /**
- * Whose word on a client's address is believed (`trustedProxies`), and what the headers of such proxies say: X-Forwarded-For,
- * or Forwarded (RFC 7239) where there is none. From anybody else they are ignored.
+ * Determines a client's address from X-Forwarded-For or, if that is absent, Forwarded (RFC 7239). The headers are used
+ * only on connections from `trustedProxies`.
  */
 import { BlockList, isIP } from 'node:net';
 import { type Endpoint, parseEndpoint, plainIp } from './address.js';
 
-/** The two headers of a request; several lines of one name joined with a comma; empty when there is none. */
+/** A request's forwarding headers. Repeated headers are joined with commas, and a missing one is empty. */
 export interface ForwardingHeaders {
   readonly xForwardedFor: string;
   readonly forwarded: string;
@@ -14,7 +14,7 @@ export interface ForwardingHeaders {
 export class TrustedProxies {
   private readonly list = new BlockList();
 
-  /** Addresses, or networks as `10.0.0.0/8`; those that are neither were refused by the configuration. */
+  /** Takes IP addresses and CIDR networks that have passed `validateProxy`. */
   constructor(private readonly proxies: readonly string[]) {
     for (const proxy of proxies) {
       const [address, bits] = proxy.split('/');
@@ -24,19 +24,19 @@ export class TrustedProxies {
     }
   }
 
-  /** Nobody is trusted, so nothing need be looked at. */
+  /** True if no proxy is trusted, so that callers can skip reading the headers. */
   get none(): boolean {
     return this.proxies.length === 0;
   }
 
-  /** Asked for every client that comes, and a list makes an object for each address that it is asked about. */
+  /** Runs for every new client. It checks `none` first, because BlockList allocates an object for each lookup. */
   trusts(ip: string): boolean {
     return !this.none && isIP(ip) !== 0 && this.list.check(ip, familyOf(ip));
   }
 
   /**
-   * The client of a request that came in from `peer`: the last address of the chain that no trusted proxy has, or the first
-   * one where all are trusted. What stands before something unreadable is not believed.
+   * Returns the client of a request received from `peer`: the rightmost untrusted address in the chain, or the leftmost
+   * if all are trusted. Entries to the left of an unparsable one are ignored.
    */
   clientOf(peer: Endpoint, headers: ForwardingHeaders): Endpoint {
     if (!this.trusts(peer.ip)) return peer;
@@ -59,14 +59,15 @@ function familyOf(ip: string): 'ipv4' | 'ipv6' {
 
 const unquoted = (text: string): string => text.trim().replace(/^"(.*)"$/, '$1');
 
-/** From the beginning to a quote that nothing closes. */
+/** Matches up to the first unclosed quote. */
 const QUOTES_CLOSED = /^(?:"(?:[^"\\]|\\.)*"|[^"])*/;
 const ELEMENTS = /(?:"(?:[^"\\]|\\.)*"|[^,"])+/g;
 const PARAMETERS = /(?:"(?:[^"\\]|\\.)*"|[^;"])+/g;
 
 /**
- * The `for=` of each element of a Forwarded header, in order; an element without one as an empty text (RFC 7239, 4). A quote that nothing
- * closes separates: else a client could begin one that takes in what the proxy writes behind it. And each would be looked for to the end.
+ * Returns the `for=` value of each element of a Forwarded header, or '' for an element without one (RFC 7239, section
+ * 4). An unclosed quote is treated as a separator. Otherwise a client could use one to swallow the element that the
+ * proxy appends, and matching would take quadratic time.
  */
 function forwardedFor(header: string): string[] {
   const [closed] = QUOTES_CLOSED.exec(header) as RegExpExecArray;
@@ -77,12 +78,12 @@ function forwardedFor(header: string): string[] {
   });
 }
 
-/** Why a text of `trustedProxies` is neither an address nor a network; null when it is one. */
+/** Returns an error message if a `trustedProxies` entry is neither an IP address nor a network, and null otherwise. */
 export function validateProxy(text: string): string | null {
   const [address, bits, ...rest] = text.split('/');
   const family = isIP(address);
-  if (family === 0 || plainIp(address) === null || rest.length > 0) return `"${text}" is no address`;
+  if (family === 0 || plainIp(address) === null || rest.length > 0) return `"${text}" is not an IP address`;
   const most = family === 4 ? 32 : 128;
   if (bits === undefined || (/^[0-9]{1,3}$/.test(bits) && Number(bits) <= most)) return null;
-  return `"${text}" is no network: the part after "/" must be 0 to ${most}`;
+  return `"${text}" is not a valid network: the part after "/" must be 0 to ${most}`;
 }

@@ -1,9 +1,9 @@
 /**
- * Text of others on this terminal: what would move the cursor, change colours or the direction of writing is shown instead of
- * done, and a message is one line. Everything else stays as it is, so that JSON can be copied; `--json` gives the exact text.
+ * Makes untrusted text safe to print on a terminal. Characters that move the cursor, change colors or change the text
+ * direction are escaped, as are line breaks. Other characters are unchanged, so that JSON can be copied.
  */
 
-/** Control characters but the tab, and those that reorder or hide text around them. */
+/** Control characters other than tab, and characters that reorder or hide the surrounding text. */
 // biome-ignore lint/suspicious/noControlCharactersInRegex: they are what is looked for.
 const ACTIVE = /[\u0000-\u0008\u000a-\u001f\u007f-\u009f\u2028-\u202e\u2066-\u2069\ufeff]/g;
 const NAMED: Readonly<Record<string, string>> = { '\n': '\\n', '\r': '\\r' };

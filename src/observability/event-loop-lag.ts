@@ -1,16 +1,19 @@
 /**
- * How late the event loop is, for the membership's local health (Lifeguard) and for Prometheus. One measure serves both, four times a
- * second: prom-client's own wakes an idle process a hundred times.
+ * Measures event loop lag for the failure detector's local health (Lifeguard) and for Prometheus. It samples four times
+ * per second, whereas prom-client's monitor wakes an idle process 100 times per second.
  */
 import { createHistogram, type Histogram } from 'node:perf_hooks';
 import { Gauge, type Registry } from 'prom-client';
 import { setSharedInterval } from '../runtime/timers.js';
 
-/** A delay is measured too short by at most this, and counts from hundreds of milliseconds on. */
+/**
+ * The sampling interval. A stall can be underestimated by this much, which is acceptable because only long stalls
+ * matter.
+ */
 const LOOK_MS = 250;
 const NANOSECONDS = 1e9;
 
-/** prom-client's gauges, under the names by which they are known. Its figures have the timer's period in them, these do not. */
+/** Replacements for prom-client's gauges of the same names. Unlike those, the values exclude the sampling interval. */
 const GAUGES: Readonly<Record<string, (delays: Histogram) => number>> = {
   min: ({ min }) => min,
   max: ({ max }) => max,
@@ -21,7 +24,7 @@ const GAUGES: Readonly<Record<string, (delays: Histogram) => number>> = {
   p99: (delays) => delays.percentile(99),
 };
 
-/** How late the event loop was, and what CPU time the process took meanwhile, ms: little, where it did not get to run. */
+/** An event loop delay and the CPU time used during it. Low CPU time means that the process was not being scheduled. */
 export interface Delay {
   readonly lateMs: number;
   readonly cpuMs: number;
@@ -30,11 +33,11 @@ export interface Delay {
 const NONE: Delay = { lateMs: 0, cpuMs: 0 };
 
 export class EventLoopMonitor {
-  /** Nanoseconds, since Prometheus asked last. */
+  /** Delays in nanoseconds since the last scrape. */
   private readonly delays = createHistogram();
-  /** Since the last `takeWorst`. */
+  /** The longest delay since the last call to `takeWorst`. */
   private worst = NONE;
-  /** Ends the looks. */
+  /** Stops sampling. */
   readonly stop: () => void;
 
   constructor(registry: Registry) {
@@ -58,17 +61,17 @@ export class EventLoopMonitor {
     registry.removeSingleMetric(gauge);
     new Gauge({
       name: gauge,
-      help: `How late the event loop was since the last look at this: ${name}.`,
+      help: `Event loop lag since the previous scrape (${name}).`,
       registers: [registry],
       collect() {
         this.set(delays.count === 0 ? 0 : GAUGES[name](delays) / NANOSECONDS);
-        // The last one.
+        // p99 is collected last.
         if (name === 'p99') delays.reset();
       },
     });
   }
 
-  /** The worst delay since the last call. */
+  /** Returns the longest delay since the previous call. */
   takeWorst(): Delay {
     const { worst } = this;
     this.worst = NONE;

@@ -1,19 +1,19 @@
 /**
- * A histogram that is cheap to feed: prom-client's own hashes its labels and walks objects for each value, about 1 us, and
- * these are fed once per publish and per callback. This one finds the bucket in a sorted array and adds one.
+ * A low-overhead histogram for values recorded on every publish and callback. It does a binary search and one
+ * increment, whereas prom-client's histogram hashes labels and walks objects for each value.
  */
 import type { MetricObjectWithValues, MetricValueWithName } from 'prom-client';
 
 export class FastHistogram {
-  /** How many values each bucket holds; the last holds what is beyond every bound. */
+  /** The count for each bucket. The last element is the +Inf bucket. */
   private readonly counts: Float64Array;
   private sum = 0;
 
   constructor(
-    /** What the registry knows a metric by. */
+    /** The metric name in the registry. */
     readonly name: string,
     readonly help: string,
-    /** Upper bounds of the buckets, rising. */
+    /** Upper bounds of the buckets, in ascending order. */
     readonly bounds: readonly number[],
   ) {
     this.counts = new Float64Array(bounds.length + 1);
@@ -32,7 +32,7 @@ export class FastHistogram {
     this.sum += value;
   }
 
-  /** Called by the registry when somebody scrapes. */
+  /** Called by the registry on each scrape. */
   async get(): Promise<
     Omit<MetricObjectWithValues<MetricValueWithName<string>>, 'collect' | 'type'> & { type: string }
   > {

@@ -1,22 +1,23 @@
 /**
- * Where log lines go: a file descriptor, written synchronously so that none is lost at an exit. It may be a full disk, a reader that
- * has gone or one that does not read: then lines wait in a small buffer or are dropped and counted, and the node goes on.
+ * Writes log lines to a file descriptor synchronously, so that none are lost on exit. If the disk is full or the reader
+ * is slow or gone, lines are buffered up to a limit or dropped and counted. Logging never stops the node.
  */
 import { constants, openSync, writeSync } from 'node:fs';
 import { isatty } from 'node:tty';
 
-/** What waits for a reader that is slow; beyond it lines are dropped. */
+/** Maximum bytes buffered for a slow reader. Further lines are dropped. */
 const MAX_WAITING_BYTES = 1024 * 1024;
-/** How often a reader that is slow is tried again when no further line comes. */
+/** Interval between write retries while the reader is slow. */
 const AGAIN_MS = 50;
-/** How long the end of the process waits for it. */
+/** How long process exit waits for the buffer to drain. */
 const LAST_MS = 500;
 
 const NEWLINE = Buffer.from('\n');
 
 /**
- * Standard output. Node.js lets writes to a terminal wait for it, and one that is stopped (Ctrl-S) or shown to nobody would stop the
- * node. So a terminal is opened once more, which Linux allows: what is set for that descriptor holds for no other program there.
+ * Returns the descriptor for standard output. Node.js writes to a terminal in blocking mode, so a paused (Ctrl-S) or
+ * detached terminal would block the node. On Linux the terminal is reopened in non-blocking mode, which does not affect
+ * other programs that use it.
  */
 function openOutput(): number {
   if (!isatty(1)) return 1;
@@ -34,17 +35,17 @@ function writeOut(bytes: Uint8Array): number {
   return writeSync(standardOutput, bytes);
 }
 
-/** Writes bytes and returns how many were taken; throws what the operating system says. */
+/** Writes bytes and returns the number written. Throws the system error on failure. */
 export type Write = (bytes: Uint8Array) => number;
 
 export interface OutputEvents {
-  /** So many lines were dropped just now, because of this (a code such as ENOSPC). */
+  /** Called when lines are dropped. `why` is an error code such as ENOSPC. */
   dropped(lines: number, why: string): void;
-  /** Lines are taken again after so many were dropped. */
+  /** Called when writing succeeds again, with the total number of lines dropped. */
   recovered(lines: number, why: string): void;
 }
 
-/** Those that have something left for the end of the process. */
+/** Destinations with buffered lines to flush on exit. */
 const unfinished = new Set<LogDestination>();
 process.on('exit', () => {
   for (const output of unfinished) output.finish();
@@ -53,7 +54,7 @@ process.on('exit', () => {
 export class LogDestination {
   private waiting: Uint8Array[] = [];
   private bytes = 0;
-  /** The first that waits is the rest of a line. */
+  /** True if the first buffer is the remainder of a partially written line. */
   private midLine = false;
   private lost = 0;
   private why = '';
@@ -64,7 +65,7 @@ export class LogDestination {
     private readonly take: Write = writeOut,
   ) {}
 
-  /** One line, with its line break. Never throws. */
+  /** Writes one line, which must include its line break. Never throws. */
   write(line: string): void {
     const bytes = Buffer.from(line);
     if (this.bytes + bytes.length > MAX_WAITING_BYTES) return this.drop(1, 'EAGAIN');
@@ -73,7 +74,7 @@ export class LogDestination {
     if (this.timer === null) this.flush();
   }
 
-  /** Tries for a short time to get rid of what waits, without giving up the thread. */
+  /** Blocks for a limited time while it tries to flush the buffer. */
   finish(): void {
     const until = performance.now() + LAST_MS;
     const still = new Int32Array(new SharedArrayBuffer(4));
@@ -96,7 +97,7 @@ export class LogDestination {
     this.events.recovered(lost, this.why);
   }
 
-  /** False when some of it has to wait. */
+  /** Returns false if some data remains buffered. */
   private writeAll(): boolean {
     try {
       for (let first = this.waiting[0]; first !== undefined; first = this.waiting[0]) {
@@ -111,7 +112,7 @@ export class LogDestination {
       const { code = 'unknown' } = error as NodeJS.ErrnoException;
       if (code === 'EAGAIN') return false;
       const lines = this.waiting.filter((bytes) => bytes !== NEWLINE).length;
-      // What is written next must not continue a line that was cut.
+      // Terminate a partially written line, so that the next line does not continue it.
       this.waiting = this.midLine ? [NEWLINE] : [];
       this.bytes = this.midLine ? 1 : 0;
       this.drop(lines, code);

@@ -1,4 +1,4 @@
-/** Structured logs: pino behind the core's Log port. JSON lines for machines, pino-pretty for people; both to standard output. */
+/** Implements the core's Log port with pino. Writes JSON lines or pretty-printed text to standard output. */
 import { pino } from 'pino';
 import { prettyFactory } from 'pino-pretty';
 import type { Config } from '../config/schema.js';
@@ -7,7 +7,7 @@ import { escapeControlChars } from './escape-control-chars.js';
 import { LogDestination } from './log-destination.js';
 
 export interface NodeLog extends Log {
-  /** Takes over level and format while running: the configuration's `logging` is live. */
+  /** Applies a new level and format when the `logging` settings are reloaded. */
   change(logging: Logging): void;
 }
 export type Logging = Config['logging'];
@@ -45,8 +45,8 @@ function prettyFormatter(): (line: string) => string {
 }
 
 /**
- * Creates the log of a process; `fields` stand on every line. Lines are written synchronously: none is lost at an exit. Those that
- * standard output does not take are dropped and counted, and a line says so once it works again (log-destination.ts).
+ * Creates the process log. `fields` are added to every line. Lines that cannot be written are dropped and counted, and
+ * a warning reports them when writing succeeds again (log-destination.ts).
  */
 export function createLog(
   logging: Logging,

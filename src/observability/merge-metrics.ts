@@ -1,12 +1,12 @@
-/** Several nodes' metrics in one text of Prometheus' format: each series gets the label `node`, so that none hides another one. */
+/** Merges the Prometheus output of several nodes, adding a `node` label to each series to keep them distinct. */
 
 interface Family {
-  /** Its HELP and TYPE lines, once. */
+  /** The HELP and TYPE lines, without duplicates. */
   readonly head: string[];
   readonly series: string[];
 }
 
-/** `texts`: each node's id and what it shows, in the text format 0.0.4. */
+/** `texts` holds each node's ID and its metrics in text format 0.0.4. */
 export function mergeMetrics(texts: readonly (readonly [nodeId: string, text: string])[]): string {
   const families = new Map<string, Family>();
   for (const [nodeId, text] of [...texts].sort(([a], [b]) => (a < b ? -1 : 1))) {
@@ -25,7 +25,7 @@ export function mergeMetrics(texts: readonly (readonly [nodeId: string, text: st
   return [...families.values()].flatMap(({ head, series }) => [...head, ...series, '']).join('\n');
 }
 
-/** `name{a="b"} 1` and `name 1`, with one label more. */
+/** Adds a label to a sample of the form `name{a="b"} 1` or `name 1`. */
 function labelled(line: string, label: string): string {
   const name = /^[^\s{]+/.exec(line)?.[0] ?? '';
   const rest = line.slice(name.length);

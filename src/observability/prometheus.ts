@@ -1,6 +1,6 @@
 /**
- * Turns the table core/metrics.ts into Prometheus metrics (prom-client) and takes the numbers that the Meter port brings.
- * Counting is a map update, because it is done per message; prom-client sees the sums when somebody scrapes.
+ * Implements the Meter port with prom-client, for the metrics declared in core/metrics.ts. Counters are updated for
+ * every message, so they are plain maps that are copied to prom-client on each scrape.
  */
 import { Counter, collectDefaultMetrics, Gauge, type Metric, Registry } from 'prom-client';
 import { DROPS } from '../core/drop-reasons.js';
@@ -10,12 +10,12 @@ import { ERRORS } from '../errors.js';
 import { EventLoopMonitor } from './event-loop-lag.js';
 import { FastHistogram } from './histogram.js';
 
-/** Label values of one metric beyond this are counted under "other": a hostile name must not fill the memory. */
+/** Further label values of a metric are counted as "other", so that untrusted names cannot exhaust memory. */
 const MAX_LABEL_VALUES = 1000;
 
 /**
- * What is shown with 0 before it happens for the first time. To Prometheus a counter that begins with 200 has not risen: the first burst of
- * a fault would be on no graph, and raise no alert.
+ * Label values that are exported as 0 from the start. Prometheus sees no increase in a series that first appears with a
+ * nonzero value, so the first burst of errors would otherwise trigger no alert.
  */
 const SHOWN_BEFORE: Partial<Readonly<Record<string, readonly string[]>>> = {
   drops_total: Object.keys(DROPS),
@@ -26,39 +26,41 @@ const SHOWN_BEFORE: Partial<Readonly<Record<string, readonly string[]>>> = {
   webhook_requests_total: ['failed', 'given_up'],
 };
 
-/** A reading of a gauge: one number, or one per label value. */
+/** A gauge value: one number, or one number per label value. */
 export type Reading = number | ReadonlyMap<string, number>;
 
 export interface Metrics extends Meter {
-  /** Sets where a gauge's value comes from; it is read at each scrape. */
+  /** Registers a gauge whose value is read on each scrape. */
   gauge(name: GaugeName, read: () => Reading): void;
-  /** What a counter has come to, by label; under the empty one where it has none. */
+  /** Returns a counter's totals by label value. A counter without a label uses the key ''. */
   sums(name: CounterName): ReadonlyMap<string, number>;
-  /** Everything in Prometheus' text format. */
+  /** Returns all metrics in the Prometheus text format. */
   text(): Promise<string>;
   readonly contentType: string;
   readonly loop: Pick<EventLoopMonitor, 'takeWorst' | 'stop'>;
 }
 
-/** prom-client's timer for the event loop's delay cannot be left out; event-loop-lag.ts has another one. */
+/**
+ * prom-client's event loop timer cannot be disabled, so it gets the longest interval. event-loop-lag.ts replaces it.
+ */
 const NEVER_MS = 2 ** 31 - 1;
 
 const ROWS: Readonly<Record<string, MetricRow>> = METRICS;
 
 /**
- * Of the process, the same for all of its nodes. prom-client watches the garbage collector for as long as the process lives, and with the
- * watch it would keep the registry, and so the node, of everybody who asks for these metrics.
+ * Process metrics, shared by all nodes in the process. prom-client's GC observer is never removed, so registering it
+ * per node would keep each node's registry, and the node itself, from being garbage-collected.
  */
 const ofProcess = new Registry();
 
 function registerProcess(registry: Registry): void {
   if (ofProcess.getMetricsAsArray().length === 0) {
     collectDefaultMetrics({ register: ofProcess, eventLoopMonitoringPrecision: NEVER_MS });
-    // Gauges under names of counters, which Prometheus' own check refuses; what they count has names of its own beside them.
+    // These gauges have counter names, which promtool rejects. The same values are exported under other names.
     for (const kind of ['handles', 'requests', 'resources'])
       ofProcess.removeSingleMetric(`nodejs_active_${kind}_total`);
   }
-  // The type is that of what `getMetricsAsJSON` gives.
+  // prom-client declares the wrong return type for getMetricsAsArray.
   for (const metric of ofProcess.getMetricsAsArray()) registry.registerMetric(metric as unknown as Metric);
 }
 
@@ -102,7 +104,7 @@ export function createMetrics(): Metrics {
   };
 }
 
-/** Registers a counter and returns the sums by label value that it shows. */
+/** Registers a counter and returns the map of totals by label value that backs it. */
 function counter(registry: Registry, name: string): Map<string, number> {
   const sums = new Map<string, number>(ROWS[name].label ? [] : [['', 0]]);
   new Counter({
@@ -119,7 +121,7 @@ function counter(registry: Registry, name: string): Map<string, number> {
 function histogram(registry: Registry, name: string): FastHistogram {
   const { help, buckets = [] } = ROWS[name];
   const made = new FastHistogram(`lumesh_${name}`, help, buckets);
-  // The registry asks a metric for its name and its values, and for nothing else.
+  // The registry uses only a metric's `name` and `get()`.
   registry.registerMetric(made as unknown as Metric);
   return made;
 }

@@ -1,7 +1,7 @@
 /**
- * Publishes as OpenTelemetry spans, for callers that are traced themselves (W3C Trace Context). They are made when the counts are there, of
- * the way that the router has written down, so nodes tell each other nothing for it. What becomes of spans is the business of the SDK
- * that the process was started with; without one they are nothing.
+ * Records publishes as OpenTelemetry spans if the caller sends a W3C Trace Context. The spans are built from the
+ * router's trace when the publish completes, so tracing adds no traffic between nodes. They are exported by the SDK
+ * that the process was started with, and discarded if there is none.
  */
 import {
   type Attributes,
@@ -18,11 +18,11 @@ import {
 import type { PublishResult, TraceStep } from '../core/message.js';
 import { version } from '../runtime/version.js';
 
-/** Version 00, or a later one, which may have more behind it. */
+/** Matches version 00, or a later version, which may have additional fields. */
 const TRACEPARENT = /^(?:00|(?!00|ff)[0-9a-f]{2}(?=.{53}(?:-|$)))-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})/;
 const LENGTH = 55;
 
-/** The caller's span; null where there is none, or nobody keeps it. */
+/** Returns the context of the caller's span, or null if `traceparent` is invalid or not sampled. */
 export function callerOf(traceparent: string): Context | null {
   const [, traceId = '', spanId = '', flags = ''] = TRACEPARENT.exec(traceparent) ?? [];
   const traceFlags = Number.parseInt(flags, 16) & TraceFlags.SAMPLED;
@@ -48,10 +48,12 @@ function markFailed(span: Span, { type, message }: SpanFailure): void {
   span.setStatus({ code: SpanStatusCode.ERROR, message });
 }
 
-/** One publish, from now until its counts are there. */
+/** Traces one publish from its start until its delivery counts are known. */
 export class PublishSpan {
   private readonly tracer: Tracer = trace.getTracer('lumesh', version);
-  /** Milliseconds since 1970. What comes after is counted from there: the time of day may be set meanwhile. */
+  /**
+   * Start time in Unix milliseconds. Later times are monotonic offsets from it, because the wall clock can be adjusted.
+   */
   private readonly began = Date.now();
   private readonly since = performance.now();
 
@@ -60,12 +62,12 @@ export class PublishSpan {
     private readonly published: Published,
   ) {}
 
-  /** `steps`: the way that it took. */
+  /** Records the completed publish, with a child span for each lookup and delivery in `steps`. */
   counted(steps: readonly TraceStep[], { success, fail, unconfirmed, problem }: PublishResult): void {
     let failure: SpanFailure | undefined;
     if (problem !== undefined) failure = { type: 'not_stored', message: problem };
     else if (unconfirmed.length > 0)
-      failure = { type: 'unconfirmed', message: `no answer from ${unconfirmed.join(', ')}` };
+      failure = { type: 'unconfirmed', message: `no response from ${unconfirmed.join(', ')}` };
     const own = this.tell({ 'lumesh.success': success, 'lumesh.fail': fail }, failure);
     const sent = new Map<string | null, number>();
     for (const { ms, what, node, success, fail } of steps) {
@@ -86,7 +88,7 @@ export class PublishSpan {
     this.tell({}, { type: 'refused', message: why });
   }
 
-  /** The whole of it; returns what its parts belong to. */
+  /** Records the span of the whole publish and returns the parent context for its child spans. */
   private tell(counts: Attributes, failure: SpanFailure | undefined): Context {
     const attributes = {
       'messaging.system': 'lumesh',

@@ -1,6 +1,7 @@
 /**
- * Opening a link from the other side: a control stream that greets, is challenged and proves, and a data stream that joins
- * it. Whoever fails is refused with the reason, which both sides log; who we are is in none.
+ * The listener side of the link handshake. The control stream sends a greeting, receives a challenge and sends a proof,
+ * and then a data stream joins it. A rejected dialer receives the reason, which never reveals this node's identity.
+ * Both sides log it.
  */
 import { randomInt } from 'node:crypto';
 import { status as Status } from '@grpc/grpc-js';
@@ -27,25 +28,25 @@ import type { LinkLimits } from './options.js';
 
 export interface ArrivalOutcome {
   opened(peer: string, lanes: Lanes, remotes: readonly string[]): void;
-  /** `peer` is the node id that it gave, '' when it gave none. */
+  /** `peer` is the node ID that the dialer claimed, or '' if it sent none. */
   denied(remote: string, peer: string, why: string): void;
 }
 
 interface Half {
   readonly control: Lane;
   readonly remote: string;
-  /** What was said so far; our name is in it once it has been told. */
+  /** The handshake so far. It includes this node's ID only after the dialer has authenticated. */
   said: Transcript;
-  /** Those that were in force at the greeting. */
+  /** The keys that were current when the greeting arrived. */
   readonly keys: Keys;
-  /** The one that the dialer knows, once it has proved that. */
+  /** The key that the dialer has proved it knows, or null before the proof. */
   key: Uint8Array | null;
 }
 
-const NO_PEER = refusal('does not speak as a peer does');
+const NO_PEER = refusal('sent an invalid peer handshake');
 
 export class LinkAcceptor {
-  /** Control streams that have greeted and are not open yet, by the link's number. */
+  /** Control streams that have sent a greeting but have no data stream yet, by link number. */
   private readonly halves = new Map<number, Half>();
   private readonly names = new ChannelInterner();
 
@@ -55,7 +56,10 @@ export class LinkAcceptor {
     private readonly outcome: ArrivalOutcome,
   ) {}
 
-  /** A new stream; it has until the listener's time bound to come to something. With a `problem` it comes to nothing. */
+  /**
+   * Starts the handshake on a new stream, or rejects it if `problem` is set. The listener enforces the handshake
+   * timeout.
+   */
   arrived(lane: 'control' | 'data', stream: GrpcStream, remote: string, problem: string | null): void {
     if (problem !== null) {
       this.deny(stream, remote, '', refusal(problem));
@@ -102,7 +106,7 @@ export class LinkAcceptor {
       return null;
     }
     const nonce = newNonce();
-    // Not to be guessed: a join names it.
+    // The link number must be unpredictable, because a join frame refers to it.
     const link = randomInt(1, 2 ** 47);
     const said: Transcript = {
       cluster: this.self.clusterName,
@@ -134,7 +138,7 @@ export class LinkAcceptor {
     const half = this.halves.get(join.link);
     const key = half?.key ?? null;
     if (half === undefined || key === null || !proves(join.proof, key, 'dialer data', half.said)) {
-      this.deny(stream, remote, half?.said.dialer ?? '', refusal('joins a link that it did not open'));
+      this.deny(stream, remote, half?.said.dialer ?? '', refusal('tried to join a link that it did not open'));
       return;
     }
     this.halves.delete(join.link);

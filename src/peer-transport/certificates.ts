@@ -1,7 +1,7 @@
 /**
- * The certificates of mutual TLS between peers: read from their files, checked, and read again when they change. The
- * authority in `ca` is the mesh's own; whoever has a certificate of it is a peer, from whatever address it comes (the
- * addresses of containers change, so host names are not compared).
+ * Loads, validates and reloads the certificates for mutual TLS between peers. `ca` is the cluster's own certificate
+ * authority, and any certificate that it issued is accepted. Host names are not verified, because container addresses
+ * change.
  */
 import { readFileSync } from 'node:fs';
 import type { SecureContext } from 'node:tls';
@@ -10,7 +10,7 @@ import { MeshError } from '../errors.js';
 import { secureContextOf } from '../net/tls.js';
 import type { TlsFiles } from './options.js';
 
-/** What node:tls wants to know. */
+/** The PEM contents, as options for node:tls. */
 export interface Pem {
   readonly cert: Buffer;
   readonly key: Buffer;
@@ -24,7 +24,7 @@ export class Certificates {
   private currentContext: SecureContext;
   private readonly changed = new Set<(pem: Pem) => void>();
 
-  /** Throws MeshError naming the file when one cannot be read or used. */
+  /** Throws a MeshError that names the file if one is unreadable or invalid. */
   constructor(
     private readonly files: TlsFiles,
     private readonly log: Log,
@@ -45,7 +45,7 @@ export class Certificates {
     this.changed.add(fn);
   }
 
-  /** Takes over changed files; files that do not fit leave the old ones in force, with a line in the log. */
+  /** Reloads the files if they changed. If they are invalid, logs an error and keeps the current certificates. */
   reload(): void {
     try {
       const pem = read(this.files);
@@ -53,7 +53,7 @@ export class Certificates {
       this.currentContext = contextOf(pem, this.files);
       this.currentPem = pem;
     } catch (error) {
-      this.log.error('peer certificates not taken over, the old ones stay in force', {
+      this.log.error('cannot reload peer certificates; keeping the current ones', {
         event: 'certificate_refused',
         error: (error as Error).message,
       });
@@ -64,13 +64,13 @@ export class Certificates {
   }
 }
 
-/** Null when no TLS is wanted. Throws MeshError when only some of the files are named. */
+/** Returns null if TLS is disabled. Throws a MeshError if only some of the files are configured. */
 export function loadCertificates(files: TlsFiles, log: Log): Certificates | null {
   const named = PARTS.filter((part) => files[part] !== '');
   if (named.length === 0) return null;
   const missing = PARTS.filter((part) => files[part] === '').map((part) => `cluster.tls.${part}`);
   if (missing.length > 0) {
-    throw new MeshError('invalid_argument', `mutual TLS needs three files; set ${missing.join(' and ')}, too`);
+    throw new MeshError('invalid_argument', `mutual TLS requires a certificate, a key and a CA; set ${missing.join(' and ')}`);
   }
   return new Certificates(files, log);
 }

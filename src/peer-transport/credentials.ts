@@ -1,6 +1,10 @@
 /**
- * What grpc-js calls channel credentials, ours: TCP as it is, or mutual TLS. It also remembers the socket, so that a stalled
- * connection can be cut, and the TLS error, so that a wrong certificate is told from a network that does not answer.
+ * Channel credentials for plain TCP or mutual TLS that expose the underlying sockets. The dialer needs the sockets to
+ * abort a stalled connection, and the TLS error to distinguish a bad certificate from a network failure.
+ *
+ * This is the only file of the peer transport that uses grpc-js's internal credentials interface, which the public
+ * credentials cannot replace: they offer no access to the socket. The grpc-js version is pinned, and
+ * test/peer-transport/grpc-internals.test.ts checks the interface.
  */
 import type { Socket } from 'node:net';
 import { connect, type SecureContext } from 'node:tls';
@@ -8,14 +12,14 @@ import { CallCredentials, ChannelCredentials, type ChannelOptions, type experime
 import { messageOf } from '../errors.js';
 import { FullDuplex } from './full-duplex.js';
 
-/** Errors of a connection that have nothing to do with certificates. */
+/** Network error codes, which do not indicate a certificate problem. */
 const NETWORK = /^(E(CONN|PIPE|TIMEDOUT|HOST|NET|ADDR|AI_)|ENOTFOUND)/;
 
 export class DialCredentials extends ChannelCredentials {
   readonly sockets: Socket[] = [];
-  /** What HTTP/2 has of them, in the order in which they were opened. */
+  /** The streams given to HTTP/2, in the order in which the connections were opened. */
   private readonly duplexes: FullDuplex[] = [];
-  /** Why TLS did not come about, in words; null as long as it did or was not tried. */
+  /** The reason that TLS failed, or null if it has not failed. */
   tlsProblem: string | null = null;
 
   private isCut = false;
@@ -24,13 +28,16 @@ export class DialCredentials extends ChannelCredentials {
     super();
   }
 
-  /** Cuts the connections, also one that is still on its way. */
+  /** Destroys all connections, including any that is still being established. */
   cut(): void {
     this.isCut = true;
     for (const socket of this.sockets) socket.destroy();
   }
 
-  /** Calls `sent` when the kernel has what was written to that connection; grpc-js keeps what is said before there is one. */
+  /**
+   * Calls `sent` when the kernel has accepted the data written to a connection. Before the connection exists, grpc-js
+   * buffers the data and `sent` is called immediately.
+   */
   whenSent(connection: number, sent: () => void): void {
     const duplex = this.duplexes[connection];
     if (duplex === undefined) sent();
@@ -69,7 +76,7 @@ export class DialCredentials extends ChannelCredentials {
   private opened(socket: Socket, secure: boolean): experimental.SecureConnectResult {
     const duplex = new FullDuplex(socket);
     this.duplexes.push(duplex);
-    // grpc-js asks no more of it than a stream has.
+    // grpc-js uses only the stream methods of the socket.
     return { socket: duplex as unknown as Socket, secure };
   }
 
@@ -80,11 +87,12 @@ export class DialCredentials extends ChannelCredentials {
         secureContext,
         ALPNProtocols: ['h2'],
         rejectUnauthorized: true,
-        // The authority is the mesh's own; see certificates.ts.
+        // Host names are not verified; see certificates.ts.
         checkServerIdentity: () => undefined,
       });
       secured.once('secureConnect', () => resolve(this.opened(secured, true)));
-      // Stays on: with TLS 1.3 the listener's verdict on our certificate comes after the handshake.
+      // This listener stays attached, because with TLS 1.3 the server can reject the client certificate after the
+      // handshake.
       secured.on('error', (error: NodeJS.ErrnoException) => {
         if (!NETWORK.test(error.code ?? '')) this.tlsProblem = messageOf(error);
         reject(error);

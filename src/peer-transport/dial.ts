@@ -1,6 +1,6 @@
 /**
- * Opening a link from our side: two connections to one address, the handshake on the first, the second joined to it. Ends in
- * an open pair of lanes, or in the reason why not.
+ * The dialer side of the link handshake. It opens two connections to one address, authenticates on the first, and joins
+ * the second to it. The result is a pair of open lanes or an error.
  */
 import { Client, status as Status } from '@grpc/grpc-js';
 import type { LinkEnd } from '../core/ports.js';
@@ -27,20 +27,20 @@ import type { Carrier, Lanes } from './link.js';
 import { grpcOptions, type LinkLimits } from './options.js';
 
 export const PATHS = { control: '/lumesh.peer.Peer/Control', data: '/lumesh.peer.Peer/Data' } as const;
-/** What is not addressed so is nothing that a node dials (a gossiped `unix:/…` least of all). */
+/** Only host:port addresses are dialed. In particular, gossip must not be able to make a node dial `unix:/…`. */
 const ADDRESS = /^(\[[0-9a-fA-F:.%]+\]|[A-Za-z0-9._-]+):[0-9]{1,5}$/;
 
-/** Who we are, for the other side. */
+/** This node's identity in the handshake. */
 export interface Introduction {
   readonly clusterName: string;
   readonly nodeId: string;
-  /** Those in force: read when a link is begun, so that one link is opened with the same ones. */
+  /** The current keys. A handshake reads them once, so that a secret rotation does not affect it. */
   readonly keys: Keys;
 }
 
 export interface DialOutcome {
   opened(peer: string, carrier: Carrier, lanes: Lanes): void;
-  /** `peer` is the node id that the other side proved to be one of the cluster with, '' when it did not come so far. */
+  /** `peer` is the authenticated node ID of the listener, or '' if the handshake failed before that. */
   failed(end: LinkEnd, text: string, peer: string): void;
 }
 
@@ -54,7 +54,7 @@ export class Dial {
   private readonly keys: Keys;
   private readonly timer: NodeJS.Timeout;
   private said: Transcript | null = null;
-  /** The one that the listener knows, once it has proved that. */
+  /** The key that the listener has proved it knows, or null before the proof. */
   private key: Uint8Array | null = null;
   private control: Lane | null = null;
   private data: Lane | null = null;
@@ -70,13 +70,13 @@ export class Dial {
   ) {
     this.keys = self.keys;
     this.credentials = new DialCredentials(certificates?.context ?? null);
-    this.timer = setTimeout(() => this.fail('unreachable', `no answer within ${limits.openMs} ms`), limits.openMs);
+    this.timer = setTimeout(() => this.fail('unreachable', `no response within ${limits.openMs} ms`), limits.openMs);
     this.timer.unref();
     if (ADDRESS.test(address)) this.begin();
-    else setImmediate(() => this.fail('unreachable', 'this is no address of the form host:port'));
+    else setImmediate(() => this.fail('unreachable', 'invalid address; expected host:port'));
   }
 
-  /** Gives up without a word to the outcome. */
+  /** Aborts the dial without calling either outcome callback. */
   cancel(): void {
     this.over = true;
     clearTimeout(this.timer);
@@ -115,7 +115,7 @@ export class Dial {
       for (const frame of readBatch(bytes, 'link', this.names, 4096)) this.heard(frame as LinkFrame);
     } catch (error) {
       if (!(error instanceof MalformedBatch)) throw error;
-      this.fail('unreachable', `what answers there is no peer: ${error.message}`);
+      this.fail('unreachable', `the remote end is not a lumesh peer: ${error.message}`);
     }
   }
 
@@ -124,7 +124,7 @@ export class Dial {
     if (frame.kind === 'challenge' && this.expects === 'challenge') this.challenged(frame);
     else if (frame.kind === 'welcome' && this.expects === 'welcome') this.welcomed(frame);
     else if (frame.kind === 'welcome' && this.expects === 'data welcome') this.joined(frame.proof);
-    else this.fail('unreachable', `the peer sent ${frame.kind} where ${this.expects} was due`);
+    else this.fail('unreachable', `the peer sent ${frame.kind} instead of ${this.expects}`);
   }
 
   private challenged(challenge: LinkFrame & { kind: 'challenge' }): void {
@@ -182,7 +182,7 @@ export class Dial {
     const { tlsProblem } = this.credentials;
     if (end.code === Status.PERMISSION_DENIED) this.fail('denied', end.text);
     else if (tlsProblem !== null) this.fail('denied', `TLS: ${tlsProblem}`);
-    else if (end.code === Status.UNIMPLEMENTED) this.fail('unreachable', 'what answers there is no peer');
+    else if (end.code === Status.UNIMPLEMENTED) this.fail('unreachable', 'the remote end is not a lumesh peer');
     else this.fail(end.text.includes('ECONNREFUSED') ? 'refused' : 'unreachable', reasonOf(end.text));
   }
 
@@ -202,9 +202,9 @@ export class Dial {
   }
 }
 
-/** grpc-js wraps what the operating system said into its own words and the time of day. */
+/** Extracts the system error from a grpc-js message, which adds its own text and a timestamp. */
 function reasonOf(text: string): string {
   return (
-    /Last error: (.*?)(?: \(\d{4}-\d\d-\d\dT|\. Resolution note|$)/s.exec(text)?.[1] || text || 'the connection broke'
+    /Last error: (.*?)(?: \(\d{4}-\d\d-\d\dT|\. Resolution note|$)/s.exec(text)?.[1] || text || 'the connection was lost'
   );
 }

@@ -1,14 +1,17 @@
 /**
- * A connection that is read also while it takes nothing more. HTTP/2 of Node.js stops reading as long as a write waits for the network
- * (a defence against floods of pings). Where both sides have more to say than a slow link carries, each waits for the other to read, for
- * ever. So a write is over at once here, and whoever has much to say asks `whenSent`. It is enough that one of the two sides does so.
+ * A socket wrapper that keeps HTTP/2 reading while writes are blocked. Node.js stops reading from an HTTP/2 connection
+ * while a write is pending, as a defense against ping floods. If both sides send more than a slow link can carry, they
+ * deadlock. This wrapper completes writes immediately, and senders use `whenSent` for backpressure. Only one side needs
+ * it.
  */
 import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 
 type Done = (error?: Error | null) => void;
 
-/** More than the flow control window lets anybody have under way: this is a flood, and its answers wait. */
+/**
+ * More than flow control allows in flight. Beyond this the peer is flooding, so writes wait for the socket to drain.
+ */
 const MOST_BYTES = 16 * 1024 * 1024;
 
 export class FullDuplex extends Duplex {
@@ -22,7 +25,7 @@ export class FullDuplex extends Duplex {
     socket.on('close', () => this.destroy());
   }
 
-  /** Calls `fn` when the kernel has taken what was written; never, when the connection ends before. */
+  /** Calls `fn` when the kernel has accepted the written data. It is not called if the connection closes first. */
   whenSent(fn: () => void): void {
     if (this.socket.writableNeedDrain) this.socket.once('drain', fn);
     else fn();

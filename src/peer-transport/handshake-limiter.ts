@@ -1,14 +1,14 @@
 /**
- * Connections to the peers' port that are not part of an open link yet. Their time, their bytes and their number are bounded, and
- * places go by address: where none is left, the address with the most gives one up. So a crowd from one address keeps no
- * peer of another one out, and in front of a peer at the same address stand only those that came within moments.
+ * Limits the duration, bytes and number of unauthenticated connections to the peer port. When all slots are in use, the
+ * address with the most connections loses one. A flood from one address therefore cannot lock out peers at other
+ * addresses, and a peer at the same address competes only with very recent connections.
  */
 import { isIPv6, type Socket } from 'node:net';
 import { recordDrop } from '../core/drop-reasons.js';
 import type { Log, Meter } from '../core/ports.js';
 import type { LinkLimits } from './options.js';
 
-/** A handshake takes a tenth of this, TLS included. */
+/** About ten times the size of a handshake, including TLS. */
 const OPENING_BYTES = 65_536;
 const LOOK_MS = 100;
 
@@ -20,7 +20,7 @@ interface Opening {
 }
 
 export class HandshakeLimiter {
-  /** By remote address and port, oldest first. */
+  /** Pending connections by remote "ip:port", oldest first. */
   private readonly openings = new Map<string, Opening>();
 
   constructor(
@@ -30,14 +30,14 @@ export class HandshakeLimiter {
   ) {}
 
   arrived(socket: Socket, remote: string): void {
-    // Who had that address before is gone, though nobody may have heard of it yet.
+    // An earlier connection from the same ip:port is closed, even if its close event has not fired yet.
     this.left(remote);
     const watch = this.watch(socket, remote);
     this.openings.set(remote, { socket, remote, place: placeOf(socket.remoteAddress ?? ''), watch });
     if (this.openings.size > this.limits.maxOpening) this.makeRoom(remote);
   }
 
-  /** It is part of an open link now, or gone. */
+  /** Stops tracking a connection that has authenticated or closed. */
   left(remote: string): void {
     clearInterval(this.openings.get(remote)?.watch);
     this.openings.delete(remote);
@@ -47,7 +47,10 @@ export class HandshakeLimiter {
     for (const remote of [...this.openings.keys()]) this.left(remote);
   }
 
-  /** The address with the most gives up its oldest that has not said a word, else its oldest; never the one that has just come. */
+  /**
+   * Closes one connection of the address that has the most: the oldest that has sent nothing, or else the oldest. The
+   * newest connection is spared.
+   */
   private makeRoom(newest: string): void {
     const places = new Map<string, Opening[]>();
     for (const opening of this.openings.values()) {
@@ -60,19 +63,19 @@ export class HandshakeLimiter {
     const others = fullest.filter(({ remote }) => remote !== newest);
     const going = others.find(({ socket }) => socket.bytesRead === 0) ?? others[0] ?? fullest[0];
     this.meter.count('drops_total', 1, 'peer_openings');
-    const why = `${this.limits.maxOpening} other connections are being opened, ${fullest.length - 1} of them from its address`;
+    const why = `too many pending handshakes (limit ${this.limits.maxOpening}); ${fullest.length - 1} others are from the same address`;
     this.log.warn('peer refused', { event: 'limit', reason: 'peer_openings', remote: going.remote, why });
     this.left(going.remote);
     going.socket.destroy();
   }
 
-  /** gRPC would gather a whole message for a stranger before anybody looks at it, so both its time and its bytes are bounded. */
+  /** Enforces the time and byte limits. gRPC would otherwise buffer a whole message from an unauthenticated client. */
   private watch(socket: Socket, remote: string): NodeJS.Timeout {
     const { openMs } = this.limits;
     const until = performance.now() + openMs;
     const look = () => {
       let why: string | null = null;
-      if (socket.bytesRead > OPENING_BYTES) why = `${socket.bytesRead} bytes without being authenticated`;
+      if (socket.bytesRead > OPENING_BYTES) why = `sent ${socket.bytesRead} bytes without authenticating`;
       else if (performance.now() >= until) why = `not authenticated within ${openMs} ms`;
       if (why === null) return;
       recordDrop(this, 'peer_silent', { address: remote, why });
@@ -82,7 +85,10 @@ export class HandshakeLimiter {
   }
 }
 
-/** Who shares places: an IPv4 address, or the /64 of an IPv6 address, all of which one host may have (RFC 4291, 2.5.1). */
+/**
+ * Returns the key by which connections are grouped: an IPv4 address, or the /64 prefix of an IPv6 address, because one
+ * host can own a whole /64 (RFC 4291, section 2.5.1).
+ */
 export function placeOf(address: string): string {
   const mapped = /^::ffff:([0-9.]+)$/i.exec(address);
   if (mapped !== null) return mapped[1];

@@ -1,26 +1,28 @@
 /**
- * What the nodes of a cluster prove to know: keys made of its secrets, slowly. Who only pretends to listen gets a proof of the
- * dialer, and may try secrets on it for as long as it likes; so each try has to cost what scrypt costs.
+ * Derives handshake keys from the cluster secrets with scrypt. An attacker who poses as a listener receives a dialer's
+ * proof and can test guesses against it offline, so each guess must be expensive.
  */
 import { createHash, scrypt } from 'node:crypto';
 import { promisify } from 'node:util';
 
-/** The key of the secret in force, then that of the one before it while a secret is being changed. */
+/** The key of the current secret, followed during a rotation by the key of the previous secret. */
 export type Keys = readonly [Buffer, ...Buffer[]];
 
-/** More are taken from nobody. */
+/** Maximum number of proofs accepted from a peer. */
 export const MAX_KEYS = 2;
 
-/** RFC 7914: 32 MB and some 70 ms for each, once per process. */
+/** scrypt parameters (RFC 7914). Each derivation uses 32 MB. */
 const COST = { N: 2 ** 15, r: 8, p: 1, maxmem: 64 * 1024 * 1024 };
 const KEY_BYTES = 32;
 const derive = promisify<string, string, number, object, Buffer>(scrypt);
 
-/** Keys that were made in this process, by what they were made of: nodes of one process often share a secret. */
+/** Caches derived keys by a hash of their inputs, because nodes in one process often share a secret. */
 const made = new Map<string, Promise<Buffer>>();
 const MAX_MADE = 16;
 
-/** The keys of a cluster's secrets, the one in force first; empty ones beside it are left out. An empty secret keeps nobody out. */
+/**
+ * Returns the keys for the current secret and, if set, the previous one. An empty secret provides no authentication.
+ */
 export async function deriveKeys(cluster: string, secret: string, previous = ''): Promise<Keys> {
   const own = await keyOf(cluster, secret);
   return previous === '' || previous === secret ? [own] : [own, await keyOf(cluster, previous)];

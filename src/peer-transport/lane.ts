@@ -1,7 +1,7 @@
 /**
- * One direction pair of a link: a gRPC stream with batches going both ways. Frames that are sent are encoded at once and wait
- * as bytes; one batch is given to the stream at a time, so what gathers while it is being written becomes the next, and
- * batches grow with the load by themselves.
+ * One lane of a link: a bidirectional gRPC stream of batches. Outgoing frames are encoded immediately and queued as
+ * bytes. Only one batch is written at a time, and frames queued in the meantime form the next one, so batches grow with
+ * the load.
  */
 import type { Duplex } from 'node:stream';
 import { status as Status } from '@grpc/grpc-js';
@@ -9,10 +9,10 @@ import { BatchWriter } from '../wire/batch.js';
 import type { WireFrame } from '../wire/frame-registry.js';
 import type { LinkLimits } from './options.js';
 
-/** What a gRPC stream is on both sides: Buffers in, Buffers out. */
+/** A client or server gRPC stream of Buffers. */
 export type GrpcStream = Duplex;
 
-/** How a stream ended: gRPC's status, OK when the other side ended it itself. */
+/** The gRPC status that ended a stream. The code is OK if the peer ended it normally. */
 export interface StreamEnd {
   readonly code: number;
   readonly text: string;
@@ -20,36 +20,36 @@ export interface StreamEnd {
 
 export interface LaneEvents {
   batch(bytes: Buffer): void;
-  /** A batch of so many bytes is given to the connection. */
+  /** Called with the size of each batch that is written to the connection. */
   sent(bytes: number): void;
   drained(): void;
-  /** Once, after everything that arrived. */
+  /** Called once, after all received batches. */
   ended(end: StreamEnd): void;
 }
 
 export class Lane {
-  /** Whoever drives the lane at the moment: the handshake first, the link afterwards. */
+  /** The current event handlers: first those of the handshake, then those of the link. */
   events: LaneEvents;
   private readonly stream: GrpcStream;
   private readonly writer: BatchWriter;
   private readonly highWater: number;
-  /** Size of the batch that the stream is writing, 0 when it is idle. */
+  /** Size of the batch being written, or 0 if the stream is idle. */
   private writing = 0;
   private full = false;
   private finishing = false;
-  /** The other side will send nothing more; it may still read. */
+  /** True if the peer has finished sending. It may still be reading. */
   private ended = false;
-  /** Nothing more can be written. */
+  /** True if the stream is no longer writable. */
   private dead = false;
   private paused = false;
-  /** How the stream ended while what had arrived was still waiting in it. */
+  /** The stream's end status, deferred until its buffered input has been read. */
   private lateEnd: StreamEnd | null = null;
 
   constructor(
     stream: GrpcStream,
     limits: LinkLimits,
     events: LaneEvents,
-    /** Waits until the kernel has a batch that the stream has taken, where that is not the same. */
+    /** Waits until the kernel has accepted a batch, for streams whose write callback fires earlier. */
     private readonly whenSent = (sent: () => void): void => sent(),
   ) {
     this.events = events;
@@ -59,22 +59,25 @@ export class Lane {
     stream.on('data', (bytes: Buffer) => {
       if (!this.ended) this.events.batch(bytes);
     });
-    // A client stream tells its end by 'status', a server stream by 'end' (half-closed) or 'cancelled' (gone).
+    // A client stream ends with 'status'. A server stream ends with 'end' (half-closed) or 'cancelled' (disconnected).
     stream.on('status', (end: { code: number; details: string }) => this.die(end.code, end.details));
     stream.on('cancelled', () => this.die(Status.CANCELLED, 'the connection was lost'));
     stream.on('end', () => {
       if (!('cancel' in stream)) this.end(Status.OK, '');
     });
-    // Told by status or cancelled as well; without a listener it would end the process.
+    // 'status' or 'cancelled' also reports the error. Without this listener it would crash the process.
     stream.on('error', () => {});
   }
 
-  /** Bytes encoded and not yet taken by the connection. */
+  /** Bytes that are encoded but not yet accepted by the connection. */
   get queuedBytes(): number {
     return this.writer.bytes + this.writing;
   }
 
-  /** Takes frames for sending, in order. `refused` is called with each that is over the frame bound. False: wait for `drained`. */
+  /**
+   * Queues frames in order, and calls `refused` for each one that exceeds the size limit. Returns false if the caller
+   * should wait for `drained`.
+   */
   send(frames: readonly WireFrame[], refused: (frame: WireFrame) => void): boolean {
     if (this.dead || this.finishing) return false;
     for (const frame of frames) if (!this.writer.add(frame)) refused(frame);
@@ -83,7 +86,7 @@ export class Lane {
     return !this.full;
   }
 
-  /** Sends one of the links' own frames as a batch of its own. */
+  /** Sends a handshake or closing frame in its own batch. */
   say(frame: WireFrame): void {
     if (this.dead || this.finishing) return;
     this.writer.cut();
@@ -92,7 +95,7 @@ export class Lane {
     this.pump();
   }
 
-  /** Says goodbye and ends this direction once everything before it is written. */
+  /** Sends a closing frame and ends the outgoing direction after all queued data is written. */
   finish(reason: string): void {
     if (this.finishing) return;
     this.say({ kind: 'closing', reason });
@@ -100,7 +103,7 @@ export class Lane {
     this.pump();
   }
 
-  /** What arrives waits in the stream, and soon at the other side, until `resume`. */
+  /** Stops reading until `resume`. Flow control then applies backpressure to the peer. */
   pause(): void {
     if (this.paused) return;
     this.paused = true;
@@ -114,7 +117,7 @@ export class Lane {
     else this.finishReading(this.lateEnd);
   }
 
-  /** Each read is told as data, which may pause the lane again. */
+  /** Reads the buffered input before reporting the end. Each read emits 'data', which may pause the lane again. */
   private finishReading(end: StreamEnd): void {
     while (!this.paused && this.stream.read() !== null);
     if (this.paused) this.lateEnd = end;

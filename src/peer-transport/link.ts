@@ -1,6 +1,6 @@
 /**
- * An open, authenticated link: frames in and out on two lanes, and its end. How it came to be is in dial.ts and accept.ts,
- * which both hand their lanes over to a Link.
+ * An open, authenticated link, which carries frames on two lanes until it closes. dial.ts and accept.ts perform the
+ * handshake and then pass their lanes to a Link.
  */
 import { status as Status } from '@grpc/grpc-js';
 import type { Frame } from '../core/frames/index.js';
@@ -17,50 +17,50 @@ export interface Lanes {
   readonly data: Lane;
 }
 
-/** What a link tells of itself. */
+/** The events that a link reports to its transport. */
 export interface LinkOwner {
   received(link: LinkId, lane: LaneName, frames: readonly Frame[]): void;
   drained(link: LinkId, lane: LaneName): void;
-  /** The other side, the network or a broken rule ended it. Not called after close. */
+  /** The peer, a network failure or a protocol violation ended the link. Not called after `close`. */
   closed(link: Link, end: LinkEnd, text: string): void;
-  /** Its sockets are given back; nothing is left. */
+  /** The link has released its sockets. */
   gone(link: Link): void;
   refused(link: Link, frame: WireFrame): void;
 }
 
-/** What carries the lanes, and how to let go of it. */
+/** The connections that carry the lanes. */
 export interface Carrier {
-  /** "ip:port" of the other side. */
+  /** The peer's "ip:port". */
   readonly remote: string;
-  /** Ends the connections politely: what was written still goes out. */
+  /** Closes the connections gracefully, after flushing written data. */
   release(): void;
-  /** Cuts the connections at once. */
+  /** Destroys the connections immediately. */
   sever(): void;
 }
 
 const LANES = ['control', 'data'] as const;
 
-/** Frames that are handed over before the outflow is looked at again: each may go to tens of thousands of clients. */
+/** Frames delivered between checks of the output throttle. Each frame can fan out to tens of thousands of clients. */
 const PORTION = 8;
 const NOTHING: readonly WireFrame[] = [];
 
 export class Link {
   private readonly names = new ChannelInterner();
-  /** Lanes on which the other side said that it closes, or whose stream has ended. */
+  /** Lanes on which the peer has sent a closing frame or whose stream has ended. */
   private readonly over = { control: false, data: false };
   private readonly streamOver = { control: false, data: false };
   private state: 'open' | 'closing' | 'gone' = 'open';
-  /** The other side's reason, once it said that it closes. */
+  /** The reason in the peer's closing frame, if one has arrived. */
   private goodbye: string | null = null;
-  /** Frames of the data lane that wait for the outflow; what comes after them waits in the stream. */
+  /** Data frames held back by the output throttle. Later frames stay in the paused stream. */
   private waiting = NOTHING;
-  /** When the control lane brought something last, and since when the data lane has brought no answer to what it sent. */
+  /** The time of the last control batch received, and of the first data batch sent since one was last received. */
   private controlHeardAt = 0;
   private dataSilentSince: number | null = null;
 
   constructor(
     readonly id: LinkId,
-    /** The other side's name, as it proved to be of our cluster. */
+    /** The peer's authenticated node ID. */
     readonly peer: string,
     readonly carrier: Carrier,
     private readonly lanes: Lanes,
@@ -93,7 +93,7 @@ export class Link {
     return this.lanes[lane].queuedBytes;
   }
 
-  /** Ends the link from this side: what was sent before still goes out, for at most closeMs. */
+  /** Closes the link gracefully. Queued data is flushed for up to closeMs. */
   close(reason: string): void {
     if (this.state !== 'open') return;
     this.finish(reason);
@@ -117,7 +117,7 @@ export class Link {
     } catch (error) {
       if (!(error instanceof MalformedBatch)) throw error;
       this.meter.count('drops_total', 1, 'malformed_batch');
-      this.fail('reset', `the peer sent what no node sends on the ${lane} lane: ${error.message}`);
+      this.fail('reset', `the peer sent an invalid batch on the ${lane} lane: ${error.message}`);
       return;
     }
     const last = frames.at(-1);
@@ -134,7 +134,7 @@ export class Link {
     if (closing) this.laneOver(lane);
   }
 
-  /** As much as the outflow has room for; the lane stands still until the rest is handed over, too. */
+  /** Delivers frames until the output throttle is full, and pauses the lane until the rest are delivered. */
   private handOverByAndBy(frames: readonly WireFrame[]): void {
     let next = 0;
     for (; next < frames.length && !this.outflow.isFull; next += PORTION)
@@ -145,7 +145,7 @@ export class Link {
     this.outflow.whenFree(() => this.handOverByAndBy(this.waiting));
   }
 
-  /** Both lanes must be over before a polite end is one: what the peer sent before it may still be under way on the other. */
+  /** A graceful close waits for both lanes, because earlier frames may still be in flight on the other one. */
   private laneOver(lane: LaneName): void {
     if (this.state !== 'open') return;
     this.over[lane] = true;
@@ -168,16 +168,19 @@ export class Link {
     this.streamOver[lane] = true;
     if (this.state === 'closing') this.goneWhenOver();
     else if (this.goodbye !== null) this.laneOver(lane);
-    else if (end.code === Status.RESOURCE_EXHAUSTED) this.fail('reset', `a batch over the bound: ${end.text}`);
-    else this.fail('reset', this.dataStuck() ?? (end.text || `the ${lane} stream broke`));
+    else if (end.code === Status.RESOURCE_EXHAUSTED) this.fail('reset', `a batch exceeded the size limit: ${end.text}`);
+    else this.fail('reset', this.dataStuck() ?? (end.text || `the ${lane} stream ended unexpectedly`));
   }
 
-  /** The control lane has small packets only: where that one alone works, large ones may be lost without a word. */
+  /**
+   * Returns a hint if only the control lane works. It carries small packets, so this suggests that large ones are being
+   * dropped.
+   */
   private dataStuck(): string | null {
     const now = performance.now();
     const silentMs = now - (this.dataSilentSince ?? now);
     if (silentMs < this.limits.keepaliveMs || now - this.controlHeardAt > this.limits.keepaliveMs) return null;
-    return `small packets pass, but messages have had no answer for ${Math.round(silentMs / 1000)} s: perhaps large packets are lost on the way (MTU)`;
+    return `the control lane works, but the data lane has had no response for ${Math.round(silentMs / 1000)} s; the network may be dropping large packets (MTU)`;
   }
 
   private fail(end: LinkEnd, text: string): void {
@@ -190,7 +193,7 @@ export class Link {
     if (this.state !== 'closing' || !this.streamOver.control || !this.streamOver.data) return;
     this.state = 'gone';
     this.carrier.release();
-    // A connection that does not end by itself after its streams have is cut.
+    // Destroy connections that stay open after their streams have ended.
     setTimeout(() => this.carrier.sever(), this.limits.closeMs).unref();
     this.owner.gone(this);
   }

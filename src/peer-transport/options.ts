@@ -1,8 +1,8 @@
-/** What the links are told when they are made, their limits, and how grpc-js is set up for them. */
+/** Options and limits of the peer transport, and the grpc-js options derived from them. */
 import type { ChannelOptions } from '@grpc/grpc-js';
 import type { OutputThrottle } from '../core/ports.js';
 
-/** PEM files of mutual TLS. All three, or all empty. */
+/** Paths of the PEM files for mutual TLS. Either all three are set or all are empty. */
 export interface TlsFiles {
   readonly cert: string;
   readonly key: string;
@@ -10,21 +10,21 @@ export interface TlsFiles {
 }
 
 export interface LinkLimits {
-  /** Largest frame, sent or received; larger than every payload that a client or back end may publish. */
+  /** Maximum size of a sent or received frame. It must exceed the largest payload that can be published. */
   readonly maxFrameBytes: number;
-  /** A batch is cut before it grows over this; more is waste of nothing but memory at the receiver. */
+  /** Maximum size of a batch of several frames. Larger batches would only use more memory at the receiver. */
   readonly maxBatchBytes: number;
-  /** `send` answers false when so much waits on a lane; `drained` follows when a quarter of it is left. */
+  /** `send` returns false when this many bytes are queued on a lane. `drained` follows when a quarter remains. */
   readonly highWaterBytes: number;
-  /** From the first packet to both lanes authenticated, on either side. */
+  /** Timeout for authenticating both lanes, on either side. */
   readonly openMs: number;
-  /** How long a link that is being closed may take to send what it has. */
+  /** How long a closing link may take to flush its queued data. */
   readonly closeMs: number;
-  /** A connection without a word for so long is pinged, and ended when that stays unanswered for as long again. */
+  /** The interval between keepalive pings, and the timeout for the response. */
   readonly keepaliveMs: number;
-  /** Incoming connections that may be on their way to being authenticated at one time. */
+  /** Maximum number of incoming connections that have not authenticated yet. */
   readonly maxOpening: number;
-  /** Flow control window of the data lane: what may be under way to a peer, at a far one bandwidth times round trip. */
+  /** Flow control window of the data lane. It should cover the bandwidth-delay product to the most distant peer. */
   readonly windowBytes: number;
 }
 
@@ -41,24 +41,27 @@ export const DEFAULT_LIMITS: LinkLimits = {
 
 export interface LinksOptions {
   readonly bind: string;
-  /** 0 takes any free one; `address()` tells which. */
+  /** 0 selects a free port, which `address()` returns. */
   readonly port: number;
   readonly clusterName: string;
   readonly secret: string;
-  /** Accepted, too, and proved with where the other side knows no other: the one before, while a secret is being changed. */
+  /** The previous secret during a rotation. It is used with peers that do not have the current one. */
   readonly previousSecret?: string;
-  /** Name of this node, for the other side's log. */
+  /** This node's ID, which is sent in the handshake. */
   readonly nodeId: string;
   readonly tls: TlsFiles;
   readonly limits?: Partial<LinkLimits>;
-  /** Messages of peers wait for it; without one they never do. */
+  /** Delays messages from peers while client output is backed up. Without it, they are never delayed. */
   readonly outflow?: OutputThrottle;
 }
 
-/** What a batch's frames cost beside themselves, so that the largest frame still fits gRPC's bound. */
+/** Room for batch framing, so that the largest frame fits within gRPC's message size limit. */
 const BATCH_OVERHEAD = 64;
 
-/** Options for both ends of a connection. Retries would buffer and repeat what is on a stream: 64 KiB is enough to begin one. */
+/**
+ * Returns the grpc-js options for both ends of a connection. Retries are disabled because they would buffer and resend
+ * stream data. A 64 KiB buffer is enough to start a stream.
+ */
 export function grpcOptions(limits: LinkLimits, windowBytes: number): ChannelOptions {
   return {
     'grpc.max_receive_message_length': limits.maxFrameBytes + BATCH_OVERHEAD,
@@ -67,11 +70,11 @@ export function grpcOptions(limits: LinkLimits, windowBytes: number): ChannelOpt
     'grpc.keepalive_timeout_ms': limits.keepaliveMs,
     'grpc.max_concurrent_streams': 4,
     'grpc-node.flow_control_window': windowBytes,
-    // Two connections per peer, one for each lane, not one shared.
+    // Each lane gets its own connection.
     'grpc.use_local_subchannel_pool': 1,
     'grpc.enable_retries': 0,
     'grpc.per_rpc_retry_buffer_size': 65536,
-    // A peer is dialled directly, and asks nothing of DNS but its address.
+    // Peers are dialed without an HTTP proxy, and DNS is queried only for addresses.
     'grpc.enable_http_proxy': 0,
     'grpc.service_config_disable_resolution': 1,
     'grpc.enable_channelz': 0,

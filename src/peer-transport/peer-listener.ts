@@ -1,6 +1,6 @@
 /**
- * The port on which peers are awaited. The sockets are ours (plain or TLS) and are handed to grpc-js, so that a stranger who
- * connects and says nothing, or too many of them, are dealt with before any protocol runs, and a stalled peer can be cut.
+ * Listens for peer connections. It accepts the plain or TLS sockets itself and injects them into grpc-js, so that it
+ * can limit unauthenticated connections and abort stalled ones.
  */
 
 import type { ServerHttp2Stream } from 'node:http2';
@@ -18,7 +18,7 @@ import { grpcOptions, type LinkLimits, type LinksOptions } from './options.js';
 type PeerCall = ServerDuplexStream<Buffer, Buffer>;
 
 export interface ListenerEvents {
-  /** `problem`: why whoever called is no peer whatever it says; null when that is for it to prove. */
+  /** `problem` is the reason to reject the caller before the handshake, or null to let it authenticate. */
   called(lane: 'control' | 'data', call: GrpcStream, remote: string, problem: string | null): void;
 }
 
@@ -36,7 +36,10 @@ export class PeerListener {
   private readonly injector: ConnectionInjector;
   private readonly sockets = new Map<string, Socket>();
   private readonly openings: HandshakeLimiter;
-  /** Connections whose certificate is not of our authority, and why not. They are told so, and nothing they say is read. */
+  /**
+   * The verification error of each connection with an untrusted certificate. Its streams are rejected with that error,
+   * unread.
+   */
   private readonly uncertified = new Map<string, string>();
   private readonly accept: NetServer | TlsServer;
 
@@ -71,16 +74,16 @@ export class PeerListener {
     this.accept = this.createAccept();
   }
 
-  /** Rejects with a MeshError that names address and port when the port cannot be had. Resolves to the port. */
+  /** Starts listening and resolves to the port. Rejects with a MeshError that names the address on failure. */
   listen(): Promise<number> {
     const { bind, port } = this.options;
     return new Promise((resolve, reject) => {
       this.accept.once('error', (error: NodeJS.ErrnoException) => {
         const where = isIPv6(bind) ? `[${bind}]:${port}` : `${bind}:${port}`;
-        const taken = 'another process listens there. Free it, or set another';
+        const taken = 'address already in use';
         const why = error.code === 'EADDRINUSE' ? taken : error.message;
         reject(
-          new MeshError('invalid_argument', `cannot await peers on ${where} (cluster.bind, cluster.port): ${why}`),
+          new MeshError('invalid_argument', `cannot listen on ${where} (cluster.bind, cluster.port): ${why}`),
         );
       });
       this.accept.listen({ host: bind, port, backlog: 511 }, () => {
@@ -89,7 +92,7 @@ export class PeerListener {
     });
   }
 
-  /** The socket belongs to an open link now; its time bound ends. */
+  /** Removes the handshake limits from a socket that now belongs to an open link. */
   adopt(remote: string): void {
     this.openings.left(remote);
   }
@@ -98,7 +101,7 @@ export class PeerListener {
     this.sockets.get(remote)?.destroy();
   }
 
-  /** Takes no more connections and cuts those that are left. */
+  /** Stops listening and destroys the remaining connections. */
   async close(): Promise<void> {
     const closed = new Promise<void>((resolve) => this.accept.close(() => resolve()));
     this.openings.close();
@@ -128,15 +131,15 @@ export class PeerListener {
     server.on('connection', (socket: Socket) => this.arrived(socket));
     server.on('secureConnection', (socket: TLSSocket) => {
       if (!socket.authorized) {
-        this.uncertified.set(remoteOf(socket), `has a certificate that is not accepted: ${socket.authorizationError}`);
+        this.uncertified.set(remoteOf(socket), `has an untrusted certificate: ${socket.authorizationError}`);
       }
       this.injector.injectConnection(socket);
     });
     server.on('tlsClientError', (error: NodeJS.ErrnoException, socket: TLSSocket & { _parent?: Socket }) => {
-      // It left by itself: a check of the port, or a peer that we have a link to by now.
+      // The client disconnected, as a port check or a canceled duplicate dial does.
       if (error.code === 'ECONNRESET') return;
       this.meter.count('drops_total', 1, 'peer_denied');
-      // The secured socket has forgotten its peer by now, the one under it has not.
+      // The TLS socket has lost its remote address by now, but the underlying socket still has it.
       const remote = remoteOf(socket._parent ?? socket);
       const why = `TLS: ${messageOf(error)}`;
       this.log.warn('peer refused', { event: 'limit', reason: 'peer_denied', remote, why });
@@ -151,7 +154,8 @@ export class PeerListener {
     this.sockets.set(remote, socket);
     this.openings.arrived(socket, remote);
     socket.once('close', () => {
-      // Another one has that address by now; so have all that were gone when they were accepted: none.
+      // A newer socket may have the same key. Sockets that were reset before they were accepted have no address, so
+      // they share one key.
       if (this.sockets.get(remote) !== socket) return;
       this.adopt(remote);
       this.sockets.delete(remote);
@@ -160,15 +164,11 @@ export class PeerListener {
   }
 }
 
-/** The same text as grpc-js's getPeer, which finds the socket of a call. */
+/** Formats the address as grpc-js's getPeer() does, so that a call can be matched to its socket. */
 function remoteOf(socket: Socket): string {
   return `${socket.remoteAddress}:${socket.remotePort}`;
 }
 
-/**
- * Lets a dialer have more than 64 KB under way on the data lane. grpc-js has an option for it on the dialing side only, so
- * this reaches for the HTTP/2 stream of the call; where a later version hides it, links stay correct with the small window.
- */
 function widen(call: PeerCall, windowBytes: number): void {
   const { stream } = (call as unknown as { call?: { stream?: ServerHttp2Stream } }).call ?? {};
   stream?.session?.setLocalWindowSize(windowBytes);

@@ -1,21 +1,21 @@
 /**
- * What seeds stand for, as the operating system says: hosts file, name servers, search domains. Addresses of a family that this
- * host does not have are left out, because nobody could dial them and say whether somebody is there.
+ * Resolves seed names with the system resolver, including the hosts file and search domains. Addresses of a family that
+ * this host lacks are omitted, because dialing them could not show whether a node is there.
  */
 import { lookup } from 'node:dns/promises';
 import { isIP, isIPv6 } from 'node:net';
 import type { Resolution, Resolver } from '../core/ports.js';
 import { ownAddresses } from '../net/listen.js';
 
-/** All addresses of a name; rejects when it has none. */
+/** Returns all addresses of a name, and rejects if it has none. */
 export type Lookup = (name: string) => Promise<readonly string[]>;
 
 const systemLookup: Lookup = async (name) => (await lookup(name, { all: true })).map(({ address }) => address);
 
-/** The system's look-up occupies one of Node.js's four threads for files until a name server answers, so some are left free. */
+/** Each lookup blocks one of libuv's four pool threads until DNS responds, so some are left free for file I/O. */
 const AT_ONCE = 2;
 
-/** `canDial`: whether this host has a way to addresses of that family, or to itself. */
+/** `canDial` returns whether this host can reach addresses of the same family and scope. */
 export function createResolver(find = systemLookup, canDial = (address: string) => hasFamilyOf(address)): Resolver {
   const waiting: (() => void)[] = [];
   let underWay = 0;
@@ -61,8 +61,8 @@ function usable(
 }
 
 /**
- * This host has an address of the same family: for loopback a loopback one, else one that reaches further than one link. Or nobody
- * knows. Which interface has it does not count: hosts that tell their routers where they are have theirs on `lo`.
+ * Returns true if the host has an address of the same family and scope (loopback or routable), or if its addresses are
+ * unknown. The interface is ignored, because hosts that announce their own routes keep their address on `lo`.
  */
 export function hasFamilyOf(address: string, own: readonly { readonly address: string }[] = ownAddresses()): boolean {
   const isSame = (one: string): boolean =>
@@ -79,7 +79,7 @@ function split(seed: string): { host: string; port: string } {
   return { host: seed.slice(0, at).replace(/^\[|\]$/g, ''), port: seed.slice(at + 1) };
 }
 
-/** IPv6 in its shortest form, so that the same address is the same text. */
+/** Joins an address and port. IPv6 is compressed, so that equal addresses compare equal. */
 function join(address: string, port: string): string {
   if (!isIPv6(address)) return `${address}:${port}`;
   return `${new URL(`http://[${address}]`).hostname}:${port}`;

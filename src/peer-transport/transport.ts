@@ -1,6 +1,6 @@
 /**
- * The Links port of the core over gRPC: dials, awaits, names the links, and tells the mesh what happens on them. Each link is
- * two HTTP/2 connections (control and data lane); the parts are in the files beside this one.
+ * Implements the core's Links port over gRPC. It dials and accepts links, assigns their IDs, and reports their events
+ * to the mesh. Each link consists of two HTTP/2 connections: a control lane and a data lane.
  */
 import { isIPv6 } from 'node:net';
 import type { Frame } from '../core/frames/index.js';
@@ -22,16 +22,16 @@ export class GrpcTransport implements Links {
   private readonly listener: PeerListener;
   private readonly owner: LinkOwner;
   private events: LinkEvents | null = null;
-  /** What happened before the mesh was there to hear it. */
+  /** Events buffered until `attach` is called. */
   private unheard: ((events: LinkEvents) => void)[] = [];
   private lastId = 0;
-  /** How often the secret was changed. */
+  /** Number of secret changes so far. */
   private lastChange = 0;
   private port = 0;
-  /** Called when the last link is gone, once close is under way. */
+  /** Set by `closeAll`, and called when the last link is released. */
   private emptied: (() => void) | null = null;
 
-  /** Who we are, for peers; the keys in it change with the secret. */
+  /** This node's identity in handshakes. The keys are replaced when the secret changes. */
   private readonly self: Introduction & { keys: Keys };
 
   constructor(
@@ -64,12 +64,12 @@ export class GrpcTransport implements Links {
       },
       gone: (link) => {
         this.links.delete(link.id);
-        log.debug('peer link given back', { peer: link.peer, remote: link.carrier.remote });
+        log.debug('peer link released', { peer: link.peer, remote: link.carrier.remote });
         if (this.links.size === 0) this.emptied?.();
       },
       refused: (link, frame) => {
         meter.count('drops_total', 1, 'frame_too_large');
-        log.error('frame not sent: it is over cluster.maxFrameBytes', {
+        log.error('cannot send a frame to a peer: it exceeds cluster.maxFrameBytes', {
           event: 'limit',
           reason: 'frame_too_large',
           peer: link.peer,
@@ -79,12 +79,12 @@ export class GrpcTransport implements Links {
     };
   }
 
-  /** Takes the port. Rejects with a MeshError that names it when it cannot be had. */
+  /** Starts listening. Rejects with a MeshError that names the port on failure. */
   async listen(): Promise<void> {
     this.port = await this.listener.listen();
   }
 
-  /** Whom to tell; what happened before is told at once, in order. */
+  /** Sets the event handlers and replays buffered events in order. */
   attach(events: LinkEvents): void {
     this.events = events;
     const unheard = this.unheard;
@@ -92,13 +92,13 @@ export class GrpcTransport implements Links {
     for (const tell of unheard) tell(events);
   }
 
-  /** host:port on which peers are awaited, with the real port. */
+  /** Returns the bound address as host:port. */
   address(): string {
     const { bind } = this.options;
     return isIPv6(bind) ? `[${bind}]:${this.port}` : `${bind}:${this.port}`;
   }
 
-  /** Bytes that wait to be sent on a lane of a link; 0 when there is no such link. */
+  /** Returns the bytes queued on a lane, or 0 if the link is not open. */
   queuedBytes(link: LinkId, lane: LaneName): number {
     const found = this.links.get(link);
     return found instanceof Link ? found.queuedBytes(lane) : 0;
@@ -111,7 +111,7 @@ export class GrpcTransport implements Links {
       failed: (end, text, peer) => {
         this.links.delete(id);
         if (end === 'denied') this.denied({ address, peer, why: text });
-        else this.log.debug('peer not reached', { address, end, why: text });
+        else this.log.debug('cannot connect to peer', { address, end, why: text });
         this.tell((events) => events.closed(id, end, text));
       },
     });
@@ -133,22 +133,22 @@ export class GrpcTransport implements Links {
     }
   }
 
-  /** Reads the certificate files again. */
+  /** Reloads the certificate files. */
   reloadCertificates(): void {
     this.certificates?.reload();
   }
 
-  /** Another secret for links that are opened from here on, and the one before it; open links stay. */
+  /** Sets the current and previous secret for new links. Open links are unaffected. */
   async changeSecret(secret: string, previous: string): Promise<void> {
     const change = ++this.lastChange;
     const keys = await deriveKeys(this.options.clusterName, secret, previous);
-    // Keys take a while to make, and those of a later change may be ready first.
+    // Key derivation is slow, so a later change may have finished first.
     if (change === this.lastChange) this.self.keys = keys;
   }
 
-  /** Closes all links, politely and in bounded time, and gives the port back. */
+  /** Closes all links gracefully, within closeMs, and stops listening. */
   async closeAll(): Promise<void> {
-    for (const [id] of this.links) this.close(id, 'the node stops');
+    for (const [id] of this.links) this.close(id, 'the node is shutting down');
     if (this.links.size > 0) {
       await new Promise<void>((resolve) => {
         this.emptied = resolve;
@@ -157,7 +157,7 @@ export class GrpcTransport implements Links {
     await this.listener.close();
   }
 
-  /** Cuts every connection without a word, as the death of the process does. */
+  /** Destroys every connection without a closing frame, as a crash would. */
   cut(): void {
     for (const link of this.links.values()) {
       if (link instanceof Link) link.carrier.sever();
@@ -201,15 +201,15 @@ export class GrpcTransport implements Links {
   }
 }
 
-/** Characters of a secret that somebody made up rather than drew. */
+/** A shorter secret was probably not generated randomly. */
 const SHORT_SECRET = 16;
 
-/** Awaits peers and is ready to dial. Give it the mesh with `attach`. */
+/** Creates a transport and starts listening. Call `attach` to connect it to the mesh. */
 export async function createLinks(options: LinksOptions, log: Log, meter: Meter): Promise<GrpcTransport> {
   const { clusterName, secret, previousSecret } = options;
   if (secret !== '' && secret.length < SHORT_SECRET) {
     log.warn(
-      'cluster.secret is short and may be guessed: take 32 random bytes, such as `openssl rand -hex 32` prints',
+      'cluster.secret is short and could be guessed; generate one with `openssl rand -hex 32`',
       {
         characters: secret.length,
       },

@@ -1,8 +1,8 @@
-/** The process's side of the core's Clock and Random ports: the operating system's monotonic clock and random source. */
+/** Implements the core's Clock and Random ports with the system's monotonic clock and random source. */
 import { randomFillSync } from 'node:crypto';
 import type { Clock, Random } from '../core/ports.js';
 
-/** Timers do not keep the process alive: what does is its sockets. */
+/** Creates a clock whose timers do not keep the process alive. */
 export function createClock(): Clock {
   let turn: (() => void)[] = [];
   let spare: (() => void)[] = [];

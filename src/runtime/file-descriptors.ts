@@ -1,16 +1,16 @@
 /**
- * File descriptors: one per connection, so a node that takes many may run out of them. Then nobody gets in, health included, and
- * whoever asks for it would end a node that serves thousands. So some are kept aside, and given back when there are no others:
- * for health, if the clients' ports are closed meanwhile. Whether there are any left is found out by opening one, now and then.
+ * Detects file descriptor exhaustion by periodically opening a file. Without free descriptors, health checks would fail
+ * and an orchestrator would kill a node that still serves its clients. A small reserve is therefore held open and
+ * released on exhaustion, so that health checks work while the client listeners are closed.
  */
 import { closeSync, openSync, readFileSync } from 'node:fs';
 import { setSharedInterval } from './timers.js';
 
-/** Enough for some probes and scrapes at once, and for what the node opens itself. */
+/** Enough for a few concurrent probes and scrapes, and for the node's own files. */
 const RESERVE = 16;
 const LOOK_MS = 250;
 
-/** How many files this process may have open; null where the system does not say (it has no /proc). */
+/** Returns the process's open-file limit, or null if /proc is unavailable. */
 export function descriptorLimit(): number | null {
   try {
     const soft = /^Max open files\s+([0-9]+)/m.exec(readFileSync('/proc/self/limits', 'utf8'))?.[1];
@@ -21,13 +21,13 @@ export function descriptorLimit(): number | null {
 }
 
 export interface DescriptorEvents {
-  /** There are none left but the reserve, which is free now. Called once per burst. */
+  /** Called once when descriptors run out, after the reserve has been released. */
   ranOut(): void;
-  /** There are some again, and the reserve is full. */
+  /** Called when descriptors are available again and the reserve has been refilled. */
   recovered(): void;
 }
 
-/** Opens and closes files; throws as openSync does. */
+/** Opens and closes files. `open` throws the same errors as openSync. */
 export interface Files {
   open(): number;
   close(fd: number): void;
@@ -48,7 +48,7 @@ export class DescriptorWatch {
   }
 
   look(): void {
-    // Twice the reserve is needed to end a burst, so that it is not the very next connection that begins another one.
+    // Recovery requires twice the reserve, so that the next connection does not exhaust the descriptors again.
     const wanted = this.out ? 2 * RESERVE : 1;
     const taken = this.take(wanted);
     const enough = taken.length === wanted;
@@ -66,7 +66,7 @@ export class DescriptorWatch {
     this.giveBack(this.reserve.splice(0));
   }
 
-  /** As many as there are, up to a number. */
+  /** Opens up to `count` descriptors, and fewer if they run out. */
   private take(count: number): number[] {
     const taken: number[] = [];
     try {

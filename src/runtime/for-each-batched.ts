@@ -1,12 +1,15 @@
 /**
- * Goes through a long list without holding up the node: so many items in one turn of the event loop, the next ones in the next. A
- * client may name thousands of channels, and a node have a million; nobody waits until somebody is through with them.
+ * Iterates over a large collection in batches, one per event-loop iteration, so that other work is not blocked. A
+ * client can have thousands of channels, and a node a million.
  */
 
-/** Items that are only looked at. Whoever does more with each says fewer. */
+/** The default batch size, which suits cheap callbacks. Pass a smaller one for expensive callbacks. */
 const LOOKED_AT = 10_000;
 
-/** Calls `each` for every item, the first ones at once; then `done`. What comes or goes meanwhile may be seen or not. */
+/**
+ * Calls `each` for every item and then `done`. The first batch runs synchronously. Items added or removed in the
+ * meantime may or may not be visited.
+ */
 export function forEachBatched<Item>(
   items: Iterable<Item>,
   each: (item: Item) => void,

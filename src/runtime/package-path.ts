@@ -1,9 +1,9 @@
-/** Where the files lie that ship as they are, beside the program: scripts, proto files, pages. */
+/** Locates files that ship with the package unbundled, such as scripts, proto files and console assets. */
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 
-/** Found by the package's name: this code may run from src/ or from any file of dist/. */
+/** Resolved by package name, because this code can run from src/ or from any file in dist/. */
 const ROOT = dirname(createRequire(import.meta.url).resolve('lumesh/package.json'));
 
-/** `path`: from the top of the repository, or of the installed package. */
+/** Resolves a path relative to the root of the repository or the installed package. */
 export const packagePath = (path: string): string => join(ROOT, path);

@@ -1,11 +1,11 @@
 /**
- * Timers for what comes again, and for what comes in months. What a node looks at now and then shares one: an idle process pays for each
- * time that it wakes, hardly for what it does then.
+ * Shared intervals and long timeouts. Periodic checks share one timer, because most of an idle process's CPU time is
+ * spent on waking up.
  */
 const STEP_MS = 250;
 
 interface Task {
-  /** Steps from one run to the next. */
+  /** The interval as a number of steps. */
   readonly every: number;
   readonly run: () => void;
 }
@@ -14,7 +14,10 @@ const tasks = new Set<Task>();
 let timer: NodeJS.Timeout | undefined;
 let step = 0;
 
-/** Calls `run` every `ms`, rounded to quarters of a second, until the returned function is called. It keeps no process alive. */
+/**
+ * Calls `run` every `ms`, rounded to a multiple of 250 ms, and returns a function that cancels it. The timer does not
+ * keep the process alive.
+ */
 export function setSharedInterval(ms: number, run: () => void): () => void {
   const task = { every: Math.max(1, Math.round(ms / STEP_MS)), run };
   tasks.add(task);
@@ -32,10 +35,13 @@ function runDue(): void {
   for (const { every, run } of tasks) if (step % every === 0) run();
 }
 
-/** What setTimeout takes; beyond it, it fires at once. */
+/** The longest delay that setTimeout supports. A longer one fires immediately. */
 const LONGEST_MS = 2 ** 31 - 1;
 
-/** Calls `run` after so long, however long that is, unless the returned function is called before. It keeps no process alive. */
+/**
+ * Calls `run` after `ms`, which can exceed setTimeout's limit, and returns a function that cancels it. The timer does
+ * not keep the process alive.
+ */
 export function setLongTimeout(ms: number, run: () => void): () => void {
   let left = ms;
   let timer: NodeJS.Timeout;

@@ -1,4 +1,4 @@
-/** Waits until `begin`'s argument is called, but no longer than `ms`. */
+/** Calls `begin`, and resolves when it calls `done` or after `ms`, whichever is first. */
 export function withTimeout(ms: number, begin: (done: () => void) => void): Promise<void> {
   return new Promise((resolve) => {
     const late = setTimeout(resolve, ms);

@@ -1,4 +1,4 @@
-/** What deploy/ ships is valid, and asks only for what nodes have. */
+/** Checks that the files in deploy/ are valid and refer only to metrics and settings that exist. */
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
@@ -17,7 +17,7 @@ import { missing } from '../missing.js';
 const file = (path: string) => readFileSync(new URL(`../../deploy/${path}`, import.meta.url), 'utf8');
 const ROWS: Readonly<Record<string, MetricRow>> = METRICS;
 
-/** Every metric name that a node shows: the table's, and those of the process. */
+/** Returns the names of all metrics that a node exports, including the process metrics. */
 async function shown(): Promise<Set<string>> {
   const names = new Set<string>(['up']);
   for (const [name, { type }] of Object.entries(ROWS)) {
@@ -31,7 +31,7 @@ async function shown(): Promise<Set<string>> {
   return names;
 }
 
-/** Names of metrics, and of the labels asked of them, in a PromQL expression. */
+/** Returns the metrics in a PromQL expression, each with the labels in its selector. */
 function metricsOf(query: string): { name: string; labels: string[] }[] {
   const found = [...query.matchAll(/\b((?:lumesh|process|nodejs)_[a-z0-9_]+|up)\b(?:\{([^}]*)\})?/g)];
   return found.map(([, name, selector]) => ({
@@ -40,10 +40,10 @@ function metricsOf(query: string): { name: string; labels: string[] }[] {
   }));
 }
 
-/** `node`: of the workers that share a port. */
+/** Labels that any metric may have. `node` distinguishes workers that share a port. */
 const ANY_NODE = ['instance', 'job', 'le', 'node'];
 
-/** Labels that an expression may ask of a metric. */
+/** Returns the labels that a query may use with a metric. */
 function labelsOf(name: string): string[] {
   const row = ROWS[name.replace(/^lumesh_/, '').replace(/_(bucket|sum|count)$/, '')];
   return [...ANY_NODE, ...(row?.label === undefined ? [] : [row.label])];
@@ -51,7 +51,7 @@ function labelsOf(name: string): string[] {
 
 function check(t: import('tap').Test, where: string, query: string, names: Set<string>): void {
   const used = metricsOf(query);
-  t.ok(used.length > 0, `${where} asks for a metric: ${query}`);
+  t.ok(used.length > 0, `${where} queries a metric: ${query}`);
   for (const { name, labels } of used) {
     t.ok(names.has(name), `${where}: ${name} is a metric`);
     const grouped = [...query.matchAll(/\bby \(([^)]*)\)/g)].flatMap((match) => match[1].split(/,\s*/));
@@ -68,13 +68,13 @@ interface Panel {
   readonly targets?: { expr: string; legendFormat: string }[];
 }
 
-t.test('every query of the Grafana dashboard names a metric and labels that exist', async (t) => {
+t.test('Grafana dashboard: every query uses existing metrics and labels', async (t) => {
   const names = await shown();
   const { panels } = JSON.parse(file('grafana/lumesh.json')) as { panels: Panel[] };
   const graphs = panels.filter((panel) => panel.type !== 'row');
   t.ok(graphs.length >= 20);
   for (const panel of graphs) {
-    t.ok(panel.description, `${panel.title} says what it shows`);
+    t.ok(panel.description, `${panel.title} has a description`);
     for (const { expr, legendFormat } of panel.targets ?? []) {
       check(t, panel.title, expr, names);
       const allowed = metricsOf(expr).flatMap(({ name }) => labelsOf(name));
@@ -84,7 +84,7 @@ t.test('every query of the Grafana dashboard names a metric and labels that exis
   }
 });
 
-t.test('Prometheus understands every query of the dashboard', { skip: missing('promtool', '--version') }, async (t) => {
+t.test('Grafana dashboard: every query is valid PromQL', { skip: missing('promtool', '--version') }, async (t) => {
   const { panels } = JSON.parse(file('grafana/lumesh.json')) as { panels: Panel[] };
   const queries = panels.flatMap(({ targets }) => targets ?? []).map(({ expr }) => expr.replace(/\$__\w+/g, '1m'));
   const rules = queries.map((expr, i) => ({ record: `query_${i}`, expr }));
@@ -96,29 +96,29 @@ t.test('Prometheus understands every query of the dashboard', { skip: missing('p
   t.equal(status, 0, stderr);
 });
 
-t.test('every metric of a node is on the dashboard', async (t) => {
+t.test('Grafana dashboard: shows every metric', async (t) => {
   const dashboard = file('grafana/lumesh.json');
-  // Per peer since it is known: shown by drops{reason="peer_queue_full"} over time.
+  // The dashboard shows these drops as drops_total{reason="peer_queue_full"}.
   const elsewhere = new Set(['peer_dropped']);
   for (const name of Object.keys(ROWS)) if (!elsewhere.has(name)) t.ok(dashboard.includes(`lumesh_${name}`), name);
 });
 
-t.test('Prometheus scrapes /metrics and its alerts name metrics that exist', async (t) => {
+t.test('Prometheus: scrapes /metrics, and every alert uses existing metrics and is documented', async (t) => {
   const names = await shown();
   const config = parse(file('prometheus/prometheus.yml'));
   t.equal(config.scrape_configs[0].metrics_path, '/metrics');
-  t.same(config.rule_files, ['alerts.yml']);
+  t.strictSame(config.rule_files, ['alerts.yml']);
   const meanings = readFileSync(new URL('../../docs/monitoring.md', import.meta.url), 'utf8');
   for (const group of parse(file('prometheus/alerts.yml')).groups) {
     for (const { alert, expr, annotations } of group.rules) {
       check(t, alert, expr, names);
-      t.ok(annotations.summary, `${alert} says what happened`);
-      t.ok(meanings.includes(`\n| \`${alert}\` | `), `docs/monitoring.md says what to do about ${alert}`);
+      t.ok(annotations.summary, `${alert} has a summary`);
+      t.ok(meanings.includes(`\n| \`${alert}\` | `), `docs/monitoring.md documents ${alert}`);
     }
   }
 });
 
-t.test('each alert is raised by what it is for', { skip: missing('promtool', '--version') }, async (t) => {
+t.test('Prometheus: each alert fires on its condition', { skip: missing('promtool', '--version') }, async (t) => {
   const rules = fileURLToPath(new URL('../../deploy/prometheus/alerts.test.yml', import.meta.url));
   const { status, stderr, stdout } = spawnSync('promtool', ['test', 'rules', rules], { encoding: 'utf8' });
   t.equal(status, 0, `${stdout}${stderr}`);
@@ -127,13 +127,13 @@ t.test('each alert is raised by what it is for', { skip: missing('promtool', '--
     t.ok(tried.has(alert), alert);
     if (alert !== 'LumeshDrops') continue;
     const routine = Object.keys(DROPS).filter((reason) => DROPS[reason].routine);
-    t.match(expr, `reason!~"${routine.join('|')}"`, 'what is routine wakes nobody');
+    t.match(expr, `reason!~"${routine.join('|')}"`, 'routine drop reasons are excluded');
   }
 });
 
-t.test('the Kubernetes manifests fit together and start nodes with a valid configuration', async (t) => {
+t.test('Kubernetes manifest: the resources are consistent and the node configuration is valid', async (t) => {
   const documents = parseAllDocuments(file('kubernetes/lumesh.yaml'));
-  for (const document of documents) t.same(document.errors, []);
+  for (const document of documents) t.strictSame(document.errors, []);
   const objects = documents.map((document) => document.toJS());
   const find = (kind: string, name: string) => objects.find((o) => o.kind === kind && o.metadata.name === name);
   const set = find('StatefulSet', 'lumesh');
@@ -146,12 +146,12 @@ t.test('the Kubernetes manifests fit together and start nodes with a valid confi
   t.equal(find('PodDisruptionBudget', 'lumesh').spec.maxUnavailable, 1);
   const ports = new Set(container.ports.map((port: { containerPort: number }) => port.containerPort));
   for (const service of objects.filter((o) => o.kind === 'Service')) {
-    t.same(service.spec.selector, set.spec.template.metadata.labels);
+    t.strictSame(service.spec.selector, set.spec.template.metadata.labels);
     for (const { port } of service.spec.ports) t.ok(ports.has(port), `${service.metadata.name}: ${port}`);
   }
 
   const files = { 'cluster-secret': 'a', 'previous-cluster-secret': '', 'api-password': 'b' };
-  t.same(Object.keys(find('Secret', 'lumesh').stringData).sort(), Object.keys(files).sort());
+  t.strictSame(Object.keys(find('Secret', 'lumesh').stringData).sort(), Object.keys(files).sort());
   const folder = t.testdir(files);
   const text = find('ConfigMap', 'lumesh').data['lumesh.yaml'].replaceAll('/etc/lumesh-secret', folder);
   const { config } = loadConfig({ settings: parse(text) });
@@ -159,22 +159,22 @@ t.test('the Kubernetes manifests fit together and start nodes with a valid confi
   t.equal(config.access.users[0].password, 'b');
   const { terminationGracePeriodSeconds, enableServiceLinks } = set.spec.template.spec;
   const { acceptWhileDrainingSeconds, drainSeconds, lua } = config;
-  // Each of the five steps that a node waits for on its way out has 5 s at most (core/mesh/graceful-leave.ts), and clients have 3 to close.
+  // A graceful leave has five steps of up to 5 s each (core/mesh/graceful-leave.ts), and clients have 3 s to close.
   t.ok(terminationGracePeriodSeconds > acceptWhileDrainingSeconds + drainSeconds + lua.farewellSeconds + 5 * 5 + 3);
   t.equal(enableServiceLinks, false);
 });
 
-t.test('the image has every file that the package has', async (t) => {
+t.test('Dockerfile: copies every run-time file of the package', async (t) => {
   const read = (path: string) => readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8');
   const copied = [...read('Dockerfile').matchAll(/^COPY .*\.\/(\S+)$/gm)].map(([, path]) => path);
   const { files } = JSON.parse(read('package.json')) as { files: string[] };
-  // Documents and what they link to are for people, and bin is for npx.
+  // The image needs neither the documentation and examples nor bin, which is for npx.
   for (const path of files.filter((path) => !/^(!|bin$|docs|deploy|examples)|\.md$/.test(path))) {
-    t.ok(copied.includes(path.replace(/\/\*\.\w+$/, '')), `${path} of package.json's files is copied into the image`);
+    t.ok(copied.includes(path.replace(/\/\*\.\w+$/, '')), `${path} is copied into the image`);
   }
 });
 
-t.test('the image is healthy while its node is ready', async (t) => {
+t.test('Dockerfile: the health check succeeds only while the node is ready', async (t) => {
   const dockerfile = readFileSync(new URL('../../Dockerfile', import.meta.url), 'utf8').replaceAll('\\\n', '');
   const check = /^HEALTHCHECK .*CMD (.*)$/m.exec(dockerfile)?.[1] ?? '';
   let status = 200;
@@ -186,12 +186,12 @@ t.test('the image is healthy while its node is ready', async (t) => {
   status = 503;
   t.equal(await code(), 1);
   await new Promise((resolve) => api.close(resolve));
-  t.equal(await code(), 1, 'nobody listens');
+  t.equal(await code(), 1, 'the check fails if the port is closed');
 });
 
-t.test('what ships is under licences that ask for nothing but their text', async (t) => {
+t.test('Dependencies: every production dependency has a permissive license', async (t) => {
   const { packages } = JSON.parse(readFileSync(new URL('../../package-lock.json', import.meta.url), 'utf8'));
-  // What is optional are the binaries of uWebSockets.js for each platform, which have its licence.
+  // The optional packages are the platform binaries of uWebSockets.js, which share its license.
   const all = Object.entries<{ dev?: true; optional?: true; license?: string }>(packages);
   const shipped = all.filter(([, { dev, optional }]) => !dev && !optional);
   t.ok(shipped.length > 50);
@@ -206,24 +206,24 @@ t.test('what ships is under licences that ask for nothing but their text', async
   }
 });
 
-t.test('what Compose gives the nodes is a valid configuration', async (t) => {
+t.test('Compose files: the node configuration is valid', async (t) => {
   for (const name of ['../docker-compose.yml', 'compose/scale.yml', 'compose/secure.yml']) {
     const { services } = parse(file(name), { merge: true }) as {
       services: Record<string, { environment: Record<string, string>; command?: string[] }>;
     };
     for (const [service, { environment, command }] of Object.entries(services)) {
-      // `${NAME:-otherwise}`: nobody has set NAME.
+      // Expands `${NAME:-default}` as if NAME were unset.
       const env = Object.fromEntries(
         Object.entries(environment).map(([key, value]) => [key, value.replace(/\$\{\w+:-(.*?)\}/g, '$1')]),
       );
       const settings = command?.includes('--config') ? secured(t) : {};
       const { api, access } = loadConfig({ env, settings }).config;
-      t.ok(access.users.length > 0 || api.hosts.includes(service), `${name}: other containers may call ${service}`);
+      t.ok(access.users.length > 0 || api.hosts.includes(service), `${name}: other containers can call the API of ${service}`);
     }
   }
 });
 
-/** compose/lumesh.yaml with the secrets that its neighbour says how to make. */
+/** Returns the settings in compose/lumesh.yaml, with the secret files that compose/secure.yml describes. */
 function secured(t: import('tap').Test): object {
   const folder = t.testdir({
     cluster: 'a'.repeat(32),

@@ -1,6 +1,6 @@
 /**
- * The chart makes what the plain manifest says, whose pods kubernetes.test.ts starts. Where helm is not there, only what needs no
- * rendering is looked at.
+ * Checks that the Helm chart renders the same resources as the plain manifest, whose pods kubernetes.test.ts starts.
+ * The rendering tests need helm.
  */
 import { spawnSync } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
@@ -24,11 +24,11 @@ function helm(...args: string[]): { readonly ok: boolean; readonly out: string }
 
 type Tree = { [name: string]: unknown };
 
-t.test('the chart has the version of the package, and its templates ask for values that exist', async (t) => {
+t.test('Helm chart: has the package\'s version, and its templates use only defined values', async (t) => {
   const { version } = JSON.parse(readFileSync(`${chart}../../package.json`, 'utf8'));
   t.match(parse(read('Chart.yaml')), { version, appVersion: version });
   const values = parse(read('values.yaml')) as Tree;
-  t.same(Object.keys(values), Object.keys(JSON.parse(read('values.schema.json')).properties).slice(1));
+  t.strictSame(Object.keys(values), Object.keys(JSON.parse(read('values.schema.json')).properties).slice(1));
   const asked = readdirSync(`${chart}templates`).flatMap((name) => [
     ...read(`templates/${name}`).matchAll(/\.Values\.([\w.]+)/g),
   ]);
@@ -40,7 +40,7 @@ t.test('the chart has the version of the package, and its templates ask for valu
   t.doesNotThrow(() => loadConfig({ settings: values.config as object }));
 });
 
-if (missing('helm', 'version')) t.comment('helm is not here: the chart is not rendered');
+if (missing('helm', 'version')) t.comment('helm is not installed; the chart is not rendered');
 else rendered();
 
 function rendered(): void {
@@ -50,10 +50,10 @@ function rendered(): void {
     const made = parseAllDocuments(out, { version: '1.1' }).map((document) => plain(document.toJS()));
     const byName = (a: Tree, b: Tree) => nameOf(a).localeCompare(nameOf(b));
     const written = manifest().map((one) => plain(one as unknown as Tree));
-    t.same(made.sort(byName), written.sort(byName));
+    t.strictSame(made.sort(byName), written.sort(byName));
   });
 
-  t.test('helm finds nothing wrong; a wrong value, or none where one is needed, is refused', async (t) => {
+  t.test('Helm chart: passes lint and rejects unknown or missing values', async (t) => {
     t.match(helm('lint', '--strict', chart, ...SECRETS), { ok: true });
     t.match(helm('template', 'x', chart, ...ANONYMOUS), { ok: false, out: /set secrets\.cluster/ });
     t.match(helm('template', 'x', chart, ...SECRETS, '--set', 'replica=5'), { ok: false, out: /replica/ });
@@ -62,7 +62,7 @@ function rendered(): void {
     t.ok(ok, out);
     t.match(out, /mountPath: \/scripts[\s\S]*secretName: mine/);
     const secure = helm('template', 'x', chart, ...SECRETS, '--set', 'config.api.tls.cert=/run/secrets/lumesh/tls.crt');
-    t.equal(secure.out.match(/scheme: HTTPS/g)?.length, 3, 'probes speak TLS where the API does');
+    t.equal(secure.out.match(/scheme: HTTPS/g)?.length, 3, 'the probes use HTTPS if the API has TLS');
   });
 
   t.test('Helm chart: every listener requires a token unless anonymous clients are allowed', async (t) => {
@@ -79,7 +79,7 @@ function rendered(): void {
     );
   });
 
-  t.test('what somebody sets beside what the chart says is added to it, or refused', async (t) => {
+  t.test('Helm chart: merges user values with its defaults and rejects changes to fixed settings', async (t) => {
     const set = (...values: string[]) => helm('template', 'x', chart, ...SECRETS, '--set', values.join());
     const { ok, out } = set(
       'pod.securityContext.sysctls[0].name=net.ipv4.tcp_wmem',
@@ -90,7 +90,7 @@ function rendered(): void {
     const objects = parseAllDocuments(out).map((document) => document.toJS());
     const { spec } = objects.find(({ kind }) => kind === 'StatefulSet').spec.template;
     t.match(spec.securityContext, { fsGroup: 1000, sysctls: [{ name: 'net.ipv4.tcp_wmem' }] });
-    t.ok(spec.terminationGracePeriodSeconds > 60 + 25, 'scripts have their time to say goodbye');
+    t.ok(spec.terminationGracePeriodSeconds > 60 + 25, 'the grace period includes the Lua shutdown time');
     const settings = parse(objects.find(({ kind }) => kind === 'ConfigMap').data['lumesh.yaml']);
     t.match(settings.access.users, [{ username: 'back-end' }, { username: 'monitor' }]);
     for (const fixed of ['config.api.port=7000', 'config.access.metrics=users', 'pod.volumes[0].name=mine'])
@@ -100,7 +100,7 @@ function rendered(): void {
 
 const nameOf = ({ kind, metadata }: Tree): string => `${kind} ${(metadata as Tree).name}`;
 
-/** Without what only one of the two says; settings as what they mean, not as they are written. */
+/** Removes the fields that only the chart renders, and parses lumesh.yaml so that formatting is ignored. */
 function plain(object: Tree): Tree {
   const text = JSON.stringify(object, (name, value) => {
     if (name === 'checksum/settings' || name === 'imagePullPolicy' || value === 'ClusterIP') return undefined;

@@ -1,6 +1,10 @@
-# Runs a command as a container of our image would: sh image.sh COMMAND ARGUMENTS… as the first process of new mount and PID namespaces.
-# ROOT: an empty folder · COPIED: FROM:TO, what the Dockerfile copies · MOUNTED: the same for volumes · USER_ID GROUP_ID GROUPS_TOO
-# The base image is this machine's own /usr; everything is read-only, and the user has no capabilities and cannot get any.
+# Runs a command as a container of the lumesh image would. Start it as PID 1 of new mount and PID namespaces:
+#
+#   sh image.sh COMMAND ARGUMENTS…
+#
+# ROOT is an empty folder. COPIED lists the files that the Dockerfile copies, and MOUNTED the volumes, as FROM:TO.
+# USER_ID, GROUP_ID and GROUPS_TOO set the user and its groups. The host's /usr serves as the base image. All mounts are
+# read-only, and the process has no capabilities and cannot gain any.
 set -e
 cd "$ROOT"
 mount -t tmpfs -o mode=755 image .

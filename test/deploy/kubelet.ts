@@ -1,7 +1,9 @@
 /**
- * What a kubelet makes of a pod, as far as its process can see: variables, files, an image that cannot be written, a user without
- * capabilities, a host of its own, probes. Not made here: the seccomp profile and the limits of resources. Sources: Kubernetes,
- * pkg/kubelet/kubelet_pods.go makeEnvironmentVariables, pkg/volume/util/atomic_writer.go, pkg/volume/volume_linux.go.
+ * Emulates a kubelet as a pod's process sees it: environment variables, volumes, a read-only image, an unprivileged
+ * user, a network namespace and probes. The seccomp profile and resource limits are not emulated.
+ *
+ * Based on the behavior of Kubernetes' pkg/kubelet/kubelet_pods.go (makeEnvironmentVariables),
+ * pkg/volume/util/atomic_writer.go and pkg/volume/volume_linux.go.
  */
 import { spawn } from 'node:child_process';
 import { chmodSync, chownSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
@@ -17,7 +19,7 @@ import { type ServicePort, serviceVariables } from './service-variables.js';
 
 const REPOSITORY = fileURLToPath(new URL('../../', import.meta.url));
 
-/** The parts of the objects that are looked at here. */
+/** The fields of a pod spec that the emulation uses. */
 export interface PodSpec {
   enableServiceLinks?: boolean;
   securityContext: { runAsUser: number; runAsGroup: number; fsGroup: number };
@@ -45,13 +47,13 @@ interface Manifested {
   readonly spec: { readonly clusterIP?: string; readonly ports: ServicePort[]; readonly template: { spec: PodSpec } };
 }
 
-/** As Kubernetes reads it: YAML 1.1, in which 0440 is octal. */
+/** Parses the manifest as Kubernetes does: as YAML 1.1, in which 0440 is octal. */
 export function manifest(): readonly Manifested[] {
   const text = readFileSync(join(REPOSITORY, 'deploy/kubernetes/lumesh.yaml'), 'utf8');
   return parseAllDocuments(text, { version: '1.1' }).map((document) => document.toJS() as Manifested);
 }
 
-/** What the Dockerfile puts into the image, and how it is started. */
+/** Returns the files, environment and entry point of the Dockerfile's final stage. */
 function image(): { copied: string; env: Record<string, string>; entrypoint: readonly string[] } {
   const text =
     readFileSync(join(REPOSITORY, 'Dockerfile'), 'utf8')
@@ -75,7 +77,7 @@ export class Pod {
   private readonly volumes = new Map<string, Volume>();
   private running: Running | null = null;
 
-  /** Pod `ordinal` of the StatefulSet. `change`: what a cluster, or somebody who edits the manifest, has otherwise. */
+  /** Creates pod `ordinal` of the StatefulSet. `change` modifies the spec, as a cluster or an operator might. */
   constructor(
     private readonly t: Test,
     private readonly hosts: Hosts,
@@ -118,7 +120,7 @@ export class Pod {
     });
     const running = new Running(child, false);
     this.running = running;
-    // Its first process: who is outside of the namespace can end without it.
+    // Kill PID 1 of the namespace, because it can outlive its parent outside the namespace.
     this.t.teardown(async () => {
       this.tell('SIGKILL');
       await running.ended;
@@ -126,7 +128,7 @@ export class Pod {
     return running;
   }
 
-  /** Whether that probe of the manifest succeeds now. */
+  /** Runs one of the manifest's probes once and returns whether it succeeded. */
   async probe(name: 'startup' | 'readiness' | 'liveness'): Promise<boolean> {
     const { path, port } = this.container[`${name}Probe`].httpGet;
     const number = this.container.ports.find((one) => one.name === port)?.containerPort;
@@ -139,7 +141,7 @@ export class Pod {
     }
   }
 
-  /** Waits until that probe succeeds; an error when the container has ended. */
+  /** Waits until the probe succeeds. Throws if the container exits first. */
   async passes(name: 'startup' | 'readiness' | 'liveness'): Promise<void> {
     const running = this.running as Running;
     while (!(await this.probe(name))) {
@@ -148,7 +150,7 @@ export class Pod {
     }
   }
 
-  /** The pod is deleted. */
+  /** Sends SIGTERM, as deleting the pod does. */
   terminate(): void {
     this.tell('SIGTERM');
   }
@@ -157,7 +159,7 @@ export class Pod {
     for (const first of childrenOf((this.running as Running).child)) process.kill(first, signal);
   }
 
-  /** A ConfigMap or Secret changed. */
+  /** Replaces the contents of a mounted ConfigMap or Secret. */
   update(volume: string, files: Files): void {
     this.volumes.get(volume)?.put(files);
   }

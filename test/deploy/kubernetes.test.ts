@@ -1,4 +1,4 @@
-/** The shipped manifest's pods, started as a kubelet starts them: what we ship is what was tried. */
+/** Starts the pods of the Kubernetes manifest under an emulated kubelet. */
 import t from 'tap';
 import { Client } from '../node/cluster.js';
 import { Hosts, noHosts } from '../processes/hosts.js';
@@ -7,7 +7,7 @@ import { manifest, Pod } from './kubelet.js';
 
 const why = noHosts();
 if (why !== null) {
-  t.comment(`SKIPPED: no pod of the Kubernetes manifest is started in this run: ${why}`);
+  t.comment(`SKIPPED: cannot start the pods of the Kubernetes manifest: ${why}`);
   t.plan(0, `pods are network namespaces: ${why}`);
 } else {
   const hosts = new Hosts();
@@ -15,17 +15,17 @@ if (why !== null) {
   t.teardown(() => hosts.close());
 
   t.test(
-    'pods of the shipped manifest are one mesh, serve clients and back ends, and leave when deleted',
+    'Kubernetes manifest: the pods form a cluster, serve clients and backends, and drain when deleted',
     async (t) => {
       const pods = [
         new Pod(t, hosts, 0),
-        // As on OpenShift, which chooses the user, and as without the manifest's word on Services.
+        // An arbitrary user ID, as on OpenShift, and Service variables enabled.
         new Pod(t, hosts, 1, manifest(), (spec) => {
           spec.securityContext = { runAsUser: 1000700000, runAsGroup: 0, fsGroup: 1000700000 };
           delete spec.enableServiceLinks;
         }),
       ];
-      // A headless service lists pods that are not ready, too.
+      // The headless Service includes pods that are not ready.
       const addresses = pods.map(({ ip }) => ip);
       hosts.names.answers.set('lumesh-nodes.default.svc.cluster.local', addresses);
       const processes = pods.map((pod) => pod.start());
@@ -47,19 +47,19 @@ if (why !== null) {
 
       pods[1].terminate();
       await until(async () => !(await pods[1].probe('readiness')));
-      t.ok(await pods[1].probe('liveness'), 'a pod that drains is not killed');
+      t.ok(await pods[1].probe('liveness'), 'a draining pod passes its liveness probe');
       (await Client.open(`${second}:6790`)).close();
       const config = manifest().find(({ kind }) => kind === 'ConfigMap')?.data['lumesh.yaml'] ?? '';
-      // The times of the manifest are not waited for: its ConfigMap changes meanwhile.
+      // Shorten the drain by updating the ConfigMap while the pod is draining.
       pods[1].update('config', { 'lumesh.yaml': config.replace(/Seconds: \d+/g, 'Seconds: 0') });
       t.match(await client.closed, { code: 1012 });
       t.equal(await processes[1].ended, 0);
       t.ok(await pods[0].probe('readiness'));
       const lines = processes.flatMap((process) => process.lines());
-      t.same(
+      t.strictSame(
         lines.filter(({ level }) => (level as number) >= 50),
         [],
-        'no error in the logs',
+        'the logs contain no errors',
       );
     },
   );

@@ -1,4 +1,7 @@
-/** Variables that a kubelet makes of Services. Source: Kubernetes, pkg/kubelet/envvars/envvars.go, FromServices. */
+/**
+ * Returns the environment variables that a kubelet generates for a Service (FromServices in Kubernetes'
+ * pkg/kubelet/envvars/envvars.go).
+ */
 
 export interface ServicePort {
   readonly name?: string;

@@ -1,4 +1,4 @@
-/** The clients of examples/clients in every language that is installed, each against one node of a live mesh of two. */
+/** Runs each client in examples/clients whose language is installed against a two-node cluster. */
 import { execFile, spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -11,10 +11,13 @@ import { goBuild } from '../go.js';
 const run = promisify(execFile);
 const folder = fileURLToPath(new URL('../../examples/clients/', import.meta.url));
 const TEXT = 'Grüße "1" \\ 2';
-/** Built once. */
+/** The compiled Go client. */
 const goProgram = join(t.testdir(), 'go-client');
 
-/** What to run, for which transports, and a command that succeeds where the language (with its packages) is there. */
+/**
+ * A client program and its transports. `needs` is a command that succeeds if the language and its packages are
+ * installed.
+ */
 interface Language {
   readonly name: string;
   readonly command: readonly string[];
@@ -48,7 +51,7 @@ const LANGUAGES: readonly Language[] = [
   { name: 'PHP', command: ['php', 'php/client.php'], transports: ['http'], needs: ['php', '--version'] },
   {
     name: 'Java',
-    // Nothing is run often enough for Java's second compiler.
+    // The program is too short-lived to benefit from the optimizing compiler.
     command: ['java', '-XX:TieredStopAtLevel=1', 'java/Client.java'],
     transports: ['http', 'websocket'],
     needs: ['javac', '--version'],
@@ -76,7 +79,7 @@ function settings(id: string, seeds: string[]) {
   };
 }
 
-/** Subscribes a client to `channel` on a node; `received` fills with what arrives. */
+/** Subscribes a client to `channel` and returns an array that collects its messages. */
 async function subscriber(node: LumeshNode, channel: string): Promise<string[]> {
   const received: string[] = [];
   const socket = new WebSocket(`ws://${node.addresses.clients[0]}`);
@@ -87,14 +90,14 @@ async function subscriber(node: LumeshNode, channel: string): Promise<string[]> 
   return received;
 }
 
-t.test('clients in other languages publish to a subscriber on another node', async (t) => {
+t.test('Example clients: each one publishes to a subscriber on another node', async (t) => {
   const first = await createNode(settings('one', []));
   t.teardown(() => first.close());
   const second = await createNode(settings('two', [first.addresses.peers]));
   t.teardown(() => second.close());
   for (const [index, language] of LANGUAGES.entries()) {
     if (spawnSync(language.needs[0], language.needs.slice(1), { stdio: 'ignore' }).status !== 0) {
-      t.pass(`${language.name} is not installed, or its packages cannot be had`, { skip: true });
+      t.pass(`${language.name} or its packages are not installed`, { skip: true });
       continue;
     }
     await t.test(language.name, async (t) => {
@@ -112,11 +115,11 @@ t.test('clients in other languages publish to a subscriber on another node', asy
         .trim()
         .split('\n')
         .filter((line) => !line.includes('left out'));
-      t.same(
+      t.strictSame(
         lines.slice(0, language.transports.length),
         language.transports.map((name) => `${name}: success 1, fail 0`),
       );
-      t.same(
+      t.strictSame(
         received,
         lines.map(() => TEXT),
       );

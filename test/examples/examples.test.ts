@@ -1,11 +1,11 @@
-/** Every example for real: its back end, a node process, and its demo, whose lines are compared. */
+/** Runs every example with its backend and a real node, and checks the output of its demo. */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import t from 'tap';
 
 const folder = new URL('../../examples/', import.meta.url);
 
-/** What each demo says, in order. */
+/** The expected output of each demo. */
 const EXPECTED: Readonly<Record<string, readonly (string | RegExp)[]>> = {
   'message-center': [
     'phone: logged in as Ann',
@@ -61,23 +61,23 @@ const EXPECTED: Readonly<Record<string, readonly (string | RegExp)[]>> = {
   ],
 };
 
-t.test('every example has what an example needs, and a test', async (t) => {
+t.test('Examples: each one has the required files and an expected output', async (t) => {
   const names = readdirSync(folder).filter((name) => existsSync(new URL(`${name}/demo.mjs`, folder)));
-  t.same(names.sort(), Object.keys(EXPECTED).sort());
+  t.strictSame(names.sort(), Object.keys(EXPECTED).sort());
   for (const name of names) {
     for (const file of ['README.md', 'lumesh.yaml', 'backend.mjs', 'lua/entry.lua']) {
       t.ok(existsSync(new URL(`${name}/${file}`, folder)), `${name}/${file}`);
     }
     const readme = readFileSync(new URL(`${name}/README.md`, folder), 'utf8');
-    t.ok(readme.includes(`npm run example ${name}`), `${name}/README.md names the one command`);
+    t.ok(readme.includes(`npm run example ${name}`), `${name}/README.md shows how to run the example`);
   }
 });
 
-// Together: they mostly wait for processes to start.
+// The examples run in parallel because they mostly wait for processes to start.
 t.jobs = 4;
 const { startExample } = await import(fileURLToPath(new URL('run.mjs', folder)));
 for (const [name, lines] of Object.entries(EXPECTED)) {
-  t.test(`${name} does what its README says`, async (t) => {
+  t.test(`Examples: the ${name} demo prints the expected output`, async (t) => {
     const example = await startExample(name, { free: true });
     t.teardown(() => example.stop());
     const { demo } = await import(fileURLToPath(new URL(`${name}/demo.mjs`, folder)));

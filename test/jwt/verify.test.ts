@@ -1,4 +1,7 @@
-/** Checks of tokens, which mix.jwt_verify is: RFC 7515's example, every family of algorithms, and the ways in which tokens are forged. */
+/**
+ * Tests token verification, which also backs mix.jwt_verify: the RFC 7515 example, every algorithm family, and forged
+ * tokens.
+ */
 import { generateKeyPairSync, type KeyObject } from 'node:crypto';
 import { SignJWT } from 'jose';
 import t from 'tap';
@@ -20,7 +23,7 @@ const p384 = generateKeyPairSync('ec', { namedCurve: 'P-384' });
 const ed = generateKeyPairSync('ed25519');
 const now = Math.floor(Date.now() / 1000);
 
-t.test('RFC 7515 A.1 is right, but long expired', async (t) => {
+t.test('verifyToken: accepts the signature of the RFC 7515 A.1 example and reports that it has expired', async (t) => {
   const token =
     'eyJ0eXAiOiJKV1QiLA0KICJhbGciOiJIUzI1NiJ9.eyJpc3MiOiJqb2UiLA0KICJleHAiOjEzMDA4MTkzODAsDQogImh0dHA6Ly9leGFtcGxlLmNvbS9pc19yb290Ijp0cnVlfQ.dBjftJeZ4CVP-mB92K27uhbUJU1p1r_wW1gFWFOEjXk';
   const key = Buffer.from(
@@ -28,29 +31,29 @@ t.test('RFC 7515 A.1 is right, but long expired', async (t) => {
     'base64url',
   );
   t.equal(await check(token, key), 'refused: the token has expired');
-  t.same(await check(token, key, { clockTolerance: now, issuer: ['joe'] }), {
+  t.strictSame(await check(token, key, { clockTolerance: now, issuer: ['joe'] }), {
     iss: 'joe',
     exp: 1300819380,
     'http://example.com/is_root': true,
   });
   const jwk = JSON.stringify({ kty: 'oct', k: key.toString('base64url') });
-  t.match(await check(token, jwk, { clockTolerance: now }), { iss: 'joe' }, 'the same key as JWK');
+  t.match(await check(token, jwk, { clockTolerance: now }), { iss: 'joe' }, 'the same key works as a JWK');
 });
 
-t.test('each kind of key checks the algorithms of its family', async (t) => {
+t.test('verifyToken: each key type verifies the algorithms of its family', async (t) => {
   for (const alg of ['HS256', 'HS384', 'HS512'])
-    t.same(await check(await sign(alg, Buffer.from(secret)), secret), { sub: 'u1' });
+    t.strictSame(await check(await sign(alg, Buffer.from(secret)), secret), { sub: 'u1' });
   for (const alg of ['RS256', 'RS512', 'PS256']) {
-    t.same(await check(await sign(alg, rsa.privateKey), pem(rsa.publicKey)), { sub: 'u1' });
+    t.strictSame(await check(await sign(alg, rsa.privateKey), pem(rsa.publicKey)), { sub: 'u1' });
   }
-  t.same(await check(await sign('ES256', p256.privateKey), pem(p256.publicKey)), { sub: 'u1' });
-  t.same(await check(await sign('ES384', p384.privateKey), pem(p384.publicKey)), { sub: 'u1' });
-  t.same(await check(await sign('EdDSA', ed.privateKey), pem(ed.publicKey)), { sub: 'u1' });
+  t.strictSame(await check(await sign('ES256', p256.privateKey), pem(p256.publicKey)), { sub: 'u1' });
+  t.strictSame(await check(await sign('ES384', p384.privateKey), pem(p384.publicKey)), { sub: 'u1' });
+  t.strictSame(await check(await sign('EdDSA', ed.privateKey), pem(ed.publicKey)), { sub: 'u1' });
   const jwk = JSON.stringify(ed.publicKey.export({ format: 'jwk' }));
-  t.same(await check(await sign('EdDSA', ed.privateKey), jwk), { sub: 'u1' }, 'a JWK');
+  t.strictSame(await check(await sign('EdDSA', ed.privateKey), jwk), { sub: 'u1' }, 'a JWK');
 });
 
-t.test('no form of a public key can be used as a secret', async (t) => {
+t.test('verifyToken: never uses a public key as an HMAC secret, in any encoding', async (t) => {
   const { publicKey } = rsa;
   const forms: [string, string | Buffer][] = [
     ['PEM', pem(publicKey)],
@@ -66,12 +69,12 @@ t.test('no form of a public key can be used as a secret', async (t) => {
     t.match(
       await check(forged, key, { algorithms: ['HS256'] }),
       /^refused: algorithm HS256 does not go with this key/,
-      `${form}, asked for by the script`,
+      `${form}, with HS256 requested explicitly`,
     );
   }
 });
 
-t.test('forged, foreign and broken tokens are refused with the reason', async (t) => {
+t.test('verifyToken: rejects forged and malformed tokens and unusable keys with a reason', async (t) => {
   const good = await sign('HS256', Buffer.from(secret));
   const [header, claims, signature] = good.split('.') as [string, string, string];
   const none = Buffer.from('{"alg":"none"}').toString('base64url');
@@ -102,7 +105,7 @@ t.test('forged, foreign and broken tokens are refused with the reason', async (t
   t.match(await check(good, 'ssh-ed25519 AAAA'), /^refused: an SSH key/);
 });
 
-t.test('times, issuer and audience are checked', async (t) => {
+t.test('verifyToken: checks the validity period, issuer and audience', async (t) => {
   const token = (more: object) => sign('HS256', Buffer.from(secret), more);
   t.equal(await check(await token({ exp: now - 10 }), secret), 'refused: the token has expired');
   t.match(await check(await token({ exp: now - 10 }), secret, { clockTolerance: 60 }), { exp: now - 10 });

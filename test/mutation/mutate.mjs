@@ -1,11 +1,13 @@
 /**
- * Mutation tests: `npm run mutate -- src/core/routing [--count 50] [--seed 1] [--minutes 10]`. Changes one place of the source at a time (an operator
- * turned, a condition negated, a call left out, a number off by one) and looks whether the tests notice. What survives is printed with
- * its place: a missing test, or code that does nothing.
+ * Mutation testing: `npm run mutate -- src/core/routing [--count 50] [--seed 1] [--minutes 10]`.
  *
- * Each mutant is one process, which runs the test files of its part, nearest first, and ends with the first test that fails. The places
- * are drawn from a seed, so that a run can be repeated; `--count all` tries every one. `--minutes` ends it earlier: the next seed goes on.
- * `--near` leaves the simulator's tests out: several times as fast, and no mutant is noticed that is not noticed with them.
+ * Applies one mutation at a time (a swapped operator, a negated condition, a removed call or an off-by-one number) and
+ * checks whether a test fails. A surviving mutant is printed with its location. It indicates a missing test or dead
+ * code.
+ *
+ * Each mutant runs in one process, which runs the related test files, closest first, and stops at the first failure.
+ * The seed selects the mutations, so a run can be repeated. `--count all` tries every mutation, and `--minutes` limits
+ * the run time. `--near` skips the simulator tests, which is several times faster but may leave more survivors.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -31,10 +33,10 @@ if (target === undefined || !existsSync(target)) {
   process.exit(2);
 }
 
-/** A mutant that hangs a test is noticed as well: no test has ended for so many seconds of processor time, or as a clock counts them. */
+/** A mutant counts as killed if the tests print nothing for this many seconds of CPU time or of wall-clock time. */
 const HANGS = 10;
 const WAITS = 60;
-/** It looks for seeds, which any change makes others. */
+/** This test depends on particular seeds, so almost any mutation would fail it. */
 const LEFT_OUT = 'test/sim/history-rules.test.ts';
 const OUT = 'node_modules/.cache/mutate';
 
@@ -55,21 +57,21 @@ const TURNED = new Map([
   ['-=', '+='],
 ]);
 
-/** What is written to the log is not looked at. */
+/** Log calls are not mutated. */
 const LOGGED = /\blog\??\.(debug|info|warn|error)$/;
 const isLogged = (node) => ts.isCallExpression(node) && LOGGED.test(node.expression.getText());
 
-/** A bound, a time or a size that has a name (`const STEP = 1000`, `leaseMs: 5000`): one more is as good. */
+/** Matches named limits, timeouts and sizes (`const STEP = 1000`, `leaseMs: 5000`), where adding one is harmless. */
 const isRough = (node) =>
   Number(node.text) >= 10 &&
   (ts.isVariableDeclaration(node.parent) || ts.isPropertyAssignment(node.parent)) &&
   node.parent.initializer === node;
 
-/** To negate it is to turn its only operator, which is a place of its own. */
+/** Matches conditions whose negation is already covered by mutating their operator. */
 const isTurnedItself = (node) =>
   ts.isPrefixUnaryExpression(node) || (ts.isBinaryExpression(node) && /^[!=]==$/.test(node.operatorToken.getText()));
 
-/** Every place where something can be changed, as { file, start, end, text }. */
+/** Returns every possible mutation of a file as { file, start, end, text }. */
 function placesOf(file) {
   const source = readFileSync(file, 'utf8');
   const tree = ts.createSourceFile(file, source, ts.ScriptTarget.ES2022, true);
@@ -116,7 +118,7 @@ function filesIn(path) {
     .map((name) => join(path, name));
 }
 
-/** Mulberry32: which places are tried follows from the seed. */
+/** Returns a seeded Mulberry32 random number generator. */
 function dice(seed) {
   let state = seed >>> 0;
   return () => {
@@ -137,12 +139,12 @@ function drawn(places) {
   return picked;
 }
 
-/** Channels with history or presence are in these seeds and stories, and in no others. */
+/** The only simulator tests that use channels with history or presence. */
 const KEPT = /^test\/sim\/history/;
 
 /**
- * The test files that reach a part of the house, nearest first. Of the core's own those of the folder and those of the whole mesh; the
- * simulator's are tests of the core, too.
+ * Returns the test files that cover a source file, closest first. For the core, these are the tests of its folder, the
+ * tests of the whole mesh, and the simulator tests.
  */
 function testsFor(file) {
   const [, part, folder] = file.split('/');
@@ -162,19 +164,22 @@ function testsFor(file) {
 
 const emitted = (file) => join(OUT, file.replace(/\.ts$/, '.js'));
 
-/** The process that tries the present mutant. It may hang, and must not outlive this one. */
+/** The process that tests the current mutant. It may hang, so it is killed on exit. */
 let tests;
 process.on('exit', () => tests?.kill('SIGKILL'));
 for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exit(1));
 
-/** Processor time of the tests so far, s: a busy machine slows them down, and is no mutant that hangs. Known on Linux. */
+/**
+ * Returns the CPU seconds used by the test process (Linux only). CPU time distinguishes a looping mutant from a busy
+ * machine.
+ */
 function spent() {
   if (!existsSync(`/proc/${tests.pid}/stat`)) return 0;
   const fields = readFileSync(`/proc/${tests.pid}/stat`, 'utf8').split(' ');
   return (Number(fields[13]) + Number(fields[14])) / 100;
 }
 
-/** Whether a test fails, or hangs, with `changed` in place of the file's text. */
+/** Returns true if a test fails or hangs when the file's text is replaced with `changed`. */
 async function isNoticed(file, changed) {
   await compile(file, OUT, changed);
   const imports = testsFor(file).map((test) => `import ${JSON.stringify(pathToFileURL(emitted(test)))};`);
@@ -216,7 +221,7 @@ for (const { file, start, end, text } of chosen) {
   if (await isNoticed(file, source.slice(0, start) + text + source.slice(end))) killed++;
   else console.log(`survived: ${file}:${line}: ${source.slice(start, end).split('\n')[0]} → ${text.split('\n')[0]}`);
 }
-// Who survives shows that the tests pass by themselves.
+// If no mutant survived, check that the tests pass without a mutation.
 if (killed === tried && (await isNoticed(files[0], readFileSync(files[0], 'utf8'))))
   throw new Error('a test fails although nothing was changed');
 console.log(`${killed} of ${tried} killed (${((100 * killed) / tried).toFixed(0)} %)`);

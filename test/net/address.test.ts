@@ -1,7 +1,7 @@
 import t from 'tap';
 import { endpointText, ipOfBytes, parseEndpoint, plainIp } from '../../src/net/address.js';
 
-t.test('an address has one form, whichever way it came', async (t) => {
+t.test('Address: every notation of an IP address has the same canonical form', async (t) => {
   t.equal(plainIp('1.2.3.4'), '1.2.3.4');
   t.equal(plainIp('::ffff:1.2.3.4'), '1.2.3.4');
   t.equal(plainIp('::ffff:102:304'), '1.2.3.4');
@@ -15,12 +15,12 @@ t.test('an address has one form, whichever way it came', async (t) => {
   t.equal(ipOfBytes(new Uint8Array(0)), 'unknown');
 });
 
-t.test('addresses with and without a port are read', async (t) => {
-  t.same(parseEndpoint('1.2.3.4'), { ip: '1.2.3.4', port: 0 });
-  t.same(parseEndpoint('1.2.3.4:567'), { ip: '1.2.3.4', port: 567 });
-  t.same(parseEndpoint('2001:db8::1'), { ip: '2001:db8::1', port: 0 });
-  t.same(parseEndpoint('[2001:db8::1]:567'), { ip: '2001:db8::1', port: 567 });
-  t.same(parseEndpoint('[2001:db8::1]'), { ip: '2001:db8::1', port: 0 });
+t.test('Address: parses endpoints with and without a port', async (t) => {
+  t.strictSame(parseEndpoint('1.2.3.4'), { ip: '1.2.3.4', port: 0 });
+  t.strictSame(parseEndpoint('1.2.3.4:567'), { ip: '1.2.3.4', port: 567 });
+  t.strictSame(parseEndpoint('2001:db8::1'), { ip: '2001:db8::1', port: 0 });
+  t.strictSame(parseEndpoint('[2001:db8::1]:567'), { ip: '2001:db8::1', port: 567 });
+  t.strictSame(parseEndpoint('[2001:db8::1]'), { ip: '2001:db8::1', port: 0 });
   for (const wrong of ['unknown', '_hidden', '1.2.3.4:99999', '[::1', '', 'a:1']) t.equal(parseEndpoint(wrong), null);
   t.equal(endpointText({ ip: '1.2.3.4', port: 5 }), '1.2.3.4:5');
   t.equal(endpointText({ ip: '::1', port: 5 }), '[::1]:5');

@@ -1,4 +1,4 @@
-/** The configurations of docs/proxies.md, run as they are but for their addresses, in front of two nodes. */
+/** Runs the proxy configurations in docs/proxies.md in front of two nodes, changing only their addresses. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
@@ -7,21 +7,21 @@ import { Client, startNode } from '../node/cluster.js';
 import { claimPorts } from '../ports.js';
 import { nginxConfig, startFront } from '../proxies.js';
 
-/** Node 1 and 2 have the same ports, as on machines of their own. */
+/** Both nodes use the same ports, as they would on separate hosts. */
 const NODES = ['127.0.0.1', '127.0.0.2'];
 const HOLD = `
   function on_message(msg) mix.websocket():send(mix.websocket():remote_addr()) end`;
 
 interface Tool {
   readonly name: string;
-  /** What ends well where it is installed. */
+  /** A command that succeeds if the proxy is installed. */
   readonly look: readonly [string, ...string[]];
-  /** The documented text as a whole file, and how it is run. */
+  /** Expands the documented snippet into a complete configuration file. */
   file(text: string, folder: string): string;
   args(file: string, folder: string, front: number): readonly string[];
 }
 
-/** In no package registry, and `go install` does not build it (docs/debugging.md). */
+/** Traefik is optional, because Debian does not package it. */
 const TRAEFIK: Tool = {
   name: 'traefik',
   look: ['traefik', 'version'],
@@ -45,11 +45,11 @@ const TOOLS: readonly Tool[] = [
   },
   ...(missing(...TRAEFIK.look) ? [] : [TRAEFIK]),
 ];
-if (!TOOLS.includes(TRAEFIK)) t.comment('traefik is not here: its configuration is not run');
+if (!TOOLS.includes(TRAEFIK)) t.comment('traefik is not installed; its configuration is not tested');
 
 const DOCS = readFileSync(new URL('../../docs/proxies.md', import.meta.url), 'utf8');
 
-/** The documented configuration with the ports of this test, listening on `front`. */
+/** Returns the documented configuration with this test's ports, listening on `front`. */
 function documented(name: string, front: number, [api, clients]: readonly number[]): string {
   const text = new RegExp(`^\`\`\`(?:yaml )?${name}\n([\\s\\S]*?)^\`\`\``, 'm').exec(DOCS)?.[1] ?? '';
   return text
@@ -61,7 +61,7 @@ function documented(name: string, front: number, [api, clients]: readonly number
 
 async function run(t: Test, tool: Tool, front: number, ports: readonly number[]): Promise<void> {
   const folder = t.testdir({});
-  // Traefik goes by the ending; the others take any name.
+  // Traefik detects the format by the file extension. The other proxies accept any name.
   const file = join(folder, 'proxy.yaml');
   writeFileSync(file, tool.file(documented(tool.name, front, ports), folder));
   const env = { ...process.env, XDG_DATA_HOME: folder, XDG_CONFIG_HOME: folder };
@@ -69,7 +69,9 @@ async function run(t: Test, tool: Tool, front: number, ports: readonly number[])
   await startFront(t, command, async () => (await whoAmI(front)) !== '', env);
 }
 
-/** Connects through a proxy from 127.0.0.9, with an address made up, and says which one the script sees. */
+/**
+ * Connects through a proxy from 127.0.0.9 with forged forwarding headers, and returns the address that the script sees.
+ */
 async function whoAmI(front: number): Promise<string> {
   const headers = { 'x-forwarded-for': '6.6.6.6', forwarded: 'for=7.7.7.7' };
   const client = await Client.open(`127.0.0.1:${front}`, '/', { headers, localAddress: '127.0.0.9' });
@@ -79,7 +81,7 @@ async function whoAmI(front: number): Promise<string> {
   return address;
 }
 
-t.test('clients come through each proxy with their address, and go elsewhere when a node leaves', async (t) => {
+t.test('Documented proxies: preserve the client address and fail over when a node leaves', async (t) => {
   const folder = t.testdir({ 'entry.lua': HOLD });
   const [api, port, ...fronts] = await claimPorts(2 + TOOLS.length);
   const start = (i: number, seeds: string[]) =>
@@ -102,5 +104,5 @@ t.test('clients come through each proxy with their address, and go elsewhere whe
   }
   await first.close();
   for (const front of running)
-    for (let k = 0; k < 4; k++) t.match(await whoAmI(front), /^127\.0\.0\.9:/, 'the other node takes them');
+    for (let k = 0; k < 4; k++) t.match(await whoAmI(front), /^127\.0\.0\.9:/, 'the remaining node accepts the client');
 });

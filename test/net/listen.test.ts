@@ -12,7 +12,7 @@ function app(t: Test): TemplatedApp {
   return made;
 }
 
-t.test('a free port that somebody else takes before it is opened is left to him, for another one', async (t) => {
+t.test('openPort: tries another free port if the first is taken before it is opened', async (t) => {
   const [ours, theirs] = [app(t), app(t)];
   const tried: number[] = [];
   const port = await openPort(HERE, 0, (free) => {
@@ -27,7 +27,7 @@ t.test('a free port that somebody else takes before it is opened is left to him,
   client.destroy();
 });
 
-t.test('where no free port can be opened, that is said and not tried for ever', async (t) => {
+t.test('openPort: fails after ten attempts if no free port can be opened', async (t) => {
   let tried = 0;
   const opening = openPort(HERE, 0, () => {
     tried++;
@@ -37,7 +37,7 @@ t.test('where no free port can be opened, that is said and not tried for ever', 
   t.equal(tried, 10);
 });
 
-t.test('a port that is named is that one or none, and the reason is told', async (t) => {
+t.test('openPort: tries a fixed port once and reports that it is in use', async (t) => {
   const theirs = app(t);
   const port = await openPort(HERE, 0, (free) => listenOn(theirs, HERE, free, false) !== null);
   let tried = 0;
@@ -49,7 +49,7 @@ t.test('a port that is named is that one or none, and the reason is told', async
   t.equal(tried, 1);
 });
 
-t.test('a port on an address of another machine is refused with that reason', async (t) => {
+t.test('openPort: reports a bind address that the host does not have', async (t) => {
   for (const port of [0, 1])
     await t.rejects(
       openPort('192.0.2.1', port, () => false),

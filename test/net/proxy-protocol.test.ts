@@ -6,9 +6,9 @@ const SIGNATURE = text('\r\n\r\n\0\r\nQUIT\n');
 const binary = (command: number, family: number, body: readonly number[]) =>
   Buffer.concat([SIGNATURE, Buffer.from([0x20 | command, family, body.length >> 8, body.length & 255, ...body])]);
 
-t.test('version 1 names a client of either family, or none', async (t) => {
+t.test('PROXY protocol: parses version 1 headers with an IPv4, IPv6 or unknown client', async (t) => {
   const line = 'PROXY TCP4 198.51.100.9 10.0.0.1 56324 6790\r\n';
-  t.same(readProxyHeader(text(`${line}GET /`)), {
+  t.strictSame(readProxyHeader(text(`${line}GET /`)), {
     is: 'header',
     length: line.length,
     client: { ip: '198.51.100.9', port: 56324 },
@@ -18,9 +18,9 @@ t.test('version 1 names a client of either family, or none', async (t) => {
   t.match(readProxyHeader(text('PROXY UNKNOWN ffff::1 ffff::2 1 2\r\n')), { client: null });
 });
 
-t.test('version 2 names a client of either family, or none', async (t) => {
+t.test('PROXY protocol: parses version 2 headers with an IPv4, IPv6 or unknown client', async (t) => {
   const four = binary(1, 0x11, [198, 51, 100, 9, 10, 0, 0, 1, 0xdc, 0x04, 0x1a, 0x86]);
-  t.same(readProxyHeader(Buffer.concat([four, text('x')])), {
+  t.strictSame(readProxyHeader(Buffer.concat([four, text('x')])), {
     is: 'header',
     length: 28,
     client: { ip: '198.51.100.9', port: 56324 },
@@ -33,13 +33,13 @@ t.test('version 2 names a client of either family, or none', async (t) => {
       length: 32,
       client: { ip: '1.2.3.4', port: 9 },
     },
-    'extensions are read over',
+    'extensions are skipped',
   );
   t.match(readProxyHeader(binary(0, 0x00, [])), { is: 'header', length: 16, client: null }, 'LOCAL');
   t.match(readProxyHeader(binary(1, 0x31, Array(216).fill(1))), { client: null }, 'a Unix socket has no address');
 });
 
-t.test('every beginning of a header waits for the rest, and nothing else does', async (t) => {
+t.test('PROXY protocol: waits for more bytes only after a prefix of a header', async (t) => {
   for (const whole of [
     text('PROXY TCP4 198.51.100.9 10.0.0.1 56324 6790\r\n'),
     binary(1, 0x11, [198, 51, 100, 9, 10, 0, 0, 1, 0xdc, 0x04, 0x1a, 0x86]),
@@ -50,7 +50,7 @@ t.test('every beginning of a header waits for the rest, and nothing else does', 
     t.equal(readProxyHeader(text(other)).is, 'none', JSON.stringify(other));
 });
 
-t.test('what begins as a header and is none is broken', async (t) => {
+t.test('PROXY protocol: rejects malformed headers', async (t) => {
   for (const wrong of [
     text('PROXY TCP4 1.2.3.4 5.6.7.8 1\r\n'),
     text('PROXY TCP4 999.2.3.4 5.6.7.8 1 2\r\n'),

@@ -1,8 +1,8 @@
-/** Where log lines go when standard output does not take them. */
+/** Tests logging when standard output is full or slow. */
 import t from 'tap';
 import { LogDestination } from '../../src/observability/log-destination.js';
 
-/** A descriptor that takes what it is told to; each answer is a number of bytes, or the code of an error. */
+/** A fake descriptor. Each scripted result is a number of bytes to accept or an error code to throw. */
 function descriptor() {
   const answers: (number | string)[] = [];
   let text = '';
@@ -34,25 +34,25 @@ function setUp() {
   return { fd, events, output };
 }
 
-t.test('lines are dropped and counted while the disk is full, and it is told once afterwards', async (t) => {
+t.test('LogDestination: drops and counts lines while the disk is full, and reports the total once afterward', async (t) => {
   const { fd, events, output } = setUp();
   fd.answers.push('ENOSPC', 'ENOSPC');
   for (const line of ['a\n', 'b\n', 'c\n', 'd\n']) output.write(line);
   t.equal(fd.text(), 'c\nlines were lost\nd\n');
-  t.same(events, ['dropped 1 ENOSPC', 'dropped 1 ENOSPC', 'recovered 2 ENOSPC']);
+  t.strictSame(events, ['dropped 1 ENOSPC', 'dropped 1 ENOSPC', 'recovered 2 ENOSPC']);
 });
 
-t.test('a line that was cut is not continued by another one', async (t) => {
+t.test('LogDestination: terminates a partially written line before the next one', async (t) => {
   const { fd, events, output } = setUp();
   fd.answers.push(3, 'ENOSPC', 'ENOSPC');
   output.write('abcdef\n');
   output.write('gone\n');
   output.write('whole\n');
   t.equal(fd.text(), 'abc\nwhole\nlines were lost\n');
-  t.same(events, ['dropped 1 ENOSPC', 'dropped 1 ENOSPC', 'recovered 2 ENOSPC']);
+  t.strictSame(events, ['dropped 1 ENOSPC', 'dropped 1 ENOSPC', 'recovered 2 ENOSPC']);
 });
 
-t.test('a reader that is slow gets every line, later; only what is over a megabyte is dropped', async (t) => {
+t.test('LogDestination: buffers up to 1 MiB for a slow reader and drops the rest', async (t) => {
   const { fd, events, output } = setUp();
   fd.answers.push(1, 'EAGAIN');
   output.write('one\n');
@@ -61,13 +61,13 @@ t.test('a reader that is slow gets every line, later; only what is over a megaby
   const long = `${'x'.repeat(600_000)}\n`;
   output.write(long);
   output.write(long);
-  t.same(events, ['dropped 1 EAGAIN']);
+  t.strictSame(events, ['dropped 1 EAGAIN']);
   output.finish();
   t.equal(fd.text(), `one\ntwo\n${long}`);
   output.finish();
 });
 
-t.test('a reader that never reads holds up the end of the process for a moment only', async (t) => {
+t.test('LogDestination: finish() retries and then returns if the reader never reads', async (t) => {
   const output = new LogDestination({ dropped: () => undefined, recovered: () => undefined }, () => {
     throw Object.assign(new Error('EAGAIN'), { code: 'EAGAIN' });
   });

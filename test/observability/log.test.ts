@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process';
 import t from 'tap';
 
-/** What a process of its own writes to its standard output. */
+/** Logs one event in a child process and returns its standard output. */
 function written(format: 'auto' | 'json' | 'pretty', ...message: string[]): string {
   const log = new URL('../../dist/src/observability/log.js', import.meta.url);
   const program = `
@@ -10,7 +10,7 @@ function written(format: 'auto' | 'json' | 'pretty', ...message: string[]): stri
   return execFileSync(process.execPath, ['--input-type=module', '--eval', program, ...message], { encoding: 'utf8' });
 }
 
-t.test('an event is one line, for machines and for people', async (t) => {
+t.test('Log: writes each event as one line in both JSON and pretty format', async (t) => {
   for (const format of ['json', 'auto'] as const)
     t.match(JSON.parse(written(format)), { node: 'a', msg: 'ready', clients: ['x', 'y'], text: 'two\nlines' });
   t.match(

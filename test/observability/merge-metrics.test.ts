@@ -2,7 +2,7 @@ import t from 'tap';
 import { mergeMetrics } from '../../src/observability/merge-metrics.js';
 import { createMetrics } from '../../src/observability/prometheus.js';
 
-t.test('each family is there once, each series with its node', async (t) => {
+t.test('mergeMetrics: lists each family once and labels each series with its node', async (t) => {
   const a = '# HELP x What it is.\n# TYPE x counter\nx 1\nx{le="+Inf",k="a\\"b}"} 2\n';
   const b = '# HELP x What it is.\n# TYPE x counter\nx 3\n\n# HELP y Other.\n# TYPE y gauge\ny{k="v"} 4\n';
   t.equal(
@@ -25,7 +25,7 @@ t.test('each family is there once, each series with its node', async (t) => {
   );
 });
 
-t.test('nothing of a real node is lost', async (t) => {
+t.test('mergeMetrics: keeps every series of a real node', async (t) => {
   const text = await createMetrics().text();
   const series = (of: string) => of.split('\n').filter((line) => line !== '' && !line.startsWith('#'));
   const merged = mergeMetrics([['only', text]]);

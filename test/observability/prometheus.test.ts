@@ -5,7 +5,7 @@ import { ERRORS } from '../../src/errors.js';
 import { createMetrics } from '../../src/observability/prometheus.js';
 import { isCollected } from '../collected.js';
 
-t.test('counters, gauges and histograms come out as Prometheus text', async (t) => {
+t.test('Metrics: exports counters, gauges and histograms in the Prometheus text format', async (t) => {
   const metrics = createMetrics();
   metrics.count('publishes_total');
   metrics.count('drops_total', 3, 'slow_consumer');
@@ -27,7 +27,7 @@ t.test('counters, gauges and histograms come out as Prometheus text', async (t) 
 });
 
 t.test(
-  'faults are shown before the first of them, since Prometheus takes a counter that begins with 200 for no rise',
+  'Metrics: exports error counters as 0 before the first error',
   async (t) => {
     const text = await createMetrics().text();
     const counted = (metric: string) => text.match(new RegExp(`^lumesh_${metric}\\{.* 0$`, 'gm'))?.length;
@@ -37,14 +37,14 @@ t.test(
   },
 );
 
-t.test('a label that takes too many values ends up in "other"', async (t) => {
+t.test('Metrics: counts excess label values as "other"', async (t) => {
   const metrics = createMetrics();
   for (let i = 0; i < 1500; i++) metrics.count('drops_total', 1, `reason-${i}`);
   const text = await metrics.text();
   t.match(text, /^lumesh_drops_total\{reason="other"\} 500$/m);
 });
 
-t.test('every metric has a help text that ends as a sentence, and counters end in _total', async (t) => {
+t.test('Metrics: every help text is a sentence, and only counters end in _total', async (t) => {
   for (const [name, row] of Object.entries(METRICS)) {
     t.match(row.help, /^[A-Z].{10,}\.$/, name);
     t.equal(name.endsWith('_total'), row.type === 'counter', name);
@@ -52,7 +52,7 @@ t.test('every metric has a help text that ends as a sentence, and counters end i
 });
 
 t.test(
-  'a node that has ended is not kept by its metrics, and the next one has those of the process, too',
+  'Metrics: do not keep a stopped node in memory, and a later node still has process metrics',
   async (t) => {
     const begin = () => {
       const node = { channels: 7 };

@@ -1,4 +1,4 @@
-/** What the links bear: hostile peers, silent ones, stalled ones, taken ports. */
+/** Tests the transport with misbehaving, silent and stalled peers, and with ports that are in use. */
 import { once } from 'node:events';
 import http2 from 'node:http2';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
@@ -16,7 +16,7 @@ import { hearing, startLinks, type TestNode, until, wake, waking } from './world
 
 const node = (t: Test, name: string, limits: Partial<LinkLimits> = {}) => hearing(t, name, { limits });
 
-/** A peer that knows the secret and then sends what it likes. */
+/** Opens an authenticated link whose lanes the test can write to directly. */
 async function renegade(t: Test, address: string, limits: Partial<LinkLimits> = {}): Promise<Lanes> {
   const bounds = { ...DEFAULT_LIMITS, ...limits };
   const self = { clusterName: 'test', keys: await deriveKeys('test', 'a secret of the tests'), nodeId: 'renegade' };
@@ -37,7 +37,7 @@ async function renegade(t: Test, address: string, limits: Partial<LinkLimits> = 
   });
 }
 
-const never = () => t.fail('a frame was refused at its sender');
+const never = () => t.fail('the sender rejected a frame');
 const publish = (bytes: number): Frame => ({
   kind: 'publish',
   seq: 1,
@@ -49,7 +49,7 @@ const publish = (bytes: number): Frame => ({
   data: Buffer.alloc(bytes),
 });
 
-t.test('a batch that no node sends ends the link it came on, with its reason in the log, and no other', async (t) => {
+t.test('Link: an invalid batch closes only its own link and logs the reason', async (t) => {
   const b = await node(t, 'node-b');
   const a = await node(t, 'node-a');
   a.links.dial(b.links.address());
@@ -68,7 +68,7 @@ t.test('a batch that no node sends ends the link it came on, with its reason in 
   await until('the proper link carries on', () => a.heard.frames.length === 1);
 });
 
-t.test('a batch over the bound ends the link and is not read', async (t) => {
+t.test('Link: an oversized batch closes the link without being delivered', async (t) => {
   const b = await node(t, 'node-b', { maxFrameBytes: 10_000 });
   const bad = await renegade(t, b.links.address());
   await until('the link is open', () => b.heard.opens.length === 1);
@@ -78,7 +78,7 @@ t.test('a batch over the bound ends the link and is not read', async (t) => {
   t.strictSame(b.heard.frames, []);
 });
 
-t.test('a frame over the bound is not sent; it is counted and logged, and the link goes on', async (t) => {
+t.test('Link: an oversized frame is dropped, counted and logged, and the link stays open', async (t) => {
   const a = await node(t, 'node-a', { maxFrameBytes: 10_000 });
   const b = await node(t, 'node-b');
   const link = a.links.dial(b.links.address());
@@ -90,7 +90,7 @@ t.test('a frame over the bound is not sent; it is counted and logged, and the li
   t.strictSame(b.heard.ends, []);
 });
 
-t.test('whoever connects and says nothing is cut off in time, and the log says so', async (t) => {
+t.test('HandshakeLimiter: closes and logs a connection that sends nothing before the timeout', async (t) => {
   const b = await node(t, 'node-b', { openMs: 30 });
   const [host, port] = b.links.address().split(':');
   const socket = connect(Number(port), host).resume();
@@ -102,7 +102,7 @@ t.test('whoever connects and says nothing is cut off in time, and the log says s
   t.equal(b.meter.counts.get('drops_total peer_silent'), 1);
 });
 
-t.test('a stranger who sends much before it has proved anything is cut off', async (t) => {
+t.test('HandshakeLimiter: closes a connection that sends too much before authenticating', async (t) => {
   const b = await node(t, 'node-b');
   const session = http2.connect(`http://${b.links.address()}`);
   session.on('error', () => {});
@@ -113,7 +113,7 @@ t.test('a stranger who sends much before it has proved anything is cut off', asy
     te: 'trailers',
   });
   stream.on('error', () => {});
-  // The beginning of one long message, which gRPC would wait for to its end.
+  // The start of a long message, which gRPC would buffer until it is complete.
   const header = Buffer.from([0, 0, 0x80, 0, 0]);
   stream.write(Buffer.concat([header, Buffer.alloc(200_000)]));
   await new Promise((resolve) => session.once('close', resolve));
@@ -123,7 +123,7 @@ t.test('a stranger who sends much before it has proved anything is cut off', asy
   );
 });
 
-/** Connections that say nothing, from an address of loopback. `gone` counts those that were closed. */
+/** Opens idle connections from a loopback address. `gone` counts the ones that have closed. */
 async function crowd(t: Test, to: string, from: string, size: number) {
   const [host, port] = to.split(':');
   const self = { gone: 0 };
@@ -141,7 +141,7 @@ async function crowd(t: Test, to: string, from: string, size: number) {
   return self;
 }
 
-t.test('a crowd of silent connections keeps no more places than there are, and no peer out', async (t) => {
+t.test('HandshakeLimiter: idle connections are capped and do not lock out a peer', async (t) => {
   const b = await node(t, 'node-b', { maxOpening: 3 });
   const silent = await crowd(t, b.links.address(), '127.0.0.1', 20);
   await until('all but three are sent away', () => silent.gone === 17);
@@ -154,12 +154,12 @@ t.test('a crowd of silent connections keeps no more places than there are, and n
   await until('a peer takes the places of the oldest', () => a.heard.opens.length === 1);
 });
 
-t.test('connections that are gone when they are accepted are not watched for ever', async (t) => {
+t.test('HandshakeLimiter: leaks no timers for connections that are reset before they are accepted', async (t) => {
   const b = await node(t, 'node-b', { openMs: 60_000 });
   const [host, port] = b.links.address().split(':');
   const timers = (): number => process.getActiveResourcesInfo().filter((name) => name === 'Timeout').length;
   const before = timers();
-  // This process accepts none of them before it has reset them all.
+  // All connections are reset before this process accepts any of them.
   const sockets = Array.from({ length: 50 }, () => connect(Number(port), host).on('error', () => {}));
   await Promise.all(sockets.map((socket) => once(socket, 'connect')));
   for (const socket of sockets) socket.resetAndDestroy();
@@ -170,7 +170,7 @@ t.test('connections that are gone when they are accepted are not watched for eve
   t.equal(timers(), before);
 });
 
-t.test('a crowd from one address takes no place of another one', async (t) => {
+t.test('HandshakeLimiter: a flood from one address does not evict other addresses', async (t) => {
   const b = await node(t, 'node-b', { maxOpening: 10, openMs: 60_000 });
   const patient = await crowd(t, b.links.address(), '127.0.0.2', 2);
   const many = await crowd(t, b.links.address(), '127.0.0.3', 30);
@@ -179,7 +179,7 @@ t.test('a crowd from one address takes no place of another one', async (t) => {
   t.strictSame([patient.gone, others.gone], [0, 0]);
 });
 
-t.test('an IPv6 host has one place for all its addresses', async (t) => {
+t.test('HandshakeLimiter: groups IPv6 addresses by their /64 prefix', async (t) => {
   t.equal(placeOf('10.1.2.3'), '10.1.2.3');
   t.equal(placeOf('::ffff:10.1.2.3'), '10.1.2.3');
   t.equal(placeOf('fd00:1:2:3:4:5:6:7'), 'fd00:1:2:3');
@@ -189,7 +189,7 @@ t.test('an IPv6 host has one place for all its addresses', async (t) => {
   t.not(placeOf('fd00:1:2:4::7'), placeOf('fd00:1:2:3::7'));
 });
 
-t.test('a dial to a listener that accepts and never answers ends as unreachable', async (t) => {
+t.test('Dial: fails as unreachable if the listener accepts but never responds', async (t) => {
   const sockets: Socket[] = [];
   const mute = createServer((socket) => sockets.push(socket));
   t.teardown(() => {
@@ -205,7 +205,7 @@ t.test('a dial to a listener that accepts and never answers ends as unreachable'
 
 const portOf = (links: TestNode['links']) => Number(links.address().split(':')[1]);
 
-/** A way to that node that can be blocked; its connections are 1, 2 and so on. */
+/** Starts a proxy to the node that can block traffic. Its connections are named 1, 2 and so on. */
 async function wayTo(t: Test, { links }: TestNode): Promise<Breaker & { seen(): number }> {
   let seen = 0;
   const way = new Breaker(await claimPort(), portOf(links), () => `${++seen}`);
@@ -214,7 +214,7 @@ async function wayTo(t: Test, { links }: TestNode): Promise<Breaker & { seen(): 
   return Object.assign(way, { seen: () => seen });
 }
 
-t.test('a dial that is given up leaves no connection behind, however far it has come', async (t) => {
+t.test('Dial: leaves no connection open when it is canceled at any stage', async (t) => {
   const way = await wayTo(t, await node(t, 'node-b'));
   const a = await node(t, 'node-a');
   for (let turns = 0; turns < 12; turns++) {
@@ -225,10 +225,10 @@ t.test('a dial that is given up leaves no connection behind, however far it has 
   const kept = a.links.dial(way.address);
   await until('the one that is kept is open', () => a.heard.opens.includes(kept));
   await untilYes(() => way.size === 2, 'all others are gone');
-  t.ok(way.seen() > 2, 'some had come far enough to be seen');
+  t.ok(way.seen() > 2, 'some canceled dials had connected');
 });
 
-t.test('what is no address is not dialled', async (t) => {
+t.test('Dial: rejects addresses that are not host:port', async (t) => {
   const a = await node(t, 'node-a');
   const addresses = ['unix:/var/run/some.sock', 'nonsense', '', 'a b:1', 'xds:///x:1', '127.0.0.1'];
   for (const address of addresses) a.links.dial(address);
@@ -236,7 +236,7 @@ t.test('what is no address is not dialled', async (t) => {
   for (const end of a.heard.ends) t.match(end, { end: 'unreachable', text: /no address of the form host:port/ });
 });
 
-t.test('a peer that has stalled is noticed by its silence, and its connections are given back', async (t) => {
+t.test('Link: keepalive detects a stalled peer and closes the connections', async (t) => {
   const b = await node(t, 'node-b');
   const way = await wayTo(t, b);
   const a = await node(t, 'node-a', { keepaliveMs: 500 });
@@ -249,13 +249,13 @@ t.test('a peer that has stalled is noticed by its silence, and its connections a
   await untilYes(() => way.size === 0, 'nothing is left open');
 });
 
-t.test('where messages are stuck and small packets pass, the reason says what that may be', async (t) => {
+t.test('Link: suggests an MTU problem if only the data lane stalls', async (t) => {
   const b = await node(t, 'node-b');
   const way = await wayTo(t, b);
   const a = await node(t, 'node-a', { keepaliveMs: 500 });
   const link = a.links.dial(way.address);
   await until('the link is open', () => a.heard.opens.length + b.heard.opens.length === 2);
-  // The data lane's connection is the second one.
+  // The data lane uses the second connection.
   for (const direction of ['in', 'out'] as const) way.block(direction, '2');
   a.links.send(link, 'data', [publish(2000)]);
   await until('the silence is noticed', () => {
@@ -265,8 +265,8 @@ t.test('where messages are stuck and small packets pass, the reason says what th
   t.match(a.heard.ends, [{ end: 'reset', text: /^small packets pass, .* \(MTU\)$/ }]);
 });
 
-t.test('two nodes that have more for each other than the way between them holds read while they write', async (t) => {
-  // So large a window stands for a slow network: neither could end its write before the other reads.
+t.test('Link: does not deadlock when both nodes send more than the network can buffer', async (t) => {
+  // A very large window emulates a slow network: neither side can finish writing until the other reads.
   const [a, b] = [await node(t, 'node-a', { windowBytes: 1 << 26 }), await node(t, 'node-b', { windowBytes: 1 << 26 })];
   const link = a.links.dial(b.links.address());
   await until('the link is open', () => a.heard.opens.length + b.heard.opens.length === 2);
@@ -275,10 +275,10 @@ t.test('two nodes that have more for each other than the way between them holds 
   b.links.send(b.heard.opens[0], 'data', much);
   const all = ({ heard }: typeof a) => heard.frames.length === much.length || heard.ends.length > 0;
   await until('all is there', () => all(a) && all(b));
-  t.same([a.heard.ends, b.heard.ends], [[], []]);
+  t.strictSame([a.heard.ends, b.heard.ends], [[], []]);
 });
 
-t.test('a link whose peer reads no more can be closed in bounded time from either side', async (t) => {
+t.test('Link: either side can close within the timeout if the peer has stopped reading', async (t) => {
   for (const closer of ['dialer', 'listener']) {
     const b = await node(t, 'node-b', { closeMs: 30 });
     const way = await wayTo(t, b);
@@ -288,7 +288,7 @@ t.test('a link whose peer reads no more can be closed in bounded time from eithe
     for (const direction of ['in', 'out'] as const) way.block(direction);
     const [links, id] = closer === 'dialer' ? [a.links, link] : [b.links, b.heard.opens[0]];
     while (links.send(id, 'data', [publish(100_000)])) {}
-    t.ok(links.queuedBytes(id, 'data') >= DEFAULT_LIMITS.highWaterBytes, 'what waits can be seen');
+    t.ok(links.queuedBytes(id, 'data') >= DEFAULT_LIMITS.highWaterBytes, 'queuedBytes reports the backlog');
     t.equal(links.queuedBytes(id, 'control'), 0);
     links.close(id, 'stalled');
     await until('what waited is given up', () => links.queuedBytes(id, 'data') === 0);
@@ -297,7 +297,7 @@ t.test('a link whose peer reads no more can be closed in bounded time from eithe
   }
 });
 
-t.test('a port that is taken is named with its address', async (t) => {
+t.test('PeerListener: reports the address of a port that is in use', async (t) => {
   const a = await node(t, 'node-a');
   const port = Number(a.links.address().split(':')[1]);
   await t.rejects(startLinks('node-b', { port }), {
@@ -306,7 +306,7 @@ t.test('a port that is taken is named with its address', async (t) => {
   });
 });
 
-t.test('what happens before the mesh listens is told to it afterwards', async (t) => {
+t.test('GrpcTransport: replays events that occurred before attach()', async (t) => {
   const b = await startLinks('node-b');
   t.teardown(() => b.links.closeAll());
   const a = await node(t, 'node-a');
@@ -326,7 +326,7 @@ t.test('what happens before the mesh listens is told to it afterwards', async (t
   t.strictSame(told, ['opened', 'received']);
 });
 
-t.test('links on IPv6 work the same', async (t) => {
+t.test('GrpcTransport: opens links over IPv6', async (t) => {
   let b: TestNode;
   try {
     b = await startLinks('node-b', { bind: '::1' });

@@ -18,50 +18,50 @@ function resolved(service: Resolver, seed: string): Promise<Resolution> {
   return new Promise((resolve) => service.resolve(seed, resolve));
 }
 
-t.test('a name stands for all its addresses, each once and in order', async (t) => {
-  t.same(await resolved(createResolver(find, all), 'mesh.example:6788'), {
+t.test('Resolver: returns all addresses of a name in order, without duplicates', async (t) => {
+  t.strictSame(await resolved(createResolver(find, all), 'mesh.example:6788'), {
     ok: true,
     addresses: ['10.0.0.1:6788', '10.0.0.2:6788', '[fd00::1]:6788'],
   });
 });
 
-t.test('addresses are taken as they are, at once, without asking anybody', async (t) => {
-  const service = createResolver(async () => t.fail('nothing to look up') as never, all);
+t.test('Resolver: returns an IP address synchronously, without a lookup', async (t) => {
+  const service = createResolver(async () => t.fail('unexpected lookup') as never, all);
   for (const seed of ['127.0.0.1:1', '[::1]:2']) {
     let told: Resolution | null = null;
     service.resolve(seed, (resolution) => {
       told = resolution;
     });
-    t.same(told, { ok: true, addresses: [seed] });
+    t.strictSame(told, { ok: true, addresses: [seed] });
   }
 });
 
-t.test('a name that is not found says why', async (t) => {
-  t.same(await resolved(createResolver(find, all), 'gone:1'), { ok: false, why: 'ENOTFOUND' });
-  t.same(await resolved(createResolver(find, all), 'empty:1'), { ok: false, why: 'ENODATA' });
+t.test('Resolver: returns the error code if a name is not found', async (t) => {
+  t.strictSame(await resolved(createResolver(find, all), 'gone:1'), { ok: false, why: 'ENOTFOUND' });
+  t.strictSame(await resolved(createResolver(find, all), 'empty:1'), { ok: false, why: 'ENODATA' });
 });
 
-t.test('addresses that this host cannot dial are left out, and said where no others are there', async (t) => {
+t.test('Resolver: omits address families that the host lacks, and reports that if none remain', async (t) => {
   const service = createResolver(find, onlyIPv4);
-  t.same(await resolved(service, 'mesh.example:1'), { ok: true, addresses: ['10.0.0.1:1', '10.0.0.2:1'] });
+  t.strictSame(await resolved(service, 'mesh.example:1'), { ok: true, addresses: ['10.0.0.1:1', '10.0.0.2:1'] });
   const why = 'fd00::1, fd00::2 is IPv6, and this host has no IPv6 address';
-  t.same(await resolved(service, 'v6.example:1'), { ok: false, why });
-  t.same(await resolved(service, '[fd00::7]:1'), {
+  t.strictSame(await resolved(service, 'v6.example:1'), { ok: false, why });
+  t.strictSame(await resolved(service, '[fd00::7]:1'), {
     ok: false,
     why: 'it is IPv6, and this host has no IPv6 address',
   });
 });
 
-t.test('an address counts whichever interface has it: routers are told of addresses on lo', async (t) => {
+t.test('hasFamilyOf: counts addresses on any interface, including routed addresses on lo', async (t) => {
   const own = ['127.0.0.1', '::1', 'fe80::1', '10.0.0.9'].map((address) => ({ address }));
-  t.same(
+  t.strictSame(
     ['10.0.0.1', '127.0.0.2', '::1', 'fd00::1'].map((address) => hasFamilyOf(address, own)),
     [true, true, true, false],
   );
-  t.ok(hasFamilyOf('fd00::1', []), 'this process may not ask');
+  t.ok(hasFamilyOf('fd00::1', []), 'any family is allowed if the host addresses are unknown');
 });
 
-t.test('names that no name server answers hold up others, but no more than two occupy the system', async (t) => {
+t.test('Resolver: runs at most two lookups at once and queues the rest', async (t) => {
   const asked: string[] = [];
   const answers: (() => void)[] = [];
   const slow = (name: string) => {
@@ -70,15 +70,15 @@ t.test('names that no name server answers hold up others, but no more than two o
   };
   const service = createResolver(slow, all);
   const third = ['one:1', 'two:1', 'three:1'].map((seed) => resolved(service, seed))[2];
-  t.same(asked, ['one', 'two']);
+  t.strictSame(asked, ['one', 'two']);
   answers[0]();
   await new Promise(setImmediate);
-  t.same(asked, ['one', 'two', 'three']);
+  t.strictSame(asked, ['one', 'two', 'three']);
   answers[2]();
-  t.same(await third, { ok: true, addresses: ['10.0.0.9:1'] });
+  t.strictSame(await third, { ok: true, addresses: ['10.0.0.9:1'] });
 });
 
-t.test('the system’s own look-up finds this machine', async (t) => {
+t.test('Resolver: resolves localhost with the system resolver', async (t) => {
   const found = await resolved(createResolver(), 'localhost:5');
   t.match(found, { ok: true });
   t.ok(found.ok && found.addresses.some((one) => one === '127.0.0.1:5' || one === '[::1]:5'));

@@ -1,10 +1,13 @@
-/** Messages of peers wait for the clients' sockets: in order, all of them, and the control lane beside them does not. */
+/**
+ * Tests backpressure from clients to peers: data frames are delayed in order and without loss, and the control lane is
+ * unaffected.
+ */
 import t from 'tap';
 import type { Frame } from '../../src/core/frames/index.js';
 import type { Lane, OutputThrottle } from '../../src/core/ports.js';
 import { startLinks, until, wake, waking } from './world.js';
 
-/** Has room for `room` messages at a time. */
+/** A throttle that admits `room` messages and is then full. */
 class Sluice implements OutputThrottle {
   room = 0;
   readonly waiting: (() => void)[] = [];
@@ -34,7 +37,7 @@ const message = (seq: number): Frame => ({
 });
 
 for (const ends of ['the sender says goodbye', 'the sender dies'] as const) {
-  t.test(`what came before ${ends} is handed over as there is room, in order`, async (t) => {
+  t.test(`Link: delivers throttled frames in order when ${ends}`, async (t) => {
     const outflow = new Sluice();
     const a = await startLinks('node-a');
     const b = await startLinks('node-b', { outflow });
@@ -61,7 +64,7 @@ for (const ends of ['the sender says goodbye', 'the sender dies'] as const) {
     t.equal(heard.data.length, 0);
     outflow.open(20);
     await until('it is full again', () => outflow.waiting.length === 1);
-    t.ok(heard.data.length >= 20 && heard.data.length < MESSAGES / 2, 'no more than there is room for');
+    t.ok(heard.data.length >= 20 && heard.data.length < MESSAGES / 2, 'delivery stops when the throttle is full');
     if (ends === 'the sender dies') {
       a.links.cut();
       await until('the end is noticed', () => closed);

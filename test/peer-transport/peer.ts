@@ -1,4 +1,4 @@
-/** Somebody who is no proper node and talks to one over bare gRPC streams. */
+/** A raw gRPC client that sends arbitrary data to a node's peer port. */
 import { Client, credentials, type ServiceError } from '@grpc/grpc-js';
 import { PATHS } from '../../src/peer-transport/dial.js';
 import { BatchWriter } from '../../src/wire/batch.js';
@@ -13,7 +13,7 @@ export function batchOf(...frames: WireFrame[]): Buffer {
 
 export interface Stranger {
   readonly heard: Buffer[];
-  /** The stream's end, once it has ended. */
+  /** The stream's final status, or null while it is open. */
   end: ServiceError | 'ok' | null;
   say(bytes: Buffer): void;
   leave(): void;
@@ -21,7 +21,7 @@ export interface Stranger {
 
 const same = (bytes: Buffer) => bytes;
 
-/** Somebody who opens a stream and then says whatever it likes. */
+/** Opens a lane's stream without performing the handshake. */
 export function stranger(address: string, lane: keyof typeof PATHS = 'control'): Stranger {
   const client = new Client(address, credentials.createInsecure(), { 'grpc.use_local_subchannel_pool': 1 });
   const stream = client.makeBidiStreamRequest(PATHS[lane], same, same);

@@ -1,4 +1,4 @@
-/** Mutual TLS between peers: who gets in, and that new certificates are taken over without a restart. */
+/** Tests mutual TLS between peers and certificate reloading. */
 import { generateKeyPairSync } from 'node:crypto';
 import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -18,7 +18,7 @@ const tlsOf = (name: string, ca = 'ca') => ({
 
 const node = (t: Test, name: string, tls = tlsOf(name)) => hearing(t, name, { tls, secret: '' });
 
-t.test('two nodes with certificates of the mesh’s authority open a link', async (t) => {
+t.test('Peer TLS: two nodes with certificates from the cluster CA open a link', async (t) => {
   const a = await node(t, 'node-a');
   const b = await node(t, 'node-b');
   a.links.dial(b.links.address());
@@ -26,7 +26,7 @@ t.test('two nodes with certificates of the mesh’s authority open a link', asyn
   t.strictSame(a.heard.ends, []);
 });
 
-t.test('a certificate of another authority is denied, and both logs say so', async (t) => {
+t.test('Peer TLS: a dialer with a certificate from another CA is rejected, and both sides log it', async (t) => {
   const a = await node(t, 'stranger');
   const b = await node(t, 'node-b');
   const [host, port] = b.links.address().split(':');
@@ -37,11 +37,11 @@ t.test('a certificate of another authority is denied, and both logs say so', asy
   t.match(b.log.lines, [
     { level: 'warn', message: 'peer refused', fields: { remote: /127/, why: /certificate that is not accepted: \w/ } },
   ]);
-  t.equal(b.log.lines.length, 1, 'who only looked whether the port is open is not worth a word');
+  t.equal(b.log.lines.length, 1, 'a plain port check is not logged');
   t.match(a.log.lines, [{ level: 'warn', message: 'peer link denied', fields: { address: b.links.address() } }]);
 });
 
-t.test('a listener with a certificate of another authority is denied', async (t) => {
+t.test('Peer TLS: a listener with a certificate from another CA is rejected', async (t) => {
   const a = await node(t, 'node-a');
   const b = await node(t, 'stranger', tlsOf('stranger', 'ca'));
   a.links.dial(b.links.address());
@@ -50,7 +50,7 @@ t.test('a listener with a certificate of another authority is denied', async (t)
   t.match(a.log.lines, [{ level: 'warn', message: 'peer link denied', fields: { address: b.links.address() } }]);
 });
 
-t.test('a node without TLS gets nowhere with one that has it, and the other way round', async (t) => {
+t.test('Peer TLS: nodes with and without TLS cannot connect in either direction', async (t) => {
   const none = { cert: '', key: '', ca: '' };
   const plain = await node(t, 'plain', none);
   const secure = await node(t, 'node-b');
@@ -65,7 +65,7 @@ t.test('a node without TLS gets nowhere with one that has it, and the other way 
   t.equal(secure.heard.opens.length + plain.heard.opens.length, 0);
 });
 
-t.test('changed certificate files are taken over; files that do not fit are not', async (t) => {
+t.test('Peer TLS: reloads changed certificates and keeps the current ones if the new files are invalid', async (t) => {
   const folder = t.testdir({});
   const mine = { cert: join(folder, 'cert'), key: join(folder, 'key'), ca: join(folder, 'ca') };
   const put = (cert: string, key: string, ca: string) => {
@@ -94,12 +94,12 @@ t.test('changed certificate files are taken over; files that do not fit are not'
   const c = await node(t, 'stranger', tlsOf('stranger', 'other-ca'));
   c.links.dial(b.links.address());
   await until('its own nodes get in', () => c.heard.opens.length === 1);
-  t.strictSame(b.heard.ends, [], 'links that are open stay');
+  t.strictSame(b.heard.ends, [], 'open links stay open');
   b.links.dial(c.links.address());
   await until('and it dials with the new one', () => c.heard.opens.length === 2);
 });
 
-t.test('files that cannot be read or do not fit are named before anything starts', async (t) => {
+t.test('Peer TLS: unreadable or mismatched files fail startup with the name of the setting', async (t) => {
   const start = (tls: { cert: string; key: string; ca: string }) => startLinks('x', { tls });
   await t.rejects(start({ ...tlsOf('node-a'), key: '/no/such/file' }), {
     message: /cluster\.tls\.key: .*no\/such\/file/,

@@ -1,4 +1,4 @@
-/** Who is let in, who is not, and what both logs say about it. */
+/** Tests peer authentication and what both sides log when it fails. */
 import { Server, ServerCredentials, type ServerDuplexStream } from '@grpc/grpc-js';
 import t, { type Test } from 'tap';
 import { PATHS } from '../../src/peer-transport/dial.js';
@@ -39,14 +39,14 @@ async function refusal(
   t.match(warnings(b), [
     { message: 'peer refused', fields: { remote: /^127\.0\.0\.1:\d+$/, peer: 'node-a', why: logged } },
   ]);
-  t.notMatch(JSON.stringify([heardA.ends, a.log.lines]), /node-b|blue/, 'the dialer learns nothing of the listener');
+  t.notMatch(JSON.stringify([heardA.ends, a.log.lines]), /node-b|blue/, 'the dialer learns nothing about the listener');
   t.equal(heardA.opens.length + heardB.opens.length, 0);
   t.equal(b.meter.counts.get('drops_total peer_denied'), 1);
   const said = JSON.stringify([a.log.lines, b.log.lines, heardA.ends]);
-  for (const secret of [dialer.secret, listener.secret]) if (secret) t.notOk(said.includes(secret), 'no secret in it');
+  for (const secret of [dialer.secret, listener.secret]) if (secret) t.notOk(said.includes(secret), 'the secret is not logged');
 }
 
-t.test('a node of another cluster is refused, and both logs say who and why', (t) =>
+t.test('Handshake: rejects a node with a different cluster name, and both sides log the reason', (t) =>
   refusal(
     t,
     { clusterName: 'red' },
@@ -56,7 +56,7 @@ t.test('a node of another cluster is refused, and both logs say who and why', (t
   ),
 );
 
-t.test('a node with another secret is refused, and both logs say who and why', (t) =>
+t.test('Handshake: rejects a node with a different secret, and both sides log the reason', (t) =>
   refusal(
     t,
     { secret: 'first-secret-of-some-length' },
@@ -65,15 +65,15 @@ t.test('a node with another secret is refused, and both logs say who and why', (
   ),
 );
 
-t.test('a node without a secret is refused by one with', (t) =>
+t.test('Handshake: fails if only the listener has a secret', (t) =>
   refusal(t, { secret: '' }, { secret: 'second-secret-of-some-length' }, /does not know the cluster secret/),
 );
 
-t.test('a node with a secret does not trust one without', (t) =>
+t.test('Handshake: fails if only the dialer has a secret', (t) =>
   refusal(t, { secret: 'first-secret-of-some-length' }, { secret: '' }, /does not know the cluster secret/),
 );
 
-t.test('a listener that lets everybody in but does not know the secret is not believed', async (t) => {
+t.test('Handshake: the dialer rejects a listener that accepts it but does not know the secret', async (t) => {
   const server = new Server();
   const same = (bytes: Buffer) => bytes;
   const codec = {
@@ -109,7 +109,7 @@ t.test('a listener that lets everybody in but does not know the secret is not be
   t.match(warnings(a), [{ fields: { peer: '' } }]);
 });
 
-t.test('a proof is good for its step, secret and transcript only', async (t) => {
+t.test('Handshake: a proof is valid only for its own step, key and transcript', async (t) => {
   const said = {
     cluster: 'c',
     dialer: 'a',
@@ -133,7 +133,7 @@ t.test('a proof is good for its step, secret and transcript only', async (t) => 
   }
 });
 
-t.test('names that run into each other prove nothing', async (t) => {
+t.test('Handshake: a proof is invalid if the boundary between two names moves', async (t) => {
   fc.assert(
     fc.property(fc.string(), fc.string(), fc.string(), (a, b, c) => {
       const nonces = { dialerNonce: Buffer.alloc(32), listenerNonce: Buffer.alloc(32), link: 1 };
@@ -146,7 +146,7 @@ t.test('names that run into each other prove nothing', async (t) => {
   );
 });
 
-t.test('introductions of another version or without substance are refused in words', async (t) => {
+t.test('Handshake: rejects a greeting with a wrong version, node ID or nonce', async (t) => {
   const good = { version: 2, cluster: 'c', nodeId: 'n', nonce: newNonce() };
   t.equal(validateGreeting(good, 'c'), null);
   t.match(validateGreeting({ ...good, version: 9 }, 'c')?.told, /speaks version 9 .* expected 2/);
@@ -155,11 +155,11 @@ t.test('introductions of another version or without substance are refused in wor
   t.match(validateGreeting({ ...good, nonce: Buffer.alloc(3) }, 'c')?.told, /nonce of 3 bytes/);
   t.ok(
     validateGreeting({ ...good, cluster: 'x'.repeat(5000) }, 'c')!.logged.length < 200,
-    'no long text goes into a log',
+    'long names are truncated in the log',
   );
 });
 
-t.test('a proof shows which key is known, and only two are looked at', async (t) => {
+t.test('Handshake: provenKey returns the matching key and accepts at most two proofs', async (t) => {
   const said = { cluster: 'c', dialer: 'a', listener: '', dialerNonce: newNonce(), listenerNonce: newNonce(), link: 1 };
   const [one, two, three] = ['one', 'two', 'three'].map((text) => Buffer.from(text));
   const proofs = (...keys: Buffer[]) => keys.map((key) => prove(key, 'dialer control', said));
@@ -167,13 +167,13 @@ t.test('a proof shows which key is known, and only two are looked at', async (t)
   t.equal(
     provenKey(proofs(two, one), [one, two], 'dialer control', said),
     one,
-    'the one in force, where both are known',
+    'the current key is preferred if both match',
   );
   t.equal(provenKey(proofs(three), [one, two], 'dialer control', said), null);
   t.equal(provenKey(proofs(three, three, one), [one, two], 'dialer control', said), null);
 });
 
-t.test('a secret is changed node by node, and links open all the while', async (t) => {
+t.test('Secret rotation: nodes at adjacent stages can connect', async (t) => {
   const [before, after] = ['the secret of yesterday', 'the secret of tomorrow'];
   const stages: [string, string?][] = [[before], [after, before], [after]];
   for (const [i, [secret, previousSecret = '']] of stages.entries()) {
@@ -190,7 +190,7 @@ t.test('a secret is changed node by node, and links open all the while', async (
   }
 });
 
-t.test('a secret that changes holds for the next link, and open ones stay', async (t) => {
+t.test('Secret rotation: a changed secret applies to new links only', async (t) => {
   const a = await startLinks('node-a', { secret: 'the secret of tomorrow' });
   const b = await startLinks('node-b', { secret: 'the secret of yesterday' });
   t.teardown(() => Promise.all([a.links.closeAll(), b.links.closeAll()]));
@@ -200,7 +200,7 @@ t.test('a secret that changes holds for the next link, and open ones stay', asyn
   await b.links.changeSecret('the secret of tomorrow', 'the secret of yesterday');
   a.links.dial(b.links.address());
   await until('the link is open', () => heardA.opens.length + heardB.opens.length === 2);
-  // The earlier secret ends while the new one's key is still being made.
+  // The second change removes the previous secret while the keys of the first are still being derived.
   await Promise.all(
     ['the secret of tomorrow', ''].map((earlier) => b.links.changeSecret('another secret altogether', earlier)),
   );
@@ -209,7 +209,7 @@ t.test('a secret that changes holds for the next link, and open ones stay', asyn
   t.match(heardA.ends, [{ end: 'denied' }, { end: 'denied' }]);
 });
 
-t.test('a short secret is warned of, without being told', async (t) => {
+t.test('GrpcTransport: warns about a short secret without logging it', async (t) => {
   for (const [secret, warned] of [
     ['', 0],
     ['swordfish', 1],
@@ -222,7 +222,7 @@ t.test('a short secret is warned of, without being told', async (t) => {
   }
 });
 
-t.test('whoever does not speak as a peer is refused, and others are not disturbed', async (t) => {
+t.test('Handshake: rejects invalid frame sequences without affecting other links', async (t) => {
   const a = await startLinks('node-a');
   const b = await startLinks('node-b');
   t.teardown(() => Promise.all([a.links.closeAll(), b.links.closeAll()]));
@@ -252,14 +252,14 @@ t.test('whoever does not speak as a peer is refused, and others are not disturbe
     await until(`${what} is refused`, () => intruder.end !== null);
     t.match(intruder.end, { code: 7, details: /^this node / }, what);
     const told = Buffer.concat([...intruder.heard, Buffer.from(JSON.stringify(intruder.end))]).toString('latin1');
-    t.notMatch(told, /node-b/, `${what} learns nothing of this node`);
+    t.notMatch(told, /node-b/, `${what}: the response does not reveal the node ID`);
     intruder.leave();
   }
   t.equal(b.meter.counts.get('drops_total peer_denied'), words.length);
   t.strictSame([heardA.opens.length + heardB.opens.length, heardA.ends, heardB.ends], [2, [], []]);
 });
 
-t.test('a join that guesses a link that is being opened is refused', async (t) => {
+t.test('Handshake: rejects a join that is early or uses the proof of another step', async (t) => {
   const b = await startLinks('node-b');
   t.teardown(() => b.links.closeAll());
   hear(b);

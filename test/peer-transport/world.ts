@@ -1,4 +1,4 @@
-/** Links on loopback for tests: made with port 0, a log that is kept, counters that can be read, and waiting without sleeping. */
+/** Test helpers for peer transports on loopback: a recording log and meter, and event-driven waiting. */
 import type { Test } from 'tap';
 import type { Frame } from '../../src/core/frames/index.js';
 import type { Lane, LinkEnd, LinkEvents, LinkId, Log, Meter } from '../../src/core/ports.js';
@@ -37,12 +37,12 @@ export class TestMeter implements Meter {
 }
 
 const sleepers = new Set<() => void>();
-/** Something happened: conditions are looked at again. */
+/** Re-evaluates the conditions that `until` is waiting for. */
 export function wake(): void {
   for (const sleeper of sleepers) sleeper();
 }
 
-/** Waits for events until the condition holds. The time bound is only there to fail with words instead of hanging. */
+/** Resolves when the condition holds after an event. The timeout only turns a hang into a descriptive failure. */
 export function until(what: string, condition: () => boolean): Promise<void> {
   return new Promise((resolve, reject) => {
     const late = setTimeout(() => {
@@ -60,7 +60,7 @@ export function until(what: string, condition: () => boolean): Promise<void> {
   });
 }
 
-/** Events that wake those who wait. */
+/** Wraps event handlers so that each event calls `wake`. */
 export function waking(events: LinkEvents): LinkEvents {
   const after =
     <A extends unknown[]>(fn: (...args: A) => void) =>
@@ -101,7 +101,7 @@ export async function startLinks(nodeId: string, options: Partial<LinksOptions> 
   return { links, log, meter };
 }
 
-/** What the links of a node have told. */
+/** The events that a transport has reported. */
 export interface Heard {
   readonly opens: LinkId[];
   readonly ends: { readonly link: LinkId; readonly end: LinkEnd; readonly text: string }[];
@@ -121,7 +121,7 @@ export function hear({ links }: TestNode): Heard {
   return heard;
 }
 
-/** The links of a node, closed when the test ends, and what they tell. */
+/** Starts a transport that records its events and closes when the test ends. */
 export async function hearing(
   t: Test,
   nodeId: string,
@@ -132,7 +132,7 @@ export async function hearing(
   return { ...node, heard: hear(node) };
 }
 
-/** An address at which nobody listens. */
+/** Returns an address on which no process listens. */
 export async function freeAddress(): Promise<string> {
   return `127.0.0.1:${await claimPort()}`;
 }

@@ -1,4 +1,4 @@
-/** What happens when there are no file descriptors left: with a process that has few, and without one. */
+/** Tests file descriptor exhaustion with fake files and with a real process that has a low limit. */
 import { connect, type Socket } from 'node:net';
 import t from 'tap';
 import { DescriptorWatch } from '../../src/runtime/file-descriptors.js';
@@ -6,7 +6,7 @@ import { ALONE, run, status } from '../cli/running.js';
 import { Client } from '../node/cluster.js';
 import { until } from '../until.js';
 
-t.test('a burst is told once, frees the reserve, and ends when there are enough', async (t) => {
+t.test('DescriptorWatch: reports exhaustion once, releases the reserve, and recovers when enough descriptors are free', async (t) => {
   let open = 0;
   let most = 100;
   const files = {
@@ -22,24 +22,24 @@ t.test('a burst is told once, frees the reserve, and ends when there are enough'
     files,
   );
   t.teardown(() => watch.stop());
-  t.equal(open, 16, 'the reserve');
+  t.equal(open, 16, 'the reserve is open');
   watch.look();
-  t.same(events, []);
+  t.strictSame(events, []);
   most = 16;
   watch.look();
   watch.look();
-  t.same(events, ['out, 0 open'], 'the reserve is for others now');
+  t.strictSame(events, ['out, 0 open'], 'the reserve is released');
   most = 20;
   watch.look();
-  t.equal(open, 0, 'not enough yet');
+  t.equal(open, 0, 'too few descriptors are free to recover');
   most = 32;
   watch.look();
   watch.look();
-  t.same(events, ['out, 0 open', 'again, 16 open']);
+  t.strictSame(events, ['out, 0 open', 'again, 16 open']);
 });
 
 t.test(
-  'a node out of descriptors says so once, counts it, answers health, keeps its clients and opens again',
+  'Node: without free descriptors, logs once, serves health checks and existing clients, and then recovers',
   async (t) => {
     const under = ['sh', '-c', 'ulimit -n 128; exec "$@"', 'sh'];
     const running = run(t, ALONE, { under });
@@ -67,14 +67,14 @@ t.test(
     });
     t.equal(await status(api, '/healthz'), 200);
     t.equal(await status(api, '/readyz'), 200);
-    t.same(await client.ask({ op: 'ping' }), { op: 'pong' });
+    t.strictSame(await client.ask({ op: 'ping' }), { op: 'pong' });
     t.equal(told(), 1);
     t.match(await (await fetch(`http://${api}/metrics`)).text(), /^lumesh_drops_total\{reason="no_descriptors"\} 1$/m);
 
     for (const socket of crowd) socket.destroy();
     await running.line(({ msg }) => msg.startsWith('there are file descriptors again'));
     const late = await Client.open(address);
-    t.same(await late.ask({ op: 'ping' }), { op: 'pong' });
+    t.strictSame(await late.ask({ op: 'ping' }), { op: 'pong' });
     running.signal('SIGTERM');
     t.equal(await running.ended, 0);
   },

@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# Publishes over HTTP with curl:  publish.sh API_URL CHANNEL TEXT
+# Publishes over HTTP with curl. Usage: publish.sh API_URL CHANNEL TEXT
 set -euo pipefail
 api=$1 channel=$2 text=$3
 
-# JSON strings, made by hand: backslashes and quotes first, then line breaks.
+# Quotes a JSON string by escaping backslashes, quotes and line breaks.
 quote() {
   local s=${1//\\/\\\\}
   s=${s//\"/\\\"}
@@ -16,7 +16,7 @@ login=()
 answer=$(curl --silent --show-error --max-time 10 "${login[@]}" -H 'content-type: application/json' \
   --data-binary "{\"c\":$(quote "$channel"),\"d\":$(quote "$text")}" "$api/v1/mesh/publish")
 
-# {"E":null,"r":{"s":3,"f":0}}
+# The response looks like {"delivered":3,"failed":0}.
 if [[ $answer =~ \"s\":([0-9]+),\"f\":([0-9]+) ]]; then
   echo "http: success ${BASH_REMATCH[1]}, fail ${BASH_REMATCH[2]}"
 else

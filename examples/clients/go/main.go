@@ -1,4 +1,4 @@
-// Publishes over HTTP and the WebSocket API:  go run . API_URL CHANNEL TEXT
+// Publishes over HTTP and the WebSocket API. Usage: go run . API_URL CHANNEL TEXT
 package main
 
 import (
@@ -16,13 +16,13 @@ import (
 	"github.com/coder/websocket/wsjson"
 )
 
-// Params are the parameters of mesh.publish.
+// Params are the parameters of the WebSocket method mesh.publish.
 type Params struct {
 	Channel string `json:"c"`
 	Data    string `json:"d"`
 }
 
-// Answer is the envelope of every answer.
+// Envelope wraps every response of the WebSocket API.
 type Answer struct {
 	Error *struct {
 		Code    int    `json:"c"`
@@ -41,7 +41,7 @@ func (answer Answer) print(transport string) {
 	fmt.Printf("%s: success %d, fail %d\n", transport, answer.Result.Success, answer.Result.Fail)
 }
 
-// login is the header for LUMESH_USER (name:password), if there is one.
+// authHeader returns the Authorization header for LUMESH_USER (name:password), if it is set.
 func login() http.Header {
 	header := http.Header{}
 	if user := os.Getenv("LUMESH_USER"); user != "" {
@@ -73,7 +73,7 @@ func overWebSocket(ctx context.Context, api string, params Params) (answer Answe
 		return answer, err
 	}
 	defer socket.CloseNow()
-	// Many calls may be under way on one connection; the answers carry their ids.
+	// A connection can carry concurrent requests. Each response has the ID ("i") of its request.
 	call := map[string]any{"m": "mesh.publish", "p": params, "i": 1}
 	if err := wsjson.Write(ctx, socket, call); err != nil {
 		return answer, err

@@ -48,7 +48,7 @@ public class Client {
         builder
             .buildAsync(URI.create(api.replaceFirst("http", "ws") + "/ws/v1"), new FirstMessage(answer))
             .get(10, TimeUnit.SECONDS);
-    // Many calls may be under way on one connection; the answers carry their ids.
+    // A connection can carry concurrent requests. Each response has the ID ("i") of its request.
     socket.sendText("{\"m\":\"mesh.publish\",\"p\":" + params + ",\"i\":1}", true);
     String text = answer.get(10, TimeUnit.SECONDS);
     socket.sendClose(WebSocket.NORMAL_CLOSURE, "").get(10, TimeUnit.SECONDS);

@@ -1,4 +1,4 @@
-/** Publishes over HTTP, the WebSocket API and gRPC:  node client.mjs API_URL GRPC_ADDRESS CHANNEL TEXT */
+/** Publishes over HTTP, the WebSocket API and gRPC. Usage: node client.mjs API_URL GRPC_ADDRESS CHANNEL TEXT */
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import grpc from '@grpc/grpc-js';
@@ -24,7 +24,7 @@ async function overHttp() {
 async function overWebSocket() {
   const socket = new WebSocket(`${api.replace('http', 'ws')}/ws/v1`, { headers: login });
   await once(socket, 'open');
-  // Many calls may be under way on one connection; the answers carry their ids.
+  // A connection can carry concurrent requests. Each response has the ID ("i") of its request.
   socket.send(JSON.stringify({ m: 'mesh.publish', p: { c: channel, d: text }, i: 1 }));
   const [message] = await once(socket, 'message');
   socket.close();

@@ -1,5 +1,5 @@
 <?php
-// Publishes over HTTP:  php client.php API_URL CHANNEL TEXT
+// Publishes over HTTP. Usage: php client.php API_URL CHANNEL TEXT
 declare(strict_types=1);
 
 /** Calls the API and returns the result of the envelope. */
@@ -15,7 +15,7 @@ function call(string $api, string $path, array $params): array
         'header' => $headers,
         'content' => json_encode($params, JSON_THROW_ON_ERROR),
         'timeout' => 10,
-        'ignore_errors' => true, // errors have an envelope, too
+        'ignore_errors' => true, // also read the body of an error response
     ]]);
     $body = file_get_contents($api . $path, false, $context);
     if ($body === false) {

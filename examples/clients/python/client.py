@@ -41,7 +41,7 @@ def over_websocket(api, channel, text):
     from websockets.sync.client import connect
 
     with connect(api.replace("http", "ws", 1) + "/ws/v1", additional_headers=login()) as socket:
-        # Many calls may be under way; the answers carry their ids.
+        # A connection can carry concurrent requests. Each response has the ID ("i") of its request.
         socket.send(json.dumps({"m": "mesh.publish", "p": {"c": channel, "d": text}, "i": 1}))
         return result(json.loads(socket.recv(timeout=10)))
 

@@ -1,7 +1,17 @@
--- Devices over raw TCP with a small binary protocol, as meters and sensors speak it. A frame, big endian:
---   0xA5 | type, 1 byte | length of the body, 2 bytes | body | checksum, 1 byte: all bytes before it, exclusive or
--- From the device:  1 hello (key in 64 hex digits, then its name)   2 reading (sequence 4, sensor 2, value 4 as float)   3 ping
--- To the device:  129 welcome   130 reading is stored (sequence 4)   131 pong   132 command (text)   255 error (text)
+-- A small binary protocol over raw TCP for meters and sensors. Frames are big-endian:
+--
+--   0xA5 | type (1 byte) | body length (2 bytes) | body | checksum (1 byte, the XOR of all preceding bytes)
+--
+-- From the device:
+--   1    hello: key (64 hex digits), then the device name
+--   2    reading: sequence (4 bytes), sensor (2 bytes), value (4-byte float)
+--   3    ping
+-- To the device:
+--   129  welcome
+--   130  reading stored: sequence (4 bytes)
+--   131  pong
+--   132  command: text
+--   255  error: text
 
 local SECRET = mix.server.option("device_secret")
 local HEAD, MAX_BODY = 4, 1024
@@ -13,7 +23,7 @@ local function frame(kind, body)
   return bytes .. string.char(sum)
 end
 
--- How long is the first packet? 0: wait for more. -1: this is not our protocol, close.
+-- Returns the length of the first packet, 0 to wait for more data, or -1 to close the connection.
 function protocol_input(buf)
   if buf:length() < HEAD then return 0 end
   local head = mix.php_unpack("Cmagic/Ctype/nlength", buf:read(HEAD))
@@ -22,25 +32,25 @@ function protocol_input(buf)
   return buf:length() >= size and size or 0
 end
 
--- One packet to what on_message gets. A wrong checksum skips the packet.
+-- Decodes a packet into the value that on_message receives. A packet with a bad checksum is skipped.
 function protocol_decode(bytes)
   local sum = 0
   for i = 1, #bytes do sum = bit.bxor(sum, bytes:byte(i)) end
   if sum ~= 0 then
-    mix.log(mix.WARN, "a frame with a wrong checksum was skipped")
+    mix.log(mix.WARN, "skipped a frame with a bad checksum")
     return nil
   end
   return { kind = bytes:byte(2), body = bytes:sub(HEAD + 1, -2) }
 end
 
--- What is published to device:<name> arrives as a command.
+-- Encodes a message published to device:<name> as a command frame.
 function protocol_encode(text)
   return frame(132, text)
 end
 
 local kinds = {}
 
--- hello: the key proves the name.
+-- Handles hello. The key is an HMAC of the device name.
 kinds[1] = function(conn, body)
   local key, name = body:sub(1, 64), body:sub(65)
   if not name:match("^[%w-]+$") or mix.hmac_sha256(SECRET, name) ~= key then
@@ -52,18 +62,18 @@ kinds[1] = function(conn, body)
   conn:send(err and frame(255, err) or frame(129, ""))
 end
 
--- reading: into the queue for the back end; stored as soon as it is there.
+-- Handles a reading: queues it for the backend, then acknowledges it.
 kinds[2] = function(conn, body)
   local name = conn:context_value("name")
   local reading = #body == 10 and mix.php_unpack("Nsequence/nsensor/Gvalue", body)
   if not name then return conn:send(frame(255, "hello first")) end
-  -- A sensor that has failed says NaN. JSON has no such number, and the device would send it again for ever.
+  -- A failed sensor reports NaN, which JSON cannot represent. Reject it, or the device would retry forever.
   if not reading or reading.value ~= reading.value or math.abs(reading.value) == math.huge then
     return conn:send(frame(255, "wrong reading"))
   end
   reading.device = name
   local _, err = mix.queue.push("readings", reading)
-  -- Without the answer the device keeps the reading and sends it again later.
+  -- Without an acknowledgment, the device keeps the reading and retries later.
   if err then return mix.log(mix.WARN, "reading not stored: " .. err) end
   conn:send(frame(130, mix.php_pack("N", reading.sequence)))
 end

@@ -1,11 +1,11 @@
--- Live comments below a video.
---   {"op":"join","video":42,"name":"Ann"}  →  {"op":"join","success":true,"comments":[the latest ones]}
---   {"op":"comment","text":"…"}            →  {"op":"comment","success":true}, and everybody who watches gets
+-- Live comments on a video.
+--   {"op":"join","video":42,"name":"Ann"}  →  {"op":"join","success":true,"comments":[the latest comments]}
+--   {"op":"comment","text":"…"}            →  {"op":"comment","success":true}, and every viewer receives
 --                                             {"op":"new","name":"Ann","text":"…","id":1}
 --   {"op":"leave"}                         →  {"op":"leave","success":true}
 
 local BACKEND = mix.server.option("backend")
--- At most so many comments of one viewer in so many seconds.
+-- Rate limit: each viewer can post BURST comments in SECONDS seconds.
 local BURST, SECONDS = 5, 10
 
 local function channel_of(video)
@@ -27,7 +27,7 @@ local function call(method, path, body)
   return answer
 end
 
--- The times of a viewer's latest comments are kept with the connection, so a reload of this script forgets nothing.
+-- The timestamps are stored in the connection context, so the rate limit survives a script reload.
 local function too_many(conn)
   local now, recent = mix.now_ms(), {}
   for _, at in ipairs(conn:context_value("commented") or {}) do
@@ -45,7 +45,7 @@ function operations.join(conn, message)
   local video = math.tointeger(message.video)
   if not video then return { error = "video must be a number" } end
   conn:unsubscribe()
-  -- Subscribe first, then ask for what was said before: so nothing falls between the two.
+  -- Subscribe before fetching earlier comments, so that no comment is missed in between.
   local err = conn:subscribe(channel_of(video))
   if err then return { error = err } end
   local comments, problem = call("GET", "/comments?video=" .. video)
@@ -64,7 +64,7 @@ function operations.comment(conn, message)
   local stored, problem = call("POST", "/comments", { video = video, name = name, text = message.text })
   if not stored then return { error = problem } end
   stored.op = "new"
-  -- Nobody here needs the counts, so nobody waits for them.
+  -- The delivery counts are not needed, so do not wait for them.
   local err = mix.mesh.publish_nowait(channel_of(video), mix.json_encode(stored))
   return { success = err == nil, error = err }
 end

@@ -1,13 +1,13 @@
--- Market data: prices for everybody, orders for their owner.
+-- Market data with public price channels and private order channels.
 --   {"op":"subscribe","channels":["ticker:BTC-USD"]}  →  {"op":"subscribe","success":true}
 --   {"op":"auth","token":"<JWT>"}                     →  {"op":"auth","success":true,"uid":"7"}
---   {"op":"subscribe","channels":["orders"]}          →  the caller's own orders; after auth only
+--   {"op":"subscribe","channels":["orders"]}          →  subscribes to the user's own orders; requires auth
 --   {"op":"unsubscribe","channels":[…]}               →  {"op":"unsubscribe","success":true}
 
 local SECRET = mix.server.option("token_secret")
 local SYMBOLS = { ["BTC-USD"] = true, ["ETH-USD"] = true, ["XAU-USD"] = true }
 
--- The mesh's name for what a client asks for, or nil and a problem. The only place that decides who may hear what.
+-- Maps the name that a client requests to a channel, or returns nil and an error. All authorization happens here.
 local function channel_of(conn, name)
   local symbol = type(name) == "string" and name:match("^ticker:(.+)$")
   if symbol then

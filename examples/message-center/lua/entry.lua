@@ -1,4 +1,5 @@
--- A message center: a client logs in with its token and then gets what is sent to its user, on all of the user's devices.
+-- A message center. A client logs in with a token and then receives its user's messages, as do the user's other
+-- devices.
 --   {"op":"login","token":"…"}  →  {"op":"login","success":true,"uid":1001,"name":"Ann"}
 --   {"op":"ping"}               →  {"op":"pong"}
 
@@ -9,7 +10,7 @@ local function answer(conn, message)
   conn:send(mix.json_encode(message))
 end
 
--- Whose token is it? Asks the back end; returns the user, or nil and a text for the client.
+-- Looks up the token in the backend. Returns the user, or nil and an error message for the client.
 local function user_of(token)
   local response, err = mix.http.request("POST", BACKEND .. "/login", {
     headers = { ["Content-Type"] = "application/json" },
@@ -18,7 +19,7 @@ local function user_of(token)
   })
   if err then
     mix.log(mix.ERROR, "login: " .. err)
-    return nil, "login is not possible now"
+    return nil, "login is temporarily unavailable"
   end
   if response.status_code ~= 200 then return nil, "wrong token" end
   return mix.json_decode(response.body)
@@ -36,7 +37,7 @@ function operations.login(conn, message)
   conn:unsubscribe()
   conn:set_context({ uid = user.uid, name = user.name })
   conn:close_after(nil)
-  -- From here on nothing for this user is missed, whichever node it is published on.
+  -- After subscribe returns, the client receives every message for this user, from any node.
   local err = conn:subscribe("user:" .. user.uid)
   if err then return answer(conn, { op = "login", success = false, error = err }) end
   answer(conn, { op = "login", success = true, uid = user.uid, name = user.name })
