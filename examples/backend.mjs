@@ -8,7 +8,7 @@ const ready = [];
 process.on('message', (report) => {
   if (report.kind !== 'lumesh') return;
   lumesh = report.url;
-  for (const tell of ready.splice(0)) tell(lumesh);
+  for (const callback of ready.splice(0)) callback(lumesh);
 });
 process.once('SIGTERM', () => process.exit(0));
 process.once('disconnect', () => process.exit(0));
@@ -21,35 +21,34 @@ export function whenLumeshIsUp(fn) {
   else fn(lumesh);
 }
 
-/** Publishes a message and returns the numbers of successful and failed deliveries. */
+/** Publishes a message and returns the result, which includes `delivered` and `failed`. */
 export async function publish(channel, message) {
-  const response = await fetch(`${lumesh}/v1/mesh/publish`, {
+  const response = await fetch(`${lumesh}/v1/publish`, {
     method: 'POST',
     headers: { 'content-type': 'application/json' },
-    body: JSON.stringify({ c: channel, d: JSON.stringify(message) }),
+    body: JSON.stringify({ channel, data: message }),
   });
-  const { E: error, r: counts } = await response.json();
-  if (error) throw new Error(error.m);
-  return { success: counts.s, fail: counts.f };
+  if (!response.ok) throw new Error(`publish failed with status ${response.status}: ${await response.text()}`);
+  return response.json();
 }
 
 /** Serves `routes`, which maps a key such as "POST /login" to `(body, url) => [status, responseBody]`. */
-export function serve(usualPort, routes) {
+export function serve(defaultPort, routes) {
   const server = createServer(async (request, response) => {
     const url = new URL(request.url, 'http://localhost');
-    let [status, answer] = [404, { error: 'not found' }];
+    let [status, result] = [404, { error: 'not found' }];
     try {
       const chunks = [];
       for await (const chunk of request) chunks.push(chunk);
       const body = chunks.length > 0 ? JSON.parse(Buffer.concat(chunks).toString()) : {};
       const route = routes[`${request.method} ${url.pathname}`];
-      if (route) [status, answer] = await route(body, url);
+      if (route) [status, result] = await route(body, url);
     } catch (error) {
-      [status, answer] = [error instanceof SyntaxError ? 400 : 502, { error: error.message }];
+      [status, result] = [error instanceof SyntaxError ? 400 : 502, { error: error.message }];
     }
-    response.writeHead(status, { 'content-type': 'application/json' }).end(JSON.stringify(answer));
+    response.writeHead(status, { 'content-type': 'application/json' }).end(JSON.stringify(result));
   });
-  server.listen(Number(process.env.PORT ?? usualPort), '127.0.0.1', () => {
+  server.listen(Number(process.env.PORT ?? defaultPort), '127.0.0.1', () => {
     const { port } = server.address();
     if (process.send) process.send({ kind: 'ready', port });
     else console.log(`backend listening on http://127.0.0.1:${port}`);

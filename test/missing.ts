@@ -3,5 +3,5 @@ import { spawnSync } from 'node:child_process';
 
 /** Returns a skip reason if the command fails, and false if it succeeds. */
 export function missing(command: string, ...args: string[]): string | false {
-  return spawnSync(command, args).status === 0 ? false : `${command} ${args.join(' ')} does not run here`;
+  return spawnSync(command, args).status === 0 ? false : `${command} ${args.join(' ')} failed or is not installed`;
 }

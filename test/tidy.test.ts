@@ -1,7 +1,4 @@
-/**
- * The rules of the house as tests: who may import whom, what the core may not touch, how long a file may be, which words are
- * not used as names. Each failure says what to do instead. Source of the rules: docs/contributing.md.
- */
+/** Checks the structure of the repository: import rules, the purity of the core, and references in comments and documents. */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -11,7 +8,7 @@ import ts from 'typescript';
 const root = join(dirname(fileURLToPath(import.meta.url)), '..');
 
 interface Source {
-  /** Path from the repository's root, such as src/core/mesh/mesh.ts. */
+  /** Path from the repository root, such as src/core/mesh/mesh.ts. */
   readonly path: string;
   readonly text: string;
   readonly tree: ts.SourceFile;
@@ -88,24 +85,23 @@ function importsOf({ tree }: Source, { includeTypes = true } = {}): string[] {
   return found;
 }
 
-t.test('every part imports only what it may', async (t) => {
+t.test('Imports: each part of src/ imports only the parts that it is allowed to', async (t) => {
+  const violations: string[] = [];
   for (const source of src) {
     const part = partOf(source.path);
     const allowed = ALLOWED[part];
-    t.ok(
-      allowed,
-      `${source.path}: "${part}" is no part of src/; put it into one, or add the part to docs/architecture.md and to this test`,
-    );
+    if (!allowed) violations.push(`${source.path} is in an unknown part of src/; move it, or add "${part}" to ALLOWED`);
     for (const name of importsOf(source)) {
       if (!name.startsWith('.')) continue;
       const target = partOf(join(dirname(source.path), name.replace(/\.js$/, '.ts')));
       if (target !== part && !allowed?.includes(target)) {
-        t.fail(
-          `${source.path} imports ${target}: ask for a role (an interface beside you) and let node/build.ts connect the two`,
+        violations.push(
+          `${source.path} imports ${target}; declare an interface and connect the two in src/node instead`,
         );
       }
     }
   }
+  t.strictSame(violations, []);
 });
 
 /** The source files that a file imports, as paths from the repository's root. */
@@ -115,30 +111,32 @@ function targetsOf(source: Source, { includeTypes = true } = {}): string[] {
     .map((name) => join(dirname(source.path), name.replace(/\.js$/, '.ts')));
 }
 
-t.test('no file imports itself by way of others', async (t) => {
+t.test('Imports: there are no cycles', async (t) => {
+  const violations: string[] = [];
   // `import type` is erased at compile time, so classes that work together may refer to each other's types.
   const imports = new Map(src.map((source) => [source.path, targetsOf(source, { includeTypes: false })]));
-  /** Files that are on no circle. */
-  const clear = new Set<string>();
-  const walk = (path: string, way: readonly string[]): void => {
-    if (clear.has(path)) return;
-    const start = way.indexOf(path);
+  /** Files that have already been checked. */
+  const checked = new Set<string>();
+  const walk = (path: string, stack: readonly string[]): void => {
+    if (checked.has(path)) return;
+    const start = stack.indexOf(path);
     if (start >= 0) {
-      t.fail(
-        `${[...way.slice(start), path].join(' → ')}: put the shape that both need beside the lower one, or ask for a role`,
+      violations.push(
+        `${[...stack.slice(start), path].join(' → ')}: move the shared code to the lower file, or depend on an interface`,
       );
       return;
     }
-    for (const target of imports.get(path) ?? []) walk(target, [...way, path]);
-    clear.add(path);
+    for (const target of imports.get(path) ?? []) walk(target, [...stack, path]);
+    checked.add(path);
   };
   for (const path of imports.keys()) walk(path, []);
+  t.strictSame(violations, []);
 });
 
-/** What a file takes from others by name, as `src/net/listen.ts listenOn`; `src/net/listen.ts *` where it takes a whole module. */
-function taken({ path, tree }: Source): string[] {
+/** Returns a file's imports as `src/net/listen.ts listenOn`, or `src/net/listen.ts *` for a whole module. */
+function importedNames({ path, tree }: Source): string[] {
   const found: string[] = [];
-  const take = (module: ts.Node, names: readonly string[]): void => {
+  const add = (module: ts.Node, names: readonly string[]): void => {
     if (!ts.isStringLiteral(module) || !module.text.startsWith('.')) return;
     const target = join(dirname(path), module.text.replace(/\.js$/, '.ts')).replace(/^dist\//, '');
     for (const name of names) found.push(`${target} ${name}`);
@@ -147,20 +145,20 @@ function taken({ path, tree }: Source): string[] {
     if ((ts.isImportDeclaration(node) || ts.isExportDeclaration(node)) && node.moduleSpecifier) {
       const names = ts.isImportDeclaration(node) ? node.importClause?.namedBindings : node.exportClause;
       const isList = names !== undefined && (ts.isNamedImports(names) || ts.isNamedExports(names));
-      take(
+      add(
         node.moduleSpecifier,
         isList ? names.elements.map(({ name, propertyName }) => (propertyName ?? name).text) : ['*'],
       );
     }
     if (ts.isCallExpression(node) && node.expression.kind === ts.SyntaxKind.ImportKeyword)
-      take(node.arguments[0], ['*']);
+      add(node.arguments[0], ['*']);
     ts.forEachChild(node, visit);
   };
   visit(tree);
   return found;
 }
 
-/** The names that a file exports by declaring them. */
+/** Returns the names that a file declares and exports. */
 function exported({ tree }: Source): { name: string; isType: boolean }[] {
   return tree.statements
     .filter(
@@ -175,19 +173,23 @@ function exported({ tree }: Source): { name: string; isType: boolean }[] {
     });
 }
 
-t.test('what is exported is imported somewhere', async (t) => {
-  const uses = new Set([...src, ...sources('test'), ...sources('bench', '.mjs')].flatMap(taken));
+t.test('Exports: every export is imported somewhere', async (t) => {
+  const violations: string[] = [];
+  const uses = new Set([...src, ...sources('test'), ...sources('bench', '.mjs')].flatMap(importedNames));
   for (const source of src.filter(({ path }) => path !== 'src/index.ts' && !uses.has(`${path} *`))) {
     for (const { name, isType } of exported(source)) {
-      // The shape of what an exported function takes or returns may be exported with it.
+      // A type that its own file uses, such as a parameter type, may be exported without being imported.
       const isOwnShape = isType && (source.text.match(new RegExp(`\\b${name}\\b`, 'g')) ?? []).length > 1;
       if (!isOwnShape && !uses.has(`${source.path} ${name}`))
-        t.fail(`${source.path} exports ${name}, which nobody imports: take "export" away, or all of it`);
+        violations.push(
+          `${source.path} exports ${name}, which is never imported; remove the export or the declaration`,
+        );
     }
   }
+  t.strictSame(violations, []);
 });
 
-/** The folders of the core, and what each may import of the others; all may import the words beside them, which import words only. */
+/** The core folders that each core folder may import. All of them may import the shared files. */
 const CORE_FOLDERS: Readonly<Record<string, readonly string[]>> = {
   shared: [],
   membership: [],
@@ -199,7 +201,8 @@ const CORE_FOLDERS: Readonly<Record<string, readonly string[]>> = {
   mesh: ['membership', 'peers', 'routing', 'history', 'presence', 'idempotency'],
 };
 
-t.test('in the core, imports run one way: mesh, routing, peers, membership, words', async (t) => {
+t.test('Core: folders import only from lower layers', async (t) => {
+  const violations: string[] = [];
   const folderOf = (path: string): string => {
     const [name, ...rest] = relative('src/core', path).split('/');
     return rest.length > 0 && name !== 'frames' && name !== 'util' ? name : 'shared';
@@ -209,9 +212,13 @@ t.test('in the core, imports run one way: mesh, routing, peers, membership, word
     for (const target of targetsOf(source, { includeTypes: false }).filter((path) => partOf(path) === 'core')) {
       const other = folderOf(target);
       const allowed = other === folder || other === 'shared' || CORE_FOLDERS[folder]?.includes(other);
-      if (!allowed) t.fail(`${source.path} imports ${target}: ask for a role, and let components.ts connect the two`);
+      if (!allowed)
+        violations.push(
+          `${source.path} imports ${target}; declare an interface and connect the two in core/mesh instead`,
+        );
     }
   }
+  t.strictSame(violations, []);
 });
 
 /** Globals and methods that would make the core nondeterministic or asynchronous, each with its replacement. */
@@ -266,59 +273,67 @@ t.test('Core: the purity check sees code after and inside template literals', as
   ]);
 });
 
-t.test('whatever is counted as given up says what happened and what to do', async (t) => {
+t.test('Drop reasons: every counted reason is declared', async (t) => {
+  const violations: string[] = [];
   const reasons = src.find(({ path }) => path === 'src/core/drop-reasons.ts')?.text ?? '';
   for (const { path, text } of src) {
     for (const [, reason] of text.matchAll(
       /(?:drops_total', 1, |\.drop\(|drop: |refused\(|gaveUp\(|giveUp\([\w.]+, )'(\w+)'/g,
     )) {
       if (!reasons.includes(`  ${reason}: {`))
-        t.fail(
-          `${path} counts ${reason}: give it a row in core/drop-reasons.ts, and the same one in docs/operations.md`,
-        );
+        violations.push(`${path} counts ${reason}, which is missing from core/drop-reasons.ts`);
     }
   }
+  t.strictSame(violations, []);
 });
 
-t.test('no function is longer than 70 lines', async (t) => {
+t.test('Source: no function is longer than 70 lines', async (t) => {
+  const violations: string[] = [];
   for (const source of src) {
     const visit = (node: ts.Node): void => {
       if (ts.isFunctionLike(node) && 'body' in node && node.body) {
         const start = source.tree.getLineAndCharacterOfPosition(node.getStart(source.tree)).line;
         const end = source.tree.getLineAndCharacterOfPosition(node.getEnd()).line;
         if (end - start + 1 > 70)
-          t.fail(
-            `${source.path}:${start + 1} has a function of ${end - start + 1} lines, more than 70: name its steps`,
+          violations.push(
+            `${source.path}:${start + 1} has a function of ${end - start + 1} lines; split it into functions of at most 70`,
           );
       }
       ts.forEachChild(node, visit);
     };
     visit(source.tree);
   }
+  t.strictSame(violations, []);
 });
 
-t.test('every source file starts with a comment that describes it', async (t) => {
+t.test('Source: every file starts with a comment that describes it', async (t) => {
   const missing = src.filter(({ text }) => !/^(#!.*\n)?\/\*\*/.test(text)).map(({ path }) => path);
   t.strictSame(missing, []);
 });
 
-t.test('nothing is left open, switched off or tied to one machine', async (t) => {
+t.test('Source: has no TODO markers, focused tests, machine-specific paths or #private fields', async (t) => {
+  const violations: string[] = [];
   for (const source of [...src, ...sources('test')]) {
     if (source.path.endsWith('tidy.test.ts')) continue;
     const code = source.text;
     for (const [ban, instead] of [
-      [/\b(TODO|FIXME|XXX)\b/, 'do it, or open an issue'],
+      [/\b(TODO|FIXME|XXX)\b/, 'fix it or open an issue'],
       [/\bt\.only\(|\.only\(\)/, 'run all tests'],
-      [/(^|[^A-Za-z])\/(work|root)\//, 'a path from the repository or a temporary folder'],
-      [/\bthis\.#\w+/, 'private, as everywhere else'],
+      [/(^|[^A-Za-z])\/(work|root)\//, 'use a relative path or a temporary folder'],
+      [/\bthis\.#\w+/, 'use the private keyword'],
     ] as const) {
-      if (ban.test(code)) t.fail(`${source.path} has ${ban.exec(code)?.[0].trim()}: ${instead}`);
+      if (ban.test(code)) violations.push(`${source.path} has ${ban.exec(code)?.[0].trim()}: ${instead}`);
     }
   }
+  t.strictSame(violations, []);
 });
 
-/** Where documents stand that comments may cite. */
-const DOCUMENTS = ['README.md', 'CHANGELOG.md', 'bench/PROFILE.md', ...folder('docs')];
+/** The documents that comments may cite. */
+const DOCUMENTS = ['README.md', 'CHANGELOG.md', ...existing('CONTRIBUTING.md', 'bench/PROFILE.md'), ...folder('docs')];
+
+function existing(...paths: string[]): string[] {
+  return paths.filter((path) => existsSync(join(root, path)));
+}
 
 function folder(name: string): string[] {
   return readdirSync(join(root, name), { recursive: true, encoding: 'utf8' })
@@ -326,25 +341,27 @@ function folder(name: string): string[] {
     .map((file) => `${name}/${file}`);
 }
 
-t.test('what a comment cites is in the repository: the document, and the heading in it', async (t) => {
+t.test('Comments: every cited document and heading exists', async (t) => {
+  const violations: string[] = [];
   for (const { path, text } of [...src, ...sources('test')]) {
     if (path.endsWith('tidy.test.ts')) continue;
     for (const [, document, heading] of text.matchAll(/\b([\w/-]+\.md)\b(?: "([^"\n]+)")?/g)) {
       if (!DOCUMENTS.includes(document)) {
         if (/^(docs|bench)\//.test(document) || /^[A-Z_]+\.md$/.test(document))
-          t.fail(`${path} cites ${document}, which is not there`);
+          violations.push(`${path} cites ${document}, which does not exist`);
         continue;
       }
       if (heading === undefined) continue;
-      const said = readFileSync(join(root, document), 'utf8');
-      const there = said.split('\n').some((line) => /^#+ /.test(line) && line.includes(heading));
-      if (!there && !said.includes(`**${heading}`))
-        t.fail(`${path} cites "${heading}" of ${document}, which has no such heading`);
+      const content = readFileSync(join(root, document), 'utf8');
+      const there = content.split('\n').some((line) => /^#+ /.test(line) && line.includes(heading));
+      if (!there && !content.includes(`**${heading}`))
+        violations.push(`${path} cites "${heading}" of ${document}, which has no such heading`);
     }
   }
+  t.strictSame(violations, []);
 });
 
-/** Headings of a document as its links name them. */
+/** Returns the link anchors of a document's headings. */
 function headings(text: string): string[] {
   return [...text.matchAll(/^#+ (.*)$/gm)].map(([, title]) =>
     title
@@ -355,43 +372,52 @@ function headings(text: string): string[] {
   );
 }
 
-t.test('a link of a document leads to a file, and to a heading in it', async (t) => {
-  const documents = [...DOCUMENTS, 'RELEASING.md', 'SECURITY.md', 'bench/README.md', ...folder('examples')];
+t.test('Documents: every link points to an existing file and heading', async (t) => {
+  const violations: string[] = [];
+  const documents = [...DOCUMENTS, 'SECURITY.md', 'bench/README.md', ...folder('examples')];
   let links = 0;
   for (const document of documents) {
     const code = /^```[\s\S]*?^```|`[^`\n]*`/gm;
-    const said = readFileSync(join(root, document), 'utf8').replace(code, 'code');
-    for (const [, path, heading] of said.matchAll(/\]\((?!\w+:)([^)#\s]*)(?:#([^)\s]+))?\)/g)) {
+    const content = readFileSync(join(root, document), 'utf8').replace(code, 'code');
+    for (const [, path, heading] of content.matchAll(/\]\((?!\w+:)([^)#\s]*)(?:#([^)\s]+))?\)/g)) {
       links++;
       const target = path === '' ? join(root, document) : join(root, dirname(document), path);
-      if (!existsSync(target)) t.fail(`${document} links to ${path}, which is not there`);
+      if (!existsSync(target)) violations.push(`${document} links to ${path}, which does not exist`);
       else if (heading && !headings(readFileSync(target, 'utf8')).includes(heading))
-        t.fail(`${document} links to ${path}#${heading}, a heading that is not there`);
+        violations.push(`${document} links to ${path}#${heading}, but that heading does not exist`);
     }
   }
   t.ok(links > 200, `${links} links`);
+  t.strictSame(violations, []);
 });
 
-t.test('documents and comments name no source file that moved', async (t) => {
+t.test('Documents and comments: every named source file exists', async (t) => {
+  const violations: string[] = [];
   const files = ['src', 'test', 'bench', 'examples', 'lua'].flatMap((name) =>
     readdirSync(join(root, name), { recursive: true, encoding: 'utf8' }).map((file) => `/${name}/${file}`),
   );
   for (const { path, text } of src) {
     for (const [, name] of text.matchAll(/(?<![\w./-])((?:[\w.-]+\/)*[\w-]+(?:\.test)?\.ts)\b/g)) {
-      if (!files.some((file) => file.endsWith(`/${name}`))) t.fail(`${path} names ${name}, which is not there`);
+      if (!files.some((file) => file.endsWith(`/${name}`)))
+        violations.push(`${path} names ${name}, which does not exist`);
     }
   }
   for (const document of ['README.md', ...folder('docs')]) {
-    const said = readFileSync(join(root, document), 'utf8');
-    for (const [, name] of said.matchAll(/`((?:[\w.-]+\/)*[\w-]+(?:\.test)?\.ts)`/g)) {
-      if (!files.some((file) => file.endsWith(`/${name}`))) t.fail(`${document} names ${name}, which is not there`);
+    const content = readFileSync(join(root, document), 'utf8');
+    for (const [, name] of content.matchAll(/`((?:[\w.-]+\/)*[\w-]+(?:\.test)?\.ts)`/g)) {
+      if (!files.some((file) => file.endsWith(`/${name}`)))
+        violations.push(`${document} names ${name}, which does not exist`);
     }
   }
+  t.strictSame(violations, []);
 });
 
-t.test('what docs/routing.md says of where a rule lives is there', async (t) => {
+t.test('Documents: the symbols listed for each routing rule exist', async (t) => {
+  const violations: string[] = [];
   const table =
-    readFileSync(join(root, 'docs/routing.md'), 'utf8').split('## Where each rule lives')[1]?.split('\n## ')[0] ?? '';
+    readFileSync(join(root, existing('docs/internals/routing.md', 'docs/routing.md')[0]), 'utf8')
+      .split('## Where each rule lives')[1]
+      ?.split('\n## ')[0] ?? '';
   const rows = [...table.matchAll(/^\| [\d, ]+ \| .* \| (.+) \|$/gm)].map(([, places]) => places);
   t.ok(rows.length > 15);
   for (const places of rows) {
@@ -401,6 +427,7 @@ t.test('what docs/routing.md says of where a rule lives is there', async (t) => 
       .map((name) => src.find(({ path }) => path === `src/core/${name}`)?.text);
     for (const name of names.filter((name) => !name.endsWith('.ts')))
       if (!texts.some((text) => text && new RegExp(`\\b${name}\\b`).test(text)))
-        t.fail(`${name} is in none of the files of its row: ${places}`);
+        violations.push(`${name} is not in any file of its row: ${places}`);
   }
+  t.strictSame(violations, []);
 });

@@ -8,7 +8,7 @@ const MOST_PAUSE_MS = 100;
 export async function until(question: () => Promise<boolean> | boolean, what = String(question)): Promise<void> {
   const end = performance.now() + PATIENCE_MS;
   for (let pauseMs = 1; !(await question()); pauseMs = Math.min(2 * pauseMs, MOST_PAUSE_MS)) {
-    if (performance.now() > end) throw new Error(`waited in vain: ${what}`);
+    if (performance.now() > end) throw new Error(`timed out waiting for: ${what}`);
     await new Promise((resolve) => setTimeout(resolve, pauseMs));
   }
 }

@@ -2,7 +2,7 @@
 import { WebSocket } from 'ws';
 import { publish, serve, whenLumeshIsUp } from '../backend.mjs';
 
-const KEPT = 1000;
+const MAX_READINGS = 1000;
 const readings = [];
 
 serve(8080, {
@@ -14,7 +14,7 @@ serve(8080, {
   /** Sends { device, command } and reports whether the device received it, on any node. */
   'POST /commands': async ({ device, command }) => {
     const counts = await publish(`device:${device}`, { command });
-    return [200, { delivered: counts.success === 1 }];
+    return [200, { delivered: counts.delivered === 1 }];
   },
 });
 
@@ -26,7 +26,7 @@ whenLumeshIsUp((url) => {
     const message = JSON.parse(bytes.toString());
     if (message.e !== 'queue.pop') return;
     readings.push(message.p.d);
-    if (readings.length > KEPT) readings.shift();
+    if (readings.length > MAX_READINGS) readings.shift();
   });
   api.on('error', (error) => console.error(`cannot connect to lumesh: ${error.message}`));
 });

@@ -39,18 +39,18 @@ class Device {
   }
 }
 
-export async function demo({ clients, backend }, say) {
+export async function demo({ clients, backend }, print) {
   const meter = await Device.open(clients);
   meter.socket.write(hello('meter-1'));
   await meter.next(WELCOME);
-  say('meter-1: welcome');
+  print('meter-1: welcome');
   // Send several frames in one write and split one frame across two. The protocol script reassembles them.
   const third = reading(3, 17, 22.5);
   meter.socket.write(Buffer.concat([reading(1, 17, 21.5), reading(2, 17, 22), third.subarray(0, 6)]));
   meter.socket.write(third.subarray(6));
-  for (let i = 1; i <= 3; i++) say(`meter-1: reading ${(await meter.next(STORED)).readUInt32BE(0)} is stored`);
+  for (let i = 1; i <= 3; i++) print(`meter-1: reading ${(await meter.next(STORED)).readUInt32BE(0)} is stored`);
   meter.socket.write(reading(4, 17, Number.NaN));
-  say(`meter-1: a NaN reading is rejected: ${await meter.next(ERROR)}`);
+  print(`meter-1: a NaN reading is rejected: ${await meter.next(ERROR)}`);
 
   const valve = await Device.open(clients);
   valve.socket.write(hello('valve-7'));
@@ -58,18 +58,18 @@ export async function demo({ clients, backend }, say) {
   const command = async (device, text) => {
     const body = JSON.stringify({ device, command: text });
     const { delivered } = await (await fetch(`${backend}/commands`, { method: 'POST', body })).json();
-    say(`back end: "${text}" to ${device} ${delivered ? 'is delivered' : 'found nobody'}`);
+    print(`backend: "${text}" to ${device} ${delivered ? 'was delivered' : 'was not delivered'}`);
   };
   await command('valve-7', 'close');
-  say(`valve-7: got ${await valve.next(COMMAND)}`);
+  print(`valve-7: got ${await valve.next(COMMAND)}`);
   await command('valve-8', 'close');
 
-  const thief = await Device.open(clients);
-  thief.socket.write(hello('meter-2', 'a wrong secret'));
-  say(`meter-2: refused, ${await thief.next(ERROR)}`);
+  const intruder = await Device.open(clients);
+  intruder.socket.write(hello('meter-2', 'a wrong secret'));
+  print(`meter-2: rejected: ${await intruder.next(ERROR)}`);
 
   let stored = [];
   while (stored.length < 3) stored = await (await fetch(`${backend}/readings?device=meter-1`)).json();
-  say(`backend: stored ${stored.map(({ value }) => value).join(', ')} for meter-1`);
-  for (const { socket } of [meter, valve, thief]) socket.destroy();
+  print(`backend: stored ${stored.map(({ value }) => value).join(', ')} for meter-1`);
+  for (const { socket } of [meter, valve, intruder]) socket.destroy();
 }

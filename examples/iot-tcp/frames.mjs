@@ -28,13 +28,13 @@ export function reading(sequence, sensor, value) {
 }
 
 /** Returns a function that buffers chunks and calls `onFrame(type, body)` for each complete frame. */
-export function decoder(take) {
+export function decoder(onFrame) {
   let bytes = Buffer.alloc(0);
   return (chunk) => {
     bytes = Buffer.concat([bytes, chunk]);
     while (bytes.length >= 4 && bytes.length >= 5 + bytes.readUInt16BE(2)) {
       const size = 5 + bytes.readUInt16BE(2);
-      take(bytes[1], bytes.subarray(4, size - 1));
+      onFrame(bytes[1], bytes.subarray(4, size - 1));
       bytes = bytes.subarray(size);
     }
   };

@@ -1,8 +1,8 @@
 /** The comments backend. It stores comments and rejects spam. */
 import { serve } from '../backend.mjs';
 
-const KEPT = 50;
-const REFUSED = /\bspam\b/i;
+const MAX_COMMENTS = 50;
+const SPAM = /\bspam\b/i;
 /** The latest comments by video ID. */
 const comments = new Map();
 let lastId = 0;
@@ -11,11 +11,11 @@ serve(8080, {
   'GET /comments': (_, url) => [200, comments.get(Number(url.searchParams.get('video'))) ?? []],
 
   'POST /comments': ({ video, name, text }) => {
-    if (REFUSED.test(text)) return [422, { error: 'this comment looks like spam' }];
+    if (SPAM.test(text)) return [422, { error: 'this comment looks like spam' }];
     const comment = { id: ++lastId, name, text };
     const list = comments.get(video) ?? [];
     list.push(comment);
-    comments.set(video, list.slice(-KEPT));
+    comments.set(video, list.slice(-MAX_COMMENTS));
     return [200, comment];
   },
 });

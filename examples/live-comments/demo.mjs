@@ -1,16 +1,16 @@
 /** Three viewers watch one video and a fourth watches another. Each receives only the comments on their video. */
 import { Client } from '../client.mjs';
 
-export async function demo({ clients }, say) {
+export async function demo({ clients }, print) {
   const join = async (name, video) => {
     const client = await Client.open(clients);
     const { comments } = await client.ask({ op: 'join', video, name });
-    say(`${name} watches video ${video}, ${comments.length} comment(s) so far`);
+    print(`${name} watches video ${video}, ${comments.length} comment(s) so far`);
     return client;
   };
   const comment = async (name, client, text) => {
     const { success, error } = await client.ask({ op: 'comment', text });
-    say(`${name}: "${text}"${success ? '' : ` (refused: ${error})`}`);
+    print(`${name}: "${text}"${success ? '' : ` (rejected: ${error})`}`);
   };
   const ann = await join('Ann', 42);
   const bob = await join('Bob', 42);
@@ -19,11 +19,11 @@ export async function demo({ clients }, say) {
   await comment('Ann', ann, 'What a goal!');
   for (const [name, viewer] of Object.entries({ Ann: ann, Bob: bob })) {
     const { name: author, text } = await viewer.next({ op: 'new' });
-    say(`${name} sees ${author}: ${text}`);
+    print(`${name} sees ${author}: ${text}`);
   }
   const late = await join('Cid', 42);
   await comment('Eve', eve, 'buy spam here');
   for (let i = 1; i <= 6; i++) await comment('Bob', bob, `goal ${i}`);
-  say(`Cid sees Bob: ${(await late.next({ op: 'new' })).text}`);
+  print(`Cid sees Bob: ${(await late.next({ op: 'new' })).text}`);
   for (const client of [ann, bob, eve, late]) client.close();
 }

@@ -11,7 +11,7 @@ serve(8080, {
 
   /** Sends { uid, text } and returns the number of devices that received it. */
   'POST /messages': async ({ uid, text }) => {
-    const { success } = await publish(`user:${uid}`, { op: 'message', text, sentAt: new Date().toISOString() });
-    return [200, { devices: success }];
+    const { delivered } = await publish(`user:${uid}`, { op: 'message', text, sentAt: new Date().toISOString() });
+    return [200, { devices: delivered }];
   },
 });

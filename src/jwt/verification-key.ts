@@ -20,7 +20,7 @@ export interface FoundKeys {
 
 /** The reason that a key or token was rejected. */
 export class Rejected {
-  static readonly MISSING = new Rejected('a token is required: ?token=… or Authorization: Bearer …', 'missing');
+  static readonly MISSING = new Rejected('a token is needed: ?token=… or Authorization: Bearer …', 'missing');
 
   constructor(
     readonly error: string,

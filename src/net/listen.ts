@@ -8,6 +8,7 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer, type ListenOptions, type Server } from 'node:net';
 import { type NetworkInterfaceInfo, networkInterfaces } from 'node:os';
 import { MeshError } from '../errors.js';
+import { endpointText } from './address.js';
 
 /** The overload of `listen` with both a host and options, which the library's types omit. */
 type Listen = (host: string, port: number, options: number, done: (socket: us_listen_socket | false) => void) => void;
@@ -81,16 +82,17 @@ async function freePort(bind: string): Promise<number> {
  */
 export async function portError(bind: string, port: number, code?: string): Promise<MeshError> {
   const reason = code ?? (await probePort(bind, port));
-  const where = `port ${port} on ${bind}`;
-  if (reason === 'EADDRINUSE') return new MeshError('invalid_argument', `${where} ${IN_USE}. Free it, or set another`);
-  if (reason === 'EACCES') return new MeshError('invalid_argument', `${where}: permission denied; use a port above 1023 or grant CAP_NET_BIND_SERVICE`);
+  const where = `cannot listen on ${endpointText({ ip: bind, port })}`;
+  if (reason === 'EADDRINUSE') return new MeshError('invalid_argument', `${where}: ${IN_USE}`);
+  if (reason === 'EACCES')
+    return new MeshError(
+      'invalid_argument',
+      `${where}: permission denied; use a port above 1023 or grant CAP_NET_BIND_SERVICE`,
+    );
   if (reason === 'EADDRNOTAVAIL' || reason === 'ENOTFOUND' || reason === 'EAI_AGAIN') {
     return new MeshError('invalid_argument', `${where}: this machine has no address ${bind}`);
   }
-  return new MeshError(
-    'invalid_argument',
-    `${where}${typeof reason === 'string' ? `: ${reason}` : ''}`,
-  );
+  return new MeshError('invalid_argument', `${where}${typeof reason === 'string' ? `: ${reason}` : ''}`);
 }
 
 const IN_USE = 'address already in use';

@@ -10,7 +10,8 @@ import { MeshError } from '../errors.js';
 
 /** Timeout for the TLS handshake. */
 const HANDSHAKE_MS = 10_000;
-const WHY = 'This port requires TLS. Use https.\n';
+/** The command line recognizes the words "speaks TLS" (cli/api-client.ts). */
+const WHY = 'This port speaks TLS. Use https.\n';
 /** The response to a plaintext HTTP request. */
 const NO_TLS = `HTTP/1.1 400 Bad Request\r\nconnection: close\r\ncontent-type: text/plain\r\ncontent-length: ${WHY.length}\r\n\r\n${WHY}`;
 

@@ -78,7 +78,7 @@ export class PublishSpan {
         const start = { startTime: this.began + (sent.get(node) ?? 0), attributes };
         const span = this.tracer.startSpan(name, start, own);
         if (node !== null) span.setAttribute('lumesh.node', node);
-        if (what === 'silent') markFailed(span, { type: 'unconfirmed', message: 'no answer' });
+        if (what === 'silent') markFailed(span, { type: 'unconfirmed', message: 'no response' });
         span.end(this.began + ms);
       }
     }

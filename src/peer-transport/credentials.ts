@@ -2,9 +2,8 @@
  * Channel credentials for plain TCP or mutual TLS that expose the underlying sockets. The dialer needs the sockets to
  * abort a stalled connection, and the TLS error to distinguish a bad certificate from a network failure.
  *
- * This is the only file of the peer transport that uses grpc-js's internal credentials interface, which the public
- * credentials cannot replace: they offer no access to the socket. The grpc-js version is pinned, and
- * test/peer-transport/grpc-internals.test.ts checks the interface.
+ * This class implements grpc-js's internal credentials interface, because the public credentials offer no access to the
+ * socket. The grpc-js version is pinned, and test/peer-transport/grpc-internals.test.ts checks the interface.
  */
 import type { Socket } from 'node:net';
 import { connect, type SecureContext } from 'node:tls';
@@ -62,7 +61,7 @@ export class DialCredentials extends ChannelCredentials {
         this.sockets.push(socket);
         if (this.isCut) {
           socket.destroy();
-          return Promise.reject(new Error('given up'));
+          return Promise.reject(new Error('the dial was canceled'));
         }
         socket.setKeepAlive(true, 10_000);
         return this.context === null ? Promise.resolve(this.opened(socket, false)) : this.secure(socket, this.context);

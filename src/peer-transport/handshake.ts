@@ -1,7 +1,7 @@
 /**
  * Mutual challenge-response authentication with the cluster secret. Each node answers the other's random nonce with an
  * HMAC of the handshake transcript. The dialer proves first, so an unauthenticated dialer learns neither the listener's
- * ID nor anything that helps to guess the secret. See docs/internals/peer-protocol.md.
+ * ID nor anything that helps to guess the secret.
  */
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 import { type Keys, MAX_KEYS } from './key-derivation.js';

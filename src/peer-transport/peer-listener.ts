@@ -3,7 +3,6 @@
  * can limit unauthenticated connections and abort stalled ones.
  */
 
-import type { ServerHttp2Stream } from 'node:http2';
 import { createServer, isIPv6, type Server as NetServer, type Socket } from 'node:net';
 import { createServer as createTlsServer, type TLSSocket, type Server as TlsServer } from 'node:tls';
 import { type ConnectionInjector, Server, ServerCredentials, type ServerDuplexStream } from '@grpc/grpc-js';
@@ -14,6 +13,7 @@ import { PATHS } from './dial.js';
 import { HandshakeLimiter } from './handshake-limiter.js';
 import type { GrpcStream } from './lane.js';
 import { grpcOptions, type LinkLimits, type LinksOptions } from './options.js';
+import { setReceiveWindow } from './receive-window.js';
 
 type PeerCall = ServerDuplexStream<Buffer, Buffer>;
 
@@ -65,7 +65,7 @@ export class PeerListener {
       {
         Control: (call: PeerCall) => called('control', call),
         Data: (call: PeerCall) => {
-          widen(call, limits.windowBytes);
+          setReceiveWindow(call, limits.windowBytes);
           called('data', call);
         },
       },
@@ -82,9 +82,7 @@ export class PeerListener {
         const where = isIPv6(bind) ? `[${bind}]:${port}` : `${bind}:${port}`;
         const taken = 'address already in use';
         const why = error.code === 'EADDRINUSE' ? taken : error.message;
-        reject(
-          new MeshError('invalid_argument', `cannot listen on ${where} (cluster.bind, cluster.port): ${why}`),
-        );
+        reject(new MeshError('invalid_argument', `cannot listen on ${where} (cluster.bind, cluster.port): ${why}`));
       });
       this.accept.listen({ host: bind, port, backlog: 511 }, () => {
         resolve((this.accept.address() as { port: number }).port);
@@ -167,10 +165,4 @@ export class PeerListener {
 /** Formats the address as grpc-js's getPeer() does, so that a call can be matched to its socket. */
 function remoteOf(socket: Socket): string {
   return `${socket.remoteAddress}:${socket.remotePort}`;
-}
-
-function widen(call: PeerCall, windowBytes: number): void {
-  const { stream } = (call as unknown as { call?: { stream?: ServerHttp2Stream } }).call ?? {};
-  stream?.session?.setLocalWindowSize(windowBytes);
-  stream?.session?.settings({ initialWindowSize: windowBytes });
 }

@@ -114,7 +114,7 @@ t.test('Example clients: each one publishes to a subscriber on another node', as
       const lines = stdout
         .trim()
         .split('\n')
-        .filter((line) => !line.includes('left out'));
+        .filter((line) => !line.includes('skipped'));
       t.strictSame(
         lines.slice(0, language.transports.length),
         language.transports.map((name) => `${name}: success 1, fail 0`),

@@ -12,12 +12,12 @@ const EXPECTED: Readonly<Record<string, readonly (string | RegExp)[]>> = {
     'pc: logged in as Ann',
     'tablet: logged in as Ann',
     "Bob's phone: logged in as Bob",
-    'thief: refused, wrong token',
-    'back end: "Your parcel has arrived" to user 1001 reached 3 device(s)',
+    'intruder: rejected: invalid token',
+    'backend: "Your parcel has arrived" to user 1001 reached 3 device(s)',
     'phone: got "Your parcel has arrived"',
     'pc: got "Your parcel has arrived"',
     'tablet: got "Your parcel has arrived"',
-    'back end: "Hello Bob" to user 1002 reached 1 device(s)',
+    'backend: "Hello Bob" to user 1002 reached 1 device(s)',
     'Bob\'s phone: got "Hello Bob"',
   ],
   'live-comments': [
@@ -28,20 +28,20 @@ const EXPECTED: Readonly<Record<string, readonly (string | RegExp)[]>> = {
     'Ann sees Ann: What a goal!',
     'Bob sees Ann: What a goal!',
     'Cid watches video 42, 1 comment(s) so far',
-    'Eve: "buy spam here" (refused: this comment is not welcome)',
+    'Eve: "buy spam here" (rejected: this comment looks like spam)',
     'Bob: "goal 1"',
     'Bob: "goal 2"',
     'Bob: "goal 3"',
     'Bob: "goal 4"',
     'Bob: "goal 5"',
-    'Bob: "goal 6" (refused: slow down)',
+    'Bob: "goal 6" (rejected: slow down)',
     'Cid sees Bob: goal 1',
   ],
   'market-data': [
     /^visitor: BTC-USD is at [1-9][0-9.]*$/,
     /^visitor: ETH-USD is at [1-9][0-9.]*$/,
-    'visitor: orders are refused, auth first',
-    'visitor: a forged token is refused',
+    'visitor: cannot subscribe to orders: authentication required',
+    'visitor: a forged token is rejected',
     'trader 7: signed in',
     'trader 8: signed in',
     'trader 7: order 1, 2 BTC-USD, filled',
@@ -52,12 +52,12 @@ const EXPECTED: Readonly<Record<string, readonly (string | RegExp)[]>> = {
     'meter-1: reading 1 is stored',
     'meter-1: reading 2 is stored',
     'meter-1: reading 3 is stored',
-    'meter-1: a reading of a broken sensor is refused, wrong reading',
-    'back end: "close" to valve-7 is delivered',
+    'meter-1: a NaN reading is rejected: invalid reading',
+    'backend: "close" to valve-7 was delivered',
     'valve-7: got {"command":"close"}',
-    'back end: "close" to valve-8 found nobody',
-    'meter-2: refused, wrong key',
-    'back end: has 21.5, 22, 22.5 of meter-1',
+    'backend: "close" to valve-8 was not delivered',
+    'meter-2: rejected: invalid key',
+    'backend: stored 21.5, 22, 22.5 for meter-1',
   ],
 };
 
@@ -81,9 +81,9 @@ for (const [name, lines] of Object.entries(EXPECTED)) {
     const example = await startExample(name, { free: true });
     t.teardown(() => example.stop());
     const { demo } = await import(fileURLToPath(new URL(`${name}/demo.mjs`, folder)));
-    const said: string[] = [];
-    await demo(example, (line: string) => void said.push(line));
-    t.match(said, lines);
-    t.equal(said.length, lines.length);
+    const output: string[] = [];
+    await demo(example, (line: string) => void output.push(line));
+    t.match(output, lines);
+    t.equal(output.length, lines.length);
   });
 }

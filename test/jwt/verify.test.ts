@@ -68,7 +68,7 @@ t.test('verifyToken: never uses a public key as an HMAC secret, in any encoding'
     t.equal(await check(forged, key), "refused: the token's algorithm is not allowed with this key", form);
     t.match(
       await check(forged, key, { algorithms: ['HS256'] }),
-      /^refused: algorithm HS256 does not go with this key/,
+      /^refused: algorithm HS256 is not supported by this key/,
       `${form}, with HS256 requested explicitly`,
     );
   }
@@ -79,7 +79,10 @@ t.test('verifyToken: rejects forged and malformed tokens and unusable keys with 
   const [header, claims, signature] = good.split('.') as [string, string, string];
   const none = Buffer.from('{"alg":"none"}').toString('base64url');
   t.match(await check(`${none}.${claims}.`, secret), /^refused: /);
-  t.match(await check(`${none}.${claims}.`, secret, { algorithms: ['none'] }), /^refused: algorithm none does not go/);
+  t.match(
+    await check(`${none}.${claims}.`, secret, { algorithms: ['none'] }),
+    /^refused: algorithm none is not supported/,
+  );
   t.equal(await check(good, 'another secret'), 'refused: the signature does not match');
   const changed = Buffer.from('{"sub":"admin"}').toString('base64url');
   t.equal(await check(`${header}.${changed}.${signature}`, secret), 'refused: the signature does not match');
@@ -115,7 +118,7 @@ t.test('verifyToken: checks the validity period, issuer and audience', async (t)
   });
   t.equal(
     await check(await token({ iss: 'c' }), secret, { issuer: ['a', 'b'] }),
-    "refused: the token's iss is not the right one",
+    "refused: the token's iss does not have the expected value",
   );
   t.equal(await check(await token({}), secret, { audience: ['y'] }), 'refused: the token has no aud');
 });

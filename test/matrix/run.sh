@@ -14,7 +14,7 @@ while [ $# -gt 0 ] && [ "$1" != -- ]; do versions+=("$1"); shift; done
 [ $# -gt 0 ] && shift
 [ ${#versions[@]} -gt 0 ] || versions=(22 24 26)
 
-[ "$(id -u)" -eq 0 ] || { echo "run as root: it makes Debian userlands and changes into them" >&2; exit 2; }
+[ "$(id -u)" -eq 0 ] || { echo "run as root: this script creates Debian chroots" >&2; exit 2; }
 command -v debootstrap >/dev/null || { echo "debootstrap is missing: apt-get install debootstrap" >&2; exit 2; }
 
 # Creates the Debian root file system, without Node.js, unless it exists.

@@ -209,7 +209,7 @@ writeFileSync(join(OUT, 'package.json'), '{ "type": "module" }');
 const files = filesIn(target).map((file) => relative('.', file));
 const places = files.flatMap(placesOf);
 const chosen = drawn(places);
-console.log(`${chosen.length} of ${places.length} places in ${files.length} files`);
+console.log(`${chosen.length} of ${places.length} mutations in ${files.length} files`);
 const until = performance.now() + Number(values.minutes) * 60_000;
 let tried = 0;
 let killed = 0;
@@ -223,5 +223,5 @@ for (const { file, start, end, text } of chosen) {
 }
 // If no mutant survived, check that the tests pass without a mutation.
 if (killed === tried && (await isNoticed(files[0], readFileSync(files[0], 'utf8'))))
-  throw new Error('a test fails although nothing was changed');
+  throw new Error('the tests fail without any mutation');
 console.log(`${killed} of ${tried} killed (${((100 * killed) / tried).toFixed(0)} %)`);

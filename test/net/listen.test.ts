@@ -33,7 +33,7 @@ t.test('openPort: fails after ten attempts if no free port can be opened', async
     tried++;
     return false;
   });
-  await t.rejects(opening, { kind: 'invalid_argument', message: /^port \d+ on 127\.0\.0\.1 can't be opened/ });
+  await t.rejects(opening, { kind: 'invalid_argument', message: /^cannot listen on 127\.0\.0\.1:\d+$/ });
   t.equal(tried, 10);
 });
 
@@ -45,7 +45,7 @@ t.test('openPort: tries a fixed port once and reports that it is in use', async 
     tried++;
     return listenOn(app(t), HERE, named, false) !== null;
   });
-  await t.rejects(opening, { message: `port ${port} on ${HERE} is taken by another process. Free it, or set another` });
+  await t.rejects(opening, { message: `cannot listen on ${HERE}:${port}: address already in use` });
   t.equal(tried, 1);
 });
 

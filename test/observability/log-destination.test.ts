@@ -34,13 +34,16 @@ function setUp() {
   return { fd, events, output };
 }
 
-t.test('LogDestination: drops and counts lines while the disk is full, and reports the total once afterward', async (t) => {
-  const { fd, events, output } = setUp();
-  fd.answers.push('ENOSPC', 'ENOSPC');
-  for (const line of ['a\n', 'b\n', 'c\n', 'd\n']) output.write(line);
-  t.equal(fd.text(), 'c\nlines were lost\nd\n');
-  t.strictSame(events, ['dropped 1 ENOSPC', 'dropped 1 ENOSPC', 'recovered 2 ENOSPC']);
-});
+t.test(
+  'LogDestination: drops and counts lines while the disk is full, and reports the total once afterward',
+  async (t) => {
+    const { fd, events, output } = setUp();
+    fd.answers.push('ENOSPC', 'ENOSPC');
+    for (const line of ['a\n', 'b\n', 'c\n', 'd\n']) output.write(line);
+    t.equal(fd.text(), 'c\nlines were lost\nd\n');
+    t.strictSame(events, ['dropped 1 ENOSPC', 'dropped 1 ENOSPC', 'recovered 2 ENOSPC']);
+  },
+);
 
 t.test('LogDestination: terminates a partially written line before the next one', async (t) => {
   const { fd, events, output } = setUp();
@@ -68,10 +71,15 @@ t.test('LogDestination: buffers up to 1 MiB for a slow reader and drops the rest
 });
 
 t.test('LogDestination: finish() retries and then returns if the reader never reads', async (t) => {
-  const output = new LogDestination({ dropped: () => undefined, recovered: () => undefined }, () => {
-    throw Object.assign(new Error('EAGAIN'), { code: 'EAGAIN' });
-  });
+  const { fd, events, output } = setUp();
+  const attempts = 1000;
+  fd.answers.push(...Array(attempts).fill('EAGAIN'));
   output.write('nobody reads this\n');
   output.finish();
-  t.pass('returned');
+  t.ok(fd.answers.length < attempts - 1, 'finish() retries the write');
+  t.ok(fd.answers.length > 0, 'finish() returns while the reader is still blocked');
+  t.strictSame([fd.text(), events], ['', []]);
+  fd.answers.length = 0;
+  output.finish();
+  t.equal(fd.text(), 'nobody reads this\n', 'the line stayed in the buffer');
 });

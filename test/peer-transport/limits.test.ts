@@ -65,7 +65,7 @@ t.test('Link: an invalid batch closes only its own link and logs the reason', as
   );
   t.equal(b.meter.counts.get('drops_total malformed_batch'), 1);
   b.links.send(b.heard.opens[0], 'data', [publish(3)]);
-  await until('the proper link carries on', () => a.heard.frames.length === 1);
+  await until('the valid link still delivers', () => a.heard.frames.length === 1);
 });
 
 t.test('Link: an oversized batch closes the link without being delivered', async (t) => {
@@ -84,7 +84,7 @@ t.test('Link: an oversized frame is dropped, counted and logged, and the link st
   const link = a.links.dial(b.links.address());
   await until('the link is open', () => a.heard.opens.length + b.heard.opens.length === 2);
   t.ok(a.links.send(link, 'data', [publish(20_000), publish(5)]));
-  await until('the small one is there', () => b.heard.frames.length === 1);
+  await until('the small frame has arrived', () => b.heard.frames.length === 1);
   t.equal(a.meter.counts.get('drops_total frame_too_large'), 1);
   t.match(a.log.lines.at(-1), { level: 'error', fields: { peer: 'node-b', kind: 'publish' } });
   t.strictSame(b.heard.ends, []);
@@ -119,7 +119,7 @@ t.test('HandshakeLimiter: closes a connection that sends too much before authent
   await new Promise((resolve) => session.once('close', resolve));
   t.match(
     b.log.lines.filter((line) => line.level === 'warn'),
-    [{ fields: { reason: 'peer_silent', why: /^\d+ bytes without being authenticated/ } }],
+    [{ fields: { reason: 'peer_silent', why: /^sent \d+ bytes without authenticating/ } }],
   );
 });
 
@@ -144,14 +144,14 @@ async function crowd(t: Test, to: string, from: string, size: number) {
 t.test('HandshakeLimiter: idle connections are capped and do not lock out a peer', async (t) => {
   const b = await node(t, 'node-b', { maxOpening: 3 });
   const silent = await crowd(t, b.links.address(), '127.0.0.1', 20);
-  await until('all but three are sent away', () => silent.gone === 17);
+  await until('all but three are closed', () => silent.gone === 17);
   t.equal(b.meter.counts.get('drops_total peer_openings'), 17);
   const told = b.log.lines.filter(({ level }) => level === 'warn');
-  const why = /^3 other connections are being opened, 3 of them from its address/;
+  const why = /^too many pending handshakes \(limit 3\); 3 others are from the same address/;
   t.match(told[0], { message: 'peer refused', fields: { why } });
   const a = await node(t, 'node-a');
   a.links.dial(b.links.address());
-  await until('a peer takes the places of the oldest', () => a.heard.opens.length === 1);
+  await until('the peer has replaced the oldest connections', () => a.heard.opens.length === 1);
 });
 
 t.test('HandshakeLimiter: leaks no timers for connections that are reset before they are accepted', async (t) => {
@@ -175,7 +175,7 @@ t.test('HandshakeLimiter: a flood from one address does not evict other addresse
   const patient = await crowd(t, b.links.address(), '127.0.0.2', 2);
   const many = await crowd(t, b.links.address(), '127.0.0.3', 30);
   const others = await crowd(t, b.links.address(), '127.0.0.4', 2);
-  await until('the crowd has what the others left', () => many.gone === 24);
+  await until('the flood is limited to the remaining slots', () => many.gone === 24);
   t.strictSame([patient.gone, others.gone], [0, 0]);
 });
 
@@ -200,7 +200,7 @@ t.test('Dial: fails as unreachable if the listener accepts but never responds', 
   const a = await node(t, 'node-a', { openMs: 50 });
   a.links.dial(`127.0.0.1:${(mute.address() as AddressInfo).port}`);
   await until('the dial has ended', () => a.heard.ends.length === 1);
-  t.match(a.heard.ends, [{ end: 'unreachable', text: 'no answer within 50 ms' }]);
+  t.match(a.heard.ends, [{ end: 'unreachable', text: 'no response within 50 ms' }]);
 });
 
 const portOf = (links: TestNode['links']) => Number(links.address().split(':')[1]);
@@ -220,10 +220,10 @@ t.test('Dial: leaves no connection open when it is canceled at any stage', async
   for (let turns = 0; turns < 12; turns++) {
     const link = a.links.dial(way.address);
     for (let turn = 0; turn < turns; turn++) await new Promise((resolve) => setImmediate(resolve));
-    a.links.close(link, 'changed my mind');
+    a.links.close(link, 'canceled');
   }
   const kept = a.links.dial(way.address);
-  await until('the one that is kept is open', () => a.heard.opens.includes(kept));
+  await until('the last link is open', () => a.heard.opens.includes(kept));
   await untilYes(() => way.size === 2, 'all others are gone');
   t.ok(way.seen() > 2, 'some canceled dials had connected');
 });
@@ -233,7 +233,7 @@ t.test('Dial: rejects addresses that are not host:port', async (t) => {
   const addresses = ['unix:/var/run/some.sock', 'nonsense', '', 'a b:1', 'xds:///x:1', '127.0.0.1'];
   for (const address of addresses) a.links.dial(address);
   await until('all have ended', () => a.heard.ends.length === addresses.length);
-  for (const end of a.heard.ends) t.match(end, { end: 'unreachable', text: /no address of the form host:port/ });
+  for (const end of a.heard.ends) t.match(end, { end: 'unreachable', text: /invalid address; expected host:port/ });
 });
 
 t.test('Link: keepalive detects a stalled peer and closes the connections', async (t) => {
@@ -243,7 +243,7 @@ t.test('Link: keepalive detects a stalled peer and closes the connections', asyn
   a.links.dial(way.address);
   await until('the link is open', () => a.heard.opens.length + b.heard.opens.length === 2);
   for (const direction of ['in', 'out'] as const) way.block(direction);
-  await until('the silence is noticed', () => a.heard.ends.length === 1);
+  await until('the stall is detected', () => a.heard.ends.length === 1);
   t.match(a.heard.ends, [{ end: 'reset' }]);
   way.heal();
   await untilYes(() => way.size === 0, 'nothing is left open');
@@ -258,11 +258,11 @@ t.test('Link: suggests an MTU problem if only the data lane stalls', async (t) =
   // The data lane uses the second connection.
   for (const direction of ['in', 'out'] as const) way.block(direction, '2');
   a.links.send(link, 'data', [publish(2000)]);
-  await until('the silence is noticed', () => {
+  await until('the stall is detected', () => {
     b.links.send(b.heard.opens[0], 'control', [{ kind: 'pingNack', seq: 1 }]);
     return a.heard.ends.length === 1;
   });
-  t.match(a.heard.ends, [{ end: 'reset', text: /^small packets pass, .* \(MTU\)$/ }]);
+  t.match(a.heard.ends, [{ end: 'reset', text: /^the control lane works, .* \(MTU\)$/ }]);
 });
 
 t.test('Link: does not deadlock when both nodes send more than the network can buffer', async (t) => {
@@ -274,7 +274,7 @@ t.test('Link: does not deadlock when both nodes send more than the network can b
   a.links.send(link, 'data', much);
   b.links.send(b.heard.opens[0], 'data', much);
   const all = ({ heard }: typeof a) => heard.frames.length === much.length || heard.ends.length > 0;
-  await until('all is there', () => all(a) && all(b));
+  await until('all frames have arrived', () => all(a) && all(b));
   t.strictSame([a.heard.ends, b.heard.ends], [[], []]);
 });
 
@@ -291,7 +291,7 @@ t.test('Link: either side can close within the timeout if the peer has stopped r
     t.ok(links.queuedBytes(id, 'data') >= DEFAULT_LIMITS.highWaterBytes, 'queuedBytes reports the backlog');
     t.equal(links.queuedBytes(id, 'control'), 0);
     links.close(id, 'stalled');
-    await until('what waited is given up', () => links.queuedBytes(id, 'data') === 0);
+    await until('the queue is discarded', () => links.queuedBytes(id, 'data') === 0);
     way.heal();
     await untilYes(() => way.size < 2, 'its connections are gone');
   }
@@ -302,7 +302,7 @@ t.test('PeerListener: reports the address of a port that is in use', async (t) =
   const port = Number(a.links.address().split(':')[1]);
   await t.rejects(startLinks('node-b', { port }), {
     name: 'MeshError',
-    message: `cannot await peers on 127.0.0.1:${port} (cluster.bind, cluster.port): another process listens there. Free it, or set another`,
+    message: `cannot listen on 127.0.0.1:${port} (cluster.bind, cluster.port): address already in use`,
   });
 });
 
@@ -322,7 +322,7 @@ t.test('GrpcTransport: replays events that occurred before attach()', async (t) 
       closed: () => {},
     }),
   );
-  await until('both are told', () => told.length === 2);
+  await until('both events are reported', () => told.length === 2);
   t.strictSame(told, ['opened', 'received']);
 });
 

@@ -36,7 +36,7 @@ const message = (seq: number): Frame => ({
   data: Buffer.alloc(20_000),
 });
 
-for (const ends of ['the sender says goodbye', 'the sender dies'] as const) {
+for (const ends of ['the sender closes gracefully', 'the sender dies'] as const) {
   t.test(`Link: delivers throttled frames in order when ${ends}`, async (t) => {
     const outflow = new Sluice();
     const a = await startLinks('node-a');
@@ -58,7 +58,7 @@ for (const ends of ['the sender says goodbye', 'the sender dies'] as const) {
     const link = a.links.dial(b.links.address());
     await until('the link is open', () => isOpen && opened);
     for (let seq = 1; seq <= MESSAGES; seq++) a.links.send(link, 'data', [message(seq)]);
-    await until('the receiver has something to wait with', () => outflow.waiting.length === 1);
+    await until('the receiver is throttled', () => outflow.waiting.length === 1);
     a.links.send(link, 'control', [{ kind: 'pingNack', seq: 1 }]);
     await until('a probe passes', () => heard.control.length === 1);
     t.equal(heard.data.length, 0);

@@ -33,9 +33,9 @@ t.test('Peer TLS: a dialer with a certificate from another CA is rejected, and b
   await once(connect(Number(port), host).end().resume(), 'close');
   a.links.dial(b.links.address());
   await until('the dial has ended', () => a.heard.ends.length === 1);
-  t.match(a.heard.ends, [{ end: 'denied', text: /^this node has a certificate that is not accepted/ }]);
+  t.match(a.heard.ends, [{ end: 'denied', text: /^this node has an untrusted certificate/ }]);
   t.match(b.log.lines, [
-    { level: 'warn', message: 'peer refused', fields: { remote: /127/, why: /certificate that is not accepted: \w/ } },
+    { level: 'warn', message: 'peer refused', fields: { remote: /127/, why: /untrusted certificate: \w/ } },
   ]);
   t.equal(b.log.lines.length, 1, 'a plain port check is not logged');
   t.match(a.log.lines, [{ level: 'warn', message: 'peer link denied', fields: { address: b.links.address() } }]);
@@ -81,7 +81,11 @@ t.test('Peer TLS: reloads changed certificates and keeps the current ones if the
 
   put('node-b.crt', 'node-a.key', 'ca.crt');
   b.links.reloadCertificates();
-  t.match(b.log.lines.at(-1), { level: 'error', message: /not taken over/, fields: { error: /cluster\.tls/ } });
+  t.match(b.log.lines.at(-1), {
+    level: 'error',
+    message: /cannot reload peer certificates/,
+    fields: { error: /cluster\.tls/ },
+  });
   a.links.dial(b.links.address());
   await until('the old certificate is still good', () => a.heard.opens.length + b.heard.opens.length === 4);
 
@@ -89,14 +93,14 @@ t.test('Peer TLS: reloads changed certificates and keeps the current ones if the
   b.links.reloadCertificates();
   t.match(b.log.lines.at(-1), { level: 'info', message: 'peer certificates reloaded' });
   a.links.dial(b.links.address());
-  await until('the new one is another authority’s', () => a.heard.ends.length === 1);
+  await until('the certificate from another CA is rejected', () => a.heard.ends.length === 1);
   t.match(a.heard.ends, [{ end: 'denied' }]);
   const c = await node(t, 'stranger', tlsOf('stranger', 'other-ca'));
   c.links.dial(b.links.address());
-  await until('its own nodes get in', () => c.heard.opens.length === 1);
+  await until('a node of the new CA is accepted', () => c.heard.opens.length === 1);
   t.strictSame(b.heard.ends, [], 'open links stay open');
   b.links.dial(c.links.address());
-  await until('and it dials with the new one', () => c.heard.opens.length === 2);
+  await until('the node dials with its new certificate', () => c.heard.opens.length === 2);
 });
 
 t.test('Peer TLS: unreadable or mismatched files fail startup with the name of the setting', async (t) => {
@@ -107,6 +111,8 @@ t.test('Peer TLS: unreadable or mismatched files fail startup with the name of t
   await t.rejects(start({ ...tlsOf('node-a'), key: file('node-b.key') }), { message: /cluster\.tls: / });
   const { privateKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });
   const folder = t.testdir({ 'rsa.key': String(privateKey.export({ type: 'pkcs8', format: 'pem' })) });
-  await t.rejects(start({ ...tlsOf('node-a'), key: join(folder, 'rsa.key') }), { message: /that of another key/ });
+  await t.rejects(start({ ...tlsOf('node-a'), key: join(folder, 'rsa.key') }), {
+    message: /does not match the private key/,
+  });
   await t.rejects(start({ ...tlsOf('node-a'), ca: '' }), { message: /set cluster\.tls\.ca/ });
 });

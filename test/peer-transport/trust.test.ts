@@ -43,7 +43,8 @@ async function refusal(
   t.equal(heardA.opens.length + heardB.opens.length, 0);
   t.equal(b.meter.counts.get('drops_total peer_denied'), 1);
   const said = JSON.stringify([a.log.lines, b.log.lines, heardA.ends]);
-  for (const secret of [dialer.secret, listener.secret]) if (secret) t.notOk(said.includes(secret), 'the secret is not logged');
+  for (const secret of [dialer.secret, listener.secret])
+    if (secret) t.notOk(said.includes(secret), 'the secret is not logged');
 }
 
 t.test('Handshake: rejects a node with a different cluster name, and both sides log the reason', (t) =>
@@ -51,8 +52,8 @@ t.test('Handshake: rejects a node with a different cluster name, and both sides 
     t,
     { clusterName: 'red' },
     { clusterName: 'blue' },
-    /is of another cluster/,
-    /is of another cluster: "red", expected "blue"/,
+    /has a different cluster name/,
+    /has a different cluster name: "red", expected "blue"/,
   ),
 );
 
@@ -149,7 +150,7 @@ t.test('Handshake: a proof is invalid if the boundary between two names moves', 
 t.test('Handshake: rejects a greeting with a wrong version, node ID or nonce', async (t) => {
   const good = { version: 2, cluster: 'c', nodeId: 'n', nonce: newNonce() };
   t.equal(validateGreeting(good, 'c'), null);
-  t.match(validateGreeting({ ...good, version: 9 }, 'c')?.told, /speaks version 9 .* expected 2/);
+  t.match(validateGreeting({ ...good, version: 9 }, 'c')?.told, /uses version 9 .* expected 2/);
   t.match(validateGreeting({ ...good, nodeId: '' }, 'c')?.told, /node id/);
   t.match(validateGreeting({ ...good, nodeId: 'n'.repeat(300) }, 'c')?.told, /node id/);
   t.match(validateGreeting({ ...good, nonce: Buffer.alloc(3) }, 'c')?.told, /nonce of 3 bytes/);
@@ -182,7 +183,7 @@ t.test('Secret rotation: nodes at adjacent stages can connect', async (t) => {
       const b = await startLinks('node-b', { secret: other, previousSecret: otherPrevious });
       const [heardA, heardB] = [hear(a), hear(b)];
       a.links.dial(b.links.address());
-      await until('the dial has come to something', () => heardA.ends.length + heardA.opens.length === 1);
+      await until('the dial has succeeded or failed', () => heardA.ends.length + heardA.opens.length === 1);
       t.equal(heardA.opens.length, Math.abs(i - j) < 2 ? 1 : 0, `stage ${i} dials stage ${j}`);
       if (heardA.opens.length === 1) await until('both sides have it', () => heardB.opens.length === 1);
       await Promise.all([a.links.closeAll(), b.links.closeAll()]);
@@ -268,7 +269,7 @@ t.test('Handshake: rejects a join that is early or uses the proof of another ste
   control.say(batchOf({ kind: 'greeting', version: 2, cluster: 'test', nodeId: 'x', nonce }));
   await until('the challenge is there', () => control.heard.length === 1);
   const [challenge] = readBatch(control.heard[0], 'link', new ChannelInterner(), 4096);
-  if (challenge.kind !== 'challenge') throw new Error('a challenge is due');
+  if (challenge.kind !== 'challenge') throw new Error('expected a challenge');
   const said = {
     cluster: 'test',
     dialer: 'x',

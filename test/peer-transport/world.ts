@@ -47,7 +47,7 @@ export function until(what: string, condition: () => boolean): Promise<void> {
   return new Promise((resolve, reject) => {
     const late = setTimeout(() => {
       sleepers.delete(look);
-      reject(new Error(`never: ${what}`));
+      reject(new Error(`timed out waiting until ${what}`));
     }, 120_000);
     const look = () => {
       if (!condition()) return;

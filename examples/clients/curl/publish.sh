@@ -10,16 +10,16 @@ quote() {
   printf '"%s"' "${s//$'\n'/\\n}"
 }
 
-login=()
-[ -n "${LUMESH_USER:-}" ] && login=(--user "$LUMESH_USER")
+auth=()
+[ -n "${LUMESH_USER:-}" ] && auth=(--user "$LUMESH_USER")
 
-answer=$(curl --silent --show-error --max-time 10 "${login[@]}" -H 'content-type: application/json' \
-  --data-binary "{\"c\":$(quote "$channel"),\"d\":$(quote "$text")}" "$api/v1/mesh/publish")
+response=$(curl --silent --show-error --max-time 10 "${auth[@]}" -H 'content-type: application/json' \
+  --data-binary "{\"channel\":$(quote "$channel"),\"data\":$(quote "$text")}" "$api/v1/publish")
 
 # The response looks like {"delivered":3,"failed":0}.
-if [[ $answer =~ \"s\":([0-9]+),\"f\":([0-9]+) ]]; then
+if [[ $response =~ \"delivered\":([0-9]+),\"failed\":([0-9]+) ]]; then
   echo "http: success ${BASH_REMATCH[1]}, fail ${BASH_REMATCH[2]}"
 else
-  echo "refused: $answer" >&2
+  echo "publish failed: $response" >&2
   exit 1
 fi

@@ -7,6 +7,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net/http"
 	"os"
 	"strings"
@@ -23,7 +24,7 @@ type Params struct {
 }
 
 // Envelope wraps every response of the WebSocket API.
-type Answer struct {
+type Envelope struct {
 	Error *struct {
 		Code    int    `json:"c"`
 		Message string `json:"m"`
@@ -34,15 +35,18 @@ type Answer struct {
 	} `json:"r"`
 }
 
-func (answer Answer) print(transport string) {
-	if answer.Error != nil {
-		fail(fmt.Errorf("error %d: %s", answer.Error.Code, answer.Error.Message))
-	}
-	fmt.Printf("%s: success %d, fail %d\n", transport, answer.Result.Success, answer.Result.Fail)
+// Counts is the response of POST /v1/publish.
+type Counts struct {
+	Delivered int `json:"delivered"`
+	Failed    int `json:"failed"`
+}
+
+func (counts Counts) print(transport string) {
+	fmt.Printf("%s: success %d, fail %d\n", transport, counts.Delivered, counts.Failed)
 }
 
 // authHeader returns the Authorization header for LUMESH_USER (name:password), if it is set.
-func login() http.Header {
+func authHeader() http.Header {
 	header := http.Header{}
 	if user := os.Getenv("LUMESH_USER"); user != "" {
 		header.Set("Authorization", "Basic "+base64.StdEncoding.EncodeToString([]byte(user)))
@@ -50,37 +54,46 @@ func login() http.Header {
 	return header
 }
 
-func overHTTP(ctx context.Context, api string, params Params) (answer Answer, err error) {
-	body, _ := json.Marshal(params)
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, api+"/v1/mesh/publish", bytes.NewReader(body))
+func overHTTP(ctx context.Context, api string, params Params) (counts Counts, err error) {
+	body, _ := json.Marshal(map[string]string{"channel": params.Channel, "data": params.Data})
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, api+"/v1/publish", bytes.NewReader(body))
 	if err != nil {
-		return answer, err
+		return counts, err
 	}
-	request.Header = login()
+	request.Header = authHeader()
 	request.Header.Set("Content-Type", "application/json")
 	response, err := http.DefaultClient.Do(request)
 	if err != nil {
-		return answer, err
+		return counts, err
 	}
 	defer response.Body.Close()
-	return answer, json.NewDecoder(response.Body).Decode(&answer)
+	if response.StatusCode != http.StatusOK {
+		text, _ := io.ReadAll(response.Body)
+		return counts, fmt.Errorf("publish failed: %s", text)
+	}
+	err = json.NewDecoder(response.Body).Decode(&counts)
+	return counts, err
 }
 
-func overWebSocket(ctx context.Context, api string, params Params) (answer Answer, err error) {
+func overWebSocket(ctx context.Context, api string, params Params) (counts Counts, err error) {
 	url := strings.Replace(api, "http", "ws", 1) + "/ws/v1"
-	socket, _, err := websocket.Dial(ctx, url, &websocket.DialOptions{HTTPHeader: login()})
+	socket, _, err := websocket.Dial(ctx, url, &websocket.DialOptions{HTTPHeader: authHeader()})
 	if err != nil {
-		return answer, err
+		return counts, err
 	}
 	defer socket.CloseNow()
 	// A connection can carry concurrent requests. Each response has the ID ("i") of its request.
 	call := map[string]any{"m": "mesh.publish", "p": params, "i": 1}
 	if err := wsjson.Write(ctx, socket, call); err != nil {
-		return answer, err
+		return counts, err
 	}
-	err = wsjson.Read(ctx, socket, &answer)
+	var envelope Envelope
+	err = wsjson.Read(ctx, socket, &envelope)
 	socket.Close(websocket.StatusNormalClosure, "")
-	return answer, err
+	if envelope.Error != nil {
+		return counts, fmt.Errorf("error %d: %s", envelope.Error.Code, envelope.Error.Message)
+	}
+	return Counts{Delivered: envelope.Result.Success, Failed: envelope.Result.Fail}, err
 }
 
 func fail(err error) {
@@ -97,10 +110,10 @@ func main() {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
 	api, params := os.Args[1], Params{Channel: os.Args[2], Data: os.Args[3]}
-	answer, err := overHTTP(ctx, api, params)
+	counts, err := overHTTP(ctx, api, params)
 	fail(err)
-	answer.print("http")
-	answer, err = overWebSocket(ctx, api, params)
+	counts.print("http")
+	counts, err = overWebSocket(ctx, api, params)
 	fail(err)
-	answer.print("websocket")
+	counts.print("websocket")
 }

@@ -12,9 +12,10 @@ import java.util.concurrent.TimeUnit;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
-/** Publishes over HTTP and the WebSocket API with the JDK alone: java Client.java API_URL CHANNEL TEXT */
+/** Publishes over HTTP and the WebSocket API using only the JDK. Usage: java Client.java API_URL CHANNEL TEXT */
 public class Client {
-  private static final Pattern COUNTS = Pattern.compile("\"s\":(\\d+),\"f\":(\\d+)");
+  // HTTP responses use the long field names, and WebSocket responses the short ones.
+  private static final Pattern COUNTS = Pattern.compile("\"(?:delivered|s)\":(\\d+),\"(?:failed|f)\":(\\d+)");
 
   private final HttpClient http = HttpClient.newBuilder().connectTimeout(Duration.ofSeconds(10)).build();
   private final String api;
@@ -25,66 +26,67 @@ public class Client {
 
   public static void main(String[] args) throws Exception {
     Client client = new Client(args[0]);
-    String params = "{\"c\":" + quote(args[1]) + ",\"d\":" + quote(args[2]) + "}";
-    print("http", client.overHttp(params));
-    print("websocket", client.overWebSocket(params));
+    String channel = quote(args[1]);
+    String data = quote(args[2]);
+    print("http", client.overHttp("{\"channel\":" + channel + ",\"data\":" + data + "}"));
+    print("websocket", client.overWebSocket("{\"c\":" + channel + ",\"d\":" + data + "}"));
   }
 
   private String overHttp(String params) throws Exception {
     HttpRequest.Builder request =
-        HttpRequest.newBuilder(URI.create(api + "/v1/mesh/publish"))
+        HttpRequest.newBuilder(URI.create(api + "/v1/publish"))
             .timeout(Duration.ofSeconds(10))
             .header("Content-Type", "application/json")
             .POST(HttpRequest.BodyPublishers.ofString(params));
-    if (login() != null) request.header("Authorization", login());
+    if (authorization() != null) request.header("Authorization", authorization());
     return http.send(request.build(), BodyHandlers.ofString()).body();
   }
 
   private String overWebSocket(String params) throws Exception {
-    CompletableFuture<String> answer = new CompletableFuture<>();
+    CompletableFuture<String> response = new CompletableFuture<>();
     WebSocket.Builder builder = http.newWebSocketBuilder();
-    if (login() != null) builder.header("Authorization", login());
+    if (authorization() != null) builder.header("Authorization", authorization());
     WebSocket socket =
         builder
-            .buildAsync(URI.create(api.replaceFirst("http", "ws") + "/ws/v1"), new FirstMessage(answer))
+            .buildAsync(URI.create(api.replaceFirst("http", "ws") + "/ws/v1"), new FirstMessage(response))
             .get(10, TimeUnit.SECONDS);
     // A connection can carry concurrent requests. Each response has the ID ("i") of its request.
     socket.sendText("{\"m\":\"mesh.publish\",\"p\":" + params + ",\"i\":1}", true);
-    String text = answer.get(10, TimeUnit.SECONDS);
+    String text = response.get(10, TimeUnit.SECONDS);
     socket.sendClose(WebSocket.NORMAL_CLOSURE, "").get(10, TimeUnit.SECONDS);
     return text;
   }
 
-  /** Completes a future with the first whole text message. */
+  /** Completes a future with the first complete text message. */
   private static class FirstMessage implements WebSocket.Listener {
     private final StringBuilder text = new StringBuilder();
-    private final CompletableFuture<String> answer;
+    private final CompletableFuture<String> response;
 
-    FirstMessage(CompletableFuture<String> answer) {
-      this.answer = answer;
+    FirstMessage(CompletableFuture<String> response) {
+      this.response = response;
     }
 
     @Override
     public CompletionStage<?> onText(WebSocket socket, CharSequence part, boolean last) {
       text.append(part);
-      if (last) answer.complete(text.toString());
+      if (last) response.complete(text.toString());
       socket.request(1);
       return null;
     }
 
     @Override
     public void onError(WebSocket socket, Throwable error) {
-      answer.completeExceptionally(error);
+      response.completeExceptionally(error);
     }
   }
 
-  private static String login() {
+  private static String authorization() {
     String user = System.getenv("LUMESH_USER");
     if (user == null || user.isEmpty()) return null;
     return "Basic " + Base64.getEncoder().encodeToString(user.getBytes(StandardCharsets.UTF_8));
   }
 
-  /** A JSON string. Use your JSON library where you have one. */
+  /** Quotes a JSON string. In a real application, use a JSON library. */
   private static String quote(String text) {
     StringBuilder json = new StringBuilder("\"");
     for (char c : text.toCharArray()) {
@@ -95,10 +97,10 @@ public class Client {
     return json.append('"').toString();
   }
 
-  private static void print(String transport, String answer) {
-    Matcher counts = COUNTS.matcher(answer);
-    if (!answer.startsWith("{\"E\":null,") || !counts.find()) {
-      System.err.println("refused: " + answer);
+  private static void print(String transport, String response) {
+    Matcher counts = COUNTS.matcher(response);
+    if (response.startsWith("{\"E\":{") || !counts.find()) {
+      System.err.println("publish failed: " + response);
       System.exit(1);
     }
     System.out.println(transport + ": success " + counts.group(1) + ", fail " + counts.group(2));

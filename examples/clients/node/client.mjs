@@ -7,22 +7,23 @@ import { WebSocket } from 'ws';
 
 const [api, grpcAddress, channel, text] = process.argv.slice(2);
 const user = process.env.LUMESH_USER;
-const login = user ? { authorization: `Basic ${Buffer.from(user).toString('base64')}` } : {};
+const authHeader = user ? { authorization: `Basic ${Buffer.from(user).toString('base64')}` } : {};
 
-function result(answer) {
-  if (answer.E) throw new Error(`error ${answer.E.c}: ${answer.E.m}`);
-  return answer.r;
+function result(envelope) {
+  if (envelope.E) throw new Error(`error ${envelope.E.c}: ${envelope.E.m}`);
+  return { delivered: envelope.r.s, failed: envelope.r.f };
 }
 
 async function overHttp() {
-  const body = JSON.stringify({ c: channel, d: text });
-  const headers = { 'content-type': 'application/json', ...login };
-  const response = await fetch(`${api}/v1/mesh/publish`, { method: 'POST', headers, body });
-  return result(await response.json());
+  const body = JSON.stringify({ channel, data: text });
+  const headers = { 'content-type': 'application/json', ...authHeader };
+  const response = await fetch(`${api}/v1/publish`, { method: 'POST', headers, body });
+  if (!response.ok) throw new Error(`publish failed: ${await response.text()}`);
+  return response.json();
 }
 
 async function overWebSocket() {
-  const socket = new WebSocket(`${api.replace('http', 'ws')}/ws/v1`, { headers: login });
+  const socket = new WebSocket(`${api.replace('http', 'ws')}/ws/v1`, { headers: authHeader });
   await once(socket, 'open');
   // A connection can carry concurrent requests. Each response has the ID ("i") of its request.
   socket.send(JSON.stringify({ m: 'mesh.publish', p: { c: channel, d: text }, i: 1 }));
@@ -35,17 +36,17 @@ async function overGrpc() {
   const proto = fileURLToPath(new URL('../../../proto/lumesh.proto', import.meta.url));
   const { Lumesh } = grpc.loadPackageDefinition(loadSync(proto, { longs: Number, defaults: true })).lumesh.v1;
   const client = new Lumesh(grpcAddress, grpc.credentials.createInsecure());
-  const metadata = grpc.Metadata.fromHttp2Headers(login);
+  const metadata = grpc.Metadata.fromHttp2Headers(authHeader);
   const request = { channel, data: Buffer.from(text) };
   const reply = await new Promise((resolve, reject) => {
     const done = (error, value) => (error ? reject(error) : resolve(value));
     client.publish(request, metadata, { deadline: Date.now() + 10_000 }, done);
   });
   client.close();
-  return { s: reply.success, f: reply.fail };
+  return { delivered: reply.success, failed: reply.fail };
 }
 
 for (const [transport, publish] of Object.entries({ http: overHttp, websocket: overWebSocket, grpc: overGrpc })) {
-  const { s, f } = await publish();
-  console.log(`${transport}: success ${s}, fail ${f}`);
+  const { delivered, failed } = await publish();
+  console.log(`${transport}: success ${delivered}, fail ${failed}`);
 }

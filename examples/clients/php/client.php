@@ -2,7 +2,7 @@
 // Publishes over HTTP. Usage: php client.php API_URL CHANNEL TEXT
 declare(strict_types=1);
 
-/** Calls the API and returns the result of the envelope. */
+/** Calls the API and returns the decoded response. */
 function call(string $api, string $path, array $params): array
 {
     $headers = ['Content-Type: application/json'];
@@ -19,15 +19,15 @@ function call(string $api, string $path, array $params): array
     ]]);
     $body = file_get_contents($api . $path, false, $context);
     if ($body === false) {
-        throw new RuntimeException("$api cannot be reached");
+        throw new RuntimeException("cannot connect to $api");
     }
-    $answer = json_decode($body, true, 64, JSON_THROW_ON_ERROR);
-    if ($answer['E'] !== null) {
-        throw new RuntimeException("error {$answer['E']['c']}: {$answer['E']['m']}");
+    $response = json_decode($body, true, 64, JSON_THROW_ON_ERROR);
+    if (isset($response['E'])) {
+        throw new RuntimeException("error {$response['E']['c']}: {$response['E']['m']}");
     }
-    return $answer['r'];
+    return $response;
 }
 
 [, $api, $channel, $text] = $argv;
-$counts = call($api, '/v1/mesh/publish', ['c' => $channel, 'd' => $text]);
-echo "http: success {$counts['s']}, fail {$counts['f']}\n";
+$counts = call($api, '/v1/publish', ['channel' => $channel, 'data' => $text]);
+echo "http: success {$counts['delivered']}, fail {$counts['failed']}\n";

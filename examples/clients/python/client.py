@@ -1,6 +1,6 @@
-"""Publishes over HTTP, the WebSocket API and gRPC:  client.py API_URL GRPC_ADDRESS CHANNEL TEXT
+"""Publishes over HTTP, the WebSocket API and gRPC. Usage: client.py API_URL GRPC_ADDRESS CHANNEL TEXT
 
-HTTP needs nothing but Python; the others need `pip install -r requirements.txt` and are left out without it.
+HTTP uses only the standard library. The other transports are skipped unless you run `pip install -r requirements.txt`.
 """
 
 import base64
@@ -13,26 +13,26 @@ from pathlib import Path
 PROTO_FOLDER = Path(__file__).resolve().parents[3] / "proto"
 
 
-def login():
-    """The Authorization header of LUMESH_USER (name:password), if there is one."""
+def auth_header():
+    """Returns the Authorization header for LUMESH_USER (name:password), if it is set."""
     user = os.environ.get("LUMESH_USER")
     return {"Authorization": "Basic " + base64.b64encode(user.encode()).decode()} if user else {}
 
 
-def result(answer):
-    """The result of an answer's envelope."""
-    if answer["E"]:
-        raise SystemExit(f"error {answer['E']['c']}: {answer['E']['m']}")
-    return answer["r"]
+def result(envelope):
+    """Returns the result in a response envelope, or exits with its error."""
+    if envelope["E"]:
+        raise SystemExit(f"error {envelope['E']['c']}: {envelope['E']['m']}")
+    return envelope["r"]
 
 
 def over_http(api, channel, text):
-    body = json.dumps({"c": channel, "d": text}).encode()
-    headers = {"Content-Type": "application/json", **login()}
-    request = urllib.request.Request(f"{api}/v1/mesh/publish", body, headers)
+    body = json.dumps({"channel": channel, "data": text}).encode()
+    headers = {"Content-Type": "application/json", **auth_header()}
+    request = urllib.request.Request(f"{api}/v1/publish", body, headers)
     try:
         with urllib.request.urlopen(request, timeout=10) as response:
-            return result(json.load(response))
+            return json.load(response)
     except urllib.error.HTTPError as error:
         return result(json.load(error))
 
@@ -40,10 +40,11 @@ def over_http(api, channel, text):
 def over_websocket(api, channel, text):
     from websockets.sync.client import connect
 
-    with connect(api.replace("http", "ws", 1) + "/ws/v1", additional_headers=login()) as socket:
+    with connect(api.replace("http", "ws", 1) + "/ws/v1", additional_headers=auth_header()) as socket:
         # A connection can carry concurrent requests. Each response has the ID ("i") of its request.
         socket.send(json.dumps({"m": "mesh.publish", "p": {"c": channel, "d": text}, "i": 1}))
-        return result(json.loads(socket.recv(timeout=10)))
+        counts = result(json.loads(socket.recv(timeout=10)))
+        return {"delivered": counts["s"], "failed": counts["f"]}
 
 
 def over_grpc(address, channel, text):
@@ -51,24 +52,24 @@ def over_grpc(address, channel, text):
 
     sys.path.insert(0, str(PROTO_FOLDER))
     messages, services = grpc.protos_and_services("lumesh.proto")
-    metadata = [(name.lower(), value) for name, value in login().items()]
+    metadata = [(name.lower(), value) for name, value in auth_header().items()]
     with grpc.insecure_channel(address) as connection:
         stub = services.LumeshStub(connection)
         request = messages.PublishRequest(channel=channel, data=text.encode())
         reply = stub.Publish(request, timeout=10, metadata=metadata)
-        return {"s": reply.success, "f": reply.fail}
+        return {"delivered": reply.success, "failed": reply.fail}
 
 
 def main():
     api, grpc_address, channel, text = sys.argv[1:]
     counts = over_http(api, channel, text)
-    print(f"http: success {counts['s']}, fail {counts['f']}")
+    print(f"http: success {counts['delivered']}, fail {counts['failed']}")
     for name, publish, target in (("websocket", over_websocket, api), ("grpc", over_grpc, grpc_address)):
         try:
             counts = publish(target, channel, text)
-            print(f"{name}: success {counts['s']}, fail {counts['f']}")
+            print(f"{name}: success {counts['delivered']}, fail {counts['failed']}")
         except ImportError as missing:
-            print(f"{name}: left out, {missing.name} is not installed")
+            print(f"{name}: skipped, {missing.name} is not installed")
 
 
 if __name__ == "__main__":

@@ -48,13 +48,13 @@ function protocol_encode(text)
   return frame(132, text)
 end
 
-local kinds = {}
+local handlers = {}
 
 -- Handles hello. The key is an HMAC of the device name.
-kinds[1] = function(conn, body)
+handlers[1] = function(conn, body)
   local key, name = body:sub(1, 64), body:sub(65)
   if not name:match("^[%w-]+$") or mix.hmac_sha256(SECRET, name) ~= key then
-    conn:send(frame(255, "wrong key"))
+    conn:send(frame(255, "invalid key"))
     return conn:close()
   end
   conn:set_context_value("name", name)
@@ -63,13 +63,13 @@ kinds[1] = function(conn, body)
 end
 
 -- Handles a reading: queues it for the backend, then acknowledges it.
-kinds[2] = function(conn, body)
+handlers[2] = function(conn, body)
   local name = conn:context_value("name")
   local reading = #body == 10 and mix.php_unpack("Nsequence/nsensor/Gvalue", body)
-  if not name then return conn:send(frame(255, "hello first")) end
+  if not name then return conn:send(frame(255, "send hello first")) end
   -- A failed sensor reports NaN, which JSON cannot represent. Reject it, or the device would retry forever.
   if not reading or reading.value ~= reading.value or math.abs(reading.value) == math.huge then
-    return conn:send(frame(255, "wrong reading"))
+    return conn:send(frame(255, "invalid reading"))
   end
   reading.device = name
   local _, err = mix.queue.push("readings", reading)
@@ -78,13 +78,13 @@ kinds[2] = function(conn, body)
   conn:send(frame(130, mix.php_pack("N", reading.sequence)))
 end
 
-kinds[3] = function(conn)
+handlers[3] = function(conn)
   conn:send(frame(131, ""))
 end
 
 function on_message(packet)
   local conn = mix.socket.tcp()
-  local act = kinds[packet.kind]
-  if not act then return conn:send(frame(255, "unknown type " .. packet.kind)) end
-  act(conn, packet.body)
+  local handler = handlers[packet.kind]
+  if not handler then return conn:send(frame(255, "unknown type " .. packet.kind)) end
+  handler(conn, packet.body)
 end

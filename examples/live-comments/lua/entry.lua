@@ -22,13 +22,13 @@ local function call(method, path, body)
     mix.log(mix.ERROR, path .. ": " .. err)
     return nil, "try again later"
   end
-  local answer = mix.json_decode(response.body)
-  if response.status_code ~= 200 then return nil, answer and answer.error or "refused" end
-  return answer
+  local reply = mix.json_decode(response.body)
+  if response.status_code ~= 200 then return nil, reply and reply.error or "refused" end
+  return reply
 end
 
 -- The timestamps are stored in the connection context, so the rate limit survives a script reload.
-local function too_many(conn)
+local function is_rate_limited(conn)
   local now, recent = mix.now_ms(), {}
   for _, at in ipairs(conn:context_value("commented") or {}) do
     if now - at < SECONDS * 1000 then recent[#recent + 1] = at end
@@ -51,7 +51,7 @@ function operations.join(conn, message)
   local comments, problem = call("GET", "/comments?video=" .. video)
   if not comments then return { error = problem } end
   conn:set_context_value("video", video)
-  conn:set_context_value("name", tostring(message.name or "somebody"):sub(1, 64))
+  conn:set_context_value("name", tostring(message.name or "anonymous"):sub(1, 64))
   return { success = true, comments = comments }
 end
 
@@ -59,7 +59,7 @@ function operations.comment(conn, message)
   local video = conn:context_value("video")
   if not video then return { error = "join first" } end
   if type(message.text) ~= "string" or message.text == "" then return { error = "text is missing" } end
-  if too_many(conn) then return { error = "slow down" } end
+  if is_rate_limited(conn) then return { error = "slow down" } end
   local name = conn:context_value("name")
   local stored, problem = call("POST", "/comments", { video = video, name = name, text = message.text })
   if not stored then return { error = problem } end
@@ -80,7 +80,7 @@ function on_message(msg)
   local message = mix.json_decode(msg.data)
   local operation = type(message) == "table" and operations[message.op]
   if not operation then return conn:send('{"error":"op must be join, comment or leave"}') end
-  local answer = operation(conn, message)
-  answer.op = message.op
-  conn:send(mix.json_encode(answer))
+  local reply = operation(conn, message)
+  reply.op = message.op
+  conn:send(mix.json_encode(reply))
 end

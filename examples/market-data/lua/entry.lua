@@ -16,7 +16,7 @@ local function channel_of(conn, name)
   end
   if name == "orders" then
     local uid = conn:context_value("uid")
-    if not uid then return nil, "auth first" end
+    if not uid then return nil, "authentication required" end
     return "orders:" .. uid
   end
   return nil, "no such channel"
@@ -61,7 +61,7 @@ function on_message(msg)
   local message = mix.json_decode(msg.data)
   local operation = type(message) == "table" and operations[message.op]
   if not operation then return conn:send('{"error":"op must be auth, subscribe or unsubscribe"}') end
-  local answer = operation(conn, message)
-  answer.op = message.op
-  conn:send(mix.json_encode(answer))
+  local reply = operation(conn, message)
+  reply.op = message.op
+  conn:send(mix.json_encode(reply))
 end

@@ -6,7 +6,7 @@
 local BACKEND = mix.server.option("backend")
 local LOGIN_SECONDS = 10
 
-local function answer(conn, message)
+local function reply(conn, message)
   conn:send(mix.json_encode(message))
 end
 
@@ -21,40 +21,40 @@ local function user_of(token)
     mix.log(mix.ERROR, "login: " .. err)
     return nil, "login is temporarily unavailable"
   end
-  if response.status_code ~= 200 then return nil, "wrong token" end
+  if response.status_code ~= 200 then return nil, "invalid token" end
   return mix.json_decode(response.body)
 end
 
 local operations = {}
 
 function operations.ping(conn)
-  answer(conn, { op = "pong" })
+  reply(conn, { op = "pong" })
 end
 
 function operations.login(conn, message)
   local user, problem = user_of(message.token)
-  if not user then return answer(conn, { op = "login", success = false, error = problem }) end
+  if not user then return reply(conn, { op = "login", success = false, error = problem }) end
   conn:unsubscribe()
   conn:set_context({ uid = user.uid, name = user.name })
   conn:close_after(nil)
   -- After subscribe returns, the client receives every message for this user, from any node.
   local err = conn:subscribe("user:" .. user.uid)
-  if err then return answer(conn, { op = "login", success = false, error = err }) end
-  answer(conn, { op = "login", success = true, uid = user.uid, name = user.name })
+  if err then return reply(conn, { op = "login", success = false, error = err }) end
+  reply(conn, { op = "login", success = true, uid = user.uid, name = user.name })
 end
 
 function on_handshake(client_id, headers, server)
-  mix.websocket():close_after(LOGIN_SECONDS, 4408, "no login")
+  mix.websocket():close_after(LOGIN_SECONDS, 4408, "login timed out")
 end
 
 function on_message(msg)
   local conn = mix.websocket()
   local message = mix.json_decode(msg.data)
   local operation = type(message) == "table" and operations[message.op]
-  if not operation then return answer(conn, { error = "op must be login or ping" }) end
+  if not operation then return reply(conn, { error = "op must be login or ping" }) end
   operation(conn, message)
 end
 
 function on_close(client_id, err)
-  if err then mix.log(mix.INFO, client_id .. " is gone: " .. err) end
+  if err then mix.log(mix.INFO, client_id .. " disconnected: " .. err) end
 end

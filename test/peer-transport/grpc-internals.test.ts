@@ -1,0 +1,56 @@
+/** Fails if grpc-js changes the private APIs that credentials.ts and receive-window.ts depend on. */
+import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
+import { connect } from 'node:http2';
+import { createRequire } from 'node:module';
+import { Client, status } from '@grpc/grpc-js';
+import t from 'tap';
+import { DialCredentials } from '../../src/peer-transport/credentials.js';
+import { PATHS } from '../../src/peer-transport/dial.js';
+import { HANDSHAKE_VERSION, newNonce } from '../../src/peer-transport/handshake.js';
+import { DEFAULT_LIMITS } from '../../src/peer-transport/options.js';
+import { packagePath } from '../../src/runtime/package-path.js';
+import { batchOf } from './peer.js';
+import { hearing } from './world.js';
+
+t.test('grpc-js: package.json pins the installed version exactly', async (t) => {
+  const { dependencies } = JSON.parse(readFileSync(packagePath('package.json'), 'utf8'));
+  t.equal(dependencies['@grpc/grpc-js'], createRequire(import.meta.url)('@grpc/grpc-js/package.json').version);
+});
+
+t.test('grpc-js: the listener enlarges the stream and connection windows of a data lane', async (t) => {
+  const node = await hearing(t, 'node-b');
+  const session = connect(`http://${node.links.address()}`);
+  t.teardown(() => session.destroy());
+  const stream = session.request({
+    ':method': 'POST',
+    ':path': PATHS.data,
+    'content-type': 'application/grpc',
+    te: 'trailers',
+  });
+  // The listener rejects this empty message, after it has set the windows.
+  stream.end(Buffer.alloc(5)).resume();
+  await once(stream, 'close');
+  t.equal(session.remoteSettings.initialWindowSize, DEFAULT_LIMITS.windowBytes);
+  t.ok((session.state.remoteWindowSize ?? 0) > DEFAULT_LIMITS.windowBytes / 2);
+});
+
+t.test('grpc-js: a channel uses the socket that DialCredentials can destroy', async (t) => {
+  const node = await hearing(t, 'node-b');
+  const credentials = new DialCredentials(null);
+  const client = new Client(node.links.address(), credentials, { 'grpc.enable_http_proxy': 0 });
+  t.teardown(() => client.close());
+  const identity = (bytes: Buffer) => bytes;
+  const stream = client.makeBidiStreamRequest(PATHS.control, identity, identity);
+  stream.write(
+    batchOf({ kind: 'greeting', version: HANDSHAKE_VERSION, cluster: 'test', nodeId: 'a', nonce: newNonce() }),
+  );
+  await once(stream, 'data');
+  t.strictSame(
+    credentials.sockets.map((socket) => socket.bytesRead > 0),
+    [true],
+  );
+  credentials.cut();
+  const [error] = await once(stream, 'error');
+  t.equal(error.code, status.UNAVAILABLE);
+});
