@@ -8,12 +8,12 @@ import { build } from 'esbuild';
 /**
  * Rewrites `__dirname` in packages that read their own data files, so that it still refers to the installed package.
  */
-const places = {
-  name: 'places',
+const preserveDirname = {
+  name: 'preserveDirname',
   setup({ onLoad }) {
     onLoad({ filter: /node_modules\/(@grpc|grpc-health-check)\/.*\.js$/ }, ({ path }) => {
-      const place = `require('node:path').dirname(require.resolve('${path.split('/node_modules/').at(-1)}'))`;
-      return { contents: readFileSync(path, 'utf8').replaceAll('__dirname', place) };
+      const directory = `require('node:path').dirname(require.resolve('${path.split('/node_modules/').at(-1)}'))`;
+      return { contents: readFileSync(path, 'utf8').replaceAll('__dirname', directory) };
     });
   },
 };
@@ -23,12 +23,12 @@ const SETTINGS = {
   platform: 'node',
   target: 'node20',
   format: 'esm',
-  plugins: [places],
+  plugins: [preserveDirname],
   // These paths are only resolved, never loaded.
   external: ['@grpc/grpc-js/build/*', '@grpc/reflection/build/*', 'grpc-health-check/build/*'],
   // CommonJS dependencies need `require`.
   banner: {
-    js: 'import { createRequire as createBundleRequire } from \'node:module\'; const require = createBundleRequire(import.meta.url);',
+    js: "import { createRequire as createBundleRequire } from 'node:module'; const require = createBundleRequire(import.meta.url);",
   },
 };
 

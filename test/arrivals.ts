@@ -2,7 +2,7 @@
 export class Arrivals<T> {
   readonly all: T[] = [];
   /** Number of items requested through `next`, including ones that have not arrived yet. */
-  private asked = 0;
+  private requested = 0;
   private waiting: { readonly count: number; readonly resolve: () => void }[] = [];
 
   push(item: T): void {
@@ -15,9 +15,9 @@ export class Arrivals<T> {
 
   /** Resolves with the next item. Each item is returned once. */
   async next(): Promise<T> {
-    const place = this.asked++;
-    await this.reaches(place + 1);
-    return this.all[place];
+    const index = this.requested++;
+    await this.reaches(index + 1);
+    return this.all[index];
   }
 
   /** Resolves with the first `count` items, regardless of calls to `next`. */
@@ -28,7 +28,7 @@ export class Arrivals<T> {
 
   /** Returns the items that `next` has not returned. */
   rest(): T[] {
-    return this.all.slice(this.asked);
+    return this.all.slice(this.requested);
   }
 
   private async reaches(count: number): Promise<void> {

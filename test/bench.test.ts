@@ -7,9 +7,9 @@ import { readFileSync } from 'node:fs';
 import { promisify } from 'node:util';
 import t from 'tap';
 
-const ALONE = ['lua-json', 'publish-hops', 'rest-traffic', 'view-change'];
+const STANDALONE = ['lua-json', 'publish-hops', 'rest-traffic', 'view-change'];
 
-for (const name of ALONE) {
+for (const name of STANDALONE) {
   t.test(`Benchmarks: bench/${name}.mjs prints a result`, async (t) => {
     const { stdout } = await promisify(execFile)(process.execPath, [`bench/${name}.mjs`, '--quick']);
     const [result] = [JSON.parse(stdout.trim().split('\n').at(-1)!)].flat();
@@ -26,11 +26,11 @@ t.test('README: every performance figure matches a recorded result', async (t) =
   const recorded = rows.flatMap(({ ours, baseline }) => [ours, baseline, 1e6 / ours, 1e6 / baseline]);
   const [, section = ''] = read('README.md').split('## Performance');
   const table = section.split('\n## ')[0]?.match(/^\|.*\|$/gm) ?? [];
-  const told = table.flatMap((row) => [...row.replace(/^\|.*?\|/, '').matchAll(/\b([\d.]+) (M|k|KB|us|ms|%)/g)]);
-  t.ok(told.length > 10);
-  for (const [text, digits = '', unit = ''] of told) {
+  const quoted = table.flatMap((row) => [...row.replace(/^\|.*?\|/, '').matchAll(/\b([\d.]+) (M|k|KB|us|ms|%)/g)]);
+  t.ok(quoted.length > 10);
+  for (const [text, digits = '', unit = ''] of quoted) {
     const [scale, places] = [UNITS[unit] ?? 1, digits.split('.')[1]?.length ?? 0];
-    const isMeant = (value: number) => Math.abs(value / scale - Number(digits)) < 0.501 * 10 ** -places;
-    t.ok(recorded.some(isMeant), text);
+    const matches = (value: number) => Math.abs(value / scale - Number(digits)) < 0.501 * 10 ** -places;
+    t.ok(recorded.some(matches), text);
   }
 });

@@ -10,7 +10,7 @@ import { claimPorts } from './ports.js';
 export async function startFront(
   t: Test,
   [program, ...args]: readonly [string, ...string[]],
-  isThere: () => Promise<boolean>,
+  isReady: () => Promise<boolean>,
   env: NodeJS.ProcessEnv = process.env,
 ): Promise<void> {
   const front = new Running(spawn(program, args, { env, stdio: ['ignore', 'ignore', 'pipe'] }), false);
@@ -18,7 +18,7 @@ export async function startFront(
     front.child.kill('SIGKILL');
     await front.ended;
   });
-  while (!(await isThere().catch(() => false))) {
+  while (!(await isReady().catch(() => false))) {
     if (front.isOver) throw new Error(`${program} ended: ${front.said}`);
     await new Promise(setImmediate);
   }

@@ -37,36 +37,36 @@ const RSA = ['RS256', 'RS384', 'RS512', 'PS256', 'PS384', 'PS512'];
 const CURVES: Readonly<Record<string, string>> = { prime256v1: 'ES256', secp384r1: 'ES384', secp521r1: 'ES512' };
 
 /** Caches parsed keys by their text, because parsing costs more than verifying a token. */
-const known = new Map<string, VerificationKey | Rejected>();
-const MAX_KNOWN = 64;
+const cache = new Map<string, VerificationKey | Rejected>();
+const MAX_CACHED_KEYS = 64;
 
 export function importKey(text: Buffer): VerificationKey | Rejected {
   const name = text.toString('latin1');
-  let key = known.get(name);
+  let key = cache.get(name);
   if (key === undefined) {
     key = parseKey(text);
-    if (known.size >= MAX_KNOWN) known.clear();
-    known.set(name, key);
+    if (cache.size >= MAX_CACHED_KEYS) cache.clear();
+    cache.set(name, key);
   }
   return key;
 }
 
 /** Never treats a public key as a secret, because anyone could then sign tokens with it. */
 function parseKey(text: Buffer): VerificationKey | Rejected {
-  const written = text.toString('latin1').trim();
-  if (written === '') return new Rejected('the key is empty');
-  if (written.includes('-----BEGIN')) {
-    if (written.includes('PRIVATE KEY-----')) return new Rejected('a private key was given; use the public key');
-    const key = publicKey(() => createPublicKey(written));
-    return key === null ? new Rejected('the PEM text is not a public key or certificate') : allow(key);
+  const trimmed = text.toString('latin1').trim();
+  if (trimmed === '') return new Rejected('the key is empty');
+  if (trimmed.includes('-----BEGIN')) {
+    if (trimmed.includes('PRIVATE KEY-----')) return new Rejected('a private key was given; use the public key');
+    const key = publicKey(() => createPublicKey(trimmed));
+    return key === null ? new Rejected('the PEM text is not a public key or certificate') : withAlgorithms(key);
   }
-  if (/^(ssh-|ecdsa-sha2-)/.test(written)) return new Rejected('an SSH key was given; use a public key in PEM format');
-  if (written.startsWith('{')) return parseJwk(written, text);
-  for (const der of [text, Buffer.from(written, 'base64')]) {
+  if (/^(ssh-|ecdsa-sha2-)/.test(trimmed)) return new Rejected('an SSH key was given; use a public key in PEM format');
+  if (trimmed.startsWith('{')) return parseJwk(trimmed, text);
+  for (const der of [text, Buffer.from(trimmed, 'base64')]) {
     const key =
       publicKey(() => createPublicKey({ key: der, format: 'der', type: 'spki' })) ??
       publicKey(() => createPublicKey({ key: der, format: 'der', type: 'pkcs1' }));
-    if (key !== null) return allow(key);
+    if (key !== null) return withAlgorithms(key);
   }
   return { key: createSecretKey(text), algorithms: HMAC };
 }
@@ -75,10 +75,10 @@ function parseKey(text: Buffer): VerificationKey | Rejected {
  * Parses a JSON Web Key (RFC 7517): a public key, or a secret with kty "oct". JSON without a kty is treated as a plain
  * secret.
  */
-function parseJwk(written: string, text: Buffer): VerificationKey | Rejected {
+function parseJwk(trimmed: string, text: Buffer): VerificationKey | Rejected {
   let jwk: { kty?: unknown; k?: unknown; keys?: unknown };
   try {
-    jwk = JSON.parse(written);
+    jwk = JSON.parse(trimmed);
   } catch {
     return { key: createSecretKey(text), algorithms: HMAC };
   }
@@ -89,7 +89,7 @@ function parseJwk(written: string, text: Buffer): VerificationKey | Rejected {
     return { key: createSecretKey(Buffer.from(jwk.k, 'base64url')), algorithms: HMAC };
   }
   const key = publicKey(() => createPublicKey({ key: jwk as JsonWebKey, format: 'jwk' }));
-  return key === null ? new Rejected('the JSON Web Key is not a public key') : allow(key);
+  return key === null ? new Rejected('the JSON Web Key is not a public key') : withAlgorithms(key);
 }
 
 function publicKey(make: () => KeyObject): KeyObject | null {
@@ -100,7 +100,7 @@ function publicKey(make: () => KeyObject): KeyObject | null {
   }
 }
 
-function allow(key: KeyObject): VerificationKey | Rejected {
+function withAlgorithms(key: KeyObject): VerificationKey | Rejected {
   const kind = key.asymmetricKeyType ?? '';
   if (kind === 'rsa') return { key, algorithms: RSA };
   if (kind === 'ed25519') return { key, algorithms: ['EdDSA', 'Ed25519'] };

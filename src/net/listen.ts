@@ -22,7 +22,7 @@ const EXCLUSIVE = 1;
 export const KEEP_ALIVE_MS = 30_000;
 
 /** Number of attempts for port 0. Another process can take a free port before this one binds it. */
-const TRIES = 10;
+const MAX_ATTEMPTS = 10;
 
 /**
  * Listens on the port, and returns null on failure. With `share`, other processes of the same user can listen on it
@@ -43,7 +43,7 @@ export function listenOn(app: TemplatedApp, bind: string, port: number, share: b
  * later.
  */
 export async function openPort(bind: string, port: number, open: (port: number) => boolean): Promise<number> {
-  for (let tries = port === 0 ? TRIES : 1; ; tries--) {
+  for (let tries = port === 0 ? MAX_ATTEMPTS : 1; ; tries--) {
     const number = port === 0 ? await freePort(bind) : port;
     if (open(number)) return number;
     if (tries === 1) throw await portError(bind, number);
@@ -82,17 +82,17 @@ async function freePort(bind: string): Promise<number> {
  */
 export async function portError(bind: string, port: number, code?: string): Promise<MeshError> {
   const reason = code ?? (await probePort(bind, port));
-  const where = `cannot listen on ${endpointText({ ip: bind, port })}`;
-  if (reason === 'EADDRINUSE') return new MeshError('invalid_argument', `${where}: ${IN_USE}`);
+  const prefix = `cannot listen on ${endpointText({ ip: bind, port })}`;
+  if (reason === 'EADDRINUSE') return new MeshError('invalid_argument', `${prefix}: ${IN_USE}`);
   if (reason === 'EACCES')
     return new MeshError(
       'invalid_argument',
-      `${where}: permission denied; use a port above 1023 or grant CAP_NET_BIND_SERVICE`,
+      `${prefix}: permission denied; use a port above 1023 or grant CAP_NET_BIND_SERVICE`,
     );
   if (reason === 'EADDRNOTAVAIL' || reason === 'ENOTFOUND' || reason === 'EAI_AGAIN') {
-    return new MeshError('invalid_argument', `${where}: this machine has no address ${bind}`);
+    return new MeshError('invalid_argument', `${prefix}: this machine has no address ${bind}`);
   }
-  return new MeshError('invalid_argument', `${where}${typeof reason === 'string' ? `: ${reason}` : ''}`);
+  return new MeshError('invalid_argument', `${prefix}${typeof reason === 'string' ? `: ${reason}` : ''}`);
 }
 
 const IN_USE = 'address already in use';

@@ -18,7 +18,7 @@ export type ProxyHeader =
   | { readonly is: 'broken'; readonly why: string };
 
 /** How long to wait for a header. A proxy may connect without one and wait for the server to send first. */
-const WAIT_MS = 3000;
+const HEADER_TIMEOUT_MS = 3000;
 
 /**
  * Reads the PROXY header from a trusted proxy's connection, then calls `done` with the socket paused and the remaining
@@ -32,54 +32,56 @@ export function awaitProxyHeader(
 ): void {
   let bytes: Buffer = Buffer.alloc(0);
   const stop = (): void => {
-    clearTimeout(late);
-    socket.off('data', take).off('end', leave).off('close', stop).pause();
+    clearTimeout(timer);
+    socket.off('data', onData).off('end', onEnd).off('close', stop).pause();
   };
-  const go = (client: Endpoint | null, length: number): void => {
+  const finish = (client: Endpoint | null, length: number): void => {
     stop();
     if (bytes.length > length) socket.unshift(bytes.subarray(length));
     done(client);
   };
-  const take = (chunk: Buffer): void => {
+  const onData = (chunk: Buffer): void => {
     bytes = Buffer.concat([bytes, chunk]);
     const header = readProxyHeader(bytes);
-    if (header.is === 'header') go(header.client, header.length);
-    else if (header.is === 'none') go(null, 0);
+    if (header.is === 'header') finish(header.client, header.length);
+    else if (header.is === 'none') finish(null, 0);
     else if (header.is === 'broken') {
       broken(header.why);
       socket.destroy();
     }
   };
-  const leave = (): void => void socket.destroy();
-  const late = setTimeout(() => go(null, 0), WAIT_MS);
-  socket.on('data', take).on('end', leave).on('close', stop);
+  const onEnd = (): void => void socket.destroy();
+  const timer = setTimeout(() => finish(null, 0), HEADER_TIMEOUT_MS);
+  socket.on('data', onData).on('end', onEnd).on('close', stop);
 }
 
 const V1_START = Buffer.from('PROXY ');
 /** The specification's maximum line length, including CRLF. */
-const V1_LONGEST = 107;
+const V1_MAX_BYTES = 107;
 const V2_START = Buffer.from('\r\n\r\n\0\r\nQUIT\n', 'latin1');
 const V2_FIXED = 16;
 /** Longer headers are rejected instead of buffered. The limit leaves ample room for all known extensions. */
-const V2_LONGEST = 4096;
+const V2_MAX_BYTES = 4096;
 
 export function readProxyHeader(bytes: Uint8Array): ProxyHeader {
-  if (begins(bytes, V1_START)) return bytes.length < V1_START.length ? { is: 'more' } : readText(bytes);
-  if (begins(bytes, V2_START)) return bytes.length < V2_FIXED ? { is: 'more' } : readBinary(bytes);
+  if (sharesPrefix(bytes, V1_START)) return bytes.length < V1_START.length ? { is: 'more' } : readText(bytes);
+  if (sharesPrefix(bytes, V2_START)) return bytes.length < V2_FIXED ? { is: 'more' } : readBinary(bytes);
   return { is: 'none' };
 }
 
 /** Returns true if either argument is a prefix of the other. */
-function begins(bytes: Uint8Array, start: Buffer): boolean {
+function sharesPrefix(bytes: Uint8Array, start: Buffer): boolean {
   const length = Math.min(bytes.length, start.length);
   return start.subarray(0, length).equals(bytes.subarray(0, length));
 }
 
 function readText(bytes: Uint8Array): ProxyHeader {
-  const text = Buffer.from(bytes.subarray(0, V1_LONGEST)).toString('latin1');
+  const text = Buffer.from(bytes.subarray(0, V1_MAX_BYTES)).toString('latin1');
   const end = text.indexOf('\r\n');
   if (end < 0)
-    return text.length < V1_LONGEST ? { is: 'more' } : { is: 'broken', why: `no line ending within ${V1_LONGEST} bytes` };
+    return text.length < V1_MAX_BYTES
+      ? { is: 'more' }
+      : { is: 'broken', why: `no line ending within ${V1_MAX_BYTES} bytes` };
   const line = text.slice(0, end);
   const length = end + 2;
   if (/^PROXY UNKNOWN( |$)/.test(line)) return { is: 'header', length, client: null };
@@ -100,12 +102,14 @@ function readBinary(bytes: Uint8Array): ProxyHeader {
   const command = header[12] & 15;
   const family = header[13] >> 4;
   const length = V2_FIXED + header.readUInt16BE(14);
-  if (version !== 2 || command > PROXY) return { is: 'broken', why: `unsupported version and command byte ${header[12]}` };
-  if (length > V2_LONGEST) return { is: 'broken', why: `${length} bytes` };
+  if (version !== 2 || command > PROXY)
+    return { is: 'broken', why: `unsupported version and command byte ${header[12]}` };
+  if (length > V2_MAX_BYTES) return { is: 'broken', why: `${length} bytes` };
   if (header.length < length) return { is: 'more' };
   const ipBytes = family === INET ? 4 : family === INET6 ? 16 : 0;
   if (command === LOCAL || ipBytes === 0) return { is: 'header', length, client: null };
-  if (length < V2_FIXED + 2 * ipBytes + 4) return { is: 'broken', why: 'the header is too short for its address family' };
+  if (length < V2_FIXED + 2 * ipBytes + 4)
+    return { is: 'broken', why: 'the header is too short for its address family' };
   const ip = ipOfBytes(header.subarray(V2_FIXED, V2_FIXED + ipBytes));
   return { is: 'header', length, client: { ip, port: header.readUInt16BE(V2_FIXED + 2 * ipBytes) } };
 }

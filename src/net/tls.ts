@@ -9,11 +9,11 @@ import { createSecureContext, type SecureContext, type SecureContextOptions, TLS
 import { MeshError } from '../errors.js';
 
 /** Timeout for the TLS handshake. */
-const HANDSHAKE_MS = 10_000;
+const HANDSHAKE_TIMEOUT_MS = 10_000;
 /** The command line recognizes the words "speaks TLS" (cli/api-client.ts). */
-const WHY = 'This port speaks TLS. Use https.\n';
+const NO_TLS_BODY = 'This port speaks TLS. Use https.\n';
 /** The response to a plaintext HTTP request. */
-const NO_TLS = `HTTP/1.1 400 Bad Request\r\nconnection: close\r\ncontent-type: text/plain\r\ncontent-length: ${WHY.length}\r\n\r\n${WHY}`;
+const NO_TLS_RESPONSE = `HTTP/1.1 400 Bad Request\r\nconnection: close\r\ncontent-type: text/plain\r\ncontent-length: ${NO_TLS_BODY.length}\r\n\r\n${NO_TLS_BODY}`;
 
 /**
  * Starts server-side TLS on a socket. The result emits 'secure' after the handshake. `protocols` lists the ALPN
@@ -24,16 +24,16 @@ export function wrapTls(raw: Socket, secureContext: SecureContext, protocols?: r
   raw.on('error', () => undefined);
   const options = { isServer: true, secureContext, ALPNProtocols: protocols, allowHalfOpen: true };
   const socket = new TLSSocket(raw, options as object);
-  const late = setTimeout(() => socket.destroy(), HANDSHAKE_MS).unref();
+  const timer = setTimeout(() => socket.destroy(), HANDSHAKE_TIMEOUT_MS).unref();
   // Without a tls.Server, Node.js reports TLS errors only through this event, and would leave the connection open but
   // unread.
   socket.on('_tlsError', (error: NodeJS.ErrnoException) => {
-    if (error.code === 'ERR_SSL_HTTP_REQUEST') raw.write(NO_TLS);
+    if (error.code === 'ERR_SSL_HTTP_REQUEST') raw.write(NO_TLS_RESPONSE);
     socket.destroy(error);
   });
-  socket.once('close', () => clearTimeout(late));
+  socket.once('close', () => clearTimeout(timer));
   return socket.once('secure', () => {
-    clearTimeout(late);
+    clearTimeout(timer);
     // node:http2 does not write to a socket while this flag is set.
     Object.assign(socket, { secureConnecting: false });
   });
@@ -71,8 +71,11 @@ export function readCertificate(files: TlsFiles): PortCertificate | null {
   try {
     return { text: `${cert}${key}`, context: secureContextOf({ cert, key }) };
   } catch (error) {
-    const why = (error as Error).message;
-    throw new MeshError('invalid_argument', `cannot load TLS certificate ${files.cert} with key ${files.key}: ${why}`);
+    const cause = (error as Error).message;
+    throw new MeshError(
+      'invalid_argument',
+      `cannot load TLS certificate ${files.cert} with key ${files.key}: ${cause}`,
+    );
   }
 }
 

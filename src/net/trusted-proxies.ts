@@ -44,9 +44,9 @@ export class TrustedProxies {
     const chain = xForwardedFor !== '' ? xForwardedFor.split(',').map(unquoted) : forwardedFor(forwarded);
     let client = peer;
     for (const text of chain.reverse()) {
-      const before = parseEndpoint(text);
-      if (before === null) break;
-      client = before;
+      const previous = parseEndpoint(text);
+      if (previous === null) break;
+      client = previous;
       if (!this.trusts(client.ip)) break;
     }
     return client;
@@ -83,7 +83,7 @@ export function validateProxy(text: string): string | null {
   const [address, bits, ...rest] = text.split('/');
   const family = isIP(address);
   if (family === 0 || plainIp(address) === null || rest.length > 0) return `"${text}" is not an IP address`;
-  const most = family === 4 ? 32 : 128;
-  if (bits === undefined || (/^[0-9]{1,3}$/.test(bits) && Number(bits) <= most)) return null;
-  return `"${text}" is not a valid network: the part after "/" must be 0 to ${most}`;
+  const maxBits = family === 4 ? 32 : 128;
+  if (bits === undefined || (/^[0-9]{1,3}$/.test(bits) && Number(bits) <= maxBits)) return null;
+  return `"${text}" is not a valid network: the part after "/" must be 0 to ${maxBits}`;
 }

@@ -5,14 +5,14 @@
 
 /** Control characters other than tab, and characters that reorder or hide the surrounding text. */
 // biome-ignore lint/suspicious/noControlCharactersInRegex: they are what is looked for.
-const ACTIVE = /[\u0000-\u0008\u000a-\u001f\u007f-\u009f\u2028-\u202e\u2066-\u2069\ufeff]/g;
+const UNSAFE_CHARACTERS = /[\u0000-\u0008\u000a-\u001f\u007f-\u009f\u2028-\u202e\u2066-\u2069\ufeff]/g;
 const NAMED: Readonly<Record<string, string>> = { '\n': '\\n', '\r': '\\r' };
 
 export function escapeControlChars(text: string): string {
-  return text.replace(ACTIVE, (one) => NAMED[one] ?? codeOf(one));
+  return text.replace(UNSAFE_CHARACTERS, (character) => NAMED[character] ?? escapeCode(character));
 }
 
-function codeOf(one: string): string {
-  const code = one.charCodeAt(0);
+function escapeCode(character: string): string {
+  const code = character.charCodeAt(0);
   return code < 256 ? `\\x${code.toString(16).padStart(2, '0')}` : `\\u${code.toString(16)}`;
 }

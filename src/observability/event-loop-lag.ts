@@ -10,7 +10,7 @@ import { setSharedInterval } from '../runtime/timers.js';
  * The sampling interval. A stall can be underestimated by this much, which is acceptable because only long stalls
  * matter.
  */
-const LOOK_MS = 250;
+const SAMPLE_INTERVAL_MS = 250;
 const NANOSECONDS = 1e9;
 
 /** Replacements for prom-client's gauges of the same names. Unlike those, the values exclude the sampling interval. */
@@ -41,21 +41,21 @@ export class EventLoopMonitor {
   readonly stop: () => void;
 
   constructor(registry: Registry) {
-    let due = performance.now() + LOOK_MS;
+    let due = performance.now() + SAMPLE_INTERVAL_MS;
     let cpu = process.cpuUsage();
-    this.stop = setSharedInterval(LOOK_MS, () => {
+    this.stop = setSharedInterval(SAMPLE_INTERVAL_MS, () => {
       const now = performance.now();
       const late = Math.max(0, now - due);
-      due = now + LOOK_MS;
+      due = now + SAMPLE_INTERVAL_MS;
       const { user, system } = process.cpuUsage(cpu);
       cpu = process.cpuUsage();
       if (late > this.worst.lateMs) this.worst = { lateMs: late, cpuMs: (user + system) / 1000 };
       this.delays.record(Math.max(1, Math.round(late * 1e6)));
     });
-    for (const name of Object.keys(GAUGES)) this.show(registry, name);
+    for (const name of Object.keys(GAUGES)) this.registerGauge(registry, name);
   }
 
-  private show(registry: Registry, name: string): void {
+  private registerGauge(registry: Registry, name: string): void {
     const { delays } = this;
     const gauge = `nodejs_eventloop_lag_${name}_seconds`;
     registry.removeSingleMetric(gauge);

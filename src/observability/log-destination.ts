@@ -6,11 +6,11 @@ import { constants, openSync, writeSync } from 'node:fs';
 import { isatty } from 'node:tty';
 
 /** Maximum bytes buffered for a slow reader. Further lines are dropped. */
-const MAX_WAITING_BYTES = 1024 * 1024;
+const MAX_BUFFERED_BYTES = 1024 * 1024;
 /** Interval between write retries while the reader is slow. */
-const AGAIN_MS = 50;
+const RETRY_MS = 50;
 /** How long process exit waits for the buffer to drain. */
-const LAST_MS = 500;
+const EXIT_TIMEOUT_MS = 500;
 
 const NEWLINE = Buffer.from('\n');
 
@@ -46,74 +46,74 @@ export interface OutputEvents {
 }
 
 /** Destinations with buffered lines to flush on exit. */
-const unfinished = new Set<LogDestination>();
+const unflushed = new Set<LogDestination>();
 process.on('exit', () => {
-  for (const output of unfinished) output.finish();
+  for (const output of unflushed) output.finish();
 });
 
 export class LogDestination {
-  private waiting: Uint8Array[] = [];
+  private buffered: Uint8Array[] = [];
   private bytes = 0;
   /** True if the first buffer is the remainder of a partially written line. */
   private midLine = false;
   private lost = 0;
-  private why = '';
+  private lastError = '';
   private timer: NodeJS.Timeout | null = null;
 
   constructor(
     private readonly events: OutputEvents,
-    private readonly take: Write = writeOut,
+    private readonly writeBytes: Write = writeOut,
   ) {}
 
   /** Writes one line, which must include its line break. Never throws. */
   write(line: string): void {
     const bytes = Buffer.from(line);
-    if (this.bytes + bytes.length > MAX_WAITING_BYTES) return this.drop(1, 'EAGAIN');
-    this.waiting.push(bytes);
+    if (this.bytes + bytes.length > MAX_BUFFERED_BYTES) return this.drop(1, 'EAGAIN');
+    this.buffered.push(bytes);
     this.bytes += bytes.length;
     if (this.timer === null) this.flush();
   }
 
   /** Blocks for a limited time while it tries to flush the buffer. */
   finish(): void {
-    const until = performance.now() + LAST_MS;
-    const still = new Int32Array(new SharedArrayBuffer(4));
-    while (!this.writeAll() && performance.now() < until) Atomics.wait(still, 0, 0, 10);
+    const until = performance.now() + EXIT_TIMEOUT_MS;
+    const sleepCell = new Int32Array(new SharedArrayBuffer(4));
+    while (!this.writeAll() && performance.now() < until) Atomics.wait(sleepCell, 0, 0, 10);
   }
 
   private flush(): void {
     const lost = this.lost;
     if (!this.writeAll()) {
-      unfinished.add(this);
+      unflushed.add(this);
       this.timer = setTimeout(() => {
         this.timer = null;
         this.flush();
-      }, AGAIN_MS).unref();
+      }, RETRY_MS).unref();
       return;
     }
-    unfinished.delete(this);
+    unflushed.delete(this);
     if (lost === 0 || this.lost !== lost) return;
     this.lost = 0;
-    this.events.recovered(lost, this.why);
+    this.events.recovered(lost, this.lastError);
   }
 
   /** Returns false if some data remains buffered. */
   private writeAll(): boolean {
     try {
-      for (let first = this.waiting[0]; first !== undefined; first = this.waiting[0]) {
-        const taken = this.take(first);
-        this.bytes -= taken;
-        this.midLine = taken < first.length;
-        if (this.midLine) this.waiting[0] = first.subarray(taken);
-        else this.waiting.shift();
+      for (let first = this.buffered[0]; first !== undefined; first = this.buffered[0]) {
+        const written = this.writeBytes(first);
+        this.bytes -= written;
+        this.midLine = written < first.length;
+        if (this.midLine) this.buffered[0] = first.subarray(written);
+        else this.buffered.shift();
       }
       return true;
     } catch (error) {
       const { code = 'unknown' } = error as NodeJS.ErrnoException;
       if (code === 'EAGAIN') return false;
-      const lines = this.waiting.filter((bytes) => bytes !== NEWLINE).length;
+      const lines = this.buffered.filter((bytes) => bytes !== NEWLINE).length;
       // Terminate a partially written line, so that the next line does not continue it.
-      this.waiting = this.midLine ? [NEWLINE] : [];
+      this.buffered = this.midLine ? [NEWLINE] : [];
       this.bytes = this.midLine ? 1 : 0;
       this.drop(lines, code);
       return true;
@@ -122,7 +122,7 @@ export class LogDestination {
 
   private drop(lines: number, why: string): void {
     this.lost += lines;
-    this.why = why;
+    this.lastError = why;
     this.events.dropped(lines, why);
   }
 }

@@ -57,11 +57,11 @@ export function createLog(
     dropped: (lines) => meter?.count('log_lines_dropped_total', lines),
     recovered: (lines, why) => logger.warn({ lines, why }, 'log lines could not be written'),
   });
-  const forPeople = prettyFormatter();
+  const formatPretty = prettyFormatter();
   const isPretty = ({ format }: Logging): boolean =>
     format === 'pretty' || (format === 'auto' && process.stdout.isTTY === true);
   let pretty = isPretty(logging);
-  const target = { write: (line: string) => output.write(pretty ? forPeople(line) : line) };
+  const target = { write: (line: string) => output.write(pretty ? formatPretty(line) : line) };
   const options = { level: logging.level, base: fields, timestamp: pino.stdTimeFunctions.isoTime };
   const logger = pino(options, target);
   return {

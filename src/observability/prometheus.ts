@@ -17,7 +17,7 @@ const MAX_LABEL_VALUES = 1000;
  * Label values that are exported as 0 from the start. Prometheus sees no increase in a series that first appears with a
  * nonzero value, so the first burst of errors would otherwise trigger no alert.
  */
-const SHOWN_BEFORE: Partial<Readonly<Record<string, readonly string[]>>> = {
+const INITIAL_LABELS: Partial<Readonly<Record<string, readonly string[]>>> = {
   drops_total: Object.keys(DROPS),
   api_errors_total: Object.keys(ERRORS),
   refutations_total: ['suspicion', 'death'],
@@ -51,17 +51,17 @@ const ROWS: Readonly<Record<string, MetricRow>> = METRICS;
  * Process metrics, shared by all nodes in the process. prom-client's GC observer is never removed, so registering it
  * per node would keep each node's registry, and the node itself, from being garbage-collected.
  */
-const ofProcess = new Registry();
+const processRegistry = new Registry();
 
 function registerProcess(registry: Registry): void {
-  if (ofProcess.getMetricsAsArray().length === 0) {
-    collectDefaultMetrics({ register: ofProcess, eventLoopMonitoringPrecision: NEVER_MS });
+  if (processRegistry.getMetricsAsArray().length === 0) {
+    collectDefaultMetrics({ register: processRegistry, eventLoopMonitoringPrecision: NEVER_MS });
     // These gauges have counter names, which promtool rejects. The same values are exported under other names.
     for (const kind of ['handles', 'requests', 'resources'])
-      ofProcess.removeSingleMetric(`nodejs_active_${kind}_total`);
+      processRegistry.removeSingleMetric(`nodejs_active_${kind}_total`);
   }
   // prom-client declares the wrong return type for getMetricsAsArray.
-  for (const metric of ofProcess.getMetricsAsArray()) registry.registerMetric(metric as unknown as Metric);
+  for (const metric of processRegistry.getMetricsAsArray()) registry.registerMetric(metric as unknown as Metric);
 }
 
 export function createMetrics(): Metrics {
@@ -88,7 +88,7 @@ export function createMetrics(): Metrics {
     },
     gauge(name: GaugeName, read: () => Reading) {
       new Gauge({
-        ...shape(registry, name),
+        ...metricOptions(registry, name),
         collect() {
           const reading = read();
           this.reset();
@@ -108,10 +108,10 @@ export function createMetrics(): Metrics {
 function counter(registry: Registry, name: string): Map<string, number> {
   const sums = new Map<string, number>(ROWS[name].label ? [] : [['', 0]]);
   new Counter({
-    ...shape(registry, name),
+    ...metricOptions(registry, name),
     collect() {
       this.reset();
-      for (const value of SHOWN_BEFORE[name] ?? []) this.inc(labels(name, value), 0);
+      for (const value of INITIAL_LABELS[name] ?? []) this.inc(labels(name, value), 0);
       for (const [value, sum] of sums) this.inc(labels(name, value), sum);
     },
   });
@@ -120,13 +120,13 @@ function counter(registry: Registry, name: string): Map<string, number> {
 
 function histogram(registry: Registry, name: string): FastHistogram {
   const { help, buckets = [] } = ROWS[name];
-  const made = new FastHistogram(`lumesh_${name}`, help, buckets);
+  const metric = new FastHistogram(`lumesh_${name}`, help, buckets);
   // The registry uses only a metric's `name` and `get()`.
-  registry.registerMetric(made as unknown as Metric);
-  return made;
+  registry.registerMetric(metric as unknown as Metric);
+  return metric;
 }
 
-function shape(registry: Registry, name: string) {
+function metricOptions(registry: Registry, name: string) {
   const { help, label } = ROWS[name];
   return { name: `lumesh_${name}`, help, labelNames: label ? [label] : [], registers: [registry] };
 }

@@ -54,7 +54,7 @@ export class PublishSpan {
   /**
    * Start time in Unix milliseconds. Later times are monotonic offsets from it, because the wall clock can be adjusted.
    */
-  private readonly began = Date.now();
+  private readonly startedAt = Date.now();
   private readonly since = performance.now();
 
   constructor(
@@ -68,28 +68,28 @@ export class PublishSpan {
     if (problem !== undefined) failure = { type: 'not_stored', message: problem };
     else if (unconfirmed.length > 0)
       failure = { type: 'unconfirmed', message: `no response from ${unconfirmed.join(', ')}` };
-    const own = this.tell({ 'lumesh.success': success, 'lumesh.fail': fail }, failure);
+    const parent = this.recordSpan({ 'lumesh.success': success, 'lumesh.fail': fail }, failure);
     const sent = new Map<string | null, number>();
     for (const { ms, what, node, success, fail } of steps) {
       if (what === 'asked' || what === 'sent') sent.set(node, ms);
       else {
         const name = what === 'answered' ? 'look up' : 'deliver';
         const attributes = what === 'delivered' ? { 'lumesh.success': success, 'lumesh.fail': fail } : {};
-        const start = { startTime: this.began + (sent.get(node) ?? 0), attributes };
-        const span = this.tracer.startSpan(name, start, own);
+        const start = { startTime: this.startedAt + (sent.get(node) ?? 0), attributes };
+        const span = this.tracer.startSpan(name, start, parent);
         if (node !== null) span.setAttribute('lumesh.node', node);
         if (what === 'silent') markFailed(span, { type: 'unconfirmed', message: 'no response' });
-        span.end(this.began + ms);
+        span.end(this.startedAt + ms);
       }
     }
   }
 
   refused(why: string): void {
-    this.tell({}, { type: 'refused', message: why });
+    this.recordSpan({}, { type: 'refused', message: why });
   }
 
   /** Records the span of the whole publish and returns the parent context for its child spans. */
-  private tell(counts: Attributes, failure: SpanFailure | undefined): Context {
+  private recordSpan(counts: Attributes, failure: SpanFailure | undefined): Context {
     const attributes = {
       'messaging.system': 'lumesh',
       'messaging.operation.name': 'publish',
@@ -98,10 +98,10 @@ export class PublishSpan {
       'messaging.message.body.size': this.published.bytes,
       ...counts,
     };
-    const options = { kind: SpanKind.PRODUCER, startTime: this.began, attributes };
+    const options = { kind: SpanKind.PRODUCER, startTime: this.startedAt, attributes };
     const span = this.tracer.startSpan('publish', options, this.caller);
     if (failure !== undefined) markFailed(span, failure);
-    span.end(this.began + performance.now() - this.since);
+    span.end(this.startedAt + performance.now() - this.since);
     return trace.setSpan(this.caller, span);
   }
 }

@@ -9,16 +9,16 @@ import { readBatch } from '../wire/batch.js';
 import type { LinkFrame } from '../wire/frame-registry.js';
 import { MalformedBatch } from '../wire/protobuf.js';
 import { ChannelInterner } from '../wire/string-interner.js';
-import type { Introduction } from './dial.js';
+import type { LocalIdentity } from './dial.js';
 import {
   newNonce,
   prove,
   provenKey,
-  proves,
   type Refusal,
   refusal,
   type Transcript,
   validateGreeting,
+  verifyProof,
   WRONG_SECRET,
 } from './handshake.js';
 import type { Keys } from './key-derivation.js';
@@ -26,60 +26,60 @@ import { type GrpcStream, Lane } from './lane.js';
 import type { Lanes } from './link.js';
 import type { LinkLimits } from './options.js';
 
-export interface ArrivalOutcome {
+export interface AcceptOutcome {
   opened(peer: string, lanes: Lanes, remotes: readonly string[]): void;
   /** `peer` is the node ID that the dialer claimed, or '' if it sent none. */
   denied(remote: string, peer: string, why: string): void;
 }
 
-interface Half {
+interface PendingLink {
   readonly control: Lane;
   readonly remote: string;
   /** The handshake so far. It includes this node's ID only after the dialer has authenticated. */
-  said: Transcript;
+  transcript: Transcript;
   /** The keys that were current when the greeting arrived. */
   readonly keys: Keys;
   /** The key that the dialer has proved it knows, or null before the proof. */
   key: Uint8Array | null;
 }
 
-const NO_PEER = refusal('sent an invalid peer handshake');
+const INVALID_HANDSHAKE = refusal('sent an invalid peer handshake');
 
 export class LinkAcceptor {
   /** Control streams that have sent a greeting but have no data stream yet, by link number. */
-  private readonly halves = new Map<number, Half>();
+  private readonly pendingLinks = new Map<number, PendingLink>();
   private readonly names = new ChannelInterner();
 
   constructor(
-    private readonly self: Introduction,
+    private readonly self: LocalIdentity,
     private readonly limits: LinkLimits,
-    private readonly outcome: ArrivalOutcome,
+    private readonly outcome: AcceptOutcome,
   ) {}
 
   /**
    * Starts the handshake on a new stream, or rejects it if `problem` is set. The listener enforces the handshake
    * timeout.
    */
-  arrived(lane: 'control' | 'data', stream: GrpcStream, remote: string, problem: string | null): void {
+  accept(lane: 'control' | 'data', stream: GrpcStream, remote: string, problem: string | null): void {
     if (problem !== null) {
       this.deny(stream, remote, '', refusal(problem));
       return;
     }
-    let half: Half | null = null;
-    const begun = new Lane(stream, this.limits, {
+    let pending: PendingLink | null = null;
+    const newLane = new Lane(stream, this.limits, {
       batch: (bytes) => {
         const frame = this.read(bytes);
         if (lane === 'control') {
-          if (frame?.kind === 'greeting' && half === null) half = this.greeted(frame, begun, stream, remote);
-          else if (frame?.kind === 'proof' && half !== null) this.proved(frame.proofs, half, stream);
-          else this.deny(stream, remote, half?.said.dialer ?? '', NO_PEER);
-        } else if (frame?.kind === 'join') this.joined(frame, begun, stream, remote);
-        else this.deny(stream, remote, '', NO_PEER);
+          if (frame?.kind === 'greeting' && pending === null) pending = this.onGreeting(frame, newLane, stream, remote);
+          else if (frame?.kind === 'proof' && pending !== null) this.onProof(frame.proofs, pending, stream);
+          else this.deny(stream, remote, pending?.transcript.dialer ?? '', INVALID_HANDSHAKE);
+        } else if (frame?.kind === 'join') this.onJoin(frame, newLane, stream, remote);
+        else this.deny(stream, remote, '', INVALID_HANDSHAKE);
       },
       sent: () => {},
       drained: () => {},
       ended: () => {
-        if (half !== null) this.halves.delete(half.said.link);
+        if (pending !== null) this.pendingLinks.delete(pending.transcript.link);
       },
     });
   }
@@ -94,12 +94,12 @@ export class LinkAcceptor {
     }
   }
 
-  private greeted(
+  private onGreeting(
     greeting: LinkFrame & { kind: 'greeting' },
     control: Lane,
     stream: GrpcStream,
     remote: string,
-  ): Half | null {
+  ): PendingLink | null {
     const problem = validateGreeting(greeting, this.self.clusterName);
     if (problem !== null) {
       this.deny(stream, remote, greeting.nodeId, problem);
@@ -108,7 +108,7 @@ export class LinkAcceptor {
     const nonce = newNonce();
     // The link number must be unpredictable, because a join frame refers to it.
     const link = randomInt(1, 2 ** 47);
-    const said: Transcript = {
+    const transcript: Transcript = {
       cluster: this.self.clusterName,
       dialer: greeting.nodeId,
       listener: '',
@@ -116,42 +116,42 @@ export class LinkAcceptor {
       listenerNonce: nonce,
       link,
     };
-    control.say({ kind: 'challenge', nonce, link });
-    const half: Half = { control, remote, said, keys: this.self.keys, key: null };
-    this.halves.set(link, half);
-    return half;
+    control.sendAlone({ kind: 'challenge', nonce, link });
+    const pending: PendingLink = { control, remote, transcript, keys: this.self.keys, key: null };
+    this.pendingLinks.set(link, pending);
+    return pending;
   }
 
-  private proved(proofs: readonly Uint8Array[], half: Half, stream: GrpcStream): void {
-    const key = half.key === null ? provenKey(proofs, half.keys, 'dialer control', half.said) : null;
+  private onProof(proofs: readonly Uint8Array[], pending: PendingLink, stream: GrpcStream): void {
+    const key = pending.key === null ? provenKey(proofs, pending.keys, 'dialer control', pending.transcript) : null;
     if (key === null) {
-      this.halves.delete(half.said.link);
-      this.deny(stream, half.remote, half.said.dialer, refusal(WRONG_SECRET));
+      this.pendingLinks.delete(pending.transcript.link);
+      this.deny(stream, pending.remote, pending.transcript.dialer, refusal(WRONG_SECRET));
       return;
     }
-    half.key = key;
-    half.said = { ...half.said, listener: this.self.nodeId };
-    half.control.say(this.welcome(key, 'listener control', half.said));
+    pending.key = key;
+    pending.transcript = { ...pending.transcript, listener: this.self.nodeId };
+    pending.control.sendAlone(this.welcome(key, 'listener control', pending.transcript));
   }
 
-  private joined(join: LinkFrame & { kind: 'join' }, data: Lane, stream: GrpcStream, remote: string): void {
-    const half = this.halves.get(join.link);
-    const key = half?.key ?? null;
-    if (half === undefined || key === null || !proves(join.proof, key, 'dialer data', half.said)) {
-      this.deny(stream, remote, half?.said.dialer ?? '', refusal('tried to join a link that it did not open'));
+  private onJoin(join: LinkFrame & { kind: 'join' }, data: Lane, stream: GrpcStream, remote: string): void {
+    const pending = this.pendingLinks.get(join.link);
+    const key = pending?.key ?? null;
+    if (pending === undefined || key === null || !verifyProof(join.proof, key, 'dialer data', pending.transcript)) {
+      this.deny(stream, remote, pending?.transcript.dialer ?? '', refusal('tried to join a link that it did not open'));
       return;
     }
-    this.halves.delete(join.link);
-    data.say(this.welcome(key, 'listener data', half.said));
-    this.outcome.opened(half.said.dialer, { control: half.control, data }, [half.remote, remote]);
+    this.pendingLinks.delete(join.link);
+    data.sendAlone(this.welcome(key, 'listener data', pending.transcript));
+    this.outcome.opened(pending.transcript.dialer, { control: pending.control, data }, [pending.remote, remote]);
   }
 
-  private welcome(key: Uint8Array, step: 'listener control' | 'listener data', said: Transcript): LinkFrame {
-    return { kind: 'welcome', nodeId: this.self.nodeId, proof: prove(key, step, said) };
+  private welcome(key: Uint8Array, step: 'listener control' | 'listener data', transcript: Transcript): LinkFrame {
+    return { kind: 'welcome', nodeId: this.self.nodeId, proof: prove(key, step, transcript) };
   }
 
   private deny(stream: GrpcStream, remote: string, peer: string, why: Refusal): void {
-    const text = `this node ${why.told}`;
+    const text = `this node ${why.sent}`;
     stream.emit('error', Object.assign(new Error(text), { code: Status.PERMISSION_DENIED, details: text }));
     this.outcome.denied(remote, peer, why.logged);
   }

@@ -21,15 +21,15 @@ export class DialCredentials extends ChannelCredentials {
   /** The reason that TLS failed, or null if it has not failed. */
   tlsProblem: string | null = null;
 
-  private isCut = false;
+  private destroyed = false;
 
   constructor(private readonly context: SecureContext | null) {
     super();
   }
 
   /** Destroys all connections, including any that is still being established. */
-  cut(): void {
-    this.isCut = true;
+  destroySockets(): void {
+    this.destroyed = true;
     for (const socket of this.sockets) socket.destroy();
   }
 
@@ -59,7 +59,7 @@ export class DialCredentials extends ChannelCredentials {
     return {
       connect: (socket) => {
         this.sockets.push(socket);
-        if (this.isCut) {
+        if (this.destroyed) {
           socket.destroy();
           return Promise.reject(new Error('the dial was canceled'));
         }

@@ -12,13 +12,13 @@ import type { Certificates } from './certificates.js';
 import { DialCredentials } from './credentials.js';
 import {
   HANDSHAKE_VERSION,
-  nameProblem,
   newNonce,
   prove,
   provenKey,
-  proves,
   type Transcript,
+  validateNodeId,
   validateNonce,
+  verifyProof,
   WRONG_SECRET,
 } from './handshake.js';
 import type { Keys } from './key-derivation.js';
@@ -31,7 +31,7 @@ export const PATHS = { control: '/lumesh.peer.Peer/Control', data: '/lumesh.peer
 const ADDRESS = /^(\[[0-9a-fA-F:.%]+\]|[A-Za-z0-9._-]+):[0-9]{1,5}$/;
 
 /** This node's identity in the handshake. */
-export interface Introduction {
+export interface LocalIdentity {
   readonly clusterName: string;
   readonly nodeId: string;
   /** The current keys. A handshake reads them once, so that a secret rotation does not affect it. */
@@ -44,7 +44,7 @@ export interface DialOutcome {
   failed(end: LinkEnd, text: string, peer: string): void;
 }
 
-const same = (bytes: Buffer) => bytes;
+const identity = (bytes: Buffer) => bytes;
 
 export class Dial {
   private readonly credentials: DialCredentials;
@@ -53,17 +53,17 @@ export class Dial {
   private readonly nonce = newNonce();
   private readonly keys: Keys;
   private readonly timer: NodeJS.Timeout;
-  private said: Transcript | null = null;
+  private transcript: Transcript | null = null;
   /** The key that the listener has proved it knows, or null before the proof. */
   private key: Uint8Array | null = null;
   private control: Lane | null = null;
   private data: Lane | null = null;
   private expects: 'challenge' | 'welcome' | 'data welcome' = 'challenge';
-  private over = false;
+  private finished = false;
 
   constructor(
     private readonly address: string,
-    private readonly self: Introduction,
+    private readonly self: LocalIdentity,
     private readonly limits: LinkLimits,
     certificates: Certificates | null,
     private readonly outcome: DialOutcome,
@@ -78,14 +78,14 @@ export class Dial {
 
   /** Aborts the dial without calling either outcome callback. */
   cancel(): void {
-    this.over = true;
+    this.finished = true;
     clearTimeout(this.timer);
-    this.sever();
+    this.destroy();
   }
 
   private begin(): void {
     this.control = this.open('control');
-    this.control.say({
+    this.control.sendAlone({
       kind: 'greeting',
       version: HANDSHAKE_VERSION,
       cluster: this.self.clusterName,
@@ -98,42 +98,42 @@ export class Dial {
     const window = lane === 'data' ? this.limits.windowBytes : 65_535;
     const client = new Client(`dns:${this.address}`, this.credentials, grpcOptions(this.limits, window));
     this.clients.push(client);
-    const stream = client.makeBidiStreamRequest(PATHS[lane], same, same) as unknown as GrpcStream;
-    const place = this.clients.length - 1;
+    const stream = client.makeBidiStreamRequest(PATHS[lane], identity, identity) as unknown as GrpcStream;
+    const connectionIndex = this.clients.length - 1;
     const events = {
       batch: (bytes: Buffer) => this.batch(bytes),
       sent: () => {},
       drained: () => {},
       ended: (end: StreamEnd) => this.ended(end),
     };
-    return new Lane(stream, this.limits, events, (sent) => this.credentials.whenSent(place, sent));
+    return new Lane(stream, this.limits, events, (sent) => this.credentials.whenSent(connectionIndex, sent));
   }
 
   private batch(bytes: Buffer): void {
-    if (this.over) return;
+    if (this.finished) return;
     try {
-      for (const frame of readBatch(bytes, 'link', this.names, 4096)) this.heard(frame as LinkFrame);
+      for (const frame of readBatch(bytes, 'link', this.names, 4096)) this.onFrame(frame as LinkFrame);
     } catch (error) {
       if (!(error instanceof MalformedBatch)) throw error;
       this.fail('unreachable', `the remote end is not a lumesh peer: ${error.message}`);
     }
   }
 
-  private heard(frame: LinkFrame): void {
-    if (this.over) return;
-    if (frame.kind === 'challenge' && this.expects === 'challenge') this.challenged(frame);
-    else if (frame.kind === 'welcome' && this.expects === 'welcome') this.welcomed(frame);
-    else if (frame.kind === 'welcome' && this.expects === 'data welcome') this.joined(frame.proof);
+  private onFrame(frame: LinkFrame): void {
+    if (this.finished) return;
+    if (frame.kind === 'challenge' && this.expects === 'challenge') this.onChallenge(frame);
+    else if (frame.kind === 'welcome' && this.expects === 'welcome') this.onWelcome(frame);
+    else if (frame.kind === 'welcome' && this.expects === 'data welcome') this.onDataWelcome(frame.proof);
     else this.fail('unreachable', `the peer sent ${frame.kind} instead of ${this.expects}`);
   }
 
-  private challenged(challenge: LinkFrame & { kind: 'challenge' }): void {
+  private onChallenge(challenge: LinkFrame & { kind: 'challenge' }): void {
     const problem = validateNonce(challenge.nonce);
     if (problem !== null) {
       this.fail('denied', `the peer ${problem}`);
       return;
     }
-    const said: Transcript = {
+    const transcript: Transcript = {
       cluster: this.self.clusterName,
       dialer: this.self.nodeId,
       listener: '',
@@ -141,41 +141,44 @@ export class Dial {
       listenerNonce: Uint8Array.prototype.slice.call(challenge.nonce),
       link: challenge.link,
     };
-    this.said = said;
+    this.transcript = transcript;
     this.expects = 'welcome';
-    this.control!.say({ kind: 'proof', proofs: this.keys.map((key) => prove(key, 'dialer control', said)) });
+    this.control!.sendAlone({
+      kind: 'proof',
+      proofs: this.keys.map((key) => prove(key, 'dialer control', transcript)),
+    });
   }
 
-  private welcomed({ nodeId, proof }: LinkFrame & { kind: 'welcome' }): void {
-    const said: Transcript = { ...this.said!, listener: nodeId };
-    const key = provenKey([proof], this.keys, 'listener control', said);
-    const problem = key === null ? WRONG_SECRET : nameProblem(nodeId);
+  private onWelcome({ nodeId, proof }: LinkFrame & { kind: 'welcome' }): void {
+    const transcript: Transcript = { ...this.transcript!, listener: nodeId };
+    const key = provenKey([proof], this.keys, 'listener control', transcript);
+    const problem = key === null ? WRONG_SECRET : validateNodeId(nodeId);
     if (key === null || problem !== null) {
       this.fail('denied', `the peer ${problem}`);
       return;
     }
-    this.said = said;
+    this.transcript = transcript;
     this.key = key;
     this.expects = 'data welcome';
     this.data = this.open('data');
-    this.data.say({ kind: 'join', link: said.link, proof: prove(key, 'dialer data', said) });
+    this.data.sendAlone({ kind: 'join', link: transcript.link, proof: prove(key, 'dialer data', transcript) });
   }
 
-  private joined(proof: Uint8Array): void {
-    if (proves(proof, this.key!, 'listener data', this.said!)) this.opened();
+  private onDataWelcome(proof: Uint8Array): void {
+    if (verifyProof(proof, this.key!, 'listener data', this.transcript!)) this.opened();
     else this.fail('denied', `the peer ${WRONG_SECRET}`);
   }
 
   private opened(): void {
-    this.over = true;
+    this.finished = true;
     clearTimeout(this.timer);
     const socket = this.credentials.sockets[0];
     const carrier: Carrier = {
       remote: `${socket.remoteAddress}:${socket.remotePort}`,
       release: () => this.release(),
-      sever: () => this.credentials.cut(),
+      destroy: () => this.credentials.destroySockets(),
     };
-    this.outcome.opened(this.said!.listener, carrier, { control: this.control!, data: this.data! });
+    this.outcome.opened(this.transcript!.listener, carrier, { control: this.control!, data: this.data! });
   }
 
   private ended(end: StreamEnd): void {
@@ -187,24 +190,26 @@ export class Dial {
   }
 
   private fail(end: LinkEnd, text: string): void {
-    if (this.over) return;
+    if (this.finished) return;
     this.cancel();
-    this.outcome.failed(end, text, this.said?.listener ?? '');
+    this.outcome.failed(end, text, this.transcript?.listener ?? '');
   }
 
   private release(): void {
     for (const client of this.clients) client.close();
   }
 
-  private sever(): void {
+  private destroy(): void {
     this.release();
-    this.credentials.cut();
+    this.credentials.destroySockets();
   }
 }
 
 /** Extracts the system error from a grpc-js message, which adds its own text and a timestamp. */
 function reasonOf(text: string): string {
   return (
-    /Last error: (.*?)(?: \(\d{4}-\d\d-\d\dT|\. Resolution note|$)/s.exec(text)?.[1] || text || 'the connection was lost'
+    /Last error: (.*?)(?: \(\d{4}-\d\d-\d\dT|\. Resolution note|$)/s.exec(text)?.[1] ||
+    text ||
+    'the connection was lost'
   );
 }

@@ -12,7 +12,7 @@ type Done = (error?: Error | null) => void;
 /**
  * More than flow control allows in flight. Beyond this the peer is flooding, so writes wait for the socket to drain.
  */
-const MOST_BYTES = 16 * 1024 * 1024;
+const MAX_BUFFERED_BYTES = 16 * 1024 * 1024;
 
 export class FullDuplex extends Duplex {
   constructor(private readonly socket: Socket) {
@@ -37,18 +37,18 @@ export class FullDuplex extends Duplex {
 
   override _write(bytes: Buffer, _encoding: BufferEncoding, done: Done): void {
     this.socket.write(bytes);
-    this.taken(done);
+    this.completeWrite(done);
   }
 
   override _writev(chunks: { readonly chunk: Buffer }[], done: Done): void {
     this.socket.cork();
     for (const { chunk } of chunks) this.socket.write(chunk);
     this.socket.uncork();
-    this.taken(done);
+    this.completeWrite(done);
   }
 
-  private taken(done: Done): void {
-    if (this.socket.writableLength > MOST_BYTES) this.socket.once('drain', done);
+  private completeWrite(done: Done): void {
+    if (this.socket.writableLength > MAX_BUFFERED_BYTES) this.socket.once('drain', done);
     else done();
   }
 

@@ -9,19 +9,19 @@ import type { Log, Meter } from '../core/ports.js';
 import type { LinkLimits } from './options.js';
 
 /** About ten times the size of a handshake, including TLS. */
-const OPENING_BYTES = 65_536;
-const LOOK_MS = 100;
+const MAX_HANDSHAKE_BYTES = 65_536;
+const CHECK_INTERVAL_MS = 100;
 
-interface Opening {
+interface PendingHandshake {
   readonly socket: Socket;
   readonly remote: string;
-  readonly place: string;
+  readonly group: string;
   readonly watch: NodeJS.Timeout;
 }
 
 export class HandshakeLimiter {
   /** Pending connections by remote "ip:port", oldest first. */
-  private readonly openings = new Map<string, Opening>();
+  private readonly pending = new Map<string, PendingHandshake>();
 
   constructor(
     private readonly limits: LinkLimits,
@@ -29,59 +29,59 @@ export class HandshakeLimiter {
     readonly meter: Meter,
   ) {}
 
-  arrived(socket: Socket, remote: string): void {
+  add(socket: Socket, remote: string): void {
     // An earlier connection from the same ip:port is closed, even if its close event has not fired yet.
-    this.left(remote);
+    this.remove(remote);
     const watch = this.watch(socket, remote);
-    this.openings.set(remote, { socket, remote, place: placeOf(socket.remoteAddress ?? ''), watch });
-    if (this.openings.size > this.limits.maxOpening) this.makeRoom(remote);
+    this.pending.set(remote, { socket, remote, group: addressGroup(socket.remoteAddress ?? ''), watch });
+    if (this.pending.size > this.limits.maxOpening) this.evictOne(remote);
   }
 
   /** Stops tracking a connection that has authenticated or closed. */
-  left(remote: string): void {
-    clearInterval(this.openings.get(remote)?.watch);
-    this.openings.delete(remote);
+  remove(remote: string): void {
+    clearInterval(this.pending.get(remote)?.watch);
+    this.pending.delete(remote);
   }
 
   close(): void {
-    for (const remote of [...this.openings.keys()]) this.left(remote);
+    for (const remote of [...this.pending.keys()]) this.remove(remote);
   }
 
   /**
    * Closes one connection of the address that has the most: the oldest that has sent nothing, or else the oldest. The
    * newest connection is spared.
    */
-  private makeRoom(newest: string): void {
-    const places = new Map<string, Opening[]>();
-    for (const opening of this.openings.values()) {
-      const there = places.get(opening.place);
-      if (there === undefined) places.set(opening.place, [opening]);
-      else there.push(opening);
+  private evictOne(newest: string): void {
+    const groups = new Map<string, PendingHandshake[]>();
+    for (const handshake of this.pending.values()) {
+      const members = groups.get(handshake.group);
+      if (members === undefined) groups.set(handshake.group, [handshake]);
+      else members.push(handshake);
     }
-    let fullest: readonly Opening[] = [];
-    for (const there of places.values()) if (there.length > fullest.length) fullest = there;
-    const others = fullest.filter(({ remote }) => remote !== newest);
-    const going = others.find(({ socket }) => socket.bytesRead === 0) ?? others[0] ?? fullest[0];
+    let largest: readonly PendingHandshake[] = [];
+    for (const members of groups.values()) if (members.length > largest.length) largest = members;
+    const others = largest.filter(({ remote }) => remote !== newest);
+    const victim = others.find(({ socket }) => socket.bytesRead === 0) ?? others[0] ?? largest[0];
     this.meter.count('drops_total', 1, 'peer_openings');
-    const why = `too many pending handshakes (limit ${this.limits.maxOpening}); ${fullest.length - 1} others are from the same address`;
-    this.log.warn('peer refused', { event: 'limit', reason: 'peer_openings', remote: going.remote, why });
-    this.left(going.remote);
-    going.socket.destroy();
+    const why = `too many pending handshakes (limit ${this.limits.maxOpening}); ${largest.length - 1} others are from the same address`;
+    this.log.warn('peer refused', { event: 'limit', reason: 'peer_openings', remote: victim.remote, why });
+    this.remove(victim.remote);
+    victim.socket.destroy();
   }
 
   /** Enforces the time and byte limits. gRPC would otherwise buffer a whole message from an unauthenticated client. */
   private watch(socket: Socket, remote: string): NodeJS.Timeout {
     const { openMs } = this.limits;
     const until = performance.now() + openMs;
-    const look = () => {
+    const check = () => {
       let why: string | null = null;
-      if (socket.bytesRead > OPENING_BYTES) why = `sent ${socket.bytesRead} bytes without authenticating`;
+      if (socket.bytesRead > MAX_HANDSHAKE_BYTES) why = `sent ${socket.bytesRead} bytes without authenticating`;
       else if (performance.now() >= until) why = `not authenticated within ${openMs} ms`;
       if (why === null) return;
       recordDrop(this, 'peer_silent', { address: remote, why });
       socket.destroy();
     };
-    return setInterval(look, Math.min(LOOK_MS, openMs));
+    return setInterval(check, Math.min(CHECK_INTERVAL_MS, openMs));
   }
 }
 
@@ -89,7 +89,7 @@ export class HandshakeLimiter {
  * Returns the key by which connections are grouped: an IPv4 address, or the /64 prefix of an IPv6 address, because one
  * host can own a whole /64 (RFC 4291, section 2.5.1).
  */
-export function placeOf(address: string): string {
+export function addressGroup(address: string): string {
   const mapped = /^::ffff:([0-9.]+)$/i.exec(address);
   if (mapped !== null) return mapped[1];
   if (!isIPv6(address)) return address;

@@ -29,24 +29,24 @@ export interface Transcript {
 /** The four proofs in a handshake. Each is valid only for its own step. */
 export type ProofStep = 'dialer control' | 'listener control' | 'dialer data' | 'listener data';
 
-export function prove(key: Uint8Array, step: ProofStep, said: Transcript): Buffer {
-  const words = [
+export function prove(key: Uint8Array, step: ProofStep, transcript: Transcript): Buffer {
+  const fields = [
     'lumesh peer',
     HANDSHAKE_VERSION,
     step,
-    said.cluster,
-    said.dialer,
-    said.listener,
-    Buffer.from(said.dialerNonce).toString('hex'),
-    Buffer.from(said.listenerNonce).toString('hex'),
-    said.link,
+    transcript.cluster,
+    transcript.dialer,
+    transcript.listener,
+    Buffer.from(transcript.dialerNonce).toString('hex'),
+    Buffer.from(transcript.listenerNonce).toString('hex'),
+    transcript.link,
   ];
-  return createHmac('sha256', key).update(JSON.stringify(words)).digest();
+  return createHmac('sha256', key).update(JSON.stringify(fields)).digest();
 }
 
 /** Verifies a proof in constant time. */
-export function proves(proof: Uint8Array, key: Uint8Array, step: ProofStep, said: Transcript): boolean {
-  const expected = prove(key, step, said);
+export function verifyProof(proof: Uint8Array, key: Uint8Array, step: ProofStep, transcript: Transcript): boolean {
+  const expected = prove(key, step, transcript);
   return proof.length === expected.length && timingSafeEqual(proof, expected);
 }
 
@@ -55,10 +55,10 @@ export function provenKey(
   proofs: readonly Uint8Array[],
   keys: Keys,
   step: ProofStep,
-  said: Transcript,
+  transcript: Transcript,
 ): Uint8Array | null {
   if (proofs.length > MAX_KEYS) return null;
-  return keys.find((key) => proofs.some((proof) => proves(proof, key, step, said))) ?? null;
+  return keys.find((key) => proofs.some((proof) => verifyProof(proof, key, step, transcript))) ?? null;
 }
 
 /**
@@ -66,27 +66,27 @@ export function provenKey(
  * details.
  */
 export interface Refusal {
-  readonly told: string;
+  readonly sent: string;
   readonly logged: string;
 }
-export const refusal = (told: string, more = ''): Refusal => ({ told, logged: told + more });
+export const refusal = (sent: string, more = ''): Refusal => ({ sent, logged: sent + more });
 
 /** Returns the reason to reject a dialer's greeting, or null if it is valid. */
 export function validateGreeting(
-  said: { readonly version: number; readonly cluster: string; readonly nodeId: string; readonly nonce: Uint8Array },
+  greeting: { readonly version: number; readonly cluster: string; readonly nodeId: string; readonly nonce: Uint8Array },
   cluster: string,
 ): Refusal | null {
-  if (said.version !== HANDSHAKE_VERSION) {
-    return refusal(`uses version ${said.version} of the peer handshake, expected ${HANDSHAKE_VERSION}`);
+  if (greeting.version !== HANDSHAKE_VERSION) {
+    return refusal(`uses version ${greeting.version} of the peer handshake, expected ${HANDSHAKE_VERSION}`);
   }
-  if (said.cluster !== cluster) {
-    return refusal('has a different cluster name', `: ${quoted(said.cluster)}, expected ${quoted(cluster)}`);
+  if (greeting.cluster !== cluster) {
+    return refusal('has a different cluster name', `: ${quoted(greeting.cluster)}, expected ${quoted(cluster)}`);
   }
-  const problem = nameProblem(said.nodeId) ?? validateNonce(said.nonce);
+  const problem = validateNodeId(greeting.nodeId) ?? validateNonce(greeting.nonce);
   return problem === null ? null : refusal(problem);
 }
 
-export function nameProblem(nodeId: string): string | null {
+export function validateNodeId(nodeId: string): string | null {
   return nodeId.length === 0 || nodeId.length > MAX_NAME ? 'sent an invalid node id' : null;
 }
 

@@ -17,8 +17,8 @@ const KEY_BYTES = 32;
 const derive = promisify<string, string, number, object, Buffer>(scrypt);
 
 /** Caches derived keys by a hash of their inputs, because nodes in one process often share a secret. */
-const made = new Map<string, Promise<Buffer>>();
-const MAX_MADE = 16;
+const cache = new Map<string, Promise<Buffer>>();
+const MAX_CACHED_KEYS = 16;
 
 /**
  * Returns the keys for the current secret and, if set, the previous one. An empty secret provides no authentication.
@@ -33,11 +33,11 @@ function keyOf(cluster: string, secret: string): Promise<Buffer> {
   const name = createHash('sha256')
     .update(JSON.stringify([cluster, secret]))
     .digest('base64');
-  let key = made.get(name);
+  let key = cache.get(name);
   if (key === undefined) {
-    if (made.size >= MAX_MADE) made.clear();
+    if (cache.size >= MAX_CACHED_KEYS) cache.clear();
     key = derive(secret, `lumesh peer ${cluster}`, KEY_BYTES, COST);
-    made.set(name, key);
+    cache.set(name, key);
   }
   return key;
 }

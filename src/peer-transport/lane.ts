@@ -43,7 +43,7 @@ export class Lane {
   private dead = false;
   private paused = false;
   /** The stream's end status, deferred until its buffered input has been read. */
-  private lateEnd: StreamEnd | null = null;
+  private deferredEnd: StreamEnd | null = null;
 
   constructor(
     stream: GrpcStream,
@@ -87,7 +87,7 @@ export class Lane {
   }
 
   /** Sends a handshake or closing frame in its own batch. */
-  say(frame: WireFrame): void {
+  sendAlone(frame: WireFrame): void {
     if (this.dead || this.finishing) return;
     this.writer.cut();
     this.writer.add(frame);
@@ -98,7 +98,7 @@ export class Lane {
   /** Sends a closing frame and ends the outgoing direction after all queued data is written. */
   finish(reason: string): void {
     if (this.finishing) return;
-    this.say({ kind: 'closing', reason });
+    this.sendAlone({ kind: 'closing', reason });
     this.finishing = true;
     this.pump();
   }
@@ -113,15 +113,15 @@ export class Lane {
   resume(): void {
     if (!this.paused) return;
     this.paused = false;
-    if (this.lateEnd === null) this.stream.resume();
-    else this.finishReading(this.lateEnd);
+    if (this.deferredEnd === null) this.stream.resume();
+    else this.finishReading(this.deferredEnd);
   }
 
   /** Reads the buffered input before reporting the end. Each read emits 'data', which may pause the lane again. */
   private finishReading(end: StreamEnd): void {
     while (!this.paused && this.stream.read() !== null);
-    if (this.paused) this.lateEnd = end;
-    else this.tellEnd(end);
+    if (this.paused) this.deferredEnd = end;
+    else this.reportEnd(end);
   }
 
   private pump(): void {
@@ -133,10 +133,10 @@ export class Lane {
     }
     this.writing = batch.length;
     this.events.sent(batch.length);
-    this.stream.write(batch, this.taken);
+    this.stream.write(batch, this.onStreamWrite);
   }
 
-  private readonly taken = (error?: Error | null): void => {
+  private readonly onStreamWrite = (error?: Error | null): void => {
     if (!error) this.whenSent(this.written);
   };
 
@@ -155,10 +155,10 @@ export class Lane {
   }
 
   private end(code: number, text: string): void {
-    if (this.lateEnd === null) this.finishReading({ code, text });
+    if (this.deferredEnd === null) this.finishReading({ code, text });
   }
 
-  private tellEnd(end: StreamEnd): void {
+  private reportEnd(end: StreamEnd): void {
     if (this.ended) return;
     this.ended = true;
     this.events.ended(end);

@@ -24,7 +24,7 @@ export interface LinkOwner {
   /** The peer, a network failure or a protocol violation ended the link. Not called after `close`. */
   closed(link: Link, end: LinkEnd, text: string): void;
   /** The link has released its sockets. */
-  gone(link: Link): void;
+  released(link: Link): void;
   refused(link: Link, frame: WireFrame): void;
 }
 
@@ -35,14 +35,14 @@ export interface Carrier {
   /** Closes the connections gracefully, after flushing written data. */
   release(): void;
   /** Destroys the connections immediately. */
-  sever(): void;
+  destroy(): void;
 }
 
 const LANES = ['control', 'data'] as const;
 
 /** Frames delivered between checks of the output throttle. Each frame can fan out to tens of thousands of clients. */
-const PORTION = 8;
-const NOTHING: readonly WireFrame[] = [];
+const FRAMES_PER_SLICE = 8;
+const NO_FRAMES: readonly WireFrame[] = [];
 
 export class Link {
   private readonly names = new ChannelInterner();
@@ -51,11 +51,11 @@ export class Link {
   private readonly streamOver = { control: false, data: false };
   private state: 'open' | 'closing' | 'gone' = 'open';
   /** The reason in the peer's closing frame, if one has arrived. */
-  private goodbye: string | null = null;
+  private peerCloseReason: string | null = null;
   /** Data frames held back by the output throttle. Later frames stay in the paused stream. */
-  private waiting = NOTHING;
+  private throttled = NO_FRAMES;
   /** The time of the last control batch received, and of the first data batch sent since one was last received. */
-  private controlHeardAt = 0;
+  private controlReceivedAt = 0;
   private dataSilentSince: number | null = null;
 
   constructor(
@@ -102,15 +102,15 @@ export class Link {
   private finish(reason: string): void {
     this.state = 'closing';
     for (const lane of LANES) this.lanes[lane].finish(reason);
-    this.goneWithin(this.limits.closeMs);
-    this.goneWhenOver();
+    this.destroyAfter(this.limits.closeMs);
+    this.releaseIfEnded();
   }
 
   private batch(lane: LaneName, bytes: Buffer): void {
     if (this.state !== 'open') return;
     this.meter.count('peer_received_bytes_total', bytes.length, lane);
     if (lane === 'data') this.dataSilentSince = null;
-    else this.controlHeardAt = performance.now();
+    else this.controlReceivedAt = performance.now();
     let frames: WireFrame[];
     try {
       frames = readBatch(bytes, lane, this.names, this.limits.maxFrameBytes);
@@ -121,93 +121,93 @@ export class Link {
       return;
     }
     const last = frames.at(-1);
-    if (last?.kind === 'closing') this.goodbye = last.reason;
-    if (lane === 'data') this.handOverByAndBy(frames);
-    else this.handOver(lane, frames);
+    if (last?.kind === 'closing') this.peerCloseReason = last.reason;
+    if (lane === 'data') this.deliverThrottled(frames);
+    else this.deliver(lane, frames);
   }
 
-  private handOver(lane: LaneName, frames: readonly WireFrame[]): void {
+  private deliver(lane: LaneName, frames: readonly WireFrame[]): void {
     if (this.state !== 'open') return;
     const closing = frames.at(-1)?.kind === 'closing';
-    const theirs = closing ? frames.slice(0, -1) : frames;
-    if (theirs.length > 0) this.owner.received(this.id, lane, theirs as readonly Frame[]);
-    if (closing) this.laneOver(lane);
+    const payload = closing ? frames.slice(0, -1) : frames;
+    if (payload.length > 0) this.owner.received(this.id, lane, payload as readonly Frame[]);
+    if (closing) this.onLaneClosed(lane);
   }
 
   /** Delivers frames until the output throttle is full, and pauses the lane until the rest are delivered. */
-  private handOverByAndBy(frames: readonly WireFrame[]): void {
+  private deliverThrottled(frames: readonly WireFrame[]): void {
     let next = 0;
-    for (; next < frames.length && !this.outflow.isFull; next += PORTION)
-      this.handOver('data', frames.slice(next, next + PORTION));
-    this.waiting = next < frames.length ? frames.slice(next) : NOTHING;
-    if (this.waiting === NOTHING) return this.lanes.data.resume();
+    for (; next < frames.length && !this.outflow.isFull; next += FRAMES_PER_SLICE)
+      this.deliver('data', frames.slice(next, next + FRAMES_PER_SLICE));
+    this.throttled = next < frames.length ? frames.slice(next) : NO_FRAMES;
+    if (this.throttled === NO_FRAMES) return this.lanes.data.resume();
     this.lanes.data.pause();
-    this.outflow.whenFree(() => this.handOverByAndBy(this.waiting));
+    this.outflow.whenFree(() => this.deliverThrottled(this.throttled));
   }
 
   /** A graceful close waits for both lanes, because earlier frames may still be in flight on the other one. */
-  private laneOver(lane: LaneName): void {
+  private onLaneClosed(lane: LaneName): void {
     if (this.state !== 'open') return;
     this.over[lane] = true;
-    if (this.over.control && this.over.data) this.politeEnd();
-    else this.politeEndSoon();
+    if (this.over.control && this.over.data) this.endGracefully();
+    else this.scheduleGracefulEnd();
   }
 
-  private politeEndSoon(): void {
-    const end = () => (this.waiting === NOTHING ? this.politeEnd() : this.politeEndSoon());
+  private scheduleGracefulEnd(): void {
+    const end = () => (this.throttled === NO_FRAMES ? this.endGracefully() : this.scheduleGracefulEnd());
     setTimeout(end, this.limits.closeMs).unref();
   }
 
-  private politeEnd(): void {
+  private endGracefully(): void {
     if (this.state !== 'open') return;
     this.finish('');
-    this.owner.closed(this, 'ended', this.goodbye || 'the peer closed the link');
+    this.owner.closed(this, 'ended', this.peerCloseReason || 'the peer closed the link');
   }
 
   private streamEnded(lane: LaneName, end: StreamEnd): void {
     this.streamOver[lane] = true;
-    if (this.state === 'closing') this.goneWhenOver();
-    else if (this.goodbye !== null) this.laneOver(lane);
+    if (this.state === 'closing') this.releaseIfEnded();
+    else if (this.peerCloseReason !== null) this.onLaneClosed(lane);
     else if (end.code === Status.RESOURCE_EXHAUSTED) this.fail('reset', `a batch exceeded the size limit: ${end.text}`);
-    else this.fail('reset', this.dataStuck() ?? (end.text || `the ${lane} stream ended unexpectedly`));
+    else this.fail('reset', this.mtuHint() ?? (end.text || `the ${lane} stream ended unexpectedly`));
   }
 
   /**
    * Returns a hint if only the control lane works. It carries small packets, so this suggests that large ones are being
    * dropped.
    */
-  private dataStuck(): string | null {
+  private mtuHint(): string | null {
     const now = performance.now();
     const silentMs = now - (this.dataSilentSince ?? now);
-    if (silentMs < this.limits.keepaliveMs || now - this.controlHeardAt > this.limits.keepaliveMs) return null;
+    if (silentMs < this.limits.keepaliveMs || now - this.controlReceivedAt > this.limits.keepaliveMs) return null;
     return `the control lane works, but the data lane has had no response for ${Math.round(silentMs / 1000)} s; the network may be dropping large packets (MTU)`;
   }
 
   private fail(end: LinkEnd, text: string): void {
     if (this.state !== 'open') return;
-    this.goneNow();
+    this.destroy();
     this.owner.closed(this, end, text);
   }
 
-  private goneWhenOver(): void {
+  private releaseIfEnded(): void {
     if (this.state !== 'closing' || !this.streamOver.control || !this.streamOver.data) return;
     this.state = 'gone';
     this.carrier.release();
     // Destroy connections that stay open after their streams have ended.
-    setTimeout(() => this.carrier.sever(), this.limits.closeMs).unref();
-    this.owner.gone(this);
+    setTimeout(() => this.carrier.destroy(), this.limits.closeMs).unref();
+    this.owner.released(this);
   }
 
-  private goneWithin(ms: number): void {
+  private destroyAfter(ms: number): void {
     setTimeout(() => {
-      if (this.state === 'closing') this.goneNow();
+      if (this.state === 'closing') this.destroy();
     }, ms).unref();
   }
 
-  private goneNow(): void {
+  private destroy(): void {
     this.state = 'gone';
     this.carrier.release();
-    this.carrier.sever();
-    this.owner.gone(this);
+    this.carrier.destroy();
+    this.owner.released(this);
   }
 }

@@ -22,25 +22,25 @@ export interface ListenerEvents {
   called(lane: 'control' | 'data', call: GrpcStream, remote: string, problem: string | null): void;
 }
 
-const same = (bytes: Buffer) => bytes;
+const identity = (bytes: Buffer) => bytes;
 const METHODS = { requestStream: true, responseStream: true } as const;
 const CODEC = {
-  requestSerialize: same,
-  requestDeserialize: same,
-  responseSerialize: same,
-  responseDeserialize: same,
+  requestSerialize: identity,
+  requestDeserialize: identity,
+  responseSerialize: identity,
+  responseDeserialize: identity,
 } as const;
 
 export class PeerListener {
   private readonly server: Server;
   private readonly injector: ConnectionInjector;
   private readonly sockets = new Map<string, Socket>();
-  private readonly openings: HandshakeLimiter;
+  private readonly handshakes: HandshakeLimiter;
   /**
    * The verification error of each connection with an untrusted certificate. Its streams are rejected with that error,
    * unread.
    */
-  private readonly uncertified = new Map<string, string>();
+  private readonly certificateErrors = new Map<string, string>();
   private readonly accept: NetServer | TlsServer;
 
   constructor(
@@ -53,9 +53,9 @@ export class PeerListener {
   ) {
     const called = (lane: 'control' | 'data', call: PeerCall) => {
       const remote = call.getPeer();
-      events.called(lane, call as unknown as GrpcStream, remote, this.uncertified.get(remote) ?? null);
+      events.called(lane, call as unknown as GrpcStream, remote, this.certificateErrors.get(remote) ?? null);
     };
-    this.openings = new HandshakeLimiter(limits, log, meter);
+    this.handshakes = new HandshakeLimiter(limits, log, meter);
     this.server = new Server(grpcOptions(limits, limits.windowBytes));
     this.server.addService(
       {
@@ -80,8 +80,8 @@ export class PeerListener {
     return new Promise((resolve, reject) => {
       this.accept.once('error', (error: NodeJS.ErrnoException) => {
         const where = isIPv6(bind) ? `[${bind}]:${port}` : `${bind}:${port}`;
-        const taken = 'address already in use';
-        const why = error.code === 'EADDRINUSE' ? taken : error.message;
+        const inUse = 'address already in use';
+        const why = error.code === 'EADDRINUSE' ? inUse : error.message;
         reject(new MeshError('invalid_argument', `cannot listen on ${where} (cluster.bind, cluster.port): ${why}`));
       });
       this.accept.listen({ host: bind, port, backlog: 511 }, () => {
@@ -92,17 +92,17 @@ export class PeerListener {
 
   /** Removes the handshake limits from a socket that now belongs to an open link. */
   adopt(remote: string): void {
-    this.openings.left(remote);
+    this.handshakes.remove(remote);
   }
 
-  sever(remote: string): void {
+  destroySocket(remote: string): void {
     this.sockets.get(remote)?.destroy();
   }
 
   /** Stops listening and destroys the remaining connections. */
   async close(): Promise<void> {
     const closed = new Promise<void>((resolve) => this.accept.close(() => resolve()));
-    this.openings.close();
+    this.handshakes.close();
     for (const socket of this.sockets.values()) socket.destroy();
     this.injector.destroy();
     this.server.forceShutdown();
@@ -129,7 +129,7 @@ export class PeerListener {
     server.on('connection', (socket: Socket) => this.arrived(socket));
     server.on('secureConnection', (socket: TLSSocket) => {
       if (!socket.authorized) {
-        this.uncertified.set(remoteOf(socket), `has an untrusted certificate: ${socket.authorizationError}`);
+        this.certificateErrors.set(remoteOf(socket), `has an untrusted certificate: ${socket.authorizationError}`);
       }
       this.injector.injectConnection(socket);
     });
@@ -150,14 +150,14 @@ export class PeerListener {
     const remote = remoteOf(socket);
     socket.on('error', () => {});
     this.sockets.set(remote, socket);
-    this.openings.arrived(socket, remote);
+    this.handshakes.add(socket, remote);
     socket.once('close', () => {
       // A newer socket may have the same key. Sockets that were reset before they were accepted have no address, so
       // they share one key.
       if (this.sockets.get(remote) !== socket) return;
       this.adopt(remote);
       this.sockets.delete(remote);
-      this.uncertified.delete(remote);
+      this.certificateErrors.delete(remote);
     });
   }
 }

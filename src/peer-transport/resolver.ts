@@ -13,15 +13,15 @@ export type Lookup = (name: string) => Promise<readonly string[]>;
 const systemLookup: Lookup = async (name) => (await lookup(name, { all: true })).map(({ address }) => address);
 
 /** Each lookup blocks one of libuv's four pool threads until DNS responds, so some are left free for file I/O. */
-const AT_ONCE = 2;
+const MAX_CONCURRENT_LOOKUPS = 2;
 
 /** `canDial` returns whether this host can reach addresses of the same family and scope. */
 export function createResolver(find = systemLookup, canDial = (address: string) => hasFamilyOf(address)): Resolver {
   const waiting: (() => void)[] = [];
-  let underWay = 0;
+  let inFlight = 0;
   const begin = (): void => {
-    while (underWay < AT_ONCE && waiting.length > 0) {
-      underWay++;
+    while (inFlight < MAX_CONCURRENT_LOOKUPS && waiting.length > 0) {
+      inFlight++;
       (waiting.shift() as () => void)();
     }
   };
@@ -36,7 +36,7 @@ export function createResolver(find = systemLookup, canDial = (address: string) 
             (error: NodeJS.ErrnoException) => ({ ok: false, why: error.code ?? error.message }) as const,
           )
           .then((resolution) => {
-            underWay--;
+            inFlight--;
             begin();
             done(resolution);
           });

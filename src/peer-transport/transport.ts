@@ -9,7 +9,7 @@ import { ENDLESS } from '../core/ports.js';
 import { prepareCodecs } from '../wire/frame-registry.js';
 import { LinkAcceptor } from './accept.js';
 import { type Certificates, loadCertificates } from './certificates.js';
-import { Dial, type Introduction } from './dial.js';
+import { Dial, type LocalIdentity } from './dial.js';
 import { deriveKeys, type Keys } from './key-derivation.js';
 import { type Carrier, type Lanes, Link, type LinkOwner } from './link.js';
 import { DEFAULT_LIMITS, type LinkLimits, type LinksOptions } from './options.js';
@@ -23,16 +23,16 @@ export class GrpcTransport implements Links {
   private readonly owner: LinkOwner;
   private events: LinkEvents | null = null;
   /** Events buffered until `attach` is called. */
-  private unheard: ((events: LinkEvents) => void)[] = [];
+  private bufferedEvents: ((events: LinkEvents) => void)[] = [];
   private lastId = 0;
   /** Number of secret changes so far. */
   private lastChange = 0;
   private port = 0;
   /** Set by `closeAll`, and called when the last link is released. */
-  private emptied: (() => void) | null = null;
+  private onEmpty: (() => void) | null = null;
 
   /** This node's identity in handshakes. The keys are replaced when the secret changes. */
-  private readonly self: Introduction & { keys: Keys };
+  private readonly self: LocalIdentity & { keys: Keys };
 
   constructor(
     private readonly options: LinksOptions,
@@ -43,16 +43,16 @@ export class GrpcTransport implements Links {
     this.limits = { ...DEFAULT_LIMITS, ...options.limits };
     this.certificates = loadCertificates(options.tls, log);
     this.self = { clusterName: options.clusterName, nodeId: options.nodeId, keys };
-    const arrivals = new LinkAcceptor(this.self, this.limits, {
+    const acceptor = new LinkAcceptor(this.self, this.limits, {
       opened: (peer, lanes, remotes) => this.arrived(peer, lanes, remotes),
       denied: (remote, peer, why) => this.denied({ remote, peer, why }),
     });
     this.listener = new PeerListener(options, this.limits, this.certificates, log, meter, {
-      called: (lane, call, remote, problem) => arrivals.arrived(lane, call, remote, problem),
+      called: (lane, call, remote, problem) => acceptor.accept(lane, call, remote, problem),
     });
     this.owner = {
-      received: (link, lane, frames) => this.tell((events) => events.received(link, lane, frames)),
-      drained: (link, lane) => this.tell((events) => events.drained(link, lane)),
+      received: (link, lane, frames) => this.emit((events) => events.received(link, lane, frames)),
+      drained: (link, lane) => this.emit((events) => events.drained(link, lane)),
       closed: (link, end, text) => {
         log[end === 'ended' ? 'debug' : 'info']('peer link ended', {
           peer: link.peer,
@@ -60,12 +60,12 @@ export class GrpcTransport implements Links {
           end,
           why: text,
         });
-        this.tell((events) => events.closed(link.id, end, text));
+        this.emit((events) => events.closed(link.id, end, text));
       },
-      gone: (link) => {
+      released: (link) => {
         this.links.delete(link.id);
         log.debug('peer link released', { peer: link.peer, remote: link.carrier.remote });
-        if (this.links.size === 0) this.emptied?.();
+        if (this.links.size === 0) this.onEmpty?.();
       },
       refused: (link, frame) => {
         meter.count('drops_total', 1, 'frame_too_large');
@@ -87,9 +87,9 @@ export class GrpcTransport implements Links {
   /** Sets the event handlers and replays buffered events in order. */
   attach(events: LinkEvents): void {
     this.events = events;
-    const unheard = this.unheard;
-    this.unheard = [];
-    for (const tell of unheard) tell(events);
+    const bufferedEvents = this.bufferedEvents;
+    this.bufferedEvents = [];
+    for (const emit of bufferedEvents) emit(events);
   }
 
   /** Returns the bound address as host:port. */
@@ -112,7 +112,7 @@ export class GrpcTransport implements Links {
         this.links.delete(id);
         if (end === 'denied') this.denied({ address, peer, why: text });
         else this.log.debug('cannot connect to peer', { address, end, why: text });
-        this.tell((events) => events.closed(id, end, text));
+        this.emit((events) => events.closed(id, end, text));
       },
     });
     this.links.set(id, dial);
@@ -151,7 +151,7 @@ export class GrpcTransport implements Links {
     for (const [id] of this.links) this.close(id, 'the node is shutting down');
     if (this.links.size > 0) {
       await new Promise<void>((resolve) => {
-        this.emptied = resolve;
+        this.onEmpty = resolve;
       });
     }
     await this.listener.close();
@@ -160,7 +160,7 @@ export class GrpcTransport implements Links {
   /** Destroys every connection without a closing frame, as a crash would. */
   cut(): void {
     for (const link of this.links.values()) {
-      if (link instanceof Link) link.carrier.sever();
+      if (link instanceof Link) link.carrier.destroy();
       else link.cancel();
     }
   }
@@ -170,8 +170,8 @@ export class GrpcTransport implements Links {
     const carrier: Carrier = {
       remote: remotes[0],
       release: () => {},
-      sever: () => {
-        for (const remote of remotes) this.listener.sever(remote);
+      destroy: () => {
+        for (const remote of remotes) this.listener.destroySocket(remote);
       },
     };
     this.opened(++this.lastId, null, peer, carrier, lanes);
@@ -181,7 +181,7 @@ export class GrpcTransport implements Links {
     const { outflow = ENDLESS } = this.options;
     this.links.set(id, new Link(id, peer, carrier, lanes, this.limits, this.owner, this.meter, outflow));
     this.log.debug('peer link opened', { peer, remote: carrier.remote, dialed });
-    this.tell((events) => events.opened(id, dialed, peer));
+    this.emit((events) => events.opened(id, dialed, peer));
   }
 
   private denied(who: {
@@ -195,9 +195,9 @@ export class GrpcTransport implements Links {
     this.log.warn(text, { event: 'limit', reason: 'peer_denied', ...who });
   }
 
-  private tell(what: (events: LinkEvents) => void): void {
-    if (this.events === null) this.unheard.push(what);
-    else what(this.events);
+  private emit(event: (events: LinkEvents) => void): void {
+    if (this.events === null) this.bufferedEvents.push(event);
+    else event(this.events);
   }
 }
 
@@ -208,12 +208,9 @@ const SHORT_SECRET = 16;
 export async function createLinks(options: LinksOptions, log: Log, meter: Meter): Promise<GrpcTransport> {
   const { clusterName, secret, previousSecret } = options;
   if (secret !== '' && secret.length < SHORT_SECRET) {
-    log.warn(
-      'cluster.secret is short and could be guessed; generate one with `openssl rand -hex 32`',
-      {
-        characters: secret.length,
-      },
-    );
+    log.warn('cluster.secret is short and could be guessed; generate one with `openssl rand -hex 32`', {
+      characters: secret.length,
+    });
   }
   prepareCodecs();
   const links = new GrpcTransport(options, await deriveKeys(clusterName, secret, previousSecret), log, meter);

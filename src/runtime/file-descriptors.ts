@@ -8,7 +8,7 @@ import { setSharedInterval } from './timers.js';
 
 /** Enough for a few concurrent probes and scrapes, and for the node's own files. */
 const RESERVE = 16;
-const LOOK_MS = 250;
+const CHECK_INTERVAL_MS = 250;
 
 /** Returns the process's open-file limit, or null if /proc is unavailable. */
 export function descriptorLimit(): number | null {
@@ -36,38 +36,38 @@ const NULL_DEVICE: Files = { open: () => openSync('/dev/null', 'r'), close: clos
 
 export class DescriptorWatch {
   private reserve: number[] = [];
-  private out = false;
-  private readonly rest: () => void;
+  private exhausted = false;
+  private readonly stopTimer: () => void;
 
   constructor(
     private readonly events: DescriptorEvents,
     private readonly files: Files = NULL_DEVICE,
   ) {
-    this.reserve = this.take(RESERVE);
-    this.rest = setSharedInterval(LOOK_MS, () => this.look());
+    this.reserve = this.acquire(RESERVE);
+    this.stopTimer = setSharedInterval(CHECK_INTERVAL_MS, () => this.check());
   }
 
-  look(): void {
+  check(): void {
     // Recovery requires twice the reserve, so that the next connection does not exhaust the descriptors again.
-    const wanted = this.out ? 2 * RESERVE : 1;
-    const taken = this.take(wanted);
+    const wanted = this.exhausted ? 2 * RESERVE : 1;
+    const taken = this.acquire(wanted);
     const enough = taken.length === wanted;
-    if (this.out && enough) this.reserve = taken.splice(0, RESERVE);
-    this.giveBack(taken);
-    if (enough === !this.out) return;
-    this.out = !enough;
+    if (this.exhausted && enough) this.reserve = taken.splice(0, RESERVE);
+    this.release(taken);
+    if (enough === !this.exhausted) return;
+    this.exhausted = !enough;
     if (enough) return this.events.recovered();
-    this.giveBack(this.reserve.splice(0));
+    this.release(this.reserve.splice(0));
     this.events.ranOut();
   }
 
   stop(): void {
-    this.rest();
-    this.giveBack(this.reserve.splice(0));
+    this.stopTimer();
+    this.release(this.reserve.splice(0));
   }
 
   /** Opens up to `count` descriptors, and fewer if they run out. */
-  private take(count: number): number[] {
+  private acquire(count: number): number[] {
     const taken: number[] = [];
     try {
       while (taken.length < count) taken.push(this.files.open());
@@ -77,7 +77,7 @@ export class DescriptorWatch {
     return taken;
   }
 
-  private giveBack(fds: readonly number[]): void {
+  private release(fds: readonly number[]): void {
     for (const fd of fds) this.files.close(fd);
   }
 }

@@ -4,7 +4,7 @@
  */
 
 /** The default batch size, which suits cheap callbacks. Pass a smaller one for expensive callbacks. */
-const LOOKED_AT = 10_000;
+const DEFAULT_BATCH_SIZE = 10_000;
 
 /**
  * Calls `each` for every item and then `done`. The first batch runs synchronously. Items added or removed in the
@@ -14,11 +14,11 @@ export function forEachBatched<Item>(
   items: Iterable<Item>,
   each: (item: Item) => void,
   done: () => void = () => {},
-  atOnce = LOOKED_AT,
+  batchSize = DEFAULT_BATCH_SIZE,
 ): void {
   const all = items[Symbol.iterator]();
   const step = (): void => {
-    for (let left = atOnce; left > 0; left--) {
+    for (let left = batchSize; left > 0; left--) {
       const next = all.next();
       if (next.done) return done();
       each(next.value);

@@ -36,7 +36,7 @@ function runDue(): void {
 }
 
 /** The longest delay that setTimeout supports. A longer one fires immediately. */
-const LONGEST_MS = 2 ** 31 - 1;
+const MAX_TIMEOUT_MS = 2 ** 31 - 1;
 
 /**
  * Calls `run` after `ms`, which can exceed setTimeout's limit, and returns a function that cancels it. The timer does
@@ -46,7 +46,7 @@ export function setLongTimeout(ms: number, run: () => void): () => void {
   let left = ms;
   let timer: NodeJS.Timeout;
   const wait = (): void => {
-    const step = Math.min(left, LONGEST_MS);
+    const step = Math.min(left, MAX_TIMEOUT_MS);
     left -= step;
     timer = setTimeout(left > 0 ? wait : run, step).unref();
   };

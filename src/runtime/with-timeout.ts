@@ -1,9 +1,9 @@
 /** Calls `begin`, and resolves when it calls `done` or after `ms`, whichever is first. */
 export function withTimeout(ms: number, begin: (done: () => void) => void): Promise<void> {
   return new Promise((resolve) => {
-    const late = setTimeout(resolve, ms);
+    const timer = setTimeout(resolve, ms);
     begin(() => {
-      clearTimeout(late);
+      clearTimeout(timer);
       resolve();
     });
   });

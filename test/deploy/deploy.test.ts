@@ -18,7 +18,7 @@ const file = (path: string) => readFileSync(new URL(`../../deploy/${path}`, impo
 const ROWS: Readonly<Record<string, MetricRow>> = METRICS;
 
 /** Returns the names of all metrics that a node exports, including the process metrics. */
-async function shown(): Promise<Set<string>> {
+async function exportedMetrics(): Promise<Set<string>> {
   const names = new Set<string>(['up']);
   for (const [name, { type }] of Object.entries(ROWS)) {
     if (type === 'histogram') for (const part of ['bucket', 'sum', 'count']) names.add(`lumesh_${name}_${part}`);
@@ -69,7 +69,7 @@ interface Panel {
 }
 
 t.test('Grafana dashboard: every query uses existing metrics and labels', async (t) => {
-  const names = await shown();
+  const names = await exportedMetrics();
   const { panels } = JSON.parse(file('grafana/lumesh.json')) as { panels: Panel[] };
   const graphs = panels.filter((panel) => panel.type !== 'row');
   t.ok(graphs.length >= 20);
@@ -104,7 +104,7 @@ t.test('Grafana dashboard: shows every metric', async (t) => {
 });
 
 t.test('Prometheus: scrapes /metrics, and every alert uses existing metrics and is documented', async (t) => {
-  const names = await shown();
+  const names = await exportedMetrics();
   const config = parse(file('prometheus/prometheus.yml'));
   t.equal(config.scrape_configs[0].metrics_path, '/metrics');
   t.strictSame(config.rule_files, ['alerts.yml']);
@@ -201,8 +201,8 @@ t.test('Dependencies: every production dependency has a permissive license', asy
       'node_modules/simple-lru-cache': 'MIT',
       'node_modules/fossil-delta': 'BSD-2-Clause',
     };
-    const said = fromText[path] ?? license;
-    t.match(said, /^(MIT|ISC|Apache-2\.0|BSD-[23]-Clause|0BSD)$/, path || 'lumesh');
+    const identifier = fromText[path] ?? license;
+    t.match(identifier, /^(MIT|ISC|Apache-2\.0|BSD-[23]-Clause|0BSD)$/, path || 'lumesh');
   }
 });
 
@@ -218,7 +218,10 @@ t.test('Compose files: the node configuration is valid', async (t) => {
       );
       const settings = command?.includes('--config') ? secured(t) : {};
       const { api, access } = loadConfig({ env, settings }).config;
-      t.ok(access.users.length > 0 || api.hosts.includes(service), `${name}: other containers can call the API of ${service}`);
+      t.ok(
+        access.users.length > 0 || api.hosts.includes(service),
+        `${name}: other containers can call the API of ${service}`,
+      );
     }
   }
 });

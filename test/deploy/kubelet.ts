@@ -122,7 +122,7 @@ export class Pod {
     this.running = running;
     // Kill PID 1 of the namespace, because it can outlive its parent outside the namespace.
     this.t.teardown(async () => {
-      this.tell('SIGKILL');
+      this.signal('SIGKILL');
       await running.ended;
     });
     return running;
@@ -152,10 +152,10 @@ export class Pod {
 
   /** Sends SIGTERM, as deleting the pod does. */
   terminate(): void {
-    this.tell('SIGTERM');
+    this.signal('SIGTERM');
   }
 
-  private tell(signal: NodeJS.Signals): void {
+  private signal(signal: NodeJS.Signals): void {
     for (const first of childrenOf((this.running as Running).child)) process.kill(first, signal);
   }
 

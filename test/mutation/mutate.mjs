@@ -34,13 +34,13 @@ if (target === undefined || !existsSync(target)) {
 }
 
 /** A mutant counts as killed if the tests print nothing for this many seconds of CPU time or of wall-clock time. */
-const HANGS = 10;
-const WAITS = 60;
+const MAX_CPU_SECONDS = 10;
+const MAX_IDLE_SECONDS = 60;
 /** This test depends on particular seeds, so almost any mutation would fail it. */
 const LEFT_OUT = 'test/sim/history-rules.test.ts';
 const OUT = 'node_modules/.cache/mutate';
 
-const TURNED = new Map([
+const SWAPPED_OPERATORS = new Map([
   ['<', '<='],
   ['<=', '<'],
   ['>', '>='],
@@ -62,27 +62,27 @@ const LOGGED = /\blog\??\.(debug|info|warn|error)$/;
 const isLogged = (node) => ts.isCallExpression(node) && LOGGED.test(node.expression.getText());
 
 /** Matches named limits, timeouts and sizes (`const STEP = 1000`, `leaseMs: 5000`), where adding one is harmless. */
-const isRough = (node) =>
+const isNamedLimit = (node) =>
   Number(node.text) >= 10 &&
   (ts.isVariableDeclaration(node.parent) || ts.isPropertyAssignment(node.parent)) &&
   node.parent.initializer === node;
 
 /** Matches conditions whose negation is already covered by mutating their operator. */
-const isTurnedItself = (node) =>
+const isCoveredBySwap = (node) =>
   ts.isPrefixUnaryExpression(node) || (ts.isBinaryExpression(node) && /^[!=]==$/.test(node.operatorToken.getText()));
 
 /** Returns every possible mutation of a file as { file, start, end, text }. */
-function placesOf(file) {
+function mutationsOf(file) {
   const source = readFileSync(file, 'utf8');
   const tree = ts.createSourceFile(file, source, ts.ScriptTarget.ES2022, true);
-  const places = [];
-  const add = (node, text) => places.push({ file, start: node.getStart(tree), end: node.getEnd(), text });
+  const mutations = [];
+  const add = (node, text) => mutations.push({ file, start: node.getStart(tree), end: node.getEnd(), text });
   const visit = (node) => {
     if (ts.isTypeNode(node) || ts.isImportDeclaration(node) || ts.isInterfaceDeclaration(node)) return;
     if (isLogged(node)) return;
     if (ts.isBinaryExpression(node)) {
-      const turned = TURNED.get(node.operatorToken.getText(tree));
-      if (turned) add(node.operatorToken, turned);
+      const swapped = SWAPPED_OPERATORS.get(node.operatorToken.getText(tree));
+      if (swapped) add(node.operatorToken, swapped);
     }
     if (ts.isPrefixUnaryExpression(node) && node.operator === ts.SyntaxKind.ExclamationToken) {
       add(node, node.operand.getText(tree));
@@ -94,8 +94,8 @@ function placesOf(file) {
       );
     if (node.kind === ts.SyntaxKind.TrueKeyword) add(node, 'false');
     if (node.kind === ts.SyntaxKind.FalseKeyword) add(node, 'true');
-    if (ts.isNumericLiteral(node) && !isRough(node)) add(node, `(${node.getText(tree)} + 1)`);
-    if (ts.isIfStatement(node) && !isTurnedItself(node.expression))
+    if (ts.isNumericLiteral(node) && !isNamedLimit(node)) add(node, `(${node.getText(tree)} + 1)`);
+    if (ts.isIfStatement(node) && !isCoveredBySwap(node.expression))
       add(node.expression, `!(${node.expression.getText(tree)})`);
     if (
       ts.isExpressionStatement(node) &&
@@ -108,7 +108,7 @@ function placesOf(file) {
     ts.forEachChild(node, visit);
   };
   visit(tree);
-  return places;
+  return mutations;
 }
 
 function filesIn(path) {
@@ -119,7 +119,7 @@ function filesIn(path) {
 }
 
 /** Returns a seeded Mulberry32 random number generator. */
-function dice(seed) {
+function seededRandom(seed) {
   let state = seed >>> 0;
   return () => {
     state = (state + 0x6d2b79f5) >>> 0;
@@ -129,10 +129,10 @@ function dice(seed) {
   };
 }
 
-function drawn(places) {
-  if (values.count === 'all') return places;
-  const roll = dice(Number(values.seed));
-  const rest = [...places];
+function sample(mutations) {
+  if (values.count === 'all') return mutations;
+  const roll = seededRandom(Number(values.seed));
+  const rest = [...mutations];
   const picked = [];
   while (picked.length < Number(values.count) && rest.length > 0)
     picked.push(...rest.splice(Math.floor(roll() * rest.length), 1));
@@ -140,7 +140,7 @@ function drawn(places) {
 }
 
 /** The only simulator tests that use channels with history or presence. */
-const KEPT = /^test\/sim\/history/;
+const HISTORY_TESTS = /^test\/sim\/history/;
 
 /**
  * Returns the test files that cover a source file, closest first. For the core, these are the tests of its folder, the
@@ -150,13 +150,16 @@ function testsFor(file) {
   const [, part, folder] = file.split('/');
   const mirror = file.replace(/^src(.*)\.ts$/, 'test$1.test.ts');
   const near = [mirror, `test/${part}/${folder}`].filter((path) => existsSync(path)).flatMap(filesIn);
-  const isKept = ['history', 'presence'].includes(folder);
+  const usesHistory = ['history', 'presence'].includes(folder);
   const others =
     part === 'core'
       ? [...filesIn('test/core').filter((name) => dirname(name) === 'test/core'), ...filesIn('test/sim')]
       : filesIn(`test/${part}`);
   const isFar = (name) =>
-    part === 'core' && !folder.endsWith('.ts') && name.startsWith('test/sim') && isKept !== KEPT.test(name);
+    part === 'core' &&
+    !folder.endsWith('.ts') &&
+    name.startsWith('test/sim') &&
+    usesHistory !== HISTORY_TESTS.test(name);
   const tests = new Set([...near, ...others.filter((name) => !isFar(name))]);
   const isWanted = (name) => name !== LEFT_OUT && !(values.near && name.startsWith('test/sim'));
   return [...tests].filter((name) => name.endsWith('.test.ts') && isWanted(name));
@@ -173,14 +176,14 @@ for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exi
  * Returns the CPU seconds used by the test process (Linux only). CPU time distinguishes a looping mutant from a busy
  * machine.
  */
-function spent() {
+function cpuSeconds() {
   if (!existsSync(`/proc/${tests.pid}/stat`)) return 0;
   const fields = readFileSync(`/proc/${tests.pid}/stat`, 'utf8').split(' ');
   return (Number(fields[13]) + Number(fields[14])) / 100;
 }
 
 /** Returns true if a test fails or hangs when the file's text is replaced with `changed`. */
-async function isNoticed(file, changed) {
+async function isKilled(file, changed) {
   await compile(file, OUT, changed);
   const imports = testsFor(file).map((test) => `import ${JSON.stringify(pathToFileURL(emitted(test)))};`);
   tests = spawn(process.execPath, ['--max-old-space-size=1000', '--input-type=module', '--eval', imports.join('\n')], {
@@ -189,12 +192,16 @@ async function isNoticed(file, changed) {
     timeout: 1_200_000,
     killSignal: 'SIGKILL',
   });
-  let heard = { spent: 0, at: performance.now() };
+  let lastOutput = { cpuSeconds: 0, at: performance.now() };
   tests.stdout.on('data', () => {
-    heard = { spent: spent(), at: performance.now() };
+    lastOutput = { cpuSeconds: cpuSeconds(), at: performance.now() };
   });
   const watch = setInterval(() => {
-    if (spent() - heard.spent > HANGS || performance.now() - heard.at > WAITS * 1000) tests.kill('SIGKILL');
+    if (
+      cpuSeconds() - lastOutput.cpuSeconds > MAX_CPU_SECONDS ||
+      performance.now() - lastOutput.at > MAX_IDLE_SECONDS * 1000
+    )
+      tests.kill('SIGKILL');
   }, 1000);
   const [code] = await once(tests, 'close');
   clearInterval(watch);
@@ -207,9 +214,9 @@ for (const file of [...filesIn('src'), ...filesIn('test')]) await compile(file, 
 writeFileSync(join(OUT, 'package.json'), '{ "type": "module" }');
 
 const files = filesIn(target).map((file) => relative('.', file));
-const places = files.flatMap(placesOf);
-const chosen = drawn(places);
-console.log(`${chosen.length} of ${places.length} mutations in ${files.length} files`);
+const mutations = files.flatMap(mutationsOf);
+const chosen = sample(mutations);
+console.log(`${chosen.length} of ${mutations.length} mutations in ${files.length} files`);
 const until = performance.now() + Number(values.minutes) * 60_000;
 let tried = 0;
 let killed = 0;
@@ -218,10 +225,10 @@ for (const { file, start, end, text } of chosen) {
   const source = readFileSync(file, 'utf8');
   const line = source.slice(0, start).split('\n').length;
   tried++;
-  if (await isNoticed(file, source.slice(0, start) + text + source.slice(end))) killed++;
+  if (await isKilled(file, source.slice(0, start) + text + source.slice(end))) killed++;
   else console.log(`survived: ${file}:${line}: ${source.slice(start, end).split('\n')[0]} → ${text.split('\n')[0]}`);
 }
 // If no mutant survived, check that the tests pass without a mutation.
-if (killed === tried && (await isNoticed(files[0], readFileSync(files[0], 'utf8'))))
+if (killed === tried && (await isKilled(files[0], readFileSync(files[0], 'utf8'))))
   throw new Error('the tests fail without any mutation');
 console.log(`${killed} of ${tried} killed (${((100 * killed) / tried).toFixed(0)} %)`);

@@ -15,7 +15,7 @@ const HOLD = `
 interface Tool {
   readonly name: string;
   /** A command that succeeds if the proxy is installed. */
-  readonly look: readonly [string, ...string[]];
+  readonly versionCommand: readonly [string, ...string[]];
   /** Expands the documented snippet into a complete configuration file. */
   file(text: string, folder: string): string;
   args(file: string, folder: string, front: number): readonly string[];
@@ -24,7 +24,7 @@ interface Tool {
 /** Traefik is optional, because Debian does not package it. */
 const TRAEFIK: Tool = {
   name: 'traefik',
-  look: ['traefik', 'version'],
+  versionCommand: ['traefik', 'version'],
   file: (text) => text,
   args: (file, _, front) => [`--providers.file.filename=${file}`, `--entryPoints.web.address=127.0.0.1:${front}`],
 };
@@ -32,18 +32,18 @@ const TRAEFIK: Tool = {
 const TOOLS: readonly Tool[] = [
   {
     name: 'nginx',
-    look: ['nginx', '-v'],
+    versionCommand: ['nginx', '-v'],
     file: (text, folder) => nginxConfig(folder, text),
     args: (file, folder) => ['-c', file, '-p', folder],
   },
-  { name: 'haproxy', look: ['haproxy', '-v'], file: (text) => text, args: (file) => ['-db', '-f', file] },
+  { name: 'haproxy', versionCommand: ['haproxy', '-v'], file: (text) => text, args: (file) => ['-db', '-f', file] },
   {
     name: 'caddy',
-    look: ['caddy', 'version'],
+    versionCommand: ['caddy', 'version'],
     file: (text) => `{\n admin off\n auto_https off\n}\n${text}`,
     args: (file) => ['run', '--adapter', 'caddyfile', '--config', file],
   },
-  ...(missing(...TRAEFIK.look) ? [] : [TRAEFIK]),
+  ...(missing(...TRAEFIK.versionCommand) ? [] : [TRAEFIK]),
 ];
 if (!TOOLS.includes(TRAEFIK)) t.comment('traefik is not installed; its configuration is not tested');
 
@@ -65,7 +65,7 @@ async function run(t: Test, tool: Tool, front: number, ports: readonly number[])
   const file = join(folder, 'proxy.yaml');
   writeFileSync(file, tool.file(documented(tool.name, front, ports), folder));
   const env = { ...process.env, XDG_DATA_HOME: folder, XDG_CONFIG_HOME: folder };
-  const command = [tool.look[0], ...tool.args(file, folder, front)] as const;
+  const command = [tool.versionCommand[0], ...tool.args(file, folder, front)] as const;
   await startFront(t, command, async () => (await whoAmI(front)) !== '', env);
 }
 
@@ -96,7 +96,7 @@ t.test('Documented proxies: preserve the client address and fail over when a nod
   t.teardown(() => Promise.all([first.close(), second.close()]));
   const running: number[] = [];
   for (const [i, tool] of TOOLS.entries()) {
-    await t.test(tool.name, { skip: missing(...tool.look) }, async (t2) => {
+    await t.test(tool.name, { skip: missing(...tool.versionCommand) }, async (t2) => {
       await run(t, tool, fronts[i], [api, port]);
       running.push(fronts[i]);
       for (let k = 0; k < 4; k++) t2.match(await whoAmI(fronts[i]), /^127\.0\.0\.9:/);

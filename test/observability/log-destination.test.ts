@@ -4,16 +4,16 @@ import { LogDestination } from '../../src/observability/log-destination.js';
 
 /** A fake descriptor. Each scripted result is a number of bytes to accept or an error code to throw. */
 function descriptor() {
-  const answers: (number | string)[] = [];
+  const results: (number | string)[] = [];
   let text = '';
   return {
-    answers,
+    answers: results,
     text: () => text,
     write(bytes: Uint8Array): number {
-      const answer = answers.shift() ?? bytes.length;
-      if (typeof answer === 'string') throw Object.assign(new Error(answer), { code: answer });
-      text += Buffer.from(bytes.subarray(0, answer)).toString();
-      return answer;
+      const result = results.shift() ?? bytes.length;
+      if (typeof result === 'string') throw Object.assign(new Error(result), { code: result });
+      text += Buffer.from(bytes.subarray(0, result)).toString();
+      return result;
     },
   };
 }

@@ -11,7 +11,7 @@ import { HANDSHAKE_VERSION, newNonce } from '../../src/peer-transport/handshake.
 import { DEFAULT_LIMITS } from '../../src/peer-transport/options.js';
 import { packagePath } from '../../src/runtime/package-path.js';
 import { batchOf } from './peer.js';
-import { hearing } from './world.js';
+import { startRecording } from './world.js';
 
 t.test('grpc-js: package.json pins the installed version exactly', async (t) => {
   const { dependencies } = JSON.parse(readFileSync(packagePath('package.json'), 'utf8'));
@@ -19,7 +19,7 @@ t.test('grpc-js: package.json pins the installed version exactly', async (t) => 
 });
 
 t.test('grpc-js: the listener enlarges the stream and connection windows of a data lane', async (t) => {
-  const node = await hearing(t, 'node-b');
+  const node = await startRecording(t, 'node-b');
   const session = connect(`http://${node.links.address()}`);
   t.teardown(() => session.destroy());
   const stream = session.request({
@@ -36,7 +36,7 @@ t.test('grpc-js: the listener enlarges the stream and connection windows of a da
 });
 
 t.test('grpc-js: a channel uses the socket that DialCredentials can destroy', async (t) => {
-  const node = await hearing(t, 'node-b');
+  const node = await startRecording(t, 'node-b');
   const credentials = new DialCredentials(null);
   const client = new Client(node.links.address(), credentials, { 'grpc.enable_http_proxy': 0 });
   t.teardown(() => client.close());
@@ -50,7 +50,7 @@ t.test('grpc-js: a channel uses the socket that DialCredentials can destroy', as
     credentials.sockets.map((socket) => socket.bytesRead > 0),
     [true],
   );
-  credentials.cut();
+  credentials.destroySockets();
   const [error] = await once(stream, 'error');
   t.equal(error.code, status.UNAVAILABLE);
 });

@@ -5,19 +5,19 @@ import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import t, { type Test } from 'tap';
 import type { Frame } from '../../src/core/frames/index.js';
 import { Dial, PATHS } from '../../src/peer-transport/dial.js';
-import { placeOf } from '../../src/peer-transport/handshake-limiter.js';
+import { addressGroup } from '../../src/peer-transport/handshake-limiter.js';
 import { deriveKeys } from '../../src/peer-transport/key-derivation.js';
 import type { Lanes } from '../../src/peer-transport/link.js';
 import { DEFAULT_LIMITS, type LinkLimits } from '../../src/peer-transport/options.js';
 import { claimPort } from '../ports.js';
 import { Breaker } from '../processes/breaker.js';
 import { until as untilYes } from '../until.js';
-import { hearing, startLinks, type TestNode, until, wake, waking } from './world.js';
+import { startLinks, startRecording, type TestNode, until, wake, waking } from './world.js';
 
-const node = (t: Test, name: string, limits: Partial<LinkLimits> = {}) => hearing(t, name, { limits });
+const node = (t: Test, name: string, limits: Partial<LinkLimits> = {}) => startRecording(t, name, { limits });
 
 /** Opens an authenticated link whose lanes the test can write to directly. */
-async function renegade(t: Test, address: string, limits: Partial<LinkLimits> = {}): Promise<Lanes> {
+async function openRawLink(t: Test, address: string, limits: Partial<LinkLimits> = {}): Promise<Lanes> {
   const bounds = { ...DEFAULT_LIMITS, ...limits };
   const self = { clusterName: 'test', keys: await deriveKeys('test', 'a secret of the tests'), nodeId: 'renegade' };
   return new Promise((resolve, reject) => {
@@ -25,7 +25,7 @@ async function renegade(t: Test, address: string, limits: Partial<LinkLimits> = 
       opened: (_peer, carrier, lanes) => {
         t.teardown(() => {
           carrier.release();
-          carrier.sever();
+          carrier.destroy();
         });
         for (const lane of [lanes.control, lanes.data]) {
           lane.events = { batch: () => {}, sent: () => {}, drained: () => {}, ended: wake };
@@ -53,41 +53,41 @@ t.test('Link: an invalid batch closes only its own link and logs the reason', as
   const b = await node(t, 'node-b');
   const a = await node(t, 'node-a');
   a.links.dial(b.links.address());
-  await until('the proper link is open', () => b.heard.opens.length === 1);
-  const bad = await renegade(t, b.links.address());
-  await until('the bad link is open', () => b.heard.opens.length === 2);
+  await until('the proper link is open', () => b.events.opens.length === 1);
+  const bad = await openRawLink(t, b.links.address());
+  await until('the bad link is open', () => b.events.opens.length === 2);
   bad.data.send([{ kind: 'ping', seq: 1, updates: [] }], never);
-  await until('the bad link has ended', () => b.heard.ends.length === 1);
-  t.match(b.heard.ends, [{ link: b.heard.opens[1], end: 'reset', text: /a ping frame on the data lane/ }]);
+  await until('the bad link has ended', () => b.events.ends.length === 1);
+  t.match(b.events.ends, [{ link: b.events.opens[1], end: 'reset', text: /a ping frame on the data lane/ }]);
   t.match(
     b.log.lines.filter((line) => line.message === 'peer link ended'),
     [{ fields: { peer: 'renegade', remote: /127\.0\.0\.1/, why: /a ping frame on the data lane/ } }],
   );
   t.equal(b.meter.counts.get('drops_total malformed_batch'), 1);
-  b.links.send(b.heard.opens[0], 'data', [publish(3)]);
-  await until('the valid link still delivers', () => a.heard.frames.length === 1);
+  b.links.send(b.events.opens[0], 'data', [publish(3)]);
+  await until('the valid link still delivers', () => a.events.frames.length === 1);
 });
 
 t.test('Link: an oversized batch closes the link without being delivered', async (t) => {
   const b = await node(t, 'node-b', { maxFrameBytes: 10_000 });
-  const bad = await renegade(t, b.links.address());
-  await until('the link is open', () => b.heard.opens.length === 1);
+  const bad = await openRawLink(t, b.links.address());
+  await until('the link is open', () => b.events.opens.length === 1);
   bad.data.send([publish(1_000_000)], never);
-  await until('the link has ended', () => b.heard.ends.length === 1);
-  t.match(b.heard.ends, [{ end: 'reset' }]);
-  t.strictSame(b.heard.frames, []);
+  await until('the link has ended', () => b.events.ends.length === 1);
+  t.match(b.events.ends, [{ end: 'reset' }]);
+  t.strictSame(b.events.frames, []);
 });
 
 t.test('Link: an oversized frame is dropped, counted and logged, and the link stays open', async (t) => {
   const a = await node(t, 'node-a', { maxFrameBytes: 10_000 });
   const b = await node(t, 'node-b');
   const link = a.links.dial(b.links.address());
-  await until('the link is open', () => a.heard.opens.length + b.heard.opens.length === 2);
+  await until('the link is open', () => a.events.opens.length + b.events.opens.length === 2);
   t.ok(a.links.send(link, 'data', [publish(20_000), publish(5)]));
-  await until('the small frame has arrived', () => b.heard.frames.length === 1);
+  await until('the small frame has arrived', () => b.events.frames.length === 1);
   t.equal(a.meter.counts.get('drops_total frame_too_large'), 1);
   t.match(a.log.lines.at(-1), { level: 'error', fields: { peer: 'node-b', kind: 'publish' } });
-  t.strictSame(b.heard.ends, []);
+  t.strictSame(b.events.ends, []);
 });
 
 t.test('HandshakeLimiter: closes and logs a connection that sends nothing before the timeout', async (t) => {
@@ -124,7 +124,7 @@ t.test('HandshakeLimiter: closes a connection that sends too much before authent
 });
 
 /** Opens idle connections from a loopback address. `gone` counts the ones that have closed. */
-async function crowd(t: Test, to: string, from: string, size: number) {
+async function openIdleConnections(t: Test, to: string, from: string, size: number) {
   const [host, port] = to.split(':');
   const self = { gone: 0 };
   const sockets = Array.from({ length: size }, () => {
@@ -143,15 +143,15 @@ async function crowd(t: Test, to: string, from: string, size: number) {
 
 t.test('HandshakeLimiter: idle connections are capped and do not lock out a peer', async (t) => {
   const b = await node(t, 'node-b', { maxOpening: 3 });
-  const silent = await crowd(t, b.links.address(), '127.0.0.1', 20);
+  const silent = await openIdleConnections(t, b.links.address(), '127.0.0.1', 20);
   await until('all but three are closed', () => silent.gone === 17);
   t.equal(b.meter.counts.get('drops_total peer_openings'), 17);
-  const told = b.log.lines.filter(({ level }) => level === 'warn');
+  const reported = b.log.lines.filter(({ level }) => level === 'warn');
   const why = /^too many pending handshakes \(limit 3\); 3 others are from the same address/;
-  t.match(told[0], { message: 'peer refused', fields: { why } });
+  t.match(reported[0], { message: 'peer refused', fields: { why } });
   const a = await node(t, 'node-a');
   a.links.dial(b.links.address());
-  await until('the peer has replaced the oldest connections', () => a.heard.opens.length === 1);
+  await until('the peer has replaced the oldest connections', () => a.events.opens.length === 1);
 });
 
 t.test('HandshakeLimiter: leaks no timers for connections that are reset before they are accepted', async (t) => {
@@ -172,21 +172,21 @@ t.test('HandshakeLimiter: leaks no timers for connections that are reset before 
 
 t.test('HandshakeLimiter: a flood from one address does not evict other addresses', async (t) => {
   const b = await node(t, 'node-b', { maxOpening: 10, openMs: 60_000 });
-  const patient = await crowd(t, b.links.address(), '127.0.0.2', 2);
-  const many = await crowd(t, b.links.address(), '127.0.0.3', 30);
-  const others = await crowd(t, b.links.address(), '127.0.0.4', 2);
+  const patient = await openIdleConnections(t, b.links.address(), '127.0.0.2', 2);
+  const many = await openIdleConnections(t, b.links.address(), '127.0.0.3', 30);
+  const others = await openIdleConnections(t, b.links.address(), '127.0.0.4', 2);
   await until('the flood is limited to the remaining slots', () => many.gone === 24);
   t.strictSame([patient.gone, others.gone], [0, 0]);
 });
 
 t.test('HandshakeLimiter: groups IPv6 addresses by their /64 prefix', async (t) => {
-  t.equal(placeOf('10.1.2.3'), '10.1.2.3');
-  t.equal(placeOf('::ffff:10.1.2.3'), '10.1.2.3');
-  t.equal(placeOf('fd00:1:2:3:4:5:6:7'), 'fd00:1:2:3');
-  t.equal(placeOf('fd00:1:2:3::7'), 'fd00:1:2:3');
-  t.equal(placeOf('fe80::1%eth0'), 'fe80:0:0:0');
-  t.equal(placeOf('::1'), '0:0:0:0');
-  t.not(placeOf('fd00:1:2:4::7'), placeOf('fd00:1:2:3::7'));
+  t.equal(addressGroup('10.1.2.3'), '10.1.2.3');
+  t.equal(addressGroup('::ffff:10.1.2.3'), '10.1.2.3');
+  t.equal(addressGroup('fd00:1:2:3:4:5:6:7'), 'fd00:1:2:3');
+  t.equal(addressGroup('fd00:1:2:3::7'), 'fd00:1:2:3');
+  t.equal(addressGroup('fe80::1%eth0'), 'fe80:0:0:0');
+  t.equal(addressGroup('::1'), '0:0:0:0');
+  t.not(addressGroup('fd00:1:2:4::7'), addressGroup('fd00:1:2:3::7'));
 });
 
 t.test('Dial: fails as unreachable if the listener accepts but never responds', async (t) => {
@@ -199,101 +199,101 @@ t.test('Dial: fails as unreachable if the listener accepts but never responds', 
   await new Promise<void>((resolve) => mute.listen(0, '127.0.0.1', resolve));
   const a = await node(t, 'node-a', { openMs: 50 });
   a.links.dial(`127.0.0.1:${(mute.address() as AddressInfo).port}`);
-  await until('the dial has ended', () => a.heard.ends.length === 1);
-  t.match(a.heard.ends, [{ end: 'unreachable', text: 'no response within 50 ms' }]);
+  await until('the dial has ended', () => a.events.ends.length === 1);
+  t.match(a.events.ends, [{ end: 'unreachable', text: 'no response within 50 ms' }]);
 });
 
 const portOf = (links: TestNode['links']) => Number(links.address().split(':')[1]);
 
 /** Starts a proxy to the node that can block traffic. Its connections are named 1, 2 and so on. */
-async function wayTo(t: Test, { links }: TestNode): Promise<Breaker & { seen(): number }> {
+async function proxyTo(t: Test, { links }: TestNode): Promise<Breaker & { seen(): number }> {
   let seen = 0;
-  const way = new Breaker(await claimPort(), portOf(links), () => `${++seen}`);
-  await way.open();
-  t.teardown(() => way.close());
-  return Object.assign(way, { seen: () => seen });
+  const proxy = new Breaker(await claimPort(), portOf(links), () => `${++seen}`);
+  await proxy.open();
+  t.teardown(() => proxy.close());
+  return Object.assign(proxy, { seen: () => seen });
 }
 
 t.test('Dial: leaves no connection open when it is canceled at any stage', async (t) => {
-  const way = await wayTo(t, await node(t, 'node-b'));
+  const proxy = await proxyTo(t, await node(t, 'node-b'));
   const a = await node(t, 'node-a');
   for (let turns = 0; turns < 12; turns++) {
-    const link = a.links.dial(way.address);
+    const link = a.links.dial(proxy.address);
     for (let turn = 0; turn < turns; turn++) await new Promise((resolve) => setImmediate(resolve));
     a.links.close(link, 'canceled');
   }
-  const kept = a.links.dial(way.address);
-  await until('the last link is open', () => a.heard.opens.includes(kept));
-  await untilYes(() => way.size === 2, 'all others are gone');
-  t.ok(way.seen() > 2, 'some canceled dials had connected');
+  const kept = a.links.dial(proxy.address);
+  await until('the last link is open', () => a.events.opens.includes(kept));
+  await untilYes(() => proxy.size === 2, 'all others are gone');
+  t.ok(proxy.seen() > 2, 'some canceled dials had connected');
 });
 
 t.test('Dial: rejects addresses that are not host:port', async (t) => {
   const a = await node(t, 'node-a');
   const addresses = ['unix:/var/run/some.sock', 'nonsense', '', 'a b:1', 'xds:///x:1', '127.0.0.1'];
   for (const address of addresses) a.links.dial(address);
-  await until('all have ended', () => a.heard.ends.length === addresses.length);
-  for (const end of a.heard.ends) t.match(end, { end: 'unreachable', text: /invalid address; expected host:port/ });
+  await until('all have ended', () => a.events.ends.length === addresses.length);
+  for (const end of a.events.ends) t.match(end, { end: 'unreachable', text: /invalid address; expected host:port/ });
 });
 
 t.test('Link: keepalive detects a stalled peer and closes the connections', async (t) => {
   const b = await node(t, 'node-b');
-  const way = await wayTo(t, b);
+  const proxy = await proxyTo(t, b);
   const a = await node(t, 'node-a', { keepaliveMs: 500 });
-  a.links.dial(way.address);
-  await until('the link is open', () => a.heard.opens.length + b.heard.opens.length === 2);
-  for (const direction of ['in', 'out'] as const) way.block(direction);
-  await until('the stall is detected', () => a.heard.ends.length === 1);
-  t.match(a.heard.ends, [{ end: 'reset' }]);
-  way.heal();
-  await untilYes(() => way.size === 0, 'nothing is left open');
+  a.links.dial(proxy.address);
+  await until('the link is open', () => a.events.opens.length + b.events.opens.length === 2);
+  for (const direction of ['in', 'out'] as const) proxy.block(direction);
+  await until('the stall is detected', () => a.events.ends.length === 1);
+  t.match(a.events.ends, [{ end: 'reset' }]);
+  proxy.heal();
+  await untilYes(() => proxy.size === 0, 'nothing is left open');
 });
 
 t.test('Link: suggests an MTU problem if only the data lane stalls', async (t) => {
   const b = await node(t, 'node-b');
-  const way = await wayTo(t, b);
+  const proxy = await proxyTo(t, b);
   const a = await node(t, 'node-a', { keepaliveMs: 500 });
-  const link = a.links.dial(way.address);
-  await until('the link is open', () => a.heard.opens.length + b.heard.opens.length === 2);
+  const link = a.links.dial(proxy.address);
+  await until('the link is open', () => a.events.opens.length + b.events.opens.length === 2);
   // The data lane uses the second connection.
-  for (const direction of ['in', 'out'] as const) way.block(direction, '2');
+  for (const direction of ['in', 'out'] as const) proxy.block(direction, '2');
   a.links.send(link, 'data', [publish(2000)]);
   await until('the stall is detected', () => {
-    b.links.send(b.heard.opens[0], 'control', [{ kind: 'pingNack', seq: 1 }]);
-    return a.heard.ends.length === 1;
+    b.links.send(b.events.opens[0], 'control', [{ kind: 'pingNack', seq: 1 }]);
+    return a.events.ends.length === 1;
   });
-  t.match(a.heard.ends, [{ end: 'reset', text: /^the control lane works, .* \(MTU\)$/ }]);
+  t.match(a.events.ends, [{ end: 'reset', text: /^the control lane works, .* \(MTU\)$/ }]);
 });
 
 t.test('Link: does not deadlock when both nodes send more than the network can buffer', async (t) => {
   // A very large window emulates a slow network: neither side can finish writing until the other reads.
   const [a, b] = [await node(t, 'node-a', { windowBytes: 1 << 26 }), await node(t, 'node-b', { windowBytes: 1 << 26 })];
   const link = a.links.dial(b.links.address());
-  await until('the link is open', () => a.heard.opens.length + b.heard.opens.length === 2);
+  await until('the link is open', () => a.events.opens.length + b.events.opens.length === 2);
   const much = Array.from({ length: 50 }, () => publish(1_000_000));
   a.links.send(link, 'data', much);
-  b.links.send(b.heard.opens[0], 'data', much);
-  const all = ({ heard }: typeof a) => heard.frames.length === much.length || heard.ends.length > 0;
+  b.links.send(b.events.opens[0], 'data', much);
+  const all = ({ events: heard }: typeof a) => heard.frames.length === much.length || heard.ends.length > 0;
   await until('all frames have arrived', () => all(a) && all(b));
-  t.strictSame([a.heard.ends, b.heard.ends], [[], []]);
+  t.strictSame([a.events.ends, b.events.ends], [[], []]);
 });
 
 t.test('Link: either side can close within the timeout if the peer has stopped reading', async (t) => {
   for (const closer of ['dialer', 'listener']) {
     const b = await node(t, 'node-b', { closeMs: 30 });
-    const way = await wayTo(t, b);
+    const proxy = await proxyTo(t, b);
     const a = await node(t, 'node-a', { closeMs: 30 });
-    const link = a.links.dial(way.address);
-    await until('the link is open', () => a.heard.opens.length + b.heard.opens.length === 2);
-    for (const direction of ['in', 'out'] as const) way.block(direction);
-    const [links, id] = closer === 'dialer' ? [a.links, link] : [b.links, b.heard.opens[0]];
+    const link = a.links.dial(proxy.address);
+    await until('the link is open', () => a.events.opens.length + b.events.opens.length === 2);
+    for (const direction of ['in', 'out'] as const) proxy.block(direction);
+    const [links, id] = closer === 'dialer' ? [a.links, link] : [b.links, b.events.opens[0]];
     while (links.send(id, 'data', [publish(100_000)])) {}
     t.ok(links.queuedBytes(id, 'data') >= DEFAULT_LIMITS.highWaterBytes, 'queuedBytes reports the backlog');
     t.equal(links.queuedBytes(id, 'control'), 0);
     links.close(id, 'stalled');
     await until('the queue is discarded', () => links.queuedBytes(id, 'data') === 0);
-    way.heal();
-    await untilYes(() => way.size < 2, 'its connections are gone');
+    proxy.heal();
+    await untilYes(() => proxy.size < 2, 'its connections are gone');
   }
 });
 
@@ -311,19 +311,19 @@ t.test('GrpcTransport: replays events that occurred before attach()', async (t) 
   t.teardown(() => b.links.closeAll());
   const a = await node(t, 'node-a');
   const link = a.links.dial(b.links.address());
-  await until('the dialer is open', () => a.heard.opens.length === 1);
+  await until('the dialer is open', () => a.events.opens.length === 1);
   a.links.send(link, 'control', [{ kind: 'pingNack', seq: 1 }]);
-  const told: string[] = [];
+  const reported: string[] = [];
   b.links.attach(
     waking({
-      opened: () => told.push('opened'),
-      received: () => told.push('received'),
+      opened: () => reported.push('opened'),
+      received: () => reported.push('received'),
       drained: () => {},
       closed: () => {},
     }),
   );
-  await until('both events are reported', () => told.length === 2);
-  t.strictSame(told, ['opened', 'received']);
+  await until('both events are reported', () => reported.length === 2);
+  t.strictSame(reported, ['opened', 'received']);
 });
 
 t.test('GrpcTransport: opens links over IPv6', async (t) => {
@@ -338,5 +338,5 @@ t.test('GrpcTransport: opens links over IPv6', async (t) => {
   t.match(b.links.address(), /^\[::1\]:\d+$/);
   const a = await node(t, 'node-a');
   a.links.dial(b.links.address());
-  await until('the link is open', () => a.heard.opens.length === 1);
+  await until('the link is open', () => a.events.opens.length === 1);
 });

@@ -8,7 +8,7 @@ import type { Lane, OutputThrottle } from '../../src/core/ports.js';
 import { startLinks, until, wake, waking } from './world.js';
 
 /** A throttle that admits `room` messages and is then full. */
-class Sluice implements OutputThrottle {
+class FakeThrottle implements OutputThrottle {
   room = 0;
   readonly waiting: (() => void)[] = [];
   get isFull(): boolean {
@@ -38,17 +38,17 @@ const message = (seq: number): Frame => ({
 
 for (const ends of ['the sender closes gracefully', 'the sender dies'] as const) {
   t.test(`Link: delivers throttled frames in order when ${ends}`, async (t) => {
-    const outflow = new Sluice();
+    const outflow = new FakeThrottle();
     const a = await startLinks('node-a');
     const b = await startLinks('node-b', { outflow });
     t.teardown(() => Promise.all([a.links.closeAll(), b.links.closeAll()]));
-    const heard: Record<Lane, Frame[]> = { control: [], data: [] };
+    const received: Record<Lane, Frame[]> = { control: [], data: [] };
     let [isOpen, opened, closed] = [false, false, false];
     a.links.attach(waking({ opened: () => (isOpen = true), received() {}, drained() {}, closed() {} }));
     const listen = {
       opened: () => (opened = true),
       received(_: number, lane: Lane, frames: readonly Frame[]) {
-        heard[lane].push(...frames);
+        received[lane].push(...frames);
         if (lane === 'data') outflow.room -= frames.length;
       },
       drained() {},
@@ -60,11 +60,11 @@ for (const ends of ['the sender closes gracefully', 'the sender dies'] as const)
     for (let seq = 1; seq <= MESSAGES; seq++) a.links.send(link, 'data', [message(seq)]);
     await until('the receiver is throttled', () => outflow.waiting.length === 1);
     a.links.send(link, 'control', [{ kind: 'pingNack', seq: 1 }]);
-    await until('a probe passes', () => heard.control.length === 1);
-    t.equal(heard.data.length, 0);
+    await until('a probe passes', () => received.control.length === 1);
+    t.equal(received.data.length, 0);
     outflow.open(20);
     await until('it is full again', () => outflow.waiting.length === 1);
-    t.ok(heard.data.length >= 20 && heard.data.length < MESSAGES / 2, 'delivery stops when the throttle is full');
+    t.ok(received.data.length >= 20 && received.data.length < MESSAGES / 2, 'delivery stops when the throttle is full');
     if (ends === 'the sender dies') {
       a.links.cut();
       await until('the end is noticed', () => closed);
@@ -74,11 +74,11 @@ for (const ends of ['the sender closes gracefully', 'the sender dies'] as const)
         await until('there is more, or an end', () => outflow.waiting.length > 0 || closed);
         outflow.open(20);
       }
-      t.equal(heard.data.length, MESSAGES, 'all');
+      t.equal(received.data.length, MESSAGES, 'all');
     }
     t.strictSame(
-      heard.data.map((frame) => (frame as Frame & { kind: 'publish' }).seq),
-      Array.from({ length: heard.data.length }, (_, i) => i + 1),
+      received.data.map((frame) => (frame as Frame & { kind: 'publish' }).seq),
+      Array.from({ length: received.data.length }, (_, i) => i + 1),
     );
   });
 }

@@ -11,31 +11,31 @@ export function batchOf(...frames: WireFrame[]): Buffer {
   return writer.take() ?? Buffer.alloc(0);
 }
 
-export interface Stranger {
-  readonly heard: Buffer[];
+export interface RawPeer {
+  readonly received: Buffer[];
   /** The stream's final status, or null while it is open. */
   end: ServiceError | 'ok' | null;
-  say(bytes: Buffer): void;
-  leave(): void;
+  send(bytes: Buffer): void;
+  close(): void;
 }
 
 const same = (bytes: Buffer) => bytes;
 
 /** Opens a lane's stream without performing the handshake. */
-export function stranger(address: string, lane: keyof typeof PATHS = 'control'): Stranger {
+export function rawPeer(address: string, lane: keyof typeof PATHS = 'control'): RawPeer {
   const client = new Client(address, credentials.createInsecure(), { 'grpc.use_local_subchannel_pool': 1 });
   const stream = client.makeBidiStreamRequest(PATHS[lane], same, same);
-  const self: Stranger = {
-    heard: [],
+  const self: RawPeer = {
+    received: [],
     end: null,
-    say: (bytes) => stream.write(bytes),
-    leave() {
+    send: (bytes) => stream.write(bytes),
+    close() {
       stream.cancel();
       client.close();
     },
   };
   stream.on('data', (bytes: Buffer) => {
-    self.heard.push(bytes);
+    self.received.push(bytes);
     wake();
   });
   stream.on('error', (error: ServiceError) => {

@@ -6,7 +6,7 @@ import { connect } from 'node:net';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import t, { type Test } from 'tap';
-import { hearing, startLinks, until } from './world.js';
+import { startLinks, startRecording, until } from './world.js';
 
 const FOLDER = fileURLToPath(new URL('./tls', import.meta.url));
 const file = (name: string) => join(FOLDER, name);
@@ -16,14 +16,14 @@ const tlsOf = (name: string, ca = 'ca') => ({
   ca: file(`${ca}.crt`),
 });
 
-const node = (t: Test, name: string, tls = tlsOf(name)) => hearing(t, name, { tls, secret: '' });
+const node = (t: Test, name: string, tls = tlsOf(name)) => startRecording(t, name, { tls, secret: '' });
 
 t.test('Peer TLS: two nodes with certificates from the cluster CA open a link', async (t) => {
   const a = await node(t, 'node-a');
   const b = await node(t, 'node-b');
   a.links.dial(b.links.address());
-  await until('the link is open', () => a.heard.opens.length + b.heard.opens.length === 2);
-  t.strictSame(a.heard.ends, []);
+  await until('the link is open', () => a.events.opens.length + b.events.opens.length === 2);
+  t.strictSame(a.events.ends, []);
 });
 
 t.test('Peer TLS: a dialer with a certificate from another CA is rejected, and both sides log it', async (t) => {
@@ -32,8 +32,8 @@ t.test('Peer TLS: a dialer with a certificate from another CA is rejected, and b
   const [host, port] = b.links.address().split(':');
   await once(connect(Number(port), host).end().resume(), 'close');
   a.links.dial(b.links.address());
-  await until('the dial has ended', () => a.heard.ends.length === 1);
-  t.match(a.heard.ends, [{ end: 'denied', text: /^this node has an untrusted certificate/ }]);
+  await until('the dial has ended', () => a.events.ends.length === 1);
+  t.match(a.events.ends, [{ end: 'denied', text: /^this node has an untrusted certificate/ }]);
   t.match(b.log.lines, [
     { level: 'warn', message: 'peer refused', fields: { remote: /127/, why: /untrusted certificate: \w/ } },
   ]);
@@ -45,8 +45,8 @@ t.test('Peer TLS: a listener with a certificate from another CA is rejected', as
   const a = await node(t, 'node-a');
   const b = await node(t, 'stranger', tlsOf('stranger', 'ca'));
   a.links.dial(b.links.address());
-  await until('the dial has ended', () => a.heard.ends.length === 1);
-  t.match(a.heard.ends, [{ end: 'denied', text: /^TLS: / }]);
+  await until('the dial has ended', () => a.events.ends.length === 1);
+  t.match(a.events.ends, [{ end: 'denied', text: /^TLS: / }]);
   t.match(a.log.lines, [{ level: 'warn', message: 'peer link denied', fields: { address: b.links.address() } }]);
 });
 
@@ -55,14 +55,14 @@ t.test('Peer TLS: nodes with and without TLS cannot connect in either direction'
   const plain = await node(t, 'plain', none);
   const secure = await node(t, 'node-b');
   plain.links.dial(secure.links.address());
-  await until('the plain dial has ended', () => plain.heard.ends.length === 1);
-  t.equal(plain.heard.ends[0].end, 'unreachable');
+  await until('the plain dial has ended', () => plain.events.ends.length === 1);
+  t.equal(plain.events.ends[0].end, 'unreachable');
   t.match(secure.log.lines, [
     { level: 'warn', message: 'peer refused', fields: { remote: /127/, why: 'TLS: SSL wrong version number' } },
   ]);
   secure.links.dial(plain.links.address());
-  await until('the secure dial has ended', () => secure.heard.ends.length === 1);
-  t.equal(secure.heard.opens.length + plain.heard.opens.length, 0);
+  await until('the secure dial has ended', () => secure.events.ends.length === 1);
+  t.equal(secure.events.opens.length + plain.events.opens.length, 0);
 });
 
 t.test('Peer TLS: reloads changed certificates and keeps the current ones if the new files are invalid', async (t) => {
@@ -77,7 +77,7 @@ t.test('Peer TLS: reloads changed certificates and keeps the current ones if the
   const b = await node(t, 'node-b', mine);
   const a = await node(t, 'node-a');
   a.links.dial(b.links.address());
-  await until('the first link is open', () => a.heard.opens.length + b.heard.opens.length === 2);
+  await until('the first link is open', () => a.events.opens.length + b.events.opens.length === 2);
 
   put('node-b.crt', 'node-a.key', 'ca.crt');
   b.links.reloadCertificates();
@@ -87,20 +87,20 @@ t.test('Peer TLS: reloads changed certificates and keeps the current ones if the
     fields: { error: /cluster\.tls/ },
   });
   a.links.dial(b.links.address());
-  await until('the old certificate is still good', () => a.heard.opens.length + b.heard.opens.length === 4);
+  await until('the old certificate is still good', () => a.events.opens.length + b.events.opens.length === 4);
 
   put('stranger.crt', 'stranger.key', 'other-ca.crt');
   b.links.reloadCertificates();
   t.match(b.log.lines.at(-1), { level: 'info', message: 'peer certificates reloaded' });
   a.links.dial(b.links.address());
-  await until('the certificate from another CA is rejected', () => a.heard.ends.length === 1);
-  t.match(a.heard.ends, [{ end: 'denied' }]);
+  await until('the certificate from another CA is rejected', () => a.events.ends.length === 1);
+  t.match(a.events.ends, [{ end: 'denied' }]);
   const c = await node(t, 'stranger', tlsOf('stranger', 'other-ca'));
   c.links.dial(b.links.address());
-  await until('a node of the new CA is accepted', () => c.heard.opens.length === 1);
-  t.strictSame(b.heard.ends, [], 'open links stay open');
+  await until('a node of the new CA is accepted', () => c.events.opens.length === 1);
+  t.strictSame(b.events.ends, [], 'open links stay open');
   b.links.dial(c.links.address());
-  await until('the node dials with its new certificate', () => c.heard.opens.length === 2);
+  await until('the node dials with its new certificate', () => c.events.opens.length === 2);
 });
 
 t.test('Peer TLS: unreadable or mismatched files fail startup with the name of the setting', async (t) => {

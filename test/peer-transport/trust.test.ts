@@ -7,16 +7,16 @@ import {
   type ProofStep,
   prove,
   provenKey,
-  proves,
   validateGreeting,
+  verifyProof,
 } from '../../src/peer-transport/handshake.js';
 import { deriveKeys } from '../../src/peer-transport/key-derivation.js';
 import type { LinksOptions } from '../../src/peer-transport/options.js';
 import { readBatch } from '../../src/wire/batch.js';
 import { ChannelInterner } from '../../src/wire/string-interner.js';
 import fc from '../property.js';
-import { batchOf, stranger } from './peer.js';
-import { hear, startLinks, type TestNode, until } from './world.js';
+import { batchOf, rawPeer } from './peer.js';
+import { recordEvents, startLinks, type TestNode, until } from './world.js';
 
 const warnings = (node: TestNode) => node.log.lines.filter((line) => line.level === 'warn');
 
@@ -30,21 +30,25 @@ async function refusal(
   const a = await startLinks('node-a', dialer);
   const b = await startLinks('node-b', listener);
   t.teardown(() => Promise.all([a.links.closeAll(), b.links.closeAll()]));
-  const heardA = hear(a);
-  const heardB = hear(b);
+  const eventsA = recordEvents(a);
+  const eventsB = recordEvents(b);
   a.links.dial(b.links.address());
-  await until('the dial has ended', () => heardA.ends.length === 1 && warnings(b).length === 1);
-  t.match(heardA.ends, [{ end: 'denied', text: why }]);
+  await until('the dial has ended', () => eventsA.ends.length === 1 && warnings(b).length === 1);
+  t.match(eventsA.ends, [{ end: 'denied', text: why }]);
   t.match(warnings(a), [{ message: 'peer link denied', fields: { address: b.links.address(), why } }]);
   t.match(warnings(b), [
     { message: 'peer refused', fields: { remote: /^127\.0\.0\.1:\d+$/, peer: 'node-a', why: logged } },
   ]);
-  t.notMatch(JSON.stringify([heardA.ends, a.log.lines]), /node-b|blue/, 'the dialer learns nothing about the listener');
-  t.equal(heardA.opens.length + heardB.opens.length, 0);
+  t.notMatch(
+    JSON.stringify([eventsA.ends, a.log.lines]),
+    /node-b|blue/,
+    'the dialer learns nothing about the listener',
+  );
+  t.equal(eventsA.opens.length + eventsB.opens.length, 0);
   t.equal(b.meter.counts.get('drops_total peer_denied'), 1);
-  const said = JSON.stringify([a.log.lines, b.log.lines, heardA.ends]);
+  const transcript = JSON.stringify([a.log.lines, b.log.lines, eventsA.ends]);
   for (const secret of [dialer.secret, listener.secret])
-    if (secret) t.notOk(said.includes(secret), 'the secret is not logged');
+    if (secret) t.notOk(transcript.includes(secret), 'the secret is not logged');
 }
 
 t.test('Handshake: rejects a node with a different cluster name, and both sides log the reason', (t) =>
@@ -103,7 +107,7 @@ t.test('Handshake: the dialer rejects a listener that accepts it but does not kn
   t.teardown(() => server.forceShutdown());
   const a = await startLinks('node-a');
   t.teardown(() => a.links.closeAll());
-  const heard = hear(a);
+  const heard = recordEvents(a);
   a.links.dial(`127.0.0.1:${port}`);
   await until('the dial has ended', () => heard.ends.length === 1);
   t.match(heard.ends, [{ end: 'denied', text: 'the peer does not know the cluster secret' }]);
@@ -111,7 +115,7 @@ t.test('Handshake: the dialer rejects a listener that accepts it but does not kn
 });
 
 t.test('Handshake: a proof is valid only for its own step, key and transcript', async (t) => {
-  const said = {
+  const transcript = {
     cluster: 'c',
     dialer: 'a',
     listener: 'b',
@@ -122,15 +126,16 @@ t.test('Handshake: a proof is valid only for its own step, key and transcript', 
   const key = Buffer.from('key');
   const steps: ProofStep[] = ['dialer control', 'listener control', 'dialer data', 'listener data'];
   for (const step of steps) {
-    const proof = prove(key, step, said);
-    for (const other of steps) t.equal(proves(proof, key, other, said), other === step, `${step} as ${other}`);
-    t.notOk(proves(proof, Buffer.from('Key'), step, said));
-    for (const [part, value] of Object.entries({ ...said, cluster: 'd', dialer: 'b', listener: 'a', link: 2 })) {
+    const proof = prove(key, step, transcript);
+    for (const other of steps)
+      t.equal(verifyProof(proof, key, other, transcript), other === step, `${step} as ${other}`);
+    t.notOk(verifyProof(proof, Buffer.from('Key'), step, transcript));
+    for (const [part, value] of Object.entries({ ...transcript, cluster: 'd', dialer: 'b', listener: 'a', link: 2 })) {
       const changed = value instanceof Uint8Array ? newNonce() : value;
-      t.notOk(proves(proof, key, step, { ...said, [part]: changed }), `another ${part}`);
+      t.notOk(verifyProof(proof, key, step, { ...transcript, [part]: changed }), `another ${part}`);
     }
-    t.notOk(proves(proof.subarray(1), key, step, said));
-    t.notOk(proves(Buffer.alloc(0), key, step, said));
+    t.notOk(verifyProof(proof.subarray(1), key, step, transcript));
+    t.notOk(verifyProof(Buffer.alloc(0), key, step, transcript));
   }
 });
 
@@ -141,7 +146,7 @@ t.test('Handshake: a proof is invalid if the boundary between two names moves', 
       const one = { cluster: a, dialer: `${b}${c}`, listener: '', ...nonces };
       const two = { cluster: a, dialer: b, listener: c, ...nonces };
       const key = Buffer.from('s');
-      if (c !== '') t.notOk(proves(prove(key, 'dialer data', one), key, 'dialer data', two));
+      if (c !== '') t.notOk(verifyProof(prove(key, 'dialer data', one), key, 'dialer data', two));
     }),
     { numRuns: 30 },
   );
@@ -150,10 +155,10 @@ t.test('Handshake: a proof is invalid if the boundary between two names moves', 
 t.test('Handshake: rejects a greeting with a wrong version, node ID or nonce', async (t) => {
   const good = { version: 2, cluster: 'c', nodeId: 'n', nonce: newNonce() };
   t.equal(validateGreeting(good, 'c'), null);
-  t.match(validateGreeting({ ...good, version: 9 }, 'c')?.told, /uses version 9 .* expected 2/);
-  t.match(validateGreeting({ ...good, nodeId: '' }, 'c')?.told, /node id/);
-  t.match(validateGreeting({ ...good, nodeId: 'n'.repeat(300) }, 'c')?.told, /node id/);
-  t.match(validateGreeting({ ...good, nonce: Buffer.alloc(3) }, 'c')?.told, /nonce of 3 bytes/);
+  t.match(validateGreeting({ ...good, version: 9 }, 'c')?.sent, /uses version 9 .* expected 2/);
+  t.match(validateGreeting({ ...good, nodeId: '' }, 'c')?.sent, /node id/);
+  t.match(validateGreeting({ ...good, nodeId: 'n'.repeat(300) }, 'c')?.sent, /node id/);
+  t.match(validateGreeting({ ...good, nonce: Buffer.alloc(3) }, 'c')?.sent, /nonce of 3 bytes/);
   t.ok(
     validateGreeting({ ...good, cluster: 'x'.repeat(5000) }, 'c')!.logged.length < 200,
     'long names are truncated in the log',
@@ -161,17 +166,24 @@ t.test('Handshake: rejects a greeting with a wrong version, node ID or nonce', a
 });
 
 t.test('Handshake: provenKey returns the matching key and accepts at most two proofs', async (t) => {
-  const said = { cluster: 'c', dialer: 'a', listener: '', dialerNonce: newNonce(), listenerNonce: newNonce(), link: 1 };
+  const transcript = {
+    cluster: 'c',
+    dialer: 'a',
+    listener: '',
+    dialerNonce: newNonce(),
+    listenerNonce: newNonce(),
+    link: 1,
+  };
   const [one, two, three] = ['one', 'two', 'three'].map((text) => Buffer.from(text));
-  const proofs = (...keys: Buffer[]) => keys.map((key) => prove(key, 'dialer control', said));
-  t.equal(provenKey(proofs(two), [one, two], 'dialer control', said), two);
+  const proofs = (...keys: Buffer[]) => keys.map((key) => prove(key, 'dialer control', transcript));
+  t.equal(provenKey(proofs(two), [one, two], 'dialer control', transcript), two);
   t.equal(
-    provenKey(proofs(two, one), [one, two], 'dialer control', said),
+    provenKey(proofs(two, one), [one, two], 'dialer control', transcript),
     one,
     'the current key is preferred if both match',
   );
-  t.equal(provenKey(proofs(three), [one, two], 'dialer control', said), null);
-  t.equal(provenKey(proofs(three, three, one), [one, two], 'dialer control', said), null);
+  t.equal(provenKey(proofs(three), [one, two], 'dialer control', transcript), null);
+  t.equal(provenKey(proofs(three, three, one), [one, two], 'dialer control', transcript), null);
 });
 
 t.test('Secret rotation: nodes at adjacent stages can connect', async (t) => {
@@ -181,11 +193,11 @@ t.test('Secret rotation: nodes at adjacent stages can connect', async (t) => {
     for (const [j, [other, otherPrevious = '']] of stages.entries()) {
       const a = await startLinks('node-a', { secret, previousSecret });
       const b = await startLinks('node-b', { secret: other, previousSecret: otherPrevious });
-      const [heardA, heardB] = [hear(a), hear(b)];
+      const [eventsA, eventsB] = [recordEvents(a), recordEvents(b)];
       a.links.dial(b.links.address());
-      await until('the dial has succeeded or failed', () => heardA.ends.length + heardA.opens.length === 1);
-      t.equal(heardA.opens.length, Math.abs(i - j) < 2 ? 1 : 0, `stage ${i} dials stage ${j}`);
-      if (heardA.opens.length === 1) await until('both sides have it', () => heardB.opens.length === 1);
+      await until('the dial has succeeded or failed', () => eventsA.ends.length + eventsA.opens.length === 1);
+      t.equal(eventsA.opens.length, Math.abs(i - j) < 2 ? 1 : 0, `stage ${i} dials stage ${j}`);
+      if (eventsA.opens.length === 1) await until('both sides have it', () => eventsB.opens.length === 1);
       await Promise.all([a.links.closeAll(), b.links.closeAll()]);
     }
   }
@@ -195,19 +207,19 @@ t.test('Secret rotation: a changed secret applies to new links only', async (t) 
   const a = await startLinks('node-a', { secret: 'the secret of tomorrow' });
   const b = await startLinks('node-b', { secret: 'the secret of yesterday' });
   t.teardown(() => Promise.all([a.links.closeAll(), b.links.closeAll()]));
-  const [heardA, heardB] = [hear(a), hear(b)];
+  const [eventsA, eventsB] = [recordEvents(a), recordEvents(b)];
   a.links.dial(b.links.address());
-  await until('the first dial is denied', () => heardA.ends.length === 1);
+  await until('the first dial is denied', () => eventsA.ends.length === 1);
   await b.links.changeSecret('the secret of tomorrow', 'the secret of yesterday');
   a.links.dial(b.links.address());
-  await until('the link is open', () => heardA.opens.length + heardB.opens.length === 2);
+  await until('the link is open', () => eventsA.opens.length + eventsB.opens.length === 2);
   // The second change removes the previous secret while the keys of the first are still being derived.
   await Promise.all(
     ['the secret of tomorrow', ''].map((earlier) => b.links.changeSecret('another secret altogether', earlier)),
   );
   a.links.dial(b.links.address());
-  await until('the third dial is denied', () => heardA.ends.length === 2);
-  t.match(heardA.ends, [{ end: 'denied' }, { end: 'denied' }]);
+  await until('the third dial is denied', () => eventsA.ends.length === 2);
+  t.match(eventsA.ends, [{ end: 'denied' }, { end: 'denied' }]);
 });
 
 t.test('GrpcTransport: warns about a short secret without logging it', async (t) => {
@@ -227,12 +239,12 @@ t.test('Handshake: rejects invalid frame sequences without affecting other links
   const a = await startLinks('node-a');
   const b = await startLinks('node-b');
   t.teardown(() => Promise.all([a.links.closeAll(), b.links.closeAll()]));
-  const heardA = hear(a);
-  const heardB = hear(b);
+  const eventsA = recordEvents(a);
+  const eventsB = recordEvents(b);
   a.links.dial(b.links.address());
-  await until('the proper link is open', () => heardA.opens.length + heardB.opens.length === 2);
+  await until('the proper link is open', () => eventsA.opens.length + eventsB.opens.length === 2);
   const greeting = { kind: 'greeting', version: 2, cluster: 'test', nodeId: 'x', nonce: newNonce() } as const;
-  const words: [string, Buffer[], 'control' | 'data'][] = [
+  const cases: [string, Buffer[], 'control' | 'data'][] = [
     ['random bytes', [Buffer.from('GET / HTTP/1.1')], 'control'],
     ['an empty batch', [Buffer.alloc(0)], 'control'],
     ['a frame before the handshake', [batchOf({ kind: 'ping', seq: 1, updates: [] })], 'control'],
@@ -247,30 +259,32 @@ t.test('Handshake: rejects invalid frame sequences without affecting other links
     ['a join of no link', [batchOf({ kind: 'join', link: 1, proof: Buffer.alloc(32) })], 'data'],
     ['a publish without a join', [batchOf({ kind: 'canary', id: 1 })], 'data'],
   ];
-  for (const [what, batches, lane] of words) {
-    const intruder = stranger(b.links.address(), lane);
-    for (const batch of batches) intruder.say(batch);
+  for (const [what, batches, lane] of cases) {
+    const intruder = rawPeer(b.links.address(), lane);
+    for (const batch of batches) intruder.send(batch);
     await until(`${what} is refused`, () => intruder.end !== null);
     t.match(intruder.end, { code: 7, details: /^this node / }, what);
-    const told = Buffer.concat([...intruder.heard, Buffer.from(JSON.stringify(intruder.end))]).toString('latin1');
-    t.notMatch(told, /node-b/, `${what}: the response does not reveal the node ID`);
-    intruder.leave();
+    const response = Buffer.concat([...intruder.received, Buffer.from(JSON.stringify(intruder.end))]).toString(
+      'latin1',
+    );
+    t.notMatch(response, /node-b/, `${what}: the response does not reveal the node ID`);
+    intruder.close();
   }
-  t.equal(b.meter.counts.get('drops_total peer_denied'), words.length);
-  t.strictSame([heardA.opens.length + heardB.opens.length, heardA.ends, heardB.ends], [2, [], []]);
+  t.equal(b.meter.counts.get('drops_total peer_denied'), cases.length);
+  t.strictSame([eventsA.opens.length + eventsB.opens.length, eventsA.ends, eventsB.ends], [2, [], []]);
 });
 
 t.test('Handshake: rejects a join that is early or uses the proof of another step', async (t) => {
   const b = await startLinks('node-b');
   t.teardown(() => b.links.closeAll());
-  hear(b);
-  const control = stranger(b.links.address());
+  recordEvents(b);
+  const control = rawPeer(b.links.address());
   const nonce = newNonce();
-  control.say(batchOf({ kind: 'greeting', version: 2, cluster: 'test', nodeId: 'x', nonce }));
-  await until('the challenge is there', () => control.heard.length === 1);
-  const [challenge] = readBatch(control.heard[0], 'link', new ChannelInterner(), 4096);
+  control.send(batchOf({ kind: 'greeting', version: 2, cluster: 'test', nodeId: 'x', nonce }));
+  await until('the challenge is there', () => control.received.length === 1);
+  const [challenge] = readBatch(control.received[0], 'link', new ChannelInterner(), 4096);
   if (challenge.kind !== 'challenge') throw new Error('expected a challenge');
-  const said = {
+  const transcript = {
     cluster: 'test',
     dialer: 'x',
     listener: '',
@@ -279,16 +293,16 @@ t.test('Handshake: rejects a join that is early or uses the proof of another ste
     link: challenge.link,
   };
   const join = { kind: 'join', link: challenge.link } as const;
-  const early = stranger(b.links.address(), 'data');
+  const early = rawPeer(b.links.address(), 'data');
   const [key] = await deriveKeys('test', 'a secret of the tests');
-  early.say(batchOf({ ...join, proof: prove(key, 'dialer data', said) }));
+  early.send(batchOf({ ...join, proof: prove(key, 'dialer data', transcript) }));
   await until('a join before the proof is refused', () => early.end !== null);
   t.match(early.end, { code: 7 });
-  control.say(batchOf({ kind: 'proof', proofs: [prove(key, 'dialer control', said)] }));
-  await until('the welcome is there', () => control.heard.length === 2);
-  const thief = stranger(b.links.address(), 'data');
-  thief.say(batchOf({ ...join, proof: prove(key, 'listener control', { ...said, listener: 'node-b' }) }));
+  control.send(batchOf({ kind: 'proof', proofs: [prove(key, 'dialer control', transcript)] }));
+  await until('the welcome is there', () => control.received.length === 2);
+  const thief = rawPeer(b.links.address(), 'data');
+  thief.send(batchOf({ ...join, proof: prove(key, 'listener control', { ...transcript, listener: 'node-b' }) }));
   await until('a join with a proof of another step is refused', () => thief.end !== null);
   t.match(thief.end, { code: 7 });
-  for (const one of [control, early, thief]) one.leave();
+  for (const one of [control, early, thief]) one.close();
 });

@@ -45,18 +45,18 @@ export function wake(): void {
 /** Resolves when the condition holds after an event. The timeout only turns a hang into a descriptive failure. */
 export function until(what: string, condition: () => boolean): Promise<void> {
   return new Promise((resolve, reject) => {
-    const late = setTimeout(() => {
-      sleepers.delete(look);
+    const timer = setTimeout(() => {
+      sleepers.delete(check);
       reject(new Error(`timed out waiting until ${what}`));
     }, 120_000);
-    const look = () => {
+    const check = () => {
       if (!condition()) return;
-      clearTimeout(late);
-      sleepers.delete(look);
+      clearTimeout(timer);
+      sleepers.delete(check);
       resolve();
     };
-    sleepers.add(look);
-    look();
+    sleepers.add(check);
+    check();
   });
 }
 
@@ -102,34 +102,34 @@ export async function startLinks(nodeId: string, options: Partial<LinksOptions> 
 }
 
 /** The events that a transport has reported. */
-export interface Heard {
+export interface RecordedEvents {
   readonly opens: LinkId[];
   readonly ends: { readonly link: LinkId; readonly end: LinkEnd; readonly text: string }[];
   readonly frames: { readonly link: LinkId; readonly lane: Lane; readonly frame: Frame }[];
 }
 
-export function hear({ links }: TestNode): Heard {
-  const heard: Heard = { opens: [], ends: [], frames: [] };
+export function recordEvents({ links }: TestNode): RecordedEvents {
+  const events: RecordedEvents = { opens: [], ends: [], frames: [] };
   links.attach(
     waking({
-      opened: (link) => heard.opens.push(link),
-      received: (link, lane, frames) => heard.frames.push(...frames.map((frame) => ({ link, lane, frame }))),
+      opened: (link) => events.opens.push(link),
+      received: (link, lane, frames) => events.frames.push(...frames.map((frame) => ({ link, lane, frame }))),
       drained: () => {},
-      closed: (link, end, text) => heard.ends.push({ link, end, text }),
+      closed: (link, end, text) => events.ends.push({ link, end, text }),
     }),
   );
-  return heard;
+  return events;
 }
 
 /** Starts a transport that records its events and closes when the test ends. */
-export async function hearing(
+export async function startRecording(
   t: Test,
   nodeId: string,
   options: Partial<LinksOptions> = {},
-): Promise<TestNode & { readonly heard: Heard }> {
+): Promise<TestNode & { readonly events: RecordedEvents }> {
   const node = await startLinks(nodeId, options);
   t.teardown(() => node.links.closeAll());
-  return { ...node, heard: hear(node) };
+  return { ...node, events: recordEvents(node) };
 }
 
 /** Returns an address on which no process listens. */

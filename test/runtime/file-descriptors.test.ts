@@ -6,37 +6,40 @@ import { ALONE, run, status } from '../cli/running.js';
 import { Client } from '../node/cluster.js';
 import { until } from '../until.js';
 
-t.test('DescriptorWatch: reports exhaustion once, releases the reserve, and recovers when enough descriptors are free', async (t) => {
-  let open = 0;
-  let most = 100;
-  const files = {
-    open: () => {
-      if (open >= most) throw Object.assign(new Error('too many open files'), { code: 'EMFILE' });
-      return ++open;
-    },
-    close: () => void open--,
-  };
-  const events: string[] = [];
-  const watch = new DescriptorWatch(
-    { ranOut: () => events.push(`out, ${open} open`), recovered: () => events.push(`again, ${open} open`) },
-    files,
-  );
-  t.teardown(() => watch.stop());
-  t.equal(open, 16, 'the reserve is open');
-  watch.look();
-  t.strictSame(events, []);
-  most = 16;
-  watch.look();
-  watch.look();
-  t.strictSame(events, ['out, 0 open'], 'the reserve is released');
-  most = 20;
-  watch.look();
-  t.equal(open, 0, 'too few descriptors are free to recover');
-  most = 32;
-  watch.look();
-  watch.look();
-  t.strictSame(events, ['out, 0 open', 'again, 16 open']);
-});
+t.test(
+  'DescriptorWatch: reports exhaustion once, releases the reserve, and recovers when enough descriptors are free',
+  async (t) => {
+    let open = 0;
+    let most = 100;
+    const files = {
+      open: () => {
+        if (open >= most) throw Object.assign(new Error('too many open files'), { code: 'EMFILE' });
+        return ++open;
+      },
+      close: () => void open--,
+    };
+    const events: string[] = [];
+    const watch = new DescriptorWatch(
+      { ranOut: () => events.push(`out, ${open} open`), recovered: () => events.push(`again, ${open} open`) },
+      files,
+    );
+    t.teardown(() => watch.stop());
+    t.equal(open, 16, 'the reserve is open');
+    watch.check();
+    t.strictSame(events, []);
+    most = 16;
+    watch.check();
+    watch.check();
+    t.strictSame(events, ['out, 0 open'], 'the reserve is released');
+    most = 20;
+    watch.check();
+    t.equal(open, 0, 'too few descriptors are free to recover');
+    most = 32;
+    watch.check();
+    watch.check();
+    t.strictSame(events, ['out, 0 open', 'again, 16 open']);
+  },
+);
 
 t.test(
   'Node: without free descriptors, logs once, serves health checks and existing clients, and then recovers',
