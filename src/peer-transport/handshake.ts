@@ -80,7 +80,7 @@ export function validateGreeting(
     return refusal(`uses version ${greeting.version} of the peer handshake, expected ${HANDSHAKE_VERSION}`);
   }
   if (greeting.cluster !== cluster) {
-    return refusal('has a different cluster name', `: ${quoted(greeting.cluster)}, expected ${quoted(cluster)}`);
+    return refusal('is a member of another cluster', `: ${quoted(greeting.cluster)}, expected ${quoted(cluster)}`);
   }
   const problem = validateNodeId(greeting.nodeId) ?? validateNonce(greeting.nonce);
   return problem === null ? null : refusal(problem);

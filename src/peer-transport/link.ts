@@ -117,7 +117,7 @@ export class Link {
     } catch (error) {
       if (!(error instanceof MalformedBatch)) throw error;
       this.meter.count('drops_total', 1, 'malformed_batch');
-      this.fail('reset', `the peer sent an invalid batch on the ${lane} lane: ${error.message}`);
+      this.fail('reset', `the peer sent a malformed batch on the ${lane} lane: ${error.message}`);
       return;
     }
     const last = frames.at(-1);

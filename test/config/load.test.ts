@@ -173,7 +173,7 @@ t.test('crossValidate: each error names the setting to change', async (t) => {
   );
   t.match(
     problems.find((p) => p.startsWith('trustedProxies.1')),
-    /"proxy.example" is no address/,
+    /"proxy.example" is not an IP address/,
   );
   t.match(
     problems.find((p) => p.startsWith('servers.0.tls')),

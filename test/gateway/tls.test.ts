@@ -156,6 +156,6 @@ t.test('a TLS file that is missing is named before anything starts', async (t) =
     () => gateway.listenWebSocket({ ...CONFIG, tls }, script),
     () => gateway.listenSocket({ ...CONFIG, tls }, { ...SILENT }),
   ]) {
-    await t.rejects(open(), { message: /TLS file can't be read: .*\/nowhere\/cert\.pem/ });
+    await t.rejects(open(), { message: /cannot read TLS file: .*\/nowhere\/cert\.pem/ });
   }
 });

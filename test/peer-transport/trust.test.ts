@@ -56,8 +56,8 @@ t.test('Handshake: rejects a node with a different cluster name, and both sides 
     t,
     { clusterName: 'red' },
     { clusterName: 'blue' },
-    /has a different cluster name/,
-    /has a different cluster name: "red", expected "blue"/,
+    /is a member of another cluster/,
+    /is a member of another cluster: "red", expected "blue"/,
   ),
 );
 
