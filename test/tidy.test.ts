@@ -60,7 +60,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   adapters: [...SHARED, 'gateway', 'api', 'scripting'],
 };
 
-/** The part of src/ that a path belongs to: its folder, or its file name at the top. */
+/** Returns the part of src/ that a path belongs to: its top-level folder or file name. */
 function partOf(path: string): string {
   return relative('src', path).split('/')[0].replace(/\.ts$/, '');
 }
@@ -104,7 +104,7 @@ t.test('Imports: each part of src/ imports only the parts that it is allowed to'
   t.strictSame(violations, []);
 });
 
-/** The source files that a file imports, as paths from the repository's root. */
+/** Returns the source files that a file imports, as paths from the repository root. */
 function targetsOf(source: Source, { includeTypes = true } = {}): string[] {
   return importsOf(source, { includeTypes })
     .filter((name) => name.startsWith('.'))

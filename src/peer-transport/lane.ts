@@ -59,7 +59,7 @@ export class Lane {
     stream.on('data', (bytes: Buffer) => {
       if (!this.ended) this.events.batch(bytes);
     });
-    // A client stream ends with 'status'. A server stream ends with 'end' (half-closed) or 'cancelled' (disconnected).
+    // A client stream closes with 'status'. A server stream closes with 'end' (half-closed) or 'cancelled' (disconnected).
     stream.on('status', (end: { code: number; details: string }) => this.die(end.code, end.details));
     stream.on('cancelled', () => this.die(Status.CANCELLED, 'the connection was lost'));
     stream.on('end', () => {

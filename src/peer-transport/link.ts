@@ -46,7 +46,7 @@ const NO_FRAMES: readonly WireFrame[] = [];
 
 export class Link {
   private readonly names = new ChannelInterner();
-  /** Lanes on which the peer has sent a closing frame or whose stream has ended. */
+  /** Lanes on which the peer has sent a closing frame or whose stream has closed. */
   private readonly over = { control: false, data: false };
   private readonly streamOver = { control: false, data: false };
   private state: 'open' | 'closing' | 'gone' = 'open';
@@ -169,7 +169,7 @@ export class Link {
     if (this.state === 'closing') this.releaseIfEnded();
     else if (this.peerCloseReason !== null) this.onLaneClosed(lane);
     else if (end.code === Status.RESOURCE_EXHAUSTED) this.fail('reset', `a batch exceeded the size limit: ${end.text}`);
-    else this.fail('reset', this.mtuHint() ?? (end.text || `the ${lane} stream ended unexpectedly`));
+    else this.fail('reset', this.mtuHint() ?? (end.text || `the ${lane} stream closed unexpectedly`));
   }
 
   /**
@@ -193,7 +193,7 @@ export class Link {
     if (this.state !== 'closing' || !this.streamOver.control || !this.streamOver.data) return;
     this.state = 'gone';
     this.carrier.release();
-    // Destroy connections that stay open after their streams have ended.
+    // Destroy connections that stay open after their streams have closed.
     setTimeout(() => this.carrier.destroy(), this.limits.closeMs).unref();
     this.owner.released(this);
   }

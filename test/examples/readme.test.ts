@@ -82,7 +82,7 @@ async function openDemoPage(
   output: string,
 ): Promise<((data: string) => Promise<void>) | null> {
   if (browserPath === null) {
-    t.pass('the page of the demo', { skip: 'Chromium is not installed' });
+    t.pass('the demo serves its page', { skip: 'Chromium is not installed' });
     return null;
   }
   writeFileSync(join(folder, 'news.html'), /<script.*<\/script>/s.exec(output)![0]);
