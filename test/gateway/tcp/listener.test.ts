@@ -219,7 +219,7 @@ t.test('a taken port is an error that names it', async (t) => {
   const other = setup();
   t.teardown(() => other.gateway.close());
   await t.rejects(other.gateway.listenSocket({ ...SOCKET, port }, new EchoScript()), {
-    message: `cannot listen on 127.0.0.1:${port}: address already in use`,
+    message: `port ${port} on 127.0.0.1 is taken by another process. Free it, or set another`,
   });
 });
 
