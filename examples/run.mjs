@@ -72,9 +72,7 @@ export async function startExample(name, { free = false } = {}) {
 async function run([name, ...flags]) {
   const names = readdirSync(here).filter((entry) => existsSync(join(here, entry, 'demo.mjs')));
   if (!names.includes(name)) {
-    console.error(
-      `usage: npm run example NAME\nNAME is one of ${names.join(', ')}; see examples/README.md`,
-    );
+    console.error(`usage: npm run example NAME\nNAME is one of ${names.join(', ')}; see examples/README.md`);
     return 2;
   }
   if (!existsSync(main)) {
@@ -84,13 +82,13 @@ async function run([name, ...flags]) {
   const example = await startExample(name, { free: flags.includes('--free') });
   const ended = new Promise((resolve) => process.once('SIGINT', resolve).once('SIGTERM', resolve));
   try {
-    console.log(
-      `clients: ${example.clients}, backend: ${example.backend}, lumesh API: ${example.lumesh}\n`,
-    );
+    console.log(`clients: ${example.clients}, backend: ${example.backend}, lumesh API: ${example.lumesh}\n`);
     const { demo } = await import(`./${name}/demo.mjs`);
     await demo(example, (line) => console.log(line));
     if (!flags.includes('--once')) {
-      console.log('\nThe node and the backend are still running. Try the commands in the README, or press Ctrl-C to stop.');
+      console.log(
+        '\nThe node and the backend are still running. Try the commands in the README, or press Ctrl-C to stop.',
+      );
       await ended;
     }
   } finally {

@@ -70,7 +70,10 @@ export function loadCertificates(files: TlsFiles, log: Log): Certificates | null
   if (named.length === 0) return null;
   const missing = PARTS.filter((part) => files[part] === '').map((part) => `cluster.tls.${part}`);
   if (missing.length > 0) {
-    throw new MeshError('invalid_argument', `mutual TLS requires a certificate, a key and a CA; set ${missing.join(' and ')}`);
+    throw new MeshError(
+      'invalid_argument',
+      `mutual TLS requires a certificate, a key and a CA; set ${missing.join(' and ')}`,
+    );
   }
   return new Certificates(files, log);
 }

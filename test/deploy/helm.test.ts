@@ -24,7 +24,7 @@ function helm(...args: string[]): { readonly ok: boolean; readonly out: string }
 
 type Tree = { [name: string]: unknown };
 
-t.test('Helm chart: has the package\'s version, and its templates use only defined values', async (t) => {
+t.test("Helm chart: has the package's version, and its templates use only defined values", async (t) => {
   const { version } = JSON.parse(readFileSync(`${chart}../../package.json`, 'utf8'));
   t.match(parse(read('Chart.yaml')), { version, appVersion: version });
   const values = parse(read('values.yaml')) as Tree;

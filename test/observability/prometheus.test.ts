@@ -26,16 +26,13 @@ t.test('Metrics: exports counters, gauges and histograms in the Prometheus text 
   t.match(text, /^process_cpu_seconds_total /m);
 });
 
-t.test(
-  'Metrics: exports error counters as 0 before the first error',
-  async (t) => {
-    const text = await createMetrics().text();
-    const counted = (metric: string) => text.match(new RegExp(`^lumesh_${metric}\\{.* 0$`, 'gm'))?.length;
-    t.equal(counted('drops_total'), Object.keys(DROPS).length);
-    t.equal(counted('api_errors_total'), Object.keys(ERRORS).length);
-    t.equal(counted('history_roots_total'), 2);
-  },
-);
+t.test('Metrics: exports error counters as 0 before the first error', async (t) => {
+  const text = await createMetrics().text();
+  const counted = (metric: string) => text.match(new RegExp(`^lumesh_${metric}\\{.* 0$`, 'gm'))?.length;
+  t.equal(counted('drops_total'), Object.keys(DROPS).length);
+  t.equal(counted('api_errors_total'), Object.keys(ERRORS).length);
+  t.equal(counted('history_roots_total'), 2);
+});
 
 t.test('Metrics: counts excess label values as "other"', async (t) => {
   const metrics = createMetrics();
@@ -51,17 +48,14 @@ t.test('Metrics: every help text is a sentence, and only counters end in _total'
   }
 });
 
-t.test(
-  'Metrics: do not keep a stopped node in memory, and a later node still has process metrics',
-  async (t) => {
-    const begin = () => {
-      const node = { channels: 7 };
-      const metrics = createMetrics();
-      metrics.gauge('channels', () => node.channels);
-      metrics.loop.stop();
-      return new WeakRef(node);
-    };
-    t.ok(await isCollected(begin()));
-    t.match(await createMetrics().text(), /^# TYPE nodejs_gc_duration_seconds histogram$/m);
-  },
-);
+t.test('Metrics: do not keep a stopped node in memory, and a later node still has process metrics', async (t) => {
+  const begin = () => {
+    const node = { channels: 7 };
+    const metrics = createMetrics();
+    metrics.gauge('channels', () => node.channels);
+    metrics.loop.stop();
+    return new WeakRef(node);
+  };
+  t.ok(await isCollected(begin()));
+  t.match(await createMetrics().text(), /^# TYPE nodejs_gc_duration_seconds histogram$/m);
+});
