@@ -1,129 +1,139 @@
 /**
- * Shares the event loop among connections. What comes of one is handled at once, for half a millisecond. Who has more to do than that
- * waits in line, which is served after all others in each turn of the loop: for a quarter of the time that they took, and twice as long
- * as the last time where nobody else came. So clients that wait for their answers hardly notice those that send faster than they can be
- * served and share what is left; and the node's membership and health go on in between.
- * What they publish is sent at the end of the turn; once that is enough for one, all of them wait.
+ * Shares the event loop among connections, so that a flooding client cannot starve other clients, gossip or health
+ * checks.
+ *
+ * New input is handled immediately for one time slice. A connection with work left joins the run queue, which is served
+ * last in each tick. The queue gets a quarter of the time that the other connections used, or twice its previous time
+ * if there were no others. All connections wait while the output throttle is full.
  */
 import { ENDLESS, type OutputThrottle } from '../core/ports.js';
 import { InboundBudget, type InboundSource } from './inbound-budget.js';
 
-/** A connection that has bytes to handle. */
+/** A connection with input to process. */
 export interface Schedulable {
-  /** Handles a bounded piece of what has arrived, some microseconds of work; true when there is more. */
+  /** Processes a few microseconds of input. Returns true if more remains. */
   runSlice(): boolean;
-  /** Its share of this turn is over: what it has to write is written now. */
+  /** Flushes pending output at the end of the time slice. */
   endSlice(): void;
 }
 
-/** One connection's share. */
-const SHARE_MS = 0.5;
-/** In one turn of the event loop so much is handled at once, and so much of what had to wait for the turn. */
-const TURN_MS = 5;
-/** The line has this part of what the others take, however many they are, and never more than so much in one turn. */
-const LINE_PART = 1 / 4;
-const LINE_MS = 2;
+/** Length of one connection's time slice. */
+const SLICE_MS = 0.5;
+/** Time per tick for new input. Deferred input gets the same amount again. */
+const TICK_BUDGET_MS = 5;
+/** The run queue gets this fraction of the time that other connections used, up to the maximum below. */
+const QUEUE_FRACTION = 1 / 4;
+const MAX_QUEUE_MS = 2;
 
 export class FairScheduler {
-  /** They have not had a share since their bytes came. */
-  private readonly fresh = new Set<Schedulable>();
-  /** They had one, and want more; in the order in which they get it. */
-  private readonly line = new Set<Schedulable>();
-  /** What was handled before the line has taken of this turn. */
+  /** Connections whose new input has not had a time slice yet. */
+  private readonly deferred = new Set<Schedulable>();
+  /** Connections that used their time slice and have work left, in service order. */
+  private readonly runQueue = new Set<Schedulable>();
+  /** Time spent outside the run queue in this tick. */
   private spentMs = 0;
-  /** The part of it that went to those that are not in line now. */
+  /** The part of `spentMs` used by connections that are not in the run queue. */
   private othersMs = 0;
-  /** What the line had in the last one. */
-  private lineMs = LINE_MS;
-  private turnComes = false;
-  private working: Schedulable | null = null;
-  /** Who was handled at once last. */
-  private latest: Schedulable | null = null;
+  /** The run queue's time budget in the previous tick. */
+  private queueBudgetMs = MAX_QUEUE_MS;
+  private tickScheduled = false;
+  private current: Schedulable | null = null;
+  /** The last connection that was served immediately. */
+  private lastServed: Schedulable | null = null;
 
   constructor(
     private readonly now: () => number,
-    private readonly outflow: OutputThrottle = ENDLESS,
-    private readonly unfinished = new InboundBudget(),
+    private readonly throttle: OutputThrottle = ENDLESS,
+    private readonly inboundBudget = new InboundBudget(),
   ) {}
 
-  /** Lets `busy` work: at once while this turn has time, else first of all in the next one; who had a share waits for the others. */
-  wake(busy: Schedulable): void {
-    if (busy === this.working || this.fresh.has(busy) || this.line.has(busy)) return;
-    if (this.spentMs >= TURN_MS || this.outflow.isFull || this.working !== null) this.fresh.add(busy);
-    else this.serveAtOnce(busy);
-    this.nextTurn();
+  /**
+   * Serves the connection now if this tick has time left, or else early in the next tick. Queued connections keep their
+   * position.
+   */
+  wake(task: Schedulable): void {
+    if (task === this.current || this.deferred.has(task) || this.runQueue.has(task)) return;
+    if (this.spentMs >= TICK_BUDGET_MS || this.throttle.isFull || this.current !== null) this.deferred.add(task);
+    else this.serveNow(task);
+    this.scheduleTick();
   }
 
-  /** What comes of it is being handled. */
-  isServing(busy: Schedulable): boolean {
-    return busy === this.working;
+  /** Returns true during the connection's time slice. */
+  isServing(task: Schedulable): boolean {
+    return task === this.current;
   }
 
-  /** It has so many bytes of a request that is not whole. */
+  /** Records the size of the sender's partial request. */
   keeps(sender: InboundSource, bytes: number): void {
-    this.unfinished.keeps(sender, bytes);
+    this.inboundBudget.keeps(sender, bytes);
   }
 
-  /** It is gone. */
-  forget(busy: Schedulable): void {
-    this.unfinished.forget(busy);
-    if (busy === this.latest) this.latest = null;
-    this.fresh.delete(busy);
-    this.line.delete(busy);
+  /** Removes a closed connection. */
+  forget(task: Schedulable): void {
+    this.inboundBudget.forget(task);
+    if (task === this.lastServed) this.lastServed = null;
+    this.deferred.delete(task);
+    this.runQueue.delete(task);
   }
 
-  /** Who comes again before anybody else has as long as the line: what it publishes leaves in fewer writes then (bench/PROFILE.md "N"). */
-  private serveAtOnce(busy: Schedulable): void {
-    const ms = this.share(busy, busy === this.latest ? LINE_MS : SHARE_MS);
-    this.latest = busy;
+  /**
+   * Gives a longer slice to a connection that was also the last one served, so that its publishes are batched into
+   * fewer writes.
+   */
+  private serveNow(task: Schedulable): void {
+    const ms = this.runFor(task, task === this.lastServed ? MAX_QUEUE_MS : SLICE_MS);
+    this.lastServed = task;
     this.spentMs += ms;
-    if (!this.line.has(busy)) this.othersMs += ms;
+    if (!this.runQueue.has(task)) this.othersMs += ms;
   }
 
-  /** Returns how long it took. */
-  private share(busy: Schedulable, ms: number): number {
+  /** Runs one time slice and returns its duration. */
+  private runFor(task: Schedulable, ms: number): number {
     const start = this.now();
     let more: boolean;
-    this.working = busy;
-    do more = busy.runSlice();
-    while (more && !this.outflow.isFull && this.now() - start < ms);
-    this.working = null;
-    busy.endSlice();
-    if (more) this.line.add(busy);
+    this.current = task;
+    do more = task.runSlice();
+    while (more && !this.throttle.isFull && this.now() - start < ms);
+    this.current = null;
+    task.endSlice();
+    if (more) this.runQueue.add(task);
     return this.now() - start;
   }
 
-  private nextTurn(): void {
-    if (this.turnComes) return;
-    this.turnComes = true;
-    if (this.outflow.isFull) this.outflow.whenFree(this.turn);
-    else setImmediate(this.turn);
+  private scheduleTick(): void {
+    if (this.tickScheduled) return;
+    this.tickScheduled = true;
+    if (this.throttle.isFull) this.throttle.whenFree(this.tick);
+    else setImmediate(this.tick);
   }
 
-  private readonly turn = (): void => {
-    this.turnComes = false;
-    // They have time of their own: else those that are handled at once could take all of it, turn after turn.
+  private readonly tick = (): void => {
+    this.tickScheduled = false;
+    // Deferred connections get a separate budget. Otherwise new input could starve them indefinitely.
     this.spentMs = 0;
-    for (const busy of this.fresh) {
-      if (this.spentMs >= TURN_MS || this.outflow.isFull) break;
-      this.fresh.delete(busy);
-      this.serveAtOnce(busy);
+    for (const task of this.deferred) {
+      if (this.spentMs >= TICK_BUDGET_MS || this.throttle.isFull) break;
+      this.deferred.delete(task);
+      this.serveNow(task);
     }
-    this.serveLine();
-    // What comes from here on, before the next turn, has time of its own.
+    this.serveQueue();
+    // Input that arrives before the next tick gets a new budget.
     this.spentMs = 0;
-    if (this.fresh.size + this.line.size > 0) this.nextTurn();
+    if (this.deferred.size + this.runQueue.size > 0) this.scheduleTick();
   };
 
-  private serveLine(): void {
-    this.lineMs = Math.min(LINE_MS, this.othersMs > 0 ? this.othersMs * LINE_PART : this.lineMs * 2);
+  private serveQueue(): void {
+    this.queueBudgetMs = Math.min(
+      MAX_QUEUE_MS,
+      this.othersMs > 0 ? this.othersMs * QUEUE_FRACTION : this.queueBudgetMs * 2,
+    );
     this.othersMs = 0;
-    let left = this.lineMs;
-    // Who has more to do goes to the end of the line, which this loop then comes to again.
-    for (const busy of this.line) {
-      this.line.delete(busy);
-      left -= this.share(busy, left);
-      if (left <= 0 || this.outflow.isFull) break;
+    let left = this.queueBudgetMs;
+    // A connection with work left is appended to the queue, so this loop can reach it again.
+    for (const task of this.runQueue) {
+      this.runQueue.delete(task);
+      left -= this.runFor(task, left);
+      if (left <= 0 || this.throttle.isFull) break;
     }
   }
 }

@@ -1,59 +1,58 @@
 /**
- * What has come of requests and messages that are not whole yet, of the node together. Each is bounded, but a thousand clients that
- * stop half way can take more memory than there is, and then the kernel ends the node with everybody on it. So before that those are
- * refused that have taken longest: who sends and is done in moments is never among them.
+ * The node-wide memory limit for partial requests and unprocessed messages. Each request has its own limit, but many
+ * stalled clients together could exhaust memory. At the limit, the oldest requests are rejected first, so clients that
+ * finish quickly are not affected.
  */
 import { recordDrop } from '../core/drop-reasons.js';
 import type { Log, Meter } from '../core/ports.js';
 
 export interface InboundSource {
-  /** Where its client is. */
   readonly remoteAddress?: string;
-  /** Refuses what it has begun, and frees it. `why` is for its client. */
-  refuseUnfinished(why: string): void;
+  /** Rejects the partial request and frees its memory. The argument is the error message for the client. */
+  refuseUnfinished(reason: string): void;
 }
 
-/** What each piece of a request that is kept takes beside its bytes, about: of many small ones that is nearly all. */
+/** Approximate memory overhead of each buffered chunk, which dominates when chunks are small. */
 export const PIECE_BYTES = 128;
-/** A connection takes as much by itself. Most requests are smaller, and cost nothing here. */
-const COUNTED = 4096;
+/** Smaller requests are not tracked, because the connection itself uses about this much memory. */
+const MIN_TRACKED_BYTES = 4096;
 
 export class InboundBudget {
-  /** Bytes by sender, in the order in which they began. */
+  /** Buffered bytes per sender, oldest request first. */
   private readonly senders = new Map<InboundSource, number>();
-  private sum = 0;
+  private totalBytes = 0;
 
   constructor(
-    private readonly bound = Number.POSITIVE_INFINITY,
-    private readonly tell?: { readonly log: Log; readonly meter: Pick<Meter, 'count'> },
+    private readonly maxBytes = Number.POSITIVE_INFINITY,
+    private readonly reporter?: { readonly log: Log; readonly meter: Pick<Meter, 'count'> },
   ) {}
 
-  /** So much is here of something that `sender` has not sent whole; 0 when it is whole, or the sender gone. */
+  /** Records the size of the sender's partial request. Pass 0 when the request is complete. */
   keeps(sender: InboundSource, bytes: number): void {
-    if (bytes < COUNTED && this.senders.size === 0) return;
+    if (bytes < MIN_TRACKED_BYTES && this.senders.size === 0) return;
     const before = this.senders.get(sender) ?? 0;
-    const now = bytes < COUNTED ? 0 : bytes;
+    const now = bytes < MIN_TRACKED_BYTES ? 0 : bytes;
     if (now === before) return;
-    // Less than before is the beginning of the next one.
+    // A smaller size means that a new request has started.
     if (now < before) this.senders.delete(sender);
     if (now > 0) this.senders.set(sender, now);
-    this.sum += now - before;
-    if (this.sum > this.bound) this.makeRoom();
+    this.totalBytes += now - before;
+    if (this.totalBytes > this.maxBytes) this.evictOldest();
   }
 
-  /** It is gone. */
+  /** Releases the bytes of a closed connection. */
   forget(sender: unknown): void {
     this.keeps(sender as InboundSource, 0);
   }
 
-  private makeRoom(): void {
+  private evictOldest(): void {
     for (const [sender, bytes] of this.senders) {
-      if (this.sum <= this.bound) return;
+      if (this.totalBytes <= this.maxBytes) return;
       this.senders.delete(sender);
-      this.sum -= bytes;
-      if (this.tell) recordDrop(this.tell, 'unfinished', { address: sender.remoteAddress, bytes });
+      this.totalBytes -= bytes;
+      if (this.reporter) recordDrop(this.reporter, 'unfinished', { address: sender.remoteAddress, bytes });
       sender.refuseUnfinished(
-        `more than ${this.bound} bytes of unfinished requests came to this node (maxBufferedBytes), and this one had begun first`,
+        `unfinished requests on this node exceed ${this.maxBytes} bytes (maxBufferedBytes), and this request is the oldest`,
       );
     }
   }

@@ -1,41 +1,42 @@
 /**
- * What waits for all clients of the node together. Each has a bound of its own, but a thousand slow ones within theirs can take more memory
- * than there is, and then the kernel ends the node with everybody on it. So before that the clients for whom most waits are cut off.
+ * The node-wide memory limit for send buffers. Each client has its own limit, but many slow clients together could
+ * exhaust memory. At the limit, the clients with the largest buffers are disconnected.
  *
- * Only what a socket does not take at once waits. So nothing need be looked at before so much was given to sockets that all of it,
- * if it still waited, would be over the bound.
+ * The total is recomputed only when enough bytes have been written that it could exceed the limit.
  */
 import type { Clock } from '../core/ports.js';
 
 export interface BufferedConnection {
   /** Buffered bytes that closing this connection would free. */
   readonly socketBufferedBytes: number;
-  /** Ends it without a farewell, and frees what waits for it. */
+  /** Closes the connection without a close handshake and frees its send buffer. */
   cutOff(): void;
 }
 
-/** Down to this part of the bound, so that it is not looked at all the time. */
-const LEFT = 0.75;
-/** The part of it that clients may keep which are closed. */
-const FAREWELL = 0.25;
-/** A socket that was closed and does not take its last bytes keeps them for so long: uWebSockets.js gives up between 16 and 20 s. */
-const FAREWELL_MS = 20_000;
+/**
+ * Clients are disconnected until the total falls to this fraction of the limit, which avoids constant recomputation.
+ */
+const LOW_WATER_FRACTION = 0.75;
+/** Fraction of the limit that closing connections may use. */
+const CLOSING_FRACTION = 0.25;
+/** How long a closed socket can retain unsent data. uWebSockets.js discards it after 16 to 20 s. */
+const CLOSING_TIMEOUT_MS = 20_000;
 
 /** The part of the budget that listeners outside the gateway use. */
 export type SharedBudget = Pick<OutboundBudget, 'track' | 'gave'>;
 
 export class OutboundBudget {
-  /** Bytes that may still be given before it could be too much. */
-  private room: number;
-  /** Bytes for clients that are closed and have not read them yet. */
-  private farewells = 0;
+  /** Bytes that can be written before the total must be recomputed. */
+  private headroom: number;
+  /** Bytes reserved by closing connections. */
+  private closingBytes = 0;
   private readonly sources: (() => Iterable<BufferedConnection>)[] = [];
 
   constructor(
-    private readonly bound: number,
+    private readonly maxBytes: number,
     private readonly clock: Clock,
   ) {
-    this.room = bound;
+    this.headroom = maxBytes;
   }
 
   /** Adds the connections of one listener to the budget. `connections` is called whenever the total is recomputed. */
@@ -43,35 +44,38 @@ export class OutboundBudget {
     this.sources.push(connections);
   }
 
-  /** So much was given to sockets, some of which may not have taken it. */
+  /** Records bytes that were written to sockets and may still be buffered. */
   gave(bytes: number): void {
-    this.room -= bytes;
-    if (this.room < 0) this.look();
+    this.headroom -= bytes;
+    if (this.headroom < 0) this.enforce();
   }
 
-  /** Whether a client that is closed may keep so much, to read it and hear why. */
-  mayKeep(bytes: number): boolean {
-    if (this.farewells + bytes > this.bound * FAREWELL) return false;
-    this.farewells += bytes;
-    this.clock.after(FAREWELL_MS, () => {
-      this.farewells -= bytes;
+  /**
+   * Reserves `bytes` so that a closing connection can flush its send buffer and deliver the close reason. Returns false
+   * if closing connections would exceed their share of the limit.
+   */
+  reserveForClose(bytes: number): boolean {
+    if (this.closingBytes + bytes > this.maxBytes * CLOSING_FRACTION) return false;
+    this.closingBytes += bytes;
+    this.clock.after(CLOSING_TIMEOUT_MS, () => {
+      this.closingBytes -= bytes;
     });
     return true;
   }
 
-  private look(): void {
-    const behind = this.sources
+  private enforce(): void {
+    const buffers = this.sources
       .flatMap((source) => [...source()])
       .map((client) => ({ client, bytes: client.socketBufferedBytes }));
-    let sum = behind.reduce((total, { bytes }) => total + bytes, this.farewells);
-    if (sum > this.bound) {
-      behind.sort((a, b) => b.bytes - a.bytes);
-      for (const { client, bytes } of behind) {
-        if (sum <= this.bound * LEFT || bytes === 0) break;
+    let sum = buffers.reduce((total, { bytes }) => total + bytes, this.closingBytes);
+    if (sum > this.maxBytes) {
+      buffers.sort((a, b) => b.bytes - a.bytes);
+      for (const { client, bytes } of buffers) {
+        if (sum <= this.maxBytes * LOW_WATER_FRACTION || bytes === 0) break;
         client.cutOff();
         sum -= bytes;
       }
     }
-    this.room = this.bound - sum;
+    this.headroom = this.maxBytes - sum;
   }
 }

@@ -29,7 +29,7 @@ export abstract class Session implements BufferedConnection {
 
   constructor(private readonly limit: SendLimit) {}
 
-  /** Bytes that were accepted for the client and that the kernel has not taken yet. */
+  /** Bytes accepted for the client that have not been written to the kernel yet. */
   abstract readonly bufferedBytes: number;
   /** Counts and logs a drop, with the fields that identify the client. */
   abstract recordDrop(reason: string): void;

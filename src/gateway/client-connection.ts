@@ -1,4 +1,4 @@
-/** What a client's connection is whatever its transport: whose it is, what its server allows, and whether this node ends it. */
+/** The transport-independent state of a client connection: identity, limits and close reason. */
 import type { AdapterSession, ContextStore, SendOutcome } from '../core/connection.js';
 import type { PresenceIdentity } from '../core/ports.js';
 import { type SendLimit, Session } from '../flow-control/session.js';
@@ -11,10 +11,10 @@ export abstract class ClientConnection<Script extends ServerScript> extends Sess
   adapter: AdapterSession | null = null;
   user = '';
   info = '';
-  /** Number of the idle sweep in which the connection was last known to live. */
+  /** Number of the idle sweep in which the client was last active. */
   lastActivityTick: number;
-  protected ending: CloseReason | null = null;
-  private readonly since: number;
+  protected closeReason: CloseReason | null = null;
+  private readonly connectedAt: number;
   /** Channels whose messages pass through `on_publish`. Most connections have none, so the set is created on demand. */
   private hookedChannels: Set<string> | null = null;
 
@@ -26,13 +26,13 @@ export abstract class ClientConnection<Script extends ServerScript> extends Sess
   ) {
     super(limit);
     this.lastActivityTick = shared.tick;
-    this.since = shared.second;
+    this.connectedAt = shared.second;
   }
 
   get contexts(): ContextStore {
     return this.shared.script;
   }
-  /** As whom it is shown on channels with presence. */
+  /** The client's identity on channels with presence. */
   get presence(): PresenceIdentity {
     return { user: this.user, info: this.info };
   }
@@ -43,22 +43,22 @@ export abstract class ClientConnection<Script extends ServerScript> extends Sess
     return this.shared.config.maxPatterns;
   }
   get ageSeconds(): number {
-    return this.shared.second - this.since;
+    return this.shared.second - this.connectedAt;
   }
   get isEnding(): boolean {
-    return this.ending !== null;
+    return this.closeReason !== null;
   }
 
-  /** Ends the connection when what was sent before is on its way. */
-  abstract end(ending: CloseReason): void;
+  /** Closes the connection after flushing earlier messages. */
+  abstract end(closeReason: CloseReason): void;
 
-  /** TCP carries no code and no reason; they are for WebSocket. */
+  /** TCP connections ignore the code and reason. */
   close(code = 1000, reason = ''): void {
     this.end(requestedClose(code, reason));
   }
 
-  setPublishHook(channel: string, yes: boolean): void {
-    if (yes) this.hookedChannels = (this.hookedChannels ?? new Set<string>()).add(channel);
+  setPublishHook(channel: string, enabled: boolean): void {
+    if (enabled) this.hookedChannels = (this.hookedChannels ?? new Set<string>()).add(channel);
     else this.hookedChannels?.delete(channel);
   }
 
@@ -67,7 +67,7 @@ export abstract class ClientConnection<Script extends ServerScript> extends Sess
   }
 
   recordDrop(reason: string): void {
-    this.shared.gaveUp(reason, this);
+    this.shared.recordClientDrop(reason, this);
   }
 
   protected refuseClosed(): SendOutcome {
@@ -85,6 +85,6 @@ export abstract class ClientConnection<Script extends ServerScript> extends Sess
 
   /** A connection that is already closing keeps its close reason. */
   override cutOff(): void {
-    if (this.ending === null) super.cutOff();
+    if (this.closeReason === null) super.cutOff();
   }
 }

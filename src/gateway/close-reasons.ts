@@ -1,7 +1,7 @@
-/** How connections end: the codes and words that the gateway uses itself, and how an end is told to a script. */
+/** The gateway's close codes and reasons, and the errors that scripts receive for them. */
 import { closeReason } from '../wire/text-encoding.js';
 
-/** A close under way: what the client is told, and what the script is told (null: a clean close). */
+/** `code` and `reason` go to the client. `error` goes to the script and is null for a clean close. */
 export interface CloseReason {
   readonly code: number;
   readonly reason: string;
@@ -9,8 +9,11 @@ export interface CloseReason {
 }
 
 export const SLOW_CONSUMER: CloseReason = { code: 1013, reason: 'slow consumer', error: 'slow consumer' };
-/** For the node's sake: too much waited for all clients together. Not the object above: who is cut off leaves its channels when the turn ends. */
-export const CUT_OFF: CloseReason = { ...SLOW_CONSUMER };
+/**
+ * Used at the node-wide buffer limit. It is a separate object so that the connection can defer unsubscribing to the end
+ * of the tick.
+ */
+export const BUDGET_EXCEEDED: CloseReason = { ...SLOW_CONSUMER };
 export const IDLE: CloseReason = { code: 1001, reason: 'idle timeout', error: 'idle timeout' };
 export const TOO_LARGE: CloseReason = { code: 1009, reason: 'message too large', error: '1009 message too large' };
 export const UNREAD: CloseReason = {
@@ -22,39 +25,39 @@ export const TOO_MANY_PINGS: CloseReason = { code: 1008, reason: 'too many pings
 export const RESTART: CloseReason = { code: 1012, reason: 'service restart', error: '1012 service restart' };
 
 /**
- * A close that the script or the API asked for. Codes that must not travel (RFC 6455, 7.4) become 1000. uWebSockets.js would
- * write half of a surrogate pair as it is, and clients take that frame for a broken one.
+ * Returns the close reason for a script or API request. Codes that must not be sent (RFC 6455, 7.4) become 1000. The
+ * reason is sanitized because uWebSockets.js would send a lone surrogate as invalid UTF-8.
  */
 export function requestedClose(code: number, reason: string): CloseReason {
-  return { code: mayTravel(code) ? code : 1000, reason: closeReason(reason).toString(), error: null };
+  return { code: isSendableCode(code) ? code : 1000, reason: closeReason(reason).toString(), error: null };
 }
 
-function mayTravel(code: number): boolean {
+function isSendableCode(code: number): boolean {
   if (!Number.isInteger(code) || code < 1000 || code > 4999) return false;
   return code !== 1004 && code !== 1005 && code !== 1006 && code !== 1015 && !(code > 1015 && code < 3000);
 }
 
-/** What uWebSockets.js says of a connection that it ended by itself, without a close frame, and what it means. */
-const NATIVE: Readonly<Record<string, EndOfClose>> = {
+/** Maps the reasons that uWebSockets.js reports when it closes a connection without a close frame. */
+const NATIVE_CLOSES: Readonly<Record<string, CloseOutcome>> = {
   'Received too big message': { error: TOO_LARGE.error, drop: 'too_large' },
   'Received too big message, or other inflation error': { error: TOO_LARGE.error, drop: 'too_large' },
   'Received invalid UTF-8': { error: '1007 invalid UTF-8', drop: 'invalid_utf8' },
   'Received invalid WebSocket frame': { error: '1002 protocol error', drop: 'protocol_error' },
-  // Also a code that the library does not know (1012 to 3999), which it keeps to itself.
+  // The library also reports this for close codes 1012 to 3999, without exposing the code.
   'Received invalid close payload': { error: '1006 close frame with an unknown code', drop: null },
   'WebSocket timed out from inactivity': { error: IDLE.error, drop: 'idle_timeout' },
 };
 
-interface EndOfClose {
-  /** For the script: null for a clean close. */
+interface CloseOutcome {
+  /** The error for the script, or null for a clean close. */
   readonly error: string | null;
-  /** Counted as; null when nobody did wrong. */
+  /** The drop reason to count, if any. */
   readonly drop: string | null;
 }
 
-/** A close that came from the client, the network or the library. */
-export function endOfClose(code: number, reason: string): EndOfClose {
+/** Classifies a close that the client, the network or the library initiated. */
+export function classifyClose(code: number, reason: string): CloseOutcome {
   if (code === 1000 || code === 1001 || code === 1005 || code === 0) return { error: null, drop: null };
-  if (code === 1006) return NATIVE[reason] ?? { error: '1006 abnormal closure', drop: null };
+  if (code === 1006) return NATIVE_CLOSES[reason] ?? { error: '1006 abnormal closure', drop: null };
   return { error: reason ? `${code} ${reason}` : String(code), drop: null };
 }

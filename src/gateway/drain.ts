@@ -1,4 +1,4 @@
-/** Closing many clients over some time, so that they don't come back to the other nodes all at once. */
+/** Closes clients gradually, so that they do not all reconnect to other nodes at once. */
 import type { Clock, Random } from '../core/ports.js';
 import { type CloseReason, RESTART } from './close-reasons.js';
 
@@ -6,10 +6,9 @@ export interface Closable {
   end(ending: CloseReason): void;
 }
 
-/** Time between two steps, in milliseconds. */
 const STEP_MS = 20;
 
-/** Closes all with 1012, evenly over `seconds`, in random order: at which moment a client is closed is chance. */
+/** Closes the connections with code 1012 in random order, spread evenly over `seconds`. */
 export function closeGradually(
   connections: readonly Closable[],
   seconds: number,
@@ -31,7 +30,7 @@ export function closeGradually(
   });
 }
 
-/** Fisher and Yates. */
+/** Fisher-Yates shuffle. */
 function shuffled<T>(items: readonly T[], random: Random): T[] {
   const order = [...items];
   for (let i = order.length - 1; i > 0; i--) {

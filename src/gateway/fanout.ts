@@ -1,6 +1,6 @@
 /**
- * The gateway's side of the core's Sockets port: hands a message to the local subscribers of a channel and says how many got
- * it. A narrow channel (a user with three devices) is sent to one by one; a wide one goes through native topics (topic-fanout.ts).
+ * Implements the LocalDelivery port: delivers a message to a channel's local subscribers and counts the results. Small
+ * channels are sent to individually. Large channels use uWebSockets.js topics (topic-fanout.ts).
  */
 import type { Message } from '../core/message.js';
 import type { ChannelSubscribers, Delivered, LocalDelivery, Meter, Subscriber } from '../core/ports.js';
@@ -10,52 +10,54 @@ import { WebSocketConnection } from './websocket/connection.js';
 import type { WriteBatcher } from './write-batcher.js';
 
 /**
- * A channel becomes wide at this many subscribers, and narrow again below the other number, so that one client that comes
- * and goes does not move it to and fro. Source: bench/PROFILE.md "Narrow or wide".
+ * A channel switches to topic fan-out at the first subscriber count and back below the second. Topics are cheaper from
+ * about this size, and the gap prevents one reconnecting client from causing repeated switches.
  */
-const WIDE_FROM = 8;
-const NARROW_BELOW = 4;
+const TOPIC_THRESHOLD = 8;
+const INDIVIDUAL_THRESHOLD = 4;
 
-/** What a delivery costs, about, alone and as one of a wide channel's, and each of its bytes (bench/PROFILE.md). */
-const ALONE_US = 5;
-const WIDE_US = 0.15;
+/** Estimated CPU cost in microseconds of an individual delivery, a topic delivery and each payload byte. */
+const INDIVIDUAL_US = 5;
+const TOPIC_US = 0.15;
 const BYTE_US = 0.001;
 
 export class Fanout implements LocalDelivery {
   constructor(
-    private readonly turn: WriteBatcher,
+    private readonly batcher: WriteBatcher,
     private readonly meter: Meter,
     readonly ids: () => Iterable<string>,
   ) {}
 
-  deliver(audience: ChannelSubscribers, message: Message): Delivered {
-    const wide = audience.fanoutState as TopicFanout | null;
-    const counts = wide === null ? deliverEach(audience.subscribers, message, audience.channel) : wide.deliver(message);
+  deliver(local: ChannelSubscribers, message: Message): Delivered {
+    const topics = local.fanoutState as TopicFanout | null;
+    const counts = topics === null ? deliverEach(local.subscribers, message, local.channel) : topics.deliver(message);
     if (counts.success > 0) {
       this.meter.count('deliveries_total', counts.success);
-      this.turn.owe(counts.success * ((wide === null ? ALONE_US : WIDE_US) + message.data.length * BYTE_US));
+      this.batcher.addCost(
+        counts.success * ((topics === null ? INDIVIDUAL_US : TOPIC_US) + message.data.length * BYTE_US),
+      );
     }
     return counts;
   }
 
-  joined(audience: ChannelSubscribers, subscriber: Subscriber): void {
-    const wide = audience.fanoutState as TopicFanout | null;
-    if (wide !== null) wide.add(subscriber);
-    else if (audience.subscribers.size >= WIDE_FROM) audience.fanoutState = new TopicFanout(audience, this.turn);
+  joined(local: ChannelSubscribers, subscriber: Subscriber): void {
+    const topics = local.fanoutState as TopicFanout | null;
+    if (topics !== null) topics.add(subscriber);
+    else if (local.subscribers.size >= TOPIC_THRESHOLD) local.fanoutState = new TopicFanout(local, this.batcher);
   }
 
-  left(audience: ChannelSubscribers, subscriber: Subscriber): void {
-    this.remove(audience, subscriber);
+  left(local: ChannelSubscribers, subscriber: Subscriber): void {
+    this.remove(local, subscriber);
     if (subscriber instanceof WebSocketConnection || subscriber instanceof TcpConnection)
-      subscriber.setPublishHook(audience.channel, false);
+      subscriber.setPublishHook(local.channel, false);
   }
 
-  private remove(audience: ChannelSubscribers, subscriber: Subscriber): void {
-    const wide = audience.fanoutState as TopicFanout | null;
-    if (wide === null) return;
-    wide.remove(subscriber);
-    if (audience.subscribers.size >= NARROW_BELOW) return;
-    wide.dissolve();
-    audience.fanoutState = null;
+  private remove(local: ChannelSubscribers, subscriber: Subscriber): void {
+    const topics = local.fanoutState as TopicFanout | null;
+    if (topics === null) return;
+    topics.remove(subscriber);
+    if (local.subscribers.size >= INDIVIDUAL_THRESHOLD) return;
+    topics.dissolve();
+    local.fanoutState = null;
   }
 }

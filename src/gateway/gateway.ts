@@ -1,4 +1,4 @@
-/** The gateway of a node: its client servers, their connections, and delivery to them. node/build.ts makes one and wires it. */
+/** A node's client listeners, their connections and local delivery. */
 
 import type { ServerConfig } from '../config/schema.js';
 import type { Connection } from '../core/connection.js';
@@ -12,7 +12,7 @@ import type { Subscribe, TcpHandler, WebSocketHandler } from './handlers.js';
 import type { ServerOptions } from './listener-context.js';
 import { ReadThrottle } from './read-throttle.js';
 import { TcpListener } from './tcp/listener.js';
-import { allowHeads } from './uws.js';
+import { raiseHeaderLimit } from './uws.js';
 import type { WebSocketConnection } from './websocket/connection.js';
 import { WebSocketListener } from './websocket/listener.js';
 import { WriteBatcher } from './write-batcher.js';
@@ -22,60 +22,64 @@ export interface GatewayOptions {
   readonly random: Random;
   readonly meter: Meter;
   readonly log: Log;
-  /** A new id for each connection (core/client-id.ts). */
+  /** Generates a connection ID (core/client-id.ts). */
   readonly newClientId: () => string;
   /**
-   * Takes a connection off all its channels. Called right before it is closed, so that no publish counts a failure because
-   * of a client that is being told to go, and when it is gone.
+   * Removes a connection from all channels. Called just before a close, so that publishes do not count the client as a
+   * failure, and again after it.
    */
   readonly unsubscribe: (subscriber: Subscriber) => void;
-  /** For clients that say with their request what they follow (server-sent events). */
+  /** Subscribes SSE clients to the channels in their request. */
   readonly subscribe: Subscribe;
-  /** Client ports are shared with other processes of this machine (SO_REUSEPORT: `--workers`); else a taken port is an error. */
+  /**
+   * Shares client ports with other processes through SO_REUSEPORT (`--workers`). Otherwise a port in use is an error.
+   */
   readonly share?: boolean;
-  /** Addresses and networks of proxies whose word on a client's address is believed. */
+  /** Addresses and networks of proxies that are trusted to report the client's address. */
   readonly trustedProxies?: readonly string[];
-  /** The largest `maxHeaderBytes` of all servers: the library has one bound for the whole process. */
+  /** The largest `maxHeaderBytes` of all listeners, because uWebSockets.js has one limit per process. */
   readonly maxHeaderBytes?: number;
-  /** Bound of what waits for all clients together, in bytes. */
+  /** Maximum total size of all send buffers, in bytes. */
   readonly waitingBytes?: number;
-  /** Bounds what clients have sent and nobody has handled; nothing does when left out. */
+  /** Limits unprocessed client input. Unlimited by default. */
   readonly unfinished?: InboundBudget;
 }
 
-/** Clients of one kind. */
-interface Kind {
+/** The connections of one transport. */
+interface ConnectionGroup {
   readonly protocol: string;
   readonly connections: ReadonlyMap<string, Connection & Closable & BufferedConnection>;
 }
 
-/** What the gateway knows of a server, whatever its protocol. */
-interface Server extends Kind {
+/** The protocol-independent interface of a listener. */
+interface Server extends ConnectionGroup {
   readonly protocol: 'websocket' | 'socket';
   readonly port: number;
-  /** Its clients over plain HTTP, by what they speak. */
-  readonly others?: readonly Kind[];
+  /** The listener's plain HTTP connections, grouped by transport. */
+  readonly others?: readonly ConnectionGroup[];
   missed?(channel: string): void;
   open(): Promise<void>;
   reloadTls(): void;
   stopListening(): void;
-  /** Takes no new clients for a while; those that are there stay. */
+  /** Stops accepting connections until `resume`. Existing connections stay open. */
   pause(): void;
-  /** Takes them again, unless it stopped for good. False where the port could not be opened again. */
+  /** Accepts connections again, unless the listener is draining. Returns false if the port could not be reopened. */
   resume(): boolean;
   close(): void;
 }
 
-/** An open server. */
+/** An open listener. */
 export interface Listening {
-  /** The real port, also where the configuration says 0. */
+  /** The bound port, which the system chooses if the configured port is 0. */
   readonly port: number;
 }
 
-/** What is over maxHeaderBytes by so little is answered 431; the library closes beyond it. */
-const HEAD_ROOM = 4096;
-/** After the last close was sent, how long drain waits for clients that don't finish the closing handshake. */
-const FAREWELL_MS = 3000;
+/**
+ * Headers that exceed maxHeaderBytes by up to this much get a 431. Beyond that, uWebSockets.js closes the connection.
+ */
+const HEADER_SLACK_BYTES = 4096;
+/** How long a drain waits for clients to complete the close handshake. */
+const CLOSE_TIMEOUT_MS = 3000;
 
 export class Gateway {
   readonly sockets: LocalDelivery;
@@ -88,8 +92,10 @@ export class Gateway {
   constructor(options: GatewayOptions) {
     const { clock, log, share = false, maxHeaderBytes = 0, waitingBytes = Number.POSITIVE_INFINITY } = options;
     const turn = new WriteBatcher(clock);
-    if (!allowHeads(maxHeaderBytes + HEAD_ROOM))
-      log.warn('heads of requests are bounded lower: an earlier node of this process said so', { maxHeaderBytes });
+    if (!raiseHeaderLimit(maxHeaderBytes + HEADER_SLACK_BYTES))
+      log.warn('cannot raise maxHeaderBytes: the process-wide limit is already set; restart the process to apply it', {
+        maxHeaderBytes,
+      });
     this.outflow = turn;
     this.sockets = new Fanout(turn, options.meter, () => this.ids());
     this.outbound = new OutboundBudget(waitingBytes, clock);
@@ -100,8 +106,8 @@ export class Gateway {
       unfinished: new InboundBudget(),
       ...options,
       share,
-      turn,
-      intake,
+      batcher: turn,
+      readThrottle: intake,
       outboundBudget: this.outbound,
       waitingBytes,
       proxies,
@@ -130,7 +136,7 @@ export class Gateway {
   }
 
   /** Yields the connections of each listener, grouped by transport. */
-  private *kinds(): Iterable<Kind> {
+  private *groups(): Iterable<ConnectionGroup> {
     for (const server of this.servers) {
       yield server;
       yield* server.others ?? [];
@@ -138,27 +144,27 @@ export class Gateway {
   }
 
   private *ids(): Iterable<string> {
-    for (const { connections } of this.kinds()) yield* connections.keys();
+    for (const { connections } of this.groups()) yield* connections.keys();
   }
 
   connection(id: string): Connection | undefined {
-    for (const { connections } of this.kinds()) if (connections.has(id)) return connections.get(id);
+    for (const { connections } of this.groups()) if (connections.has(id)) return connections.get(id);
     return undefined;
   }
 
   *connections(): Iterable<Connection & Closable & BufferedConnection> {
-    for (const { connections } of this.kinds()) yield* connections.values();
+    for (const { connections } of this.groups()) yield* connections.values();
   }
 
   /** Returns the number of open connections. */
   count(): number {
-    return [...this.kinds()].reduce((sum, { connections }) => sum + connections.size, 0);
+    return [...this.groups()].reduce((sum, { connections }) => sum + connections.size, 0);
   }
 
   /** Returns the number of open connections by protocol. */
   counts(): ReadonlyMap<string, number> {
     const counts = new Map<string, number>();
-    for (const { protocol, connections } of this.kinds())
+    for (const { protocol, connections } of this.groups())
       counts.set(protocol, (counts.get(protocol) ?? 0) + connections.size);
     return counts;
   }
@@ -180,7 +186,11 @@ export class Gateway {
 
   resume(): void {
     for (const server of this.servers) {
-      if (!server.resume()) this.shared.log.error('client port lost while it was closed', { port: server.port });
+      if (!server.resume())
+        this.shared.log.error(
+          'cannot reopen the client port after pausing it; check whether another process is using it',
+          { port: server.port },
+        );
     }
   }
 
@@ -192,7 +202,7 @@ export class Gateway {
     const { clock, random } = this.shared;
     for (const server of this.servers) server.stopListening();
     await closeGradually([...this.connections(), ...others], seconds, clock, random);
-    await gone(
+    await waitUntilClosed(
       () => this.count(),
       clock,
       () => this.close(),
@@ -205,34 +215,37 @@ export class Gateway {
   }
 }
 
-/** Clients whose reading can be stopped by the intake. */
+/** Yields the connections that the read throttle can pause. */
 function* sources(servers: readonly Server[]): Iterable<WebSocketConnection> {
   for (const { protocol, connections } of servers) {
     if (protocol === 'websocket') yield* connections.values() as Iterable<WebSocketConnection>;
   }
 }
 
-/** Waits until no connection is left. Who does not take its end has no network any more, and its script would wait: after a short time it is cut off. */
-function gone(count: () => number, clock: Clock, cut: () => void): Promise<void> {
-  const deadline = clock.now() + FAREWELL_MS;
+/**
+ * Waits until all connections have closed, and aborts those that remain at the deadline so that their on_close
+ * callbacks run.
+ */
+function waitUntilClosed(count: () => number, clock: Clock, abort: () => void): Promise<void> {
+  const deadline = clock.now() + CLOSE_TIMEOUT_MS;
   return new Promise((resolve) => {
-    const look = () => {
-      if (count() > 0 && clock.now() < deadline) return void clock.after(20, look);
-      if (count() > 0) cut();
+    const poll = () => {
+      if (count() > 0 && clock.now() < deadline) return void clock.after(20, poll);
+      if (count() > 0) abort();
       resolve();
     };
-    look();
+    poll();
   });
 }
 
 /** Returns false if a server kept its old certificate. */
 function reloadCertificates(servers: readonly Server[], log: Log): boolean {
-  let good = true;
+  let reloaded = true;
   for (const server of servers) {
     try {
       server.reloadTls();
     } catch (error) {
-      good = false;
+      reloaded = false;
       log.error('certificate not replaced', {
         event: 'certificate_refused',
         port: server.port,
@@ -240,5 +253,5 @@ function reloadCertificates(servers: readonly Server[], log: Log): boolean {
       });
     }
   }
-  return good;
+  return reloaded;
 }

@@ -1,56 +1,62 @@
-/** What the client servers ask of others: of the scripts, and of adapters. What they offer is core/connection.ts; node/ connects the two. */
+/**
+ * The interfaces that scripts and adapters implement for the client listeners. core/connection.ts defines the opposite
+ * direction.
+ */
 import type { Connection, ContextStore, FramedConnection, HandshakeRequest } from '../core/connection.js';
 import type { ClientSubscribeOptions, Message, SubscribeOutcome } from '../core/message.js';
 import type { CloseReason } from './close-reasons.js';
 
-/** What some subscribers get in the place of a message. */
+/** Transforms a channel message for a group of subscribers. */
 export interface MessageEncoder {
-  /** Unique on its server, without white space. */
+  /** Unique within a listener. Must not contain whitespace. */
   readonly name: string;
-  /** The same object for the same message, so that it is made once for all of them; null where it could not be made, which is counted. */
+  /**
+   * Returns the encoded message, which is cached so that all subscribers share it. Returns null, and counts a drop, if
+   * encoding fails.
+   */
   published(message: Message): Message | null;
 }
 
 /**
- * How a protocol above WebSocket words what does not come from its own adapter: messages of channels, messages to one client, and ends.
- * One for each format on the wire, shared by all connections that have it.
+ * Encodes channel messages, direct messages and close reasons for an adapter's protocol. All connections with the same
+ * wire format share one codec.
  */
 export interface Codec extends MessageEncoder {
-  /** What was sent to one client. */
+  /** Encodes a direct message. */
   sent(data: Uint8Array, binary: boolean): { readonly data: Uint8Array; readonly binary: boolean };
-  /** The protocol's own code and reason for an end. */
+  /** Translates a close reason to the protocol's own code and text. */
   ending(ending: CloseReason): CloseReason;
 }
 
-/** The same for clients that hear by an HTTP answer: frames part themselves. */
-export interface StreamIdiom extends Codec {
+/** A codec for HTTP streaming, in which frames must be self-delimiting. */
+export interface StreamCodec extends Codec {
   readonly contentType: string;
-  /** A frame that says nothing. */
+  /** A no-op frame. */
   readonly filler: Uint8Array;
-  /** The last frame, which tells how it ended. */
+  /** Returns the final frame, which carries the close reason. */
   farewell(ending: CloseReason): Uint8Array;
 }
 
-/** Subscribes a connection; what it missed has been given to it when `done` is called. */
+/** Subscribes a connection. Missed messages are replayed before `done` is called. */
 export type Subscribe = (
   connection: Connection,
   channel: string,
   done: (outcome: SubscribeOutcome) => void,
-  wish?: ClientSubscribeOptions,
+  options?: ClientSubscribeOptions,
 ) => void;
 
 export type HandshakeVerdict =
   /**
-   * `protocol` is the subprotocol chosen, one of those that the client offered; without it none is named. `idiom`: of an adapter's
-   * clients; `first`: what such a client said with its request's URL, handled as its first message.
+   * `protocol` is one of the subprotocols that the client offered, if any. `idiom` is the adapter's codec. `first` is
+   * data from the request URL, handled as the client's first message.
    */
   | { readonly accept: true; readonly protocol?: string; readonly idiom?: Codec; readonly first?: Uint8Array }
-  /** `drop`: counted as, where it was not the script that refused. */
+  /** `drop` is the drop reason to count if the rejection did not come from the script. */
   | { readonly accept: false; readonly status: number; readonly body: string; readonly drop?: string };
 
-/** What every server asks of its script. */
+/** The handler methods that every listener needs. */
 export interface ServerScript extends ContextStore {
-  /** What subscribers that asked for it get in the place of a message; null when the script failed or gave nothing. */
+  /** Runs `on_publish` for a message. Returns null if the script fails or returns nothing. */
   publication(message: Message): Message | null;
 }
 
@@ -58,7 +64,7 @@ export interface ServerScript extends ContextStore {
 export interface HttpRoute {
   /** A path that ends in `/*` matches every path with that prefix. */
   readonly path: string;
-  /** In lower case. Other methods are answered with 405. */
+  /** Lowercase method names. Other methods get a 405. */
   readonly methods: readonly string[];
   /** A larger body is answered with 413. The default is the listener's `maxPayloadBytes`. */
   readonly maxBodyBytes?: number;
@@ -73,42 +79,42 @@ export interface HttpEndpoints {
   readonly routes: readonly HttpRoute[];
 }
 
-/** What a websocket server asks of its script, or of the adapter whose clients it has. Calls never throw; an error of a script is the script's to log and count. */
+/**
+ * The script or adapter behind a WebSocket listener. Methods must not throw: the handler logs and counts its own
+ * errors.
+ */
 export interface WebSocketHandler extends ServerScript {
   /** Returns the WebSocket paths, if they differ from the configured one. A path that ends in `/*` matches by prefix. */
   paths?(configured: string): readonly string[];
-  /** Absent where there is none. */
+  /** Returns the adapter's plain HTTP endpoints, if it has any. */
   http?(configured: string): HttpEndpoints;
-  /** Clients on that channel missed messages that cannot be had any more. */
+  /** Reports that the channel's subscribers missed messages that cannot be recovered. */
   missed?(channel: string): void;
-  /** `done` is called exactly once, perhaps before handshake returns. The connection is not open yet: sends fail until then. */
+  /** Must call `done` exactly once, possibly synchronously. Sends fail until the connection is accepted. */
   handshake(connection: FramedConnection, request: HandshakeRequest, done: (verdict: HandshakeVerdict) => void): void;
   /** Runs after the WebSocket upgrade and before the first message, so that the adapter can send a greeting or close. */
   opened?(connection: FramedConnection): void;
-  /** A client asks for server-sent events of these channels. As `handshake`; absent where there are none. */
+  /** Like `handshake`, for an SSE request. Handlers without SSE support omit it. */
   events?(
     connection: FramedConnection,
     request: HandshakeRequest,
     channels: readonly string[],
     done: (verdict: HandshakeVerdict) => void,
   ): void;
-  /** `data` is lent for the time of the call. */
+  /** `data` is valid only during the call. */
   message(connection: FramedConnection, data: Uint8Array, binary: boolean): void;
-  /** After this the connection is gone; `error` is null for a clean close. */
+  /** The last call for a connection. `error` is null for a clean close. */
   closed(connection: FramedConnection, error: string | null): void;
 }
 
-/** What a socket server asks of its script, which does framing and buffering. */
+/** The script behind a TCP listener, which is responsible for framing and buffering. */
 export interface TcpHandler extends ServerScript {
   connected(connection: Connection): void;
-  /** `chunk` is lent for the time of the call. */
+  /** `chunk` is valid only during the call. */
   received(connection: Connection, chunk: Uint8Array): void;
-  /**
-   * The client has finished sending and may still be reading. The script closes the connection when what came before is handled
-   * and answered.
-   */
+  /** Reports a half-close. The script closes the connection after it has handled the remaining input. */
   ended(connection: Connection): void;
-  /** Frames one payload for this connection (`protocol_encode`); null when the script failed or returned nothing. */
+  /** Frames a payload with `protocol_encode`. Returns null if the script fails or returns nothing. */
   encode(connection: Connection, data: Uint8Array): Uint8Array | null;
   closed(connection: Connection, error: string | null): void;
 }

@@ -1,18 +1,18 @@
 /**
- * Messages of one client that nobody takes yet, kept as one run of bytes, so that a flood of tiny messages costs no more memory
- * here than it had bytes on the wire.
+ * Stores a paused client's messages in one contiguous buffer, so that many tiny messages use no more memory than they
+ * did on the wire.
  */
 
-/** In front of each message: its length and kind. With the shortest head of a frame (6 bytes) it is never more than was sent. */
-const HEAD = 5;
+/** Bytes of length and type before each message. This is less than the smallest client frame header (6 bytes). */
+const HEADER_BYTES = 5;
 const FIRST_CAPACITY = 4096;
-/** Up to so many bytes a loop is faster than a copy. */
-const TINY = 24;
+/** Up to this size, a loop is faster than `set`. */
+const LOOP_COPY_BYTES = 24;
 
 export class InboundBuffer {
   count = 0;
-  /** Turn in which reading from the client was stopped for it; 0 when it was not. */
-  stoppedIn = 0;
+  /** The tick in which reading from the client was paused, or 0. */
+  pausedInTick = 0;
   private store: Buffer = Buffer.allocUnsafe(FIRST_CAPACITY);
   private begin = 0;
   private end = 0;
@@ -21,13 +21,13 @@ export class InboundBuffer {
     return this.end - this.begin;
   }
 
-  /** Memory that it takes. */
+  /** Allocated bytes. */
   get size(): number {
     return this.store.length;
   }
 
   push(data: Uint8Array, binary: boolean): void {
-    this.reserve(HEAD + data.length);
+    this.reserve(HEADER_BYTES + data.length);
     const { store, end } = this;
     const { length } = data;
     store[end] = length;
@@ -35,17 +35,17 @@ export class InboundBuffer {
     store[end + 2] = length >>> 16;
     store[end + 3] = length >>> 24;
     store[end + 4] = binary ? 1 : 0;
-    if (length > TINY) store.set(data, end + HEAD);
-    else for (let i = 0; i < length; i++) store[end + HEAD + i] = data[i];
-    this.end = end + HEAD + length;
+    if (length > LOOP_COPY_BYTES) store.set(data, end + HEADER_BYTES);
+    else for (let i = 0; i < length; i++) store[end + HEADER_BYTES + i] = data[i];
+    this.end = end + HEADER_BYTES + length;
     this.count++;
   }
 
-  /** The oldest message, lent until the next call; only where there is one. */
+  /** Removes and returns the oldest message, which is valid until the next call. The buffer must not be empty. */
   shift(): { readonly data: Uint8Array; readonly binary: boolean } {
     const length = this.store.readUInt32LE(this.begin);
     const binary = this.store[this.begin + 4] === 1;
-    const from = this.begin + HEAD;
+    const from = this.begin + HEADER_BYTES;
     this.begin = from + length;
     this.count--;
     return { data: this.store.subarray(from, this.begin), binary };
@@ -54,7 +54,8 @@ export class InboundBuffer {
   private reserve(bytes: number): void {
     if (this.end + bytes <= this.store.length) return;
     const needed = this.bytes + bytes;
-    // What was taken is overwritten where that frees half of it; a message that is lent just now lies in the old store.
+    // Keep the capacity if compaction frees half of it. Always allocate, because the last shifted message may still be
+    // in use.
     const capacity = needed * 2 <= this.store.length ? this.store.length : Math.max(needed, this.store.length * 2);
     const moved = Buffer.allocUnsafe(capacity);
     this.store.copy(moved, 0, this.begin, this.end);

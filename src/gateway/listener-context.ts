@@ -1,4 +1,4 @@
-/** What all connections of one server share: its limits, the numbers it keeps, and the moment of the idle sweep. */
+/** State shared by all connections of one listener: limits, counters and the idle sweep number. */
 import type { ServerConfig } from '../config/schema.js';
 import { clientFields, recordDrop } from '../core/drop-reasons.js';
 import type { Message } from '../core/message.js';
@@ -12,30 +12,32 @@ import type { MessageEncoder, ServerScript, Subscribe } from './handlers.js';
 import type { ReadThrottle } from './read-throttle.js';
 import type { WriteBatcher } from './write-batcher.js';
 
-/** Refused clients that are logged at once, and then per second: strangers can cause thousands. */
-const REFUSALS_AT_ONCE = 10;
+/**
+ * Burst size and rate for logging rejected clients, which unauthenticated clients could otherwise use to flood the log.
+ */
+const REFUSAL_LOG_BURST = 10;
 const REFUSALS_PER_SECOND = 0.2;
-/** Plain requests that are answered in one turn before each further one is its connection's last. */
-const ANSWERS_PER_TURN = 500;
-/** A refusal's reason is cut to this in the log. */
+/** After this many plain HTTP responses in one tick, each further response closes its connection. */
+const RESPONSES_PER_TICK = 500;
+/** Maximum length of a rejection reason in the log. */
 const REASON_CHARACTERS = 200;
 
-/** What a server is made of. */
+/** A listener's configuration and dependencies. */
 export interface ServerOptions<Script> {
   readonly config: ServerConfig;
   readonly script: Script;
-  /** The port may be shared with other processes of this machine. */
+  /** Whether other processes may share the port. */
   readonly share: boolean;
   readonly clock: Clock;
   readonly log: Log;
   readonly meter: Meter;
-  readonly turn: WriteBatcher;
-  readonly intake: ReadThrottle;
+  readonly batcher: WriteBatcher;
+  readonly readThrottle: ReadThrottle;
   readonly outboundBudget: OutboundBudget;
   readonly unfinished: InboundBudget;
-  /** What the node may keep for its clients; it bounds what uWebSockets.js gathers for each. */
+  /** The node-wide buffer limit, which also limits how much of an oversized message uWebSockets.js buffers. */
   readonly waitingBytes: number;
-  /** Whose word on a client's address is believed. */
+  /** Proxies that are trusted to report the client's address. */
   readonly proxies: TrustedProxies;
   readonly newClientId: () => string;
   readonly random: Random;
@@ -43,11 +45,10 @@ export interface ServerOptions<Script> {
   readonly unsubscribe: (subscriber: Subscriber) => void;
 }
 
-interface GivenUp {
+interface DroppedClient {
   readonly id: string;
   readonly user: string;
   readonly remoteAddress: string;
-  /** Bytes. */
   readonly bufferedBytes: number;
 }
 
@@ -59,75 +60,86 @@ interface Refused {
 
 export class ListenerContext<Script extends ServerScript> {
   readonly config: ServerConfig;
-  /** Bound of what may wait for one client, in bytes. */
-  readonly bound: number;
+  /** Maximum number of bytes buffered for one client. */
+  readonly maxBufferedBytes: number;
   readonly sendLimit: SendLimit;
   readonly maxPayload: number;
   readonly script: Script;
-  readonly turn: WriteBatcher;
-  readonly intake: ReadThrottle;
+  readonly batcher: WriteBatcher;
+  readonly readThrottle: ReadThrottle;
   readonly outboundBudget: OutboundBudget;
   readonly unfinished: InboundBudget;
-  /** Takes a connection off all its channels: it is about to be closed, or gone. Safe to call twice. */
+  /** Removes a closing or closed connection from all channels. Idempotent. */
   readonly unsubscribe: (subscriber: Subscriber) => void;
-  /** Number of the present idle sweep: a connection notes it when it hears from its client. */
+  /** Number of the current idle sweep, which connections record as their last activity. */
   tick = 0;
-  /** Clients that wait until the script lets them in. */
-  undecided: ReadonlySet<unknown> = new Set();
-  /** The connection whose message a script is handling right now. */
-  inside: unknown = null;
+  /** Handshakes that are waiting for the handler's decision. */
+  pendingHandshakes: ReadonlySet<unknown> = new Set();
+  /** The connection whose message is being handled. */
+  dispatching: unknown = null;
   private readonly clock: Clock;
   readonly meter: Meter;
   readonly log: Log;
   private readonly refusals: TokenBucket;
   private received = 0;
-  /** Plain requests that were answered in this turn. */
-  private answered = 0;
-  /** What native topics bring any one client within that turn, at most. */
-  private wideInTurn = 0;
-  private wideTurn = 0;
-  /** The message that was presented last, and what became of it: one call of the script serves all subscribers. */
-  private asked: Message | null = null;
-  private presented: Message | null = null;
+  /** Number of plain HTTP responses in this tick. */
+  private responses = 0;
+  /** Upper bound on the topic bytes sent to any one client in the tick `wideTurn`. */
+  private topicBytesInTick = 0;
+  private topicTick = 0;
+  /** The last input and result of `on_publish`, cached so that it runs once for all subscribers. */
+  private lastMessage: Message | null = null;
+  private lastTransformed: Message | null = null;
 
   constructor(
-    { config, script, clock, log, meter, turn, intake, outboundBudget, unfinished, unsubscribe }: ServerOptions<Script>,
+    {
+      config,
+      script,
+      clock,
+      log,
+      meter,
+      batcher: turn,
+      readThrottle: intake,
+      outboundBudget,
+      unfinished,
+      unsubscribe,
+    }: ServerOptions<Script>,
     private readonly protocol: 'websocket' | 'socket',
   ) {
     this.config = config;
-    this.bound = config.maxBackpressureBytes;
-    this.sendLimit = { maxBytes: this.bound, reason: 'slow_consumer', skip: config.onSlow !== 'close' };
+    this.maxBufferedBytes = config.maxBackpressureBytes;
+    this.sendLimit = { maxBytes: this.maxBufferedBytes, reason: 'slow_consumer', skip: config.onSlow !== 'close' };
     this.maxPayload = config.maxPayloadBytes;
     this.script = script;
     this.clock = clock;
     this.meter = meter;
     this.log = log;
-    this.refusals = new TokenBucket(REFUSALS_PER_SECOND, REFUSALS_AT_ONCE, clock.now());
-    this.turn = turn;
-    this.intake = intake;
+    this.refusals = new TokenBucket(REFUSALS_PER_SECOND, REFUSAL_LOG_BURST, clock.now());
+    this.batcher = turn;
+    this.readThrottle = intake;
     this.outboundBudget = outboundBudget;
     this.unfinished = unfinished;
     this.unsubscribe = unsubscribe;
   }
 
   /**
-   * Tells the script of a request, or of the end of one. It may let in somebody who asked before, by sending to that one. Within a
-   * request the library would take that client for the one of this request, and end the process. So where somebody else waits, the
-   * script hears of it when the request is over. `own`: how many of those that wait it is told of.
+   * Calls the handler, deferring the call if other handshakes are pending. A script can accept a pending handshake by
+   * sending to it, and uWebSockets.js crashes if that upgrade happens inside another request. `own` is the number of
+   * pending handshakes that belong to this call.
    */
-  tell(of: () => void, own = 0): void {
-    if (this.undecided.size === own) of();
-    else this.turn.atEnd(of);
+  callHandler(call: () => void, own = 0): void {
+    if (this.pendingHandshakes.size === own) call();
+    else this.batcher.atEnd(call);
   }
 
-  /** Whole seconds: a connection keeps when it began, and a small integer costs it nothing. */
+  /** The current time in whole seconds. Connections store it as a small integer, which needs no allocation. */
   get second(): number {
     return Math.floor(this.clock.now() / 1000);
   }
 
-  /** Counts a message from a client; the meter learns of it once per turn. */
+  /** Counts a received message. The metric is updated once per tick. */
   countReceived(): void {
-    if (this.received++ === 0) this.turn.atEnd(this.reportReceived);
+    if (this.received++ === 0) this.batcher.atEnd(this.reportReceived);
   }
 
   private readonly reportReceived = (): void => {
@@ -136,45 +148,45 @@ export class ListenerContext<Script extends ServerScript> {
   };
 
   /**
-   * Counts an answer to a plain request, and says whether it ends the connection. One read brings thousands of requests, and nothing else
-   * has its turn before all of them are answered.
+   * Counts a plain HTTP response and returns true if it should close the connection. One read can contain thousands of
+   * pipelined requests, which would block the event loop.
    */
-  endsWithAnswer(): boolean {
-    if (this.answered++ === 0) this.turn.atEnd(this.forgetAnswers);
-    return this.answered > ANSWERS_PER_TURN;
+  closesAfterResponse(): boolean {
+    if (this.responses++ === 0) this.batcher.atEnd(this.resetResponses);
+    return this.responses > RESPONSES_PER_TICK;
   }
 
-  private readonly forgetAnswers = (): void => {
-    this.answered = 0;
+  private readonly resetResponses = (): void => {
+    this.responses = 0;
   };
 
-  /** What those get who asked for the positions of messages: the script words them. */
-  readonly presentation: MessageEncoder = { name: 'presented', published: (message) => this.present(message) };
+  /** The encoder for subscribers that requested positions, which runs `on_publish`. */
+  readonly publishHook: MessageEncoder = { name: 'presented', published: (message) => this.transform(message) };
 
-  private present(message: Message): Message | null {
-    if (message !== this.asked) {
-      const presented = this.script.publication(message);
-      this.asked = message;
-      this.presented = presented;
+  private transform(message: Message): Message | null {
+    if (message !== this.lastMessage) {
+      const lastTransformed = this.script.publication(message);
+      this.lastMessage = message;
+      this.lastTransformed = lastTransformed;
     }
-    if (this.presented === null) this.drop('on_publish_failed');
-    return this.presented;
+    if (this.lastTransformed === null) this.drop('on_publish_failed');
+    return this.lastTransformed;
   }
 
-  /** Bytes that native topics have brought, or will bring, any one client within this turn, at most. */
-  wideBytes(turnNumber: number): number {
-    if (this.wideTurn !== turnNumber) {
-      this.wideTurn = turnNumber;
-      this.wideInTurn = 0;
+  /** Returns an upper bound on the topic bytes sent to any one client in this tick. */
+  topicBytes(turnNumber: number): number {
+    if (this.topicTick !== turnNumber) {
+      this.topicTick = turnNumber;
+      this.topicBytesInTick = 0;
     }
-    return this.wideInTurn;
+    return this.topicBytesInTick;
   }
 
-  addWideBytes(bytes: number): void {
-    this.wideInTurn += bytes;
+  addTopicBytes(bytes: number): void {
+    this.topicBytesInTick += bytes;
   }
 
-  /** A browser does not tell its page why a WebSocket was refused, so the log has to. `drop`: counted as. */
+  /** Logs a rejected handshake, because browsers do not expose the reason to the page. Counts `drop` if it is set. */
   refused(address: string, { status, body, drop = null }: Refused): void {
     const why = body.trim().replace(/\.$/, '').slice(0, REASON_CHARACTERS);
     if (drop !== null) recordDrop(this, drop, { address, port: this.config.port, status, why });
@@ -182,8 +194,8 @@ export class ListenerContext<Script extends ServerScript> {
       this.log.info('a client was refused', { address, status, why });
   }
 
-  /** A client is closed for what it did or did not do, or a message to it left out: who looks for the cause wants to know which. */
-  gaveUp(reason: string, client: GivenUp): void {
+  /** Counts a disconnect or skipped message, and logs it with the client's identity. */
+  recordClientDrop(reason: string, client: DroppedClient): void {
     recordDrop(this, reason, { ...clientFields(client), port: this.config.port, waiting: client.bufferedBytes });
   }
 

@@ -1,67 +1,77 @@
 /**
- * Stops and restarts reading from WebSocket clients, so that a flood waits at the client and in the kernel, and not here.
+ * Pauses and resumes reading from WebSocket clients, so that a flood is buffered by the client and the kernel instead
+ * of this process.
  *
- * uWebSockets.js offers `pause` and `resume` for HTTP bodies only. But both work on the socket below, which is the same for a
- * response and a WebSocket. Called with the WebSocket in the place of the response, they stop and restart it, in both releases.
- * Three things follow from how they are made (AsyncSocket.h, `throttle_helper`):
- * - What to restart with is remembered per thread and kind of socket, apart for sockets with and without something to send. So
- *   one of each must have been stopped before any is restarted (`prime`).
- * - A send that the kernel does not take restarts reading by itself.
- * - `resume` sets the timer of an HTTP request, ten seconds. With sendPingsAutomatically it ends in a ping first, which a
- *   client answers.
+ * uWebSockets.js exposes `pause` and `resume` only on HTTP responses, but in both supported releases they act on the
+ * underlying socket and also work on a WebSocket. Their implementation (`throttle_helper` in AsyncSocket.h) has three
+ * consequences:
+ * - The poll state to restore is stored per thread and socket type, separately for sockets with and without pending
+ *   output. One
+ *   socket of each type must be paused before any is resumed (`prime`).
+ * - A send that the kernel does not fully accept resumes reading.
+ * - `resume` starts the 10 s HTTP timeout. With sendPingsAutomatically, that timeout sends a ping instead of closing
+ *   the socket.
  *
- * One turn brings all that the kernel has of a client (tcp_rmem; 26 MB were seen), also when it is stopped meanwhile. That can be tens
- * of thousands of tiny messages, each of which costs microseconds just to be handed over, and all sockets that have something are
- * read in one turn. So as soon as a turn has brought too much that nobody takes, the other sockets wait for the next turn. Sockets
- * that were stopped are read again one after the other, each when the other clients have had their time.
+ * One tick reads everything that the kernel has buffered for a client (up to tcp_rmem), even if the socket is paused
+ * meanwhile. That can be tens of thousands of messages per socket. Once a tick has buffered too many messages, the
+ * other sockets are therefore paused until the next tick. Paused sockets resume one at a time, with a cooldown in
+ * between for well-behaved clients.
  */
 import type { HttpResponse, WebSocket } from 'uWebSockets.js';
 import type { Clock } from '../core/ports.js';
 import type { WriteBatcher } from './write-batcher.js';
 
-/** Messages held in one turn from which on no other client is read in it: some milliseconds' worth. */
-const ENOUGH_PER_TURN = 2000;
-/** After a read of so many messages the others have twelve times as long as it took (2 us a message), or twice as many messages. */
-const REST_MS = 0.024;
-const REST_MESSAGES = 2;
-/** Others count as busy until so long after the last message that was taken as it came. */
+/**
+ * After this many messages are buffered in one tick (a few milliseconds of work), no other client is read in that tick.
+ */
+const MAX_BUFFERED_PER_TICK = 2000;
+/**
+ * Cooldown per message of a burst: 12 times the cost of reading it, or until other clients have sent twice as many
+ * messages.
+ */
+const COOLDOWN_MS = 0.024;
+const COOLDOWN_MESSAGES = 2;
+/** Other clients count as active for this long after the last message that was handled without buffering. */
 const BUSY_MS = 100;
-/** How often it is looked whether BUSY_MS is over. */
-const LOOK_MS = 1;
-/** Beyond so many connections stopping all of them costs more than it saves. */
-const MOST_STOPPED = 5000;
+/** Interval for checking whether the cooldown has ended. */
+const POLL_MS = 1;
+/** Pausing more connections than this costs more than it saves. */
+const MAX_PAUSED = 5000;
 
 type Native = WebSocket<unknown>;
 
-/** A client as this file sees it. */
-export interface Source {
-  /** Null when it is gone. */
+/** A connection's read-throttling state. */
+export interface ThrottledSocket {
+  /** Null after the socket has closed. */
   readonly native: Native | null;
-  /** What reads and stops its kind of socket. */
-  readonly valve: SocketPauser;
-  /** Reading is stopped. */
+  /** Pauses and resumes this type of socket. */
+  readonly pauser: SocketPauser;
+  /** True while reading is paused. */
   stopped: boolean;
-  /** Messages that came at once when it was read last. */
+  /** Messages buffered since reading last resumed. */
   burst: number;
-  /** It was stopped before, so that its next read is no surprise. */
-  known: boolean;
-  /** A message of it was taken as it came: it is no flooder so far. */
-  proven: boolean;
+  /** True if the previous burst was large, so the next one is already expected. */
+  burstExpected: boolean;
+  /** True once a message from this client was handled without buffering. */
+  wellBehaved: boolean;
 }
 
-/** The library's two functions for one kind of socket (with TLS or without). */
+/** The uWebSockets.js `pause` and `resume` functions for one socket type (TLS or plain). */
 export class SocketPauser {
   private readonly primed = [false, false];
   private readonly pause: (this: Native) => unknown;
   private readonly resume: (this: Native) => unknown;
 
-  /** `response`: of any request on such a socket. */
+  /** `response` can be any response on a socket of this type. */
   constructor(response: HttpResponse) {
     this.pause = response.pause as unknown as (this: Native) => unknown;
     this.resume = response.resume as unknown as (this: Native) => unknown;
   }
 
-  /** For a response that becomes a WebSocket at once: else the timer that this sets would end it in ten seconds. */
+  /**
+   * Initializes the saved poll state. The response must be upgraded immediately, or the 10 s HTTP timeout would close
+   * it.
+   */
   prime(response: HttpResponse): void {
     if (this.primed[0]) return;
     response.pause();
@@ -74,136 +84,136 @@ export class SocketPauser {
     this.pause.call(socket);
   }
 
-  /** Where the kind was never stopped, a failed send has restarted the socket already. */
+  /** Resumes reading. If no socket in this state was ever paused, a partial send has already resumed it. */
   start(socket: Native): void {
     if (this.primed[kindOf(socket)]) this.resume.call(socket);
   }
 }
 
-/** Whether it has something to send. */
+/** Returns 1 if the socket has pending output. */
 const kindOf = (socket: Native): 0 | 1 => (socket.getBufferedAmount() > 0 ? 1 : 0);
 
 export class ReadThrottle {
-  private heldInTurn = 0;
-  /** Messages that were taken as they came since a stopped client was read again, and in this turn. */
-  private taken = 0;
-  private takenInTurn = 0;
-  /** When the others have had their time, and the messages that stand for it. */
-  private restUntil = 0;
-  private restMessages = 0;
+  private bufferedInTick = 0;
+  /** Messages handled without buffering: since the cooldown started, and in this tick. */
+  private handled = 0;
+  private handledInTick = 0;
+  /** The cooldown ends at this time or after `restMessages` messages. */
+  private cooldownUntil = 0;
+  private cooldownMessages = 0;
   private busyUntil = 0;
-  /** Stopped for the rest of this turn only. */
-  private others = new Set<Source>();
-  /** Stopped like them, until the rest have had their time. */
-  private unproven: Source[] = [];
-  /** May be read again, in order. */
-  private due: Source[] = [];
+  /** Clients paused for the rest of this tick. */
+  private others = new Set<ThrottledSocket>();
+  /** Clients that have not sent a message yet, paused until the cooldown ends. */
+  private unproven: ThrottledSocket[] = [];
+  /** Clients waiting to resume, in order. */
+  private due: ThrottledSocket[] = [];
   private scheduled = false;
 
   constructor(
     private readonly clock: Clock,
-    private readonly turn: WriteBatcher,
-    private readonly sources: () => Iterable<Source>,
+    private readonly batcher: WriteBatcher,
+    private readonly sources: () => Iterable<ThrottledSocket>,
   ) {}
 
-  /** A message was handed over as it came. */
-  took(source: Source): void {
-    this.takenInTurn++;
-    source.proven = true;
+  /** Records a message that was handled without buffering. */
+  recordHandled(source: ThrottledSocket): void {
+    this.handledInTick++;
+    source.wellBehaved = true;
   }
 
-  /** A message of a client came that nobody takes now. */
-  held(source: Source): void {
-    if (source.known) return;
-    this.heldInTurn++;
-    if (this.heldInTurn === 1) this.schedule();
-    if (this.heldInTurn === ENOUGH_PER_TURN) this.stopOthers();
+  /** Records a message that had to be buffered. */
+  recordBuffered(source: ThrottledSocket): void {
+    if (source.burstExpected) return;
+    this.bufferedInTick++;
+    if (this.bufferedInTick === 1) this.schedule();
+    if (this.bufferedInTick === MAX_BUFFERED_PER_TICK) this.stopOthers();
   }
 
-  /** Stops reading from a client until `restart`. */
-  stop(source: Source): void {
+  /** Pauses reading from a client until `restart`. */
+  stop(source: ThrottledSocket): void {
     this.others.delete(source);
-    this.close(source);
+    this.pause(source);
   }
 
-  private close(source: Source): void {
+  private pause(source: ThrottledSocket): void {
     if (source.native === null) return;
     source.stopped = true;
-    source.valve.stop(source.native);
+    source.pauser.stop(source.native);
   }
 
-  /** Reads a stopped client again, soon. */
-  restart(source: Source): void {
-    source.known = source.burst >= ENOUGH_PER_TURN;
+  /** Queues a paused client to be resumed. */
+  restart(source: ThrottledSocket): void {
+    source.burstExpected = source.burst >= MAX_BUFFERED_PER_TICK;
     this.due.push(source);
     this.schedule();
   }
 
   private stopOthers(): void {
-    let most = MOST_STOPPED;
+    let remaining = MAX_PAUSED;
     for (const source of this.sources()) {
       if (source.stopped || source.native === null) continue;
-      this.close(source);
+      this.pause(source);
       this.others.add(source);
-      if (--most === 0) return;
+      if (--remaining === 0) return;
     }
   }
 
   private schedule(): void {
     if (this.scheduled) return;
     this.scheduled = true;
-    this.turn.atEnd(this.run);
+    this.batcher.atEnd(this.run);
   }
 
   private readonly run = (): void => {
     this.scheduled = false;
-    const held = this.heldInTurn;
-    this.heldInTurn = 0;
-    if (this.takenInTurn > 0) this.busyUntil = this.clock.now() + BUSY_MS;
+    const held = this.bufferedInTick;
+    this.bufferedInTick = 0;
+    if (this.handledInTick > 0) this.busyUntil = this.clock.now() + BUSY_MS;
     const busy = this.clock.now() < this.busyUntil;
-    this.taken += this.takenInTurn;
-    this.takenInTurn = 0;
+    this.handled += this.handledInTick;
+    this.handledInTick = 0;
     const { others } = this;
     this.others = new Set();
     for (const source of others) {
-      if (source.proven) this.start(source);
-      // Who has not said anything yet may be the next.
+      if (source.wellBehaved) this.start(source);
+      // A client that has not sent anything yet may also be flooding.
       else this.unproven.push(source);
     }
-    if (others.size > 0) this.rest(held);
+    if (others.size > 0) this.startCooldown(held);
     this.startDue(busy);
   };
 
-  /** The others have their time after a read of so many messages. */
-  private rest(messages: number): void {
-    this.taken = 0;
-    this.restMessages = messages * REST_MESSAGES;
-    this.restUntil = this.clock.now() + messages * REST_MS;
+  /** Starts the cooldown for a burst of `messages`. */
+  private startCooldown(messages: number): void {
+    this.handled = 0;
+    this.cooldownMessages = messages * COOLDOWN_MESSAGES;
+    this.cooldownUntil = this.clock.now() + messages * COOLDOWN_MS;
   }
 
   private startDue(busy: boolean): void {
     const { due, unproven } = this;
-    if (!busy || this.taken >= this.restMessages || this.clock.now() >= this.restUntil) {
+    if (!busy || this.handled >= this.cooldownMessages || this.clock.now() >= this.cooldownUntil) {
       this.unproven = [];
       for (const source of unproven) this.start(source);
       let expected = 0;
       let next = 0;
-      while (next < due.length && (expected === 0 || expected + due[next].burst <= ENOUGH_PER_TURN)) {
+      while (next < due.length && (expected === 0 || expected + due[next].burst <= MAX_BUFFERED_PER_TICK)) {
         expected += due[next].burst;
         this.start(due[next++]);
       }
       due.splice(0, next);
-      this.rest(expected);
+      this.startCooldown(expected);
     }
     if ((due.length === 0 && this.unproven.length === 0) || this.scheduled) return;
     this.scheduled = true;
-    this.clock.after(LOOK_MS, this.run);
+    this.clock.after(POLL_MS, this.run);
   }
 
-  /** Reads it again at once. */
-  start(source: Source): void {
+  /** Resumes reading immediately. */
+  start(source: ThrottledSocket): void {
     source.stopped = false;
     source.burst = 0;
-    if (source.native !== null) source.valve.start(source.native);
+    if (source.native !== null) source.pauser.start(source.native);
   }
 }

@@ -1,10 +1,10 @@
 /**
- * A wide channel: its sockets share a native topic of uWebSockets.js, which costs about a tenth of sending one by one.
+ * Fan-out through uWebSockets.js topics, which is much cheaper per delivery than individual sends.
  *
- * A native topic does not tell who did not get a message, and counts must be true. So before the first message of a turn the
- * channel looks at what waits for each of its sockets (9 ns each): one with more than half its bound waiting leaves the topic
- * and is sent to one by one, counted, until it has caught up. And topics may bring a socket at most the other half of its
- * bound within one turn; beyond that everybody is sent to one by one. So a message on a topic is never lost.
+ * A topic does not report failed deliveries, but counts must be exact. Before the first message of each tick, sockets
+ * whose buffers are more than half full therefore leave the topic and are sent to individually until they catch up.
+ * Topics may add at most the other half of the limit in one tick, after which all sockets are sent to individually. As
+ * a result, a topic never drops a message.
  */
 import type { TemplatedApp } from 'uWebSockets.js';
 import type { Message } from '../core/message.js';
@@ -14,15 +14,15 @@ import type { ListenerContext } from './listener-context.js';
 import { WebSocketConnection } from './websocket/connection.js';
 import type { WriteBatcher } from './write-batcher.js';
 
-/** A socket leaves its topics with more than this part of its bound waiting, and is back below the other. */
+/** A socket leaves the topic above the first fraction of its buffer limit and rejoins at the second. */
 const LEAVE_AT = 0.5;
-const BACK_AT = 0.25;
-/** Bytes of a frame beside its payload, at most. */
-const FRAME_HEAD = 10;
+const REJOIN_AT = 0.25;
+/** Maximum size of a server frame header. */
+const FRAME_HEADER_BYTES = 10;
 /**
- * uWebSockets.js gathers what a topic brings a socket in a buffer of this size. What is larger it writes at once, message by
- * message to all sockets, with a copy for each. Sent one by one, each socket gets a turn's messages in a row, and one that was
- * never on a topic gets them without a copy (bench/PROFILE.md "K").
+ * Size of the uWebSockets.js cork buffer. A topic writes larger messages one at a time, with a copy per socket.
+ * Individual sends are faster for them: each socket gets a tick's messages consecutively, without a copy if it has
+ * never joined a topic.
  */
 const LARGE = 16 * 1024;
 
@@ -38,25 +38,25 @@ export function deliverEach(subscribers: Iterable<Subscriber>, message: Message,
   return { success, fail };
 }
 
-/** The sockets of one channel on one uWebSockets.js app, of those that get the same bytes. */
+/** The sockets of one channel that share a uWebSockets.js app and an encoder. */
 class NativeTopic {
   private readonly members = new Set<WebSocketConnection>();
   private readonly slow = new Set<WebSocketConnection>();
-  /** Turn in which the members were last looked at. */
-  private seen = 0;
-  /** From the first message on that is not large, the members are on the topic. */
+  /** The tick in which the send buffers were last checked. */
+  private checkedInTick = 0;
+  /** Members subscribe to the native topic only when the first small message is published. */
   private used = false;
 
-  /** No channel has a space in its name. */
+  /** The channel and encoder names, separated by a space, which channel names cannot contain. */
   private readonly name: string;
 
   constructor(
     private readonly channel: string,
     readonly app: TemplatedApp,
-    readonly wording: MessageEncoder | null,
+    readonly encoder: MessageEncoder | null,
     private readonly shared: ListenerContext<WebSocketHandler>,
   ) {
-    this.name = wording === null ? channel : `${channel} ${wording.name}`;
+    this.name = encoder === null ? channel : `${channel} ${encoder.name}`;
   }
 
   add(connection: WebSocketConnection): void {
@@ -69,7 +69,7 @@ class NativeTopic {
     if (this.used) connection.unsubscribe(this.name);
   }
 
-  /** False when no socket is left. */
+  /** Returns false if no sockets remain. */
   remove(connection: WebSocketConnection): boolean {
     if (this.members.has(connection)) this.leave(connection);
     else this.slow.delete(connection);
@@ -80,28 +80,28 @@ class NativeTopic {
     for (const connection of this.members) this.leave(connection);
   }
 
-  /** Returns how many sockets get the message. */
-  deliver(message: Message, turn: WriteBatcher): number {
-    if (this.seen !== turn.number) this.look(turn.number);
-    let success = this.deliverWide(message, turn);
+  /** Returns the number of successful deliveries. */
+  deliver(message: Message, batcher: WriteBatcher): number {
+    if (this.checkedInTick !== batcher.number) this.checkBuffers(batcher.number);
+    let success = this.deliverToMembers(message, batcher);
     for (const connection of this.slow) if (connection.onMessage(message, this.channel)) success++;
     return success;
   }
 
-  private deliverWide(message: Message, turn: WriteBatcher): number {
+  private deliverToMembers(message: Message, batcher: WriteBatcher): number {
     if (this.members.size === 0) return 0;
-    const { shared, wording } = this;
+    const { shared, encoder: wording } = this;
     const sent = wording === null ? message : wording.published(message);
     if (sent === null) return 0;
     if (sent.data.length >= LARGE) return deliverEach(this.members, message, this.channel).success;
-    const bytes = sent.data.length + FRAME_HEAD;
-    if (shared.wideBytes(turn.number) + bytes <= shared.bound * (1 - LEAVE_AT)) {
-      shared.addWideBytes(bytes);
+    const bytes = sent.data.length + FRAME_HEADER_BYTES;
+    if (shared.topicBytes(batcher.number) + bytes <= shared.maxBufferedBytes * (1 - LEAVE_AT)) {
+      shared.addTopicBytes(bytes);
       this.use();
-      turn.publish(this, sent);
+      batcher.publish(this, sent);
       return this.members.size;
     }
-    turn.flush();
+    batcher.flush();
     return deliverEach(this.members, message, this.channel).success;
   }
 
@@ -111,18 +111,20 @@ class NativeTopic {
     for (const connection of this.members) connection.subscribe(this.name);
   }
 
-  /** Hands the message, worded, to the native topic. Called by the turn. */
+  /** Publishes an encoded message to the native topic. Called by WriteBatcher. */
   publish(message: Message): void {
     this.app.publish(this.name, message.data, message.binary);
     this.shared.outboundBudget.gave(message.data.length * this.members.size);
   }
 
-  /** Sorts the sockets into those that follow and those that lag behind. Nothing of this channel waits in the turn now. */
-  private look(turnNumber: number): void {
-    this.seen = turnNumber;
-    const { bound } = this.shared;
+  /**
+   * Moves lagging sockets off the topic and recovered sockets back. No message of this channel is queued at this point.
+   */
+  private checkBuffers(turnNumber: number): void {
+    this.checkedInTick = turnNumber;
+    const { maxBufferedBytes: bound } = this.shared;
     for (const connection of this.slow) {
-      if (connection.bufferedBytes > bound * BACK_AT) continue;
+      if (connection.bufferedBytes > bound * REJOIN_AT) continue;
       this.slow.delete(connection);
       this.add(connection);
     }
@@ -134,65 +136,65 @@ class NativeTopic {
   }
 }
 
-/** What the gateway notes on a wide channel's audience. */
+/** The fan-out state of a channel with many local subscribers. */
 export class TopicFanout {
-  /** One per app and wording: usually one. */
+  /** One topic per app and encoder, so usually only one. */
   private topics: NativeTopic[] = [];
   /** Subscribers that cannot share a topic: those without a WebSocket, and those with their own view of the channel. */
   private readonly others = new Set<Subscriber>();
 
   constructor(
-    private readonly audience: ChannelSubscribers,
-    private readonly turn: WriteBatcher,
+    private readonly local: ChannelSubscribers,
+    private readonly batcher: WriteBatcher,
   ) {
-    for (const subscriber of audience.subscribers) this.join(subscriber);
+    for (const subscriber of local.subscribers) this.join(subscriber);
   }
 
   add(subscriber: Subscriber): void {
-    // A newcomer must not get what was published before it came.
-    this.turn.flush();
+    // A new subscriber must not receive earlier messages.
+    this.batcher.flush();
     this.join(subscriber);
   }
 
   private join(subscriber: Subscriber): void {
-    if (!(subscriber instanceof WebSocketConnection) || subscriber.views?.has(this.audience.channel)) {
+    if (!(subscriber instanceof WebSocketConnection) || subscriber.views?.has(this.local.channel)) {
       this.others.add(subscriber);
       return;
     }
-    const { channel } = this.audience;
+    const { channel } = this.local;
     let topic = this.topicOf(subscriber);
     if (!topic) {
-      topic = new NativeTopic(channel, subscriber.app, subscriber.wordingOf(channel), subscriber.shared);
+      topic = new NativeTopic(channel, subscriber.app, subscriber.encoderFor(channel), subscriber.shared);
       this.topics.push(topic);
     }
     topic.add(subscriber);
   }
 
   private topicOf(connection: WebSocketConnection): NativeTopic | undefined {
-    const wording = connection.wordingOf(this.audience.channel);
-    return this.topics.find((topic) => topic.app === connection.app && topic.wording === wording);
+    const encoder = connection.encoderFor(this.local.channel);
+    return this.topics.find((topic) => topic.app === connection.app && topic.encoder === encoder);
   }
 
   remove(subscriber: Subscriber): void {
-    // Who leaves still gets what was published, and counted, before.
-    this.turn.flush();
+    // A departing subscriber must receive the messages that were already counted.
+    this.batcher.flush();
     if (!this.others.delete(subscriber) && subscriber instanceof WebSocketConnection) {
       const topic = this.topicOf(subscriber);
       if (topic?.remove(subscriber) === false) this.topics = this.topics.filter((one) => one !== topic);
     }
   }
 
-  /** The channel is narrow from here on. */
+  /** Unsubscribes all sockets from the topics when the channel returns to individual sends. */
   dissolve(): void {
-    this.turn.flush();
+    this.batcher.flush();
     for (const topic of this.topics) topic.dissolve();
   }
 
   deliver(message: Message): Delivered {
-    const others = deliverEach(this.others, message, this.audience.channel);
-    const sockets = this.audience.subscribers.size - this.others.size;
+    const others = deliverEach(this.others, message, this.local.channel);
+    const sockets = this.local.subscribers.size - this.others.size;
     let success = 0;
-    for (const topic of this.topics) success += topic.deliver(message, this.turn);
+    for (const topic of this.topics) success += topic.deliver(message, this.batcher);
     return { success: success + others.success, fail: sockets - success + others.fail };
   }
 }

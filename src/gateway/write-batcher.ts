@@ -1,8 +1,7 @@
 /**
- * What the gateway puts off until the current event-loop turn's work is done: sends to single sockets, messages of wide
- * channels, and closes. Together they leave as one write per socket, and a script never sees `closed` in the middle of one of
- * its own calls. Publishing on a native topic from within the read of a socket costs 17 times as much per delivery as from
- * here, and a send without its neighbours five times as much (bench/PROFILE.md).
+ * Defers sends, topic publishes and closes to the end of the event-loop iteration (tick). Each socket then gets one
+ * write, and a script never receives `closed` during one of its own calls. Publishing to a topic from inside a socket's
+ * read handler, or sending each message separately, costs several times more per delivery.
  */
 import type { Message } from '../core/message.js';
 import type { Clock, OutputThrottle } from '../core/ports.js';
@@ -12,47 +11,50 @@ interface NativeTopic {
   publish(message: Message): void;
 }
 
-/** A socket with sends that wait, each with a number: how many messages of topics were put off before it. */
+/** A socket with queued sends. Each send has a position: the number of topic messages queued before it. */
 interface Sender {
-  /** Topics that it is on; without any, its sends need no place among those of the topics. */
+  /** Number of subscribed topics. If zero, sends need no ordering relative to topic messages. */
   readonly topics: number;
-  /** Hands over what was put off up to that number. */
+  /** Writes the queued sends up to position `upTo`. */
   flush(upTo?: number): void;
 }
 
-/** What sending may take in one turn, about, before others wait with more: a short time for a probe, and a long one for a write to each socket. */
-const ENOUGH_US = 50_000;
+/**
+ * Estimated send time per tick at which publishers are throttled. It is short enough for failure-detector probes and
+ * long enough to batch writes.
+ */
+const TICK_BUDGET_US = 50_000;
 
 export class WriteBatcher implements OutputThrottle {
-  /** Counts turns, so that others can remember what they looked at in this one. */
+  /** The current tick number, which callers use to do work once per tick. */
   number = 1;
   private scheduled = false;
-  /** In two arrays in step: a socket comes again when topics' messages lie between its sends. */
+  /** Parallel arrays. A socket appears again if topic messages lie between its sends. */
   private readonly senders: Sender[] = [];
   private readonly places: number[] = [];
-  /** Topic and message in two arrays in step, so that a publish allocates nothing. */
+  /** Parallel arrays, so that a publish allocates nothing. */
   private readonly topics: NativeTopic[] = [];
   private readonly messages: Message[] = [];
-  private later: (() => void)[] = [];
-  /** What sending will take at the end of this turn, about. */
-  private owedUs = 0;
+  private callbacks: (() => void)[] = [];
+  /** Estimated time to send everything queued in this tick. */
+  private pendingUs = 0;
   private waiting: (() => void)[] = [];
 
   constructor(private readonly clock: Clock) {}
 
-  /** The place of what is put off now among the messages of topics. */
+  /** The position of a new send relative to the queued topic messages. */
   get place(): number {
     return this.topics.length;
   }
 
-  /** Flushes what a socket puts off at the present place, at the end of the turn or at `flush`. */
+  /** Schedules a flush of the socket's sends at the current position. */
   send(sender: Sender): void {
     this.senders.push(sender);
     this.places.push(this.topics.length);
     this.schedule();
   }
 
-  /** Puts a message off until the end of the turn, or until `flush`. */
+  /** Queues a topic message until the end of the tick or the next `flush`. */
   publish(topic: NativeTopic, message: Message): void {
     this.topics.push(topic);
     this.messages.push(message);
@@ -60,29 +62,29 @@ export class WriteBatcher implements OutputThrottle {
   }
 
   get isFull(): boolean {
-    return this.owedUs >= ENOUGH_US;
+    return this.pendingUs >= TICK_BUDGET_US;
   }
 
-  /** Something was put off that takes so long to send. */
-  owe(us: number): void {
-    this.owedUs += us;
+  /** Adds `us` microseconds to this tick's estimated send time. */
+  addCost(us: number): void {
+    this.pendingUs += us;
     this.schedule();
   }
 
-  whenFree(go: () => void): void {
-    this.waiting.push(go);
+  whenFree(resume: () => void): void {
+    this.waiting.push(resume);
     this.schedule();
   }
 
-  /** Runs `fn` at the end of the turn, after everything that is sent. */
+  /** Runs `fn` at the end of the tick, after all sends. */
   atEnd(fn: () => void): void {
-    this.later.push(fn);
+    this.callbacks.push(fn);
     this.schedule();
   }
 
   /**
-   * Hands over what waits, to each socket in the order in which it was put off: one publisher's messages stay in order over all
-   * subscriptions of a connection. Whoever changes a topic's sockets, or sends past a topic, calls this first.
+   * Writes everything in the order it was queued, which preserves a publisher's order across a connection's
+   * subscriptions. Call this before changing a topic's members or bypassing a topic.
    */
   flush(): void {
     const { senders, places, topics, messages } = this;
@@ -98,7 +100,7 @@ export class WriteBatcher implements OutputThrottle {
     messages.length = 0;
   }
 
-  /** All at once where no topic brings it anything: that is one write. */
+  /** Flushes a socket without topics completely, which takes only one write. */
   private flushOne(sender: Sender, place: number): void {
     if (sender.topics === 0) sender.flush();
     else sender.flush(place);
@@ -114,17 +116,17 @@ export class WriteBatcher implements OutputThrottle {
     this.scheduled = false;
     this.flush();
     this.number++;
-    this.owedUs = 0;
-    const { later } = this;
+    this.pendingUs = 0;
+    const { callbacks: later } = this;
     if (later.length > 0) {
-      this.later = [];
+      this.callbacks = [];
       for (const fn of later) fn();
     }
-    if (this.waiting.length > 0) this.letIn();
+    if (this.waiting.length > 0) this.resumeWaiting();
   };
 
-  /** Who waits again comes after the others. */
-  private letIn(): void {
+  /** Resumes throttled publishers in round-robin order. */
+  private resumeWaiting(): void {
     const { waiting } = this;
     this.waiting = [];
     let next = 0;

@@ -7,7 +7,7 @@ import { live } from '../api/live.js';
 import { publish, RawHttp, request } from '../api/live-raw.js';
 import { frame, upgrade } from '../raw-web-socket.js';
 
-/** A connection with work for so many pieces, each of which takes some milliseconds of the test's clock. */
+/** A connection with `pieces` units of work, each of which advances the test clock by `ms`. */
 class Work implements Schedulable {
   done = 0;
   rests = 0;
@@ -30,74 +30,77 @@ class Work implements Schedulable {
 
 const nextTurn = () => new Promise<void>((resolve) => setImmediate(resolve));
 
-t.test('who has little is done at once; who has more than a share waits for the others', async (t) => {
+t.test('FairScheduler: runs short work immediately and queues work that exceeds a time slice', async (t) => {
   const clock = { now: 0 };
   const shares = new FairScheduler(() => clock.now);
-  const little = new Work(clock, 1, 0.1);
-  shares.wake(little);
-  t.equal(little.done, 1);
-  const much = new Work(clock, 1000, 0.1);
-  shares.wake(much);
-  t.equal(much.done, 5);
+  const light = new Work(clock, 1, 0.1);
+  shares.wake(light);
+  t.equal(light.done, 1);
+  const heavy = new Work(clock, 1000, 0.1);
+  shares.wake(heavy);
+  t.equal(heavy.done, 5);
   const other = new Work(clock, 1, 0.1);
   shares.wake(other);
-  t.equal(other.done, 1, 'it is not behind the one that wants more');
+  t.equal(other.done, 1, 'short work does not wait for the queued connection');
   let turns = 0;
-  for (; much.done < much.pieces; turns++) {
+  for (; heavy.done < heavy.pieces; turns++) {
     const start = clock.now;
     await nextTurn();
-    if (clock.now - start > 2.2) t.fail(`one turn took ${clock.now - start} ms`);
+    if (clock.now - start > 2.2) t.fail(`one tick took ${clock.now - start} ms`);
   }
   t.ok(turns > 50, `${turns} turns`);
 });
 
-t.test('who waits in line has a quarter of the time of others, and more and more while these are silent', async (t) => {
-  const clock = { now: 0 };
-  const shares = new FairScheduler(() => clock.now);
-  const much = new Work(clock, Number.POSITIVE_INFINITY, 0.0625);
-  shares.wake(much);
-  await nextTurn();
-  const turn = async (others: number): Promise<number> => {
-    const before = much.done;
-    for (let i = 0; i < others; i++) shares.wake(new Work(clock, 1, 0.25));
+t.test(
+  "FairScheduler: gives the run queue a quarter of other connections' time, and more while they are idle",
+  async (t) => {
+    const clock = { now: 0 };
+    const shares = new FairScheduler(() => clock.now);
+    const heavy = new Work(clock, Number.POSITIVE_INFINITY, 0.0625);
+    shares.wake(heavy);
     await nextTurn();
-    return much.done - before;
-  };
-  for (let i = 0; i < 10; i++) t.equal(await turn(4), 4);
-  t.equal(await turn(8), 8);
-  t.same([await turn(0), await turn(0), await turn(0)], [16, 32, 32]);
-  t.equal(await turn(1), 1, 'until the next one comes');
-  shares.forget(much);
-});
+    const turn = async (others: number): Promise<number> => {
+      const before = heavy.done;
+      for (let i = 0; i < others; i++) shares.wake(new Work(clock, 1, 0.25));
+      await nextTurn();
+      return heavy.done - before;
+    };
+    for (let i = 0; i < 10; i++) t.equal(await turn(4), 4);
+    t.equal(await turn(8), 8);
+    t.strictSame([await turn(0), await turn(0), await turn(0)], [16, 32, 32]);
+    t.equal(await turn(1), 1, 'the budget shrinks when another connection has work');
+    shares.forget(heavy);
+  },
+);
 
-t.test('who sends much by and by and is alone is no other to itself', async (t) => {
+t.test('FairScheduler: does not throttle the only active connection', async (t) => {
   const clock = { now: 0 };
   const shares = new FairScheduler(() => clock.now);
   for (let i = 0; i < 10; i++) {
-    const much = new Work(clock, 40, 0.0625);
-    shares.wake(much);
+    const heavy = new Work(clock, 40, 0.0625);
+    shares.wake(heavy);
     await nextTurn();
-    t.equal(much.done, 40);
+    t.equal(heavy.done, 40);
   }
 });
 
-t.test('who comes again before anybody else has longer at once', async (t) => {
+t.test('FairScheduler: gives a longer slice to a connection that is served twice in a row', async (t) => {
   const clock = { now: 0 };
   const shares = new FairScheduler(() => clock.now);
-  const much = new Work(clock, 20, 0.0625);
+  const heavy = new Work(clock, 20, 0.0625);
   const atOnce = async (): Promise<number> => {
-    much.done = 0;
-    shares.wake(much);
-    const { done } = much;
+    heavy.done = 0;
+    shares.wake(heavy);
+    const { done } = heavy;
     await nextTurn();
     return done;
   };
-  t.same([await atOnce(), await atOnce(), await atOnce()], [8, 20, 20]);
+  t.strictSame([await atOnce(), await atOnce(), await atOnce()], [8, 20, 20]);
   shares.wake(new Work(clock, 1, 0.25));
   t.equal(await atOnce(), 8);
 });
 
-t.test('who had to wait for the turn is not behind what is handled at once in the next ones', async (t) => {
+t.test('FairScheduler: does not let new input starve a deferred connection', async (t) => {
   const clock = { now: 0 };
   const shares = new FairScheduler(() => clock.now);
   const flood = () => {
@@ -114,7 +117,7 @@ t.test('who had to wait for the turn is not behind what is handled at once in th
   t.equal(late.done, 1);
 });
 
-t.test('fifty with much get the same, whatever comes meanwhile', async (t) => {
+t.test('FairScheduler: divides time evenly among 50 busy connections', async (t) => {
   const clock = { now: 0 };
   const shares = new FairScheduler(() => clock.now);
   const all = Array.from({ length: 50 }, () => new Work(clock, 100, 1));
@@ -124,31 +127,31 @@ t.test('fifty with much get the same, whatever comes meanwhile', async (t) => {
     await nextTurn();
     const counts = all.map(({ done }) => done);
     const spread = Math.max(...counts) - Math.min(...counts);
-    if (spread > 5) t.fail(`${spread} pieces between the first and the last`);
+    if (spread > 5) t.fail(`progress differs by ${spread} units between connections`);
   }
   t.ok(all[0].done > 10);
   for (const one of all) shares.forget(one);
 });
 
-t.test('who publishes waits while the clients of this node have enough to get', async (t) => {
+t.test('FairScheduler: pauses connections while the output throttle is full', async (t) => {
   const clock = { now: 0 };
   const waiting: (() => void)[] = [];
   const outflow = { isFull: false, whenFree: (go: () => void) => void waiting.push(go) };
   const shares = new FairScheduler(() => clock.now, outflow);
-  const [much, little] = [new Work(clock, 100, 0.01), new Work(clock, 1, 0.01)];
-  shares.wake(much);
-  t.equal(much.done, 50);
+  const [heavy, light] = [new Work(clock, 100, 0.01), new Work(clock, 1, 0.01)];
+  shares.wake(heavy);
+  t.equal(heavy.done, 50);
   outflow.isFull = true;
-  shares.wake(little);
+  shares.wake(light);
   for (let i = 0; i < 10; i++) await nextTurn();
-  t.same([much.done, little.done, waiting.length], [51, 0, 1], 'one more piece was under way');
+  t.strictSame([heavy.done, light.done, waiting.length], [51, 0, 1], 'only one more unit of work runs');
   outflow.isFull = false;
   waiting.pop()?.();
-  t.same([much.done, little.done], [52, 1]);
-  while (much.done < 100) await nextTurn();
+  t.strictSame([heavy.done, light.done], [52, 1]);
+  while (heavy.done < 100) await nextTurn();
 });
 
-t.test('who sends half a request and closes is done with when its turn has come', async (t) => {
+t.test('FairScheduler: closes a deferred connection that ended with a partial request', async (t) => {
   const clock = { now: 0 };
   const shares = new FairScheduler(() => clock.now);
   shares.wake(new Work(clock, 1, 100));
@@ -170,12 +173,12 @@ t.test('who sends half a request and closes is done with when its turn has come'
   );
   socket.emit('data', Buffer.from('GET / HT'));
   socket.emit('end');
-  t.notOk(socket.writableEnded, 'this turn has no time left');
+  t.notOk(socket.writableEnded, 'the connection is deferred to the next tick');
   await nextTurn();
   t.ok(socket.writableEnded);
 });
 
-t.test('who floods the port is handled in between others: they need not wait until all of it is done', async (t) => {
+t.test('FairScheduler: answers a health check while other clients flood the API port', async (t) => {
   const { api, mesh } = await live(t);
   const each = 4000;
   const call = frame(0x81, '{"m":"mesh.publish","p":{"c":"c","d":"x"}}');

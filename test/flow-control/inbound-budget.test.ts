@@ -1,7 +1,7 @@
 import t from 'tap';
 import { InboundBudget } from '../../src/flow-control/inbound-budget.js';
 
-t.test('of unfinished requests those are refused that began first, as many as it takes', (t) => {
+t.test('InboundBudget: rejects the oldest partial requests until the total is within the limit', (t) => {
   const refused: string[] = [];
   const senders = ['a', 'b', 'c', 'd'].map((name) => ({ refuseUnfinished: () => void refused.push(name) }));
   const [a, b, c, d] = senders;
@@ -11,10 +11,10 @@ t.test('of unfinished requests those are refused that began first, as many as it
   unfinished.keeps(b, 0);
   unfinished.keeps(b, 40_000);
   unfinished.keeps(d, 30_000);
-  t.same(refused, ['c'], 'not what is small, nor who was done and has begun anew');
+  t.strictSame(refused, ['c'], 'small requests and recently started requests are not rejected');
   unfinished.keeps(d, 100_001);
-  t.same(refused, ['c', 'b', 'd'], 'also one that alone is too much');
+  t.strictSame(refused, ['c', 'b', 'd'], 'a request that exceeds the limit by itself is rejected');
   unfinished.keeps(c, 100_000);
-  t.equal(refused.length, 3, 'what was refused counts no more');
+  t.equal(refused.length, 3, 'rejected requests do not count toward the limit');
   t.end();
 });

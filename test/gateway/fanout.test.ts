@@ -4,10 +4,10 @@ import type { Message } from '../../src/core/message.js';
 import type { Subscriber } from '../../src/core/ports.js';
 import { Client, CONFIG, setup, TestAudience, turn } from './harness.js';
 
-/** Wide for sure, and narrow for sure. */
+/** Subscriber counts well above and below the threshold for topic fan-out. */
 const WIDE = 20;
 const NARROW = 2;
-const BOUND = 200_000;
+const BUFFER_LIMIT = 200_000;
 const CHUNK = 'x'.repeat(10_000);
 /** Too large for a native topic. */
 const LARGE = 'l'.repeat(16 * 1024);
@@ -17,7 +17,7 @@ async function clientsOn(count: number, onSlow: 'close' | 'drop' = 'close', serv
   const audience = new TestAudience('news', set.gateway);
   const clients: Client[] = [];
   for (let s = 0; s < servers; s++) {
-    const config = { ...CONFIG, onSlow, maxBackpressureBytes: BOUND };
+    const config = { ...CONFIG, onSlow, maxBackpressureBytes: BUFFER_LIMIT };
     const { port } = await set.gateway.listenWebSocket(config, set.script);
     for (let i = 0; i < count; i++) clients.push(await Client.open(port));
   }
@@ -25,7 +25,7 @@ async function clientsOn(count: number, onSlow: 'close' | 'drop' = 'close', serv
   return { ...set, audience, clients };
 }
 
-/** Publishes, with turns in between so that everybody who reads keeps up, until `done`. */
+/** Publishes until `done` returns true, yielding between messages so that reading clients keep up. */
 async function flood(audience: TestAudience, done: (counts: { success: number; fail: number }) => boolean) {
   for (let i = 0; i < 4000; i++) {
     const counts = audience.publish(CHUNK);
@@ -37,13 +37,13 @@ async function flood(audience: TestAudience, done: (counts: { success: number; f
 
 for (const size of [NARROW, WIDE]) {
   t.test(
-    `with ${size} subscribers, one that does not read is closed with 1013 and the others get everything`,
+    `Fanout: closes a slow consumer with 1013 and delivers everything to the others (${size} subscribers)`,
     async (t) => {
       const { gateway, script, counts, log, audience, clients } = await clientsOn(size);
       t.teardown(() => gateway.close());
       clients[0].socket.pause();
       const refused = await flood(audience, ({ fail }) => fail > 0);
-      t.same(refused, { success: size - 1, fail: 1 });
+      t.strictSame(refused, { success: size - 1, fail: 1 });
       await turn();
       t.equal(script.closes.all[0].error, 'slow consumer');
       t.equal(counts.get('drops_total:slow_consumer'), 1, 'the drop is counted');
@@ -51,7 +51,7 @@ for (const size of [NARROW, WIDE]) {
       t.match(log.warnings, [{ event: 'limit', reason: 'slow_consumer', client: connection.id }]);
       t.notOk(connection.isOpen);
       audience.leave(connection);
-      t.same(audience.publish('end'), { success: size - 1, fail: 0 });
+      t.strictSame(audience.publish('end'), { success: size - 1, fail: 0 });
       const sent = counts.get('deliveries_total');
       clients[0].socket.resume();
       t.match(await clients[0].closed, { code: 1013, reason: 'slow consumer' });
@@ -60,40 +60,40 @@ for (const size of [NARROW, WIDE]) {
         while (client.received.all.at(-1) !== 'end') await turn();
         received += client.received.all.length;
       }
-      t.equal(received, sent, 'every counted delivery arrived, also at the slow one');
+      t.equal(received, sent, 'every counted delivery arrives, including those to the slow consumer');
     },
   );
 
   t.test(
-    `with ${size} subscribers and onSlow: drop, one that does not read misses messages, counted, and stays`,
+    `Fanout: skips and counts messages for a slow consumer under the drop policy (${size} subscribers)`,
     async (t) => {
       const { gateway, counts, audience, clients } = await clientsOn(size, 'drop');
       t.teardown(() => gateway.close());
       clients[0].socket.pause();
       await flood(audience, ({ fail }) => fail > 0);
-      t.same(audience.publish(CHUNK), { success: size - 1, fail: 1 });
+      t.strictSame(audience.publish(CHUNK), { success: size - 1, fail: 1 });
       t.ok(counts.get('drops_total:slow_consumer_skipped') >= 2);
       t.equal(gateway.count(), size);
       clients[0].socket.resume();
       await flood(audience, ({ fail }) => fail === 0);
-      t.same(audience.publish('caught up'), { success: size, fail: 0 });
+      t.strictSame(audience.publish('caught up'), { success: size, fail: 0 });
       let received = 0;
       for (const client of clients) {
         while (client.received.all.at(-1) !== 'caught up') await turn();
         received += client.received.all.length;
       }
-      t.equal(received, counts.get('deliveries_total'), 'no more and no less than was counted');
+      t.equal(received, counts.get('deliveries_total'), 'the received messages match the delivery count');
     },
   );
 }
 
 for (const text of [CHUNK, LARGE]) {
   t.test(
-    `when too much waits for all clients together, those who do not read are cut off (${text.length} bytes)`,
+    `Fanout: disconnects slow consumers at the node-wide buffer limit (${text.length}-byte messages)`,
     async (t) => {
-      const { gateway, script, counts, log } = setup(false, 4 * BOUND);
+      const { gateway, script, counts, log } = setup(false, 4 * BUFFER_LIMIT);
       t.teardown(() => gateway.close());
-      const { port } = await gateway.listenWebSocket({ ...CONFIG, maxBackpressureBytes: 100 * BOUND }, script);
+      const { port } = await gateway.listenWebSocket({ ...CONFIG, maxBackpressureBytes: 100 * BUFFER_LIMIT }, script);
       const clients: Client[] = [];
       for (let i = 0; i < WIDE; i++) clients.push(await Client.open(port));
       const audience = new TestAudience('news', gateway);
@@ -107,22 +107,25 @@ for (const text of [CHUNK, LARGE]) {
         sent++;
         while (reading.some(({ received }) => received.all.length < sent)) await turn();
       }
-      t.same(new Set(script.closes.all.map(({ error }) => error)), new Set(['slow consumer']));
+      t.strictSame(new Set(script.closes.all.map(({ error }) => error)), new Set(['slow consumer']));
       t.equal(counts.get('drops_total:waiting_bytes'), silent.length);
-      t.equal(gateway.count(), reading.length, 'who reads stays, and got everything');
+      t.equal(gateway.count(), reading.length, 'reading clients stay connected');
       const named = log.warnings.map((fields) => `${fields?.reason} ${fields?.client}`);
-      t.same(new Set(named), new Set(script.closes.all.map(({ connection }) => `waiting_bytes ${connection.id}`)));
+      t.strictSame(
+        new Set(named),
+        new Set(script.closes.all.map(({ connection }) => `waiting_bytes ${connection.id}`)),
+      );
     },
   );
 }
 
-t.test('a burst beyond the bound within one turn is counted as it really goes', async (t) => {
+t.test('Fanout: reports exact counts when a burst exceeds the buffer limit within one tick', async (t) => {
   const { gateway, counts, audience, clients } = await clientsOn(WIDE, 'drop');
   t.teardown(() => gateway.close());
   for (const client of clients) client.socket.pause();
   let success = 0;
   for (let i = 0; i < 500; i++) success += audience.publish(CHUNK).success;
-  t.ok(success < 500 * WIDE, 'not everything fits');
+  t.ok(success < 500 * WIDE, 'some messages are skipped');
   t.equal(counts.get('deliveries_total'), success);
   t.equal(counts.get('drops_total:slow_consumer_skipped'), 500 * WIDE - success);
   for (const client of clients) client.socket.resume();
@@ -136,17 +139,17 @@ t.test('a burst beyond the bound within one turn is counted as it really goes', 
   t.equal(received, success);
 });
 
-t.test('a message larger than the bound still reaches a client that has nothing waiting', async (t) => {
+t.test('Fanout: delivers a message larger than the limit to a client with an empty buffer', async (t) => {
   for (const size of [NARROW, WIDE]) {
     const { gateway, audience, clients } = await clientsOn(size);
-    const large = 'y'.repeat(3 * BOUND);
-    t.same(audience.publish(large), { success: size, fail: 0 });
-    for (const client of clients) t.same(await client.received.first(1), [large]);
+    const large = 'y'.repeat(3 * BUFFER_LIMIT);
+    t.strictSame(audience.publish(large), { success: size, fail: 0 });
+    for (const client of clients) t.strictSame(await client.received.first(1), [large]);
     gateway.close();
   }
 });
 
-t.test('subscribers of several servers, and ones that are no connections, are served together', async (t) => {
+t.test('Fanout: delivers to clients of several listeners and to in-process subscribers', async (t) => {
   const { gateway, audience, clients } = await clientsOn(WIDE, 'close', 2);
   t.teardown(() => gateway.close());
   const taken: Message[] = [];
@@ -159,39 +162,39 @@ t.test('subscribers of several servers, and ones that are no connections, are se
     },
   };
   audience.join(taker);
-  t.same(audience.publish('both', true), { success: 2 * WIDE + 1, fail: 0 });
-  for (const client of clients) t.same(await client.received.first(1), ['b:both']);
+  t.strictSame(audience.publish('both', true), { success: 2 * WIDE + 1, fail: 0 });
+  for (const client of clients) t.strictSame(await client.received.first(1), ['b:both']);
   t.equal(taken.length, 1);
   t.equal(taken[0].binary, true);
   taker.willing = false;
-  t.same(audience.publish('again'), { success: 2 * WIDE, fail: 1 });
+  t.strictSame(audience.publish('again'), { success: 2 * WIDE, fail: 1 });
   audience.leave(taker);
-  t.same(audience.publish('third'), { success: 2 * WIDE, fail: 0 });
+  t.strictSame(audience.publish('third'), { success: 2 * WIDE, fail: 0 });
 });
 
-t.test('a client that is gone, or leaving, is not counted as a success', async (t) => {
+t.test('Fanout: counts a closing or closed client as a failure', async (t) => {
   const { gateway, script, audience, clients } = await clientsOn(NARROW);
   t.teardown(() => gateway.close());
   const [{ connection }] = script.handshakes.all;
   connection.close();
-  t.same(audience.publish('x'), { success: 1, fail: 1 });
+  t.strictSame(audience.publish('x'), { success: 1, fail: 1 });
   await clients[0].closed;
-  t.same(audience.publish('y'), { success: 1, fail: 1 });
+  t.strictSame(audience.publish('y'), { success: 1, fail: 1 });
   audience.leave(connection);
-  t.same(audience.publish('z'), { success: 1, fail: 0 });
-  t.same(clients[0].received.all, []);
+  t.strictSame(audience.publish('z'), { success: 1, fail: 0 });
+  t.strictSame(clients[0].received.all, []);
 });
 
-t.test('who closes in the turn of a wide publish still gets what was counted', async (t) => {
+t.test('Fanout: delivers a topic message to a client that closes in the same tick', async (t) => {
   const { gateway, script, audience, clients } = await clientsOn(WIDE);
   t.teardown(() => gateway.close());
-  t.same(audience.publish('last'), { success: WIDE, fail: 0 });
+  t.strictSame(audience.publish('last'), { success: WIDE, fail: 0 });
   script.handshakes.all[0].connection.close();
   await clients[0].closed;
-  t.same(clients[0].received.all, ['last']);
+  t.strictSame(clients[0].received.all, ['last']);
 });
 
-t.test('a connection gets one publisher’s messages in order over all its subscriptions, narrow and wide', async (t) => {
+t.test("Fanout: preserves a publisher's order across individual and topic deliveries", async (t) => {
   const { gateway, script, audience: wide, clients } = await clientsOn(WIDE);
   t.teardown(() => gateway.close());
   const narrow = new TestAudience('a.1', gateway);
@@ -199,23 +202,27 @@ t.test('a connection gets one publisher’s messages in order over all its subsc
   narrow.join(connection);
   const messages = Array.from({ length: 6 }, (_, i) => `m${i}`);
   for (const text of messages) {
-    t.same(narrow.publish(text), { success: 1, fail: 0 });
-    t.same(wide.publish(text), { success: WIDE, fail: 0 });
+    t.strictSame(narrow.publish(text), { success: 1, fail: 0 });
+    t.strictSame(wide.publish(text), { success: WIDE, fail: 0 });
   }
   const both = messages.flatMap((text) => [text, text]);
-  t.same(await clients[0].received.first(both.length), both);
-  t.same(await clients[1].received.first(messages.length), messages, 'who is on one of them is not disturbed');
+  t.strictSame(await clients[0].received.first(both.length), both);
+  t.strictSame(
+    await clients[1].received.first(messages.length),
+    messages,
+    'a subscriber of only one channel receives each message once',
+  );
 });
 
-t.test('large and small messages of one turn come in order to all subscribers of a wide channel', async (t) => {
+t.test('Fanout: preserves the order of large and small messages on a topic', async (t) => {
   const { gateway, audience, clients } = await clientsOn(WIDE);
   t.teardown(() => gateway.close());
   const messages = [`1${LARGE}`, `2${LARGE}`, '3', `4${LARGE}`, '5', '6', `7${LARGE}`];
-  for (const text of messages) t.same(audience.publish(text), { success: WIDE, fail: 0 });
-  for (const client of clients) t.same(await client.received.first(messages.length), messages);
+  for (const text of messages) t.strictSame(audience.publish(text), { success: WIDE, fail: 0 });
+  for (const client of clients) t.strictSame(await client.received.first(messages.length), messages);
 });
 
-t.test('they come in order also to the one whose message made the script publish them, and answer', async (t) => {
+t.test('Fanout: preserves order for the client whose message triggered the publishes and a reply', async (t) => {
   const { gateway, script, audience, clients } = await clientsOn(WIDE);
   t.teardown(() => gateway.close());
   const messages = ['1', `2${LARGE}`, '3'];
@@ -224,11 +231,11 @@ t.test('they come in order also to the one whose message made the script publish
     connection.send(Buffer.from('answer'), false);
   };
   clients[0].socket.send('go');
-  t.same(await clients[0].received.first(4), [...messages, 'answer']);
-  t.same(await clients[1].received.first(3), messages);
+  t.strictSame(await clients[0].received.first(4), [...messages, 'answer']);
+  t.strictSame(await clients[1].received.first(3), messages);
 });
 
-t.test('a wide channel is sent to once, on its native topic, until a turn brings more than half a bound', async (t) => {
+t.test("Fanout: uses the native topic until one tick's messages exceed half the buffer limit", async (t) => {
   const { gateway, script, audience, clients } = await clientsOn(WIDE);
   t.teardown(() => gateway.close());
   let taken = 0;
@@ -239,19 +246,19 @@ t.test('a wide channel is sent to once, on its native topic, until a turn brings
       return take(message);
     };
   }
-  const half = Math.floor(BOUND / 2 / (CHUNK.length + 10));
-  for (let i = 0; i < half; i++) t.same(audience.publish(CHUNK), { success: WIDE, fail: 0 });
-  t.equal(taken, 0, 'nobody was sent to by itself');
+  const half = Math.floor(BUFFER_LIMIT / 2 / (CHUNK.length + 10));
+  for (let i = 0; i < half; i++) t.strictSame(audience.publish(CHUNK), { success: WIDE, fail: 0 });
+  t.equal(taken, 0, 'no message is sent individually');
   audience.publish('end');
   for (const client of clients) t.equal((await client.received.first(half + 1)).at(-1), 'end');
   t.equal(taken, 0);
   await turn();
   for (let i = 0; i <= half; i++) audience.publish(CHUNK);
-  t.equal(taken, WIDE, 'the one that is too much for a topic goes to each');
+  t.equal(taken, WIDE, 'the message over the limit is sent individually');
 });
 
 for (const size of [NARROW, WIDE]) {
-  t.test(`with ${size} subscribers, those that asked for it get what the script makes of messages`, async (t) => {
+  t.test(`Fanout: applies on_publish only for subscribers that requested it (${size} subscribers)`, async (t) => {
     const { gateway, script, counts, audience, clients } = await clientsOn(0);
     t.teardown(() => gateway.close());
     const { port } = await gateway.listenWebSocket(CONFIG, script);
@@ -261,35 +268,39 @@ for (const size of [NARROW, WIDE]) {
       if (i >= size) connection.setPublishHook('news', true);
       audience.join(connection);
     }
-    t.same(audience.publish('one'), { success: 2 * size, fail: 0 });
-    t.same(audience.publish('unpresentable'), { success: size, fail: size });
-    t.equal(script.presented, 2, 'one call of the script serves all of them');
+    t.strictSame(audience.publish('one'), { success: 2 * size, fail: 0 });
+    t.strictSame(audience.publish('unpresentable'), { success: size, fail: size });
+    t.equal(script.presented, 2, 'on_publish runs once per message');
     t.equal(counts.get('drops_total:on_publish_failed') > 0, true);
     audience.leave(connections[size]);
     audience.join(connections[size]);
     audience.publish('two');
     for (const [i, client] of clients.entries()) {
       const expected = i < size ? ['one', 'unpresentable', 'two'] : ['<one>', i === size ? 'two' : '<two>'];
-      t.same(await client.received.first(expected.length), expected, 'forgotten by who left the channel');
+      t.strictSame(
+        await client.received.first(expected.length),
+        expected,
+        'unsubscribing clears the on_publish option',
+      );
     }
   });
 }
 
-t.test('a client gets what it missed, however much that is, and is bound again when it has read it', async (t) => {
+t.test('Fanout: lets a replay exceed the buffer limit, and restores the limit afterwards', async (t) => {
   const { gateway, script, audience, clients } = await clientsOn(1);
   t.teardown(() => gateway.close());
   const [{ connection }] = script.handshakes.all;
   clients[0].socket.pause();
   const missed = Array.from({ length: 400 }, () => ({ channel: 'news', data: Buffer.from(CHUNK), binary: false }));
   connection.replay(missed);
-  t.same(audience.publish('live'), { success: 1, fail: 0 }, 'live messages come as well');
+  t.strictSame(audience.publish('live'), { success: 1, fail: 0 }, 'live messages are accepted during the replay');
   clients[0].socket.resume();
   t.equal((await clients[0].received.first(401)).at(-1), 'live');
   clients[0].socket.pause();
-  t.same(await flood(audience, ({ fail }) => fail > 0), { success: 0, fail: 1 });
+  t.strictSame(await flood(audience, ({ fail }) => fail > 0), { success: 0, fail: 1 });
 });
 
-t.test('who can wait with more messages is told to, and let in by turns', async (t) => {
+t.test('WriteBatcher: resumes throttled publishers in round-robin order', async (t) => {
   const { gateway } = setup();
   const audience = new TestAudience('news', gateway);
   for (let i = 0; i < 1000; i++) audience.join({ id: String(i), onMessage: () => true } as Subscriber);
@@ -305,7 +316,7 @@ t.test('who can wait with more messages is told to, and let in by turns', async 
     return go;
   };
   audience.publish('x');
-  t.notOk(outflow.isFull, 'there is room for more than one');
+  t.notOk(outflow.isFull, 'one message does not fill the throttle');
   source('a')();
   source('b')();
   while (turns.length < 7) await turn();

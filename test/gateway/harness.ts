@@ -1,4 +1,4 @@
-/** A gateway with everything around it that a test needs: a clock whose timers the test fires, counters, recording scripts. */
+/** Gateway test fixtures: a manual clock, counters, a recording handler and clients. */
 import { connect, type Socket } from 'node:net';
 import type { Test } from 'tap';
 import { WebSocket } from 'ws';
@@ -11,7 +11,7 @@ import { Gateway } from '../../src/gateway/gateway.js';
 import type { HandshakeVerdict, Subscribe, WebSocketHandler } from '../../src/gateway/handlers.js';
 import { Arrivals } from '../arrivals.js';
 
-/** Real turns, but timers run only when the test moves the time. */
+/** A clock with real event-loop ticks, whose timers fire only in `advance`. */
 export class TestClock implements Clock {
   private time = 0;
   private timers = new Set<{ at: number; fn: () => void }>();
@@ -27,7 +27,7 @@ export class TestClock implements Clock {
   defer(fn: () => void): void {
     setImmediate(fn);
   }
-  /** Moves the time on; timers run in order, with a real event-loop turn after each. */
+  /** Advances the time and runs due timers in order, yielding to the event loop after each. */
   async advance(ms: number): Promise<void> {
     const end = this.time + ms;
     for (;;) {
@@ -42,7 +42,7 @@ export class TestClock implements Clock {
   }
 }
 
-/** Two event-loop turns: what was put off to the end of one has happened. */
+/** Waits two event-loop iterations, so that deferred work has run. */
 export async function turn(): Promise<void> {
   for (let i = 0; i < 2; i++) await new Promise((resolve) => setImmediate(resolve));
 }
@@ -59,7 +59,7 @@ export class Counts implements Meter {
   }
 }
 
-/** Log lines, for tests that look at them. */
+/** A logger that records its lines. */
 export class Lines implements Log {
   readonly all: string[] = [];
   readonly warnings: (LogFields | undefined)[] = [];
@@ -78,23 +78,23 @@ export class Lines implements Log {
   }
 }
 
-/** Contexts are the scripts' own: the gateway does not look into them. */
+/** A no-op context store. The gateway never reads contexts. */
 export const NO_CONTEXTS: ContextStore = { setContextValue() {}, setContext() {} };
 
-/** Accepts everybody and writes down what happens; tests override what they need. */
+/** A handler that accepts every client and records all calls. */
 export class RecordingScript implements WebSocketHandler {
   readonly handshakes = new Arrivals<{ connection: Connection; request: HandshakeRequest }>();
   readonly messages = new Arrivals<{ connection: Connection; text: string; binary: boolean }>();
   readonly closes = new Arrivals<{ connection: Connection; error: string | null }>();
 
-  judge: (request: HandshakeRequest, done: (verdict: HandshakeVerdict) => void) => void = (_request, done) =>
+  authorize: (request: HandshakeRequest, done: (verdict: HandshakeVerdict) => void) => void = (_request, done) =>
     done({ accept: true });
 
   handshake(connection: Connection, request: HandshakeRequest, done: (verdict: HandshakeVerdict) => void): void {
     this.handshakes.push({ connection, request });
-    this.judge(request, done);
+    this.authorize(request, done);
   }
-  /** Lets in who asks for channels that don't begin with "secret". */
+  /** Rejects channels that start with "secret". */
   events(
     connection: Connection,
     request: HandshakeRequest,
@@ -102,7 +102,7 @@ export class RecordingScript implements WebSocketHandler {
     done: (verdict: HandshakeVerdict) => void,
   ): void {
     this.handshakes.push({ connection, request });
-    if (!channels.some((channel) => channel.startsWith('secret'))) return this.judge(request, done);
+    if (!channels.some((channel) => channel.startsWith('secret'))) return this.authorize(request, done);
     done({ accept: false, status: 403, body: 'not yours' });
   }
   message(connection: Connection, data: Uint8Array, binary: boolean): void {
@@ -113,7 +113,7 @@ export class RecordingScript implements WebSocketHandler {
   }
   readonly setContextValue = NO_CONTEXTS.setContextValue;
   readonly setContext = NO_CONTEXTS.setContext;
-  /** Called once for each message, whoever gets it. */
+  /** Number of calls to `publication`. */
   presented = 0;
   publication(message: Message): Message | null {
     this.presented++;
@@ -143,9 +143,9 @@ export const CONFIG: ServerConfig = {
 
 export interface Setup {
   readonly gateway: Gateway;
-  /** What clients subscribed to with their request; the test answers. */
+  /** Subscribe calls of SSE clients, which the test must complete. */
   readonly subscribes: Arrivals<Parameters<Subscribe>>;
-  /** Whom the gateway took off all channels. */
+  /** Connections that the gateway unsubscribed from all channels. */
   readonly unsubscribed: readonly Subscriber[];
   readonly clock: TestClock;
   readonly counts: Counts;
@@ -166,7 +166,7 @@ export function setup(share = false, waitingBytes?: number): Setup {
     meter: counts,
     log,
     newClientId: () => formatClientId(5, ++counter),
-    subscribe: (...asked) => subscribes.push(asked),
+    subscribe: (...args) => subscribes.push(args),
     unsubscribe: (subscriber) => void unsubscribed.push(subscriber),
     share,
     waitingBytes,
@@ -174,7 +174,7 @@ export function setup(share = false, waitingBytes?: number): Setup {
   return { gateway, subscribes, unsubscribed, clock, counts, log, script: new RecordingScript() };
 }
 
-/** The same with a websocket server, until the test ends. */
+/** Creates a gateway with a WebSocket listener that closes when the test ends. */
 export async function serving(t: Test, config: Partial<ServerConfig> = {}): Promise<Setup & { readonly port: number }> {
   const set = setup();
   t.teardown(() => set.gateway.close());
@@ -182,7 +182,7 @@ export async function serving(t: Test, config: Partial<ServerConfig> = {}): Prom
   return { ...set, port };
 }
 
-/** A client with what it received; resolves when open. */
+/** A WebSocket client that records its messages. */
 export class Client {
   readonly received = new Arrivals<string>();
   readonly closed: Promise<{ code: number; reason: string }>;
@@ -230,7 +230,7 @@ export class TestAudience implements ChannelSubscribers {
   }
 }
 
-/** A raw TCP client. */
+/** Opens a TCP connection. */
 export function dial(port: number): Promise<Socket> {
   return new Promise((resolve, reject) => {
     const socket = connect(port, '127.0.0.1', () => resolve(socket));

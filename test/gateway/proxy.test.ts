@@ -1,4 +1,4 @@
-/** The PROXY protocol in front of TCP clients, with and without TLS. */
+/** The PROXY protocol on TCP listeners, with and without TLS. */
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { connect } from 'node:net';
@@ -18,7 +18,7 @@ const V2 = '\r\n\r\n\0\r\nQUIT\n\x21\x11\x00\x0c\xc6\x33\x64\x09\x0a\x00\x00\x01
 const LOCAL = '\r\n\r\n\0\r\nQUIT\n\x20\x00\x00\x00';
 const certificates = join(dirname(fileURLToPath(import.meta.url)), 'certificates');
 
-t.test('a trusted proxy says whom it speaks for, whole or in pieces', async (t) => {
+t.test('PROXY protocol: uses the address from a trusted proxy, even if the header is fragmented', async (t) => {
   const { port } = await served(t, ENTRY, SOCKET, ['127.0.0.1']);
   for (const header of [V1, V2])
     t.equal(await exchange(port, `${header}hello\n`), 'you are 198.51.100.9:56324\ngot hello\n');
@@ -45,7 +45,7 @@ t.test('PROXY protocol: a trusted proxy that leaves without sending a header lea
   t.equal(await exchange(port, `${V1}hello\n`), 'you are 198.51.100.9:56324\ngot hello\n', 'the next client is served');
 });
 
-t.test('one that waits for the first word gets it', async (t) => {
+t.test('PROXY protocol: greets a client that sends no header and waits for the server', async (t) => {
   const { port } = await served(t, ENTRY, SOCKET, ['127.0.0.1']);
   const socket = connect(port, '127.0.0.1');
   const [text] = await once(socket, 'data');
@@ -53,7 +53,7 @@ t.test('one that waits for the first word gets it', async (t) => {
   socket.destroy();
 });
 
-t.test('a broken header ends the connection, and is counted', async (t) => {
+t.test('PROXY protocol: closes the connection and counts a drop for a malformed header', async (t) => {
   const { port, host } = await served(t, ENTRY, SOCKET, ['127.0.0.1']);
   const socket = connect(port, '127.0.0.1');
   socket.write('PROXY TCP4 nonsense\r\n');
@@ -62,12 +62,12 @@ t.test('a broken header ends the connection, and is counted', async (t) => {
   t.equal(host.counts.get('drops_total:proxy_header'), 1);
 });
 
-t.test('from others a header is what it looks like: bytes for the script', async (t) => {
+t.test('PROXY protocol: passes a header from an untrusted address to the script as data', async (t) => {
   const { port } = await served(t, ENTRY, SOCKET, ['10.0.0.1']);
   t.match(await exchange(port, V1), /^you are 127\.0\.0\.1:[0-9]+\ngot PROXY TCP4 /);
 });
 
-t.test('behind the header TLS begins, in the same piece or a later one', async (t) => {
+t.test('PROXY protocol: starts TLS after the header', async (t) => {
   const tls = { cert: join(certificates, 'one.pem'), key: join(certificates, 'one.key') };
   const { port } = await served(t, ENTRY, { ...SOCKET, tls }, ['127.0.0.1']);
   for (const header of [V1, V2, '']) {

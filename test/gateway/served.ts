@@ -1,4 +1,4 @@
-/** A gateway with a real script behind it: what arrives on a real socket reaches Lua. */
+/** A gateway with a real Lua script and real sockets. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -17,7 +17,7 @@ export interface Served {
   readonly port: number;
   /** `mix.log` lines, in order. */
   logged(): string[];
-  /** Resolves when a line was logged. */
+  /** Resolves when a logged line contains `text`. */
   line(text: string): Promise<void>;
 }
 
@@ -62,18 +62,18 @@ export async function served(
   return { gateway, host, port, logged, line };
 }
 
-export interface Talk {
-  /** Closes our half after the bytes. */
+export interface ExchangeOptions {
+  /** Half-closes the connection after sending. */
   readonly finish?: boolean;
-  /** Sent when something has been answered. */
+  /** Sent after the first response bytes arrive. */
   readonly afterwards?: string;
 }
 
-/** Opens a connection, sends bytes, and gives what comes until the other side ends. */
+/** Connects, sends `bytes` and resolves with everything received until the server closes. */
 export function exchange(
   port: number,
   bytes: string | Buffer,
-  { finish = false, afterwards }: Talk = {},
+  { finish = false, afterwards }: ExchangeOptions = {},
 ): Promise<string> {
   return new Promise((resolve, reject) => {
     const socket: Socket = connect({ port, host: '127.0.0.1', allowHalfOpen: true });

@@ -14,14 +14,14 @@ import { CONFIG, NO_CONTEXTS, setup, TestAudience, turn } from './harness.js';
 
 const certificates = join(dirname(fileURLToPath(import.meta.url)), 'certificates');
 
-/** Puts a certificate where a server's configuration says, as an operator would. */
+/** Copies a certificate to the configured paths. */
 function install(folder: string, name: 'one' | 'two'): void {
   copyFileSync(join(certificates, `${name}.pem`), join(folder, 'cert.pem'));
   copyFileSync(join(certificates, `${name}.key`), join(folder, 'cert.key'));
 }
 
-/** The common name of the certificate shown on a port. */
-function shown(port: number): Promise<string> {
+/** Returns the common name of the certificate that the port serves. */
+function servedName(port: number): Promise<string> {
   return new Promise((resolve, reject) => {
     const socket: TLSSocket = connect({ port, host: '127.0.0.1', rejectUnauthorized: false }, () => {
       resolve(String(socket.getPeerCertificate().subject.CN));
@@ -41,7 +41,7 @@ const SILENT = {
   closed() {},
 };
 
-/** A server that shows the certificate "one", which lies in `folder`. */
+/** Opens a TLS listener with certificate "one". */
 async function serveSecurely(t: Test, protocol: ServerConfig['protocol'] = 'websocket') {
   const folder = t.testdir({});
   install(folder, 'one');
@@ -57,22 +57,22 @@ async function serveSecurely(t: Test, protocol: ServerConfig['protocol'] = 'webs
 }
 
 for (const protocol of ['websocket', 'socket'] as const) {
-  t.test(`a ${protocol} server shows a new certificate after a reload and keeps its clients`, async (t) => {
+  t.test(`TLS: a ${protocol} listener serves the new certificate after a reload`, async (t) => {
     const { folder, gateway, log, port } = await serveSecurely(t, protocol);
-    t.equal(await shown(port), 'one.test');
+    t.equal(await servedName(port), 'one.test');
     install(folder, 'two');
-    t.equal(await shown(port), 'one.test', 'not before the reload');
+    t.equal(await servedName(port), 'one.test', 'the old certificate is served until the reload');
     gateway.reloadTls();
-    t.equal(await shown(port), 'two.test');
+    t.equal(await servedName(port), 'two.test');
     copyFileSync(join(certificates, 'one.key'), join(folder, 'cert.key'));
     gateway.reloadTls();
-    t.same(log.all, ['certificate not replaced'], 'a key that does not fit changes nothing');
-    t.equal(await shown(port), 'two.test');
+    t.strictSame(log.all, ['certificate not replaced'], 'a mismatched key is rejected');
+    t.equal(await servedName(port), 'two.test');
     await sendBrokenRecord(port);
   });
 }
 
-t.test('a channel reaches clients that came before and after a certificate was replaced', async (t) => {
+t.test('TLS: delivers to clients that connected before and after a certificate reload', async (t) => {
   const { folder, gateway, script, port } = await serveSecurely(t);
   const received: string[] = [];
   const open = () =>
@@ -87,18 +87,18 @@ t.test('a channel reaches clients that came before and after a certificate was r
   for (let i = 0; i < 10; i++) await open();
   const audience = new TestAudience('c', gateway);
   for (const { connection } of script.handshakes.all) audience.join(connection);
-  t.same(audience.publish('to all'), { success: 20, fail: 0 });
+  t.strictSame(audience.publish('to all'), { success: 20, fail: 0 });
   while (received.length < 20) await turn();
   t.equal(gateway.count(), 20);
   gateway.reloadTls();
   await open();
   const apps = script.handshakes.all.map(({ connection }) => (connection as WebSocketConnection).app);
-  t.equal(new Set(apps).size, 2, 'where the files are what they were, nothing is replaced');
+  t.equal(new Set(apps).size, 2, 'reloading an unchanged certificate creates no new app');
 });
 
-t.test('who is just connecting when a certificate is replaced gets in', async (t) => {
+t.test('TLS: accepts clients that are connecting during a certificate reload', async (t) => {
   const { folder, gateway, port } = await serveSecurely(t);
-  /** The common name that is shown to who has connected, and only now begins with TLS. */
+  /** Starts TLS on an open connection and returns the certificate's common name. */
   const seen = async (raw: Socket) => {
     const socket = connect({ socket: raw, rejectUnauthorized: false });
     await once(socket, 'secureConnect');
@@ -111,45 +111,42 @@ t.test('who is just connecting when a certificate is replaced gets in', async (t
     await once(taken, 'connect');
     for (let i = 0; i < 5; i++) await turn();
     const waiting = createConnection(port, '127.0.0.1');
-    // The kernel has connected it, and the server has not looked yet.
+    // The kernel has completed the connection, but the server has not accepted it yet.
     await new Promise(process.nextTick);
     install(folder, name);
     gateway.reloadTls();
     const before = name === 'one' ? 'two' : 'one';
-    t.same(await Promise.all([seen(taken), seen(waiting)]), [`${before}.test`, `${name}.test`]);
+    t.strictSame(await Promise.all([seen(taken), seen(waiting)]), [`${before}.test`, `${name}.test`]);
   }
 });
 
-t.test('a certificate that is replaced while the port is closed is shown when it opens again', async (t) => {
+t.test('TLS: serves a certificate that was reloaded while the listener was paused', async (t) => {
   const { folder, gateway, port } = await serveSecurely(t);
   gateway.pause();
   install(folder, 'two');
   t.ok(gateway.reloadTls());
-  await t.rejects(shown(port), 'it stays closed');
+  await t.rejects(servedName(port), 'it stays closed');
   gateway.resume();
-  t.equal(await shown(port), 'two.test');
+  t.equal(await servedName(port), 'two.test');
 });
 
-t.test(
-  'who waits for the word of on_handshake is let in, also when the certificate is replaced meanwhile',
-  async (t) => {
-    const { folder, gateway, script, port } = await serveSecurely(t);
-    let decide = (): void => undefined;
-    script.judge = (_, done) => {
-      decide = () => done({ accept: true });
-    };
-    const socket = new WebSocket(`wss://127.0.0.1:${port}/`, { rejectUnauthorized: false });
-    const opened = once(socket, 'open');
-    await script.handshakes.next();
-    install(folder, 'two');
-    gateway.reloadTls();
-    decide();
-    await opened;
-    t.equal(gateway.count(), 1);
-  },
-);
+t.test('TLS: completes a pending on_handshake after a certificate reload', async (t) => {
+  const { folder, gateway, script, port } = await serveSecurely(t);
+  let decide = (): void => undefined;
+  script.authorize = (_, done) => {
+    decide = () => done({ accept: true });
+  };
+  const socket = new WebSocket(`wss://127.0.0.1:${port}/`, { rejectUnauthorized: false });
+  const opened = once(socket, 'open');
+  await script.handshakes.next();
+  install(folder, 'two');
+  gateway.reloadTls();
+  decide();
+  await opened;
+  t.equal(gateway.count(), 1);
+});
 
-t.test('a TLS file that is missing is named before anything starts', async (t) => {
+t.test('TLS: names a missing certificate file at startup', async (t) => {
   const { gateway, script } = setup();
   const tls = { cert: '/nowhere/cert.pem', key: '/nowhere/cert.key' };
   for (const open of [

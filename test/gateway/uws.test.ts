@@ -1,16 +1,16 @@
 import t from 'tap';
 import { loadFirst, uws } from '../../src/gateway/uws.js';
 
-t.test('the release is loaded once', async (t) => {
+t.test('uws: loads the library once', async (t) => {
   t.type(uws().App, 'function');
   t.equal(uws(), uws());
 });
 
-t.test('a release that has no binary for this machine is passed over', async (t) => {
+t.test('uws: skips a release that has no binary for this machine', async (t) => {
   t.equal(loadFirst(['uWebSockets.js-of-the-future', 'uWebSockets.js-20.51', 'uWebSockets.js']).DISABLED, 0);
 });
 
-t.test('where none runs, one line says what this machine is and what would run on it', async (t) => {
+t.test('uws: describes this system and the supported ones if no release loads', async (t) => {
   const here = new RegExp(
     `no binary for Node\\.js ${process.versions.node.replaceAll('.', '\\.')} on ${process.platform} `,
   );

@@ -1,50 +1,53 @@
-/** A client of an adapter that hears by an HTTP answer, frame after frame, and speaks by requests of its own, which may come to any node. */
+/**
+ * An adapter's client that receives frames in a streaming HTTP response. It sends commands in separate requests, which
+ * can reach any node.
+ */
 import type { SendOutcome } from '../../core/connection.js';
 import type { Message } from '../../core/message.js';
 import type { CloseReason } from '../close-reasons.js';
-import type { StreamIdiom } from '../handlers.js';
+import type { StreamCodec } from '../handlers.js';
 import { StreamConnection } from './stream-connection.js';
 
 export class HttpStreamConnection extends StreamConnection {
-  private idiom!: StreamIdiom;
+  private codec!: StreamCodec;
 
-  /** From here on it may be sent something. */
-  begin(idiom: StreamIdiom, head: readonly (readonly [string, string])[]): void {
-    this.idiom = idiom;
+  /** Starts the response and enables sending. */
+  begin(codec: StreamCodec, head: readonly (readonly [string, string])[]): void {
+    this.codec = codec;
     this.phase = 'open';
-    this.response.begin([['content-type', idiom.contentType], ...head]);
+    this.response.begin([['content-type', codec.contentType], ...head]);
   }
 
   protected get filler(): Buffer {
-    return bufferOf(this.idiom.filler);
+    return bufferOf(this.codec.filler);
   }
 
-  protected give(message: Message, bounded: boolean): boolean {
+  protected writeMessage(message: Message, bounded: boolean): boolean {
     if (!this.isOpen) return this.refuseClosed() === 'sent';
     const view = this.views?.get(message.channel);
-    const sent = (view ?? this.idiom).published(message);
+    const sent = (view ?? this.codec).published(message);
     if (sent === null) return false;
-    if (this.put(bufferOf(sent.data), bounded) === 'sent') return true;
+    if (this.enqueue(bufferOf(sent.data), bounded) === 'sent') return true;
     view?.dropped?.();
     return false;
   }
 
   send(data: Uint8Array, binary: boolean): SendOutcome {
-    return this.isOpen ? this.write(this.idiom.sent(data, binary).data) : this.refuseClosed();
+    return this.isOpen ? this.write(this.codec.sent(data, binary).data) : this.refuseClosed();
   }
   write(data: Uint8Array): SendOutcome {
-    // A copy, because `data` is lent.
-    return this.isOpen ? this.put(Buffer.from(data), true) : this.refuseClosed();
+    // Copy `data`, which is valid only during the call.
+    return this.isOpen ? this.enqueue(Buffer.from(data), true) : this.refuseClosed();
   }
   writeMissed(data: Uint8Array): void {
-    if (this.isOpen) this.put(bufferOf(data), false);
+    if (this.isOpen) this.enqueue(bufferOf(data), false);
   }
 
-  /** Its adapter does that. */
+  /** Does nothing, because the adapter sends its own pings. */
   ping(): void {}
 
-  protected farewell(ending: CloseReason): Buffer {
-    return bufferOf(this.idiom.farewell(this.idiom.ending(ending)));
+  protected closeFrame(ending: CloseReason): Buffer {
+    return bufferOf(this.codec.farewell(this.codec.ending(ending)));
   }
 }
 

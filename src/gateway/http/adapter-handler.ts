@@ -1,17 +1,24 @@
 /**
- * Plain HTTP on a websocket server whose adapter offers it: streams for clients that cannot have a WebSocket, and the requests by which
- * these speak. Who cannot come in now ends without an answer, and tries again.
+ * Serves an adapter's HTTP streams and command requests on its WebSocket port. If the listener is full or draining, the
+ * connection is closed without a response so that the client retries.
  */
 import type { HttpRequest, HttpResponse, TemplatedApp } from 'uWebSockets.js';
 import { endpointText } from '../../net/address.js';
-import type { HandshakeVerdict, HttpEndpoints, HttpRoute, StreamIdiom, WebSocketHandler } from '../handlers.js';
+import type { HandshakeVerdict, HttpEndpoints, HttpRoute, StreamCodec, WebSocketHandler } from '../handlers.js';
 import type { ListenerContext, ServerOptions } from '../listener-context.js';
-import { headRefusal, originRefusal, remoteOf, requestOf } from '../websocket/handshake.js';
+import { headerSizeRefusal, originRefusal, remoteOf, requestOf } from '../websocket/handshake.js';
 import { HttpStreamConnection } from './adapter-connection.js';
 import { readBody } from './body.js';
-import { answer, answerPreflight, crossOrigin, type Head, refuseStream, STREAM_HEAD } from './response-headers.js';
+import {
+  corsHeaders,
+  type HeaderList,
+  refuseStream,
+  respond,
+  respondToPreflight,
+  STREAM_HEADERS,
+} from './response-headers.js';
 
-/** Answers a request. */
+/** An HTTP request handler. */
 export type Serve = (app: TemplatedApp, res: HttpResponse, req: HttpRequest) => void;
 
 export class HttpStreamHandler {
@@ -22,17 +29,17 @@ export class HttpStreamHandler {
     private readonly http: HttpEndpoints,
     private readonly options: ServerOptions<WebSocketHandler>,
     private readonly shared: ListenerContext<WebSocketHandler>,
-    /** No client may come in now. */
-    private readonly isClosed: (address: string) => boolean,
+    /** Returns true if the listener is full or draining. */
+    private readonly isUnavailable: (address: string) => boolean,
   ) {}
 
   get paths(): readonly string[] {
     return this.http.streams;
   }
 
-  /** What answers requests, by path. */
+  /** Request handlers by path. */
   get routes(): readonly (readonly [string, Serve])[] {
-    const open: Serve = (...asked) => this.open(...asked);
+    const open: Serve = (...args) => this.open(...args);
     return [
       ...this.paths.map((path) => [path, open] as const),
       ...this.http.routes.map((route): [string, Serve] => [
@@ -42,19 +49,19 @@ export class HttpStreamHandler {
     ];
   }
 
-  /** The head of an answer; null where there is nothing to answer any more. */
-  private enter(res: HttpResponse, req: HttpRequest, methods: readonly string[]): Head | null {
+  /** Validates the request and returns the CORS headers, or null if the request has already been answered. */
+  private validate(res: HttpResponse, req: HttpRequest, methods: readonly string[]): HeaderList | null {
     const { config } = this.options;
     const forbidden = originRefusal(req, config);
-    const refusal = headRefusal(req, config) ?? forbidden;
-    const head = forbidden === null ? crossOrigin(req.getHeader('origin'), config) : [];
+    const refusal = headerSizeRefusal(req, config) ?? forbidden;
+    const head = forbidden === null ? corsHeaders(req.getHeader('origin'), config) : [];
     const method = req.getMethod();
     const refuse = (status: number, body: string): void =>
       readBody(res, req, 0, () => refuseStream(res, status, method === 'head' ? '' : body, head));
     if (refusal !== null) {
       this.shared.refused(this.addressOf(res, req), refusal);
       refuse(refusal.status, refusal.body);
-    } else if (method === 'options') answerPreflight(this.shared, res, req);
+    } else if (method === 'options') respondToPreflight(this.shared, res, req);
     else if (!methods.includes(method)) refuse(405, `Use ${methods.join(' or ').toUpperCase()}.\n`);
     else return head;
     return null;
@@ -64,18 +71,16 @@ export class HttpStreamHandler {
     return endpointText(remoteOf(res, req, this.options.proxies));
   }
 
-  // ── a client comes ──
-
   private open(app: TemplatedApp, res: HttpResponse, req: HttpRequest): void {
-    const head = this.enter(res, req, ['get', 'post']);
+    const head = this.validate(res, req, ['get', 'post']);
     if (head === null) return;
     const remoteAddress = this.addressOf(res, req);
-    if (this.isClosed(remoteAddress)) return void res.close();
+    if (this.isUnavailable(remoteAddress)) return void res.close();
     const request = requestOf(req, remoteAddress);
     const begin = (body: Buffer | null): void => {
       const id = this.options.newClientId();
-      const gone = (): void => void this.connections.delete(id);
-      const stream = new HttpStreamConnection(id, remoteAddress, app, res, this.shared, gone);
+      const onClosed = (): void => void this.connections.delete(id);
+      const stream = new HttpStreamConnection(id, remoteAddress, app, res, this.shared, onClosed);
       this.connections.set(id, stream);
       this.shared.script.handshake(stream, request, (verdict) => this.decide(stream, verdict, res, head, body));
     };
@@ -87,31 +92,31 @@ export class HttpStreamHandler {
     stream: HttpStreamConnection,
     verdict: HandshakeVerdict,
     res: HttpResponse,
-    head: Head,
+    head: HeaderList,
     body: Buffer | null,
   ) {
-    if (!stream.isAsked) return;
+    if (!stream.isPending) return;
     if (!verdict.accept) {
-      stream.over();
+      stream.cleanUp();
       return refuseStream(res, verdict.status, verdict.body, head);
     }
-    stream.begin(verdict.idiom as StreamIdiom, [...head, ...STREAM_HEAD]);
+    stream.begin(verdict.idiom as StreamCodec, [...head, ...STREAM_HEADERS]);
     const first = body ?? verdict.first;
     if (first !== undefined) this.shared.script.message(stream, first, false);
   }
 
   private serve(route: HttpRoute, res: HttpResponse, req: HttpRequest): void {
-    const head = this.enter(res, req, route.methods);
+    const head = this.validate(res, req, route.methods);
     if (head === null) return;
     const request = requestOf(req, this.addressOf(res, req));
     this.read(res, req, head, request.remoteAddress, route.maxBodyBytes ?? this.shared.maxPayload, (body) => {
       this.shared.countReceived();
-      let over = false;
+      let aborted = false;
       res.onAborted(() => {
-        over = true;
+        aborted = true;
       });
       route.serve(request, body, (status, json) => {
-        if (!over) answer(this.shared, res, status, head, json);
+        if (!aborted) respond(this.shared, res, status, head, json);
       });
     });
   }
@@ -119,16 +124,16 @@ export class HttpStreamHandler {
   private read(
     res: HttpResponse,
     req: HttpRequest,
-    head: Head,
+    head: HeaderList,
     address: string,
     maxBytes: number,
     done: (body: Buffer) => void,
   ): void {
     const read = (body: Buffer | null): void => {
       if (body !== null) return done(body);
-      const why = `A message may have ${maxBytes} bytes.`;
-      this.shared.refused(address, { status: 413, body: why, drop: 'too_large' });
-      answer(this.shared, res, 413, head);
+      const reason = `The request body exceeds ${maxBytes} bytes.`;
+      this.shared.refused(address, { status: 413, body: reason, drop: 'too_large' });
+      respond(this.shared, res, 413, head);
     };
     readBody(res, req, maxBytes, read, this.shared.unfinished);
   }

@@ -1,51 +1,55 @@
-/** The body of a request: in one piece, or read over. */
+/** Reads or discards an HTTP request body. */
 import type { HttpRequest, HttpResponse } from 'uWebSockets.js';
 import { InboundBudget, type InboundSource, PIECE_BYTES } from '../../flow-control/inbound-budget.js';
 
-/** So much is read of what nobody wants: who still sends, and finds the connection closed, never reads the answer. */
-const MAX_UNWANTED_BYTES = 67_108_864;
 /**
- * A body in more pieces than this is no client's where they are smaller than that on average: one read brings tens of thousands, each
- * takes a microsecond and a hundred bytes, and nothing else has its turn meanwhile.
+ * Maximum bytes to discard from a rejected body. A client that is disconnected while sending never reads the response.
  */
-const FEW_PIECES = 1000;
-const LEAST_PIECE_BYTES = 256;
+const MAX_DISCARD_BYTES = 67_108_864;
+/**
+ * A body with more chunks than this must reach the average chunk size below. One read can contain tens of thousands of
+ * tiny chunks, which would block the event loop and waste memory.
+ */
+const MAX_SMALL_CHUNKS = 1000;
+const MIN_AVERAGE_CHUNK_BYTES = 256;
 
-/** `done` gets null when the body was larger than `maxBytes`, and is not called where the client goes before its end. */
+/**
+ * Calls `done` with the body, or with null if it exceeds `maxBytes`. Does not call it if the client disconnects first.
+ */
 export function readBody(
   res: HttpResponse,
   req: HttpRequest,
   maxBytes: number,
   done: (body: Buffer | null) => void,
-  unfinished = new InboundBudget(),
+  budget = new InboundBudget(),
 ): void {
-  // Of an empty one the library tells nothing where the head came in two pieces.
+  // uWebSockets.js does not report an empty body if the headers arrived in two packets.
   if (req.getHeader('transfer-encoding') === '' && !(Number(req.getHeader('content-length')) > 0))
     return done(Buffer.alloc(0));
   let chunks: Buffer[] = [];
   let bytes = 0;
-  let pieces = 0;
-  let over = false;
+  let chunkCount = 0;
+  let finished = false;
   const sender: InboundSource = {
     refuseUnfinished() {
-      over = true;
+      finished = true;
       chunks = [];
       res.close();
     },
   };
   res.onAborted(() => {
-    over = true;
-    unfinished.forget(sender);
+    finished = true;
+    budget.forget(sender);
   });
   res.onData((chunk, isLast) => {
-    if (over) return;
+    if (finished) return;
     bytes += chunk.byteLength;
-    if (++pieces > FEW_PIECES && bytes < pieces * LEAST_PIECE_BYTES) return void res.close();
-    over = isLast || bytes > maxBytes + MAX_UNWANTED_BYTES;
-    // A copy, because it is lent.
+    if (++chunkCount > MAX_SMALL_CHUNKS && bytes < chunkCount * MIN_AVERAGE_CHUNK_BYTES) return void res.close();
+    finished = isLast || bytes > maxBytes + MAX_DISCARD_BYTES;
+    // Copy the chunk, which is valid only during the call.
     if (bytes <= maxBytes) chunks.push(Buffer.from(new Uint8Array(chunk)));
     else chunks = [];
-    unfinished.keeps(sender, over || chunks.length === 0 ? 0 : bytes + chunks.length * PIECE_BYTES);
-    if (over) done(bytes > maxBytes ? null : chunks.length === 1 ? chunks[0] : Buffer.concat(chunks));
+    budget.keeps(sender, finished || chunks.length === 0 ? 0 : bytes + chunks.length * PIECE_BYTES);
+    if (finished) done(bytes > maxBytes ? null : chunks.length === 1 ? chunks[0] : Buffer.concat(chunks));
   });
 }

@@ -1,7 +1,6 @@
 /**
- * A client that hears by an HTTP answer, which goes on for as long as it stays. A subscriber as any other connection, but that it sends
- * nothing here. What waits for it is bounded, and one over the bound is closed whatever the server's `onSlow` says: it comes back and
- * gets what it missed.
+ * A receive-only client on a streaming HTTP response. A slow client is always disconnected, regardless of
+ * `slowConsumerPolicy`, because it can reconnect and recover the missed messages.
  */
 import type { HttpResponse, TemplatedApp } from 'uWebSockets.js';
 import type { ChannelView, FramedConnection, SendOutcome } from '../../core/connection.js';
@@ -18,7 +17,7 @@ export abstract class StreamConnection extends ClientConnection<WebSocketHandler
   wants: ((message: Message) => boolean) | undefined;
   readonly bytesSinceActivity = 0;
   protected readonly response: StreamingResponse;
-  /** `asked`: nobody has decided. `joining`: let in, and its answer has not begun. */
+  /** `asked`: waiting for the handler's decision. `joining`: accepted, but the response has not started. */
   protected phase: 'asked' | 'joining' | 'open' | 'over' = 'asked';
 
   constructor(
@@ -27,40 +26,40 @@ export abstract class StreamConnection extends ClientConnection<WebSocketHandler
     readonly app: TemplatedApp,
     res: HttpResponse,
     shared: ListenerContext<WebSocketHandler>,
-    private readonly gone: () => void,
+    private readonly onClosed: () => void,
   ) {
     super(id, remoteAddress, shared, { ...shared.sendLimit, skip: false });
-    // Heard of when something was written: half a timeout later there is something again.
-    const wrote = (): void => {
+    // A write counts as activity, so the next keep-alive follows half an idle timeout later.
+    const onWrite = (): void => {
       this.lastActivityTick = shared.tick;
     };
-    this.response = new StreamingResponse(res, shared.turn, () => this.filler, wrote);
-    res.onAborted(() => this.over());
+    this.response = new StreamingResponse(res, shared.batcher, () => this.filler, onWrite);
+    res.onAborted(() => this.cleanUp());
   }
 
-  /** Says nothing to the client. */
+  /** A no-op frame. */
   protected abstract readonly filler: Buffer;
-  /** The last that it hears. */
-  protected abstract farewell(ending: CloseReason): Buffer;
+  /** Returns the final frame, which carries the close reason. */
+  protected abstract closeFrame(ending: CloseReason): Buffer;
 
-  /** Writes a message; one that is not `bounded` may wait beyond the bound. False when it could not. */
-  protected abstract give(message: Message, bounded: boolean): boolean;
+  /** Writes a message and returns false on failure. The send buffer limit applies only if `bounded` is true. */
+  protected abstract writeMessage(message: Message, bounded: boolean): boolean;
   abstract send(data: Uint8Array, binary: boolean): SendOutcome;
   abstract write(data: Uint8Array, binary: boolean): SendOutcome;
   abstract writeMissed(data: Uint8Array, binary: boolean): void;
   abstract ping(): void;
 
-  /** The protocol of its server: to scripts it is a client like the others. */
+  /** Scripts see a stream as a client of the WebSocket listener. */
   get protocol(): 'websocket' {
     return 'websocket';
   }
   get bufferedBytes(): number {
-    return this.response.waiting;
+    return this.response.bufferedBytes;
   }
   get isOpen(): boolean {
-    return (this.phase === 'joining' || this.phase === 'open') && this.ending === null;
+    return (this.phase === 'joining' || this.phase === 'open') && this.closeReason === null;
   }
-  get isAsked(): boolean {
+  get isPending(): boolean {
     return this.phase === 'asked';
   }
 
@@ -70,72 +69,71 @@ export abstract class StreamConnection extends ClientConnection<WebSocketHandler
   }
 
   onMessage(message: Message): boolean {
-    return this.give(message, true);
+    return this.writeMessage(message, true);
   }
   replay(messages: readonly Message[]): void {
-    for (const message of messages) this.give(message, false);
+    for (const message of messages) this.writeMessage(message, false);
   }
   deliver(data: Uint8Array, binary: boolean): SendOutcome {
     return this.send(data, binary);
   }
 
-  protected put(piece: Buffer, bounded: boolean): SendOutcome {
-    if (!bounded) this.addReplayCredit(piece.length);
-    else if (this.admit(piece.length) !== 'sent') return 'slow_consumer';
-    this.response.add(piece);
-    this.shared.outboundBudget.gave(piece.length);
+  protected enqueue(chunk: Buffer, bounded: boolean): SendOutcome {
+    if (!bounded) this.addReplayCredit(chunk.length);
+    else if (this.admit(chunk.length) !== 'sent') return 'slow_consumer';
+    this.response.add(chunk);
+    this.shared.outboundBudget.gave(chunk.length);
     return 'sent';
   }
 
-  /** How it gets messages is said in its request, and what it missed in its own protocol. */
+  /** Does nothing, because the stream's request or codec determines the message format. */
   override setPublishHook(): void {}
 
-  /** The whole idle timeout is over, and its script has not decided, or the mesh has not answered. */
+  /** Aborts a stream whose authorization or subscriptions did not complete within the idle timeout. */
   expire(): void {
     if (this.phase === 'open') return;
-    this.shared.gaveUp('handshake_timeout', this);
+    this.shared.recordClientDrop('handshake_timeout', this);
     this.cut();
   }
-  /** It sends nothing that could be held. */
+  /** Does nothing, because a stream has no input. */
   pause(): void {}
   resume(): void {}
 
-  // ── the end ──
-
-  /** At the end of the turn; what was sent before is sent first. */
+  /** Closes the stream at the end of the tick, after earlier messages. */
   end(ending: CloseReason): void {
-    if (this.ending !== null || this.phase === 'over') return;
-    this.ending = ending;
-    // A slow consumer is found in the middle of a delivery, whose subscribers stay as they are.
+    if (this.closeReason !== null || this.phase === 'over') return;
+    this.closeReason = ending;
+    // A slow consumer is detected during a delivery, when the subscriber set must not change.
     if (ending !== SLOW_CONSUMER) this.shared.unsubscribe(this);
-    this.shared.turn.atEnd(() => this.finish(ending));
+    this.shared.batcher.atEnd(() => this.finish(ending));
   }
 
   private finish(ending: CloseReason): void {
     if (this.phase !== 'open' || ending === SLOW_CONSUMER) return this.cut();
     const { bufferedBytes: waiting } = this;
-    if (waiting > 0 && !this.shared.outboundBudget.mayKeep(waiting)) return this.cut();
-    this.response.add(this.farewell(ending));
+    if (waiting > 0 && !this.shared.outboundBudget.reserveForClose(waiting)) return this.cut();
+    this.response.add(this.closeFrame(ending));
     this.response.end();
-    this.over();
+    this.cleanUp();
   }
 
-  /** To the client that is an error of the network: it tries again, as it never may after a status. */
+  /** Aborts the connection. Clients retry after a network error, but not after an HTTP error status. */
   cut(): void {
     if (this.phase === 'over') return;
-    this.response.cut();
-    this.over();
+    this.response.abort();
+    this.cleanUp();
   }
 
-  /** Its response is gone. */
-  over(): void {
+  /** Cleans up after the response has ended. */
+  cleanUp(): void {
     const { phase } = this;
     if (phase === 'over') return;
     this.phase = 'over';
-    this.response.over();
+    this.response.markEnded();
     this.shared.unsubscribe(this);
-    this.gone();
-    // Who was not let in is forgotten where the script decides.
-    if (phase !== 'asked') this.shared.tell(() => this.shared.script.closed(this, this.ending?.error ?? null));
+    this.onClosed();
+    // If the handler has not decided yet, it cleans up when it does.
+    if (phase !== 'asked')
+      this.shared.callHandler(() => this.shared.script.closed(this, this.closeReason?.error ?? null));
   }
 }

@@ -1,39 +1,39 @@
-/** An HTTP answer that goes on for as long as the client stays: written in pieces, no faster than the client reads. */
+/** A long-lived HTTP response that is written in chunks, with backpressure. */
 import type { HttpResponse } from 'uWebSockets.js';
 import type { WriteBatcher } from '../write-batcher.js';
 
-/** Bytes handed to the socket at once: it keeps what it does not take. */
+/** Target size of one write. The socket buffers whatever the kernel does not accept. */
 const WRITE_BYTES = 65_536;
 
 export class StreamingResponse {
-  /** Deferred's: its pieces need no place among the messages of topics. */
+  /** Tells WriteBatcher that these writes need no ordering relative to topic messages. */
   readonly topics = 0;
   private queue: Buffer[] = [];
   private queuedBytes = 0;
-  /** Length of the last write while the socket has not taken all of it; else 0. */
-  private stuckBytes = 0;
+  /** Length of the last write if the socket is still buffering part of it, or else 0. */
+  private unflushedBytes = 0;
   private phase: 'waiting' | 'begun' | 'over' = 'waiting';
 
   constructor(
     private readonly res: HttpResponse,
-    private readonly turn: WriteBatcher,
-    /** Says nothing to the client. */
+    private readonly batcher: WriteBatcher,
+    /** Returns a no-op frame. */
     private readonly filler: () => Buffer,
-    /** Something has left. */
-    private readonly wrote: () => void,
+    /** Called after each write. */
+    private readonly onWrite: () => void,
   ) {
     res.onWritable(() => this.writable());
   }
 
-  /** Bytes for the client to read. */
-  get waiting(): number {
-    return this.queuedBytes + this.stuckBytes;
+  /** Bytes buffered for the client. */
+  get bufferedBytes(): number {
+    return this.queuedBytes + this.unflushedBytes;
   }
 
-  /** Leaves at the end of the turn; before `begin` it waits. */
-  add(piece: Buffer): void {
-    this.queuedBytes += piece.length;
-    if (this.queue.push(piece) === 1) this.turn.send(this);
+  /** Queues a chunk until the end of the tick, or until `begin` if the response has not started. */
+  add(chunk: Buffer): void {
+    this.queuedBytes += chunk.length;
+    if (this.queue.push(chunk) === 1) this.batcher.send(this);
   }
 
   begin(head: readonly (readonly [string, string])[]): void {
@@ -44,27 +44,30 @@ export class StreamingResponse {
     });
   }
 
-  /** Called by the turn. */
+  /** Called by WriteBatcher. */
   flush(): void {
-    if (this.phase === 'begun' && this.stuckBytes === 0 && this.queue.length > 0) this.res.cork(() => this.write());
+    if (this.phase === 'begun' && this.unflushedBytes === 0 && this.queue.length > 0) this.res.cork(() => this.write());
   }
 
   private write(): void {
-    while (this.queue.length > 0 && this.stuckBytes === 0) {
+    while (this.queue.length > 0 && this.unflushedBytes === 0) {
       let count = 0;
       let bytes = 0;
       while (count < this.queue.length && bytes < WRITE_BYTES) bytes += this.queue[count++].length;
-      const piece = count === 1 ? this.queue[0] : Buffer.concat(this.queue.slice(0, count), bytes);
+      const chunk = count === 1 ? this.queue[0] : Buffer.concat(this.queue.slice(0, count), bytes);
       this.queue = this.queue.slice(count);
       this.queuedBytes -= bytes;
-      if (!this.res.write(piece)) this.stuckBytes = bytes;
+      if (!this.res.write(chunk)) this.unflushedBytes = bytes;
     }
-    this.wrote();
+    this.onWrite();
   }
 
-  /** The socket takes more. What it has kept of the last write leaves with the next one only, so there must be one. */
+  /**
+   * Handles a writable socket. uWebSockets.js flushes the rest of the last write only with the next one, so this always
+   * writes something.
+   */
   private writable(): boolean {
-    this.stuckBytes = 0;
+    this.unflushedBytes = 0;
     if (this.queue.length === 0) {
       const filler = this.filler();
       this.queue.push(filler);
@@ -74,22 +77,23 @@ export class StreamingResponse {
     return true;
   }
 
-  /** Writes what is queued, however much that is, then the end of the response. */
+  /** Writes the entire queue and ends the response. */
   end(): void {
     this.res.cork(() => {
       if (this.queue.length > 0) this.res.write(Buffer.concat(this.queue));
-      // Told to close as well, the library writes a header into the last chunk. The client does: the head says so.
+      // With the close flag, uWebSockets.js would write a header into the last chunk. `Connection: close` makes the
+      // client close instead.
       this.res.end();
     });
   }
 
-  /** In the middle, or before the beginning: to the client that is an error of the network. */
-  cut(): void {
+  /** Aborts the connection, which the client sees as a network error. */
+  abort(): void {
     this.res.close();
   }
 
-  /** It has ended, or the client has gone: what was to leave at the end of this turn goes nowhere. */
-  over(): void {
+  /** Marks the response as ended, so that queued chunks are not written. */
+  markEnded(): void {
     this.phase = 'over';
   }
 }

@@ -1,23 +1,26 @@
-/** Server-sent events as text (WHATWG HTML, "Server-sent events"), and the ids by which a client comes back. */
+/** Encodes server-sent events (WHATWG HTML, "Server-sent events") and their IDs. */
 import { formatPosition, parsePosition } from '../../core/history/position.js';
 import type { Message, Position } from '../../core/message.js';
 
-/** Where a client is on each channel that it asked for, in that order; null: the channel has no history, or nobody knows. */
+/**
+ * The client's position in each channel, in request order. An entry is null if the channel has no history or the
+ * position is unknown.
+ */
 export type ChannelPositions = readonly (Position | null)[];
 
-const NOWHERE = '-';
+const NO_POSITION = '-';
 
-/** `1k2f9x-3:57,-,1k2f9x-1:3` */
-export function formatPlaces(places: ChannelPositions): string {
-  return places.map((place) => (place === null ? NOWHERE : formatPosition(place))).join(',');
+/** Formats an event ID, such as `1k2f9x-3:57,-,1k2f9x-1:3`. */
+export function formatEventId(positions: ChannelPositions): string {
+  return positions.map((position) => (position === null ? NO_POSITION : formatPosition(position))).join(',');
 }
 
-/** Null for a text that is no id of a stream with so many channels. */
-export function parsePlaces(text: string, channels: number): ChannelPositions | null {
+/** Returns null unless `text` is a valid event ID for this number of channels. */
+export function parseEventId(text: string, channels: number): ChannelPositions | null {
   const parts = text.split(',');
   if (parts.length !== channels) return null;
-  const places = parts.map((part) => (part === NOWHERE ? null : parsePosition(part)));
-  return places.some((place, i) => place === null && parts[i] !== NOWHERE) ? null : places;
+  const positions = parts.map((part) => (part === NO_POSITION ? null : parsePosition(part)));
+  return positions.some((position, i) => position === null && parts[i] !== NO_POSITION) ? null : positions;
 }
 
 /** The keep-alive. It has no blank line, because some readers report every blank line as an empty message. */
@@ -27,10 +30,10 @@ export const COMMENT = Buffer.from(':\n');
 export const OVERSIZED_ID = 'too-long';
 
 export interface Event {
-  /** The name that a page listens for; "message" without one. */
+  /** The event type. Clients default to "message". */
   readonly event?: string;
   readonly id?: string;
-  /** Milliseconds until a client comes back. */
+  /** Reconnect delay in milliseconds. */
   readonly retry?: number;
   /** Every event needs data: some readers discard the ID of an event without it. Line breaks of any kind arrive as "\n". */
   readonly data: string;
@@ -45,7 +48,7 @@ export function eventText({ event, id, retry, data }: Event): Buffer {
   return Buffer.from(`${text}\n`);
 }
 
-/** Makes the event of a message once for all streams that have the same id. */
+/** Caches the last encoded event, so that streams with the same event ID share it. */
 export class MessageEvents {
   private message: Message | null = null;
   private id: string | undefined;

@@ -1,23 +1,29 @@
 /**
- * `GET /sse` on a websocket server: a page, or curl, follows channels as server-sent events, with the policy of the script's `on_sse`.
- * What a client cannot have now (this node leaves, is full, or the mesh did not answer) ends without an answer: a browser tries
- * again after an error of the network, never after a status.
+ * Serves `GET /sse` on a WebSocket listener, authorized by the script's `on_sse`. Temporary failures (draining,
+ * connection limit, subscribe timeout) close the connection without a response, because browsers retry after a network
+ * error but not after an HTTP error status.
  */
 import type { HttpRequest, HttpResponse, TemplatedApp } from 'uWebSockets.js';
 import type { SubscribeOutcome } from '../../core/message.js';
 import { endpointText } from '../../net/address.js';
 import type { HandshakeVerdict, WebSocketHandler } from '../handlers.js';
-import { answerPreflight, crossOrigin, type Head, refuseStream, STREAM_HEAD } from '../http/response-headers.js';
+import {
+  corsHeaders,
+  type HeaderList,
+  refuseStream,
+  respondToPreflight,
+  STREAM_HEADERS,
+} from '../http/response-headers.js';
 import type { ListenerContext, ServerOptions } from '../listener-context.js';
-import { type HttpRejection, headRefusal, originRefusal, remoteOf, requestOf } from '../websocket/handshake.js';
+import { type HttpRejection, headerSizeRefusal, originRefusal, remoteOf, requestOf } from '../websocket/handshake.js';
 import { SseConnection } from './connection.js';
 import { MessageEvents } from './encoding.js';
 import { eventIdAllowance, readEventRequest } from './request.js';
 
-/** A client that lost its connection comes back after so long, and up to twice as long: not all at once. */
+/** Minimum reconnect delay. Random jitter of up to the same amount spreads out reconnects. */
 const RETRY_MS = 500;
 
-const EVENTS_HEAD: Head = [['content-type', 'text/event-stream; charset=utf-8'], ...STREAM_HEAD];
+const SSE_HEADERS: HeaderList = [['content-type', 'text/event-stream; charset=utf-8'], ...STREAM_HEADERS];
 
 export class SseHandler {
   readonly protocol = 'sse';
@@ -27,48 +33,60 @@ export class SseHandler {
   constructor(
     private readonly options: ServerOptions<WebSocketHandler>,
     private readonly shared: ListenerContext<WebSocketHandler>,
-    /** No client may come in now. */
-    private readonly isClosed: (address: string) => boolean,
+    /** Returns true if the listener is full or draining. */
+    private readonly isUnavailable: (address: string) => boolean,
   ) {}
 
   serve(app: TemplatedApp, res: HttpResponse, req: HttpRequest): void {
     const { config, newClientId, proxies } = this.options;
     const remoteAddress = endpointText(remoteOf(res, req, proxies));
-    const refuse = (refusal: HttpRejection, head: Head): void => {
+    const refuse = (refusal: HttpRejection, head: HeaderList): void => {
       this.shared.refused(remoteAddress, refusal);
       refuseStream(res, refusal.status, refusal.body, head);
     };
     const forbidden = originRefusal(req, config);
     if (forbidden !== null) return refuse(forbidden, []);
-    if (req.getMethod() === 'options') return answerPreflight(this.shared, res, req);
-    const cors = crossOrigin(req.getHeader('origin'), config);
+    if (req.getMethod() === 'options') return respondToPreflight(this.shared, res, req);
+    const cors = corsHeaders(req.getHeader('origin'), config);
     const [query, lastEventId] = [req.getQuery() ?? '', req.getHeader('last-event-id')];
     const { usedBytes, maxIdLength } = eventIdAllowance(query, lastEventId, config.maxHeaderBytes);
-    const tooLarge = headRefusal(req, { ...config, maxHeaderBytes: config.maxHeaderBytes + usedBytes });
+    const tooLarge = headerSizeRefusal(req, { ...config, maxHeaderBytes: config.maxHeaderBytes + usedBytes });
     if (tooLarge !== null) {
       const body = `The URL and headers exceed ${config.maxHeaderBytes} bytes (maxHeaderBytes). Request fewer channels or raise the limit.\n`;
       return refuse({ ...tooLarge, body }, cors);
     }
-    const asked = readEventRequest(query, lastEventId, config.maxSubscriptions);
-    if (typeof asked === 'string') return refuseStream(res, 400, `${asked}\n`, cors);
-    if (this.isClosed(remoteAddress)) return void res.close();
+    const eventRequest = readEventRequest(query, lastEventId, config.maxSubscriptions);
+    if (typeof eventRequest === 'string') return refuseStream(res, 400, `${eventRequest}\n`, cors);
+    if (this.isUnavailable(remoteAddress)) return void res.close();
     const request = requestOf(req, remoteAddress);
     const id = newClientId();
-    const gone = (): void => void this.connections.delete(id);
-    const stream = new SseConnection(id, remoteAddress, app, asked, maxIdLength, res, this.shared, this.events, gone);
+    const onClosed = (): void => void this.connections.delete(id);
+    const stream = new SseConnection(
+      id,
+      remoteAddress,
+      app,
+      eventRequest,
+      maxIdLength,
+      res,
+      this.shared,
+      this.events,
+      onClosed,
+    );
     this.connections.set(id, stream);
     const decide = (verdict: HandshakeVerdict): void => this.decide(stream, verdict, cors, res);
-    this.shared.tell(() => stream.isAsked && this.shared.script.events?.(stream, request, asked.channels, decide));
+    this.shared.callHandler(
+      () => stream.isPending && this.shared.script.events?.(stream, request, eventRequest.channels, decide),
+    );
   }
 
-  private decide(stream: SseConnection, verdict: HandshakeVerdict, cors: Head, res: HttpResponse): void {
-    if (!stream.isAsked) return;
+  private decide(stream: SseConnection, verdict: HandshakeVerdict, cors: HeaderList, res: HttpResponse): void {
+    if (!stream.isPending) return;
     if (!verdict.accept) {
-      stream.over();
+      stream.cleanUp();
       this.shared.refused(stream.remoteAddress, verdict);
       return refuseStream(res, verdict.status, verdict.body, cors);
     }
-    const head = [...EVENTS_HEAD, ...cors];
+    const head = [...SSE_HEADERS, ...cors];
     stream.accepted(head);
     const { channels, positions, places } = stream.request;
     let waiting = channels.length;
@@ -84,18 +102,18 @@ export class SseHandler {
     }
   }
 
-  /** What it missed has been given to it; where that was not possible, it is told. */
+  /** Records the channel's position after the replay, and sends `reset` if recovery failed. */
   private joined(stream: SseConnection, channel: string, { history }: Extract<SubscribeOutcome, { ok: true }>): void {
     const { places } = stream.request;
-    if (typeof places === 'string') stream.tell('reset', channel, places);
+    if (typeof places === 'string') stream.sendControl('reset', channel, places);
     if (history === undefined) return;
-    stream.beginsAt(channel, history.position);
-    if (history.recovered === false) stream.tell('reset', channel, history.reason ?? 'unavailable');
+    stream.setPosition(channel, history.position);
+    if (history.recovered === false) stream.sendControl('reset', channel, history.reason ?? 'unavailable');
   }
 
-  /** Messages of that channel were missed here that cannot be had any more. */
+  /** Sends `reset` to the channel's subscribers after an unrecoverable gap. */
   missed(channel: string): void {
     for (const stream of this.connections.values())
-      if (stream.isOpen && stream.request.channels.includes(channel)) stream.tell('reset', channel, 'gap');
+      if (stream.isOpen && stream.request.channels.includes(channel)) stream.sendControl('reset', channel, 'gap');
   }
 }

@@ -1,32 +1,35 @@
-/** What a request for server-sent events asks for: `GET /sse?channel=a&channel=b`, and where the client was. */
+/** Parses the channels and resume positions of an SSE request, such as `GET /sse?channel=a&channel=b`. */
 import { validateChannelName } from '../../core/channel-name.js';
-import { type ChannelPositions, OVERSIZED_ID, parsePlaces } from './encoding.js';
+import { type ChannelPositions, OVERSIZED_ID, parseEventId } from './encoding.js';
 
 export const EVENTS_PATH = '/sse';
 
 export interface EventRequest {
   readonly channels: readonly string[];
-  /** Messages come as the script's `on_publish` makes them. */
+  /** Whether messages pass through the script's `on_publish`. */
   readonly positions: boolean;
-  /** Null: the client has not been here. 'malformed': what it says is no id of such a stream. */
+  /** The positions to resume from, null if there is no event ID, or the reason why the ID is unusable. */
   readonly places: ChannelPositions | null | 'malformed' | 'id_too_long';
 }
 
-/** A text: what is wrong. `lastEventId`: the header, which is newer than the one in the URL. */
+/**
+ * Returns the request or an error message. The `lastEventId` header takes precedence over the URL parameter, which is
+ * older.
+ */
 export function readEventRequest(query: string, lastEventId: string, maxChannels: number): EventRequest | string {
   if (!isEncoded(query)) return 'the query is not URL-encoded UTF-8';
   const params = new URLSearchParams(query);
   const channels = [...new Set(params.getAll('channel'))];
-  if (channels.length === 0) return `name a channel: ${EVENTS_PATH}?channel=news`;
+  if (channels.length === 0) return `the channel parameter is required, for example ${EVENTS_PATH}?channel=news`;
   if (channels.length > maxChannels)
-    return `at most ${maxChannels} channels (maxSubscriptions), not ${channels.length}`;
+    return `expected at most ${maxChannels} channels (maxSubscriptions), not ${channels.length}`;
   const wrong = channels.map(validateChannelName).find((problem) => problem !== null);
   if (wrong) return wrong;
   const positions = params.get('positions') ?? 'false';
   if (positions !== 'true' && positions !== 'false') return 'positions must be true or false';
   const last = lastEventId || params.get('lastEventId') || '';
   const unusable = last === OVERSIZED_ID ? 'id_too_long' : 'malformed';
-  const places = last === '' ? null : (parsePlaces(last, channels.length) ?? unusable);
+  const places = last === '' ? null : (parseEventId(last, channels.length) ?? unusable);
   return { channels, positions: positions === 'true', places };
 }
 
@@ -48,7 +51,9 @@ export function eventIdAllowance(
   return { usedBytes: inUrl + inHeader, maxIdLength };
 }
 
-/** False where a percent sign begins no escape: URLSearchParams would read another channel out of such a query. */
+/**
+ * Returns false for invalid percent-encoding, which URLSearchParams would silently decode to a different channel name.
+ */
 function isEncoded(query: string): boolean {
   try {
     decodeURIComponent(query);

@@ -1,9 +1,8 @@
 /**
- * One raw TCP client (node:net). The protocol is the script's: it gets the bytes as they come and frames what is delivered.
- * Everything written within one event-loop turn leaves as one write.
+ * A TCP client, whose framing the script defines. Writes within one tick are combined.
  *
- * How it ends: the client closes, or closes its half (`ended`): what it sent before is handled, then the script closes. This node
- * ends it (`end`): what is queued is sent. The socket is gone (`closed`): what had arrived is still handled, `on_close` comes last.
+ * After a half-close (`ended`), the script handles the remaining input and closes. A server-side close (`end`) flushes
+ * queued output first. After the socket closes (`closed`), received input is still handled, and `on_close` runs last.
  */
 import type { Socket } from 'node:net';
 import type { Connection, SendOutcome } from '../../core/connection.js';
@@ -14,11 +13,11 @@ import type { TcpHandler } from '../handlers.js';
 import type { ListenerContext } from '../listener-context.js';
 
 export class TcpConnection extends ClientConnection<TcpHandler> implements Connection {
-  /** Bytes sent since the client was heard of. */
+  /** Bytes sent to the client since its last activity. */
   bytesSinceActivity = 0;
-  /** It is being given what it missed. */
-  private catchesUp = false;
-  private gone = false;
+  /** True during a history replay. */
+  private replaying = false;
+  private socketClosed = false;
   private corked = false;
   private paused = false;
 
@@ -40,29 +39,29 @@ export class TcpConnection extends ClientConnection<TcpHandler> implements Conne
   }
 
   get isOpen(): boolean {
-    return !this.gone && this.ending === null;
+    return !this.socketClosed && this.closeReason === null;
   }
 
   received(chunk: Uint8Array): void {
-    // Who was closed is not heard: it has the timeout to close, too, whatever it still sends.
+    // Input after a close does not count as activity, so the client must finish closing within the idle timeout.
     if (!this.isOpen) return;
-    this.hear();
+    this.recordActivity();
     this.shared.countReceived();
     this.shared.script.received(this, chunk);
   }
 
-  private hear(): void {
+  private recordActivity(): void {
     this.lastActivityTick = this.shared.tick;
     this.bytesSinceActivity = 0;
   }
 
-  /** The client has finished sending. */
+  /** Handles a half-close by the client. */
   ended(): void {
     if (this.isOpen) this.shared.script.ended(this);
   }
 
   send(data: Uint8Array): SendOutcome {
-    // Node.js keeps what the kernel does not take at once, and `data` is only lent.
+    // Copy `data`, because Node.js may buffer it after this call returns.
     return this.write(Buffer.from(data));
   }
 
@@ -77,27 +76,27 @@ export class TcpConnection extends ClientConnection<TcpHandler> implements Conne
   }
 
   onMessage(message: Message, name = message.channel): boolean {
-    const sent = this.usesPublishHook(name) ? this.shared.presentation.published(message) : message;
+    const sent = this.usesPublishHook(name) ? this.shared.publishHook.published(message) : message;
     return sent !== null && this.deliver(sent.data) === 'sent';
   }
 
   replay(messages: readonly Message[]): void {
-    this.catchesUp = true;
+    this.replaying = true;
     for (const message of messages) this.onMessage(message);
-    this.catchesUp = false;
+    this.replaying = false;
   }
 
-  /** `data` is ours. */
+  /** Takes ownership of `data`. */
   private write(data: Buffer): SendOutcome {
     const { socket, shared } = this;
     if (!this.isOpen) return this.refuseClosed();
-    if (this.catchesUp) this.addReplayCredit(data.length);
-    const outcome = this.catchesUp ? 'sent' : this.admit(data.length);
+    if (this.replaying) this.addReplayCredit(data.length);
+    const outcome = this.replaying ? 'sent' : this.admit(data.length);
     if (outcome !== 'sent') return outcome;
     if (!this.corked) {
       this.corked = true;
       socket.cork();
-      shared.turn.atEnd(this.uncork);
+      shared.batcher.atEnd(this.uncork);
     }
     this.bytesSinceActivity += data.length;
     socket.write(data);
@@ -110,28 +109,28 @@ export class TcpConnection extends ClientConnection<TcpHandler> implements Conne
     this.socket.uncork();
   };
 
-  /** Ends after what is queued; a client that is given up (slow, silent) is cut off, because it would never take the queue. */
+  /** Closes after flushing queued output. Slow and idle clients are aborted, because they would never read it. */
   end(ending: CloseReason): void {
     if (!this.isOpen) return;
-    this.ending = ending;
+    this.closeReason = ending;
     this.lastActivityTick = this.shared.tick;
-    // A slow consumer is found in the middle of a delivery, whose subscribers stay as they are.
+    // A slow consumer is detected during a delivery, when the subscriber set must not change.
     if (ending !== SLOW_CONSUMER) this.shared.unsubscribe(this);
-    this.shared.turn.atEnd(() => {
+    this.shared.batcher.atEnd(() => {
       if (ending === SLOW_CONSUMER || ending === IDLE) this.socket.destroy();
-      // What still comes is read and dropped: bytes left unread would make the kernel reset what was sent last.
+      // Keep reading and discarding input. Unread bytes would make the kernel send a reset and lose the final output.
       else this.socket.resume().end();
     });
   }
 
-  /** Without a farewell. */
+  /** Closes immediately and discards queued output. */
   cut(): void {
     this.socket.destroy();
   }
 
-  /** One that is closed already still keeps what it has to read. */
+  /** Also aborts a closing connection, which may still have buffered output. */
   override cutOff(): void {
-    if (this.ending === null) super.cutOff();
+    if (this.closeReason === null) super.cutOff();
     else this.cut();
   }
 
@@ -145,25 +144,25 @@ export class TcpConnection extends ClientConnection<TcpHandler> implements Conne
     this.socket.resume();
   }
 
-  /** Raw TCP has no ping; what keeps a connection alive is the script's protocol. */
+  /** Does nothing, because keep-alives are part of the script's protocol. */
   ping(): void {}
 
-  /** Silent for the whole timeout; one that was closed and did not take its last bytes in that time is cut off as well. */
+  /** Closes an idle client, or aborts one that did not finish closing within the timeout. */
   expire(): void {
-    if (this.ending !== null) this.socket.destroy();
-    // Not read, it cannot be heard.
-    else if (this.paused) this.hear();
+    if (this.closeReason !== null) this.socket.destroy();
+    // A paused connection cannot show activity.
+    else if (this.paused) this.recordActivity();
     else {
       this.shared.drop('idle_timeout');
       this.end(IDLE);
     }
   }
 
-  /** The socket is gone. `error` is the network's. */
+  /** Cleans up after the socket has closed. `error` is the network error, if any. */
   closed(error: string | null): void {
-    this.gone = true;
+    this.socketClosed = true;
     if (this.socket.writableLength > 0) this.shared.drop('unsent');
     this.shared.unsubscribe(this);
-    this.shared.script.closed(this, this.ending === null ? error : this.ending.error);
+    this.shared.script.closed(this, this.closeReason === null ? error : this.closeReason.error);
   }
 }

@@ -1,4 +1,4 @@
-/** One `socket` server of the configuration: raw TCP or TLS on node:net, with a protocol written in Lua. */
+/** A TCP or TLS listener on node:net whose protocol is implemented in Lua. */
 import { createServer, type ListenOptions, type Server, type Socket } from 'node:net';
 import type { ServerConfig } from '../../config/schema.js';
 import { recordDrop } from '../../core/drop-reasons.js';
@@ -13,27 +13,27 @@ import { sweepIdle } from '../idle-timeout.js';
 import { ListenerContext, type ServerOptions } from '../listener-context.js';
 import { TcpConnection } from './connection.js';
 
-/** The Node.js that can share a TCP port between processes (net's `reusePort`). */
-const SHARES_SINCE = [22, 12];
+/** The first Node.js version that supports `reusePort`. */
+const REUSE_PORT_VERSION = [22, 12];
 
-/** Node's types do not know it yet. */
+/** `reusePort` is missing from the installed Node.js type definitions. */
 const SHARED: ListenOptions & { readonly reusePort: boolean } = { reusePort: true };
 
-/** A client may close its half and still be answered. */
+/** `allowHalfOpen` lets a client receive responses after a half-close. */
 const SETTINGS = { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS };
 
 export class TcpListener {
   readonly protocol = 'socket';
   readonly connections = new Map<string, TcpConnection>();
   private readonly config: ServerConfig;
-  /** The real port, once open. */
+  /** The bound port, after `open`. */
   port: number;
   private readonly shared: ListenerContext<TcpHandler>;
   private readonly server: Server;
-  /** For new connections; null where the server has no TLS. */
+  /** The certificate for new connections, or null without TLS. */
   private certificate: PortCertificate | null;
-  /** Connections that are not a client's yet: the proxy has not said whom it speaks for, or TLS is not agreed. */
-  private readonly early = new Set<Socket>();
+  /** Sockets that are waiting for a PROXY header or TLS handshake. */
+  private readonly pending = new Set<Socket>();
   private readonly stopSweep: Cancel;
   private paused = false;
 
@@ -45,10 +45,10 @@ export class TcpListener {
     const { proxies } = options;
     this.certificate = readCertificate(config.tls);
     this.server = createServer(SETTINGS, (socket) => {
-      const full = this.connections.size + this.early.size >= config.maxConnections;
+      const full = this.connections.size + this.pending.size >= config.maxConnections;
       if (this.paused || full) return this.refuse(socket);
       const peer = remoteEndpoint(socket);
-      if (proxies.trusts(peer.ip)) this.askProxy(socket, peer);
+      if (proxies.trusts(peer.ip)) this.readProxyHeader(socket, peer);
       else this.begin(socket, peer);
     });
     this.stopSweep = sweepIdle(
@@ -62,23 +62,23 @@ export class TcpListener {
     );
   }
 
-  /** Opens the port; a MeshError says why it could not. */
+  /** Opens the port. Rejects with a MeshError on failure. */
   async open(): Promise<void> {
     const { bind } = this.config;
     const { share, log } = this.options;
     if (share && !canShare()) {
       throw new MeshError(
         'invalid_argument',
-        `port ${this.port} on ${bind} can't be shared by several processes: socket servers need Node.js ${SHARES_SINCE.join('.')} for that, this is ${process.versions.node}`,
+        `cannot share port ${this.port} on ${bind} between processes: socket servers need Node.js ${REUSE_PORT_VERSION.join('.')} or later, found ${process.versions.node}`,
       );
     }
     this.port = await openServer(this.server, bind, this.port, share ? SHARED : {});
-    this.server.on('error', (error) => log.error('client port failed', { port: this.port, error }));
+    this.server.on('error', (error) => log.error('TCP listener failed', { port: this.port, error }));
   }
 
-  /** A trusted proxy says first whom it speaks for, if it does. */
-  private askProxy(socket: Socket, proxy: Endpoint): void {
-    const settle = this.isEarly(socket);
+  /** Reads the optional PROXY header from a trusted proxy. */
+  private readProxyHeader(socket: Socket, proxy: Endpoint): void {
+    const settle = this.trackPending(socket);
     awaitProxyHeader(
       socket,
       (client) => {
@@ -89,22 +89,22 @@ export class TcpListener {
     );
   }
 
-  /** Before TLS, where the server has it. */
+  /** Performs the TLS handshake, if configured, and accepts the client. */
   private begin(socket: Socket, client: Endpoint): void {
     if (this.certificate === null) return this.accept(socket, client);
     const secure = wrapTls(socket, this.certificate.context);
-    const settle = this.isEarly(secure);
+    const settle = this.trackPending(secure);
     secure.once('secure', () => {
       settle();
       this.accept(secure, client);
     });
   }
 
-  /** Keeps a connection that is not a client's yet; a failure of it is its own concern. Returns what to call when it is one. */
-  private isEarly(socket: Socket): () => void {
+  /** Tracks a socket until it is accepted, and destroys it on error. Returns a function that stops tracking. */
+  private trackPending(socket: Socket): () => void {
     const fail = () => socket.destroy();
-    const forget = () => this.early.delete(socket);
-    this.early.add(socket);
+    const forget = () => this.pending.delete(socket);
+    this.pending.add(socket);
     socket.on('error', fail).on('close', forget);
     return () => {
       forget();
@@ -123,7 +123,7 @@ export class TcpListener {
     const connection = new TcpConnection(this.options.newClientId(), endpointText(client), socket, this.shared);
     this.connections.set(connection.id, connection);
     let failure: string | null = null;
-    // 'close' follows.
+    // A 'close' event always follows.
     socket.on('error', (error: NodeJS.ErrnoException) => {
       failure = error.code ?? error.message;
     });
@@ -133,16 +133,16 @@ export class TcpListener {
       connection.closed(failure);
     });
     this.shared.script.connected(connection);
-    // It was paused where a proxy spoke first; what comes now comes in a later turn.
+    // Reading a PROXY header pauses the socket. Data events start in a later tick.
     socket.on('data', (chunk) => connection.received(chunk)).resume();
   }
 
-  /** Takes new files for new connections. */
+  /** Reloads the certificate for new connections. */
   reloadTls(): void {
     this.certificate = readCertificate(this.config.tls);
   }
 
-  /** Clients are closed as they come: a port of Node.js that is closed cannot be opened again. */
+  /** Rejects new connections instead of closing the port, which Node.js could not reopen. */
   pause(): void {
     this.paused = true;
   }
@@ -152,21 +152,21 @@ export class TcpListener {
     return true;
   }
 
-  /** Takes no new clients from here on; those that are there stay. */
+  /** Stops accepting connections. Existing connections stay open. */
   stopListening(): void {
     this.server.close();
   }
 
-  /** Ends everything at once. */
+  /** Closes the port and all connections immediately. */
   close(): void {
     this.stopListening();
     this.stopSweep();
     for (const connection of this.connections.values()) connection.cut();
-    for (const socket of this.early) socket.destroy();
+    for (const socket of this.pending) socket.destroy();
   }
 }
 
 function canShare(): boolean {
   const [major, minor] = process.versions.node.split('.').map(Number);
-  return major > SHARES_SINCE[0] || (major === SHARES_SINCE[0] && minor >= SHARES_SINCE[1]);
+  return major > REUSE_PORT_VERSION[0] || (major === REUSE_PORT_VERSION[0] && minor >= REUSE_PORT_VERSION[1]);
 }

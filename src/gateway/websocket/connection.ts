@@ -1,8 +1,8 @@
 /**
- * One WebSocket client. It is small, because there may be a hundred thousand of it: no timers, no closures, no sets of its own.
- * When it is paused, what arrives is held, in order, and after some of it reading from the client stops (read-throttle.ts), which the client
- * feels. What still comes is bounded by the server's maxBackpressureBytes and one read; beyond it the client is closed with 1008
- * and counted. Not read, it cannot be lost.
+ * A WebSocket client. A node may have 100,000 of them, so the class avoids per-connection timers, closures and sets.
+ *
+ * While the connection is paused, messages are buffered in order, and above a threshold reading stops
+ * (read-throttle.ts). If input still exceeds maxBackpressureBytes plus one read, the client is closed with code 1008.
  */
 import type { TemplatedApp, WebSocket } from 'uWebSockets.js';
 import type { ChannelView, FramedConnection, SendOutcome } from '../../core/connection.js';
@@ -11,9 +11,9 @@ import type { InboundSource } from '../../flow-control/inbound-budget.js';
 import { ChannelViews } from '../channel-views.js';
 import { ClientConnection } from '../client-connection.js';
 import {
+  BUDGET_EXCEEDED,
   type CloseReason,
-  CUT_OFF,
-  endOfClose,
+  classifyClose,
   IDLE,
   SLOW_CONSUMER,
   TOO_LARGE,
@@ -23,57 +23,62 @@ import {
 import type { Codec, MessageEncoder, WebSocketHandler } from '../handlers.js';
 import { InboundBuffer } from '../inbound-buffer.js';
 import type { ListenerContext } from '../listener-context.js';
-import type { SocketPauser, Source } from '../read-throttle.js';
+import type { SocketPauser, ThrottledSocket } from '../read-throttle.js';
 
-/** Reading from a client stops when so many of its messages are held here. */
-const HELD_MESSAGES = 64;
-const HELD_BYTES = 65_536;
-/** More messages than this in one turn are no use of a client's, and handing them over alone would hold up the node. */
-const ONE_TURN_MESSAGES = 40_000;
-/** Pings and pongs of a client within a tenth of its idle timeout. One read brings up to 80,000, and nothing else takes turns with them. */
-const MOST_CONTROLS = 1000;
+/** Reading stops when this many messages or bytes are buffered. */
+const PAUSE_AT_MESSAGES = 64;
+const PAUSE_AT_BYTES = 65_536;
+/**
+ * A client that sends more messages than this in one burst is closed, because receiving them would block the event
+ * loop.
+ */
+const MAX_BURST_MESSAGES = 40_000;
+/** Maximum pings and pongs per idle sweep. One read can contain 80,000 of them, which would block the event loop. */
+const MAX_CONTROL_FRAMES = 1000;
 
-/** A message that waits for the end of the turn; a list, because most sockets get one message per turn. */
+/**
+ * A message queued until the end of the tick. A linked list is cheapest, because most sockets get one message per tick.
+ */
 interface Queued {
   readonly data: Uint8Array;
   readonly binary: boolean;
-  /** Its place among the messages of topics (write-batcher.ts). */
+  /** Position relative to topic messages (write-batcher.ts). */
   readonly place: number;
   next: Queued | null;
 }
 
-/** What uWebSockets.js carries for us with each of its sockets. */
-export interface Attached {
+/** The user data attached to each uWebSockets.js socket. */
+export interface SocketData {
   readonly connection: WebSocketConnection;
 }
 
 export class WebSocketConnection
   extends ClientConnection<WebSocketHandler>
-  implements FramedConnection, Source, InboundSource
+  implements FramedConnection, ThrottledSocket, InboundSource
 {
-  /** Null where messages go to the client as they are. */
-  idiom: Codec | null = null;
-  /** Bytes sent since the client was heard of, those of wide channels not counted. */
+  /** The adapter's codec, or null if messages are sent unchanged. */
+  codec: Codec | null = null;
+  /** Bytes sent to the client since its last activity, excluding topic messages. */
   bytesSinceActivity = 0;
-  /** Pings and pongs since it was first heard of after the last sweep. */
+  /** Pings and pongs received since the last idle sweep. */
   private controls = 0;
-  /** What the intake notes of it (Source). */
+  /** State for ReadThrottle. */
   stopped = false;
   burst = 0;
-  known = false;
-  proven = false;
-  /** Native topics that it is on: its sends keep their place between those of the topics (write-batcher.ts). */
+  burstExpected = false;
+  wellBehaved = false;
+  /** Number of subscribed native topics. If nonzero, direct sends must be ordered relative to topic messages. */
   topics = 0;
   views: ChannelViews | undefined;
   wants: ((message: Message) => boolean) | undefined;
-  /** Null before the handshake's end and after the close. */
-  private ws: WebSocket<Attached> | null = null;
-  private held: InboundBuffer | null = null;
-  /** How often it was paused and not resumed: an adapter and its script both may. */
+  /** Null before the upgrade and after the close. */
+  private ws: WebSocket<SocketData> | null = null;
+  private inbound: InboundBuffer | null = null;
+  /** Number of outstanding `pause` calls. Both an adapter and its script can pause a connection. */
   private pauses = 0;
-  /** The socket is gone, and messages that came before are still to be handled. */
-  private gone: { readonly error: string | null } | null = null;
-  /** Sends that leave at the end of the turn. */
+  /** Set if the socket closed while buffered messages were still unhandled. */
+  private pendingClose: { readonly error: string | null } | null = null;
+  /** Messages to send at the end of the tick. */
   private first: Queued | null = null;
   private last: Queued | null = null;
   private queuedBytes = 0;
@@ -81,10 +86,10 @@ export class WebSocketConnection
   constructor(
     id: string,
     remoteAddress: string,
-    /** Owner of this connection's native topics. */
+    /** The app that owns this connection's native topics. */
     readonly app: TemplatedApp,
     shared: ListenerContext<WebSocketHandler>,
-    readonly valve: SocketPauser,
+    readonly pauser: SocketPauser,
   ) {
     super(id, remoteAddress, shared);
   }
@@ -94,7 +99,7 @@ export class WebSocketConnection
   }
 
   get isOpen(): boolean {
-    return this.ws !== null && this.ending === null;
+    return this.ws !== null && this.closeReason === null;
   }
 
   get native(): WebSocket<unknown> | null {
@@ -105,19 +110,19 @@ export class WebSocketConnection
     return this.ws === null ? 0 : this.ws.getBufferedAmount() + this.queuedBytes;
   }
 
-  /** What is queued here is shared by all who get the same message. */
+  /** Excludes queued messages, whose memory is shared by all recipients. */
   override get socketBufferedBytes(): number {
     return this.ws?.getBufferedAmount() ?? 0;
   }
 
-  opened(ws: WebSocket<Attached>): void {
+  opened(ws: WebSocket<SocketData>): void {
     this.ws = ws;
     this.lastActivityTick = this.shared.tick;
   }
 
   send(data: Uint8Array, binary: boolean): SendOutcome {
-    if (this.idiom === null) return this.write(data, binary);
-    const frame = this.idiom.sent(data, binary);
+    if (this.codec === null) return this.write(data, binary);
+    const frame = this.codec.sent(data, binary);
     return this.write(frame.data, frame.binary);
   }
 
@@ -125,15 +130,15 @@ export class WebSocketConnection
     const outcome = this.admitIfOpen(data.length);
     if (outcome !== 'sent') return outcome;
     this.bytesSinceActivity += data.length;
-    // What waits here has its place among the messages of topics, which must not change.
-    const hasPlace = this.first !== null && this.topics > 0 && this.shared.turn.place > 0;
-    // The library gathers what is sent within the read of the same socket, and copies it.
-    if (this.shared.inside === this && !hasPlace) {
+    // Flushing early would reorder queued messages relative to topic messages.
+    const hasPlace = this.first !== null && this.topics > 0 && this.shared.batcher.place > 0;
+    // uWebSockets.js batches and copies sends that happen during a read of the same socket.
+    if (this.shared.dispatching === this && !hasPlace) {
       this.flush();
       this.ws?.send(data, binary);
-      this.gave(data.length);
+      this.chargeBudget(data.length);
     }
-    // A copy, because `data` is lent. (Not slice(): that of a Buffer copies nothing.)
+    // Copy `data`, which is valid only during the call. Buffer's slice() would not copy.
     else this.queue(new Uint8Array(data), binary);
     return 'sent';
   }
@@ -143,7 +148,7 @@ export class WebSocketConnection
   }
 
   onMessage(message: Message, name = message.channel): boolean {
-    const sent = this.worded(message, name);
+    const sent = this.encode(message, name);
     if (sent === null) return false;
     if (this.admitIfOpen(sent.data.length) !== 'sent') {
       this.views?.get(name)?.dropped?.();
@@ -156,7 +161,7 @@ export class WebSocketConnection
 
   replay(messages: readonly Message[]): void {
     for (const message of messages) {
-      const sent = this.worded(message, message.channel);
+      const sent = this.encode(message, message.channel);
       if (sent !== null) this.writeMissed(sent.data, sent.binary);
     }
   }
@@ -168,9 +173,9 @@ export class WebSocketConnection
     this.addReplayCredit(data.length);
   }
 
-  /** What it gets in the place of a channel's messages, or a pattern's; null: themselves. */
-  wordingOf(channel: string): MessageEncoder | null {
-    return this.idiom ?? (this.usesPublishHook(channel) ? this.shared.presentation : null);
+  /** Returns the encoder for a channel or pattern, or null if messages are sent unchanged. */
+  encoderFor(channel: string): MessageEncoder | null {
+    return this.codec ?? (this.usesPublishHook(channel) ? this.shared.publishHook : null);
   }
 
   setView(channel: string, view: ChannelView | null): void {
@@ -178,17 +183,17 @@ export class WebSocketConnection
     this.wants = this.views?.wants;
   }
 
-  private worded(message: Message, name: string): Message | null {
-    const wording = this.views?.get(name) ?? this.wordingOf(name);
-    return wording === null ? message : wording.published(message);
+  private encode(message: Message, name: string): Message | null {
+    const encoder = this.views?.get(name) ?? this.encoderFor(name);
+    return encoder === null ? message : encoder.published(message);
   }
 
   private admitIfOpen(bytes: number): SendOutcome {
-    return this.ws === null || this.ending !== null ? this.refuseClosed() : this.admit(bytes);
+    return this.ws === null || this.closeReason !== null ? this.refuseClosed() : this.admit(bytes);
   }
 
   private queue(data: Uint8Array, binary: boolean): void {
-    const { turn } = this.shared;
+    const { batcher: turn } = this.shared;
     const queued = { data, binary, place: turn.place, next: null };
     if (this.last?.place !== queued.place) turn.send(this);
     if (this.last === null) this.first = queued;
@@ -197,7 +202,7 @@ export class WebSocketConnection
     this.queuedBytes += data.length;
   }
 
-  /** Hands what waits to the socket, up to a place: in one write, where it fits. Called by the turn. */
+  /** Writes the queued messages up to position `upTo`, in one write if possible. Called by WriteBatcher. */
   flush(upTo = Number.POSITIVE_INFINITY): void {
     const { ws, first } = this;
     if (first === null || first.place > upTo) return;
@@ -214,95 +219,100 @@ export class WebSocketConnection
     if (ws === null) return;
     if (first !== last) {
       ws.cork(() => sendAll(ws, first));
-      this.gave(before - this.queuedBytes);
-      // 1: nothing of it waits, which would cost a call to ask.
+      this.chargeBudget(before - this.queuedBytes);
+      // A result of 1 means that nothing was buffered, which saves a native call.
     } else if (ws.send(first.data, first.binary) !== 1) this.shared.outboundBudget.gave(first.data.length);
   }
 
-  /** The socket has got so much, and keeps what the kernel does not take. */
-  private gave(bytes: number): void {
+  /** Charges written bytes to the node-wide budget if the socket is buffering. */
+  private chargeBudget(bytes: number): void {
     if (this.socketBufferedBytes > 0) this.shared.outboundBudget.gave(bytes);
   }
 
-  /** At once, because a turn may have more to send than there is memory for. Its channels hear of it when everything is sent. */
+  /**
+   * Closes immediately, because one tick can send more than fits in memory. Unsubscribing is deferred to the end of the
+   * tick.
+   */
   protected override abort(): void {
-    this.ending = CUT_OFF;
+    this.closeReason = BUDGET_EXCEEDED;
     this.ws?.close();
   }
 
-  /** Closes at the end of the turn; what was sent before is sent first. */
+  /** Closes at the end of the tick, after earlier messages. */
   end(ending: CloseReason): void {
     if (!this.isOpen) return;
-    this.ending = ending;
-    // A slow consumer is found in the middle of a delivery, whose subscribers stay as they are.
+    this.closeReason = ending;
+    // A slow consumer is detected during a delivery, when the subscriber set must not change.
     if (ending !== SLOW_CONSUMER) this.shared.unsubscribe(this);
-    this.shared.turn.atEnd(() => this.finish(ending));
+    this.shared.batcher.atEnd(() => this.finish(ending));
   }
 
   private finish(ending: CloseReason): void {
-    const { code, reason } = this.idiom === null ? ending : this.idiom.ending(ending);
+    const { code, reason } = this.codec === null ? ending : this.codec.ending(ending);
     this.flush();
-    // What is not read cannot be answered either: the client's own close frame, and the end of the connection, must be seen.
-    if (this.stopped) this.shared.intake.start(this);
+    // Resume reading in order to receive the client's close frame and FIN.
+    if (this.stopped) this.shared.readThrottle.start(this);
     const { bufferedBytes: waiting } = this;
-    if (waiting === 0 || this.shared.outboundBudget.mayKeep(waiting)) this.ws?.end(code, reason);
+    if (waiting === 0 || this.shared.outboundBudget.reserveForClose(waiting)) this.ws?.end(code, reason);
     else this.ws?.close();
   }
 
-  /** A message came in. */
+  /** Handles a message from the client. */
   received(message: ArrayBuffer, binary: boolean): void {
     const { shared } = this;
-    this.hear();
-    if (this.ending !== null) return;
+    this.recordActivity();
+    if (this.closeReason !== null) return;
     if (message.byteLength > shared.maxPayload) {
-      shared.gaveUp('too_large', this);
+      shared.recordClientDrop('too_large', this);
       return this.end({ ...TOO_LARGE, reason: `message too large: over ${shared.maxPayload} bytes` });
     }
     shared.countReceived();
     const data = new Uint8Array(message);
-    if (this.pauses > 0 || this.held !== null) this.hold(data, binary);
+    if (this.pauses > 0 || this.inbound !== null) this.buffer(data, binary);
     else {
-      shared.intake.took(this);
-      shared.inside = this;
+      shared.readThrottle.recordHandled(this);
+      shared.dispatching = this;
       shared.script.message(this, data, binary);
-      shared.inside = null;
+      shared.dispatching = null;
     }
   }
 
-  private hear(): void {
+  private recordActivity(): void {
     if (this.lastActivityTick !== this.shared.tick) this.controls = 0;
     this.lastActivityTick = this.shared.tick;
     this.bytesSinceActivity = 0;
   }
 
-  private hold(data: Uint8Array, binary: boolean): void {
+  private buffer(data: Uint8Array, binary: boolean): void {
     const { shared } = this;
-    this.held ??= new InboundBuffer();
-    const { held } = this;
+    this.inbound ??= new InboundBuffer();
+    const { inbound: held } = this;
     held.push(data, binary);
     this.burst++;
-    shared.intake.held(this);
+    shared.readThrottle.recordBuffered(this);
     shared.unfinished.keeps(this, held.size);
-    if (this.ending !== null) return;
-    // A turn brings all that the kernel has of a client, stopped or not, and that is no flood. In a later turn than it was stopped,
-    // something restarted it: a send that the kernel did not take.
-    const isRestarted = held.stoppedIn !== 0 && held.stoppedIn !== shared.turn.number;
-    if ((isRestarted && held.bytes > shared.bound) || this.burst > ONE_TURN_MESSAGES) {
-      shared.gaveUp('unanswered', this);
+    if (this.closeReason !== null) return;
+    // Input in the tick of the pause was already in the kernel and is tolerated. Input in a later tick means that a
+    // partial send resumed reading.
+    const isRestarted = held.pausedInTick !== 0 && held.pausedInTick !== shared.batcher.number;
+    if ((isRestarted && held.bytes > shared.maxBufferedBytes) || this.burst > MAX_BURST_MESSAGES) {
+      shared.recordClientDrop('unanswered', this);
       this.end(UNREAD);
-      // At once, or the rest of what was read would still be handed over message by message.
+      // Close immediately, or the library would still deliver the rest of this read.
       return this.finish(UNREAD);
     }
-    if (held.count < HELD_MESSAGES && held.bytes < HELD_BYTES) return;
-    if (held.stoppedIn === shared.turn.number) return;
-    held.stoppedIn = shared.turn.number;
-    shared.intake.stop(this);
+    if (held.count < PAUSE_AT_MESSAGES && held.bytes < PAUSE_AT_BYTES) return;
+    if (held.pausedInTick === shared.batcher.number) return;
+    held.pausedInTick = shared.batcher.number;
+    shared.readThrottle.stop(this);
   }
 
-  /** What it sent while nobody took it is freed at once: a callback may wait for long. */
+  /**
+   * Discards buffered input and closes immediately, because a pending callback could retain the memory for a long time.
+   */
   refuseUnfinished(reason: string): void {
     if (!this.isOpen) return;
-    this.held = null;
+    this.inbound = null;
     const ending = { ...UNREAD, reason, error: reason };
     this.end(ending);
     this.finish(ending);
@@ -312,34 +322,34 @@ export class WebSocketConnection
     this.pauses++;
   }
 
-  /** Hands over what was held, until it is paused again; when nothing is left the client is read again. */
+  /** Handles buffered messages until the connection is paused again. Resumes reading once the buffer is empty. */
   resume(): void {
     if (this.pauses === 0 || --this.pauses > 0) return;
-    const { held } = this;
+    const { inbound: held } = this;
     if (held === null) return;
-    while (held.count > 0 && this.pauses === 0 && this.ending === null) {
+    while (held.count > 0 && this.pauses === 0 && this.closeReason === null) {
       const { data, binary } = held.shift();
       this.shared.script.message(this, data, binary);
     }
     if (this.ws !== null) this.shared.unfinished.keeps(this, held.count > 0 ? held.size : 0);
-    if (held.count > 0 && this.ending === null) return;
-    this.held = null;
-    if (this.stopped) this.shared.intake.restart(this);
-    if (this.gone !== null) this.shared.script.closed(this, this.gone.error);
+    if (held.count > 0 && this.closeReason === null) return;
+    this.inbound = null;
+    if (this.stopped) this.shared.readThrottle.restart(this);
+    if (this.pendingClose !== null) this.shared.script.closed(this, this.pendingClose.error);
   }
 
-  /** The client pinged; uWebSockets.js has answered. A client that only pings and never reads must not fill the memory. */
+  /** Handles a ping, which uWebSockets.js has already answered. Unread pongs count toward the send buffer limit. */
   pinged(): void {
     this.ponged();
     if (this.isOpen && !this.fits(0)) this.closeSlow();
   }
 
   ponged(): void {
-    this.hear();
-    if (++this.controls <= MOST_CONTROLS || !this.isOpen) return;
-    this.shared.gaveUp('control_frames', this);
+    this.recordActivity();
+    if (++this.controls <= MAX_CONTROL_FRAMES || !this.isOpen) return;
+    this.shared.recordClientDrop('control_frames', this);
     this.end(TOO_MANY_PINGS);
-    // At once, as above.
+    // Close immediately, or the library would still deliver the rest of this read.
     this.finish(TOO_MANY_PINGS);
   }
 
@@ -349,8 +359,8 @@ export class WebSocketConnection
 
   expire(): void {
     if (!this.isOpen) return;
-    // Not read, it cannot be heard.
-    if (this.held !== null || this.stopped) return this.hear();
+    // A paused connection cannot show activity.
+    if (this.inbound !== null || this.stopped) return this.recordActivity();
     this.shared.drop('idle_timeout');
     this.end(IDLE);
   }
@@ -365,30 +375,30 @@ export class WebSocketConnection
     this.ws?.unsubscribe(topic);
   }
 
-  /** The socket is gone; nothing may be sent from here on. */
+  /** Handles the socket's close event. The native socket must not be used afterwards. */
   closed(code: number, reason: string): void {
     this.ws = null;
-    if (this.ending === CUT_OFF) this.shared.turn.atEnd(() => this.left(code, reason));
-    else this.left(code, reason);
+    if (this.closeReason === BUDGET_EXCEEDED) this.shared.batcher.atEnd(() => this.cleanUp(code, reason));
+    else this.cleanUp(code, reason);
   }
 
-  private left(code: number, reason: string): void {
+  private cleanUp(code: number, reason: string): void {
     const { shared } = this;
-    let error = this.ending?.error ?? null;
-    if (this.ending === null) {
-      const end = endOfClose(code, reason);
+    let error = this.closeReason?.error ?? null;
+    if (this.closeReason === null) {
+      const end = classifyClose(code, reason);
       error = end.error;
-      if (end.drop !== null) shared.gaveUp(end.drop, this);
+      if (end.drop !== null) shared.recordClientDrop(end.drop, this);
     }
     if (this.queuedBytes > 0) shared.drop('unsent');
     shared.unsubscribe(this);
     shared.unfinished.forget(this);
-    // What arrived before is handled first, unless this node ended it.
-    if (this.held !== null && this.ending === null) this.gone = { error };
+    // Buffered messages are handled before the close, unless this node initiated it.
+    if (this.inbound !== null && this.closeReason === null) this.pendingClose = { error };
     else shared.script.closed(this, error);
   }
 }
 
-function sendAll(ws: WebSocket<Attached>, first: Queued): void {
+function sendAll(ws: WebSocket<SocketData>, first: Queued): void {
   for (let queued: Queued | null = first; queued !== null; queued = queued.next) ws.send(queued.data, queued.binary);
 }

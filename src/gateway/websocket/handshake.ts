@@ -1,4 +1,4 @@
-/** The HTTP side of a websocket server: which upgrade requests are none, what the script learns of one, and the answers that refuse one. */
+/** Validates, accepts and rejects WebSocket upgrade requests. */
 
 import type { HttpRequest, HttpResponse, us_socket_context_t } from 'uWebSockets.js';
 import { STATUS_CODES } from 'node:http';
@@ -9,20 +9,20 @@ import { matchesOrigin } from '../../net/origins.js';
 import type { TrustedProxies } from '../../net/trusted-proxies.js';
 import type { HandshakeVerdict } from '../handlers.js';
 import { readBody } from '../http/body.js';
-import type { Attached, WebSocketConnection } from './connection.js';
+import type { SocketData, WebSocketConnection } from './connection.js';
 
-/** What the newer release of uWebSockets.js can say and the older one cannot (its issue 295): there the port reads 0. */
-interface Ported {
+/** Methods that only the newer uWebSockets.js release has. With the older release, the port is reported as 0. */
+interface RemotePorts {
   getRemotePort?(): number;
   getProxiedRemotePort?(): number;
 }
 
-/** Where the client is: the other end of the connection, or whom a trusted proxy there speaks for. */
+/** Returns the client's address: the socket's peer, or the address that a trusted proxy reports. */
 export function remoteOf(res: HttpResponse, req: HttpRequest, proxies: TrustedProxies): Endpoint {
-  const ported = res as Ported;
+  const ported = res as RemotePorts;
   const peer = { ip: ipOfBytes(new Uint8Array(res.getRemoteAddress())), port: ported.getRemotePort?.() ?? 0 };
   if (!proxies.trusts(peer.ip)) return peer;
-  // The PROXY protocol's version 2, which the library reads; empty where there was none.
+  // uWebSockets.js parses PROXY protocol v2. The address is empty if there was no header.
   const named = new Uint8Array(res.getProxiedRemoteAddress());
   const proxied =
     named.length > 0 ? { ip: ipOfBytes(named), port: swapped(ported.getProxiedRemotePort?.() ?? 0) } : peer;
@@ -30,10 +30,10 @@ export function remoteOf(res: HttpResponse, req: HttpRequest, proxies: TrustedPr
   return proxies.clientOf(proxied, headers);
 }
 
-/** The library gives the two bytes of a proxied port as the proxy sent them: the larger one first. */
+/** Swaps the bytes of a proxied port, which uWebSockets.js returns in network byte order. */
 const swapped = (port: number): number => ((port & 0xff) << 8) | (port >> 8);
 
-/** All lines of one name. */
+/** Returns all values of a header, joined with commas. */
 function joined(req: HttpRequest, name: string): string {
   const values: string[] = [];
   req.forEach((key, value) => {
@@ -43,8 +43,8 @@ function joined(req: HttpRequest, name: string): string {
 }
 
 /**
- * Its length can be read in two ways: a proxy may go by one and we by the other, and would see different requests in the same bytes. The
- * library takes every Transfer-Encoding for chunks.
+ * Returns true if the body length is ambiguous, which would allow request smuggling. uWebSockets.js treats every
+ * Transfer-Encoding as chunked.
  */
 export function hasUnclearLength(req: HttpRequest): boolean {
   return joined(req, 'content-length').includes(',') || !/^(chunked)?$/i.test(joined(req, 'transfer-encoding'));
@@ -54,36 +54,40 @@ export interface HttpRejection {
   readonly status: number;
   readonly body: string;
   readonly header?: readonly [string, string];
-  /** Counted as, where it may be an attack. */
+  /** The drop reason to count, for rejections that may indicate abuse. */
   readonly drop: string | null;
 }
 
-/** Why a request with a Sec-WebSocket-Key does not become a WebSocket (RFC 6455, 4.2.1); null when it may. */
+/** Validates an upgrade request (RFC 6455, 4.2.1). Returns null if it is acceptable. */
 export function refusalOf(req: HttpRequest, config: ServerConfig): HttpRejection | null {
-  const tooLarge = headRefusal(req, config);
+  const tooLarge = headerSizeRefusal(req, config);
   if (tooLarge !== null) return tooLarge;
   if (!tokens(req.getHeader('upgrade')).includes('websocket')) {
     return {
       status: 426,
-      body: 'Upgrade must be websocket; a proxy passes this header on only when it is told to.\n',
+      body: 'The Upgrade header must be websocket. If you use a proxy, configure it to forward this header.\n',
       header: ['upgrade', 'websocket'],
       drop: null,
     };
   }
   if (req.getHeader('sec-websocket-version') !== '13') {
     const header = ['sec-websocket-version', '13'] as const;
-    return { status: 426, body: 'This server speaks version 13 of the WebSocket protocol.\n', header, drop: null };
+    return { status: 426, body: 'Sec-WebSocket-Version must be 13.\n', header, drop: null };
   }
   if (!tokens(req.getHeader('connection')).includes('upgrade'))
-    return { status: 400, body: 'Connection must be Upgrade.\n', drop: null };
+    return { status: 400, body: 'The Connection header must include Upgrade.\n', drop: null };
   if (!/^[A-Za-z0-9+/]{22}==$/.test(req.getHeader('sec-websocket-key')))
     return { status: 400, body: 'Sec-WebSocket-Key must be 16 bytes in base64.\n', drop: null };
   return originRefusal(req, config);
 }
 
-export function headRefusal(req: HttpRequest, { maxHeaderBytes }: ServerConfig): HttpRejection | null {
+export function headerSizeRefusal(req: HttpRequest, { maxHeaderBytes }: ServerConfig): HttpRejection | null {
   if (headBytes(req) <= maxHeaderBytes) return null;
-  return { status: 431, body: `A request may have ${maxHeaderBytes} bytes of headers.\n`, drop: 'head_too_large' };
+  return {
+    status: 431,
+    body: `The request headers exceed ${maxHeaderBytes} bytes (maxHeaderBytes).\n`,
+    drop: 'head_too_large',
+  };
 }
 
 export function originRefusal(req: HttpRequest, { origins }: ServerConfig): HttpRejection | null {
@@ -91,13 +95,13 @@ export function originRefusal(req: HttpRequest, { origins }: ServerConfig): Http
   if (origin === '' || origins.length === 0 || matchesOrigin(origins, origin)) return null;
   return {
     status: 403,
-    body: `Pages of ${origin} may not connect: it is not in this server’s origins.\n`,
+    body: `Origin ${origin} is not allowed by this listener's origins setting.\n`,
     drop: 'origin',
   };
 }
 
 function headBytes(req: HttpRequest): number {
-  // "GET " and " HTTP/1.1\r\n", the empty line, and ": " with the line break of each header.
+  // Count "GET ", " HTTP/1.1" and two line breaks, plus ": " and a line break for each header.
   let bytes = 4 + req.getUrl().length + (req.getQuery()?.length ?? 0) + 11 + 2;
   req.forEach((name, value) => {
     bytes += name.length + value.length + 4;
@@ -105,7 +109,7 @@ function headBytes(req: HttpRequest): number {
   return bytes;
 }
 
-/** A header's comma-separated words in lower case. */
+/** Splits a comma-separated header into lowercase tokens. */
 function tokens(header: string): string[] {
   return header.split(',').map((token) => token.trim().toLowerCase());
 }
@@ -124,7 +128,7 @@ export function requestOf(req: HttpRequest, remoteAddress: string): HandshakeReq
   };
 }
 
-/** Answers a request that does not become a WebSocket. The connection ends, so that nobody keeps it open for nothing. */
+/** Sends an error response and closes the connection. */
 export function refuse(res: HttpResponse, status: number, body: string, header?: readonly [string, string]): void {
   res.cork(() => {
     res.writeStatus(`${status} ${STATUS_CODES[status] ?? 'Refused'}`);
@@ -134,7 +138,7 @@ export function refuse(res: HttpResponse, status: number, body: string, header?:
   });
 }
 
-/** The same for any request: who sends a body hears the answer, and who asks for the head alone gets no more. */
+/** Like `refuse`, for any method. Discards the request body first, and omits the response body for HEAD. */
 export function refuseAny(
   res: HttpResponse,
   req: HttpRequest,
@@ -147,15 +151,18 @@ export function refuseAny(
 }
 
 /**
- * `cork` of release 20.51 looks at the response's state once more after an upgrade within it, in memory that is free by then. Where
- * that reads "answered, and to be closed", it closes the new socket: one in four first clients of a node (uWebSockets, pull request
- * 1929). So that memory is taken, and says "not answered", until `cork` returns. An allocation in between would get it first,
- * be it for compiling a function: hence `opened` comes afterwards.
+ * Works around a use-after-free in release 20.51 (uWebSockets pull request 1929). After an upgrade, `cork` reads the
+ * freed response state and may close the new socket. Allocating a buffer of the same size reclaims that memory and
+ * fills it with "response pending". Any earlier allocation, even for compiling a function, could take the memory first,
+ * so `opened` runs afterwards.
  */
 const STATE_BYTES = 72;
-const NOT_ANSWERED = 0x08;
+const RESPONSE_PENDING = 0x08;
 
-/** An upgrade request whose script has not decided yet. The request itself is gone by then; this is what must be kept of it. */
+/**
+ * An upgrade request that is waiting for the handler's decision. It copies the headers it needs, because the request
+ * object expires.
+ */
 export class Handshake {
   private over = false;
   private readonly key: string;
@@ -166,15 +173,15 @@ export class Handshake {
     private readonly res: HttpResponse,
     req: HttpRequest,
     private readonly context: us_socket_context_t,
-    private readonly tell: { over(handshake: Handshake): void; opened(): void },
+    private readonly callbacks: { over(handshake: Handshake): void; opened(): void },
   ) {
     this.key = req.getHeader('sec-websocket-key');
     this.extensions = req.getHeader('sec-websocket-extensions');
     res.onAborted(() => this.finish());
   }
 
-  /** It is decided, or the client has gone. */
-  get isOver(): boolean {
+  /** True after a decision or a disconnect. */
+  get isFinished(): boolean {
     return this.over;
   }
 
@@ -185,26 +192,26 @@ export class Handshake {
       this.connection.shared.refused(this.connection.remoteAddress, verdict);
       return refuse(res, verdict.status, verdict.body);
     }
-    const attached: Attached = { connection: this.connection };
+    const attached: SocketData = { connection: this.connection };
     const { protocol = '', idiom = null, first } = verdict;
-    this.connection.idiom = idiom;
-    this.connection.valve.prime(res);
-    const taken: Buffer[] = [];
+    this.connection.codec = idiom;
+    this.connection.pauser.prime(res);
+    const reclaimed: Buffer[] = [];
     res.cork(() => {
       res.upgrade(attached, this.key, protocol, this.extensions, this.context);
-      taken.push(Buffer.allocUnsafeSlow(STATE_BYTES).fill(NOT_ANSWERED));
+      reclaimed.push(Buffer.allocUnsafeSlow(STATE_BYTES).fill(RESPONSE_PENDING));
     });
-    taken.length = 0;
-    this.tell.opened();
+    reclaimed.length = 0;
+    this.callbacks.opened();
     this.connection.shared.script.opened?.(this.connection);
     if (first !== undefined) this.connection.shared.script.message(this.connection, first, false);
   }
 
-  /** True the first time: the answer may be given. */
+  /** Marks the handshake as finished. Returns false if it already was. */
   private finish(): boolean {
     if (this.over) return false;
     this.over = true;
-    this.tell.over(this);
+    this.callbacks.over(this);
     return true;
   }
 }

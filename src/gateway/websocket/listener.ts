@@ -1,7 +1,6 @@
 /**
- * One `websocket` server of the configuration, on uWebSockets.js: opens the port, lets the script judge each handshake, and
- * passes on what its clients send. Oversize messages are closed with 1009; uWebSockets.js itself would close without a word,
- * so it is told a higher limit (messages beyond that one end with 1006).
+ * A WebSocket listener on uWebSockets.js. The library closes oversized messages without a close frame, so it is given a
+ * higher limit and the listener sends code 1009 itself. Messages above the higher limit end with 1006.
  */
 import type {
   HttpRequest,
@@ -20,13 +19,13 @@ import { readCertificate } from '../../net/tls.js';
 import type { HandshakeVerdict, WebSocketHandler } from '../handlers.js';
 import { HttpStreamHandler, type Serve } from '../http/adapter-handler.js';
 import type { StreamConnection } from '../http/stream-connection.js';
-import { longestSilence, SWEEPS, sweepIdle } from '../idle-timeout.js';
+import { maxIdleSeconds, SWEEPS, sweepIdle } from '../idle-timeout.js';
 import { ListenerContext, type ServerOptions } from '../listener-context.js';
 import { SocketPauser } from '../read-throttle.js';
 import { SseHandler } from '../sse/handler.js';
 import { EVENTS_PATH } from '../sse/request.js';
 import { uws } from '../uws.js';
-import { type Attached, WebSocketConnection } from './connection.js';
+import { type SocketData, WebSocketConnection } from './connection.js';
 import {
   Handshake,
   type HttpRejection,
@@ -39,19 +38,23 @@ import {
 } from './handshake.js';
 
 /**
- * How far beyond maxPayloadBytes a message may go and still be answered with 1009. uWebSockets.js gathers as much of a message
- * for each client and tells nobody, so it is less where a thousand such clients would take more than there is.
+ * How far a message may exceed maxPayloadBytes and still get code 1009. uWebSockets.js buffers partial messages without
+ * reporting them, so the slack is reduced if 1,024 such clients would exceed the node-wide limit.
  */
 const PAYLOAD_SLACK = 4 * 1024 * 1024;
-const GATHERING = 1024;
+const ASSUMED_PARTIAL_CLIENTS = 1024;
 /**
- * uWebSockets.js' own timer, the last resort for a closed client that never takes its last bytes: its longest setting, because it
- * sees nothing of what the kernel has and must never decide over a client that reads slowly. 0 is none.
+ * The maximum uWebSockets.js idle timeout, a last resort for closed clients that never read. The library cannot see
+ * kernel buffers, so a shorter value could disconnect slow readers.
  */
 const NATIVE_IDLE = 960;
-const LEAVING = { accept: false, status: 503, body: 'This node is leaving; connect to another one.\n' } as const;
+const LEAVING = {
+  accept: false,
+  status: 503,
+  body: 'This node is leaving the cluster; connect to another node.\n',
+} as const;
 
-/** An open port, and the app that opened it. */
+/** A listening socket and the app that opened it. */
 interface Listening {
   readonly app: TemplatedApp;
   readonly socket: us_listen_socket;
@@ -60,29 +63,29 @@ interface Listening {
 export class WebSocketListener {
   readonly protocol = 'websocket';
   readonly connections = new Map<string, WebSocketConnection>();
-  /** Its clients over plain HTTP. */
+  /** Handlers of plain HTTP connections. */
   readonly others: readonly (SseHandler | HttpStreamHandler)[];
   private readonly streams: SseHandler;
   private readonly adapterHttp: HttpStreamHandler | null;
   private readonly config: ServerConfig;
-  /** The real port, once open. */
+  /** The bound port, after `open`. */
   port: number;
   private readonly shared: ListenerContext<WebSocketHandler>;
   private readonly paths: readonly string[];
   private readonly handshakes = new Set<Handshake>();
-  /** The socket that is being upgraded just now. */
-  private readonly fresh: WebSocket<Attached>[] = [];
+  /** The socket that is currently being upgraded. */
+  private readonly upgrading: WebSocket<SocketData>[] = [];
   private readonly stopSweep: Cancel;
   private app: TemplatedApp;
-  /** Text of the certificate that the present app has. */
+  /** The current app's certificate, used to detect changes. */
   private certificate: string | undefined;
   private listening: Listening | null = null;
-  /** Apps with an earlier certificate; they keep their clients. */
+  /** Apps with older certificates, which keep serving their existing clients. */
   private readonly replaced: TemplatedApp[] = [];
-  /** Its handlers that the library has. */
-  private readonly lent: { handle: unknown }[] = [];
+  /** References to the handlers given to uWebSockets.js, cleared on close. */
+  private readonly handlerRefs: { handle: unknown }[] = [];
   private draining = false;
-  private valve: SocketPauser | null = null;
+  private pauser: SocketPauser | null = null;
 
   constructor(private readonly options: ServerOptions<WebSocketHandler>) {
     const { config } = options;
@@ -91,11 +94,11 @@ export class WebSocketListener {
     const path = String(config.options.find(({ name }) => name === 'path')?.value ?? '/');
     this.paths = options.script.paths?.(path) ?? [path];
     this.shared = new ListenerContext(options, 'websocket');
-    this.shared.undecided = this.handshakes;
-    const isClosed = (address: string): boolean => this.draining || this.isFull(address);
-    this.streams = new SseHandler(options, this.shared, isClosed);
+    this.shared.pendingHandshakes = this.handshakes;
+    const isUnavailable = (address: string): boolean => this.draining || this.isFull(address);
+    this.streams = new SseHandler(options, this.shared, isUnavailable);
     const http = options.script.http?.(path);
-    this.adapterHttp = http ? new HttpStreamHandler(http, options, this.shared, isClosed) : null;
+    this.adapterHttp = http ? new HttpStreamHandler(http, options, this.shared, isUnavailable) : null;
     this.others = this.adapterHttp === null ? [this.streams] : [this.streams, this.adapterHttp];
     this.app = this.createApp();
     this.stopSweep = sweepIdle(
@@ -107,7 +110,7 @@ export class WebSocketListener {
     );
   }
 
-  /** Opens the port; a MeshError says why it could not. */
+  /** Opens the port. Rejects with a MeshError on failure. */
   async open(): Promise<void> {
     this.port = await openPort(this.config.bind, this.config.port, (port) => this.listen(port));
   }
@@ -121,21 +124,21 @@ export class WebSocketListener {
 
   private createApp(): TemplatedApp {
     const { tls } = this.config;
-    // The library ends the process over files it can't use, so they are checked first.
+    // uWebSockets.js exits the process on an invalid certificate, so validate the files first.
     this.certificate = readCertificate(tls)?.text;
     const app = tls.cert
       ? uws().SSLApp({ cert_file_name: tls.cert, key_file_name: tls.key, ssl_prefer_low_memory_usage: true })
       : uws().App();
     app.ws('/*', this.behavior(app));
     const on = (method: 'get' | 'options' | 'any', path: string, serve: Serve): void => {
-      const handle = this.lend((res: HttpResponse, req: HttpRequest) => {
-        // After an answer the library would go on with what follows.
+      const handle = this.clearable((res: HttpResponse, req: HttpRequest) => {
+        // Close without a response, or the library would parse the remaining bytes as another request.
         if (hasUnclearLength(req)) res.close();
         else serve(app, res, req);
       });
       app[method](path, handle);
     };
-    const serveEvents: Serve = (...asked) => this.streams.serve(...asked);
+    const serveEvents: Serve = (...args) => this.streams.serve(...args);
     if (this.options.script.events) {
       on('get', EVENTS_PATH, serveEvents);
       on('options', EVENTS_PATH, serveEvents);
@@ -145,29 +148,33 @@ export class WebSocketListener {
     return app;
   }
 
-  /** The library keeps its handlers for as long as the process lives, and with them the whole node; so it gets some that can be emptied. */
-  private lend<Event extends unknown[]>(handle: (...event: Event) => void): (...event: Event) => void {
-    const place: { handle: typeof handle | null } = { handle };
-    this.lent.push(place);
-    return (...event) => place.handle?.(...event);
+  /**
+   * Wraps a handler in a clearable reference. uWebSockets.js never releases handlers, which would otherwise leak the
+   * entire node.
+   */
+  private clearable<Event extends unknown[]>(handle: (...event: Event) => void): (...event: Event) => void {
+    const ref: { handle: typeof handle | null } = { handle };
+    this.handlerRefs.push(ref);
+    return (...event) => ref.handle?.(...event);
   }
 
-  private behavior(app: TemplatedApp): WebSocketBehavior<Attached> {
+  private behavior(app: TemplatedApp): WebSocketBehavior<SocketData> {
     const { config } = this;
     return {
       maxPayloadLength:
-        config.maxPayloadBytes + Math.min(PAYLOAD_SLACK, Math.floor(this.options.waitingBytes / GATHERING)),
+        config.maxPayloadBytes +
+        Math.min(PAYLOAD_SLACK, Math.floor(this.options.waitingBytes / ASSUMED_PARTIAL_CLIENTS)),
       idleTimeout: nativeIdle(config),
-      // Only for clients that were stopped (read-throttle.ts): otherwise the sweep pings long before.
+      // Needed only for resumed sockets (read-throttle.ts). Otherwise the idle sweep pings much earlier.
       sendPingsAutomatically: nativeIdle(config) > 0,
-      // Bounds are kept by WebSocketConnection and Topic, which can count and can still say why they close.
+      // WebSocketConnection and NativeTopic enforce the limit, because they can count drops and send a close reason.
       maxBackpressure: 0,
-      upgrade: this.lend((res, req, context) => this.upgrade(app, res, req, context)),
-      // No function of ours: see Handshake.decide.
-      open: this.fresh.push.bind(this.fresh) as (ws: WebSocket<Attached>) => void,
-      ...HEARD,
-      close: this.lend((ws, code, message) => {
-        if (this.fresh[0] === ws) this.opened();
+      upgrade: this.clearable((res, req, context) => this.upgrade(app, res, req, context)),
+      // This must be a built-in function, which allocates no native memory. See Handshake.decide.
+      open: this.upgrading.push.bind(this.upgrading) as (ws: WebSocket<SocketData>) => void,
+      ...FRAME_HANDLERS,
+      close: this.clearable((ws, code, message) => {
+        if (this.upgrading[0] === ws) this.opened();
         const connection = connectionOf(ws);
         this.connections.delete(connection.id);
         connection.closed(code, Buffer.from(message).toString());
@@ -175,9 +182,9 @@ export class WebSocketListener {
     };
   }
 
-  /** The upgrade of a handshake is done. */
+  /** Registers the socket that was just upgraded. */
   private opened(): void {
-    const ws = this.fresh.pop();
+    const ws = this.upgrading.pop();
     if (ws === undefined) return;
     const connection = connectionOf(ws);
     this.connections.set(connection.id, connection);
@@ -188,14 +195,14 @@ export class WebSocketListener {
     const url = req.getUrl();
     const address = endpointText(remoteOf(res, req, this.options.proxies));
     if (!this.servesWebSocket(url))
-      return this.turnAway(res, address, { status: 404, body: this.notHere(url), drop: null });
+      return this.reject(res, address, { status: 404, body: this.notFoundMessage(url), drop: null });
     if (this.draining) return refuse(res, LEAVING.status, LEAVING.body);
     if (this.isFull(address)) return refuse(res, 503, this.full.body);
     const refusal = refusalOf(req, this.config);
-    if (refusal !== null) return this.turnAway(res, address, refusal);
-    this.valve ??= new SocketPauser(res);
+    if (refusal !== null) return this.reject(res, address, refusal);
+    this.pauser ??= new SocketPauser(res);
     const id = this.options.newClientId();
-    const connection = new WebSocketConnection(id, address, app, this.shared, this.valve);
+    const connection = new WebSocketConnection(id, address, app, this.shared, this.pauser);
     const request = requestOf(req, address);
     const handshake = new Handshake(connection, res, req, context, {
       over: (over) => this.handshakes.delete(over),
@@ -203,7 +210,7 @@ export class WebSocketListener {
     });
     this.handshakes.add(handshake);
     const decide = (verdict: HandshakeVerdict): void => handshake.decide(verdict);
-    this.shared.tell(() => handshake.isOver || this.shared.script.handshake(connection, request, decide), 1);
+    this.shared.callHandler(() => handshake.isFinished || this.shared.script.handshake(connection, request, decide), 1);
   }
 
   private servesWebSocket(url: string): boolean {
@@ -214,17 +221,17 @@ export class WebSocketListener {
     );
   }
 
-  private turnAway(res: HttpResponse, address: string, refusal: HttpRejection): void {
+  private reject(res: HttpResponse, address: string, refusal: HttpRejection): void {
     this.shared.refused(address, refusal);
     refuse(res, refusal.status, refusal.body, refusal.header);
   }
 
   private get full(): HttpRejection {
-    const body = `This server is full: it takes ${this.config.maxConnections} connections (maxConnections).\n`;
+    const body = `This server is full: the limit is ${this.config.maxConnections} connections (maxConnections).\n`;
     return { status: 503, body, drop: 'connection_limit' };
   }
 
-  /** Tells who is turned away for it. */
+  /** Returns true, and records the rejection, if the listener has reached maxConnections. */
   private isFull(address: string): boolean {
     const others = this.others.reduce((sum, { connections }) => sum + connections.size, 0);
     const clients = this.connections.size + others + this.handshakes.size;
@@ -240,14 +247,17 @@ export class WebSocketListener {
 
   private refusePlain(res: HttpResponse, req: HttpRequest): void {
     const url = req.getUrl();
-    if (!this.servesWebSocket(url)) return refuseAny(res, req, 404, this.notHere(url));
-    refuseAny(res, req, 426, `${url} speaks WebSocket only: send an upgrade request.\n`, ['upgrade', 'websocket']);
+    if (!this.servesWebSocket(url)) return refuseAny(res, req, 404, this.notFoundMessage(url));
+    refuseAny(res, req, 426, `${url} accepts only WebSocket connections; send an upgrade request.\n`, [
+      'upgrade',
+      'websocket',
+    ]);
   }
 
-  private notHere(url: string): string {
+  private notFoundMessage(url: string): string {
     const plain = [this.options.script.events ? [EVENTS_PATH] : [], this.adapterHttp?.paths ?? []].flat();
     const also = plain.length > 0 ? `, HTTP at ${plain.join(' and ')}` : '';
-    return `Nothing is at ${url.slice(0, 200)}: this server speaks WebSocket at ${this.paths.join(' and ')}${also}.\n`;
+    return `No endpoint at ${url.slice(0, 200)}: this listener serves WebSocket at ${this.paths.join(' and ')}${also}.\n`;
   }
 
   private beginSweep(tick: number): void {
@@ -255,18 +265,19 @@ export class WebSocketListener {
     if (this.config.idleTimeoutSeconds === 0) return;
     for (const handshake of this.handshakes) {
       if (tick - handshake.connection.lastActivityTick <= SWEEPS) continue;
-      const body = 'The handshake was not answered in time.\n';
+      const body = 'The handshake timed out.\n';
       handshake.decide({ accept: false, status: 503, body, drop: 'handshake_timeout' });
     }
   }
 
   /**
-   * Takes new files for new connections. An app keeps its certificate for ever, so there is a new one for them. The port stays with the
-   * app that opened it, which passes them on: to close a port, also for a moment, cuts off who is just connecting.
+   * Reloads the certificate for new connections. An app's certificate cannot change, so this creates a new app. The
+   * original app keeps the port and forwards new sockets, because reopening the port would drop clients that are
+   * connecting.
    */
   reloadTls(): void {
     const { tls } = this.config;
-    // The library keeps something of each app for as long as the process lives, and a configuration may be read again every minute.
+    // Skip unchanged certificates, because each app leaks some memory and reloads can be frequent.
     if (!tls.cert || this.draining || readCertificate(tls)?.text === this.certificate) return;
     const before = this.app;
     this.app = this.createApp();
@@ -277,7 +288,7 @@ export class WebSocketListener {
     app.addChildAppDescriptor(this.app.getDescriptor());
   }
 
-  /** Messages of that channel were missed here that cannot be had any more. */
+  /** Reports an unrecoverable gap in a channel to SSE clients and the adapter. */
   missed(channel: string): void {
     this.streams.missed(channel);
     this.options.script.missed?.(channel);
@@ -292,35 +303,35 @@ export class WebSocketListener {
     return this.draining || this.listening !== null || this.listen(this.port);
   }
 
-  /** Takes no new clients from here on; those that are there stay. */
+  /** Stops accepting connections. Existing connections stay open. */
   stopListening(): void {
     this.draining = true;
     for (const handshake of this.handshakes) handshake.decide(LEAVING);
     this.pause();
   }
 
-  /** Ends everything at once. */
+  /** Closes the port and all connections immediately. */
   close(): void {
     this.stopListening();
     this.stopSweep();
     for (const app of [...this.replaced, this.app]) app.close();
-    for (const place of this.lent) place.handle = null;
+    for (const ref of this.handlerRefs) ref.handle = null;
   }
 }
 
 function nativeIdle(config: ServerConfig): number {
-  const longest = longestSilence(config, config.maxPayloadBytes);
+  const longest = maxIdleSeconds(config, config.maxPayloadBytes);
   return longest > 0 && longest < NATIVE_IDLE / 2 ? NATIVE_IDLE : 0;
 }
 
-/** What comes of clients. It belongs to no server, see `lend`. */
-const HEARD: WebSocketBehavior<Attached> = {
+/** Handlers for client frames. They reference no listener, so they cannot leak one. */
+const FRAME_HANDLERS: WebSocketBehavior<SocketData> = {
   message: (ws, message, binary) => connectionOf(ws).received(message, binary),
   ping: (ws) => connectionOf(ws).pinged(),
   pong: (ws) => connectionOf(ws).ponged(),
 };
 
-/** uWebSockets.js copies what was attached at the upgrade onto its own object; reading it there is no native call. */
-function connectionOf(ws: WebSocket<Attached>): WebSocketConnection {
-  return (ws as WebSocket<Attached> & Attached).connection;
+/** Reads the user data that uWebSockets.js copies onto the socket object, which avoids a native call. */
+function connectionOf(ws: WebSocket<SocketData>): WebSocketConnection {
+  return (ws as WebSocket<SocketData> & SocketData).connection;
 }

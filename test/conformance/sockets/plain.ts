@@ -1,4 +1,4 @@
-/** The simplest Sockets there can be: subscribers that remember. For tests of whatever sits above the port. */
+/** A minimal in-memory LocalDelivery whose subscribers record their messages. */
 import type { Message } from '../../../src/core/message.js';
 import type { ChannelSubscribers, Delivered, LocalDelivery, Subscriber } from '../../../src/core/ports.js';
 

@@ -1,12 +1,12 @@
 import { Client, CONFIG, setup, turn } from '../../gateway/harness.js';
 import { PlainSockets, PlainSubscriber } from './plain.js';
-import { type Bench, conform } from './suite.js';
+import { conform, type Fixture } from './suite.js';
 
-conform('in memory', async (): Promise<Bench> => {
+conform('in memory', async (): Promise<Fixture> => {
   let id = 0;
   return {
     sockets: new PlainSockets(),
-    async seat() {
+    async client() {
       const subscriber = new PlainSubscriber(String(++id));
       return {
         subscriber,
@@ -19,12 +19,12 @@ conform('in memory', async (): Promise<Bench> => {
   };
 });
 
-conform('gateway, WebSocket clients', async (): Promise<Bench> => {
+conform('gateway, WebSocket clients', async (): Promise<Fixture> => {
   const { gateway, script } = setup();
   const { port } = await gateway.listenWebSocket(CONFIG, script);
   return {
     sockets: gateway.sockets,
-    async seat() {
+    async client() {
       const name = `/?${Math.random()}`;
       const client = await Client.open(port, name);
       const found = script.handshakes.all.find(({ request }) => request.requestUri === name);

@@ -1,22 +1,22 @@
-/** What every implementation of the core's Sockets port must do. Run against the gateway and against a plain one in memory. */
+/** Conformance tests for the LocalDelivery port. They run against the gateway and an in-memory implementation. */
 
 import t from 'tap';
 import type { Message } from '../../../src/core/message.js';
 import type { ChannelSubscribers, Delivered, LocalDelivery, Subscriber } from '../../../src/core/ports.js';
 import fc from '../../property.js';
 
-/** One end of a subscriber: what the core holds, and what came out at the other side. */
-export interface Seat {
+/** A subscriber and the client that receives its messages. */
+export interface TestClient {
   readonly subscriber: Subscriber;
-  /** The first `count` payloads that arrived. */
+  /** Resolves with the first `count` payloads. */
   received(count: number): Promise<string[]>;
 }
 
-export interface Bench {
+export interface Fixture {
   readonly sockets: LocalDelivery;
-  /** A subscriber of whatever kind this bench is about. */
-  seat(): Promise<Seat>;
-  /** The end of an event-loop turn. */
+  /** Creates a subscriber of the type under test. */
+  client(): Promise<TestClient>;
+  /** Waits for the end of an event-loop iteration. */
   turn(): Promise<void>;
   close(): Promise<void>;
 }
@@ -28,11 +28,11 @@ class LocalChannel implements ChannelSubscribers {
     readonly channel: string,
     private readonly sockets: LocalDelivery,
   ) {}
-  join({ subscriber }: Seat): void {
+  join({ subscriber }: TestClient): void {
     this.subscribers.add(subscriber);
     this.sockets.joined(this, subscriber);
   }
-  leave({ subscriber }: Seat): void {
+  leave({ subscriber }: TestClient): void {
     this.subscribers.delete(subscriber);
     this.sockets.left(this, subscriber);
   }
@@ -42,96 +42,96 @@ class LocalChannel implements ChannelSubscribers {
   }
 }
 
-/** Below, around and far above the number at which a channel becomes wide. */
+/** Subscriber counts below, near and above the threshold for topic fan-out. */
 const SIZES = [1, 3, 7, 8, 9, 40];
 
-export function conform(name: string, make: () => Promise<Bench>): void {
-  t.test(`${name}: everybody gets each message once, and the counts say so`, async (t) => {
-    const bench = await make();
+export function conform(name: string, make: () => Promise<Fixture>): void {
+  t.test(`${name}: delivers each message once to every subscriber and reports exact counts`, async (t) => {
+    const fixture = await make();
     for (const size of SIZES) {
-      const channel = new LocalChannel(`c${size}`, bench.sockets);
-      const seats = await Promise.all(Array.from({ length: size }, () => bench.seat()));
-      for (const seat of seats) channel.join(seat);
-      for (const text of ['a', 'b', 'c']) t.same(channel.publish(text), { success: size, fail: 0 }, `of ${size}`);
-      for (const seat of seats) t.same(await seat.received(3), ['a', 'b', 'c']);
+      const channel = new LocalChannel(`c${size}`, fixture.sockets);
+      const clients = await Promise.all(Array.from({ length: size }, () => fixture.client()));
+      for (const client of clients) channel.join(client);
+      for (const text of ['a', 'b', 'c']) t.strictSame(channel.publish(text), { success: size, fail: 0 }, `of ${size}`);
+      for (const client of clients) t.strictSame(await client.received(3), ['a', 'b', 'c']);
     }
-    await bench.close();
+    await fixture.close();
   });
 
-  t.test(`${name}: a channel without subscribers counts nothing`, async (t) => {
-    const bench = await make();
-    t.same(new LocalChannel('empty', bench.sockets).publish('x'), { success: 0, fail: 0 });
-    await bench.close();
+  t.test(`${name}: reports zero deliveries for a channel without subscribers`, async (t) => {
+    const fixture = await make();
+    t.strictSame(new LocalChannel('empty', fixture.sockets).publish('x'), { success: 0, fail: 0 });
+    await fixture.close();
   });
 
-  t.test(`${name}: order holds while a channel grows and shrinks, within one turn and over many`, async (t) => {
+  t.test(`${name}: preserves order while subscribers join and leave, within and across ticks`, async (t) => {
     for (const pause of [false, true]) {
-      const bench = await make();
-      const channel = new LocalChannel('c', bench.sockets);
-      const seats = await Promise.all(Array.from({ length: 20 }, () => bench.seat()));
-      const expected = seats.map(() => [] as string[]);
+      const fixture = await make();
+      const channel = new LocalChannel('c', fixture.sockets);
+      const clients = await Promise.all(Array.from({ length: 20 }, () => fixture.client()));
+      const expected = clients.map(() => [] as string[]);
       let next = 0;
       const publish = async (present: number) => {
         const text = String(next++);
-        t.same(channel.publish(text), { success: present, fail: 0 });
+        t.strictSame(channel.publish(text), { success: present, fail: 0 });
         for (let i = 0; i < present; i++) expected[i].push(text);
-        if (pause) await bench.turn();
+        if (pause) await fixture.turn();
       };
-      for (let i = 0; i < seats.length; i++) {
-        channel.join(seats[i]);
+      for (let i = 0; i < clients.length; i++) {
+        channel.join(clients[i]);
         await publish(i + 1);
       }
-      for (let i = seats.length - 1; i > 0; i--) {
-        channel.leave(seats[i]);
+      for (let i = clients.length - 1; i > 0; i--) {
+        channel.leave(clients[i]);
         await publish(i);
       }
-      for (let i = 0; i < seats.length; i++) t.same(await seats[i].received(expected[i].length), expected[i]);
-      await bench.close();
+      for (let i = 0; i < clients.length; i++) t.strictSame(await clients[i].received(expected[i].length), expected[i]);
+      await fixture.close();
     }
   });
 
   t.test(
-    `${name}: after any joins, leaves and publishes, each has what was published while it was there`,
+    `${name}: delivers exactly the messages published during each subscription, for random operations`,
     async (t) => {
-      const bench = await make();
-      const seats = await Promise.all(Array.from({ length: 12 }, () => bench.seat()));
-      const expected = seats.map(() => [] as string[]);
+      const fixture = await make();
+      const clients = await Promise.all(Array.from({ length: 12 }, () => fixture.client()));
+      const expected = clients.map(() => [] as string[]);
       let run = 0;
       const step = fc.oneof(
-        fc.record({ op: fc.constant('flip' as const), seat: fc.nat(seats.length - 1), channel: fc.nat(1) }),
+        fc.record({ op: fc.constant('flip' as const), seat: fc.nat(clients.length - 1), channel: fc.nat(1) }),
         fc.record({ op: fc.constant('publish' as const), seat: fc.constant(0), channel: fc.nat(1) }),
         fc.record({ op: fc.constant('turn' as const), seat: fc.constant(0), channel: fc.constant(0) }),
       );
       const property = fc.asyncProperty(fc.array(step, { minLength: 10, maxLength: 120 }), async (steps) => {
         run++;
-        const channels = [new LocalChannel(`p${run}`, bench.sockets), new LocalChannel(`q${run}`, bench.sockets)];
-        const there = channels.map(() => new Set<number>());
-        for (const [i, { op, seat, channel }] of steps.entries()) {
-          if (op === 'turn') await bench.turn();
-          else if (op === 'flip' && there[channel].delete(seat)) channels[channel].leave(seats[seat]);
+        const channels = [new LocalChannel(`p${run}`, fixture.sockets), new LocalChannel(`q${run}`, fixture.sockets)];
+        const members = channels.map(() => new Set<number>());
+        for (const [i, { op, seat: client, channel }] of steps.entries()) {
+          if (op === 'turn') await fixture.turn();
+          else if (op === 'flip' && members[channel].delete(client)) channels[channel].leave(clients[client]);
           else if (op === 'flip') {
-            there[channel].add(seat);
-            channels[channel].join(seats[seat]);
+            members[channel].add(client);
+            channels[channel].join(clients[client]);
           } else {
             const text = `${channel}:${run}.${i}`;
             const counts = channels[channel].publish(text);
-            if (counts.success !== there[channel].size || counts.fail !== 0) throw new Error(JSON.stringify(counts));
-            for (const present of there[channel]) expected[present].push(text);
+            if (counts.success !== members[channel].size || counts.fail !== 0) throw new Error(JSON.stringify(counts));
+            for (const present of members[channel]) expected[present].push(text);
           }
         }
-        for (const [channel, present] of there.entries())
-          for (const seat of present) channels[channel].leave(seats[seat]);
+        for (const [channel, present] of members.entries())
+          for (const client of present) channels[channel].leave(clients[client]);
       });
       await fc.assert(property, { numRuns: 40 });
-      for (let i = 0; i < seats.length; i++) {
-        const got = await seats[i].received(expected[i].length);
-        // Order is promised per channel, not between two.
+      for (let i = 0; i < clients.length; i++) {
+        const got = await clients[i].received(expected[i].length);
+        // Order is guaranteed only within a channel.
         for (const channel of ['0:', '1:']) {
           const of = (texts: string[]) => texts.filter((text) => text.startsWith(channel));
-          t.same(of(got), of(expected[i]), `seat ${i}, channel ${channel}`);
+          t.strictSame(of(got), of(expected[i]), `seat ${i}, channel ${channel}`);
         }
       }
-      await bench.close();
+      await fixture.close();
     },
   );
 }

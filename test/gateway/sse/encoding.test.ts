@@ -1,6 +1,6 @@
-/** The text of events, and the ids by which clients come back. */
+/** SSE event encoding, event IDs and request parsing. */
 import t from 'tap';
-import { eventText, formatPlaces, parsePlaces } from '../../../src/gateway/sse/encoding.js';
+import { eventText, formatEventId, parseEventId } from '../../../src/gateway/sse/encoding.js';
 import { readEventRequest } from '../../../src/gateway/sse/request.js';
 
 t.test('SSE events: every kind of line break starts a new data line', async (t) => {
@@ -12,16 +12,16 @@ t.test('SSE events: every kind of line break starts a new data line', async (t) 
   );
 });
 
-t.test('an id has a place for each channel, also for those without history', async (t) => {
+t.test('SSE event ID: has one position per channel, including channels without history', async (t) => {
   const places = [{ epoch: 'a-1', offset: 5 }, null, { epoch: '', offset: 0 }];
-  t.equal(formatPlaces(places), 'a-1:5,-,0');
-  t.same(parsePlaces('a-1:5,-,0', 3), places);
+  t.equal(formatEventId(places), 'a-1:5,-,0');
+  t.strictSame(parseEventId('a-1:5,-,0', 3), places);
   for (const text of ['', 'a-1:5', 'a-1:5,-,0,-', 'a-1:5,,0', 'a-1:5,-,x', '\0,\0,\0'])
-    t.equal(parsePlaces(text, 3), null, text);
+    t.equal(parseEventId(text, 3), null, text);
 });
 
-t.test('a request names its channels, and what is wrong with one is said', async (t) => {
-  t.same(readEventRequest('channel=a&channel=%C3%BC&channel=a', '', 9), {
+t.test('SSE request: parses channels and positions, and describes invalid input', async (t) => {
+  t.strictSame(readEventRequest('channel=a&channel=%C3%BC&channel=a', '', 9), {
     channels: ['a', 'ü'],
     positions: false,
     places: null,
@@ -33,11 +33,11 @@ t.test('a request names its channels, and what is wrong with one is said', async
   t.match(
     readEventRequest('channel=a&lastEventId=b-1:3', 'b-1:4', 9),
     { places: [{ offset: 4 }] },
-    'the header is newer',
+    'the header takes precedence over the URL',
   );
   t.match(readEventRequest('channel=a', 'b-1:4,b-1:5', 9), { places: 'malformed' });
   for (const [query, problem] of [
-    ['', /name a channel: \/sse\?channel=news/],
+    ['', /is required, for example \/sse\?channel=news/],
     ['channel=a+b', /white space/],
     ['channel=', /must not be empty/],
     ['channel=%FF', /not URL-encoded UTF-8/],

@@ -1,4 +1,4 @@
-/** Server-sent events on a websocket server: the way in, what comes, and every way out. */
+/** SSE on a WebSocket listener: authorization, delivery and closing. */
 import { get, type IncomingMessage } from 'node:http';
 import t from 'tap';
 import type { ServerConfig } from '../../../src/config/schema.js';
@@ -6,7 +6,7 @@ import type { Connection } from '../../../src/core/connection.js';
 import type { Message, RecoveryResult, SubscribeOutcome } from '../../../src/core/message.js';
 import { serving, TestAudience, turn } from '../harness.js';
 
-/** What a client of `/sse` reads, as text. */
+/** An SSE client that accumulates the raw response text. */
 class Reader {
   text = '';
   readonly ended: Promise<void>;
@@ -25,7 +25,7 @@ class Reader {
       );
     });
   }
-  /** Everything up to that text. */
+  /** Consumes and returns the response up to and including `text`. */
   async until(text: string): Promise<string> {
     while (!this.text.includes(text)) await turn();
     const end = this.text.indexOf(text) + text.length;
@@ -42,7 +42,7 @@ const message = (channel: string, text: string, offset?: number): Message => ({
   binary: false,
   ...(offset === undefined ? {} : { position: at(offset) }),
 });
-const began = (history?: Partial<RecoveryResult>): SubscribeOutcome => ({
+const subscribed = (history?: Partial<RecoveryResult>): SubscribeOutcome => ({
   ok: true,
   degraded: false,
   ...(history === undefined
@@ -53,149 +53,157 @@ const began = (history?: Partial<RecoveryResult>): SubscribeOutcome => ({
 async function listening(t: import('tap').Test, config: Partial<ServerConfig> = {}) {
   const set = await serving(t, config);
   let answered = 0;
-  /** A client whose subscribes were answered so, each in its turn. */
+  /** Opens a stream and completes its subscribe calls with `outcomes`, in order. */
   const open = async (query: string, outcomes: readonly SubscribeOutcome[], headers: Record<string, string> = {}) => {
     const reading = Reader.open(set.port, query, headers);
-    const asked = (await set.subscribes.first(answered + outcomes.length)).slice(answered);
+    const calls = (await set.subscribes.first(answered + outcomes.length)).slice(answered);
     answered += outcomes.length;
-    asked.forEach(([connection, , done], i) => {
+    calls.forEach(([connection, , done], i) => {
       const outcome = outcomes[i];
       if (outcome.ok) connection.replay(outcome.history?.replay ?? []);
       done(outcome);
     });
     return {
       reader: await reading,
-      connection: asked[0][0] as Connection,
-      wishes: asked.map(([, channel, , wish]) => [channel, wish]),
+      connection: calls[0][0] as Connection,
+      wishes: calls.map(([, channel, , wish]) => [channel, wish]),
     };
   };
   return { ...set, open };
 }
 
-t.test(
-  'a client gets what it missed, then an id, then live messages, each with where it is on every channel',
-  async (t) => {
-    const { gateway, open, port, counts } = await listening(t);
-    const { reader, connection, wishes } = await open(
-      'channel=a&channel=b&channel=plain',
-      [
-        began({ position: at(7), recovered: true, replay: [message('a', 'missed', 6), message('a', 'two\nlines', 7)] }),
-        began({ position: at(3) }),
-        began(),
-      ],
-      { 'last-event-id': 'a-1:5,-,-' },
-    );
-    t.same(wishes, [
-      ['a', { since: at(5), positions: false }],
-      ['b', { since: undefined, positions: false }],
-      ['plain', { since: undefined, positions: false }],
-    ]);
-    t.match(reader.response.headers, {
-      'content-type': 'text/event-stream; charset=utf-8',
-      'cache-control': 'no-store, no-transform',
-      'x-accel-buffering': 'no',
-    });
-    t.equal(
-      await reader.until('data: {}\n\n'),
-      'id: a-1:6,-,-\ndata: missed\n\nid: a-1:7,-,-\ndata: two\ndata: lines\n\nevent: ready\nid: a-1:7,a-1:3,-\nretry: 750\ndata: {}\n\n',
-    );
-    t.equal(connection.onMessage(message('b', 'live', 4)), true);
-    t.equal(connection.onMessage(message('plain', 'x')), true);
-    t.equal(connection.onMessage({ ...message('b', 'x', 5), binary: true }), false);
-    t.equal(connection.send(Buffer.from('to one'), false), 'sent');
-    const refused = 'event: refused\nid: a-1:7,a-1:5,-\ndata: {"channel":"b","reason":"binary"}\n\n';
-    t.equal(
-      await reader.until('to one\n\n'),
-      `id: a-1:7,a-1:4,-\ndata: live\n\nid: a-1:7,a-1:4,-\ndata: x\n\n${refused}data: to one\n\n`,
-    );
-    t.equal(counts.get('drops_total:binary_event'), 1);
-    t.equal(gateway.connection(connection.id), connection, 'it is a connection like any other');
-    t.equal(gateway.counts().get('sse'), 1);
-    gateway.missed('b');
-    t.match(await reader.until('\n\n'), /^event: reset\nid: .*\ndata: {"channel":"b","reason":"gap"}/);
-    connection.close(4401, 'log in first');
-    t.equal(await reader.until('\n\n'), 'event: close\ndata: {"code":4401,"reason":"log in first"}\n\n');
-    await reader.ended;
-    t.equal(gateway.count(), 0);
-
-    const one = await open('channel=a&positions=true', [began({ recovered: false, reason: 'too_old' })], {
-      'last-event-id': 'a-1:1',
-    });
-    t.equal(
-      await one.reader.until('data: {}\n\n'),
-      'event: reset\nid: a-1:9\ndata: {"channel":"a","reason":"too_old"}\n\nevent: ready\nid: a-1:9\nretry: 750\ndata: {}\n\n',
-    );
-    one.connection.onMessage(message('a', 'x', 10));
-    t.equal(await one.reader.until('\n\n'), 'id: a-1:10\ndata: <x>\n\n', 'as the script makes it');
-    const early = await open('channel=a', [began({ position: at(0), recovered: true })], { 'last-event-id': '-20' });
-    t.match(await early.reader.until('retry'), 'id: a-1:0\n', 'no place that moves');
-    const lost = await open('channel=a', [began()], { 'last-event-id': 'nonsense' });
-    t.match(await lost.reader.until('retry'), /^event: reset\ndata: {"channel":"a","reason":"malformed"}/);
-    t.match(await fetch(`http://127.0.0.1:${port}/sse`).then((response) => response.text()), /name a channel/);
-  },
-);
-
-t.test('who may not is refused with a status, and what may be better soon is an error of the network', async (t) => {
-  const { port, script, subscribes, counts, gateway } = await listening(t, {
-    maxConnections: 1,
-    origins: ['https://a.test'],
+t.test('SSE: sends missed messages, a ready event and live messages, with a position for every channel', async (t) => {
+  const { gateway, open, port, counts } = await listening(t);
+  const {
+    reader,
+    connection,
+    wishes: subscribeOptions,
+  } = await open(
+    'channel=a&channel=b&channel=plain',
+    [
+      subscribed({
+        position: at(7),
+        recovered: true,
+        replay: [message('a', 'missed', 6), message('a', 'two\nlines', 7)],
+      }),
+      subscribed({ position: at(3) }),
+      subscribed(),
+    ],
+    { 'last-event-id': 'a-1:5,-,-' },
+  );
+  t.strictSame(subscribeOptions, [
+    ['a', { since: at(5), positions: false }],
+    ['b', { since: undefined, positions: false }],
+    ['plain', { since: undefined, positions: false }],
+  ]);
+  t.match(reader.response.headers, {
+    'content-type': 'text/event-stream; charset=utf-8',
+    'cache-control': 'no-store, no-transform',
+    'x-accel-buffering': 'no',
   });
-  const status = (query: string, headers = {}) =>
-    fetch(`http://127.0.0.1:${port}/sse?${query}`, { headers }).then(
-      ({ status }) => status,
-      () => 'broken off',
-    );
-  t.equal(await status('channel=secret'), 403);
-  t.equal(await status('channel=a', { origin: 'https://b.test' }), 403);
-  const failing = status('channel=a');
-  const [[stream, , done]] = await subscribes.first(1);
-  t.equal(await status('channel=a'), 'broken off', 'the server is full');
-  t.equal(counts.get('drops_total:connection_limit'), 1);
-  done({ ok: false, reason: 'timeout' });
-  t.equal(await failing, 'broken off');
-  t.equal((await script.closes.first(1))[0].connection, stream);
+  t.equal(
+    await reader.until('data: {}\n\n'),
+    'id: a-1:6,-,-\ndata: missed\n\nid: a-1:7,-,-\ndata: two\ndata: lines\n\nevent: ready\nid: a-1:7,a-1:3,-\nretry: 750\ndata: {}\n\n',
+  );
+  t.equal(connection.onMessage(message('b', 'live', 4)), true);
+  t.equal(connection.onMessage(message('plain', 'x')), true);
+  t.equal(connection.onMessage({ ...message('b', 'x', 5), binary: true }), false);
+  t.equal(connection.send(Buffer.from('to one'), false), 'sent');
+  const refused = 'event: refused\nid: a-1:7,a-1:5,-\ndata: {"channel":"b","reason":"binary"}\n\n';
+  t.equal(
+    await reader.until('to one\n\n'),
+    `id: a-1:7,a-1:4,-\ndata: live\n\nid: a-1:7,a-1:4,-\ndata: x\n\n${refused}data: to one\n\n`,
+  );
+  t.equal(counts.get('drops_total:binary_event'), 1);
+  t.equal(gateway.connection(connection.id), connection, 'the stream can be looked up by connection ID');
+  t.equal(gateway.counts().get('sse'), 1);
+  gateway.missed('b');
+  t.match(await reader.until('\n\n'), /^event: reset\nid: .*\ndata: {"channel":"b","reason":"gap"}/);
+  connection.close(4401, 'log in first');
+  t.equal(await reader.until('\n\n'), 'event: close\ndata: {"code":4401,"reason":"log in first"}\n\n');
+  await reader.ended;
   t.equal(gateway.count(), 0);
-  const allowed = Reader.open(port, 'channel=a', { origin: 'https://a.test' });
-  (await subscribes.first(2))[1][2](began());
-  t.match((await allowed).response.headers, {
-    'access-control-allow-origin': 'https://a.test',
-    'access-control-allow-credentials': 'true',
+
+  const one = await open('channel=a&positions=true', [subscribed({ recovered: false, reason: 'too_old' })], {
+    'last-event-id': 'a-1:1',
   });
+  t.equal(
+    await one.reader.until('data: {}\n\n'),
+    'event: reset\nid: a-1:9\ndata: {"channel":"a","reason":"too_old"}\n\nevent: ready\nid: a-1:9\nretry: 750\ndata: {}\n\n',
+  );
+  one.connection.onMessage(message('a', 'x', 10));
+  t.equal(await one.reader.until('\n\n'), 'id: a-1:10\ndata: <x>\n\n', 'on_publish transforms the message');
+  const early = await open('channel=a', [subscribed({ position: at(0), recovered: true })], { 'last-event-id': '-20' });
+  t.match(await early.reader.until('retry'), 'id: a-1:0\n', 'a relative position is replaced by an absolute one');
+  const lost = await open('channel=a', [subscribed()], { 'last-event-id': 'nonsense' });
+  t.match(await lost.reader.until('retry'), /^event: reset\ndata: {"channel":"a","reason":"malformed"}/);
+  t.match(
+    await fetch(`http://127.0.0.1:${port}/sse`).then((response) => response.text()),
+    /channel parameter is required/,
+  );
 });
 
 t.test(
-  'a client that does not read is closed, one that comes back may have much waiting, and silence is broken',
+  'SSE: rejects unauthorized clients with a status, and aborts the connection on temporary failures',
   async (t) => {
-    const { open, counts, clock, gateway } = await listening(t, { maxBackpressureBytes: 100_000, onSlow: 'drop' });
-    const long = 'x'.repeat(50_000);
-    const { reader, connection } = await open('channel=a', [began()]);
-    const audience = new TestAudience('a', gateway);
-    audience.join(connection);
-    await reader.until('retry');
-    await clock.advance(31_000);
-    await reader.until('\n\n:\n');
-    reader.response.pause();
-    let taken = 0;
-    while (audience.publish(long).success === 1) {
-      taken++;
-      await turn();
-    }
-    t.ok(taken > 2);
-    t.equal(counts.get('drops_total:slow_consumer'), 1);
-    reader.response.resume();
-    await reader.ended;
-
-    const replay = Array.from({ length: 400 }, (_, i) => message('a', long, i + 1));
-    const back = await open('channel=a', [began({ recovered: true, replay })], { 'last-event-id': '0' });
-    t.equal(back.connection.onMessage(message('a', 'live', 401)), true);
-    const all = await back.reader.until('data: live\n\n');
-    t.equal(all.split(long).length, 401);
+    const { port, script, subscribes, counts, gateway } = await listening(t, {
+      maxConnections: 1,
+      origins: ['https://a.test'],
+    });
+    const status = (query: string, headers = {}) =>
+      fetch(`http://127.0.0.1:${port}/sse?${query}`, { headers }).then(
+        ({ status }) => status,
+        () => 'broken off',
+      );
+    t.equal(await status('channel=secret'), 403);
+    t.equal(await status('channel=a', { origin: 'https://b.test' }), 403);
+    const failing = status('channel=a');
+    const [[stream, , done]] = await subscribes.first(1);
+    t.equal(await status('channel=a'), 'broken off', 'the server is full');
+    t.equal(counts.get('drops_total:connection_limit'), 1);
+    done({ ok: false, reason: 'timeout' });
+    t.equal(await failing, 'broken off');
+    t.equal((await script.closes.first(1))[0].connection, stream);
+    t.equal(gateway.count(), 0);
+    const allowed = Reader.open(port, 'channel=a', { origin: 'https://a.test' });
+    (await subscribes.first(2))[1][2](subscribed());
+    t.match((await allowed).response.headers, {
+      'access-control-allow-origin': 'https://a.test',
+      'access-control-allow-credentials': 'true',
+    });
   },
 );
 
-t.test('a node that drains ends its streams, and browsers come back elsewhere', async (t) => {
+t.test('SSE: sends keep-alives, closes a slow consumer, and lets a replay exceed the buffer limit', async (t) => {
+  const { open, counts, clock, gateway } = await listening(t, { maxBackpressureBytes: 100_000, onSlow: 'drop' });
+  const long = 'x'.repeat(50_000);
+  const { reader, connection } = await open('channel=a', [subscribed()]);
+  const audience = new TestAudience('a', gateway);
+  audience.join(connection);
+  await reader.until('retry');
+  await clock.advance(31_000);
+  await reader.until('\n\n:\n');
+  reader.response.pause();
+  let taken = 0;
+  while (audience.publish(long).success === 1) {
+    taken++;
+    await turn();
+  }
+  t.ok(taken > 2);
+  t.equal(counts.get('drops_total:slow_consumer'), 1);
+  reader.response.resume();
+  await reader.ended;
+
+  const replay = Array.from({ length: 400 }, (_, i) => message('a', long, i + 1));
+  const back = await open('channel=a', [subscribed({ recovered: true, replay })], { 'last-event-id': '0' });
+  t.equal(back.connection.onMessage(message('a', 'live', 401)), true);
+  const all = await back.reader.until('data: live\n\n');
+  t.equal(all.split(long).length, 401);
+});
+
+t.test('SSE: closes streams with code 1012 during a drain', async (t) => {
   const { open, gateway, port, clock } = await listening(t);
-  const { reader } = await open('channel=a', [began()]);
+  const { reader } = await open('channel=a', [subscribed()]);
   const drained = gateway.drain(0);
   await reader.ended;
   await clock.advance(20);
@@ -204,12 +212,12 @@ t.test('a node that drains ends its streams, and browsers come back elsewhere', 
   await t.rejects(fetch(`http://127.0.0.1:${port}/sse?channel=a`));
 });
 
-t.test('a client that goes while something is about to be sent to it disturbs nobody', async (t) => {
+t.test('SSE: keeps serving other clients when one disconnects with a write pending', async (t) => {
   const { open, gateway } = await listening(t);
-  const { reader, connection } = await open('channel=a', [began()]);
-  const { reader: other, connection: stays } = await open('channel=a', [began()]);
+  const { reader, connection } = await open('channel=a', [subscribed()]);
+  const { reader: other, connection: stays } = await open('channel=a', [subscribed()]);
   await new Promise(setImmediate);
-  // The server hears of it in this turn, before what is sent leaves at its end.
+  // The server sees the reset in this tick, before the queued message is flushed.
   connection.onMessage(message('a', 'late'));
   reader.response.socket.resetAndDestroy();
   while (gateway.count() === 2) await turn();
@@ -217,9 +225,9 @@ t.test('a client that goes while something is about to be sent to it disturbs no
   t.match(await other.until('next\n\n'), /data: next/);
 });
 
-t.test('who is closed gets all that was sent before, however much of it still waits', async (t) => {
+t.test('SSE: flushes all buffered messages before the close event', async (t) => {
   const { open } = await listening(t, { maxBackpressureBytes: 64_000_000 });
-  const { reader, connection } = await open('channel=a', [began()]);
+  const { reader, connection } = await open('channel=a', [subscribed()]);
   await reader.until('retry');
   reader.response.pause();
   const long = 'x'.repeat(1_000_000);
@@ -235,7 +243,7 @@ t.test('who is closed gets all that was sent before, however much of it still wa
   t.match(reader.text.slice(-100), /event: close\ndata: {"code":4000,"reason":"enough"}\n\n$/);
 });
 
-t.test('a page of another origin may send headers of its own', async (t) => {
+t.test('SSE: answers CORS preflight requests from allowed origins only', async (t) => {
   const { port } = await listening(t, { origins: ['https://a.test'] });
   const ask = (origin: string): Promise<Response> =>
     fetch(`http://127.0.0.1:${port}/sse?channel=a`, {
@@ -266,10 +274,10 @@ t.test('SSE: a request near maxHeaderBytes is accepted again with its own event 
   const channels = Array.from({ length: 75 }, (_, i) => `channel=c${i}`);
   const query = channels.join('&');
   const connect = async (offset: number, suffix = '', headers = {}) => {
-    const outcomes = channels.map(() => began({ position: at(offset) }));
-    const { reader, wishes } = await open(query + suffix, outcomes, headers);
+    const outcomes = channels.map(() => subscribed({ position: at(offset) }));
+    const { reader, wishes: subscribeOptions } = await open(query + suffix, outcomes, headers);
     const text = await reader.until('data: {}\n\n');
-    return { text, wish: wishes[74][1], id: /event: ready\nid: (.*)/.exec(text)![1] };
+    return { text, wish: subscribeOptions[74][1], id: /event: ready\nid: (.*)/.exec(text)![1] };
   };
   const { id } = await connect(123_456);
   const resumed = { since: at(123_456), positions: false };

@@ -8,7 +8,7 @@ import type { TcpHandler } from '../../../src/gateway/handlers.js';
 import { Arrivals } from '../../arrivals.js';
 import { Client, CONFIG, dial, NO_CONTEXTS, setup, TestAudience, turn } from '../harness.js';
 
-/** Answers each read with the same bytes; frames what is delivered in angle brackets; fails to frame "!". */
+/** Echoes input, frames deliveries in angle brackets, and fails to encode "!". */
 class EchoScript implements TcpHandler {
   readonly connections = new Arrivals<Connection>();
   readonly chunks = new Arrivals<string>();
@@ -40,7 +40,7 @@ class EchoScript implements TcpHandler {
 
 const SOCKET = { ...CONFIG, protocol: 'socket' as const };
 
-/** Closed when the test ends. */
+/** Opens a TCP listener that closes when the test ends. */
 async function listening(t: Test, config: Partial<ServerConfig> = {}) {
   const { gateway, clock, counts, script: websocketScript } = setup();
   t.teardown(() => gateway.close());
@@ -49,14 +49,14 @@ async function listening(t: Test, config: Partial<ServerConfig> = {}) {
   return { gateway, clock, counts, script, port, websocketScript };
 }
 
-/** Reads until `length` characters have come. */
+/** Reads at least `length` characters. */
 async function read(socket: Socket, length: number): Promise<string> {
   let text = '';
   while (text.length < length) text += ((await once(socket, 'data')) as Buffer[])[0].toString('latin1');
   return text;
 }
 
-t.test('bytes go to the script and back unchanged', async (t) => {
+t.test('TcpListener: passes bytes to and from the script unchanged', async (t) => {
   const { gateway, script, port, counts } = await listening(t);
   const socket = await dial(port);
   socket.write(Buffer.from([0, 255, 13, 10]));
@@ -69,11 +69,11 @@ t.test('bytes go to the script and back unchanged', async (t) => {
   t.equal(gateway.counts().get('socket'), 1);
   t.equal(counts.get('messages_received_total:socket'), 1);
   socket.end();
-  t.same(await script.closes.first(1), [null], 'an end is a clean close');
+  t.strictSame(await script.closes.first(1), [null], 'a FIN is a clean close');
   t.equal(gateway.count(), 0);
 });
 
-t.test('what is sent is as it is, what is delivered is framed by the script', async (t) => {
+t.test('TcpListener: frames deliveries through the script and leaves direct sends unchanged', async (t) => {
   const { script, port, counts } = await listening(t);
   const socket = await dial(port);
   const [connection] = await script.connections.first(1);
@@ -87,7 +87,7 @@ t.test('what is sent is as it is, what is delivered is framed by the script', as
 });
 
 t.test(
-  'a publish reaches TCP and WebSocket subscribers, each in its own framing, and counts a failed frame',
+  'TcpListener: frames a publish separately for TCP and WebSocket subscribers, and counts encoding failures',
   async (t) => {
     const { gateway, script, port, websocketScript } = await listening(t);
     const { port: webPort } = await gateway.listenWebSocket(CONFIG, websocketScript);
@@ -102,15 +102,15 @@ t.test(
       await script.connections.first(size === 1 ? 1 : 21);
       for (const connection of script.connections.all.slice(-size)) audience.join(connection);
       for (const { connection } of websocketScript.handshakes.all.slice(-size)) audience.join(connection);
-      t.same(audience.publish('hello'), { success: 2 * size, fail: 0 });
+      t.strictSame(audience.publish('hello'), { success: 2 * size, fail: 0 });
       for (const socket of sockets) t.equal(await read(socket, 7), '<hello>');
-      for (const client of clients) t.same(await client.received.first(1), ['hello']);
-      t.same(audience.publish('!'), { success: size, fail: size });
+      for (const client of clients) t.strictSame(await client.received.first(1), ['hello']);
+      t.strictSame(audience.publish('!'), { success: size, fail: size });
     }
   },
 );
 
-t.test('close sends what is queued first; close during a read hands nothing more to the script', async (t) => {
+t.test('TcpListener: flushes queued output on close and rejects later sends', async (t) => {
   const { script, port } = await listening(t);
   const socket = await dial(port);
   const [connection] = await script.connections.first(1);
@@ -121,18 +121,18 @@ t.test('close sends what is queued first; close during a read hands nothing more
   t.equal(connection.send(Buffer.from('late'), true), 'closed');
   t.equal((await read(socket, large.length)).length, large.length);
   await script.closes.first(1);
-  t.same(script.closes.all, [null]);
+  t.strictSame(script.closes.all, [null]);
 });
 
-t.test('a client that resets its connection is told to the script with the reason', async (t) => {
+t.test('TcpListener: reports a connection reset to the script', async (t) => {
   const { script, port } = await listening(t);
   const socket = await dial(port);
   await script.connections.first(1);
   socket.resetAndDestroy();
-  t.same(await script.closes.first(1), ['ECONNRESET']);
+  t.strictSame(await script.closes.first(1), ['ECONNRESET']);
 });
 
-t.test('a client that does not read is cut off at its bound, or skipped where the server says so', async (t) => {
+t.test('TcpListener: applies the slow-consumer policy at the buffer limit', async (t) => {
   for (const onSlow of ['close', 'drop'] as const) {
     const { script, port, counts } = await listening(t, { maxBackpressureBytes: 100_000, onSlow });
     const socket = await dial(port);
@@ -147,7 +147,7 @@ t.test('a client that does not read is cut off at its bound, or skipped where th
     }
     if (onSlow === 'close') {
       t.equal(outcome, 'slow_consumer');
-      t.same(await script.closes.first(1), ['slow consumer']);
+      t.strictSame(await script.closes.first(1), ['slow consumer']);
       t.equal(counts.get('drops_total:slow_consumer'), 1);
     } else {
       t.equal(outcome, 'dropped');
@@ -158,19 +158,19 @@ t.test('a client that does not read is cut off at its bound, or skipped where th
   }
 });
 
-t.test('pausing stops reading from the client', async (t) => {
+t.test('TcpListener: stops reading from a paused connection', async (t) => {
   const { script, port } = await listening(t);
   const socket = await dial(port);
   const [connection] = await script.connections.first(1);
   connection.pause();
   socket.write('later');
   await turn();
-  t.same(script.chunks.all, []);
+  t.strictSame(script.chunks.all, []);
   connection.resume();
   t.equal(await read(socket, 5), 'later');
 });
 
-t.test('a silent client is cut off after the timeout', async (t) => {
+t.test('TcpListener: closes an idle client after the timeout', async (t) => {
   const { gateway, script, port, clock, counts } = await listening(t, { idleTimeoutSeconds: 3 });
   const silent = await dial(port);
   const alive = await dial(port);
@@ -178,32 +178,29 @@ t.test('a silent client is cut off after the timeout', async (t) => {
   alive.write('x');
   await read(alive, 1);
   await clock.advance(1400);
-  t.same(await script.closes.first(1), ['idle timeout']);
+  t.strictSame(await script.closes.first(1), ['idle timeout']);
   t.equal(gateway.count(), 1);
   t.equal(counts.get('drops_total:idle_timeout'), 1);
   silent.destroy();
 });
 
-t.test(
-  'a client that was closed and goes on sending is cut off after the timeout, and after a minute without one',
-  async (t) => {
-    for (const idleTimeoutSeconds of [3, 0]) {
-      const { script, port, clock } = await listening(t, { idleTimeoutSeconds });
-      const socket = connect({ port, host: '127.0.0.1', allowHalfOpen: true }).resume();
-      socket.on('error', () => {});
-      const [connection] = await script.connections.first(1);
-      connection.close();
-      await once(socket, 'end');
-      for (let i = 0; i < 10; i++) {
-        socket.write('x');
-        await clock.advance(idleTimeoutSeconds > 0 ? 500 : 7000);
-      }
-      t.same(await script.closes.first(1), [null]);
+t.test('TcpListener: aborts a closed client that keeps sending, with or without an idle timeout', async (t) => {
+  for (const idleTimeoutSeconds of [3, 0]) {
+    const { script, port, clock } = await listening(t, { idleTimeoutSeconds });
+    const socket = connect({ port, host: '127.0.0.1', allowHalfOpen: true }).resume();
+    socket.on('error', () => {});
+    const [connection] = await script.connections.first(1);
+    connection.close();
+    await once(socket, 'end');
+    for (let i = 0; i < 10; i++) {
+      socket.write('x');
+      await clock.advance(idleTimeoutSeconds > 0 ? 500 : 7000);
     }
-  },
-);
+    t.strictSame(await script.closes.first(1), [null]);
+  }
+});
 
-t.test('one connection more than allowed is refused, and counted', async (t) => {
+t.test('TcpListener: rejects and counts connections over maxConnections', async (t) => {
   const { script, port, counts } = await listening(t, { maxConnections: 1 });
   await dial(port);
   await script.connections.first(1);
@@ -214,7 +211,7 @@ t.test('one connection more than allowed is refused, and counted', async (t) => 
   t.equal(counts.get('drops_total:connection_limit'), 1);
 });
 
-t.test('a taken port is an error that names it', async (t) => {
+t.test('TcpListener: names the port in the error if it is in use', async (t) => {
   const { port } = await listening(t);
   const other = setup();
   t.teardown(() => other.gateway.close());
@@ -223,7 +220,7 @@ t.test('a taken port is an error that names it', async (t) => {
   });
 });
 
-t.test('sharing a port works where Node.js can do it, and is refused clearly where it cannot', async (t) => {
+t.test('TcpListener: shares a port if Node.js supports it, and otherwise names the required version', async (t) => {
   const one = setup(true);
   t.teardown(() => one.gateway.close());
   const [major, minor] = process.versions.node.split('.').map(Number);
@@ -232,7 +229,7 @@ t.test('sharing a port works where Node.js can do it, and is refused clearly whe
   else await t.rejects(opened, { message: /socket servers need Node\.js 22\.12/ });
 });
 
-t.test('draining ends the clients and takes no new ones', async (t) => {
+t.test('TcpListener: closes clients and rejects new ones during a drain', async (t) => {
   const { gateway, script, port, clock } = await listening(t);
   const socket = await dial(port);
   await script.connections.first(1);
@@ -243,11 +240,11 @@ t.test('draining ends the clients and takes no new ones', async (t) => {
   await t.rejects(dial(port), { code: 'ECONNREFUSED' });
   await clock.advance(4000);
   await drained;
-  t.same(script.closes.all, ['1012 service restart']);
+  t.strictSame(script.closes.all, ['1012 service restart']);
 });
 
 t.test(
-  'a client that does not take its end is cut off when draining is over, so that its script hears of it',
+  'TcpListener: aborts a client that ignores the close at the end of a drain, and notifies the script',
   async (t) => {
     const { gateway, script, port, clock } = await listening(t);
     const socket = connect({ port, host: '127.0.0.1', allowHalfOpen: true });
@@ -262,7 +259,7 @@ t.test(
   },
 );
 
-t.test('a TCP client gets what it missed, and positions where it asked for them, each in its framing', async (t) => {
+t.test('TcpListener: frames replayed messages and applies on_publish to them', async (t) => {
   const { script, port } = await listening(t);
   const socket = await dial(port);
   const [connection] = await script.connections.first(1);
@@ -277,24 +274,21 @@ t.test('a TCP client gets what it missed, and positions where it asked for them,
   t.equal(await read(socket, 12), '<at 7><at 8>');
 });
 
-t.test(
-  'what closed clients do not read counts among all that waits, and is given up when that is too much',
-  async (t) => {
-    const bound = 16_000_000;
-    const { gateway } = setup(false, bound);
-    t.teardown(() => gateway.close());
-    const script = new EchoScript();
-    const { port } = await gateway.listenSocket({ ...SOCKET, maxBackpressureBytes: bound }, script);
-    for (let i = 0; i < 10; i++) {
-      const socket = await dial(port);
-      t.teardown(() => socket.destroy());
-      socket.on('error', () => {}).pause();
-      const connection = (await script.connections.first(i + 1))[i];
-      connection.send(Buffer.alloc(bound / 2), true);
-      connection.close();
-      await turn();
-    }
-    const waiting = [...gateway.connections()].reduce((sum, connection) => sum + connection.bufferedBytes, 0);
-    t.ok(waiting <= bound, `${waiting} bytes`);
-  },
-);
+t.test('TcpListener: counts unread output of closed clients toward the node-wide limit', async (t) => {
+  const bound = 16_000_000;
+  const { gateway } = setup(false, bound);
+  t.teardown(() => gateway.close());
+  const script = new EchoScript();
+  const { port } = await gateway.listenSocket({ ...SOCKET, maxBackpressureBytes: bound }, script);
+  for (let i = 0; i < 10; i++) {
+    const socket = await dial(port);
+    t.teardown(() => socket.destroy());
+    socket.on('error', () => {}).pause();
+    const connection = (await script.connections.first(i + 1))[i];
+    connection.send(Buffer.alloc(bound / 2), true);
+    connection.close();
+    await turn();
+  }
+  const waiting = [...gateway.connections()].reduce((sum, connection) => sum + connection.bufferedBytes, 0);
+  t.ok(waiting <= bound, `${waiting} bytes`);
+});

@@ -7,13 +7,13 @@ import { claimPort } from '../../ports.js';
 import { upgrade } from '../../raw-web-socket.js';
 import { Client, CONFIG, dial, serving, setup, turn } from '../harness.js';
 
-t.test('text and binary arrive byte for byte in both directions', async (t) => {
+t.test('WebSocketListener: passes text and binary messages unchanged in both directions', async (t) => {
   const { script, counts, port } = await serving(t);
   const client = await Client.open(port);
   client.socket.send('hé');
   client.socket.send(Buffer.from([0, 255, 10]));
   const messages = await script.messages.first(2);
-  t.same(
+  t.strictSame(
     messages.map(({ text, binary }) => [text, binary]),
     [
       [Buffer.from('hé').toString('latin1'), false],
@@ -23,12 +23,12 @@ t.test('text and binary arrive byte for byte in both directions', async (t) => {
   const { connection } = messages[0];
   t.equal(connection.send(Buffer.from('back'), false), 'sent');
   t.equal(connection.send(Buffer.from([1, 254]), true), 'sent');
-  t.same(await client.received.first(2), ['back', 'b:\x01\xfe']);
+  t.strictSame(await client.received.first(2), ['back', 'b:\x01\xfe']);
   await turn();
   t.equal(counts.get('messages_received_total:websocket'), 2);
 });
 
-t.test('a connection is found by its id while it is open', async (t) => {
+t.test('WebSocketListener: finds a connection by ID while it is open', async (t) => {
   const { gateway, script, port } = await serving(t);
   const client = await Client.open(port);
   const [{ connection }] = await script.handshakes.first(1);
@@ -47,9 +47,9 @@ t.test('a connection is found by its id while it is open', async (t) => {
   t.equal(connection.send(Buffer.from('late'), false), 'closed');
 });
 
-t.test('the script sees the whole upgrade request and may decide later', async (t) => {
+t.test('WebSocketListener: passes the upgrade request to the script, which may decide asynchronously', async (t) => {
   const { script, port } = await serving(t);
-  script.judge = (_request, done) => setImmediate(() => done({ accept: true }));
+  script.authorize = (_request, done) => setImmediate(() => done({ accept: true }));
   await Client.open(port, '/?token=a%20b', { headers: { 'X-Thing': 'Yes' } });
   const [{ request }] = script.handshakes.all;
   t.equal(request.method, 'GET');
@@ -61,14 +61,14 @@ t.test('the script sees the whole upgrade request and may decide later', async (
   t.ok(headers.get('sec-websocket-key'));
 });
 
-t.test('a connection that was let in later stays open, whatever memory is taken when it opens', async (t) => {
+t.test('WebSocketListener: keeps an asynchronously accepted connection open when freed memory is reused', async (t) => {
   const { script, port } = await serving(t);
-  script.judge = (_request, done) => setImmediate(() => done({ accept: true }));
+  script.authorize = (_request, done) => setImmediate(() => done({ accept: true }));
   const { opened } = WebSocketConnection.prototype;
   const taken: Buffer[] = [];
   t.intercept(WebSocketConnection.prototype, 'opened', {
     value(this: WebSocketConnection, ...args: Parameters<typeof opened>) {
-      // 0x10 is what stands for "close when answered" in the state of a response.
+      // 0x10 is the "close after response" flag in the native response state.
       for (let size = 8; size < 400; size += 8) taken.push(Buffer.allocUnsafeSlow(size).fill(0x10));
       opened.apply(this, args);
     },
@@ -78,53 +78,55 @@ t.test('a connection that was let in later stays open, whatever memory is taken 
     client.socket.send('hello');
     await Promise.race([script.messages.first(i + 1), script.closes.first(1)]);
   }
-  t.same(script.closes.all, []);
+  t.strictSame(script.closes.all, []);
 });
 
-t.test('a refused handshake is answered with the status and body of the script', async (t) => {
+t.test("WebSocketListener: rejects a handshake with the script's status and body", async (t) => {
   const { gateway, script, port } = await serving(t);
-  script.judge = (_request, done) => done({ accept: false, status: 403, body: 'no ticket' });
+  script.authorize = (_request, done) => done({ accept: false, status: 403, body: 'no ticket' });
   await t.rejects(Client.open(port), { message: '403 no ticket' });
-  script.judge = (_request, done) => setImmediate(() => done({ accept: false, status: 429, body: 'later' }));
+  script.authorize = (_request, done) => setImmediate(() => done({ accept: false, status: 429, body: 'later' }));
   await t.rejects(Client.open(port), { message: '429 later' });
   t.equal(gateway.count(), 0);
 });
 
-t.test('a client that leaves during its handshake is forgotten', async (t) => {
+t.test('WebSocketListener: releases a client that disconnects during its handshake', async (t) => {
   const { gateway, script, port } = await serving(t, { maxConnections: 1 });
   let late = () => {};
-  script.judge = (_request, done) => {
+  script.authorize = (_request, done) => {
     late = () => done({ accept: true });
   };
   const socket = await dial(port);
   socket.write(upgrade());
   await script.handshakes.first(1);
   socket.destroy();
-  script.judge = (_request, done) => done({ accept: true });
+  script.authorize = (_request, done) => done({ accept: true });
   let client: Client | null = null;
   while (!client) client = await Client.open(port).catch(() => null);
   late();
   await turn();
-  t.equal(gateway.count(), 1, 'the late answer opens nothing');
+  t.equal(gateway.count(), 1, 'the late decision opens no connection');
 });
 
-t.test('a handshake that the script never answers ends with 503', async (t) => {
+t.test('WebSocketListener: responds with 503 if the script never decides on a handshake', async (t) => {
   const { script, clock, counts, port } = await serving(t, { idleTimeoutSeconds: 5 });
-  script.judge = () => {};
-  const refused = t.rejects(Client.open(port), { message: /^503 The handshake was not answered in time/ });
+  script.authorize = () => {};
+  const refused = t.rejects(Client.open(port), { message: /^503 The handshake timed out/ });
   await script.handshakes.first(1);
   await clock.advance(6000);
   await refused;
   t.equal(counts.get('drops_total:handshake_timeout'), 1);
 });
 
-t.test('only the configured path upgrades; everything else is told where to go', async (t) => {
+t.test('WebSocketListener: upgrades only the configured path, and names it in errors', async (t) => {
   const { port } = await serving(t, { options: [{ name: 'path', value: '/chat' }] });
   await Client.open(port, '/chat?x=1');
-  await t.rejects(Client.open(port, '/'), { message: /^404 Nothing is at \/: this server speaks WebSocket at \/chat/ });
+  await t.rejects(Client.open(port, '/'), {
+    message: /^404 No endpoint at \/: this listener serves WebSocket at \/chat/,
+  });
   await t.rejects(Client.open(port, '/chat/x'), { message: /^404/ });
-  t.match(await http(port, 'GET', '/x'), [404, /speaks WebSocket at \/chat, HTTP at \/sse\.$/m]);
-  t.match(await http(port, 'POST', '/x'), [404, /Nothing is at \/x/]);
+  t.match(await http(port, 'GET', '/x'), [404, /serves WebSocket at \/chat, HTTP at \/sse\.$/m]);
+  t.match(await http(port, 'POST', '/x'), [404, /No endpoint at \/x/]);
   t.match(await http(port, 'GET', '/chat'), [426, /upgrade request/]);
 });
 
@@ -142,7 +144,7 @@ function http(port: number, method: string, path: string): Promise<[number, stri
   });
 }
 
-t.test('an oversize message closes that client with 1009, and only that client', async (t) => {
+t.test('WebSocketListener: closes only the sender of an oversized message, with code 1009', async (t) => {
   const { script, counts, port } = await serving(t, { maxPayloadBytes: 1000 });
   const good = await Client.open(port);
   const bad = await Client.open(port);
@@ -150,49 +152,49 @@ t.test('an oversize message closes that client with 1009, and only that client',
   bad.socket.send('x'.repeat(1001));
   t.match(await bad.closed, { code: 1009, reason: 'message too large: over 1000 bytes' });
   worse.socket.send('x'.repeat(6 * 1024 * 1024));
-  t.equal((await worse.closed).code, 1006, 'far beyond, the library closes without a word');
+  t.equal((await worse.closed).code, 1006, 'far above the limit, the library closes without a close frame');
   good.socket.send('y'.repeat(1000));
   const [{ text }] = await script.messages.first(1);
   t.equal(text.length, 1000);
   for (const { error } of script.closes.all)
-    t.equal(error, '1009 message too large', 'the script is told all the same');
+    t.equal(error, '1009 message too large', 'the script receives the same error in both cases');
   t.equal(counts.get('drops_total:too_large'), 2);
 });
 
-t.test('text that is no UTF-8 closes its client, and the script hears why', async (t) => {
+t.test('WebSocketListener: closes a client that sends invalid UTF-8 and reports the cause to the script', async (t) => {
   const { script, counts, port } = await serving(t);
   const client = await Client.open(port);
   client.socket.send(Buffer.from([0xff]), { binary: false });
   t.equal((await script.closes.first(1))[0].error, '1007 invalid UTF-8');
-  t.same(script.messages.all, []);
+  t.strictSame(script.messages.all, []);
   t.equal(counts.get('drops_total:invalid_utf8'), 1);
 });
 
-t.test('one connection more than allowed is refused, and counted', async (t) => {
+t.test('WebSocketListener: rejects and counts connections over maxConnections', async (t) => {
   const { script, counts, port } = await serving(t, { maxConnections: 2 });
   const first = await Client.open(port);
   await Client.open(port);
-  await t.rejects(Client.open(port), { message: /^503 This server is full: it takes 2 connections/ });
+  await t.rejects(Client.open(port), { message: /^503 This server is full: the limit is 2 connections/ });
   t.equal(counts.get('drops_total:connection_limit'), 1);
   first.socket.close();
   await script.closes.first(1);
   await Client.open(port);
 });
 
-t.test('close tells the client code and reason after everything that was sent before', async (t) => {
+t.test('WebSocketListener: sends the close code and reason after earlier messages', async (t) => {
   const { script, port } = await serving(t);
   const client = await Client.open(port);
   const [{ connection }] = script.handshakes.all;
   connection.send(Buffer.from('last words'), false);
   connection.close(4001, `\ud83d${'é'.repeat(100)}`);
-  t.equal(connection.isOpen, false, 'closed at once for senders');
-  t.same(script.closes.all, [], 'but the script is told after its own call');
-  t.same(await client.closed, { code: 4001, reason: `\ufffd${'é'.repeat(60)}` });
-  t.same(client.received.all, ['last words']);
+  t.equal(connection.isOpen, false, 'the connection is immediately closed for sending');
+  t.strictSame(script.closes.all, [], 'the close callback is deferred');
+  t.strictSame(await client.closed, { code: 4001, reason: `\ufffd${'é'.repeat(60)}` });
+  t.strictSame(client.received.all, ['last words']);
   t.equal(script.closes.all[0].error, null);
 });
 
-t.test('what is sent may be lent: the caller can use the memory again at once', async (t) => {
+t.test('WebSocketListener: lets the caller reuse a buffer immediately after sending', async (t) => {
   const { script, port } = await serving(t);
   const client = await Client.open(port);
   const [{ connection }] = script.handshakes.all;
@@ -206,10 +208,10 @@ t.test('what is sent may be lent: the caller can use the memory again at once', 
     lent.write('zzzzz');
   };
   client.socket.send('now');
-  t.same(await client.received.first(3), ['first', 'xxxxx', 'yyyyy']);
+  t.strictSame(await client.received.first(3), ['first', 'xxxxx', 'yyyyy']);
 });
 
-t.test('a close code that must not travel becomes 1000', async (t) => {
+t.test('WebSocketListener: replaces a reserved or invalid close code with 1000', async (t) => {
   const { script, port } = await serving(t);
   for (const code of [1006, 42, 5000]) {
     const client = await Client.open(port);
@@ -218,7 +220,7 @@ t.test('a close code that must not travel becomes 1000', async (t) => {
   }
 });
 
-t.test('a connection that breaks is an abnormal closure', async (t) => {
+t.test('WebSocketListener: reports a broken connection as an abnormal closure', async (t) => {
   const { script, port } = await serving(t);
   const client = await Client.open(port);
   client.socket.terminate();
@@ -226,7 +228,7 @@ t.test('a connection that breaks is an abnormal closure', async (t) => {
   t.equal(error, '1006 abnormal closure');
 });
 
-t.test('a client that is silent for the whole timeout is closed; one that answers pings stays', async (t) => {
+t.test('WebSocketListener: closes an idle client and keeps one that answers pings', async (t) => {
   for (const seconds of [1, 60, 5000]) {
     const { gateway, script, clock } = setup();
     const { port } = await gateway.listenWebSocket({ ...CONFIG, idleTimeoutSeconds: seconds }, script);
@@ -246,14 +248,14 @@ t.test('a client that is silent for the whole timeout is closed; one that answer
   }
 });
 
-t.test('without an idle timeout a silent client stays', async (t) => {
+t.test('WebSocketListener: keeps an idle client if the idle timeout is disabled', async (t) => {
   const { gateway, clock, port } = await serving(t, { idleTimeoutSeconds: 0 });
   await Client.open(port, '/', { autoPong: false });
   await clock.advance(1_000_000);
   t.equal(gateway.count(), 1);
 });
 
-t.test('a paused connection keeps what arrives, in order, and hands it over when resumed', async (t) => {
+t.test('WebSocketListener: buffers messages while paused and delivers them in order on resume', async (t) => {
   const { script, port } = await serving(t);
   const client = await Client.open(port);
   const [{ connection }] = script.handshakes.all;
@@ -263,36 +265,39 @@ t.test('a paused connection keeps what arrives, in order, and hands it over when
     client.socket.ping();
     client.socket.once('pong', resolve);
   });
-  t.same(script.messages.all, []);
+  t.strictSame(script.messages.all, []);
   connection.resume();
   client.socket.send('10');
   const messages = await script.messages.first(11);
-  t.same(
+  t.strictSame(
     messages.map(({ text }) => text),
     ['0', '1', '2', '3', '4', '5', '6', '7', '8', '9', '10'],
   );
 });
 
-t.test('a client that floods a paused connection is not read on, and loses nothing', async (t) => {
-  const { script, counts, port } = await serving(t, { maxBackpressureBytes: 65_536 });
-  const client = await Client.open(port);
-  const [{ connection }] = script.handshakes.all;
-  connection.pause();
-  const text = 'x'.repeat(1000);
-  // Far more than is held and than the kernel takes of a client that is not read.
-  const sent = 40_000;
-  for (let i = 0; i < sent; i++) client.socket.send(text);
-  for (let i = 0; i < 200; i++) await turn();
-  t.ok(client.socket.bufferedAmount > 0, 'the client is held up');
-  t.same(script.messages.all, []);
-  connection.resume();
-  client.socket.close(1000);
-  t.equal((await script.messages.first(sent)).length, sent);
-  await script.closes.first(1);
-  t.equal(counts.get('drops_total:unanswered'), 0);
-});
+t.test(
+  'WebSocketListener: applies backpressure to a client that floods a paused connection, without loss',
+  async (t) => {
+    const { script, counts, port } = await serving(t, { maxBackpressureBytes: 65_536 });
+    const client = await Client.open(port);
+    const [{ connection }] = script.handshakes.all;
+    connection.pause();
+    const text = 'x'.repeat(1000);
+    // This far exceeds the inbound buffer and the kernel's socket buffers.
+    const sent = 40_000;
+    for (let i = 0; i < sent; i++) client.socket.send(text);
+    for (let i = 0; i < 200; i++) await turn();
+    t.ok(client.socket.bufferedAmount > 0, 'the client experiences backpressure');
+    t.strictSame(script.messages.all, []);
+    connection.resume();
+    client.socket.close(1000);
+    t.equal((await script.messages.first(sent)).length, sent);
+    await script.closes.first(1);
+    t.equal(counts.get('drops_total:unanswered'), 0);
+  },
+);
 
-t.test('a client may send thousands of messages at once, though each is waited for', async (t) => {
+t.test('WebSocketListener: accepts a burst of 20,000 messages that each pause the connection', async (t) => {
   const { script, counts, clock, port } = await serving(t, { maxBackpressureBytes: 65_536 });
   const client = await Client.open(port);
   const take = script.message.bind(script);
@@ -303,7 +308,7 @@ t.test('a client may send thousands of messages at once, though each is waited f
     if (++taken % 50 === 0) setImmediate(() => connection.resume());
     else connection.resume();
   };
-  // Twenty megabytes, of which one turn brings what the kernel has.
+  // This is 20 MB, of which each tick reads as much as the kernel has buffered.
   const sent = 20_000;
   for (let i = 0; i < sent; i++) client.socket.send('x'.repeat(1000));
   while (taken < sent && script.closes.all.length === 0) await clock.advance(1);
@@ -311,12 +316,12 @@ t.test('a client may send thousands of messages at once, though each is waited f
   t.equal(counts.get('drops_total:unanswered'), 0);
 });
 
-t.test('more tiny messages in one read than a client has use for close it with 1008', async (t) => {
+t.test('WebSocketListener: closes a client that floods a paused connection and never reads', async (t) => {
   const { script, counts, port } = await serving(t, { maxBackpressureBytes: 65_536 });
   const client = await Client.open(port);
   const [{ connection }] = script.handshakes.all;
   connection.pause();
-  // Sends that the kernel does not take restart reading; a client that floods and does not read is given up.
+  // Partial sends resume reading, so pausing cannot hold back this client.
   client.socket.pause();
   const echo = Buffer.alloc(60_000);
   const flood = setInterval(() => {
@@ -329,7 +334,7 @@ t.test('more tiny messages in one read than a client has use for close it with 1
   t.equal(counts.get('drops_total:unanswered') + counts.get('drops_total:slow_consumer'), 1);
 });
 
-t.test('a flood of pings or pongs closes its client, and is not handled to its end', async (t) => {
+t.test('WebSocketListener: closes a client that floods it with pings or pongs', async (t) => {
   const { script, counts, port } = await serving(t);
   for (const opcode of [0x89, 0x8a]) {
     const client = await Client.open(port);
@@ -342,11 +347,11 @@ t.test('a flood of pings or pongs closes its client, and is not handled to its e
   t.equal(counts.get('drops_total:control_frames'), 2);
 });
 
-t.test('a client that pings now and then between its messages may do so for ever', async (t) => {
+t.test('WebSocketListener: resets the ping limit at each idle sweep', async (t) => {
   const { script, clock, port } = await serving(t);
   const client = await Client.open(port);
   for (let round = 1; round <= 12; round++) {
-    // A sweep, and then a message before the pings: the client has been heard of when they come.
+    // After each sweep, a message arrives before the pings and is the first activity.
     await clock.advance(6000);
     for (const text of ['before', 'after']) {
       client.socket.send(text);
@@ -354,10 +359,10 @@ t.test('a client that pings now and then between its messages may do so for ever
     }
     await script.messages.first(2 * round);
   }
-  t.same(script.closes.all, []);
+  t.strictSame(script.closes.all, []);
 });
 
-t.test('a taken port is an error that names it; sharing must be asked for', async (t) => {
+t.test('WebSocketListener: names the port or address in the error if it cannot listen', async (t) => {
   const port = await claimPort();
   const config = { ...CONFIG, port };
   const one = setup();
@@ -375,7 +380,7 @@ t.test('a taken port is an error that names it; sharing must be asked for', asyn
   });
 });
 
-t.test('several processes may share one port when all of them ask for it', async (t) => {
+t.test('WebSocketListener: shares a port if all listeners enable sharing', async (t) => {
   const port = await claimPort();
   const config = { ...CONFIG, port };
   const one = setup(true);
@@ -390,7 +395,7 @@ t.test('several processes may share one port when all of them ask for it', async
   t.equal(one.gateway.count() + two.gateway.count(), 40);
 });
 
-t.test('draining closes everybody with 1012, spread over the time, and lets nobody in', async (t) => {
+t.test('WebSocketListener: closes clients gradually with 1012 and rejects new ones during a drain', async (t) => {
   const { gateway, clock, unsubscribed, port } = await serving(t);
   const clients: Client[] = [];
   for (let i = 0; i < 10; i++) clients.push(await Client.open(port));
@@ -405,29 +410,25 @@ t.test('draining closes everybody with 1012, spread over the time, and lets nobo
   await t.rejects(Client.open(port), { code: 'ECONNREFUSED' });
   await clock.advance(5000);
   const closed = new Set(unsubscribed).size + endedOthers();
-  t.equal(closed, 10, 'half of them after half of the time, those of other ports included');
+  t.equal(closed, 10, 'half of all clients, including those of other ports, are closed at half time');
   await clock.advance(5100);
   await drained;
   t.equal(gateway.count(), 0);
   t.equal(endedOthers(), 10);
-  t.equal(
-    new Set(unsubscribed).size,
-    10,
-    'and takes them off their channels, so that no publish fails because of them',
-  );
+  t.equal(new Set(unsubscribed).size, 10, 'drained clients are unsubscribed');
   for (const client of clients) t.match(await client.closed, { code: 1012, reason: 'service restart' });
 });
 
-t.test('who waits for the word of the script when the node drains is sent elsewhere', async (t) => {
+t.test('WebSocketListener: rejects pending handshakes with 503 during a drain', async (t) => {
   const { gateway, script, port } = await serving(t);
-  script.judge = () => {};
+  script.authorize = () => {};
   const refused = t.rejects(Client.open(port), { message: /^503 This node is leaving/ });
   await script.handshakes.first(1);
   await gateway.drain(0);
   await refused;
 });
 
-t.test('the library keeps nothing of a gateway that was closed', async (t) => {
+t.test('WebSocketListener: can be garbage-collected after the gateway closes', async (t) => {
   const begin = async () => {
     const { gateway, script } = setup();
     const { port } = await gateway.listenWebSocket(CONFIG, script);

@@ -1,13 +1,13 @@
-/** Slow is not silent: who sends or reads at `minBytesPerSecond` outlives the idle timeout, and who stopped does not. */
+/** The idle timeout spares clients that send or read at `minBytesPerSecond`, but not clients that stall. */
 import { once } from 'node:events';
 import t from 'tap';
 import { upgrade } from '../raw-web-socket.js';
 import { Client, dial, serving, turn } from './harness.js';
 
-/** Ten seconds without a byte end a connection; at 8 KB a second 256 KB take 32. */
+/** The timeout is 10 s, and transferring 256 KB at 8 KB/s takes 32 s. */
 const SLOW = { idleTimeoutSeconds: 10, maxPayloadBytes: 262_144 };
 const SIZE = 262_144;
-t.test('one large WebSocket message may take its time', async (t) => {
+t.test('Idle timeout: allows a slow upload of a large WebSocket message', async (t) => {
   const { gateway, script, clock, port } = await serving(t, SLOW);
   const socket = await dial(port);
   t.teardown(() => socket.destroy());
@@ -26,10 +26,10 @@ t.test('one large WebSocket message may take its time', async (t) => {
   t.equal(text.length, SIZE);
   socket.write(head);
   await clock.advance(60_000);
-  t.same((await script.closes.first(1))[0].error, 'idle timeout', 'half a message for ever is silence');
+  t.strictSame((await script.closes.first(1))[0].error, 'idle timeout', 'a stalled upload times out');
 });
 
-t.test('a slow reader gets the time that reading takes, and the whole message', async (t) => {
+t.test('Idle timeout: gives a slow reader time to receive a large message', async (t) => {
   const { gateway, script, clock, port } = await serving(t, SLOW);
   const client = await Client.open(port);
   const [{ connection }] = await script.handshakes.first(1);
@@ -37,7 +37,7 @@ t.test('a slow reader gets the time that reading takes, and the whole message', 
   connection.send(Buffer.alloc(SIZE, 'x'), true);
   await turn();
   await clock.advance(30_000);
-  t.equal(gateway.count(), 1, 'longer than the timeout, and less than it takes at 8 KB/s');
+  t.equal(gateway.count(), 1, 'the client stays connected past the timeout while it could still be reading');
   client.socket.resume();
   t.equal((await client.received.first(1))[0].length, SIZE + 2);
   const gone = await Client.open(port, '/', { autoPong: false });
@@ -45,7 +45,7 @@ t.test('a slow reader gets the time that reading takes, and the whole message', 
   gone.socket.pause();
   second.connection.send(Buffer.alloc(SIZE, 'x'), true);
   await turn();
-  // It might be reading this, and sending a message as large.
+  // The allowance covers reading this message and uploading one of the same size.
   await clock.advance(80_000);
   t.ok(script.closes.all.some(({ connection, error }) => connection === second.connection && error === 'idle timeout'));
 });

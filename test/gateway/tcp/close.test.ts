@@ -1,7 +1,7 @@
-/** What arrived before a TCP client closed, or closed its half, is handled in order; on_close comes last. */
+/** Data that a TCP client sent before a close or half-close is handled in order, and on_close runs last. */
 import t from 'tap';
-import { dial } from './harness.js';
-import { exchange, served } from './served.js';
+import { dial } from '../harness.js';
+import { exchange, served } from '../served.js';
 
 const LINES = `
   function protocol_input(buf) return buf:tostring():find("\\n", 1, true) or 0 end
@@ -15,7 +15,7 @@ const LINES = `
 const TEN = '0\n1\n2\n3\n4\n5\n6\n7\n8\n9\n';
 const SOCKET = { protocol: 'socket' as const };
 
-t.test('all that a client sent before it closed is handled while a callback waits, and then on_close', async (t) => {
+t.test('TCP close: handles all earlier data before on_close while a callback is waiting', async (t) => {
   const { host, port, line, logged } = await served(t, LINES, SOCKET);
   host.immediate = false;
   const socket = await dial(port);
@@ -27,14 +27,14 @@ t.test('all that a client sent before it closed is handled while a callback wait
   }
   host.release();
   await line('closed');
-  t.same(
+  t.strictSame(
     host.published.map(({ text }) => text),
     [...'0123456789'],
   );
   t.equal(logged().at(-1), 'closed nil');
 });
 
-t.test('the same when the client is gone with a reset', async (t) => {
+t.test('TCP close: handles all earlier data before on_close after a connection reset', async (t) => {
   const { host, port, line, logged } = await served(t, LINES, SOCKET);
   host.immediate = false;
   const socket = await dial(port);
@@ -51,7 +51,7 @@ t.test('the same when the client is gone with a reset', async (t) => {
   t.equal(logged().at(-1), 'closed ECONNRESET');
 });
 
-t.test('a client that has closed its half is answered, then the connection ends', async (t) => {
+t.test('TCP close: answers a half-closed client before closing the connection', async (t) => {
   const { host, port } = await served(t, LINES, SOCKET);
   host.immediate = false;
   const answers = exchange(port, TEN, { finish: true });
@@ -63,7 +63,7 @@ t.test('a client that has closed its half is answered, then the connection ends'
   t.equal(await answers, [...'0123456789'].map((n) => `ok ${n}\n`).join(''));
 });
 
-t.test('an error in one packet does not lose those behind it, also at the end', async (t) => {
+t.test('TCP close: handles the remaining packets after a script error', async (t) => {
   const { host, port, line, logged } = await served(t, LINES, SOCKET);
   t.equal(await exchange(port, 'a\nboom\nb\nunfinished', { finish: true }), 'ok a\nok b\n');
   await line('closed');
@@ -71,7 +71,7 @@ t.test('an error in one packet does not lose those behind it, also at the end', 
   t.equal(logged().at(-1), 'closed nil');
 });
 
-t.test('after the script has closed, nothing more is handled', async (t) => {
+t.test('TCP close: handles no more packets after the script closes the connection', async (t) => {
   const { host, port } = await served(
     t,
     `${LINES}
@@ -82,7 +82,7 @@ t.test('after the script has closed, nothing more is handled', async (t) => {
   t.equal(host.published.length, 1);
 });
 
-t.test('a flood of packets in one piece is handled over several turns, in order, and completely', async (t) => {
+t.test('TCP close: handles all 3,000 packets of one write in order', async (t) => {
   const { host, port } = await served(
     t,
     `${LINES}
@@ -91,7 +91,7 @@ t.test('a flood of packets in one piece is handled over several turns, in order,
   );
   const lines = Array.from({ length: 3000 }, (_, i) => `${i}\n`);
   await exchange(port, lines.join(''), { finish: true });
-  t.same(
+  t.strictSame(
     host.published.map(({ text }) => `${text}\n`),
     lines,
   );
