@@ -13,7 +13,7 @@ type Socket = Subscriber & {
   readonly isOpen: boolean;
   readonly remoteAddress: string;
   readonly user: string;
-  readonly adapter: unknown;
+  readonly adapter: unconfirmed;
 };
 
 /** Maximum number of bytes that a SubscribeBuffer holds for one client. */
@@ -26,7 +26,7 @@ const sizeOf = (message: Message): number => bytesOf(message) + MESSAGE_BYTES;
 
 /** Messages in arrival order, grouped by subscription. All groups share one limit, in the unit that `cost` returns. */
 export class PendingMessages {
-  /** Null while nothing is held, which is nearly always. */
+  /** Null while nothing is held, which is nbuffered always. */
   private groups: Map<string, Message[]> | null = null;
   private total = 0;
 
@@ -72,7 +72,7 @@ export class SubscribeBuffer implements Placeholder {
   constructor(
     private readonly socket: Socket,
     private readonly mesh: Mesh,
-    private readonly tell: { readonly log: Log; readonly meter: Meter },
+    private readonly deps: { readonly log: Log; readonly meter: Meter },
     readonly presenceOn?: (channel: string) => PresenceIdentity | undefined,
   ) {}
 
@@ -80,8 +80,8 @@ export class SubscribeBuffer implements Placeholder {
     return this.socket;
   }
 
-  /** What is missed here its client has missed. */
-  get adapter(): unknown {
+  /** Exposes the client, so that a gap on this placeholder is reported to it. */
+  get adapter(): unconfirmed {
     return this.socket.adapter;
   }
 
@@ -107,38 +107,38 @@ export class SubscribeBuffer implements Placeholder {
 
   onMessage(message: Message): boolean {
     this.pending ??= new PendingMessages(MAX_BYTES, sizeOf, (reason) =>
-      recordDrop(this.tell, reason, clientFields(this.socket)),
+      recordDrop(this.deps, reason, clientFields(this.socket)),
     );
     return this.pending.hold(message.channel, message);
   }
 
-  /** `done` is called once, perhaps at once, when the whole mesh knows, or why not. */
+  /** Calls `done` once, possibly synchronously, when the subscription is active on all nodes or has failed. */
   subscribe(channel: string, since: Since | undefined, done: (outcome: SubscribeOutcome) => void): void {
     this.mesh.subscribe(this, channel, done, { since });
   }
 
-  /** Returns what came. A subscribe that still waits ends with `closed`. */
+  /** Unsubscribes and returns the buffered messages. A pending subscribe fails with `closed`. */
   leave(channel: string): readonly Message[] {
     this.mesh.unsubscribe(this, channel);
     return this.pending?.release(channel) ?? NONE;
   }
 
-  /** Gives the client the place on a channel that the mesh knows of. Returns how that one began, and what came before. */
-  handOver(channel: string, known: SubscribeOutcome): readonly [SubscribeOutcome, readonly Message[]] {
-    let outcome = known;
-    const joined = (now: SubscribeOutcome): void => {
-      if (!now.ok) outcome = now;
+  /** Transfers an active subscription to the client. Returns the subscribe outcome and the buffered messages. */
+  handOver(channel: string, confirmed: SubscribeOutcome): readonly [SubscribeOutcome, readonly Message[]] {
+    let outcome = confirmed;
+    const onSubscribed = (result: SubscribeOutcome): void => {
+      if (!result.ok) outcome = result;
     };
-    // Whether the mesh answers again does not matter: nobody has left the channel in between.
-    this.mesh.subscribe(this.socket, channel, joined, { allowDegraded: true });
-    const early = this.leave(channel);
-    return [before(early, outcome), early];
+    // No new confirmation is needed, because this node has stayed subscribed throughout.
+    this.mesh.subscribe(this.socket, channel, onSubscribed, { allowDegraded: true });
+    const buffered = this.leave(channel);
+    return [rewindPosition(buffered, outcome), buffered];
   }
 }
 
-/** On a channel with history the client is told where it stood before those messages; not all of them need be kept there. */
-function before(early: readonly Message[], outcome: SubscribeOutcome): SubscribeOutcome {
-  const position = early.find((message) => message.position !== undefined)?.position;
+/** Rewinds the reported position to just before the first buffered message that has an offset. */
+function rewindPosition(buffered: readonly Message[], outcome: SubscribeOutcome): SubscribeOutcome {
+  const position = buffered.find((message) => message.position !== undefined)?.position;
   if (!outcome.ok || !outcome.history?.position || position === undefined) return outcome;
   const { epoch } = outcome.history.position;
   return { ...outcome, history: { ...outcome.history, position: { epoch, offset: position.offset - 1 } } };

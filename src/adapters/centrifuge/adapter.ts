@@ -1,6 +1,6 @@
 /**
- * A server of protocol `centrifuge`: Centrifugo's clients talk to the mesh. The gateway owns the sockets and hands over what came; the
- * script of the server decides (docs/centrifugo.md).
+ * The `centrifuge` protocol: connects Centrifugo clients to the mesh. The gateway owns the sockets and passes their
+ * frames here, and the listener's script authorizes commands. See docs/compatibility/centrifugo.md.
  */
 import type { ClientAccess } from '../../access/client-access.js';
 import type { ServerConfig } from '../../config/schema.js';
@@ -23,7 +23,7 @@ import type { ProtocolCodec } from './wire/codec.js';
 import type { Method } from './wire/frames.js';
 import { ONE_WAY, type Request, transportOf } from './wire/transports.js';
 
-/** As Centrifugo has it. Clients wait ten seconds longer before they look for another server. */
+/** Centrifugo's default. Clients wait 10 seconds longer than this before they reconnect. */
 const PING_SECONDS = 25;
 const MAX_CONCURRENCY = 1024;
 
@@ -37,7 +37,7 @@ type Verdict = {
 export interface CentrifugeSettings extends Pick<ServerConfig, 'options' | 'idleTimeoutSeconds'> {
   readonly access: ClientAccess;
   readonly version: string;
-  /** Only this machine can connect: who may subscribe need not be said. */
+  /** Only local clients can connect, so subscriptions are allowed by default. */
   readonly isLoopback: boolean;
 }
 
@@ -46,9 +46,9 @@ export class CentrifugeAdapter {
   private readonly surroundings: ClientDeps;
   private readonly eventClients: SseAuthorizer;
 
-  /** Throws a MeshError when a key of the options cannot be used. */
+  /** Throws a MeshError if an option is invalid. */
   constructor({ options, access, idleTimeoutSeconds, version, isLoopback }: CentrifugeSettings, deps: AdapterDeps) {
-    // Twice within the idle timeout: who answers is heard of in time.
+    // Ping at least twice per idle timeout, so that a responsive client never times out.
     const pingSeconds =
       idleTimeoutSeconds > 0 ? Math.min(PING_SECONDS, Math.max(1, Math.floor(idleTimeoutSeconds / 2.2))) : PING_SECONDS;
     const option = (wanted: string): string => String(options.findLast(({ name }) => name === wanted)?.value ?? '');
@@ -78,7 +78,7 @@ export class CentrifugeAdapter {
         client.write({ push: { refresh: subscriptions.termOf(client) } });
       },
       tick: (client, second) => expiry.tick(client, second),
-      // Each method has the request that its shape says.
+      // The codec has validated the request against the shape of its method.
       carryOut: (client, { id, method, request }) => commands[method](client, id, request as never),
     };
   }
@@ -94,12 +94,12 @@ export class CentrifugeAdapter {
     done({ accept: true, protocol, idiom: format, first });
   }
 
-  /** For `GET /sse`: the gateway does the rest. */
+  /** Authorizes a `GET /sse` request. The gateway serves the stream. */
   events(...asked: Parameters<SseAuthorizer['begin']>): void {
     this.eventClients.begin(...asked);
   }
 
-  /** A message for subscribers that want to know its channel and position. */
+  /** Encodes a message for subscribers that asked for its channel and position. */
   publication(message: Message): Message | null {
     return ONE_WAY.published(message);
   }
@@ -109,7 +109,10 @@ export class CentrifugeAdapter {
     return Array.from({ length: 4 }, () => random.uint32().toString(36)).join('');
   }
 
-  /** Subscribers of a channel missed messages that cannot be had any more: they subscribe again, or connect again, and are told so. */
+  /**
+   * Handles an unrecoverable gap in a channel. Client-side subscribers are told to resubscribe, and clients with a
+   * server-side subscription are told to reconnect.
+   */
   missed(channel: string, subscribers: Iterable<object>): void {
     for (const socket of [...subscribers]) {
       const client = 'adapter' in socket ? socket.adapter : null;
@@ -165,7 +168,7 @@ function commandsOf(parts: AdapterContext, subscriptions: Subscriptions): Comman
     send: (...command) => commands.send(...command),
     refresh: (...command) => renewal.connection(...command),
     sub_refresh: (...command) => renewal.subscription(...command),
-    // What the protocol has, and no server serves.
+    // The protocol defines this command, but Centrifugo does not implement it either.
     ping: none,
   };
 }

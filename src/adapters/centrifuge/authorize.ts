@@ -1,4 +1,4 @@
-/** Whether a client may subscribe to a channel: its token for that, then the word of `on_subscribe`. */
+/** Authorizes subscriptions: first the subscription token, then the channel rules, then `on_subscribe`. */
 import { Rejected } from '../../jwt/verification-key.js';
 import type { Client } from './client.js';
 import { ERRORS, type ErrorCode } from './codes.js';
@@ -10,14 +10,14 @@ import { readOverride } from './override.js';
 import { rejection } from './refresh.js';
 import type { SubscribeRequest } from './wire/frames.js';
 
-/** Whoever is asked about. */
+/** The client whose request is being authorized. */
 export type Asker = Pick<Client, 'holder' | 'isOver' | 'identity' | 'ask'> & { readonly socket: Socket };
 type Wanted = Pick<SubscribeRequest, 'channel' | 'token' | 'data'>;
 type Done = (grant: Grant | Deny) => void;
 
 /**
- * What a client may have of several channels, and why not the first of the others. They are asked about one after the other: a script has
- * only so many questions of one client wait. Those that are answered at once must not pile up.
+ * Authorizes several channels and reports the grants and the first denial. Channels are checked one at a time, because
+ * a script limits the pending callbacks of one client. The loop keeps synchronous results from growing the stack.
  */
 export function maySubscribeTo(
   parts: AdapterContext,
@@ -52,7 +52,7 @@ export function publishError({ tokens }: AdapterContext, { user, socket }: Clien
   return tokens.access.exceedsRate(user, socket.id) ? ERRORS.tooManyRequests : null;
 }
 
-/** `done` is called once, perhaps at once. */
+/** Calls `done` once, possibly synchronously. */
 export function authorizeSubscribe(parts: AdapterContext, client: Asker, request: Wanted, done: Done): void {
   const { channel, token } = request;
   if (token === '' || !parts.tokens.verifiesSubscriptions) return ask(parts, client, request, null, done);

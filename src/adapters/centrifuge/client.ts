@@ -1,6 +1,6 @@
 /**
- * One client: reads its commands and has them carried out one after the other. While a callback of the script decides, the next ones
- * wait, and the socket is not read; what only waits for the mesh holds nobody up.
+ * One Centrifugo client. Decodes its commands and runs them in order. While a script callback is pending, later
+ * commands wait and the socket is paused. A command that waits only for the mesh does not block later ones.
  */
 import { clientFields, recordDrop } from '../../core/drop-reasons.js';
 import type { SubscribeOutcome } from '../../core/message.js';
@@ -16,20 +16,19 @@ import type { ProtocolCodec } from './wire/codec.js';
 import { type Command, type Fields, Malformed, type Method } from './wire/frames.js';
 import type { Payload } from './wire/payload.js';
 
-/** A client that sends by requests of its own may have so many bytes waiting behind a slow command. */
+/** Maximum number of bytes from emulation requests that may be queued behind a slow command. */
 const WAITING_BYTES = 1_048_576;
 
-/** What others hear of: who sent it and went has still said it. */
+/** Commands with effects outside the connection. They still run if the client disconnects after sending them. */
 const HEARD_BY_OTHERS: ReadonlySet<Method | null> = new Set<Method>(['publish', 'rpc', 'send']);
 
 /** The callbacks of the commands that may overlap if the `concurrency` option is above 1. */
 const CONCURRENT_CALLBACKS: ReadonlySet<string> = new Set(['on_subscribe', 'on_publish', 'on_rpc']);
 const NO_CHANNELS: readonly string[] = [];
 
-/** `new`: has not asked to connect; `refused`: was told no, and has nothing more to say. */
+/** `new`: the client has not sent connect. `refused`: its connect failed, and its other commands are ignored. */
 export type Phase = 'new' | 'connecting' | 'in' | 'refused' | 'gone';
 
-/** Whom a client turns to. */
 export interface ClientDeps {
   readonly clock: Clock;
   readonly log: Log;
@@ -38,11 +37,11 @@ export interface ClientDeps {
   /** Maximum number of commands of one client that wait for the script at the same time. */
   readonly concurrency: number;
   carryOut(client: Client, command: Command<Method> & { readonly method: Method }): void;
-  /** Its connection ends at another time than before, and it did not ask for that. */
+  /** Notifies the client that the server changed the expiry time of its connection. */
   renewed(client: Client): void;
-  /** Something of it is due. */
+  /** Called when one of the client's timers is due. */
   tick(client: Client, second: number): void;
-  /** Subscriptions that the client did not ask for, and their ends. */
+  /** Adds and removes server-side subscriptions. */
   readonly subscriptions: {
     add(client: Client, channel: string, done: (outcome: SubscribeOutcome) => void, wish: SubscribeParams): void;
     take(client: Client, channel: string, end?: DisconnectCode): boolean;
@@ -55,27 +54,27 @@ export class Client implements Expirable, TimerEntry {
   info: Payload | null = null;
   expireAt = 0;
   refreshes = false;
-  /** Null: it came without a token. */
+  /** Null if the client connected without a token. */
   tokenUser: string | null = null;
   /** The channels that the current connection token subscribes the client to. */
   tokenChannels = NO_CHANNELS;
   /** Centrifugo's name for the transport, such as `websocket` or `uni_sse`. */
   transport = '';
   readonly subscriptions = new Map<string, Subscription>();
-  /** Is on channels for it until it is answered. */
+  /** Holds messages for the client until its subscribe or connect reply is sent. */
   standIn: SubscribeBuffer | null = null;
-  /** One of `subscriptions` has an end, or had. */
+  /** True once any subscription has had an expiry time. */
   hasExpiring = false;
-  /** What the server subscribed it to while it was connecting: it enters with the answer to that. */
+  /** Server-side subscriptions made during the connect. They are committed with the connect reply. */
   readonly first = new Map<string, CommitSubscribe>();
-  /** Second of the next ping. */
+  /** The timer wheel's second at which the next ping is due. */
   nextPing = 0;
   due = 0;
-  /** By which it names itself in requests of its own, and nobody else can; empty where it has a WebSocket, or only listens. */
+  /** The secret that identifies the client in emulation requests. Empty for WebSocket and unidirectional clients. */
   session = '';
-  /** It has said something since the last ping. */
+  /** True if the client has sent anything since the last ping. */
   answers = true;
-  /** Bytes of frames that wait behind others, where the gateway cannot hold them. */
+  /** Bytes of queued emulation frames, to which the gateway cannot apply backpressure. */
   private waitingBytes = 0;
   private backlog: readonly Command[] = [];
   private next = 0;
@@ -88,18 +87,18 @@ export class Client implements Expirable, TimerEntry {
   private paused = false;
   /** How this adapter ended it, for the script. */
   private ended: DisconnectCode | null = null;
-  /** Tells the script of its end, when all that came before is handled. */
+  /** Notifies the script of the disconnect after all earlier commands have run. */
   private farewell: (() => void) | null = null;
 
   constructor(
     readonly socket: Socket,
     readonly format: ProtocolCodec,
-    /** Headers of the upgrade request; emptied when the client is in. */
+    /** Headers of the upgrade request. Cleared once the client is connected. */
     public headers: Headers,
     private readonly around: ClientDeps,
   ) {}
 
-  /** Kept with the connection, by which the API finds all of a user's. */
+  /** Stored on the socket, so that the API can find all connections of a user. */
   get user(): string {
     return this.socket.user;
   }
@@ -107,22 +106,24 @@ export class Client implements Expirable, TimerEntry {
     this.socket.user = user;
   }
 
-  /** Whom its further tokens must be for: as the first one, though the script may have given the client another name since. */
+  /**
+   * The user that later tokens must name. It comes from the first token, even if the script has since renamed the user.
+   */
   get holder(): string {
     return this.tokenUser ?? this.user;
   }
 
-  /** What callbacks are told of who asks. */
+  /** The fields that identify the client to callbacks. */
   get identity(): { readonly user: string; readonly remote_addr: string } {
     return { user: this.user, remote_addr: this.socket.remoteAddress };
   }
 
-  /** Its socket is closed, or is being closed. */
+  /** True if the socket is closed or closing. */
   get isOver(): boolean {
     return this.phase === 'gone' || this.ended !== null;
   }
 
-  // ── commands ──
+  // Commands
 
   receive(frame: Uint8Array): void {
     if (this.isOver) return;
@@ -138,7 +139,7 @@ export class Client implements Expirable, TimerEntry {
     this.run();
   }
 
-  /** A frame that came by a request of its own: the gateway cannot keep it from coming. */
+  /** Accepts a frame from an emulation request. The queue is limited here because there is no socket to pause. */
   hear(frame: Uint8Array): void {
     this.answers = true;
     this.waitingBytes = this.next < this.backlog.length ? this.waitingBytes + frame.length : 0;
@@ -177,7 +178,7 @@ export class Client implements Expirable, TimerEntry {
   private carryOut(command: Command): void {
     const { id, method } = command;
     if (method === null && this.phase === 'new') return this.refuse('empty command before connect');
-    // The answer to a ping: that it came is all there is to it. And what was sent along with a connect that failed is void.
+    // A pong needs no processing. Commands that were sent together with a failed connect are ignored.
     if (method === null || this.phase === 'refused') return;
     if (method !== 'connect' && this.phase !== 'in' && this.phase !== 'gone')
       return this.refuse(`${method} before connect`);
@@ -185,7 +186,7 @@ export class Client implements Expirable, TimerEntry {
     this.around.carryOut(this, { ...command, method });
   }
 
-  /** No further command begins until the returned function is called, once. */
+  /** Blocks later commands until the returned function is called. Call it exactly once. */
   hold(): () => void {
     this.held = true;
     if (!this.paused) this.socket.pause();
@@ -209,15 +210,15 @@ export class Client implements Expirable, TimerEntry {
     };
   }
 
-  /** The script's word; null where it has no such callback. `done` is called once, perhaps at once. */
+  /** Runs a script callback. Calls `done` once, possibly synchronously, with null if the script does not define it. */
   ask(callback: string, asked: Asked, done: (ruling: HookResult | null) => void): void {
     const concurrent = this.inFlight.length > 0 && CONCURRENT_CALLBACKS.has(callback);
     callHook(this.around.script, this.socket, callback, concurrent ? { ...asked, concurrent } : asked, done);
   }
 
-  // ── answers ──
+  // Replies
 
-  /** `missed`: it holds messages that the client had missed, which may be more than may wait for it otherwise. */
+  /** Set `missed` if the frame contains history, which may exceed the client's normal send buffer limit. */
   write(fields: Fields, missed = false): void {
     const { socket, format } = this;
     if (!socket.isOpen) return;
@@ -241,7 +242,7 @@ export class Client implements Expirable, TimerEntry {
     this.fail(id, kind === undefined ? error : { ...error, temporary: kind === 'temporary' || undefined });
   }
 
-  /** For frames that no client of the protocol sends. */
+  /** Closes the connection because of a protocol violation. */
   refuse(why: string): void {
     recordDrop(this.around, 'protocol_error', { ...clientFields(this.socket), why });
     this.end({ ...DISCONNECTS.badRequest, reason: `${DISCONNECTS.badRequest.reason}: ${why}` });
@@ -253,7 +254,7 @@ export class Client implements Expirable, TimerEntry {
     this.socket.close(end.code, end.reason);
   }
 
-  /** The socket is gone. */
+  /** Called after the socket has closed. */
   closed(error: string | null): void {
     const own = this.ended === null ? null : `${this.ended.code} ${this.ended.reason}`;
     const farewell = (): void => {
@@ -276,7 +277,7 @@ export class Client implements Expirable, TimerEntry {
     this.around.tick(this, second);
   }
 
-  // ── for scripts and the API, which subscribe any connection ──
+  // Server-side subscriptions, used by scripts and the API
 
   subscribe(channel: string, done: (outcome: SubscribeOutcome) => void, grant: Grant = PLAIN): void {
     this.around.subscriptions.add(this, channel, done, { grant });
@@ -284,7 +285,7 @@ export class Client implements Expirable, TimerEntry {
   unsubscribe(channel: string): boolean {
     return this.around.subscriptions.take(this, channel);
   }
-  /** Seconds since 1970; 0: it may stay for ever. */
+  /** Sets the connection's expiry time in Unix seconds. Zero means no expiry. */
   renew(expireAt: number): void {
     if (this.phase !== 'in') return;
     this.expireAt = expireAt;

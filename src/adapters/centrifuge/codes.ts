@@ -1,7 +1,7 @@
 /**
- * What clients are told in numbers. They act on them: an error that is temporary is tried again, one of a token that has expired
- * fetches a new one; an end from 3500 to 3999 or 4500 to 4999 is final, after any other the client comes back. Numbers and words are
- * those of https://centrifugal.dev/docs/server/codes.
+ * Centrifugo's error, disconnect and unsubscribe codes (https://centrifugal.dev/docs/server/codes). Clients act on
+ * them: they retry after a temporary error and fetch a new token after "token expired". They reconnect after every
+ * disconnect code except 3500-3999 and 4500-4999.
  */
 
 export interface ErrorCode {
@@ -26,12 +26,11 @@ export const ERRORS = {
   unrecoverablePosition: { code: 112, message: 'unrecoverable position' },
 } as const satisfies Record<string, ErrorCode>;
 
-/** Errors that say more behind their words. */
+/** Appends details to the standard message of an error. */
 const more = (error: ErrorCode, text: string): ErrorCode => ({ ...error, message: `${error.message}: ${text}` });
 export const badRequest = (why: string): ErrorCode => more(ERRORS.badRequest, why);
 export const notAvailable = (what: string): ErrorCode => more(ERRORS.notAvailable, what);
 
-/** How a connection ends. */
 export interface DisconnectCode {
   readonly code: number;
   readonly reason: string;
@@ -55,7 +54,7 @@ export const DISCONNECTS = {
   notAvailable: { code: 3508, reason: 'not available' },
 } as const satisfies Record<string, DisconnectCode>;
 
-/** How a subscription ends that the client did not end: from 2500 on it subscribes again by itself. */
+/** Codes for subscriptions that the server ends. The client resubscribes automatically for codes from 2500. */
 export const UNSUBSCRIBES = {
   server: { code: 2000, reason: 'server unsubscribe' },
   insufficientState: { code: 2500, reason: 'insufficient state' },
@@ -64,7 +63,7 @@ export const UNSUBSCRIBES = {
 
 const BY_CODE = new Map<number, ErrorCode>(Object.values(ERRORS).map((error) => [error.code, error]));
 
-/** The error of a code that a script gave; with its own words where there are some. */
+/** Returns the error for a code from a script, with the script's message if it gave one. */
 export function errorOf(code: number, message: string | null): ErrorCode {
   const known = BY_CODE.get(code);
   if (known === undefined) return { code, message: message ?? 'error' };
@@ -77,7 +76,7 @@ export function endOf(code: number, reason: string | null): DisconnectCode {
   return { code, reason: reason ?? END_BY_CODE.get(code)?.reason ?? 'disconnect' };
 }
 
-/** Codes from here on end the connection; lower ones answer a command. */
+/** The lowest disconnect code. Lower codes are errors in the reply to a command. */
 export const FIRST_END = 3000;
 /** The highest WebSocket close code. */
 export const LAST_END = 4999;
@@ -89,7 +88,7 @@ const END_OF_ERROR = new Map<number, DisconnectCode>([
   [ERRORS.permissionDenied.code, DISCONNECTS.permissionDenied],
 ]);
 
-/** For clients that cannot be answered. */
+/** Converts an error to a disconnect, for unidirectional clients, which cannot receive error replies. */
 export function endOfError({ code }: ErrorCode): DisconnectCode {
   return END_OF_ERROR.get(code) ?? DISCONNECTS.serverError;
 }

@@ -1,4 +1,4 @@
-/** The commands of a client that is in, one function each; what is not here is in connect.ts. docs/centrifugo.md lists them. */
+/** Handles the commands of a connected client. See connect.ts and refresh.ts for the others. */
 import { validateChannelName } from '../../core/channel-name.js';
 import type { PublishOptions, PublishResult } from '../../core/message.js';
 import { authorizeSubscribe, publishError } from './authorize.js';
@@ -17,7 +17,7 @@ import { infoOf, membersOf, tagsOf } from './wire/headers.js';
 import type { Payload } from './wire/payload.js';
 import { sinceOf } from './wire/publication.js';
 
-/** Whether a client has room is asked again after so long. */
+/** Polling interval while a client's send buffer is full. */
 const ROOM_MS = 20;
 
 export class Commands {
@@ -25,8 +25,6 @@ export class Commands {
     private readonly parts: AdapterContext,
     private readonly subscriptions: Subscriptions,
   ) {}
-
-  // ── subscribe ──
 
   subscribe(client: Client, id: number, request: SubscribeRequest): void {
     if (request.channel === '') return client.refuse('subscribe without a channel');
@@ -67,8 +65,6 @@ export class Commands {
     client.reply(id, 'unsubscribe', {});
   }
 
-  // ── publish ──
-
   publish(client: Client, id: number, { channel, data, type }: Requests['publish']): void {
     if (channel === '') return client.refuse('publish without a channel');
     const problem = type !== 0 ? ERRORS.notAvailable : data === null ? badRequest('no data') : channelError(channel);
@@ -89,7 +85,10 @@ export class Commands {
     });
   }
 
-  /** Where messages are kept the answer says that this one is; elsewhere nobody need wait for its counts. */
+  /**
+   * Publishes and replies. On a channel with history, the reply waits until the message is stored. Otherwise it is sent
+   * immediately.
+   */
   private publishAs(
     client: Client,
     id: number,
@@ -108,8 +107,6 @@ export class Commands {
     if (refused !== null || !isKept) answer(refused ?? undefined);
   }
 
-  // ── what is kept ──
-
   presence(client: Client, id: number, request: Requests['presence']): void {
     this.look(client, id, 'presence', request, readPresence);
   }
@@ -121,8 +118,8 @@ export class Commands {
   }
 
   /**
-   * Who is on the channel may read what is kept of it. That may be much, and waits beyond the bound: so the next command waits until this one is
-   * answered, and nothing is read for a client that has not taken what it was sent before.
+   * Runs a history or presence query for a subscriber of the channel. The reply may exceed the send buffer limit, so
+   * the query waits until the buffer has room, and later commands wait for the reply.
    */
   private look<Request extends { readonly channel: string }>(
     client: Client,
@@ -147,8 +144,6 @@ export class Commands {
     begin();
   }
 
-  // ── calls of the script ──
-
   rpc(client: Client, id: number, { method, data }: Requests['rpc']): void {
     const go = client.occupy();
     const asked = { ...client.identity, method, data: data?.data };
@@ -160,7 +155,7 @@ export class Commands {
     });
   }
 
-  /** `send` has no answer, so where the script has no `on_message` the connection is ended. */
+  /** `send` has no reply, so the connection is closed if the script does not define `on_message`. */
   send(client: Client, _id: number, { data }: Requests['send']): void {
     const go = client.hold();
     client.ask('on_message', { args: [data?.data ?? ''] }, (ruling) => {

@@ -1,4 +1,6 @@
-/** How a client gets in: its token, the word of `on_connect`, and the channels that both name. */
+/**
+ * Handles the connect command: verifies the token, calls `on_connect`, and subscribes to the channels that they name.
+ */
 import { validateChannelName } from '../../core/channel-name.js';
 import type { SubscribeOutcome } from '../../core/message.js';
 import { Rejected } from '../../jwt/verification-key.js';
@@ -15,14 +17,14 @@ import type { ConnectClaims } from './tokens.js';
 import type { ConnectRequest } from './wire/frames.js';
 import { sinceOf } from './wire/publication.js';
 
-/** One who asks to be let in. */
+/** A connect command in progress. */
 interface Applicant {
   readonly client: Client;
-  /** Id of its connect command. */
+  /** The command ID. */
   readonly id: number;
   readonly request: ConnectRequest;
   readonly claims: ConnectClaims | null;
-  /** Lets its next command begin. */
+  /** Unblocks the client's next command. */
   readonly go: () => void;
 }
 
@@ -73,7 +75,7 @@ export class ConnectHandler {
     };
     client.ask('on_connect', { args: [client.socket.id, asked], headers: client.headers }, (ruling) => {
       if (ruling !== null && !ruling.yes) return this.refuse(applicant, ruling);
-      // Also when the client has gone meanwhile: the script has let it in, so it is told of its end.
+      // The script accepted the client, so it must get `on_disconnect` even if the client has already disconnected.
       this.parts.script.letIn(client.socket);
       if (client.phase !== 'gone') this.letIn(applicant, ruling);
     });
@@ -91,8 +93,8 @@ export class ConnectHandler {
   }
 
   /**
-   * Who only listens names the channels here that it would subscribe to; who comes back, those that the API or a script had put it on. What
-   * it may not have is left out.
+   * Adds the channels in the request's `subs`. Unidirectional clients list their subscriptions there, and reconnecting
+   * clients list their earlier server-side subscriptions. Unauthorized channels are skipped.
    */
   private addWanted(client: Client, { subs }: ConnectRequest, channels: Map<string, Grant>, then: () => void): void {
     const wanted = Object.entries(subs)
@@ -105,7 +107,7 @@ export class ConnectHandler {
     });
   }
 
-  /** On these channels, and then in. */
+  /** Subscribes to the channels and then completes the connect. */
   private join(applicant: Applicant, yes: Allow | null, channels: ReadonlyMap<string, Grant>): void {
     const { client, request } = applicant;
     let open = channels.size;
@@ -153,7 +155,7 @@ export class ConnectHandler {
       result,
       subs.some(([, { publications }]) => publications !== undefined),
     );
-    // Many may have come at once; their pings need not.
+    // Jitter spreads the pings of clients that connected at the same time.
     client.nextPing = agenda.now + Math.ceil((pingSeconds * (1 + random.fraction())) / 2);
     client.first.clear();
     for (const { after } of first) after();
@@ -161,7 +163,7 @@ export class ConnectHandler {
     go();
   }
 
-  /** After an error the client closes the connection itself; if it does not, it is closed as stale. */
+  /** Rejects the connect. After an error reply the client should disconnect; otherwise it is closed as stale. */
   private refuse({ client, id, go }: Applicant, why: Deny): void {
     client.phase = 'refused';
     this.subscriptions.takeAll(client);

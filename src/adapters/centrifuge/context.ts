@@ -1,4 +1,4 @@
-/** What the parts of one server of this adapter share. */
+/** State shared by the components of one Centrifugo listener. */
 
 import type { Client } from './client.js';
 import type { AdapterDeps } from './deps.js';
@@ -8,16 +8,16 @@ import type { Tokens } from './tokens.js';
 export interface AdapterContext extends AdapterDeps {
   readonly tokens: Tokens;
   readonly agenda: TimerWheel;
-  /** Between two pings of a client. */
+  /** The ping interval. */
   readonly pingSeconds: number;
   /** The `refresh_proxy` option is set and the script handles it, so the server refreshes connections instead of the client. */
   hasRefreshProxy(): boolean;
   /** The same for `sub_refresh_proxy` and subscriptions. */
   hasSubRefreshProxy(): boolean;
-  /** Told to clients. */
+  /** The server version in the connect reply. */
   readonly version: string;
-  /** Where the script has no on_subscribe, everybody may subscribe. */
+  /** Allows all subscriptions if the script does not define `on_subscribe`. */
   readonly open: boolean;
-  /** A client got in, or the end of something of its has changed. */
+  /** Reschedules a client's timer after it connects or one of its expiry times changes. */
   plan(client: Client): void;
 }

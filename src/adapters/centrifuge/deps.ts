@@ -3,9 +3,8 @@ import type { FramedConnection } from '../../core/connection.js';
 import type { Mesh as WholeMesh } from '../../core/mesh/mesh.js';
 import type { Clock, Log, Meter, Random, Subscriber } from '../../core/ports.js';
 
-/** A client's socket. */
 export interface Socket extends Omit<Subscriber, 'isOpen'>, Pick<FramedConnection, OfLine> {
-  /** The adapter's own notes: its Client. */
+  /** The adapter's state for this socket, which is its Client. */
   adapter: unknown;
 }
 
@@ -27,18 +26,20 @@ export type Mesh = Pick<
   'subscribe' | 'unsubscribe' | 'publish' | 'hasPresence' | 'setPresence' | 'presence' | 'hasHistory' | 'history'
 >;
 
-/** Plain values that a callback returned: strings and nested tables as bytes, a table's fields by name. */
+/**
+ * A value returned by a callback. Strings and nested tables are bytes, and a top-level table is a map of its fields.
+ */
 export type Answer = null | boolean | number | Buffer | ReadonlyMap<string, null | boolean | number | Buffer>;
 
 export type Headers = readonly (readonly [string, string])[];
 
 export interface Script<Client = Socket> {
-  /** Before anything is asked about a client. */
+  /** Must be called before the first callback for a client. */
   begin(socket: Client): void;
-  /** From here on `on_disconnect` is called at its end. */
+  /** Marks the client as accepted, so that `on_disconnect` is called when it closes. */
   letIn(socket: Client): void;
   defines(callback: string): boolean;
-  /** Whether one more command of that client may be carried out in this turn of the event loop: others have theirs, too. */
+  /** Returns false if the client has used up its share of commands for this event-loop iteration. */
   mayGoOn(socket: Client): boolean;
   ask(
     socket: Client,
@@ -48,7 +49,7 @@ export interface Script<Client = Socket> {
       readonly headers?: Headers;
       readonly whole?: boolean;
       readonly concurrent?: boolean;
-      /** Null: the callback failed, and the log says why. */
+      /** Receives null if the callback failed. The error has been logged. */
       done(answers: readonly Answer[] | null): void;
     },
   ): void;
@@ -62,6 +63,6 @@ export interface AdapterDeps {
   readonly random: Random;
   readonly log: Log;
   readonly meter: Meter;
-  /** Seconds since 1970, as tokens count them. */
+  /** Returns the current time in Unix seconds, the unit of token claims. */
   readonly unixTime: () => number;
 }

@@ -1,6 +1,7 @@
 /**
- * Clients that hear by an HTTP answer speak by requests of their own, which a load balancer may bring to any node. Each names a session:
- * the id of the connection, which tells its node, and a secret that only this client was told.
+ * Clients on HTTP streaming and SSE send commands in separate emulation requests, which a load balancer may route to
+ * any node. Each request names a session: the connection ID, which identifies the node, and a secret known only to the
+ * client.
  */
 
 import { isUtf8 } from 'node:buffer';
@@ -21,13 +22,13 @@ const UNAVAILABLE = 503;
 export class Emulation {
   constructor(
     private readonly mesh: Pick<Mesh, 'request' | 'handle'>,
-    /** What the adapter keeps for a connection of this node. */
+    /** Returns the adapter state of a local connection. */
     private readonly adapterOf: (id: string) => unknown,
   ) {
     mesh.handle(QUESTION, (body, reply) => reply(this.hear(body), new Uint8Array()));
   }
 
-  /** `done` is called once, with an HTTP status. */
+  /** Calls `done` once with an HTTP status. */
   serve({ headers }: HandshakeRequest, body: Uint8Array, done: (status: number) => void): void {
     const contentType = headers.find(([name]) => name === 'content-type')?.[1];
     const said = contentType === 'application/octet-stream' ? readSaid(body) : readJsonSaid(body);
@@ -40,7 +41,7 @@ export class Emulation {
     });
   }
 
-  /** False: the client is not here any more, or is another one. */
+  /** Passes a frame to its client. Returns false if the connection has closed or the session does not match. */
   private hear(body: Uint8Array): boolean {
     const end = body.indexOf(0x0a);
     const session = Buffer.from(body.subarray(0, end)).toString();

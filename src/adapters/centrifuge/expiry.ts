@@ -1,4 +1,4 @@
-/** What happens to a client by time alone: pings, and the ends of its connection and subscriptions where they are not renewed. */
+/** Client timers: sends pings, and expires connections and subscriptions that are not refreshed. */
 import type { Client } from './client.js';
 import { DISCONNECTS, UNSUBSCRIBES } from './codes.js';
 import type { AdapterContext } from './context.js';
@@ -6,9 +6,9 @@ import { setInfo } from './refresh.js';
 import type { Expirable } from './subscription.js';
 import type { Subscriptions } from './subscriptions.js';
 
-/** How long after the end a new token, or the script's answer, may still come. */
+/** How long after expiry a new token or the script's result is still accepted. */
 const GRACE_SECONDS = 25;
-/** A client that has not sent its connect within this is closed. */
+/** Timeout for the connect command. */
 const STALE_SECONDS = 10;
 
 export class Expiry {
@@ -17,7 +17,7 @@ export class Expiry {
     private readonly subscriptions: Subscriptions,
   ) {}
 
-  /** Lists a client for the first thing that is due. */
+  /** Schedules the client for its earliest deadline. */
   plan(client: Client): void {
     const { agenda } = this.parts;
     if (client.phase !== 'in') return agenda.list(client, agenda.now + STALE_SECONDS);
@@ -34,7 +34,7 @@ export class Expiry {
     if (client.isOver) return;
     if (client.phase !== 'in') return client.end(DISCONNECTS.stale);
     if (second >= client.nextPing) {
-      // The gateway hears for itself who has a WebSocket.
+      // For WebSocket clients, the gateway's idle timeout detects a missing pong.
       if (client.session !== '' && !client.answers) return client.end(DISCONNECTS.noPong);
       client.answers = false;
       client.write({});
@@ -62,7 +62,7 @@ export class Expiry {
     else this.renew(client, subscription, 'on_sub_refresh', { channel }, end);
   }
 
-  /** Asks the script, which gets the time that a client would have. */
+  /** Asks the script for a new expiry time. The script gets the same grace period as a client. */
   private renew(client: Client, term: Expirable, callback: string, request: object, otherwise: () => void): void {
     term.refreshes = true;
     client.ask(callback, { args: [{ ...request, ...client.identity }] }, (ruling) => {
@@ -77,7 +77,7 @@ export class Expiry {
   }
 }
 
-/** The connection and those of its subscriptions that end by themselves. */
+/** Returns the connection and the subscriptions that have an expiry time. */
 function termsOf(client: Client): Expirable[] {
   const terms: Expirable[] = client.expireAt > 0 ? [client] : [];
   if (client.hasExpiring) for (const one of client.subscriptions.values()) if (one.expireAt > 0) terms.push(one);

@@ -1,23 +1,23 @@
-/** What a token or a callback says of a subscription, or of a connection. */
+/** The properties that a token or a callback grants to a subscription or a connection. */
 import { stringifyBigIntJson } from '../../core/util/bigint-json.js';
 import { type Override, readOverride } from './override.js';
 import { Payload } from './wire/payload.js';
 
 export interface Grant {
-  /** Shown to others. */
+  /** Visible to other clients. */
   readonly info: Payload | null;
-  /** Told to the client itself. */
+  /** Sent only to the client itself. */
   readonly data: Payload | null;
-  /** Seconds since 1970; 0: never. */
+  /** Unix seconds. Zero means no expiry. */
   readonly expireAt: number;
   readonly override?: Override;
 }
 
 export type Claims = Readonly<Record<string, unknown>>;
 
-/** A grant on its way to another node. */
+/** A grant serialized for another node. */
 export interface WrittenGrant {
-  /** JSON, as it was written; empty: nothing. */
+  /** The original JSON text, or the empty string if absent. */
   readonly info: string;
   readonly data: string;
   readonly b64info: string;
@@ -26,10 +26,13 @@ export interface WrittenGrant {
   readonly override?: Override;
 }
 
-/** Nothing more than that it may. */
+/** A grant with no info, data or expiry. */
 export const PLAIN: Grant = { info: null, data: null, expireAt: 0 };
 
-/** In the words of a token: `expire_at` goes before `exp`, which is when the token itself is over; `b64info` is for bytes. */
+/**
+ * Reads a grant from token claims. `expire_at` takes precedence over `exp`, and `b64info` and `b64data` carry binary
+ * values.
+ */
 export function grantOf(claims: Claims): Grant {
   const until = typeof claims.expire_at === 'number' ? claims.expire_at : claims.exp;
   return {
@@ -44,7 +47,7 @@ export function readGrant({ info, b64info, data, b64data, expire_at: expireAt, o
   return { info: payloadOf(info, b64info), data: payloadOf(data, b64data), expireAt, override };
 }
 
-/** Channels as a list of names, or by name with more about each. */
+/** Reads a list of channel names, or an object that maps names to subscription options. */
 export function grantsOf(channels: unknown): ReadonlyMap<string, Grant> {
   if (Array.isArray(channels)) return new Map(channels.map((channel) => [String(channel), PLAIN]));
   if (!isObject(channels)) return new Map();

@@ -1,6 +1,6 @@
 /**
- * What is kept of a channel, as clients and back ends of Centrifugo ask for it: page by page, from the oldest message on or, in reverse,
- * from the newest. What is not kept any more is passed over: the offsets tell.
+ * Centrifugo's history queries for clients and backends. Pages run from the oldest message, or from the newest in
+ * reverse. Evicted messages are skipped; the caller can detect this from the offsets.
  */
 import { validateChannelName } from '../../core/channel-name.js';
 import { type HistoryQuery, MAX_READ } from '../../core/history/client/query.js';
@@ -15,7 +15,7 @@ interface Mesh {
 
 type Asked = Pick<Requests['history'], 'since' | 'reverse'> & { readonly limit: number };
 
-/** `done` is called once, with exactly one of the two. */
+/** Calls `done` once with either an error or a result. */
 export function readHistory(
   mesh: Mesh,
   { channel, limit, since, reverse }: Requests['history'],
@@ -24,7 +24,7 @@ export function readHistory(
   const bad = (why: string): void => done(badRequest(why), {});
   const problem = validateChannelName(channel);
   if (problem !== null) return bad(problem);
-  if (limit < -1 || limit > MAX_READ) return bad(`limit must be from -1 (all) to ${MAX_READ}`);
+  if (limit < -1 || limit > MAX_READ) return bad(`limit must be between -1 (all) and ${MAX_READ}`);
   const asked: Asked = { limit: limit === -1 ? MAX_READ : limit, since, reverse };
   const answer = (outcome: HistoryOutcome): void => {
     if (!outcome.ok) return done(outcome.reason === 'no_history' ? NONE_KEPT : ERRORS.internal, {});
@@ -40,7 +40,7 @@ export function readHistory(
   });
 }
 
-/** All that is kept of a channel goes; where its messages stand does not. */
+/** Deletes the messages of a channel but keeps its stream position. */
 export function removeHistory(
   mesh: { removeHistory(channel: string, done: (problem: NotAnswered | null) => void): void },
   { channel }: { readonly channel: string },
@@ -53,7 +53,7 @@ export function removeHistory(
   );
 }
 
-/** Asks for that page alone; null where the page can only be found in all that is kept. */
+/** Returns a query for only the requested page, or null if the entire history must be read to find the page. */
 function questionFor({ limit, since, reverse }: Asked): HistoryQuery | null {
   if (limit === 0 || (since === null && reverse)) return { limit };
   if (since === null) return { since: { epoch: '', offset: 0 }, limit };
@@ -63,7 +63,7 @@ function questionFor({ limit, since, reverse }: Asked): HistoryQuery | null {
   return { since: sinceOf({ ...since, offset: first }), limit: Math.max(0, since.offset - 1 - first) };
 }
 
-/** `messages`: oldest first. */
+/** Selects the requested page from `messages`, which are ordered oldest first. */
 function pageOf(messages: readonly Message[], { limit, since, reverse }: Asked): readonly Message[] {
   const offsetOf = ({ position }: Message): number => position?.offset ?? 0;
   const border = since?.offset ?? (reverse ? Number.POSITIVE_INFINITY : 0);

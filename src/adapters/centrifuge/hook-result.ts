@@ -1,4 +1,4 @@
-/** The word of a server's script on what a client wants: yes, perhaps with more to say, or no with a number. */
+/** Interprets the result of a script callback as an approval with optional fields, or as a denial with a code. */
 import { isUtf8 } from 'node:buffer';
 import { parseBigIntJson } from '../../core/util/bigint-json.js';
 import { DISCONNECTS, ERRORS, FIRST_END, LAST_END } from './codes.js';
@@ -7,7 +7,7 @@ import { Payload } from './wire/payload.js';
 
 export interface Deny {
   readonly yes: false;
-  /** Below 3000 of an error, else of an end. */
+  /** An error code below 3000, or a disconnect code. */
   readonly code: number;
   readonly reason: string | null;
   /** Set if the script named the kind of refusal. It takes precedence over the range of the code. */
@@ -19,12 +19,12 @@ export class Allow {
 
   constructor(private readonly answer: Answer = null) {}
 
-  /** What the callback returned, as something to send. */
+  /** The callback's return value as a payload. */
   get payload(): Payload | null {
     return payloadOf(this.answer instanceof Map ? null : (this.answer as PlainAnswer));
   }
 
-  /** A field of the table that it returned. */
+  /** Returns a field of the table that the callback returned. */
   private field(name: string): PlainAnswer {
     return this.answer instanceof Map ? (this.answer.get(name) ?? null) : null;
   }
@@ -42,7 +42,7 @@ export class Allow {
   flag(name: string): boolean {
     return this.field(name) === true;
   }
-  /** A table or list. */
+  /** Parses a field that holds a nested table. */
   json(name: string): unknown {
     const value = this.field(name);
     return Buffer.isBuffer(value) ? parseBigIntJson(value.toString()) : null;
@@ -53,10 +53,10 @@ type PlainAnswer = null | boolean | number | Buffer;
 export type HookResult = Allow | Deny;
 
 export interface Asked {
-  /** What the callback is given; an object comes last. */
+  /** The callback's arguments. An object must come last. */
   readonly args: readonly unknown[];
   readonly headers?: Headers;
-  /** A table that it returns is something to send. */
+  /** Treats a returned table as one JSON payload instead of a set of fields. */
   readonly whole?: boolean;
   /** The callback may overlap with other callbacks of the same connection. */
   readonly concurrent?: boolean;
@@ -68,7 +68,7 @@ export function no({ code }: { readonly code: number }, reason: string | null = 
 const DENIED = no(ERRORS.permissionDenied);
 const FAILED = no(ERRORS.internal);
 
-/** `done` is called once, perhaps at once. Null: the script has no such callback. */
+/** Calls `done` once, possibly synchronously, with null if the script does not define the callback. */
 export function callHook(
   script: Script,
   socket: Socket,

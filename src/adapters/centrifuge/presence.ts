@@ -1,6 +1,6 @@
 /**
- * Who is on a channel, as the protocol has it. The mesh keeps one text with each client; ours holds what the connection and what the
- * subscription is to be shown with. What others keep there is shown as the connection's.
+ * Centrifugo's presence format. The mesh stores one info string per client; this adapter puts the connection info and
+ * the channel info in it. Info stored by other protocols is reported as connection info.
  */
 
 import { validateChannelName } from '../../core/channel-name.js';
@@ -38,7 +38,7 @@ function infosOf(text: string): Fields {
   }
 }
 
-/** A push for who hears of a channel's presence; null: nothing that the protocol tells. */
+/** Returns a join or leave push, or null if the protocol has no push for the event. */
 export function presencePush(message: Message): Fields | null {
   const event = presenceEvent(message);
   if (event === null || event.event === 'update') return null;
@@ -48,7 +48,7 @@ export function presencePush(message: Message): Fields | null {
 
 type Done = (error: ErrorCode | null, result: Fields) => void;
 
-/** `done` is called once, with exactly one of the two. */
+/** Calls `done` once with either an error or a result. */
 export function readPresence(mesh: PresenceMesh, { channel }: { readonly channel: string }, done: Done): void {
   ask(mesh, channel, undefined, done, ({ members }) => ({
     presence: Object.fromEntries(members.map((member) => [member.client, clientInfo(member)])),

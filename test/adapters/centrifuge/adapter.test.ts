@@ -1,4 +1,4 @@
-/** Bytes in and bytes out: what no client of the protocol sends, what happens by time alone, and whatever chance comes up with. */
+/** Tests the adapter at the byte level: malformed commands, timers and random input. */
 import { fileURLToPath } from 'node:url';
 import { loadSync, type MessageTypeDefinition } from '@grpc/proto-loader';
 import t from 'tap';
@@ -31,7 +31,7 @@ const NO_CLIENT: readonly (readonly [what: string, line: string, reason: RegExp]
   ['half a command', '{"id":2,"subscribe":{"chan', /not JSON/],
 ];
 
-t.test('where others can connect, and no script decides, a channel is for who has a token of it', async (t) => {
+t.test('Centrifuge adapter: requires a subscription token on a public listener without on_subscribe', async (t) => {
   const options = { token_hmac_secret: SECRET, allow_anonymous_connect_without_token: 'true' };
   const token = await sign({ channel: 'a' });
   for (const [isLoopback, refused] of [
@@ -47,7 +47,7 @@ t.test('where others can connect, and no script decides, a channel is for who ha
   }
 });
 
-t.test('what no client of the protocol sends ends the connection with a reason, and nobody else’s', async (t) => {
+t.test('Centrifuge adapter: a malformed command closes only its own connection, with a reason', async (t) => {
   const node = new FakeNode();
   const other = node.connected();
   for (const [what, line, reason] of NO_CLIENT) {
@@ -62,7 +62,7 @@ t.test('what no client of the protocol sends ends the connection with a reason, 
   t.equal(node.counts.get('drops_total:protocol_error'), NO_CLIENT.length + 1);
 });
 
-t.test('what is asked for in vain is answered with the protocol’s number', async (t) => {
+t.test("Centrifuge adapter: rejected commands get Centrifugo's error codes", async (t) => {
   const node = new FakeNode({ on_subscribe: () => [] });
   const socket = node.connected();
   const asked = (command: object) => node.say(socket, { id: 5, ...command });
@@ -70,17 +70,17 @@ t.test('what is asked for in vain is answered with the protocol’s number', asy
   t.match(asked({ subscribe: { channel: 'full' } }), error(106));
   t.match(asked({ subscribe: { channel: 'a' } }), [{ id: 5, subscribe: {} }]);
   t.match(asked({ subscribe: { channel: 'a' } }), error(105), 'twice');
-  t.match(asked({ subscribe: { channel: 'b', type: 1 } }), error(108), 'a map');
+  t.match(asked({ subscribe: { channel: 'b', type: 1 } }), error(108), 'map subscriptions are not available');
   t.match(asked({ subscribe: { channel: 'with space' } }), error(107));
   t.match(asked({ publish: { channel: 'a', data: 1 } }), error(103));
   t.match(asked({ rpc: { method: 'x' } }), error(108));
   t.match(asked({ refresh: { token: 'x' } }), error(108));
   t.equal(socket.end, null);
   node.say(socket, { send: { data: 1 } });
-  t.match(socket.end, { code: 3508 }, 'who sends in vain cannot be answered');
+  t.match(socket.end, { code: 3508 }, 'send has no reply, so the connection is closed');
 });
 
-t.test('a frame of many commands is carried out in order, over several turns, and the socket waits', async (t) => {
+t.test('Centrifuge adapter: runs a large frame in order over several ticks while the socket is paused', async (t) => {
   const node = new FakeNode({ on_publish: () => [null] });
   const socket = node.connected();
   const commands = Array.from({ length: 1000 }, (_, i) => ({ id: i + 2, publish: { channel: 'c', data: i } }));
@@ -94,7 +94,7 @@ t.test('a frame of many commands is carried out in order, over several turns, an
   t.equal(node.published.at(-1), 'c 999');
 });
 
-t.test('a flood of small frames waits for the next turn, too', async (t) => {
+t.test('Centrifuge adapter: pauses the socket during a flood of small frames', async (t) => {
   const node = new FakeNode();
   const socket = node.connected();
   for (let i = 0; i < 1000 && socket.pauses === 0; i++) node.say(socket, {});
@@ -102,7 +102,7 @@ t.test('a flood of small frames waits for the next turn, too', async (t) => {
   while (socket.pauses > 0) await new Promise((resolve) => setImmediate(resolve));
 });
 
-t.test('histories are read one after the other, as fast as the client takes them', async (t) => {
+t.test('Centrifuge adapter: runs history commands one at a time and respects backpressure', async (t) => {
   const node = new FakeNode();
   const socket = node.connected();
   node.say(socket, { id: 2, subscribe: { channel: 'slow' } });
@@ -120,7 +120,7 @@ t.test('histories are read one after the other, as fast as the client takes them
   t.equal(node.reads.length, 2);
 });
 
-t.test('who publishes in one frame and goes has published it all, and the script hears of the end last', async (t) => {
+t.test('Centrifuge adapter: runs the queued publishes of a closed connection before on_disconnect', async (t) => {
   const node = new FakeNode({ on_publish: () => [null] });
   const socket = node.connected();
   const commands = Array.from({ length: 1000 }, (_, i) => ({ id: i + 2, publish: { channel: 'c', data: i } }));
@@ -133,12 +133,12 @@ t.test('who publishes in one frame and goes has published it all, and the script
   t.same(node.ends, ['gone']);
 });
 
-t.test('what is published while the mesh hears of a subscribe comes behind the answer to it, once', async (t) => {
+t.test('Centrifuge adapter: delivers messages published during a subscribe once, after the reply', async (t) => {
   const node = new FakeNode();
   const socket = node.connected();
   t.same(node.say(socket, { id: 2, subscribe: { channel: 'slow' } }), []);
   t.equal(node.publish('one'), 1);
-  t.same(socket.said(), [], 'clients pass over what comes earlier');
+  t.same(socket.said(), [], 'nothing is sent before the reply, because clients would ignore it');
   node.answer();
   t.equal(node.publish('two'), 1);
   const publication = (data: string) => ({ push: { channel: 'slow', pub: { data } } });
@@ -147,16 +147,16 @@ t.test('what is published while the mesh hears of a subscribe comes behind the a
   t.equal(node.publish('three'), 0);
 
   node.say(socket, { id: 4, subscribe: { channel: 'slow' } });
-  for (let i = 0; i < 5; i++) t.equal(node.publish('x'.repeat(300_000)), i < 3 ? 1 : 0, 'and not without end');
+  for (let i = 0; i < 5; i++) t.equal(node.publish('x'.repeat(300_000)), i < 3 ? 1 : 0, 'the buffer is limited');
   t.equal(node.counts.get('drops_total:subscribe_backlog'), 2);
   t.match(node.say(socket, { id: 5, unsubscribe: { channel: 'slow' } }), [{ id: 4 }, { id: 5 }]);
-  t.equal(node.on('slow').size, 0, 'who changes its mind meanwhile leaves nobody there');
+  t.equal(node.on('slow').size, 0, 'unsubscribing during the subscribe leaves no subscriber');
   node.say(socket, { id: 6, subscribe: { channel: 'slow' } });
   node.answer();
-  t.same(socket.said(), [{ id: 6, subscribe: {} }], 'and nothing of before');
+  t.same(socket.said(), [{ id: 6, subscribe: {} }], 'messages buffered for the earlier subscription are discarded');
 });
 
-t.test('so does what comes on the channels of a connect before the answer to it', async (t) => {
+t.test('Centrifuge adapter: delivers messages on server-side channels after the connect reply', async (t) => {
   const channels = Buffer.from('{"quick":{},"slow":{}}');
   const node = new FakeNode({ on_connect: () => [new Map([['channels', channels]])] });
   const socket = node.open();
@@ -172,11 +172,11 @@ t.test('so does what comes on the channels of a connect before the answer to it'
   node.on('slow').clear();
   node.say(early, { id: 1, connect: {} });
   node.adapter.closed(early, null);
-  t.same([...node.on('quick'), ...node.on('slow')], [socket], 'who goes meanwhile leaves nobody there');
+  t.same([...node.on('quick'), ...node.on('slow')], [socket], 'disconnecting during the connect leaves no subscriber');
 });
 
 t.test(
-  'on a channel with history it is told its place before what came, also if the first of that is not kept',
+  'Centrifuge adapter: reports the position before the buffered messages, even if the first one has no offset',
   async (t) => {
     const node = new FakeNode();
     const socket = node.connected();
@@ -189,7 +189,7 @@ t.test(
   },
 );
 
-t.test('who missed messages for good is to subscribe again, or to connect again', async (t) => {
+t.test('Centrifuge adapter: asks a client to resubscribe or reconnect after an unrecoverable gap', async (t) => {
   const channels = Buffer.from('{"given":{}}');
   const node = new FakeNode({ on_connect: () => [new Map([['channels', channels]])] });
   const socket = node.connected();
@@ -201,12 +201,12 @@ t.test('who missed messages for good is to subscribe again, or to connect again'
   t.same([socket.said(), socket.end], [[ended('a')], null]);
   node.say(socket, { id: 3, subscribe: { channel: 'slow' } });
   node.adapter.missed('slow', node.on('slow'));
-  t.same(socket.said(), [{ id: 3, subscribe: {} }, ended('slow')], 'also while the mesh is asked');
+  t.same(socket.said(), [{ id: 3, subscribe: {} }, ended('slow')], 'a pending subscription is also ended');
   node.adapter.missed('given', node.on('given'));
   t.same(socket.end, { code: 3010, reason: 'insufficient state' });
 });
 
-t.test('a request that names fifty thousand channels, each with data, is gone through once', async (t) => {
+t.test('JSON decoder: extracts the data of 50,000 channels from one connect command', async (t) => {
   const subs = Array.from({ length: 50_000 }, (_, i) => `"${i}":{"data":${i}.0}`);
   const [{ request }] = readJson(
     Buffer.from(`{"id":1,"connect":{"subs":{${subs},"\\u0061":{"data":[1]},"a":{"data":[2]}}}}`),
@@ -218,7 +218,7 @@ t.test('a request that names fifty thousand channels, each with data, is gone th
   );
 });
 
-t.test('payloads stay as they were written', async (t) => {
+t.test('Centrifuge adapter: preserves the exact JSON text of payloads', async (t) => {
   const node = new FakeNode({ on_publish: () => [null] });
   const socket = node.connected();
   const data = '{"n":12345678901234567890, "f":1.0,"data":"}\\"\\\\","publish":{"data":3}}';
@@ -226,7 +226,7 @@ t.test('payloads stay as they were written', async (t) => {
   t.same(node.published, [`cd ${data}`]);
 });
 
-t.test('what the gateway ends has the protocol’s number, by which clients come back or not', async (t) => {
+t.test("Centrifuge codec: maps the gateway's close reasons to Centrifugo's disconnect codes", async (t) => {
   for (const [ending, code] of [
     [RESTART, 3001],
     [SLOW_CONSUMER, 3008],
@@ -239,18 +239,18 @@ t.test('what the gateway ends has the protocol’s number, by which clients come
     t.match(new JsonFormat().ending(ending), { code });
 });
 
-t.test('who says nothing is closed, who is in is pinged', async (t) => {
+t.test('Centrifuge adapter: closes a client that never sends connect, and pings a connected one', async (t) => {
   const node = new FakeNode();
   const [silent, socket] = [node.open(), node.connected()];
   await node.clock.advance(12_000);
   t.match(silent.end, { code: 3502, reason: 'stale' });
   await node.clock.advance(38_000);
   t.same(socket.said(), [{}, {}]);
-  t.same(node.say(socket, '{}'), [], 'its answer is not answered');
+  t.same(node.say(socket, '{}'), [], 'a pong gets no reply');
   t.equal(socket.end, null);
 });
 
-t.test('who publishes to its channel and goes is still taken for a subscriber', async (t) => {
+t.test('Centrifuge adapter: queued publishes of a closed connection still see its subscriptions', async (t) => {
   const node = new FakeNode({
     on_subscribe: () => [null],
     on_publish: ({ subscribed }) => [subscribed ? null : false],
@@ -263,28 +263,31 @@ t.test('who publishes to its channel and goes is still taken for a subscriber', 
   t.equal(node.published.length, 1000);
 });
 
-t.test('tokens are for the user of the first one, whatever the script calls that', async (t) => {
-  const node = new FakeNode(
-    { on_connect: () => [new Map([['user', Buffer.from('Ann')]])], on_subscribe: () => [null] },
-    { token_hmac_secret: SECRET },
-  );
-  const exp = Math.floor(node.now) + 60;
-  const socket = node.open();
-  const ask = async (command: object) => {
-    node.say(socket, command);
-    while (socket.frames.length === 0 && socket.end === null) await new Promise((resolve) => setImmediate(resolve));
-    t.equal(socket.end, null);
-    return socket.said();
-  };
-  await ask({ id: 1, connect: { token: await sign({ sub: '42', exp }) } });
-  t.equal(socket.user, 'Ann');
-  t.match(await ask({ id: 2, refresh: { token: await sign({ sub: '42', exp }) } }), [{ refresh: { expires: true } }]);
-  const token = await sign({ sub: '42', channel: 'a', exp });
-  t.match(await ask({ id: 3, subscribe: { channel: 'a', token } }), [{ subscribe: { expires: true } }]);
-  t.match(await ask({ id: 4, sub_refresh: { channel: 'a', token } }), [{ sub_refresh: { expires: true } }]);
-});
+t.test(
+  "Centrifuge adapter: checks later tokens against the first token's user, even if the script renames the user",
+  async (t) => {
+    const node = new FakeNode(
+      { on_connect: () => [new Map([['user', Buffer.from('Ann')]])], on_subscribe: () => [null] },
+      { token_hmac_secret: SECRET },
+    );
+    const exp = Math.floor(node.now) + 60;
+    const socket = node.open();
+    const ask = async (command: object) => {
+      node.say(socket, command);
+      while (socket.frames.length === 0 && socket.end === null) await new Promise((resolve) => setImmediate(resolve));
+      t.equal(socket.end, null);
+      return socket.said();
+    };
+    await ask({ id: 1, connect: { token: await sign({ sub: '42', exp }) } });
+    t.equal(socket.user, 'Ann');
+    t.match(await ask({ id: 2, refresh: { token: await sign({ sub: '42', exp }) } }), [{ refresh: { expires: true } }]);
+    const token = await sign({ sub: '42', channel: 'a', exp });
+    t.match(await ask({ id: 3, subscribe: { channel: 'a', token } }), [{ subscribe: { expires: true } }]);
+    t.match(await ask({ id: 4, sub_refresh: { channel: 'a', token } }), [{ sub_refresh: { expires: true } }]);
+  },
+);
 
-t.test('a connection ends with its token, unless a new one comes', async (t) => {
+t.test('Centrifuge adapter: closes a connection when its token expires unless it is refreshed', async (t) => {
   const node = new FakeNode({}, { token_hmac_secret: SECRET });
   const token = (seconds: number, sub = 'u') => sign({ sub, exp: Math.floor(node.now) + seconds });
   const settle = async () => {
@@ -311,33 +314,38 @@ t.test('a connection ends with its token, unless a new one comes', async (t) => 
   t.match(
     renewed.said().filter((said) => JSON.stringify(said) !== '{}'),
     [{ push: { channel: 'a', unsubscribe: { code: 2501 } } }],
-    'a subscription that had no end has one by its first token',
+    'a subscription without an expiry takes it from its first token',
   );
-  t.equal(idle.end, null, 'a new token may be a little late');
+  t.equal(idle.end, null, 'the connection stays open during the grace period');
   await node.clock.advance(8_000);
   t.match(idle.end, { code: 3005 });
   t.equal(renewed.end, null);
 });
 
-t.test('without tokens the script is asked at the end; a subscription ends without its connection', async (t) => {
-  let renewals = 0;
-  const node: FakeNode = new FakeNode({
-    on_connect: () => [new Map([['expire_at', node.now + 30]])],
-    on_subscribe: () => [new Map([['expire_at', node.now + 10]])],
-    on_refresh: () => (++renewals < 3 ? [new Map([['expire_at', node.now + 30]])] : [false]),
-  });
-  const socket = node.connected();
-  node.say(socket, { id: 2, subscribe: { channel: 'short' } });
-  await node.clock.advance(12_000);
-  t.same(socket.said(), [{ push: { channel: 'short', unsubscribe: { code: 2501, reason: 'subscription expired' } } }]);
-  await node.clock.advance(70_000);
-  t.equal(socket.end, null);
-  await node.clock.advance(30_000);
-  t.match(socket.end, { code: 3005 });
-  t.equal(renewals, 3);
-});
+t.test(
+  'Centrifuge adapter: calls on_refresh at expiry without tokens, and expires a subscription independently',
+  async (t) => {
+    let renewals = 0;
+    const node: FakeNode = new FakeNode({
+      on_connect: () => [new Map([['expire_at', node.now + 30]])],
+      on_subscribe: () => [new Map([['expire_at', node.now + 10]])],
+      on_refresh: () => (++renewals < 3 ? [new Map([['expire_at', node.now + 30]])] : [false]),
+    });
+    const socket = node.connected();
+    node.say(socket, { id: 2, subscribe: { channel: 'short' } });
+    await node.clock.advance(12_000);
+    t.same(socket.said(), [
+      { push: { channel: 'short', unsubscribe: { code: 2501, reason: 'subscription expired' } } },
+    ]);
+    await node.clock.advance(70_000);
+    t.equal(socket.end, null);
+    await node.clock.advance(30_000);
+    t.match(socket.end, { code: 3005 });
+    t.equal(renewals, 3);
+  },
+);
 
-t.test('a subscription that a back end has made ends when it said', async (t) => {
+t.test('Centrifuge adapter: a server-side subscription expires at the time that the backend set', async (t) => {
   const node = new FakeNode();
   const socket = node.connected();
   const grant = { ...PLAIN, expireAt: node.now + 3 };
@@ -347,29 +355,26 @@ t.test('a subscription that a back end has made ends when it said', async (t) =>
   t.match(socket.said(), [{ push: { channel: 'short', unsubscribe: { code: 2501 } } }]);
 });
 
-t.test(
-  'who follows channels by server-sent events ends with its token, and is forgotten when it goes before',
-  async (t) => {
-    let seconds = 150;
-    const node: FakeNode = new FakeNode({ on_connect: () => [new Map([['expire_at', node.now + seconds]])] });
-    const follow = (): FakeSocket => {
-      const socket = new FakeSocket('7');
-      node.adapter.events(socket, { requestUri: '/sse', headers: [] }, [], ({ accept }) => t.ok(accept));
-      return socket;
-    };
-    const stays = follow();
-    seconds = 1e7;
-    for (let i = 0; i < 20; i++) follow().isOpen = false;
-    await node.clock.advance(149_000);
-    t.equal(stays.end, null);
-    await node.clock.advance(3_000);
-    t.match(stays.end, { code: 3005 });
-    const { parts } = node.adapter as unknown as { parts: { agenda: { lists: Map<number, unknown> } } };
-    t.same([...parts.agenda.lists], []);
-  },
-);
+t.test('Centrifuge adapter: closes an SSE client at expiry and releases the timers of closed clients', async (t) => {
+  let seconds = 150;
+  const node: FakeNode = new FakeNode({ on_connect: () => [new Map([['expire_at', node.now + seconds]])] });
+  const follow = (): FakeSocket => {
+    const socket = new FakeSocket('7');
+    node.adapter.events(socket, { requestUri: '/sse', headers: [] }, [], ({ accept }) => t.ok(accept));
+    return socket;
+  };
+  const stays = follow();
+  seconds = 1e7;
+  for (let i = 0; i < 20; i++) follow().isOpen = false;
+  await node.clock.advance(149_000);
+  t.equal(stays.end, null);
+  await node.clock.advance(3_000);
+  t.match(stays.end, { code: 3005 });
+  const { parts } = node.adapter as unknown as { parts: { agenda: { lists: Map<number, unknown> } } };
+  t.same([...parts.agenda.lists], []);
+});
 
-t.test('whatever comes in any order: one answer to each command, or an end', async () => {
+t.test('Centrifuge adapter: random commands get one reply each, in order, or a disconnect', async () => {
   const value = fc.oneof(
     fc.string(),
     fc.integer(),
@@ -415,7 +420,7 @@ t.test('whatever comes in any order: one answer to each command, or an end', asy
   );
 });
 
-t.test('protobuf that is cut or garbled ends only its own connection, with a reason', async (t) => {
+t.test('Centrifuge adapter: truncated or corrupt protobuf closes only its own connection, with a reason', async (t) => {
   const proto = fileURLToPath(new URL('../../../proto/centrifuge.proto', import.meta.url));
   const definitions = loadSync(proto, { keepCase: true });
   const { serialize } = definitions['lumesh.centrifuge.Command'] as MessageTypeDefinition<object, object>;

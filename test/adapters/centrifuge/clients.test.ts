@@ -1,4 +1,4 @@
-/** centrifuge-js, unchanged, on two nodes of a live mesh. */
+/** Tests the unmodified centrifuge-js client against a two-node cluster. */
 import { type PublicationContext, UnauthorizedError } from 'centrifuge';
 import t from 'tap';
 import { Client, post, startMesh } from '../../node/cluster.js';
@@ -52,7 +52,7 @@ const history = [
 const [one, two] = await startMesh(2, { servers, history });
 t.teardown(() => Promise.all([one.close(), two.close()]));
 
-t.test('publications reach clients on every node as they were published, whoever publishes', async (t) => {
+t.test('centrifuge-js: receives publications from clients and the API on any node, unchanged', async (t) => {
   const [a, b] = [connect(t, urlOf(one)), connect(t, urlOf(two))];
   const [, got] = await subscribe(a, 'news');
   await b.publish('news', { n: 1, deep: ['ü', null] });
@@ -65,7 +65,7 @@ t.test('publications reach clients on every node as they were published, whoever
   t.same(got, [{ n: 1, deep: ['ü', null] }, 'text', { big: Number('12345678901234567890') }, 'no JSON', 'AAEC']);
 });
 
-t.test('an unsubscribed client gets nothing more, and may come back', async (t) => {
+t.test('centrifuge-js: receives nothing after unsubscribing, and can resubscribe', async (t) => {
   const client = connect(t, urlOf(one));
   const [subscription, got] = await subscribe(client, 'adapter');
   subscription.unsubscribe();
@@ -78,11 +78,11 @@ t.test('an unsubscribed client gets nothing more, and may come back', async (t) 
   t.same(got, [3]);
 });
 
-t.test('the script decides: who gets in, on which channel, what is published', async (t) => {
+t.test('centrifuge-js: the script controls connects, subscriptions and publications', async (t) => {
   const client = connect(t, urlOf(two, 1), { data: 'ann' });
   const joined = next(client, 'subscribed');
   t.match(await next(client, 'connected'), { data: { hello: 'ann' }, transport: 'websocket' });
-  t.match(await joined, { channel: 'all' }, 'subscribed by the server');
+  t.match(await joined, { channel: 'all' }, 'the server subscribed the client');
   const all = next(client, 'publication');
   await post(one, '/v1/mesh/publish', { c: 'all', d: '"hi"' });
   t.match(await all, { channel: 'all', data: 'hi' });
@@ -106,7 +106,7 @@ t.test('the script decides: who gets in, on which channel, what is published', a
   t.same(loud, ['PSST']);
 });
 
-t.test('rpc, send, and what the script does with the connection', async (t) => {
+t.test('centrifuge-js: rpc and send reach the script, which can subscribe and close the connection', async (t) => {
   const client = connect(t, urlOf(one, 1), { data: 'bob' });
   t.same(await client.rpc('add', [2, 3]), { data: { sum: 5 } });
   t.same(await client.rpc('echo', 'x'), { data: 'x' });
@@ -129,7 +129,7 @@ t.test('rpc, send, and what the script does with the connection', async (t) => {
   t.same(await disconnected, { code: 3503, reason: 'force disconnect' });
 });
 
-t.test('the API reaches a client as any other: send, subscribe, close', async (t) => {
+t.test('centrifuge-js: the API can send to, subscribe and close the connection', async (t) => {
   const client = connect(t, urlOf(one));
   const { client: id } = await next<{ client: string }>(client, 'connected');
   const message = next(client, 'message');
@@ -143,10 +143,10 @@ t.test('the API reaches a client as any other: send, subscribe, close', async (t
   t.same(await disconnected, { code: 4501, reason: 'bye' });
 });
 
-t.test('who is refused is told whether to come back', async (t) => {
+t.test('centrifuge-js: the disconnect code determines whether the client reconnects', async (t) => {
   t.match(await next(connect(t, urlOf(one, 1), { name: 'banned' }), 'disconnected'), { code: 3503, reason: 'go away' });
   const unlucky = connect(t, urlOf(one, 1), { name: 'unlucky', data: 'cat' });
-  t.match(await next(unlucky, 'connected'), { data: { hello: 'cat' } }, 'at the second time');
+  t.match(await next(unlucky, 'connected'), { data: { hello: 'cat' } }, 'the second attempt succeeds');
   const loud = connect(t, urlOf(one));
   await next(loud, 'connected');
   const silenced = next(loud, 'disconnected');
@@ -163,7 +163,7 @@ t.test('Centrifugo tokens: authorize the connection and its channels', async (t)
   const renewed = connect(t, url, { token: expired, getToken: () => sign({ sub: '42', channels: ['own'] }) });
   const own = next(renewed, 'subscribed');
   await next(renewed, 'connected');
-  t.match(await own, { channel: 'own' }, 'a channel of the token');
+  t.match(await own, { channel: 'own' }, "the token's channel is subscribed");
   await subscribe(renewed, 'team#41,42');
   for (const [channel, token, expected] of [
     ['team#41', undefined, { code: 103 }],
@@ -174,7 +174,7 @@ t.test('Centrifugo tokens: authorize the connection and its channels', async (t)
     t.match(await next(refused, 'unsubscribed'), expected, channel);
   }
   await subscribe(renewed, '$open', { token: await sign({ sub: '42', channel: '$open' }) });
-  await t.rejects(renewed.publish('own', 1), { code: 103 }, 'nobody said that clients may publish');
+  await t.rejects(renewed.publish('own', 1), { code: 103 }, 'client publishing is not enabled');
   const stolen = renewed.newSubscription('$stolen', { token: await sign({ sub: '43', channel: '$stolen' }) });
   stolen.subscribe();
   t.match(await next(renewed, 'disconnected'), { code: 3500, reason: /another user/ });
@@ -182,7 +182,7 @@ t.test('Centrifugo tokens: authorize the connection and its channels', async (t)
   t.match(await next(nobody, 'disconnected'), { code: 1 });
 });
 
-t.test('who publishes too often is told to wait, and goes on', async (t) => {
+t.test('centrifuge-js: a rate-limited publish gets a temporary error and succeeds later', async (t) => {
   const client = connect(t, urlOf(one, 3));
   const publishAll = async () => {
     for (;;) await client.publish('often', 1);
@@ -196,7 +196,7 @@ t.test('who publishes too often is told to wait, and goes on', async (t) => {
   await until(isTaken);
 });
 
-t.test('in protobuf: the same, and bytes stay bytes', async (t) => {
+t.test('centrifuge-js: protobuf clients interoperate with JSON clients and preserve binary payloads', async (t) => {
   const encoder = new TextEncoder();
   const text = (data: unknown) => Buffer.from(data as Uint8Array).toString();
   const client = connectBinary(t, urlOf(one, 1), { data: encoder.encode('dan') });
@@ -206,7 +206,7 @@ t.test('in protobuf: the same, and bytes stay bytes', async (t) => {
   const [, json] = await subscribe(connect(t, urlOf(two)), 'mixed');
   await client.publish('mixed', Buffer.from([0, 255]));
   await client.publish('mixed', encoder.encode('{"a":1}'));
-  // Who publishes next is somebody else, on another node: no order is promised between the two.
+  // The next message comes from another publisher on another node, so its order relative to these is not guaranteed.
   await until(() => json.length === 2);
   await post(two, '/v1/mesh/publish', { c: 'mixed', d: 'plain' });
   await until(() => binary.length === 3 && json.length === 3);
@@ -219,7 +219,7 @@ t.test('in protobuf: the same, and bytes stay bytes', async (t) => {
   await t.rejects(client.rpc('nothing', encoder.encode('1')), { code: 404, message: 'no nothing' });
 });
 
-t.test('a wide channel reaches clients of both formats, and others, with one encoding each', async (t) => {
+t.test('centrifuge-js: a high fan-out channel delivers in order to JSON and protobuf clients', async (t) => {
   const clients = Array.from({ length: 24 }, (_, i) => (i % 2 === 0 ? connect : connectBinary)(t, urlOf(one)));
   const got = (await Promise.all(clients.map((client) => subscribe(client, 'wide')))).map(([, list]) => list);
   for (let i = 0; i < 50; i++) await post(two, '/v1/mesh/publish', { c: 'wide', d: String(i) });
@@ -232,7 +232,7 @@ t.test('a wide channel reaches clients of both formats, and others, with one enc
     );
 });
 
-t.test('who was away gets what it missed, on another node, and reads what is kept', async (t) => {
+t.test('centrifuge-js: recovers missed messages on another node and reads history', async (t) => {
   const road = await openRoad(t, one);
   const client = connect(t, road.url);
   const [subscription, got] = await subscribe(client, 'keep.a');
@@ -267,7 +267,7 @@ t.test('who was away gets what it missed, on another node, and reads what is kep
   await t.rejects(client.history('keep.other', { limit: 1 }), { code: 103 });
 });
 
-/** In protobuf payloads are bytes, and what is not there is empty. */
+/** Decodes a payload. In protobuf, payloads are bytes and a missing one is empty. */
 function read(payload: unknown): unknown {
   if (!(payload instanceof Uint8Array)) return payload;
   return payload.length === 0 ? undefined : JSON.parse(Buffer.from(payload).toString());
@@ -278,7 +278,7 @@ const told = ({ data, info, tags }: Omit<PublicationContext, 'channel'>): unknow
   { ...tags },
 ];
 
-t.test('publications say who published, or their tags: live, after a break, and in the history', async (t) => {
+t.test('centrifuge-js: live, recovered and history publications carry publisher info and tags', async (t) => {
   const road = await openRoad(t, one);
   const [subscription] = await subscribe(connect(t, road.url), 'keep.who');
   const [binary] = await subscribe(connectBinary(t, urlOf(two)), 'keep.who');
@@ -315,7 +315,7 @@ t.test('publications say who published, or their tags: live, after a break, and 
     t.strictSame((await reader.history({ limit: 4 })).publications.map(told), expected);
 });
 
-t.test('to subscribe, leave and subscribe again in one breath, as React does, is no error', async (t) => {
+t.test('centrifuge-js: subscribe, unsubscribe and subscribe in one tick succeeds, as React requires', async (t) => {
   const client = connect(t, urlOf(one));
   await client.ready();
   const subscription = client.newSubscription('keep.breath');
@@ -330,7 +330,7 @@ t.test('to subscribe, leave and subscribe again in one breath, as React does, is
   t.match(await publication, { data: 1 });
 });
 
-t.test('channels that a back end put a client on are still its own when it comes back', async (t) => {
+t.test('centrifuge-js: server-side subscriptions are recovered after a reconnect', async (t) => {
   const road = await openRoad(t, one);
   const client = connect(t, road.url);
   const ids = await next<{ client: string }>(client, 'connected');
@@ -345,21 +345,24 @@ t.test('channels that a back end put a client on are still its own when it comes
   t.match(await publication, { data: 'missed' });
 });
 
-t.test('who cannot be given what it missed is told so, or gets an error, as it likes', async (t) => {
-  const client = await Client.open(one.addresses.clients[0], '/connection/websocket');
-  t.teardown(() => client.close());
-  const subscribeFrom = async (id: number, flag: number) => {
-    const from = { channel: 'keep.a', recover: true, epoch: 'other', offset: 1, flag };
-    client.send(JSON.stringify({ id, subscribe: from }));
-    return JSON.parse(await client.text());
-  };
-  client.send('{"id":1,"connect":{}}');
-  await client.text();
-  t.match(await subscribeFrom(2, 2), { id: 2, error: { code: 112 } });
-  t.match(await subscribeFrom(3, 0), { id: 3, subscribe: { was_recovering: true, recovered: false } });
-});
+t.test(
+  'Recovery: an unrecoverable position returns recovered=false, or error 112 if the client sets the flag',
+  async (t) => {
+    const client = await Client.open(one.addresses.clients[0], '/connection/websocket');
+    t.teardown(() => client.close());
+    const subscribeFrom = async (id: number, flag: number) => {
+      const from = { channel: 'keep.a', recover: true, epoch: 'other', offset: 1, flag };
+      client.send(JSON.stringify({ id, subscribe: from }));
+      return JSON.parse(await client.text());
+    };
+    client.send('{"id":1,"connect":{}}');
+    await client.text();
+    t.match(await subscribeFrom(2, 2), { id: 2, error: { code: 112 } });
+    t.match(await subscribeFrom(3, 0), { id: 3, subscribe: { was_recovering: true, recovered: false } });
+  },
+);
 
-t.test('who is on a channel is known on every node, and told when that changes', async (t) => {
+t.test('centrifuge-js: presence and join and leave events work across nodes', async (t) => {
   const [ann, bob] = [connect(t, urlOf(one, 1), { data: 'ann' }), connect(t, urlOf(two, 1), { data: 'bob' })];
   const subscription = ann.newSubscription('here.a', { joinLeave: true });
   const events: [string, string][] = [];

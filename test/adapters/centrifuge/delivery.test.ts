@@ -127,7 +127,11 @@ t.test('Delivery: filtered, delta and plain subscribers share a channel with man
 t.test('Cache recovery: returns only the newest publication', async (t) => {
   const channel = 'kept.cache.a';
   const since = { epoch: '', offset: 0 };
-  t.equal((await listen(connect(t, url), channel, { since })).context.recovered, false, 'empty history');
+  t.equal(
+    (await listen(connect(t, url), channel, { since })).context.recovered,
+    false,
+    'an empty history recovers nothing',
+  );
   await publish(channel, 1, { color: 'red' });
   await publish(channel, 2, { color: 'red' });
   const top = await publish(channel, 3);

@@ -1,4 +1,4 @@
-/** Everything around an adapter, so that it can be tested with bytes in and bytes out: sockets, a mesh of one, and callbacks in JavaScript. */
+/** Test doubles for byte-level adapter tests: sockets, a single-node mesh, and script callbacks in JavaScript. */
 import { ClientAccess } from '../../../src/access/client-access.js';
 import { mergeOptions } from '../../../src/access/listener-options.js';
 import { CentrifugeAdapter, type CentrifugeSettings } from '../../../src/adapters/centrifuge/adapter.js';
@@ -10,7 +10,7 @@ import { Counts, Lines, TestClock } from '../../gateway/harness.js';
 const JOINED: SubscribeOutcome = { ok: true, degraded: false };
 
 type Question = Parameters<Script['ask']>[1];
-/** Gets the last argument; what it returns is what the callback returned. */
+/** Each function receives the callback's last argument and returns the callback's results. */
 export type Callbacks = Readonly<Record<string, (request: Record<string, unknown>) => readonly Answer[]>>;
 
 export class FakeSocket implements Socket {
@@ -54,7 +54,7 @@ export class FakeSocket implements Socket {
   resume(): void {
     this.pauses--;
   }
-  /** What it was sent since the last look, as JSON. */
+  /** Returns the parsed frames that were sent to the socket since the last call. */
   said(): unknown[] {
     return this.frames.splice(0).flatMap((frame) =>
       frame
@@ -70,16 +70,16 @@ export class FakeNode {
   readonly counts = new Counts();
   readonly published: string[] = [];
   readonly ends: (string | null)[] = [];
-  /** Who is on which channel. The first subscribe to `slow` is answered when `answer` is called. */
+  /** Subscribers by channel. The first subscribe to `slow` stays pending until `answer` is called. */
   private readonly subscriberCounts = new Map<string, Set<Subscriber>>();
   private readonly waiting = new Map<Subscriber, (outcome: SubscribeOutcome) => void>();
   readonly adapter: CentrifugeAdapter;
-  /** Answers each question for the history of `slow`. */
+  /** One function per pending history query on `slow`. Calling it completes the query. */
   readonly reads: (() => void)[] = [];
-  /** When it began, in seconds since 1970. */
+  /** The start time in Unix seconds. */
   private readonly begun = Math.floor(Date.now() / 1000);
   private last = 0;
-  /** Commands in this turn. */
+  /** The number of commands in this event-loop iteration. */
   private inTurn = 0;
 
   constructor(
@@ -117,14 +117,14 @@ export class FakeNode {
     return socket;
   }
 
-  /** The gateway, too, hands nothing over from a socket that is ending. */
+  /** Sends a frame and returns the replies. Like the gateway, drops frames from a closing socket. */
   say(socket: FakeSocket, ...lines: (string | object)[]): unknown[] {
     const text = lines.map((line) => (typeof line === 'string' ? line : JSON.stringify(line))).join('\n');
     if (socket.isOpen) this.adapter.message(socket, Buffer.from(text));
     return socket.said();
   }
 
-  /** One that is in. */
+  /** Returns a socket that has completed the connect command. */
   connected(): FakeSocket {
     const socket = this.open();
     this.say(socket, { id: 1, connect: {} });
@@ -137,7 +137,7 @@ export class FakeNode {
     return audience;
   }
 
-  /** Returns how many got it. */
+  /** Returns the number of subscribers that received the message. */
   publish(text: string, channel = 'slow', position?: Position): number {
     const message: Message = { channel, data: Buffer.from(text), binary: false, position };
     const wanting = [...this.on(channel)].filter((subscriber) => subscriber.wants?.(message) !== false);

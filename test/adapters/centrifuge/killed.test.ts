@@ -1,4 +1,4 @@
-/** The clients' node is killed while others publish: they go on at another node with nothing missed and nothing twice. */
+/** Kills the clients' node during publishing. The clients must resume on another node without gaps or duplicates. */
 import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { setTimeout } from 'node:timers/promises';
@@ -18,10 +18,10 @@ const cluster = await Cluster.start(3, [
 ]);
 t.teardown(() => cluster.stop());
 
-/** Between two publishes: a machine has other tests to run. */
+/** The delay between publishes, which leaves CPU for other tests. */
 const PAUSE_MS = 5;
 
-/** Publishes one number after the other until it is told to stop, each again with its key until a node has taken it. */
+/** Publishes consecutive numbers until `isOver`. Retries each with the same idempotency key until it is accepted. */
 async function publishAll(isOver: () => boolean): Promise<number> {
   let n = 0;
   while (!isOver()) {
@@ -49,7 +49,7 @@ async def main():
 asyncio.run(main())
 `;
 
-/** What centrifuge-python gets; it is subscribed when this is fulfilled. */
+/** Starts centrifuge-python. Resolves with the live list of received numbers once it is subscribed. */
 async function followInPython(t: { teardown(fn: () => unknown): void }, url: string): Promise<readonly number[]> {
   const child = spawn('python3', ['-c', PYTHON, url], { stdio: ['ignore', 'pipe', 'ignore'] });
   t.teardown(() => child.kill());
@@ -63,7 +63,7 @@ async function followInPython(t: { teardown(fn: () => unknown): void }, url: str
   return numbers;
 }
 
-t.test('kill -9 of the node that it is on, and of the next one', async (t) => {
+t.test('Recovery: clients miss nothing when two nodes are killed in turn with SIGKILL', async (t) => {
   const [, second, third] = cluster.nodes;
   const road = await openRoad(t, second);
   const client = connect(t, road.url);
@@ -89,7 +89,7 @@ t.test('kill -9 of the node that it is on, and of the next one', async (t) => {
   while (got.length < count) await next(subscription, 'publication');
   const all = Array.from({ length: count }, (_, i) => i);
   t.same(got, all);
-  if (inPython === null) return t.comment('no centrifuge-python here');
+  if (inPython === null) return t.comment('centrifuge-python is not installed');
   await until(() => inPython.length >= count);
   t.same(inPython, all);
 });

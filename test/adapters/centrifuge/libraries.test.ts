@@ -1,4 +1,4 @@
-/** Clients of other languages as they come from their registries, and centrifuge-js in a real browser over each of its transports. */
+/** Tests the published Python and Go clients, and centrifuge-js in a browser over each transport. */
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -58,7 +58,7 @@ for (const format of ['json', 'protobuf']) {
   });
 }
 
-/** In the page: follows a channel over one transport, publishes there, and says what came. */
+/** Runs in the page: subscribes over one transport, publishes, and resolves with the received publication. */
 const FOLLOW = `({ transport, endpoint, emulationEndpoint }) => new Promise((resolve, reject) => {
   const client = new Centrifuge([{ transport, endpoint }], { emulationEndpoint });
   client.on('disconnected', ({ code, reason }) => reject(new Error(code + ' ' + reason)));
@@ -71,20 +71,24 @@ const FOLLOW = `({ transport, endpoint, emulationEndpoint }) => new Promise((res
   client.connect();
 })`;
 
-t.test('centrifuge-js in Chromium', { skip: browserPath === null && 'no browser here' }, async (t) => {
-  const browser = await startBrowser();
-  t.teardown(() => browser.close());
-  const page = await browser.newPage();
-  await page.addScriptTag({ url: `http://${one.addresses.api}/centrifuge.js` });
-  const [here, there] = [one.addresses.clients[0], two.addresses.clients[0]];
-  for (const [transport, scheme] of [
-    ['websocket', 'ws'],
-    ['http_stream', 'http'],
-    ['sse', 'http'],
-  ]) {
-    const endpoint = `${scheme}://${here}/connection/${transport}`;
-    const emulationEndpoint = `http://${there}/emulation`;
-    const told = await page.evaluate(`(${FOLLOW})(${JSON.stringify({ transport, endpoint, emulationEndpoint })})`);
-    t.same(told, [transport, { from: 'a page' }, 1], transport);
-  }
-});
+t.test(
+  'centrifuge-js: works in Chromium over WebSocket, HTTP streaming and SSE',
+  { skip: browserPath === null && 'no browser here' },
+  async (t) => {
+    const browser = await startBrowser();
+    t.teardown(() => browser.close());
+    const page = await browser.newPage();
+    await page.addScriptTag({ url: `http://${one.addresses.api}/centrifuge.js` });
+    const [here, there] = [one.addresses.clients[0], two.addresses.clients[0]];
+    for (const [transport, scheme] of [
+      ['websocket', 'ws'],
+      ['http_stream', 'http'],
+      ['sse', 'http'],
+    ]) {
+      const endpoint = `${scheme}://${here}/connection/${transport}`;
+      const emulationEndpoint = `http://${there}/emulation`;
+      const told = await page.evaluate(`(${FOLLOW})(${JSON.stringify({ transport, endpoint, emulationEndpoint })})`);
+      t.same(told, [transport, { from: 'a page' }, 1], transport);
+    }
+  },
+);

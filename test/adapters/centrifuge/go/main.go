@@ -1,4 +1,4 @@
-// gocent, unchanged: publishes and looks after a user's connections. Arguments: URL of the server API, key.
+// Publishes and manages a user's subscriptions with gocent. Arguments: the server API's URL and the API key.
 package main
 
 import (

@@ -1,4 +1,4 @@
-// centrifuge-go, unchanged: subscribes, publishes, and reads what is kept. Arguments: json or protobuf, URL of the client port.
+// Subscribes, publishes and reads history with centrifuge-go. Arguments: "json" or "protobuf", and the listener's URL.
 package main
 
 import (
