@@ -13,7 +13,7 @@ type Socket = Subscriber & {
   readonly isOpen: boolean;
   readonly remoteAddress: string;
   readonly user: string;
-  readonly adapter: unconfirmed;
+  readonly adapter: unknown;
 };
 
 /** Maximum number of bytes that a SubscribeBuffer holds for one client. */
@@ -81,7 +81,7 @@ export class SubscribeBuffer implements Placeholder {
   }
 
   /** Exposes the client, so that a gap on this placeholder is reported to it. */
-  get adapter(): unconfirmed {
+  get adapter(): unknown {
     return this.socket.adapter;
   }
 

@@ -13,9 +13,8 @@ import { readPresence, readPresenceStats } from './presence.js';
 import { Subscription } from './subscription.js';
 import type { Subscriptions } from './subscriptions.js';
 import { type Fields, type Method, REJECT_UNRECOVERED, type Requests, type SubscribeRequest } from './wire/frames.js';
-import { infoOf, membersOf, tagsOf } from './wire/headers.js';
 import type { Payload } from './wire/payload.js';
-import { sinceOf } from './wire/publication.js';
+import { infoOf, membersOf, sinceOf, tagsOf } from './wire/publication.js';
 
 /** Polling interval while a client's send buffer is full. */
 const ROOM_MS = 20;

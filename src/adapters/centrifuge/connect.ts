@@ -35,7 +35,7 @@ export class ConnectHandler {
   ) {}
 
   begin(client: Client, id: number, request: ConnectRequest): void {
-    if (client.phase !== 'new') return client.refuse('connected before');
+    if (client.phase !== 'new') return client.refuse('already connected');
     client.phase = 'connecting';
     const applicant = { client, id, request, claims: null, go: client.hold() };
     const { tokens } = this.parts;

@@ -1,4 +1,4 @@
-/** A client brings a new token before the end of its connection or of a subscription. */
+/** Handles `refresh` and `sub_refresh`, in which a client sends a new token before the current one expires. */
 import { Rejected } from '../../jwt/verification-key.js';
 import type { Client } from './client.js';
 import { DISCONNECTS, ERRORS } from './codes.js';
@@ -55,7 +55,8 @@ export class RefreshHandler {
       if (client.phase !== 'in') return go();
       if (grant instanceof Rejected) {
         if (grant.why !== 'expired') return denied(rejection(grant));
-        // Any other error is final for the client, though its next token may be good: it comes back, or tries again.
+        // Clients treat a permanent error as final, although their next token may be valid. Make them reconnect or
+        // retry instead.
         if (method === 'refresh') return denied(no(DISCONNECTS.expired));
         client.fail(id, { ...ERRORS.tokenExpired, temporary: true });
         return go();
@@ -111,7 +112,7 @@ export function setInfo(mesh: Mesh, client: Client, term: Expirable, info: Paylo
   }
 }
 
-/** What a client is told whose token was not taken. */
+/** Converts a token rejection to the error or disconnect that the client receives. */
 export function rejection({ why, error }: Rejected): Deny {
   if (why === 'expired') return no(ERRORS.tokenExpired);
   return why === 'unavailable'

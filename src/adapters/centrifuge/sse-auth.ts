@@ -1,7 +1,7 @@
 /**
- * `GET /sse` on a server of this adapter. The gateway serves it as on any other server (docs/history.md); here is decided who may follow which
- * channels, by the tokens and callbacks that decide over a subscribe, and when that is over. The client comes back by itself then, and is
- * asked about anew.
+ * Authorizes `GET /sse` on a Centrifugo listener with the same tokens and callbacks as a subscribe, and closes the
+ * stream when the grant expires. The client then reconnects and is authorized again. The gateway serves the stream
+ * itself.
  */
 import { Rejected } from '../../jwt/verification-key.js';
 import { type Asker, maySubscribeTo } from './authorize.js';
@@ -25,7 +25,10 @@ const UNAUTHORIZED: ReadonlySet<number> = new Set([
   ERRORS.expired.code,
 ]);
 
-/** Where its end is far off it is looked at again after so long: one that is gone must not stay in the agenda for as long as its token lasts. */
+/**
+ * Maximum interval between expiry checks, so that the timer wheel does not retain a closed client until its token
+ * expires.
+ */
 const LOOK_SECONDS = 60;
 
 class EventClient implements Asker, TimerEntry {
@@ -64,13 +67,14 @@ class EventClient implements Asker, TimerEntry {
 export class SseAuthorizer {
   constructor(private readonly parts: AdapterContext) {}
 
-  /** `done` is called once, perhaps at once. */
+  /** Calls `done` once, possibly synchronously. */
   begin(socket: Socket, request: Request, channels: readonly string[], done: (verdict: Verdict) => void): void {
     const { script, tokens } = this.parts;
     const client = new EventClient(socket, this.parts);
     const decide = (why: Deny | null, expireAt = Number.POSITIVE_INFINITY): void => {
       done(why === null ? { accept: true } : { accept: false, ...answerOf(why) });
-      // Refused, or gone while it was asked about: nobody else will tell of its end.
+      // The client was refused or disconnected during authorization. The gateway will not report its close to the
+      // script.
       if (!socket.isOpen) script.closed(socket, null);
       else if (Number.isFinite(expireAt)) client.endAt(expireAt);
     };
@@ -120,14 +124,16 @@ export class SseAuthorizer {
   }
 }
 
-/** Where browsers can put it, or where others do. */
+/** Returns the token from the query string, which browsers must use, or from the Authorization header. */
 function tokenOf({ requestUri, headers }: Request): string {
   const inUrl = new URLSearchParams(requestUri.split('?')[1] ?? '').get('token');
   const header = headers.find(([name]) => name === 'authorization')?.[1] ?? '';
   return inUrl ?? /^bearer +(\S+)$/i.exec(header)?.[1] ?? '';
 }
 
-/** A browser comes back by itself after an end of the connection, never after a status. */
+/**
+ * Converts a denial to an HTTP response. EventSource reconnects after a closed stream, but never after an error status.
+ */
 function answerOf({ code, reason, kind }: Deny): { readonly status: number; readonly body: string } {
   const { message } = code < FIRST_END ? errorOf(code, reason) : { message: reason ?? 'refused' };
   const isTemporary = kind === 'temporary' || code === ERRORS.internal.code;

@@ -1,4 +1,4 @@
-/** One client's subscription to one channel, and what it has in common with a connection: an end that can be put off. */
+/** A client's subscription to one channel, and the expiry state that it has in common with a connection. */
 import type { Since, SubscribeOutcome } from '../../core/message.js';
 import type { ErrorCode } from './codes.js';
 import type { Grant } from './grant.js';
@@ -6,19 +6,19 @@ import type { Fields, SubscribeRequest } from './wire/frames.js';
 import type { Payload } from './wire/payload.js';
 
 export interface Expirable {
-  /** Seconds since 1970; 0: never. */
+  /** Unix seconds. Zero means no expiry. */
   expireAt: number;
-  /** The client brings a new token in time; else the script is asked at the end. */
+  /** True if the client refreshes with a new token. Otherwise the script is called at expiry. */
   refreshes: boolean;
-  /** Shown to others: of a subscription beside the connection's. */
+  /** Visible to other clients. A subscription's info is shown in addition to the connection's. */
   info: Payload | null;
 }
 
-/** What comes with a subscription: what was granted, and from where on it is wanted. */
+/** The grant and the requested options of a new subscription. */
 export interface SubscribeParams {
   readonly grant: Grant;
   readonly since?: Since;
-  /** The client also wants to hear who joins and who leaves. */
+  /** The client asked for join and leave events. */
   readonly presence?: boolean;
   /** The client's request, if it sent one for this channel. */
   readonly request?: SubscribeRequest;
@@ -26,22 +26,28 @@ export interface SubscribeParams {
 
 export type Refused = Extract<SubscribeOutcome, { ok: false }>['reason'];
 
-/** How one began: what the client is answered, or why not. */
+/** The subscribe result for the client, or the error. */
 export type Joined = { readonly result: Fields } | { readonly error: ErrorCode; readonly reason: Refused };
 
-/** Puts the client on the channel, when it is answered with `joined`; `after` brings it what came before. */
+/**
+ * Activates the subscription. The caller must send `joined` to the client and then call `after`, which delivers the
+ * buffered messages.
+ */
 export type CommitSubscribe = () => { readonly joined: Joined; after(): void };
 
 export class Subscription implements Expirable {
   expireAt = 0;
   refreshes = false;
   info: Payload | null = null;
-  /** The client hears who comes and who goes. */
+  /** The client receives join and leave events. */
   hearsPresence = false;
 
   constructor(
     readonly channel: string,
-    /** By the client, which subscribes again by itself. What it is on otherwise it hears of when it connects. */
+    /**
+     * True for a client-side subscription, which the client renews itself. Server-side subscriptions are restored on
+     * connect.
+     */
     readonly isAsked: boolean,
   ) {}
 }

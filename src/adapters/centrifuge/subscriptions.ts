@@ -1,6 +1,6 @@
 /**
- * Takes clients on channels and off them, in the mesh and in their own eyes: whoever did not ask for it is told by a push. Scripts and
- * the API, which subscribe any connection, come through here as well.
+ * Subscribes and unsubscribes clients in the mesh, and sends a push for each change that the client did not request.
+ * Scripts and the API also subscribe Centrifugo clients through this class.
  */
 import { validateChannelName } from '../../core/channel-name.js';
 import type { Position, Since, SubscribeOutcome } from '../../core/message.js';
@@ -25,7 +25,7 @@ import {
 import type { Fields } from './wire/frames.js';
 
 const PROBLEMS: Readonly<Record<Refused, ErrorCode>> = {
-  // The client tries these again by itself.
+  // Clients retry after an internal error.
   timeout: ERRORS.internal,
   not_ready: ERRORS.internal,
   leaving: ERRORS.internal,
@@ -41,7 +41,9 @@ export class Subscriptions {
     private readonly options: ChannelOptions,
   ) {}
 
-  /** Asks the mesh. `known` is called once, perhaps at once, also where the client has left the channel meanwhile. */
+  /**
+   * Starts a subscription. Calls the callback once, possibly synchronously, even if the client has since unsubscribed.
+   */
   join(
     client: Client,
     subscription: Subscription,
@@ -87,7 +89,7 @@ export class Subscriptions {
   ): ReturnType<CommitSubscribe> {
     const { mesh } = this.parts;
     const { channel } = subscription;
-    // Left while the mesh was being asked. The stand-in may be there for a later subscription.
+    // The client unsubscribed while the subscribe was pending. The buffer may now belong to a newer subscription.
     if (client.subscriptions.get(channel) !== subscription) return LEFT;
     const { info } = grant;
     client.socket.setView(channel, delivery.view);
@@ -152,7 +154,10 @@ export class Subscriptions {
     return { error: PROBLEMS[outcome.reason], reason: outcome.reason };
   }
 
-  /** Tells the client who comes and goes, beginning with itself, but after its answer: clients ignore what comes earlier. */
+  /**
+   * Starts join and leave events, including the client's own join. Must run after the subscribe reply, because clients
+   * ignore earlier pushes.
+   */
   private hearPresence(client: Client, subscription: Subscription, since: Since | undefined): void {
     const { channel } = subscription;
     if (client.subscriptions.get(channel) !== subscription) return;
@@ -166,13 +171,13 @@ export class Subscriptions {
     this.parts.mesh.subscribe(client.socket, presenceStreamOf(channel), answered, { since });
   }
 
-  /** What a client is told of an end: nothing, where it need not do anything. */
+  /** Returns the `expires` and `ttl` fields, or no fields if the client does not need to refresh. */
   termOf({ expireAt, refreshes }: Expirable): Fields {
     if (expireAt === 0 || !refreshes) return {};
     return { expires: true, ttl: Math.max(1, Math.ceil(expireAt - this.parts.unixTime())) };
   }
 
-  /** Because the client wants to. */
+  /** Unsubscribes the client without sending a push. */
   leave(client: Client, channel: string): void {
     const { mesh } = this.parts;
     if (client.subscriptions.get(channel)?.hearsPresence) mesh.unsubscribe(client.socket, presenceStreamOf(channel));
@@ -182,12 +187,15 @@ export class Subscriptions {
     client.socket.setView(channel, null);
   }
 
-  // ── not asked for by the client ──
+  // Server-side subscriptions
 
-  /** What it is subscribed to while it connects is told in the answer to that. */
+  /**
+   * Subscribes the client and sends a push. During a connect, the subscription is reported in the connect reply
+   * instead.
+   */
   add(client: Client, channel: string, done: (outcome: SubscribeOutcome) => void, wish: SubscribeParams): void {
     if (client.subscriptions.has(channel)) return done(JOINED);
-    // A client of this protocol cannot be told of the channels behind a pattern.
+    // The protocol has no pattern subscriptions.
     if (validateChannelName(channel) !== null) return done({ ok: false, reason: 'pattern_limit' });
     this.join(client, new Subscription(channel, false), wish, (enter, outcome) => {
       if (outcome.ok && client.phase !== 'in') {
@@ -205,7 +213,10 @@ export class Subscriptions {
     });
   }
 
-  /** The code says whether the client is to subscribe again. False when it was not on the channel. */
+  /**
+   * Unsubscribes the client and sends a push, whose code determines whether it resubscribes. Returns false if it was
+   * not subscribed.
+   */
   take(client: Client, channel: string, { code, reason }: DisconnectCode = UNSUBSCRIBES.server): boolean {
     if (!client.subscriptions.has(channel)) return false;
     this.leave(client, channel);
@@ -229,5 +240,5 @@ function channelPresenceOf(client: Client): (channel: string) => PresenceIdentit
 
 const JOINED: SubscribeOutcome = { ok: true, degraded: false };
 const NOTHING = (): void => {};
-/** It was on the channel, and is no longer. */
+/** The result for a subscription that ended before it was committed. */
 const LEFT: ReturnType<CommitSubscribe> = { joined: { result: {} }, after: NOTHING };

@@ -1,12 +1,12 @@
-/** Which clients have something due at which second (a ping, the end of a token): one timer for all of them. */
+/** Schedules the pings and expiry checks of all clients with one timer, at a resolution of one second. */
 import type { Cancel, Clock } from '../../core/ports.js';
 
 const SECOND_MS = 1000;
 
 export interface TimerEntry {
-  /** The second for which it is listed; entries for others are old. */
+  /** The second for which the entry is scheduled. Its occurrences in other slots are stale. */
   due: number;
-  /** Does what is due, and lists itself again. */
+  /** Runs the work that is due. The entry must reschedule itself. */
   tick(second: number): void;
 }
 
@@ -20,12 +20,12 @@ export class TimerWheel {
     this.cancel = clock.after(SECOND_MS, this.tick);
   }
 
-  /** In whole seconds, on a clock that nobody sets. */
+  /** The monotonic time in whole seconds. */
   get now(): number {
     return Math.floor(this.clock.now() / SECOND_MS);
   }
 
-  /** Lists it for that second, or for the next one where that has passed; an earlier entry counts no more. */
+  /** Schedules the entry for `second`, or for the next tick if that has passed. Replaces its earlier schedule. */
   list(who: TimerEntry, second: number): void {
     const due = Math.max(second, this.done + 1);
     if (who.due === due) return;

@@ -85,7 +85,7 @@ export class Tokens {
       result = verified instanceof Rejected ? verified : interpret(verified);
     } catch (error) {
       // A signed token can still contain user-supplied data that is nested too deeply to serialize.
-      result = new Rejected(`its claims cannot be read: ${(error as Error).message}`);
+      result = new Rejected(`the token's claims cannot be read: ${(error as Error).message}`);
     }
     if (result instanceof Rejected) this.access.rejections.record(result, remoteAddress);
     return result;

@@ -1,17 +1,16 @@
 /**
- * Where clients of CONNMIX look for nodes: its centre's HTTP port, on which `GET /version` names the API's versions and
- * `GET /v1/nodes` the nodes with the address of each one's API. lumesh has no centre: every node answers for the mesh, on the
- * port of its gRPC API (api/grpc/listener.ts).
+ * Node discovery for CONNMIX clients. CONNMIX's center serves `GET /version` (API versions) and `GET /v1/nodes` (API
+ * addresses). lumesh has no center, so every node serves both on its gRPC port (api/grpc/listener.ts).
  */
 
 export interface DiscoveryDeps {
   readonly version: string;
   readonly nodeId: string;
-  /** Members that are alive, this node included. `api`: host:port of its API. */
+  /** Returns the live members, including this node. `api` is the host:port of a member's API. */
   nodes(): readonly { readonly nodeId: string; readonly api: string }[];
 }
 
-/** What each path answers, as JSON. */
+/** Returns a function for each path that produces its JSON response. */
 export function createDiscovery(deps: DiscoveryDeps): ReadonlyMap<string, () => object> {
   return new Map<string, () => object>([
     ['/version', () => ({ apis: ['v1'], version: deps.version, node: deps.nodeId })],

@@ -1,19 +1,20 @@
 /**
- * Redis' channels are any bytes, lumesh' are text without white space and control characters. What is outside our rules is
- * escaped, one to one, so that any name goes round and ordinary names are the same on both sides:
+ * Redis channel names are arbitrary bytes, but lumesh names are text without whitespace or control characters. This
+ * reversible escaping maps every Redis name and leaves ordinary names unchanged:
  *
- * - a byte that cannot be in a name (white space, control characters, what is no UTF-8) is `%` and two capital hex digits: `a b` is `a%20b`;
- * - a `%` that would look like such an escape is itself one: `a%20b` is `a%2520b`. All other `%` stay;
- * - the empty name is `%-`.
+ * - A forbidden byte (whitespace, a control character or invalid UTF-8) becomes `%` and two uppercase hex digits: `a b`
+ *   is `a%20b`.
+ * - A `%` that would read as such an escape is itself escaped: `a%20b` is `a%2520b`. Any other `%` is unchanged.
+ * - The empty name is `%-`.
  */
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 const EMPTY = '%-';
-/** An escape, as this file writes them: of a byte that needs one. */
+/** Matches only the escapes that this file produces. */
 const ESCAPE = /%([01][0-9A-F]|2[05]|7F|[89A-F][0-9A-F])/;
 const ESCAPES = new RegExp(ESCAPE, 'g');
 const PERCENT = 0x25;
 
-/** The mesh's name of a channel of Redis. It may be too long: `channelProblem` says so. */
+/** Returns the lumesh name of a Redis channel. The caller must check its length. */
 export function nameOf(bytes: Buffer): string {
   if (bytes.length === 0) return EMPTY;
   if (areOrdinary(bytes)) return bytes.toString('latin1');
@@ -22,7 +23,7 @@ export function nameOf(bytes: Buffer): string {
   return escapeBytes(bytes);
 }
 
-/** Visible ASCII without `%`: by far the most names, and the same on both sides. */
+/** Returns true for visible ASCII other than `%`, which never needs escaping. */
 export const isOrdinary = (unit: number): boolean => unit > 0x20 && unit < 0x7f && unit !== PERCENT;
 
 function areOrdinary(bytes: Buffer): boolean {
@@ -30,11 +31,14 @@ function areOrdinary(bytes: Buffer): boolean {
   return true;
 }
 
-/** A message's channel is asked for by each of its subscribers. */
+/** A one-entry cache, because every subscriber of a message converts the same name. */
 let lastName = '';
 let lastBytes: Buffer = Buffer.alloc(0);
 
-/** The bytes of the mesh's name, for clients of Redis: only lent. A name that this file would not have written is itself. */
+/**
+ * Returns the Redis name of a lumesh channel in a borrowed buffer. A name that `nameOf` could not have produced is not
+ * unescaped.
+ */
 export function bytesOf(name: string): Buffer {
   if (name !== lastName) {
     lastBytes = readName(name);
@@ -43,7 +47,7 @@ export function bytesOf(name: string): Buffer {
   return lastBytes;
 }
 
-/** The same bytes as latin1 text. */
+/** Returns the Redis name as a latin1 string. */
 export function latin1Of(name: string): string {
   for (let at = 0; at < name.length; at++)
     if (!isOrdinary(name.charCodeAt(at))) return bytesOf(name).toString('latin1');
@@ -67,7 +71,7 @@ function asText(bytes: Uint8Array): string | null {
 // biome-ignore lint/suspicious/noControlCharactersInRegex: control characters are what this looks for
 const OUTSIDE = /[\s\u0000-\u001f\u007f-\u009f]/u;
 
-/** Nothing in it is outside what a channel's name may hold (core/channel-name.ts). */
+/** Returns true if the text contains only characters that core/channel-name.ts allows. */
 export function isPlain(text: string): boolean {
   return !OUTSIDE.test(text);
 }
@@ -86,7 +90,7 @@ function escapeBytes(bytes: Buffer): string {
   return name;
 }
 
-/** True where the `%` at `at`, left as it is, would be read as an escape, or the whole as the empty name. */
+/** Returns true if the `%` at `at` would be read as an escape or as the empty name. */
 function looksEscaped(bytes: Buffer, at: number): boolean {
   if (at === 0 && bytes.length === 2 && bytes[1] === 0x2d) return true;
   return ESCAPE.test(bytes.toString('latin1', at, at + 3));
@@ -107,7 +111,7 @@ function unescapeName(name: string): Buffer {
   return Buffer.concat(pieces);
 }
 
-/** Bytes of the UTF-8 character that begins at `at` (RFC 3629, table of section 4); 0 when none does. */
+/** Returns the length of the UTF-8 character at `at` (RFC 3629, section 4), or 0 if it is invalid. */
 export function characterAt(bytes: Uint8Array, at: number): number {
   const first = bytes[at];
   if (first < 0x80) return 1;

@@ -1,6 +1,6 @@
 /**
- * One connected client: its requests in order, its replies in order, what it is subscribed to. Publishes run side by side, and
- * the mesh keeps their order; every other command waits until those before it are answered, and those behind it wait for it.
+ * One Redis connection. Runs its commands and writes their replies in order. Publishes run concurrently, and the mesh
+ * preserves their order. Any other command waits for all earlier commands and blocks later ones.
  */
 import type { Socket } from 'node:net';
 import { ANONYMOUS, type Principal, type Role } from '../../api/auth/authenticator.js';
@@ -25,7 +25,7 @@ import { encodeReply, failure, type Line, type Protocol, Push, type Reply } from
 import { OVERSIZED, ProtocolError, type RequestBounds, RespParser } from './resp/parser.js';
 import { Subscriptions } from './subscriptions.js';
 
-/** What a client is given beside its socket. */
+/** State shared by all clients of a listener. */
 export interface ClientShell extends CommandContext {
   readonly pushes: PushCache;
   readonly outputs: OutputBatcher;
@@ -34,9 +34,9 @@ export interface ClientShell extends CommandContext {
   readonly maxPatterns: number;
 }
 
-/** Publishes of one client that wait for their counts; reading pauses beyond. */
+/** Maximum number of publishes in flight per client. Reading pauses at this limit. */
 const MAX_UNDER_WAY = 4096;
-/** Requests of one piece of work. */
+/** Maximum number of requests per time slice. */
 const AT_ONCE = 16;
 /** Limits on the requests that are read ahead of the running command. Each word may become a subscription. */
 const READ_AHEAD_WORDS = 512;
@@ -45,10 +45,10 @@ const READ_AHEAD_BYTES = 64 * 1024;
 const PUBLISH_NAME = /publish/i;
 const PEEKED_BYTES = 16;
 const LONGEST_NAME = 16;
-/** How long a client that was ended may take to go, and how fast it must take its last answers. */
+/** A closing client gets this grace period, plus time to read its remaining replies at the minimum rate below. */
 const LINGER_MS = 5000;
 const MIN_BYTES_PER_MS = 16;
-/** What somebody may send who has not logged in: as in Redis. */
+/** Request limits for unauthenticated clients, as in Redis. */
 const STRANGERS: RequestBounds = { maxArguments: 10, maxBulk: 16 * 1024, maxRequest: 64 * 1024 };
 
 export class Client implements CommandClient, Schedulable, InboundSource {
@@ -63,27 +63,29 @@ export class Client implements CommandClient, Schedulable, InboundSource {
   private reader = new RespParser();
   readonly output: OutputBuffer;
   private readonly answers = new ReplyQueue((bytes) => this.output.write(bytes));
-  /** Publishes under way. */
+  /** The number of publishes in flight. */
   private underWay = 0;
-  /** A command that lets no other run beside it is under way. */
+  /** An exclusive command is running. */
   private isBusy = false;
   /** Requests that were read but have not run yet, oldest first. A protocol error is reported when its turn comes. */
   private readonly queued: (Buffer[] | ProtocolError)[] = [];
   private queuedWords = 0;
   private queuedBytes = 0;
-  /** The last request's first word, and what it means. */
+  /** The name of the last request and its command, cached to skip the lookup. */
   private word: Buffer | null = null;
   private command: Command | undefined;
-  /** All that came is handled, but for a part of a request: what is lacking is further bytes. */
+  /** All complete requests have been handled, so the client needs more input. */
   private isHungry = true;
   private isClosed = false;
   private isDeferred = false;
-  /** Takes no more requests; `isInputOver`: none will come, but those that came are still handled. */
+  /** No further requests will run. In contrast, `isInputOver` still lets the received requests run. */
   private ends = false;
   private isInputOver = false;
-  /** When the request that is being read began, or bytes last came of it; milliseconds of the adapter's clock. */
+  /** The monotonic time of the last input, in milliseconds. */
   heardAt = 0;
-  /** It was ended, and is cut then if it still has not gone: one that does not read would stay for ever, and keep a place. */
+  /**
+   * The deadline for aborting a closing connection. Without it, a client that never reads would hold its slot forever.
+   */
   cutAt = Number.POSITIVE_INFINITY;
 
   constructor(
@@ -117,7 +119,7 @@ export class Client implements CommandClient, Schedulable, InboundSource {
     return { ip: plainIp(localAddress) ?? '', port: localPort };
   }
 
-  /** The next word is the client's: it has to log in, or a request has begun to come and its rest has not. */
+  /** True if the node is waiting for the client to authenticate or to complete a request. */
   get isAwaited(): boolean {
     return this.isHungry && (this.caller === null || this.reader.isWithin);
   }
@@ -130,7 +132,7 @@ export class Client implements CommandClient, Schedulable, InboundSource {
     if (this.isDeferred) return this.endSlice();
     if (PUBLISH_NAME.test(bytes.toString('latin1', 0, PEEKED_BYTES))) return this.defer();
     this.goOn();
-    // While it waits for its turn nothing more is read.
+    // Pause the socket if the client is waiting for its time slice.
     this.endSlice();
   }
 
@@ -147,12 +149,12 @@ export class Client implements CommandClient, Schedulable, InboundSource {
     });
   }
 
-  /** Writes without being asked, or a further reply of the command that runs. What is pushed comes whatever CLIENT REPLY said. */
+  /** Writes a push or an additional reply of the running command. CLIENT REPLY does not suppress pushes. */
   say(reply: Reply): void {
     if (this.replies === 'on' || reply instanceof Push) this.output.write(encodeReply(reply, this.protocol));
   }
 
-  /** The client has shut its side: what came before is handled and answered, then the connection ends. */
+  /** Handles a half-close: runs and answers the received requests, then closes the connection. */
   inputOver(): void {
     this.isInputOver = true;
     this.goOn();
@@ -162,7 +164,7 @@ export class Client implements CommandClient, Schedulable, InboundSource {
     this.ends = true;
   }
 
-  /** Takes no more requests, and closes when what is under way has been answered. */
+  /** Stops accepting requests, and closes after the commands in flight have been answered. */
   end(): void {
     if (this.isClosed) return;
     this.ends = true;
@@ -171,12 +173,15 @@ export class Client implements CommandClient, Schedulable, InboundSource {
     this.output.flush();
     this.release();
     this.socket.end();
-    // What still comes is passed over, or the close would tear down what was just written.
+    // Discard further input. Closing with unread data would reset the connection and lose the last replies.
     this.socket.resume();
     this.cutAt = performance.now() + LINGER_MS + this.output.socketBufferedBytes / MIN_BYTES_PER_MS;
   }
 
-  /** The socket is gone. What came before is still handled, as Redis does: some send their messages and leave without a look at the answers. */
+  /**
+   * Handles a closed socket. As in Redis, received requests still run, because some clients disconnect without reading
+   * replies.
+   */
   gone(): void {
     if (this.isClosed) return;
     this.output.close();
@@ -184,7 +189,7 @@ export class Client implements CommandClient, Schedulable, InboundSource {
     this.inputOver();
   }
 
-  /** It is to go now, also where it was to end and does not take its last answers. */
+  /** Aborts the connection, even if replies are still buffered. */
   close(): void {
     if (!this.isClosed) this.release();
     this.socket.destroy();
@@ -201,7 +206,7 @@ export class Client implements CommandClient, Schedulable, InboundSource {
     if (!this.isClosed && !this.ends) this.shell.entrance.shares.wake(this);
   }
 
-  /** Handles what was read, in order, as far as it may run now. */
+  /** Runs the next batch of requests. Returns true if more may be ready. */
   runSlice(): boolean {
     for (let taken = 0; taken < AT_ONCE; taken++) if (!this.takeNext()) return false;
     return true;
@@ -300,7 +305,7 @@ export class Client implements CommandClient, Schedulable, InboundSource {
   }
 
   private commandOf(name: Buffer): Command | undefined {
-    // The reader gives the same Buffer for the same word as before.
+    // The parser returns the same Buffer for a repeated command name.
     if (name !== this.word) {
       this.word = name;
       this.command =
@@ -328,7 +333,7 @@ export class Client implements CommandClient, Schedulable, InboundSource {
 
   private run(command: Command | undefined, request: Buffer[]): void {
     const isSkipped = this.replies === 'skip';
-    // The next one is answered, also while this one waits.
+    // SKIP applies only to this command, even if the next one starts before it completes.
     if (isSkipped) this.replies = 'on';
     const instead = this.toldInstead(command, request);
     if (instead === 'stray') return this.close();
@@ -350,7 +355,7 @@ export class Client implements CommandClient, Schedulable, InboundSource {
     this.answers.fill(place, isSkipped ? NOTHING : this.encoded(instead as Line));
   }
 
-  /** What the client is told when the command does not run now; null when it does. */
+  /** Returns the error or QUEUED reply if the command must not run now, or null. */
   private toldInstead(command: Command | undefined, request: Buffer[]): Line | 'stray' | null {
     const refused = this.refusal(command, request);
     const { transaction } = this;
@@ -360,7 +365,9 @@ export class Client implements CommandClient, Schedulable, InboundSource {
     return refused;
   }
 
-  /** Why it may not run; `stray` for who speaks HTTP, which Redis closes without a word. */
+  /**
+   * Returns why the command may not run, or null. `stray` means an HTTP request, which Redis closes without a reply.
+   */
   private refusal(command: Command | undefined, request: readonly Buffer[]): Line | 'stray' | null {
     if (request === OVERSIZED) {
       const text = `request too large: the limit is ${this.shell.bounds.maxRequest} bytes (api.maxBodyBytes)`;
@@ -411,6 +418,6 @@ function unknownCommand([name, ...args]: readonly Buffer[]): Line {
   const text = (bytes: Buffer): string => `'${bytes.toString().slice(0, 128)}'`;
   const begin = args.slice(0, 3).map(text).join(' ');
   return failure(
-    `ERR unknown command ${text(name)}, with args beginning with: ${begin}. lumesh is a message bus, not a store: see docs/redis.md`,
+    `ERR unknown command ${text(name)}, with args beginning with: ${begin}. lumesh is a message bus, not a store: see docs/compatibility/redis.md`,
   );
 }

@@ -3,18 +3,18 @@ import type { AdapterHost } from '../../api/adapter-host.js';
 import type { Mesh as WholeMesh } from '../../core/mesh/mesh.js';
 import type { Log, Meter } from '../../core/ports.js';
 
-/** What the adapter has of the mesh as everybody has it. */
+/** The Mesh members that the adapter uses unchanged. */
 type OfMesh = 'nodeId' | 'publish' | 'subscribe' | 'unsubscribe' | 'newClientId' | 'subscriberCounts' | 'subscribersOf';
 
 export interface Mesh extends Pick<WholeMesh, OfMesh> {
   readonly version: string;
-  /** This node has not found its place in the mesh yet: nobody can subscribe or publish. */
+  /** Returns true while the node is joining the cluster and cannot subscribe or publish. */
   isJoining(): boolean;
-  /** Channels with subscribers on this node. */
+  /** Returns the number of channels with subscribers on this node. */
   channelCount(): number;
-  /** Asks the adapters of all nodes, this one included; `done` is called once. What a node that cannot be reached would say is left out. */
+  /** Sends a query to every node, including this one, and calls `done` once. Unreachable nodes are omitted. */
   askAll(question: Uint8Array, done: (error: string | null, answers: readonly Uint8Array[]) => void): void;
-  /** Answers the adapters of other nodes, and this one. */
+  /** Registers the handler for queries from any node. */
   onQuestion(answer: (question: Uint8Array, reply: (answer: Uint8Array) => void) => void): void;
 }
 

@@ -1,21 +1,21 @@
 /**
- * Redis' patterns over bytes: `*`, `?`, `[abc]`, `[^a]`, `[a-z]` and `\x`. The mesh knows `*` only, so a pattern is subscribed to
- * as a coarser one, and the adapter asks this file which of the messages that come the pattern really means.
+ * Redis glob patterns over bytes: `*`, `?`, `[abc]`, `[^a]`, `[a-z]` and `\x`. The mesh supports only `*`, so the
+ * adapter subscribes to a coarser pattern and filters the messages with the exact one.
  */
 import { characterAt, isOrdinary, isPlain } from './channel-escaping.js';
 
-/** Steps of a pattern: a byte, a set of bytes (a bit for each: a pattern may have thousands of sets), any one byte, any run. */
+/** One element of a pattern: a literal byte, a set (a bitmap, because a pattern may have thousands), `?` or `*`. */
 type Step = number | Uint8Array | 'one' | 'run';
 
-/** Characters of the coarse pattern; a longer one ends with `*` there. */
+/** Maximum length of a coarse pattern. A longer one is truncated and ends with `*`. */
 const MAX_COARSE = 200;
-/** More steps than the longest channel takes, with a run before each: what follows changes nothing. */
+/** Enough for the longest channel name with a `*` before each byte, so further steps cannot change the result. */
 const MOST_STEPS = 2050;
 const BACKSLASH = 92;
 const STAR = 42;
 
 export class Glob {
-  /** A pattern of the mesh that matches the names (channel-escaping.ts) of all channels that this one means, and maybe of others. */
+  /** A mesh pattern that matches the escaped name of every channel that this glob matches, and possibly others. */
   readonly coarse: string;
   private readonly steps: readonly Step[];
 
@@ -24,10 +24,10 @@ export class Glob {
     this.coarse = coarseOf(this.steps);
   }
 
-  /** Goes back to the last `*` only: no pattern takes longer than its length times that of the channel. */
+  /** Backtracks only to the last `*`, so the time is at most the pattern length times the channel length. */
   matches(channel: Uint8Array): boolean {
     const { steps } = this;
-    // In Redis no wildcard matches the empty name, not even `*`.
+    // In Redis, no wildcard matches the empty name, not even `*`.
     if (channel.length === 0) return steps.length === 0;
     let step = 0;
     let at = 0;
@@ -70,7 +70,10 @@ function stepsOf(pattern: Uint8Array): Step[] {
   return steps;
 }
 
-/** Reads `abc]`, `^a-z]` … as Redis does: an unclosed set ends with the pattern. Returns where its last byte is. */
+/**
+ * Parses a set such as `abc]` or `^a-z]` and returns the index of its last byte. As in Redis, an unclosed set ends with
+ * the pattern.
+ */
 function readSet(pattern: Uint8Array, start: number, steps: Step[]): number {
   const set = new Uint8Array(32);
   const add = (byte: number): void => {
@@ -91,7 +94,7 @@ function readSet(pattern: Uint8Array, start: number, steps: Step[]): number {
   return at;
 }
 
-/** Keeps what is written the same way in every name that holds it: whole characters that channel-escaping.ts never escapes. */
+/** Keeps the literal characters that channel-escaping.ts never escapes and replaces everything else with `*`. */
 function coarseOf(steps: readonly Step[]): string {
   if (steps.length === 0) return '%-';
   let coarse = '';
@@ -105,7 +108,7 @@ function coarseOf(steps: readonly Step[]): string {
   return coarse;
 }
 
-/** The character that begins at a step, `*` where none stands for itself there, and how many steps that is. */
+/** Returns the literal character at a step, or `*` if there is none, and the number of steps that it covers. */
 function literalAt(steps: readonly Step[], at: number): readonly [text: string, steps: number] {
   const first = steps[at];
   if (typeof first === 'number' && first !== STAR && isOrdinary(first)) return [String.fromCharCode(first), 1];
@@ -114,6 +117,6 @@ function literalAt(steps: readonly Step[], at: number): readonly [text: string, 
     bytes.push(step);
   const length = bytes.length === 0 ? 0 : characterAt(Uint8Array.from(bytes), 0);
   const text = Buffer.from(bytes.slice(0, length)).toString();
-  // One byte that is not ordinary is escaped in names.
+  // A single byte that is not ordinary may be escaped in channel names.
   return length > 1 && isPlain(text) ? [text, length] : ['*', Math.max(1, length)];
 }

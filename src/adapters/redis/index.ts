@@ -1,4 +1,4 @@
-/** The Redis adapter, connected to the mesh and to the API's logins. */
+/** Connects the Redis adapter to the mesh and to the API's authentication. */
 
 import type { AdapterHost } from '../../api/adapter-host.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
@@ -7,7 +7,7 @@ import { version } from '../../runtime/version.js';
 import type { Adapter, NodeContext } from '../adapter.js';
 import { RedisListener } from './listener.js';
 
-/** What adapters of one mesh ask each other. */
+/** The name of the peer request for PUBSUB queries. */
 const QUESTION = 'redis';
 
 export const redis: Adapter = { apiListener: (node, host) => createListener(node, host('redis')) };
@@ -45,7 +45,10 @@ function createListener({ config: { api }, mesh, log, meter }: NodeContext, entr
   );
 }
 
-/** Whoever cannot be reached has no subscribers that could be; whoever does not answer in time may have some. */
+/**
+ * Skips unreachable nodes, whose subscribers could not receive messages either. A timeout is an error, because that
+ * node may have some.
+ */
 function askAllNodes(
   mesh: Mesh,
   question: Uint8Array,

@@ -1,6 +1,6 @@
 /**
- * The Redis adapter of a node: its port, and who is connected to it. A program that uses Redis for PUBLISH and SUBSCRIBE points its
- * URL here and has a mesh. docs/redis.md says command by command what is served.
+ * The Redis port of a node and its connections. Programs that use Redis for PUBLISH and SUBSCRIBE can connect to it
+ * unchanged. docs/compatibility/redis.md lists the supported commands.
  */
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { recordDrop } from '../../core/drop-reasons.js';
@@ -15,12 +15,12 @@ import type { RedisDeps } from './deps.js';
 import { OutputBatcher } from './output-buffer.js';
 import { PubSubQueries } from './pubsub-queries.js';
 import { PushCache } from './push-cache.js';
-import { SubscriptionCounts } from './subscription-counts.js';
+import { SubscriptionCounts } from './subscriptions.js';
 
 export interface RedisSettings {
   readonly bind: string;
   readonly port: number;
-  /** Bytes of a request. */
+  /** Maximum size of one request. */
   readonly maxBodyBytes: number;
   readonly maxConnections: number;
   readonly maxBackpressureBytes: number;
@@ -28,20 +28,23 @@ export interface RedisSettings {
   readonly maxPatterns: number;
   readonly isEnabled: boolean;
   readonly isCluster: boolean;
-  /** A request whose rest has not come for so long ends its connection; so does a stranger's silence. */
+  /** Idle timeout for a client that is unauthenticated or has sent a partial request. */
   readonly patienceMs: number;
 }
 
-/** Arguments that any request may have; more only where a client may subscribe to so many channels at once. Each takes some hundred bytes, also an empty one. */
+/**
+ * The argument limit of a request, unless the subscription limit is higher. Even an empty argument costs a few hundred
+ * bytes.
+ */
 const ARGUMENTS = 1024;
 /** The default `proto-max-bulk-len` of Redis, which treats a longer argument as a protocol error. */
 const REDIS_MAX_BULK = 512 * 1024 * 1024;
 const SWEEP_MS = 1000;
 const LOOK_MS = 20;
-/** How long a client that was refused may take to go. */
+/** How long a refused client has to disconnect. */
 const FAREWELL_MS = 5000;
 
-/** Who shuts its side still gets the answers to what it sent. */
+/** A client that half-closes still receives its replies. */
 const SOCKET = { noDelay: true, allowHalfOpen: true };
 
 export class RedisListener {
@@ -97,7 +100,7 @@ export class RedisListener {
     return this.clients.size;
   }
 
-  /** Opens the port; a MeshError says why it could not. */
+  /** Opens the port. Rejects with a MeshError that gives the cause. */
   listen(): Promise<void> {
     const { bind, port } = this.settings;
     return new Promise((resolve, reject) => {
@@ -117,20 +120,20 @@ export class RedisListener {
     });
   }
 
-  /** Users have changed: who is subscribed under a login that may no longer read is closed. */
+  /** Closes subscribers whose credentials no longer grant read access. Call this after the users change. */
   recheck(): void {
     const { entrance } = this.deps;
     for (const client of this.clients.values())
       if (client.caller !== null && client.isSubscribed && !entrance.isValid(client.caller, 'read')) client.close();
   }
 
-  /** Takes no more connections. Returns the clients, for whoever ends them one after the other: they come back elsewhere. */
+  /** Stops accepting connections. Returns the clients, so that the caller can close them gradually. */
   stopListening(): readonly Client[] {
     this.server.close();
     return [...this.clients.values()];
   }
 
-  /** Ends those that are still there, and gives them `graceMs` to read what is for them. */
+  /** Closes the remaining clients, allowing `graceMs` for them to read their buffered output. */
   async close(graceMs: number): Promise<void> {
     this.restSweep();
     this.server.close();
@@ -145,7 +148,7 @@ export class RedisListener {
   }
 
   private accept(socket: Socket, from: Endpoint): void {
-    // It was on its way when the port was closed.
+    // The connection was still in its handshake when the port closed.
     if (!this.server.listening) return void socket.destroy();
     if (this.clients.size >= this.settings.maxConnections) return this.refuse(socket, from);
     const client = new Client(++this.lastId, endpointText(from), from.ip, this.shell, socket);
@@ -153,18 +156,18 @@ export class RedisListener {
     this.clients.set(client.id, client);
     this.shell.totals.connections++;
     socket.on('data', (bytes) => client.received(bytes, performance.now()));
-    // 'close' follows.
+    // A 'close' event follows.
     socket.on('error', () => undefined);
     socket.on('end', () => client.inputOver());
     socket.on('close', () => {
       client.gone();
       this.clients.delete(client.id);
     });
-    // A trusted proxy's first words may have left it paused.
+    // Reading a PROXY protocol header may have left the socket paused.
     socket.resume();
   }
 
-  /** What it has sent is read, or the connection would stay; and not for ever. */
+  /** Replies with an error, then discards input until the client disconnects or the timeout expires. */
   private refuse(socket: Socket, from: Endpoint): void {
     recordDrop(this.deps, 'too_many_connections', { address: from.ip, port: this.port });
     const late = setTimeout(() => socket.destroy(), FAREWELL_MS).unref();

@@ -1,30 +1,30 @@
 /**
- * What is written to clients: collected within an event-loop turn, written at its end in one piece for each, and bounded. Clients of
- * one channel mostly get the same, so that is joined once for all of them.
+ * Client output, limited in size and written once per event-loop iteration. Subscribers of one channel usually receive
+ * the same bytes, which are concatenated once for all of them.
  */
 import type { Socket } from 'node:net';
 import type { SharedBudget } from '../../flow-control/outbound-budget.js';
 import { type SendLimit, Session } from '../../flow-control/session.js';
 import type { Protocol } from './resp/encoder.js';
 
-/** Pieces that wait for the end of a turn: `piece` behind those of the row `before`. */
+/** A sequence of pending pieces: those of the row `before`, followed by `piece`. */
 interface Row {
   readonly before: number;
   readonly piece: Uint8Array;
-  /** Of all its pieces. */
+  /** The total size of all pieces. */
   readonly bytes: number;
-  /** The row that was made of this one last: whoever adds the same pieces in the same order has the same row. */
+  /** The most recent extension of this row. Clients that append the same pieces in the same order share a row. */
   longer: number;
   joined: Uint8Array | null;
 }
 
 const NOTHING = new Uint8Array(0);
-/** What every output begins with. */
+/** The initial row of every output. */
 const EMPTY: Row = { before: 0, piece: NOTHING, bytes: 0, longer: 0, joined: null };
 
 /**
- * The outputs of all clients of an adapter. Those that were written to in this turn have a row each, by its number: to note a number
- * costs a third of what a reference does, which the collector has to hear of.
+ * Batches the output of all clients of a listener. Each client refers to its row by index, because storing an integer
+ * avoids the garbage collector's write barrier.
  */
 export class OutputBatcher {
   private rows: Row[] = [{ ...EMPTY }];
@@ -32,12 +32,12 @@ export class OutputBatcher {
 
   constructor(readonly budget: Pick<SharedBudget, 'gave'>) {}
 
-  /** Writes to it at the end of this turn. */
+  /** Schedules a flush of `output` at the end of this event-loop iteration. */
   add(output: OutputBuffer): void {
     if (this.written.push(output) === 1) setImmediate(this.flush);
   }
 
-  /** The row with one more piece. */
+  /** Returns the row that extends `row` with `piece`. */
   and(row: number, piece: Uint8Array): number {
     const { rows } = this;
     const { longer, bytes } = rows[row];

@@ -1,15 +1,15 @@
 /**
- * What PUBSUB asks of the whole mesh: every node's adapter answers for its node. Questions and answers are JSON; channels go by the
- * mesh's names, patterns as the bytes that clients wrote (base64).
+ * Cluster-wide PUBSUB queries, which each node answers for itself. Requests and responses are JSON. Channels are
+ * identified by their escaped names, and patterns by their original bytes in base64.
  */
 import { isPatternName } from '../../core/pattern.js';
 import { forEachBatched } from '../../runtime/for-each-batched.js';
 import { bytesOf } from './channel-escaping.js';
 import type { Mesh } from './deps.js';
 import { Glob } from './glob.js';
-import type { SubscriptionCounts } from './subscription-counts.js';
+import type { SubscriptionCounts } from './subscriptions.js';
 
-/** Channels and patterns that one node lists. */
+/** Maximum number of channels or patterns in one node's response. */
 const MAX_LISTED = 100_000;
 
 type Question =
@@ -22,7 +22,7 @@ type Answer =
   | { readonly counts: readonly number[] }
   | { readonly error: string };
 
-/** An error in words, or what was asked for. */
+/** Receives an error message or the result. */
 export type Done<T> = (error: string | null, result: T) => void;
 
 export class PubSubQueries {
@@ -35,13 +35,13 @@ export class PubSubQueries {
     );
   }
 
-  /** Channels with a subscriber anywhere, by the mesh's names; those of the pattern, where there is one. */
+  /** Lists the escaped names of channels that have a subscriber on any node and match `pattern`, if given. */
   channels(shard: boolean, pattern: Buffer | null, done: Done<readonly string[]>): void {
     const question = { of: shard ? 'shards' : 'channels', pattern: pattern?.toString('base64') ?? null } as const;
     this.askAll(question, (error, answers) => done(error, namesOf(answers)));
   }
 
-  /** Subscribers of each channel, in the whole mesh; those to patterns do not count. */
+  /** Counts the subscribers of each channel in the cluster, excluding pattern subscribers. */
   subscribers(shard: boolean, names: readonly string[], done: Done<readonly number[]>): void {
     this.askAll({ of: shard ? 'shard_subscribers' : 'subscribers', names }, (error, answers) => {
       const sums = names.map((_, i) =>
@@ -51,7 +51,7 @@ export class PubSubQueries {
     });
   }
 
-  /** How many different patterns the clients of all adapters are subscribed to. */
+  /** Counts the unique patterns of Redis clients on all nodes. */
   patterns(done: Done<number>): void {
     this.askAll({ of: 'patterns' }, (error, answers) => done(error, namesOf(answers).length));
   }
@@ -81,7 +81,7 @@ export class PubSubQueries {
       case 'channels':
         return findMatching(channelNames(this.mesh), question.pattern, told);
       default:
-        return told({ error: 'a node of the mesh does not know this question: it is of another version' });
+        return told({ error: 'PUBSUB failed: a node runs a version that does not support this query' });
     }
   }
 }
@@ -90,7 +90,9 @@ function* channelNames(mesh: Mesh): Iterable<string> {
   for (const [name] of mesh.subscriberCounts()) if (!isPatternName(name)) yield name;
 }
 
-/** So many steps of patterns are taken in one turn, some milliseconds: with one name it may be as many as both are long, multiplied. */
+/**
+ * Maximum number of glob steps per event-loop iteration. One name can take the pattern length times the name length.
+ */
 const STEPS_AT_ONCE = 1_000_000;
 const LONGEST_NAME = 1024;
 
@@ -107,7 +109,9 @@ function findMatching(names: Iterable<string>, pattern: string | null, told: (an
 
 function listed(names: readonly string[]): Answer {
   if (names.length <= MAX_LISTED) return { names };
-  return { error: `a node has ${names.length} of them, more than ${MAX_LISTED}: name a narrower pattern` };
+  return {
+    error: `PUBSUB failed: a node has ${names.length} results, and the limit is ${MAX_LISTED}; use a narrower pattern`,
+  };
 }
 
 function namesOf(answers: readonly Answer[]): string[] {

@@ -1,23 +1,23 @@
-/** Messages as clients get them. One that goes to many clients is encoded once for each form. */
+/** Encodes a message once per push format instead of once per subscriber. */
 import type { Message } from '../../core/message.js';
 import { latin1Of } from './channel-escaping.js';
 import { encodeMessage, type MessageName, type Protocol } from './resp/encoder.js';
 
 export const KINDS = ['channel', 'pattern', 'shard'] as const;
-/** What is subscribed to: they differ in how their messages are announced. */
+/** The kind of a subscription, which determines the name of its pushes. */
 export type Kind = (typeof KINDS)[number];
 
 const NAMES: Readonly<Record<Kind, MessageName>> = { channel: 'message', pattern: 'pmessage', shard: 'smessage' };
 
 export class PushCache {
   private last: Message | null = null;
-  /** Of `last`: to channels in RESP2 and RESP3, to shard channels in RESP2 and RESP3. */
+  /** The encodings of `last`: `message` in RESP2 and RESP3, then `smessage` in RESP2 and RESP3. */
   private readonly forms: (Buffer | null)[] = [null, null, null, null];
 
   /** The most recent `pmessage`, which subscribers of the same pattern share instead of holding a copy each. */
   private matched: { message: Message; pattern: Buffer; protocol: Protocol; bytes: Buffer } | null = null;
 
-  /** `pattern`: of that kind, as its client wrote it. */
+  /** `pattern` is the client's original pattern, and is used only for pattern subscriptions. */
   encode(kind: Kind, pattern: Buffer, message: Message, protocol: Protocol): Buffer {
     if (kind === 'pattern') return this.encodeMatched(pattern, message, protocol);
     if (this.last !== message) {

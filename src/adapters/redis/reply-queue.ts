@@ -1,8 +1,8 @@
-/** Replies leave in the order of their requests, whichever is there first. */
+/** Writes replies in request order, regardless of the order in which they complete. */
 
-/** Where a reply goes. */
+/** The position of one reply in the queue. */
 export interface ReplySlot {
-  /** Null until it is there; empty for a request without a reply. */
+  /** Null until the reply is ready. Empty if the request has no reply. */
   bytes: Uint8Array | null;
   next: ReplySlot | null;
 }
@@ -13,7 +13,7 @@ export class ReplyQueue {
 
   constructor(private readonly write: (bytes: Uint8Array) => void) {}
 
-  /** For the request that is read now. */
+  /** Reserves a slot for the reply to the current request. */
   place(): ReplySlot {
     const place: ReplySlot = { bytes: null, next: null };
     if (this.last === null) this.first = place;
@@ -22,7 +22,7 @@ export class ReplyQueue {
     return place;
   }
 
-  /** The reply is there; it is written as soon as those before it are. */
+  /** Stores a reply, and writes it once all earlier replies have been written. */
   fill(place: ReplySlot, bytes: Uint8Array): void {
     place.bytes = bytes;
     for (let { first } = this; first !== null && first.bytes !== null; first = first.next) {

@@ -1,24 +1,92 @@
 /**
- * What one client is subscribed to: channels, patterns and shard channels. A shard channel is the mesh's channel of that name, as
- * a channel is: the two differ in how their messages are announced to the client. Each subscription is confirmed when the whole
- * mesh knows of it; a message that comes before that waits, so that the client hears the confirmation first.
+ * The channel, pattern and shard channel subscriptions of one client. A shard channel is the same mesh channel as the
+ * ordinary one of that name; only its pushes differ. A subscription is confirmed once it is active on all nodes, and
+ * earlier messages are buffered so that the confirmation comes first.
  */
 import { validateChannelName } from '../../core/channel-name.js';
-import type { SubscribeOutcome } from '../../core/message.js';
+import type { Message, SubscribeOutcome } from '../../core/message.js';
 import { patternName } from '../../core/pattern.js';
+import type { Subscriber } from '../../core/ports.js';
 import { SUBSCRIBE_ERRORS } from '../../core/subscription-kind.js';
 import { forEachBatched } from '../../runtime/for-each-batched.js';
-import { nameOf } from './channel-escaping.js';
+import { PendingMessages } from '../subscribe-buffer.js';
+import { bytesOf, nameOf } from './channel-escaping.js';
 import type { Mesh } from './deps.js';
 import { Glob } from './glob.js';
-import { KINDS, type Kind } from './push-cache.js';
-import { type Listener, Subscription } from './subscription.js';
-import type { SubscriptionCounts } from './subscription-counts.js';
+import type { OutputBuffer } from './output-buffer.js';
+import { KINDS, type Kind, type PushCache } from './push-cache.js';
 
-/** Begun or ended at once: thousands would hold up the node. */
+/** The destination of a client's messages. */
+export interface Listener {
+  readonly output: OutputBuffer;
+  readonly pushes: PushCache;
+  /** Records that the client exceeded a limit, under the drop reason `reason`. */
+  gaveUp(reason: string): void;
+}
+
+/** Maximum number of messages buffered before the confirmation. Further ones count as failed deliveries. */
+const MAX_HELD = 1000;
+const NOTHING = (): boolean => false;
+
+/**
+ * One subscription of a Redis client, registered as a subscriber in the mesh. It buffers messages until it is confirmed
+ * to the client.
+ */
+export class Subscription implements Subscriber {
+  isConfirmed = false;
+  /** Applies the exact Redis glob, because the mesh pattern may match more channels. */
+  wants?: (message: Message) => boolean;
+  private held: PendingMessages | null = null;
+  private readonly output: OutputBuffer;
+  private readonly pushes: PushCache;
+
+  constructor(
+    readonly id: string,
+    readonly kind: Kind,
+    /** The name or pattern as the client sent it. */
+    readonly bytes: Buffer,
+    /** The name in the mesh. */
+    readonly name: string,
+    glob: Glob | null,
+    private readonly listener: Listener,
+  ) {
+    this.output = listener.output;
+    this.pushes = listener.pushes;
+    this.wants = glob === null ? undefined : ({ channel }) => glob.matches(bytesOf(channel));
+  }
+
+  /** Stops matching messages immediately, because the mesh removes the subscriptions of a closed client gradually. */
+  end(): void {
+    this.wants = NOTHING;
+  }
+
+  onMessage(message: Message): boolean {
+    if (this.isConfirmed)
+      return this.output.write(this.pushes.encode(this.kind, this.bytes, message, this.output.protocol));
+    this.held ??= new PendingMessages(
+      MAX_HELD,
+      () => 1,
+      (reason) => this.listener.gaveUp(reason),
+    );
+    return this.held.hold(this.name, message);
+  }
+
+  /** Marks the subscription as confirmed and delivers the buffered messages. */
+  release(): void {
+    this.isConfirmed = true;
+    const { held } = this;
+    this.held = null;
+    for (const message of held?.release(this.name) ?? []) this.onMessage(message);
+  }
+}
+
+/**
+ * Maximum number of subscriptions added or removed per event-loop iteration, so that a large command does not block the
+ * node.
+ */
 export const AT_ONCE = 100;
 
-/** Bytes, as many as a channel's name may have. */
+/** In bytes, and equal to the limit for channel names. */
 const LONGEST_PATTERN = 1024;
 
 /** A subscription that the mesh has been asked for. */
@@ -29,7 +97,9 @@ interface Registration {
 }
 
 export class Subscriptions {
-  /** By the mesh's names; patterns, of which several may have one name there, by what their client wrote. */
+  /**
+   * Keyed by escaped name. Patterns are keyed by their original bytes, because several may share one coarse pattern.
+   */
   private readonly all: Readonly<Record<Kind, Map<string, Subscription>>> = {
     channel: new Map(),
     pattern: new Map(),
@@ -47,7 +117,7 @@ export class Subscriptions {
     private readonly listener: Listener,
   ) {}
 
-  /** Of those kinds; unconfirmed ones do not count. */
+  /** Counts the confirmed subscriptions of the given kinds. */
   count(...kinds: readonly Kind[]): number {
     return kinds.reduce((sum, kind) => sum + this.confirmed[kind], 0);
   }
@@ -60,12 +130,12 @@ export class Subscriptions {
     return KINDS.reduce((sum, kind) => sum + this.all[kind].size, 0);
   }
 
-  /** All of a kind, oldest first. */
+  /** Returns the subscriptions of one kind, oldest first. */
   list(kind: Kind): Subscription[] {
     return [...this.all[kind].values()];
   }
 
-  /** `done` is called once, perhaps at once: null, or why it is not subscribed, in words. */
+  /** Calls `done` once, possibly synchronously, with an error message or null. */
   subscribe(kind: Kind, bytes: Buffer, done: (problem: string | null) => void): void {
     if (this.isClosed) return done('closed');
     if (this.has(kind, bytes)) return done(null);
@@ -111,7 +181,7 @@ export class Subscriptions {
   /** Subscribes in the mesh, or returns why the name is invalid. */
   private register(kind: Kind, bytes: Buffer): Registration | string {
     if (kind === 'pattern' && bytes.length > LONGEST_PATTERN)
-      return `a pattern may have at most ${LONGEST_PATTERN} bytes`;
+      return `the pattern is longer than ${LONGEST_PATTERN} bytes`;
     const glob = kind === 'pattern' ? new Glob(bytes) : null;
     const name = glob === null ? nameOf(bytes) : patternName(glob.coarse);
     const problem = glob === null ? validateChannelName(name) : null;
@@ -128,14 +198,17 @@ export class Subscriptions {
   private whyFull(kind: Kind, reserved = 0): { readonly reason: string; readonly text: string } | null {
     const { maxSubscriptions, maxPatterns } = this.bounds;
     if (this.size + reserved >= maxSubscriptions) {
-      const text = `more than ${maxSubscriptions} subscriptions (api.maxSubscriptions)`;
+      const text = `the limit of ${maxSubscriptions} subscriptions has been reached (api.maxSubscriptions)`;
       return { reason: 'too_many_subscriptions', text };
     }
     if (kind !== 'pattern' || this.all.pattern.size + reserved < maxPatterns) return null;
-    return { reason: 'too_many_patterns', text: `more than ${maxPatterns} patterns (api.maxPatterns)` };
+    return {
+      reason: 'too_many_patterns',
+      text: `the limit of ${maxPatterns} patterns has been reached (api.maxPatterns)`,
+    };
   }
 
-  /** `say` writes its confirmation; from then on messages go to the client at once. Those that waited go right behind it. */
+  /** Writes the confirmation through the callback, then delivers the buffered messages. */
   confirm(kind: Kind, bytes: Buffer, say: () => void): void {
     const subscription = this.all[kind].get(keyOf(kind, bytes));
     if (subscription === undefined || subscription.isConfirmed) return say();
@@ -152,7 +225,7 @@ export class Subscriptions {
     this.mesh.unsubscribe(subscription, subscription.name);
   }
 
-  /** `done` is called once, perhaps at once. */
+  /** Calls `done` once, possibly synchronously. */
   unsubscribeAll(done?: () => void): void {
     forEachBatched(this.every(), ({ kind, bytes }) => this.unsubscribe(kind, bytes), done, AT_ONCE);
   }
@@ -161,7 +234,7 @@ export class Subscriptions {
     for (const kind of KINDS) yield* this.all[kind].values();
   }
 
-  /** The client is gone. */
+  /** Ends all subscriptions of a closed client. */
   close(): void {
     if (this.isClosed) return;
     this.isClosed = true;
@@ -180,4 +253,28 @@ export class Subscriptions {
 
 function keyOf(kind: Kind, bytes: Buffer): string {
   return kind === 'pattern' ? bytes.toString('latin1') : nameOf(bytes);
+}
+
+/** Counts the pattern and shard channel subscriptions of this node's Redis clients, for PUBSUB and INFO. */
+export class SubscriptionCounts {
+  /** Subscriber counts by original pattern, as latin1. */
+  readonly patterns = new Map<string, number>();
+  /** Subscriber counts by escaped shard channel name. */
+  readonly shards = new Map<string, number>();
+
+  added({ kind, bytes, name }: Subscription): void {
+    if (kind === 'pattern') add(this.patterns, bytes.toString('latin1'), 1);
+    else if (kind === 'shard') add(this.shards, name, 1);
+  }
+
+  removed({ kind, bytes, name }: Subscription): void {
+    if (kind === 'pattern') add(this.patterns, bytes.toString('latin1'), -1);
+    else if (kind === 'shard') add(this.shards, name, -1);
+  }
+}
+
+function add(counts: Map<string, number>, key: string, by: 1 | -1): void {
+  const count = (counts.get(key) ?? 0) + by;
+  if (count === 0) counts.delete(key);
+  else counts.set(key, count);
 }

@@ -15,18 +15,18 @@ import { SECRET, sign } from './servers.js';
 const NO_CLIENT: readonly (readonly [what: string, line: string, reason: RegExp])[] = [
   ['text', 'hello', /not JSON/],
   ['a list', '[]', /must be an object/],
-  ['a command of no kind', '{"id":2,"dance":{}}', /without a request/],
-  ['a request that is no object', '{"id":2,"subscribe":"news"}', /subscribe must be an object/],
-  ['an id that is no number', '{"id":"2","subscribe":{"channel":"a"}}', /id must be a number/],
+  ['an unknown method', '{"id":2,"dance":{}}', /no known method/],
+  ['a request that is not an object', '{"id":2,"subscribe":"news"}', /subscribe must be an object/],
+  ['an id that is not a number', '{"id":"2","subscribe":{"channel":"a"}}', /id must be a number/],
   ['an id over 32 bits', '{"id":4294967296,"subscribe":{"channel":"a"}}', /id must be a number/],
   ['no id', '{"subscribe":{"channel":"a"}}', /subscribe without an id/],
   ['no channel', '{"id":2,"subscribe":{}}', /without a channel/],
   ['a channel that is a number', '{"id":2,"subscribe":{"channel":7}}', /subscribe.channel must be a string/],
-  ['a second connect', '{"id":2,"connect":{}}', /connected before/],
+  ['a second connect', '{"id":2,"connect":{}}', /already connected/],
   [
     'an offset below 0',
     '{"id":2,"subscribe":{"channel":"a","recover":true,"offset":-1}}',
-    /offset must be a whole number from 0/,
+    /offset must be a non-negative integer/,
   ],
   ['half a command', '{"id":2,"subscribe":{"chan', /not JSON/],
 ];
@@ -52,13 +52,13 @@ t.test('Centrifuge adapter: a malformed command closes only its own connection, 
   const other = node.connected();
   for (const [what, line, reason] of NO_CLIENT) {
     const socket = node.connected();
-    t.same(node.say(socket, line), [], what);
+    t.strictSame(node.say(socket, line), [], what);
     t.match(socket.end, { code: 3501, reason }, what);
   }
   const early = node.open();
   node.say(early, { id: 1, subscribe: { channel: 'a' } });
   t.match(early.end, { code: 3501, reason: /subscribe before connect/ });
-  t.same(node.say(other, { id: 2, subscribe: { channel: 'a' } }), [{ id: 2, subscribe: {} }]);
+  t.strictSame(node.say(other, { id: 2, subscribe: { channel: 'a' } }), [{ id: 2, subscribe: {} }]);
   t.equal(node.counts.get('drops_total:protocol_error'), NO_CLIENT.length + 1);
 });
 
@@ -69,7 +69,7 @@ t.test("Centrifuge adapter: rejected commands get Centrifugo's error codes", asy
   const error = (code: number) => [{ id: 5, error: { code } }];
   t.match(asked({ subscribe: { channel: 'full' } }), error(106));
   t.match(asked({ subscribe: { channel: 'a' } }), [{ id: 5, subscribe: {} }]);
-  t.match(asked({ subscribe: { channel: 'a' } }), error(105), 'twice');
+  t.match(asked({ subscribe: { channel: 'a' } }), error(105), 'a second subscribe is rejected');
   t.match(asked({ subscribe: { channel: 'b', type: 1 } }), error(108), 'map subscriptions are not available');
   t.match(asked({ subscribe: { channel: 'with space' } }), error(107));
   t.match(asked({ publish: { channel: 'a', data: 1 } }), error(103));
@@ -87,7 +87,7 @@ t.test('Centrifuge adapter: runs a large frame in order over several ticks while
   const first = node.say(socket, ...commands);
   t.ok(first.length < 1000 && socket.pauses === 1);
   while (socket.pauses > 0) await new Promise((resolve) => setImmediate(resolve));
-  t.same(
+  t.strictSame(
     [...first, ...socket.said()].map((reply) => (reply as { id: number }).id),
     commands.map(({ id }) => id),
   );
@@ -126,23 +126,23 @@ t.test('Centrifuge adapter: runs the queued publishes of a closed connection bef
   const commands = Array.from({ length: 1000 }, (_, i) => ({ id: i + 2, publish: { channel: 'c', data: i } }));
   node.say(socket, ...commands, { id: 2000, subscribe: { channel: 'c' } });
   node.adapter.closed(socket, 'gone');
-  t.same(node.ends, []);
+  t.strictSame(node.ends, []);
   while (node.ends.length === 0) await new Promise((resolve) => setImmediate(resolve));
   t.equal(node.published.length, 1000);
   t.equal(node.on('c').size, 0);
-  t.same(node.ends, ['gone']);
+  t.strictSame(node.ends, ['gone']);
 });
 
 t.test('Centrifuge adapter: delivers messages published during a subscribe once, after the reply', async (t) => {
   const node = new FakeNode();
   const socket = node.connected();
-  t.same(node.say(socket, { id: 2, subscribe: { channel: 'slow' } }), []);
+  t.strictSame(node.say(socket, { id: 2, subscribe: { channel: 'slow' } }), []);
   t.equal(node.publish('one'), 1);
-  t.same(socket.said(), [], 'nothing is sent before the reply, because clients would ignore it');
+  t.strictSame(socket.said(), [], 'nothing is sent before the reply, because clients would ignore it');
   node.answer();
   t.equal(node.publish('two'), 1);
   const publication = (data: string) => ({ push: { channel: 'slow', pub: { data } } });
-  t.same(socket.said(), [{ id: 2, subscribe: {} }, publication('one'), publication('two')]);
+  t.strictSame(socket.said(), [{ id: 2, subscribe: {} }, publication('one'), publication('two')]);
   node.say(socket, { id: 3, unsubscribe: { channel: 'slow' } });
   t.equal(node.publish('three'), 0);
 
@@ -153,26 +153,34 @@ t.test('Centrifuge adapter: delivers messages published during a subscribe once,
   t.equal(node.on('slow').size, 0, 'unsubscribing during the subscribe leaves no subscriber');
   node.say(socket, { id: 6, subscribe: { channel: 'slow' } });
   node.answer();
-  t.same(socket.said(), [{ id: 6, subscribe: {} }], 'messages buffered for the earlier subscription are discarded');
+  t.strictSame(
+    socket.said(),
+    [{ id: 6, subscribe: {} }],
+    'messages buffered for the earlier subscription are discarded',
+  );
 });
 
 t.test('Centrifuge adapter: delivers messages on server-side channels after the connect reply', async (t) => {
   const channels = Buffer.from('{"quick":{},"slow":{}}');
   const node = new FakeNode({ on_connect: () => [new Map([['channels', channels]])] });
   const socket = node.open();
-  t.same(node.say(socket, { id: 1, connect: {} }), []);
+  t.strictSame(node.say(socket, { id: 1, connect: {} }), []);
   t.equal(node.publish('one', 'quick'), 1);
-  t.same(socket.said(), []);
+  t.strictSame(socket.said(), []);
   node.answer();
   const said = socket.said() as { connect?: { subs: object } }[];
-  t.same(said[0]?.connect?.subs, { quick: {}, slow: {} });
-  t.same(said.slice(1), [{ push: { channel: 'quick', pub: { data: 'one' } } }]);
+  t.strictSame(said[0]?.connect?.subs, { quick: {}, slow: {} });
+  t.strictSame(said.slice(1), [{ push: { channel: 'quick', pub: { data: 'one' } } }]);
 
   const early = node.open();
   node.on('slow').clear();
   node.say(early, { id: 1, connect: {} });
   node.adapter.closed(early, null);
-  t.same([...node.on('quick'), ...node.on('slow')], [socket], 'disconnecting during the connect leaves no subscriber');
+  t.strictSame(
+    [...node.on('quick'), ...node.on('slow')],
+    [socket],
+    'disconnecting during the connect leaves no subscriber',
+  );
 });
 
 t.test(
@@ -198,12 +206,12 @@ t.test('Centrifuge adapter: asks a client to resubscribe or reconnect after an u
   });
   node.say(socket, { id: 2, subscribe: { channel: 'a' } });
   node.adapter.missed('a', node.on('a'));
-  t.same([socket.said(), socket.end], [[ended('a')], null]);
+  t.strictSame([socket.said(), socket.end], [[ended('a')], null]);
   node.say(socket, { id: 3, subscribe: { channel: 'slow' } });
   node.adapter.missed('slow', node.on('slow'));
-  t.same(socket.said(), [{ id: 3, subscribe: {} }, ended('slow')], 'a pending subscription is also ended');
+  t.strictSame(socket.said(), [{ id: 3, subscribe: {} }, ended('slow')], 'a pending subscription is also ended');
   node.adapter.missed('given', node.on('given'));
-  t.same(socket.end, { code: 3010, reason: 'insufficient state' });
+  t.strictSame(socket.end, { code: 3010, reason: 'insufficient state' });
 });
 
 t.test('JSON decoder: extracts the data of 50,000 channels from one connect command', async (t) => {
@@ -212,7 +220,7 @@ t.test('JSON decoder: extracts the data of 50,000 channels from one connect comm
     Buffer.from(`{"id":1,"connect":{"subs":{${subs},"\\u0061":{"data":[1]},"a":{"data":[2]}}}}`),
   );
   const named = (request as Requests['connect']).subs;
-  t.same(
+  t.strictSame(
     [named[0], named[49_999], named.a].map(({ data }) => data?.json),
     ['0.0', '49999.0', '[2]'],
   );
@@ -223,7 +231,7 @@ t.test('Centrifuge adapter: preserves the exact JSON text of payloads', async (t
   const socket = node.connected();
   const data = '{"n":12345678901234567890, "f":1.0,"data":"}\\"\\\\","publish":{"data":3}}';
   node.say(socket, `{"id":2,"publish":{"data":1,"channel":"c\\u0064","data":${data} }}`);
-  t.same(node.published, [`cd ${data}`]);
+  t.strictSame(node.published, [`cd ${data}`]);
 });
 
 t.test("Centrifuge codec: maps the gateway's close reasons to Centrifugo's disconnect codes", async (t) => {
@@ -245,8 +253,8 @@ t.test('Centrifuge adapter: closes a client that never sends connect, and pings 
   await node.clock.advance(12_000);
   t.match(silent.end, { code: 3502, reason: 'stale' });
   await node.clock.advance(38_000);
-  t.same(socket.said(), [{}, {}]);
-  t.same(node.say(socket, '{}'), [], 'a pong gets no reply');
+  t.strictSame(socket.said(), [{}, {}]);
+  t.strictSame(node.say(socket, '{}'), [], 'a pong gets no reply');
   t.equal(socket.end, null);
 });
 
@@ -334,7 +342,7 @@ t.test(
     const socket = node.connected();
     node.say(socket, { id: 2, subscribe: { channel: 'short' } });
     await node.clock.advance(12_000);
-    t.same(socket.said(), [
+    t.strictSame(socket.said(), [
       { push: { channel: 'short', unsubscribe: { code: 2501, reason: 'subscription expired' } } },
     ]);
     await node.clock.advance(70_000);
@@ -371,7 +379,7 @@ t.test('Centrifuge adapter: closes an SSE client at expiry and releases the time
   await node.clock.advance(3_000);
   t.match(stays.end, { code: 3005 });
   const { parts } = node.adapter as unknown as { parts: { agenda: { lists: Map<number, unknown> } } };
-  t.same([...parts.agenda.lists], []);
+  t.strictSame([...parts.agenda.lists], []);
 });
 
 t.test('Centrifuge adapter: random commands get one reply each, in order, or a disconnect', async () => {
@@ -457,5 +465,5 @@ t.test('Centrifuge adapter: truncated or corrupt protobuf closes only its own co
       return end === null || end.code >= 3500;
     }),
   );
-  t.same(node.say(other, { id: 2, subscribe: { channel: 'b' } }), [{ id: 2, subscribe: {} }]);
+  t.strictSame(node.say(other, { id: 2, subscribe: { channel: 'b' } }), [{ id: 2, subscribe: {} }]);
 });

@@ -3,7 +3,7 @@ import { type PublicationContext, UnauthorizedError } from 'centrifuge';
 import t from 'tap';
 import { Client, post, startMesh } from '../../node/cluster.js';
 import { until } from '../../until.js';
-import { openRoad } from './road.js';
+import { openRoad } from './load-balancer.js';
 import { connect, connectBinary, next, SECRET, scripted, shipped, sign, subscribe, urlOf } from './servers.js';
 
 const LUA = `
@@ -62,7 +62,7 @@ t.test('centrifuge-js: receives publications from clients and the API on any nod
   await said('no JSON');
   await said('AAEC', 'binary');
   await until(() => got.length === 5);
-  t.same(got, [{ n: 1, deep: ['ü', null] }, 'text', { big: Number('12345678901234567890') }, 'no JSON', 'AAEC']);
+  t.strictSame(got, [{ n: 1, deep: ['ü', null] }, 'text', { big: Number('12345678901234567890') }, 'no JSON', 'AAEC']);
 });
 
 t.test('centrifuge-js: receives nothing after unsubscribing, and can resubscribe', async (t) => {
@@ -75,7 +75,7 @@ t.test('centrifuge-js: receives nothing after unsubscribing, and can resubscribe
   await subscription.ready();
   await client.publish('adapter', 3);
   await until(() => got.length === 1);
-  t.same(got, [3]);
+  t.strictSame(got, [3]);
 });
 
 t.test('centrifuge-js: the script controls connects, subscriptions and publications', async (t) => {
@@ -103,20 +103,20 @@ t.test('centrifuge-js: the script controls connects, subscriptions and publicati
   const [, loud] = await subscribe(client, 'loud');
   await client.publish('loud', 'psst');
   await until(() => loud.length === 1);
-  t.same(loud, ['PSST']);
+  t.strictSame(loud, ['PSST']);
 });
 
 t.test('centrifuge-js: rpc and send reach the script, which can subscribe and close the connection', async (t) => {
   const client = connect(t, urlOf(one, 1), { data: 'bob' });
-  t.same(await client.rpc('add', [2, 3]), { data: { sum: 5 } });
-  t.same(await client.rpc('echo', 'x'), { data: 'x' });
+  t.strictSame(await client.rpc('add', [2, 3]), { data: { sum: 5 } });
+  t.strictSame(await client.rpc('echo', 'x'), { data: 'x' });
   await t.rejects(client.rpc('nothing', 1), { code: 404, message: 'no nothing' });
   await t.rejects(client.rpc('fail', 1), { code: 100, temporary: true });
   const message = next(client, 'message');
   await client.send({ back: true });
-  t.same(await message, { data: { back: true } });
+  t.strictSame(await message, { data: { back: true } });
   const subscribed = next(client, 'subscribed');
-  t.same(await client.rpc('join', 'gift'), { data: {} });
+  t.strictSame(await client.rpc('join', 'gift'), { data: {} });
   t.match(await subscribed, { channel: 'gift' });
   const publication = next(client, 'publication');
   t.equal(await post(two, '/v1/mesh/publish', { c: 'gift', d: '7' }), '{"E":null,"r":{"s":1,"f":0}}');
@@ -126,7 +126,7 @@ t.test('centrifuge-js: rpc and send reach the script, which can subscribe and cl
   t.match(await unsubscribed, { channel: 'gift' });
   const disconnected = next(client, 'disconnected');
   client.rpc('kick', 1).catch(() => undefined);
-  t.same(await disconnected, { code: 3503, reason: 'force disconnect' });
+  t.strictSame(await disconnected, { code: 3503, reason: 'force disconnect' });
 });
 
 t.test('centrifuge-js: the API can send to, subscribe and close the connection', async (t) => {
@@ -134,13 +134,13 @@ t.test('centrifuge-js: the API can send to, subscribe and close the connection',
   const { client: id } = await next<{ client: string }>(client, 'connected');
   const message = next(client, 'message');
   t.equal(await post(two, '/v1/mesh/send', { c: id, d: 'you' }), '{"E":null,"r":{"s":true}}');
-  t.same(await message, { data: 'you' });
+  t.strictSame(await message, { data: 'you' });
   const subscribed = next(client, 'subscribed');
   t.equal(await post(two, '/v1/conn/call', { c: id, f: 'subscribe', a: ['given'] }), '{"E":null,"r":{"s":true}}');
   t.match(await subscribed, { channel: 'given' });
   const disconnected = next(client, 'disconnected');
   await post(two, '/v1/conn/call', { c: id, f: 'close', a: [4501, 'bye'] });
-  t.same(await disconnected, { code: 4501, reason: 'bye' });
+  t.strictSame(await disconnected, { code: 4501, reason: 'bye' });
 });
 
 t.test('centrifuge-js: the disconnect code determines whether the client reconnects', async (t) => {
@@ -210,8 +210,8 @@ t.test('centrifuge-js: protobuf clients interoperate with JSON clients and prese
   await until(() => json.length === 2);
   await post(two, '/v1/mesh/publish', { c: 'mixed', d: 'plain' });
   await until(() => binary.length === 3 && json.length === 3);
-  t.same(json, ['AP8=', { a: 1 }, 'plain']);
-  t.same(
+  t.strictSame(json, ['AP8=', { a: 1 }, 'plain']);
+  t.strictSame(
     binary.map((data) => Buffer.from(data as Uint8Array).toString('latin1')),
     ['\0\xff', '{"a":1}', 'plain'],
   );
@@ -226,7 +226,7 @@ t.test('centrifuge-js: a high fan-out channel delivers in order to JSON and prot
   await until(() => got.every((list) => list.length === 50));
   const expected = Array.from({ length: 50 }, (_, i) => i);
   for (const list of got)
-    t.same(
+    t.strictSame(
       list.map((data) => Number(typeof data === 'number' ? data : Buffer.from(data as Uint8Array))),
       expected,
     );
@@ -251,15 +251,15 @@ t.test('centrifuge-js: recovers missed messages on another node and reads histor
   });
   await say(4);
   await until(() => got.length === 4);
-  t.same(got, [1, 2, 3, 4]);
+  t.strictSame(got, [1, 2, 3, 4]);
   const all = await subscription.history({ limit: -1 });
   t.match(all, { offset: 4, publications: [{ offset: 1 }, { offset: 2 }, { offset: 3 }, { data: 4, offset: 4 }] });
   const page = await subscription.history({ limit: 2, since: { offset: 1, epoch: all.epoch } });
-  t.same(
+  t.strictSame(
     page.publications.map(({ data }) => data),
     [2, 3],
   );
-  t.same(
+  t.strictSame(
     (await subscription.history({ limit: 1, reverse: true })).publications.map(({ data }) => data),
     [4],
   );
@@ -374,10 +374,10 @@ t.test('centrifuge-js: presence and join and leave events work across nodes', as
   await until(() => events.length === 2);
   const { clients } = await other.presence();
   t.match(new Set(Object.values(clients)), new Set([{ user: 'ann', connInfo: { name: 'Nann' } }, { user: 'bob' }]));
-  t.same(await subscription.presenceStats(), { numClients: 2, numUsers: 2 });
+  t.strictSame(await subscription.presenceStats(), { numClients: 2, numUsers: 2 });
   other.unsubscribe();
   await until(() => events.length === 3);
-  t.same(events, [
+  t.strictSame(events, [
     ['join', 'ann'],
     ['join', 'bob'],
     ['leave', 'bob'],

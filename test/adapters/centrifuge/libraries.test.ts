@@ -47,14 +47,14 @@ if (noGo === false) {
 }
 
 for (const format of ['json', 'protobuf']) {
-  t.test(`centrifuge-python, unchanged, in ${format}`, { skip: noPython }, async (t) => {
+  t.test(`centrifuge-python: subscribes, publishes and reads history (${format})`, { skip: noPython }, async (t) => {
     const { stdout } = await run('python3', ['-c', PYTHON, format, urlOf(one)]);
-    t.same(JSON.parse(stdout), [{ from: 'python' }, 1, 1, 1]);
+    t.strictSame(JSON.parse(stdout), [{ from: 'python' }, 1, 1, 1]);
   });
 
-  t.test(`centrifuge-go, unchanged, in ${format}`, { skip: noGo }, async (t) => {
+  t.test(`centrifuge-go: subscribes, publishes and reads history (${format})`, { skip: noGo }, async (t) => {
     const { stdout } = await run(goClient, [format, urlOf(two)]);
-    t.same(JSON.parse(stdout), ['{"from":"go"}', 1, 1, true]);
+    t.strictSame(JSON.parse(stdout), ['{"from":"go"}', 1, 1, true]);
   });
 }
 
@@ -73,7 +73,7 @@ const FOLLOW = `({ transport, endpoint, emulationEndpoint }) => new Promise((res
 
 t.test(
   'centrifuge-js: works in Chromium over WebSocket, HTTP streaming and SSE',
-  { skip: browserPath === null && 'no browser here' },
+  { skip: browserPath === null && 'no browser is installed' },
   async (t) => {
     const browser = await startBrowser();
     t.teardown(() => browser.close());
@@ -88,7 +88,7 @@ t.test(
       const endpoint = `${scheme}://${here}/connection/${transport}`;
       const emulationEndpoint = `http://${there}/emulation`;
       const told = await page.evaluate(`(${FOLLOW})(${JSON.stringify({ transport, endpoint, emulationEndpoint })})`);
-      t.same(told, [transport, { from: 'a page' }, 1], transport);
+      t.strictSame(told, [transport, { from: 'a page' }, 1], transport);
     }
   },
 );

@@ -1,4 +1,4 @@
-/** Connections that end while their client is there: centrifuge-js brings new tokens, or the back end is asked. */
+/** Tests expiring connections that are refreshed with new tokens or through the backend's proxy endpoints. */
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { Centrifuge } from 'centrifuge';
@@ -8,12 +8,12 @@ import { startNode } from '../../node/cluster.js';
 import { until } from '../../until.js';
 import { connect, connectBinary, next, SECRET, shipped, sign, subscribe, urlOf } from './servers.js';
 
-t.test('a client stays when its tokens end, since it brings new ones', async (t) => {
+t.test('Refresh: a client stays connected and subscribed by sending new tokens', async (t) => {
   const servers = [shipped({ token_hmac_secret: SECRET, client_publish: true })];
   const node = await startNode('node-1', { servers });
   t.teardown(() => node.close());
   const signed: string[] = [];
-  // Long enough to be used in time on a machine that is busy.
+  // The lifetime is long enough for the token to be used on a loaded machine.
   const short = (channel?: string) => {
     signed.push(channel ?? 'connection');
     return sign({ sub: 'ann', channel, exp: Math.ceil(Date.now() / 1000) + 2 });
@@ -31,7 +31,7 @@ t.test('a client stays when its tokens end, since it brings new ones', async (t)
   t.equal(losses, 0);
 });
 
-/** As a browser sends its cookies. */
+/** Sends a custom header, as a browser sends cookies. */
 class WithHeader extends WebSocket {
   constructor(url: string, protocols?: string[]) {
     super(url, protocols, { headers: { 'x-shop': 'a' } });
@@ -40,7 +40,7 @@ class WithHeader extends WebSocket {
 
 type Question = Readonly<Record<string, string>> & { readonly data: unknown };
 
-t.test("a back end answers as it answered Centrifugo's proxies", async (t) => {
+t.test('Proxy endpoints: a backend written for Centrifugo works unchanged', async (t) => {
   const soon = () => Math.ceil(Date.now() / 1000) + 1;
   const asked: string[] = [];
   const questions: Question[] = [];
@@ -82,14 +82,14 @@ t.test("a back end answers as it answered Centrifugo's proxies", async (t) => {
   const [subscription, got] = await subscribe(client, 'yes');
   await subscription.publish('hello');
   await until(() => got.length === 1);
-  t.same(got, [{ data: 'hello', user: 'ann' }]);
+  t.strictSame(got, [{ data: 'hello', user: 'ann' }]);
   const refused = client.newSubscription('no');
   refused.subscribe();
-  t.same(await next(refused, 'unsubscribed'), { channel: 'no', code: 1000, reason: 'not you' });
-  t.same((await client.rpc('count', 1)).data, { got: 1 });
+  t.strictSame(await next(refused, 'unsubscribed'), { channel: 'no', code: 1000, reason: 'not you' });
+  t.strictSame((await client.rpc('count', 1)).data, { got: 1 });
   await t.rejects(client.rpc('fail', 1), { code: 100 });
-  t.match(await ended, { code: 3005 }, 'it was refreshed once');
-  await until(() => asked.includes('sub_refresh'), 'the subscription is over as well');
+  t.match(await ended, { code: 3005 }, 'the connection expires after one refresh');
+  await until(() => asked.includes('sub_refresh'), 'the subscription also expires');
   t.match(questions[asked.indexOf('sub_refresh')], { user: 'ann', channel: 'yes' });
 
   const inProtobuf = connectBinary(t, urlOf(node), { websocket: WithHeader, data: Buffer.from('"bob"') });
@@ -97,5 +97,5 @@ t.test("a back end answers as it answered Centrifugo's proxies", async (t) => {
   t.match(questions.at(-1), { user: 'bob', data: { a: 1 } });
   const forged = '1,"user":"ann"';
   await inProtobuf.rpc('count', Buffer.from(forged));
-  t.match(questions.at(-1), { user: 'bob', b64data: btoa(forged) }, 'what is no JSON says nothing else');
+  t.match(questions.at(-1), { user: 'bob', b64data: btoa(forged) }, 'a non-JSON payload cannot inject request fields');
 });

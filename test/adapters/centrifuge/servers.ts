@@ -1,4 +1,4 @@
-/** Servers of protocol centrifuge for tests, and clients that are asked instead of listened to. */
+/** Listener configurations and promise-based client helpers for the Centrifugo tests. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -16,14 +16,14 @@ interface Test {
   teardown(fn: () => unknown): void;
 }
 
-/** One with the script that ships. */
+/** Returns a listener that uses the bundled script. */
 export function shipped(options: Readonly<Record<string, string | boolean>> = {}, more: Server = {}): Server {
   const listed = Object.entries(options).map(([name, value]) => ({ name, value }));
   const entry = `${luaFolder}entry.centrifuge.lua`;
   return { port: 0, bind: '127.0.0.1', protocol: 'centrifuge', entry, options: listed, ...more };
 }
 
-/** One with a script of the test's own. */
+/** Returns a listener that runs the given Lua source. */
 export function scripted(t: Test, lua: string, more: Server = {}): Server {
   const folder = mkdtempSync(join(tmpdir(), 'lumesh-centrifuge-'));
   t.teardown(() => rmSync(folder, { recursive: true, force: true }));
@@ -34,7 +34,7 @@ export function scripted(t: Test, lua: string, more: Server = {}): Server {
 export const urlOf = (node: RunningNode, server = 0): string =>
   `ws://${node.addresses.clients[server]}/connection/websocket`;
 
-/** centrifuge-js as it comes from npm; it ends with the test. */
+/** Connects a centrifuge-js client that disconnects when the test ends. */
 export function connect(t: Test, url: string, options: Partial<Options> = {}): Centrifuge {
   const client = new Centrifuge(url, {
     websocket: WebSocket,
@@ -47,7 +47,7 @@ export function connect(t: Test, url: string, options: Partial<Options> = {}): C
   return client;
 }
 
-/** Its build for protobuf, which is the same class but for the format; payloads are bytes. */
+/** Like `connect`, but uses the protobuf build, whose payloads are bytes. */
 export function connectBinary(t: Test, url: string, options: Partial<Options> = {}): Centrifuge {
   const client = new ProtobufClient(url, { websocket: WebSocket, ...options }) as unknown as Centrifuge;
   t.teardown(() => client.disconnect());
@@ -55,13 +55,13 @@ export function connectBinary(t: Test, url: string, options: Partial<Options> = 
   return client;
 }
 
-/** What an emitter tells next. */
+/** Resolves with the argument of the emitter's next `name` event. */
 export function next<T>(emitter: { once(name: never, fn: never): unknown }, name: string): Promise<T> {
   const { once } = emitter as unknown as { once(name: string, fn: (context: T) => void): unknown };
   return new Promise((resolve) => once.call(emitter, name, resolve));
 }
 
-/** Subscribes; the list grows with what is published. */
+/** Subscribes, and returns the subscription and a live list of received payloads. */
 export async function subscribe(client: Centrifuge, channel: string, options = {}): Promise<[Subscription, unknown[]]> {
   const subscription = client.newSubscription(channel, options);
   const got: unknown[] = [];

@@ -1,7 +1,7 @@
 /** Tags filter expressions. Expectations follow Centrifugo 6.9.1. */
 import t from 'tap';
 import { compileTagsFilter, MAX_FILTER_NODES, type TagsFilter } from '../../../src/adapters/centrifuge/tags-filter.js';
-import { tagsOf } from '../../../src/adapters/centrifuge/wire/headers.js';
+import { tagsOf } from '../../../src/adapters/centrifuge/wire/publication.js';
 
 const leaf = (cmp: string, val?: string) => ({ key: 'k', cmp, val });
 const TAGS = [null, '', 'abc', '10', '-0.5', '9007199254740993', '1e3'];

@@ -1,4 +1,4 @@
-/** Tokens by each kind of key that a server's options can name, and what a client is told whose token is not taken. */
+/** Tests each kind of token key, and the errors for rejected tokens. */
 import { generateKeyPairSync, type KeyObject } from 'node:crypto';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -12,7 +12,7 @@ const pem = (key: KeyObject): string => key.export({ type: 'spki', format: 'pem'
 const signWith = (key: KeyObject, alg: string, kid?: string): Promise<string> =>
   new SignJWT({ sub: 'ann' }).setProtectedHeader({ alg, kid }).sign(key);
 
-/** Its first answer, or its end. */
+/** Sends a command and resolves with the first reply or the disconnect. */
 async function heard(node: FakeNode, socket: FakeSocket, command: object): Promise<unknown> {
   const [now] = node.say(socket, command);
   if (now !== undefined) return now;
@@ -22,7 +22,7 @@ async function heard(node: FakeNode, socket: FakeSocket, command: object): Promi
 
 const connect = (node: FakeNode, token: string) => heard(node, node.open(), { id: 1, connect: { token } });
 
-t.test('public keys of both kinds, beside a secret', async (t) => {
+t.test('Centrifugo tokens: RSA, ECDSA and HMAC keys work together', async (t) => {
   const [rsa, curve] = [
     generateKeyPairSync('rsa', { modulusLength: 2048 }),
     generateKeyPairSync('ec', { namedCurve: 'P-256' }),
@@ -44,14 +44,14 @@ t.test('public keys of both kinds, beside a secret', async (t) => {
   t.match(await connect(node, await sign({ sub: 'ann', channel: 'a' })), { code: 3500, reason: /for a subscription/ });
 });
 
-t.test('a token that nobody can read is refused, though it is signed', async (t) => {
+t.test('Centrifugo tokens: a signed token with too deeply nested claims is rejected', async (t) => {
   const node = new FakeNode({}, { token_hmac_secret: SECRET });
   const claims = Buffer.from(`{"sub":"ann","info":${'['.repeat(10_000)}${']'.repeat(10_000)}}`);
   const token = await new CompactSign(claims).setProtectedHeader({ alg: 'HS256' }).sign(Buffer.from(SECRET));
   t.match(await connect(node, token), { code: 3500, reason: /cannot be read/ });
 });
 
-t.test('a key that has not arrived, or is mistyped, never leaves the server open', (t) => {
+t.test('Centrifugo tokens: an empty key or a misspelled option is a configuration error', (t) => {
   t.throws(() => new FakeNode({}, { token_hmac_secret: '' }), {
     message: 'option token_hmac_secret: the key is empty',
   });
@@ -62,7 +62,7 @@ t.test('a key that has not arrived, or is mistyped, never leaves the server open
     t.throws(
       () => new FakeNode({}, { [name]: SECRET }),
       { message: /did you mean "token_hmac_secret"/ },
-      'as it is there',
+      "Centrifugo's option name gets a suggestion",
     );
   t.throws(() => new FakeNode({}, { jwks_public_endpoint: 'http://a' }), { message: /did you mean "token_jwks_url"/ });
   t.throws(() => new FakeNode({}, { token_hmac_secert: SECRET }), {
@@ -71,7 +71,7 @@ t.test('a key that has not arrived, or is mistyped, never leaves the server open
   t.end();
 });
 
-t.test('published keys change while clients come', async (t) => {
+t.test('Centrifugo tokens: JWKS keys can rotate while clients connect', async (t) => {
   const keys = new Map(['old', 'new'].map((kid) => [kid, generateKeyPairSync('ec', { namedCurve: 'P-256' })] as const));
   let published: string | null = 'old';
   const server = createServer((_, response) => {
@@ -86,20 +86,24 @@ t.test('published keys change while clients come', async (t) => {
   const tokenOf = (kid: string) => signWith(keys.get(kid)?.privateKey as KeyObject, 'ES256', kid);
 
   published = null;
-  t.match(await connect(node, await tokenOf('old')), { error: { code: 100, temporary: true } }, 'comes back');
+  t.match(
+    await connect(node, await tokenOf('old')),
+    { error: { code: 100, temporary: true } },
+    'an unavailable JWKS endpoint is a temporary error',
+  );
   published = 'old';
   await until(async () => 'connect' in ((await connect(node, await tokenOf('old'))) as object));
   const renewed = await tokenOf('new');
   published = 'new';
   await until(async () => {
     const answer = (await connect(node, renewed)) as object;
-    if (!('connect' in answer)) t.match(answer, { error: { temporary: true } }, 'not sent away for good');
+    if (!('connect' in answer)) t.match(answer, { error: { temporary: true } }, 'an unknown key is a temporary error');
     return 'connect' in answer;
   });
   t.match(await connect(node, await tokenOf('old')), { error: { temporary: true } });
 });
 
-t.test('a bad token costs what it was for, and what comes next may be good', async (t) => {
+t.test('Centrifugo tokens: a bad token fails only its own command, and a later valid token succeeds', async (t) => {
   const node = new FakeNode({}, { token_hmac_secret: SECRET });
   const enter = async () => {
     const socket = node.open();
@@ -109,7 +113,11 @@ t.test('a bad token costs what it was for, and what comes next may be good', asy
   };
   const [late, socket] = [await enter(), await enter()];
   const over = (claims: object) => sign({ sub: 'ann', exp: 1000, ...claims });
-  t.match(await heard(node, late, { id: 2, refresh: { token: await over({}) } }), { code: 3005 }, 'it comes back');
+  t.match(
+    await heard(node, late, { id: 2, refresh: { token: await over({}) } }),
+    { code: 3005 },
+    'the client is told to reconnect',
+  );
 
   const asked = async (command: object) => heard(node, socket, { id: 2, ...command });
   const forged = `${(await sign({ sub: 'ann', channel: 'a' })).slice(0, -4)}AAAA`;

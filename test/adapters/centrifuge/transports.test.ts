@@ -1,4 +1,4 @@
-/** Transports beside WebSocket: clients that hear by an HTTP answer, and speak by requests that come to another node. */
+/** Tests HTTP streaming, SSE and the unidirectional transports, with emulation requests sent to another node. */
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { fileURLToPath } from 'node:url';
@@ -27,7 +27,7 @@ for (const [format, build] of [
   ['JSON', Centrifuge],
   ['protobuf', ProtobufClient as unknown as typeof Centrifuge],
 ] as const) {
-  t.test(`centrifuge-js over HTTP, in ${format}: commands may reach any node`, async (t) => {
+  t.test(`HTTP streaming: emulation requests may reach any node (${format})`, async (t) => {
     const endpoint = at('/connection/http_stream');
     const client = new build([{ transport: 'http_stream', endpoint }], { emulationEndpoint: at('/emulation', two) });
     t.teardown(() => client.disconnect());
@@ -40,11 +40,11 @@ for (const [format, build] of [
     await post(two, '/v1/mesh/publish', { c: channel, d: '{"a":2}' });
     await until(() => got.length === 2);
     const values = got.map((one) => (format === 'JSON' ? one : JSON.parse(Buffer.from(one as Uint8Array).toString())));
-    t.same(values, [{ a: 1 }, { a: 2 }]);
+    t.strictSame(values, [{ a: 1 }, { a: 2 }]);
   });
 }
 
-t.test('over TLS it is the same, by HTTP and WebSocket', async (t) => {
+t.test('Transports: HTTP streaming and WebSocket work over TLS', async (t) => {
   process.env.NODE_TLS_REJECT_UNAUTHORIZED = '0';
   t.teardown(() => delete process.env.NODE_TLS_REJECT_UNAUTHORIZED);
   const secure = (path: string): string => at(path, one, 2).replace('http', 'https');
@@ -60,11 +60,11 @@ t.test('over TLS it is the same, by HTTP and WebSocket', async (t) => {
     const [, got] = await subscribe(client, transport);
     await client.publish(transport, data);
     await until(() => got.length === 1);
-    t.same(got, [data], transport);
+    t.strictSame(got, [data], transport);
   }
 });
 
-/** What an answer that goes on brings, by the text that ends each piece. */
+/** Reads a streaming HTTP response in pieces that end with a delimiter. */
 class Answer {
   private text = '';
   private constructor(private readonly reader: ReadableStreamDefaultReader<Uint8Array>) {}
@@ -91,11 +91,11 @@ class Answer {
   }
 }
 
-t.test('who only listens names its channels, and goes on where it was', async (t) => {
+t.test('Unidirectional transports: subscribe to and recover the channels in the connect request', async (t) => {
   const query = (connect: object): string => `?cf_connect=${encodeURIComponent(JSON.stringify(connect))}`;
   const events = await Answer.open(at(`/connection/uni_sse${query({ subs: { 'keep.a': {}, 'x#5': {} } })}`));
   const { connect } = (await events.next('\n\n')) as { connect: { subs: Record<string, { epoch: string }> } };
-  t.same(Object.keys(connect.subs), ['keep.a'], 'and not those of somebody else');
+  t.strictSame(Object.keys(connect.subs), ['keep.a'], "another user's channel is skipped");
   await post(two, '/v1/mesh/publish', { c: 'keep.a', d: '"first"' });
   t.match(await events.next('\n\n'), { channel: 'keep.a', pub: { data: 'first', offset: 1 } });
   await events.close();
@@ -123,7 +123,7 @@ t.test('who only listens names its channels, and goes on where it was', async (t
   t.match(JSON.parse(await socket.text()), { channel: 'keep.b', pub: { data: 'text' } });
 });
 
-t.test('a URL connects, and does nothing else: any page can make a browser ask for it', async (t) => {
+t.test('SSE transport: runs only the connect command from the URL, which prevents CSRF', async (t) => {
   const listener = await Client.open(one.addresses.clients[0], '/connection/uni_websocket');
   t.teardown(() => listener.close());
   listener.send('{"subs":{"by-url":{}}}');
@@ -136,7 +136,7 @@ t.test('a URL connects, and does nothing else: any page can make a browser ask f
   await events.close();
 });
 
-t.test('tokens count here as well, and an end says why', async (t) => {
+t.test('Unidirectional transports: verify tokens and send the disconnect code', async (t) => {
   const open = async (token: string): Promise<Answer> =>
     Answer.open(at('/connection/uni_http_stream', one, 1), { method: 'POST', body: JSON.stringify({ token }) });
   const good = await open(await sign({ sub: 'ann', channels: ['hers'] }));
@@ -145,7 +145,7 @@ t.test('tokens count here as well, and an end says why', async (t) => {
   t.match(await (await open('wrong')).next(), { disconnect: { code: 3500 } });
 });
 
-t.test('GET /sse is there as on every port, for who may subscribe', async (t) => {
+t.test('GET /sse: streams and recovers authorized channels on a Centrifugo listener', async (t) => {
   const events = await Answer.open(at('/sse?channel=keep.sse&channel=news'));
   t.match(await events.piece('\n\n'), /^event: ready\nid: .*\nretry: /);
   await post(two, '/v1/mesh/publish', { c: 'keep.sse', d: 'first' });
@@ -155,13 +155,13 @@ t.test('GET /sse is there as on every port, for who may subscribe', async (t) =>
   const headers = { 'last-event-id': id };
   const later = await Answer.open(at('/sse?channel=keep.sse&channel=news&positions=true', two), { headers });
   const missed = (await later.piece('\n\n')).replace(/^id: .*\ndata: /, '');
-  t.same(JSON.parse(missed), { channel: 'keep.sse', pub: { data: 'second', offset: 2 } });
+  t.strictSame(JSON.parse(missed), { channel: 'keep.sse', pub: { data: 'second', offset: 2 } });
   await later.close();
   const refused = await fetch(at('/sse?channel=news&channel=x%235'));
   t.match([refused.status, await refused.text()], [403, 'permission denied\n']);
 });
 
-t.test('tokens count at /sse, also when they are over', async (t) => {
+t.test('GET /sse: requires a valid token and closes the stream when it expires', async (t) => {
   const path = '/sse?channel=hers';
   for (const more of ['', '&token=wrong']) t.equal((await fetch(at(path + more, one, 1))).status, 401, more);
   const token = await sign({ sub: 'ann', exp: Math.ceil(Date.now() / 1000) + 2 });
@@ -174,7 +174,7 @@ t.test('tokens count at /sse, also when they are over', async (t) => {
   await other.close();
 });
 
-t.test('a script is asked about who comes to /sse, and told when they go', async (t) => {
+t.test('GET /sse: calls on_connect, on_subscribe and on_disconnect', async (t) => {
   const lua = `
     function on_connect(id, request)
       if request.headers["X-No"] then return false, 4500, "not you" end
@@ -190,47 +190,51 @@ t.test('a script is asked about who comes to /sse, and told when they go', async
   await other.piece('\n\n');
   for (const no of ['x-no', 'x-yes'])
     t.equal((await fetch(at('/sse?channel=else', node), { headers: { [no]: '1' } })).status, 403, no);
-  t.equal(await listener.piece('\n\n'), 'data: gone', 'the second was let in, and may have nothing');
+  t.equal(
+    await listener.piece('\n\n'),
+    'data: gone',
+    'on_disconnect runs for the client that connected but could not subscribe',
+  );
   await other.close();
   t.equal(await listener.piece('\n\n'), 'data: gone');
 });
 
-t.test('requests that are none of the protocol are answered with a status', async (t) => {
+t.test('HTTP transports: invalid requests get an error status', async (t) => {
   const status = async (path: string, init: RequestInit): Promise<number> =>
     (await fetch(at(path, one, 1), init)).status;
   const say = (session: string) => ({ method: 'POST', body: JSON.stringify({ session, data: '{}' }) });
   t.equal(await status('/emulation', say('1.x')), 404);
-  t.equal(await status('/emulation', say(`${4294967297n * 5n}.x`)), 404, 'of a node that is not there');
+  t.equal(await status('/emulation', say(`${4294967297n * 5n}.x`)), 404, 'the session names an unknown node');
   t.equal(await status('/emulation', { method: 'POST', body: '{' }), 400);
   t.equal(await status('/emulation', { method: 'GET' }), 405);
   t.equal(await status('/connection/http_stream', { method: 'POST', body: 'x'.repeat(5000) }), 413);
   const refused = await fetch(at('/connection/uni_http_stream'), { method: 'POST', body: '{"subs":' });
-  t.match(await refused.json(), { disconnect: { code: 3501 } }, 'whole, with an end that is one');
+  t.match(await refused.json(), { disconnect: { code: 3501 } }, 'the response is a complete disconnect message');
   const preflight = await fetch(at('/emulation'), { method: 'OPTIONS', headers: { origin: 'http://a.example' } });
   t.equal(preflight.status, 204);
   t.equal(preflight.headers.get('access-control-allow-origin'), '*');
 });
 
-t.test('a request without a body is answered also where its head comes in two pieces', async (t) => {
+t.test('HTTP transports: answer a request without a body whose headers arrive in two packets', async (t) => {
   const [host, port] = one.addresses.clients[0].split(':');
   const socket = connect({ host, port: Number(port), noDelay: true });
   t.teardown(() => socket.destroy());
   await once(socket, 'connect');
   socket.write('POST /connection/uni_http_stream HTTP/1.1\r\nHost: x\r\n');
-  // The server reads this before it gets the rest.
+  // Let the server read the first part before sending the rest.
   for (let i = 0; i < 10; i++) await new Promise(setImmediate);
   socket.write('Content-Length: 0\r\n\r\n');
   t.match(String(await once(socket, 'data')), /^HTTP\/1.1 200 [\s\S]*{"connect":/);
 });
 
-t.test('a subprotocol that is none of the formats is passed over, whatever its name', async (t) => {
+t.test('WebSocket transport: ignores unknown subprotocols, including Object.prototype names', async (t) => {
   const headers = { 'sec-websocket-protocol': 'constructor, toString, __proto__' };
   const client = await Client.open(one.addresses.clients[0], '/connection/websocket', { headers });
   t.teardown(() => client.close());
   t.match(await client.ask({ id: 1, connect: {} }), { id: 1, connect: { ping: 25 } });
 });
 
-t.test('of a request with two lengths nothing counts, nor does what is behind it', async (t) => {
+t.test('Emulation: discards a request with ambiguous framing and the requests behind it', async (t) => {
   const listener = await Client.open(one.addresses.clients[0], '/connection/uni_websocket');
   t.teardown(() => listener.close());
   listener.send('{"subs":{"smuggled":{}}}');
@@ -259,7 +263,7 @@ t.test('of a request with two lengths nothing counts, nor does what is behind it
   t.match(JSON.parse(await listener.text()), { pub: { data: 'third' } });
 });
 
-t.test('a flood of requests, or of crumbs of one, ends with the connection', async (t) => {
+t.test('HTTP transports: close a connection that floods requests or tiny chunks', async (t) => {
   const port = Number(one.addresses.clients[0].split(':')[1]);
   const flood = async (head: string, crumb: string): Promise<void> => {
     const client = await RawHttp.open(port);
@@ -272,7 +276,7 @@ t.test('a flood of requests, or of crumbs of one, ends with the connection', asy
     await flood(`POST ${path} HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n`, '1\r\nx\r\n');
 });
 
-t.test('a node that leaves tells who only listens', async (t) => {
+t.test('Unidirectional transports: send disconnect 3001 when the node shuts down', async (t) => {
   const [leaving] = await startMesh(1, { servers: [shipped()] });
   const answer = await Answer.open(at('/connection/uni_sse', leaving));
   t.match(await answer.next('\n\n'), { connect: { ping: 25 } });

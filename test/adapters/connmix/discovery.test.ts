@@ -1,4 +1,4 @@
-/** Discovery as clients of CONNMIX do it, beside gRPC on one port: HTTP/1.1 in whatever pieces it arrives, gRPC as ever, TLS or not. */
+/** Tests CONNMIX discovery, which shares the gRPC port, with fragmented requests and with and without TLS. */
 import { once } from 'node:events';
 import { connect as connectHttp2 } from 'node:http2';
 import { request as httpsRequest } from 'node:https';
@@ -27,7 +27,7 @@ async function open(t: Test, options: LiveOptions = {}) {
   return { ...running, get };
 }
 
-/** What the server says first to an HTTP/2 client: its settings. */
+/** Resolves with the server's HTTP/2 settings. */
 async function settings(port: number, socket?: Socket): Promise<object> {
   const session = connectHttp2(`http://127.0.0.1:${port}`, socket && { createConnection: () => socket });
   const [got] = await once(session, 'remoteSettings');
@@ -35,11 +35,11 @@ async function settings(port: number, socket?: Socket): Promise<object> {
   return got;
 }
 
-t.test('the port of gRPC names the versions of the API and the nodes with their APIs', async (t) => {
+t.test('CONNMIX discovery: the gRPC port lists API versions and nodes', async (t) => {
   const { get, api, url } = await open(t);
-  t.same((await get('/version')).body, { apis: ['v1'], version: '9.9.9', node: 'node-1' });
+  t.strictSame((await get('/version')).body, { apis: ['v1'], version: '9.9.9', node: 'node-1' });
   const nodes = await get('/v1/nodes?x=1');
-  t.same(nodes.body, {
+  t.strictSame(nodes.body, {
     nodes: [
       { id: 'node-1', api_server: '10.0.0.1:6789' },
       { id: 'node-2', api_server: '10.0.0.2:6789' },
@@ -50,11 +50,11 @@ t.test('the port of gRPC names the versions of the API and the nodes with their 
   t.match(
     await (await fetch(`${url}/version`)).json(),
     { apis: ['v1'], node: 'node-1' },
-    'the API port has /version, too',
+    'the API port also serves /version',
   );
 });
 
-t.test('what is no path or method of it is refused in words that name the right port', async (t) => {
+t.test('CONNMIX discovery: rejects unknown paths and methods, and names the correct port', async (t) => {
   const { get } = await open(t);
   t.match(await get('/metrics'), { status: 404, body: { E: { c: 105, m: /no such path: \/metrics; .*api\.port/ } } });
   t.match(await get('/constructor'), { status: 404 });
@@ -65,31 +65,35 @@ t.test('what is no path or method of it is refused in words that name the right 
   t.match(await raw(api.grpcPort, 'no HTTP at all\r\n\r\n', /400/), /^HTTP\/1\.1 400/);
 });
 
-t.test('requests are read and refused as on the API port', async (t) => {
+t.test('CONNMIX discovery: parses and rejects requests like the API port', async (t) => {
   const { api } = await open(t);
   const answer = await RawHttp.open(api.grpcPort).then((client) =>
     client.ask(request('POST /v1/mesh/publish', ['Content-Length: 5000000'], 'x'.repeat(5_000_000))),
   );
-  t.match(answer, { status: 404, headers: { connection: 'close' } }, 'who still sends its body hears the answer');
+  t.match(
+    answer,
+    { status: 404, headers: { connection: 'close' } },
+    'a client that is still sending its body receives the response',
+  );
   const client = await RawHttp.open(api.grpcPort);
   t.equal((await client.ask(request('GET http://localhost/version'))).status, 200);
   t.equal((await client.ask(request('OPTIONS *'))).status, 204);
   t.equal((await client.ask(request('GET /v1/nodes', [], '', '1.0'))).status, 200);
-  t.match(await get('elsewhere.example'), { status: 421 }, 'a name that leads to this machine');
+  t.match(await get('elsewhere.example'), { status: 421 }, 'an unknown Host header is refused');
   async function get(host: string) {
     const client = await RawHttp.open(api.grpcPort);
     return client.ask(`GET /v1/nodes HTTP/1.1\r\nHost: ${host}\r\n\r\n`);
   }
 });
 
-t.test('a request is told from gRPC however its bytes arrive, and two requests may share a connection', async (t) => {
+t.test('CONNMIX discovery: distinguishes fragmented and pipelined HTTP/1.1 requests from gRPC', async (t) => {
   const { api } = await open(t);
   const socket = connect(api.grpcPort, '127.0.0.1').setNoDelay();
   let text = '';
   socket.on('data', (chunk) => {
     text += chunk;
   });
-  // P could still be the first letter of HTTP/2's preface.
+  // "P" is also the first byte of the HTTP/2 preface.
   for (const piece of [
     'P',
     'U',
@@ -105,7 +109,7 @@ t.test('a request is told from gRPC however its bytes arrive, and two requests m
   await Promise.all([once(silent, 'close'), api.close()]);
 });
 
-t.test('who may not read is refused, and pages of other sites are', async (t) => {
+t.test('CONNMIX discovery: rejects unauthenticated and cross-origin requests', async (t) => {
   const { get } = await open(t, { users: [{ username: 'ann', password: 'secret', roles: ['read'] }] });
   const login = (text: string) => ({ headers: { authorization: `Basic ${Buffer.from(text).toString('base64')}` } });
   const refused = await get('/v1/nodes');
@@ -117,7 +121,7 @@ t.test('who may not read is refused, and pages of other sites are', async (t) =>
   t.match(await free.get('/v1/nodes', { headers: { origin: 'https://elsewhere.example' } }), { status: 403 });
 });
 
-t.test('with TLS the two are told apart by what client and server agree on, or by the first bytes', async (t) => {
+t.test('CONNMIX discovery: selects the protocol under TLS by ALPN or by the first bytes', async (t) => {
   const tls = { cert: `${fixtures}first.cert.pem`, key: `${fixtures}first.key.pem` };
   const { api } = await open(t, { api: { tls } });
   const port = api.grpcPort;

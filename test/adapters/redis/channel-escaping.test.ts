@@ -5,26 +5,26 @@ import { validateChannelName } from '../../../src/core/channel-name.js';
 import { Pattern } from '../../../src/core/pattern.js';
 import fc from '../../property.js';
 
-/** Bytes with many of those that have a meaning here. */
+/** Random bytes, biased toward escape and glob characters. */
 const bytes = fc
   .array(fc.oneof(fc.constantFrom(...Buffer.from('%-20AB*?[]^\\ ab')), fc.integer({ min: 0, max: 255 })), {
     maxLength: 24,
   })
   .map((list) => Buffer.from(list));
 
-t.test('ordinary names are the same on both sides', async (t) => {
+t.test('Channel escaping: leaves ordinary names unchanged', async (t) => {
   for (const name of ['user:1001', 'news', '日本', 'a*b', '100%', 'socket.io#/#', 'été', '%zz', '%41'])
     t.equal(nameOf(Buffer.from(name)), name);
 });
 
-t.test('characters of UTF-8 are known as such, up to the borders of each length', async (t) => {
+t.test('Channel escaping: recognizes UTF-8 characters at each length boundary', async (t) => {
   for (const code of [0, 0x7f, 0x80, 0x7ff, 0x800, 0xfff, 0x1000, 0xd7ff, 0xe000, 0xffff, 0x10000, 0x3ffff, 0x10ffff]) {
     const bytes = Buffer.from(String.fromCodePoint(code));
     t.equal(characterAt(bytes, 0), bytes.length, code.toString(16));
   }
 });
 
-t.test('other names are escaped, one to one', async (t) => {
+t.test('Channel escaping: round-trips arbitrary bytes', async (t) => {
   t.equal(nameOf(Buffer.from('a b')), 'a%20b');
   t.equal(nameOf(Buffer.from('a%20b')), 'a%2520b');
   t.equal(nameOf(Buffer.from([0, 0xff])), '%00%FF');
@@ -39,11 +39,11 @@ t.test('other names are escaped, one to one', async (t) => {
   );
 });
 
-t.test('a name of the mesh that would not come from Redis is itself', async (t) => {
-  for (const name of ['%25', 'a%25b']) t.same(bytesOf(name).toString(), name);
+t.test('Channel escaping: does not unescape a name that it could not have produced', async (t) => {
+  for (const name of ['%25', 'a%25b']) t.strictSame(bytesOf(name).toString(), name);
 });
 
-t.test('a pattern means what it means to Redis', async (t) => {
+t.test('Glob: matches like Redis', async (t) => {
   const cases: readonly [pattern: string, channel: string, matches: boolean][] = [
     ['h?llo', 'hallo', true],
     ['h?llo', 'hllo', false],
@@ -71,10 +71,10 @@ t.test('a pattern means what it means to Redis', async (t) => {
     t.equal(new Glob(Buffer.from(pattern)).matches(Buffer.from(channel)), matches, `${pattern} ${channel}`);
 });
 
-t.test('the coarse pattern of the mesh misses nothing that the pattern means', async () => {
+t.test('Glob: the coarse mesh pattern matches every channel that the glob matches', async () => {
   fc.assert(
     fc.property(bytes, bytes, fc.integer({ min: 0, max: 24 }), (pattern, channel, shared) => {
-      // Often alike, or hardly anything would match.
+      // Share a prefix with the pattern, because random channels would almost never match.
       const alike = Buffer.concat([pattern.subarray(0, shared), channel]);
       const glob = new Glob(pattern);
       const coarse = new Pattern(glob.coarse);
@@ -85,7 +85,7 @@ t.test('the coarse pattern of the mesh misses nothing that the pattern means', a
   );
 });
 
-t.test('patterns that would take another matcher for ever, or all memory', async (t) => {
+t.test('Glob: handles pathological patterns without exponential time or excessive memory', async (t) => {
   const glob = new Glob(Buffer.from(`${'*a'.repeat(100)}b`));
   t.notOk(glob.matches(Buffer.alloc(1000, 'a')));
   const sets = new Glob(Buffer.from('*[^a]'.repeat(1_000_000)));

@@ -1,4 +1,4 @@
-/** Real clients, unchanged but for their URL, each on one node of a live mesh of two. */
+/** Tests unmodified Redis clients against a two-node cluster. */
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { promisify } from 'node:util';
@@ -14,7 +14,7 @@ const [one, two] = await startMesh(2);
 t.teardown(() => Promise.all([one.close(), two.close()]));
 const ports = [one, two].map(({ addresses }) => Number(addresses.redis.split(':').at(-1)));
 
-t.test('ioredis', async (t) => {
+t.test('ioredis: subscribes, publishes and pipelines across nodes', async (t) => {
   const [subscriber, publisher] = ports.map((port) => new Redis(port));
   t.teardown(() => [subscriber, publisher].map((client) => client.disconnect()));
   const got: unknown[] = [];
@@ -25,25 +25,25 @@ t.test('ioredis', async (t) => {
   t.equal(await publisher.publish('news', 'hi'), 2);
   t.equal(await publisher.publish('none', 'x'), 0);
   await until(() => got.length === 2);
-  t.same(got, [
+  t.strictSame(got, [
     ['news', 'hi'],
     ['n?ws', 'news', 'hi'],
   ]);
-  t.same(await publisher.pubsub('NUMSUB', 'news', 'none'), ['news', 1, 'none', 0]);
+  t.strictSame(await publisher.pubsub('NUMSUB', 'news', 'none'), ['news', 1, 'none', 0]);
   const pipeline = publisher.pipeline();
   for (let i = 0; i < 500; i++) pipeline.publish('music', String(i));
-  t.same(new Set((await pipeline.exec())?.map(([error, receivers]) => error ?? receivers)), new Set([1]));
+  t.strictSame(new Set((await pipeline.exec())?.map(([error, receivers]) => error ?? receivers)), new Set([1]));
   await until(() => got.length === 502);
-  t.same(
+  t.strictSame(
     got.slice(2),
     Array.from({ length: 500 }, (_, i) => ['music', String(i)]),
-    'in order',
+    'messages arrive in order',
   );
   await t.rejects(publisher.set('a', 'b'), { message: /message bus, not a store/ });
   t.equal(await subscriber.unsubscribe('news', 'music'), 1);
 });
 
-t.test('node-redis', async (t) => {
+t.test('node-redis: uses channels, patterns and shard channels across nodes', async (t) => {
   const [subscriber, publisher] = ports.map((port) => createClient({ url: `redis://127.0.0.1:${port}` }));
   for (const client of [subscriber, publisher]) {
     client.on('error', (error) => t.fail(error.message));
@@ -58,7 +58,7 @@ t.test('node-redis', async (t) => {
   t.equal(await publisher.sPublish('s1', 'yo'), 1);
   t.match(await publisher.pubSubNumSub(['n1']), { n1: 1 });
   await until(() => got.length === 3);
-  t.same(got, [
+  t.strictSame(got, [
     ['n1', 'hi'],
     ['pattern', 'n1', 'hi'],
     ['shard', 's1', 'yo'],
@@ -69,23 +69,27 @@ t.test('node-redis', async (t) => {
   t.equal(await publisher.publish('n1', 'hi'), 0);
 });
 
-t.test('redis-cli', { skip: missing('redis-cli', '--version') }, async (t) => {
+t.test('redis-cli: subscribes, publishes and reads INFO', { skip: missing('redis-cli', '--version') }, async (t) => {
   const listener = spawn('redis-cli', ['-p', String(ports[0]), '--csv', 'subscribe', 'cli']);
   t.teardown(() => listener.kill());
-  let heard = '';
+  let received = '';
   listener.stdout.on('data', (text) => {
-    heard += text;
+    received += text;
   });
-  await until(() => heard.includes('"subscribe","cli",1'));
+  await until(() => received.includes('"subscribe","cli",1'));
   t.equal((await run('redis-cli', ['-p', String(ports[1]), 'publish', 'cli', 'hello'])).stdout.trim(), '1');
-  await until(() => heard.includes('"message","cli","hello"'));
+  await until(() => received.includes('"message","cli","hello"'));
   t.match((await run('redis-cli', ['-p', String(ports[1]), 'info'])).stdout, /lumesh_node:node-2/);
 });
 
-t.test('redis-benchmark', { skip: missing('redis-benchmark', '--version') }, async (t) => {
-  const words = ['-p', String(ports[0]), '-n', '2000', '-P', '16', '-q', 'publish', 'bench', 'x'];
-  t.match((await run('redis-benchmark', words)).stdout, /requests per second/);
-});
+t.test(
+  'redis-benchmark: completes a pipelined PUBLISH run',
+  { skip: missing('redis-benchmark', '--version') },
+  async (t) => {
+    const words = ['-p', String(ports[0]), '-n', '2000', '-P', '16', '-q', 'publish', 'bench', 'x'];
+    t.match((await run('redis-benchmark', words)).stdout, /requests per second/);
+  },
+);
 
 const PYTHON = `
 import asyncio, sys, redis, redis.asyncio
@@ -93,14 +97,14 @@ one, two = int(sys.argv[1]), int(sys.argv[2])
 listener = redis.Redis(port=one).pubsub(ignore_subscribe_messages=True)
 listener.subscribe("py"); listener.psubscribe("p?")
 publisher = redis.Redis(port=two, protocol=3)
-def heard(listener):
+def received(listener):
     while True:
         message = listener.get_message(timeout=10)
         if message is not None: return message
 while publisher.pubsub_numsub("py")[0][1] == 0: pass
 assert publisher.publish("py", b"\\x00\\xff") == 2
-assert [heard(listener)["data"], heard(listener)["data"]] == [b"\\x00\\xff"] * 2
-# In MULTI and EXEC.
+assert [received(listener)["data"], received(listener)["data"]] == [b"\\x00\\xff"] * 2
+# A pipeline uses MULTI and EXEC.
 assert publisher.pipeline().publish("py", "a").publish("none", "b").execute() == [2, 0]
 async def main():
     client = redis.asyncio.Redis(port=one)
@@ -113,9 +117,13 @@ asyncio.run(main())
 print("done")
 `;
 
-t.test('redis-py, redis.asyncio', { skip: missing('python3', '-c', 'import redis.asyncio') }, async (t) => {
-  t.equal((await run('python3', ['-c', PYTHON, ...ports.map(String)])).stdout.trim(), 'done');
-});
+t.test(
+  'redis-py: the sync and asyncio clients work across nodes',
+  { skip: missing('python3', '-c', 'import redis.asyncio') },
+  async (t) => {
+    t.equal((await run('python3', ['-c', PYTHON, ...ports.map(String)])).stdout.trim(), 'done');
+  },
+);
 
 const CHANNELS = `
 import asyncio, redis, sys
@@ -142,25 +150,29 @@ asyncio.run(main())
 print("done")
 `;
 
-t.test('channels_redis', { skip: missing('python3', '-c', 'import channels_redis.pubsub') }, async (t) => {
-  t.equal((await run('python3', ['-c', CHANNELS, ...ports.map(String)])).stdout.trim(), 'done');
-});
+t.test(
+  'channels_redis: the Pub/Sub channel layer works across nodes',
+  { skip: missing('python3', '-c', 'import channels_redis.pubsub') },
+  async (t) => {
+    t.equal((await run('python3', ['-c', CHANNELS, ...ports.map(String)])).stdout.trim(), 'done');
+  },
+);
 
-t.test('clients of a Redis Cluster, and the node that they are on goes', async (t) => {
+t.test('Redis Cluster clients: publish, subscribe and fail over when their node stops', async (t) => {
   const nodes = await startMesh(2, { api: { redisCluster: true } });
   t.teardown(() => Promise.all(nodes.map((node) => node.close())));
   const seeds = nodes.map(({ addresses }) => ({ host: '127.0.0.1', port: Number(addresses.redis.split(':').at(-1)) }));
   const cluster = new Cluster(seeds, { shardedSubscribers: true, clusterRetryStrategy: () => 20 });
-  const heard: unknown[] = [];
-  cluster.on('message', (...message) => heard.push(message));
-  cluster.on('smessage', (channel, text) => heard.push(['shard', channel, text]));
+  const received: unknown[] = [];
+  cluster.on('message', (...message) => received.push(message));
+  cluster.on('smessage', (channel, text) => received.push(['shard', channel, text]));
   t.teardown(() => cluster.disconnect());
   await cluster.subscribe('c');
   await cluster.ssubscribe('s');
   t.equal(await cluster.publish('c', 'hi'), 1);
   t.equal(await cluster.spublish('s', 'yo'), 1);
-  await until(() => heard.length === 2);
-  t.same(heard, [
+  await until(() => received.length === 2);
+  t.strictSame(received, [
     ['c', 'hi'],
     ['shard', 's', 'yo'],
   ]);
@@ -170,7 +182,7 @@ t.test('clients of a Redis Cluster, and the node that they are on goes', async (
   t.teardown(() => other.disconnect());
   await nodes[1 - staying].close();
   await until(async () => Number(await other.publish('c', 'again')) === 1);
-  await until(() => heard.length > 2);
+  await until(() => received.length > 2);
 
   const modern = createCluster({ rootNodes: [{ url: `redis://127.0.0.1:${seeds[staying].port}` }] });
   modern.on('error', (error) => t.fail(error.message));
@@ -178,14 +190,18 @@ t.test('clients of a Redis Cluster, and the node that they are on goes', async (
   t.teardown(() => modern.destroy());
   t.equal(await modern.publish('c', 'hi'), 1);
 
-  await t.test('redis-py', { skip: missing('python3', '-c', 'import redis.cluster') }, async (t) => {
-    const python =
-      'import redis, sys; print(redis.RedisCluster(host="127.0.0.1", port=sys.argv[1]).publish("c", "hi"))';
-    t.equal((await run('python3', ['-c', python, String(seeds[staying].port)])).stdout.trim(), '1');
-  });
+  await t.test(
+    'redis-py: RedisCluster publishes',
+    { skip: missing('python3', '-c', 'import redis.cluster') },
+    async (t) => {
+      const python =
+        'import redis, sys; print(redis.RedisCluster(host="127.0.0.1", port=sys.argv[1]).publish("c", "hi"))';
+      t.equal((await run('python3', ['-c', python, String(seeds[staying].port)])).stdout.trim(), '1');
+    },
+  );
 });
 
-t.test('a node that goes ends its clients, and they come back', async (t) => {
+t.test('ioredis: resubscribes after its connection is killed', async (t) => {
   const client = new Redis(ports[0], { retryStrategy: () => 20 });
   t.teardown(() => client.disconnect());
   await client.subscribe('back');

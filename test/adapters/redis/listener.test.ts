@@ -1,4 +1,4 @@
-/** Bytes in and bytes out, on a mesh of two real nodes. */
+/** Tests the Redis listener at the byte level on a two-node cluster. */
 import t, { type Test } from 'tap';
 import { PUBSUB } from '../../../src/adapters/redis/commands/pubsub.js';
 import type { CommandClient } from '../../../src/adapters/redis/commands/types.js';
@@ -13,7 +13,7 @@ t.teardown(() => Promise.all([one.close(), two.close()]));
 
 const open = (t: Test, node = one) => Raw.open(t, node.addresses.redis);
 
-/** Turns of the event loop, which the nodes of this test share, until it is over. */
+/** Counts the event-loop iterations until `work` settles. The nodes share this event loop. */
 async function turnsOf(work: Promise<unknown>): Promise<number> {
   let turns = 0;
   let isOver = false;
@@ -27,7 +27,7 @@ async function turnsOf(work: Promise<unknown>): Promise<number> {
   return turns;
 }
 
-t.test('publish and subscribe over two nodes, in RESP2', async (t) => {
+t.test('Redis listener: publishes and subscribes across two nodes in RESP2', async (t) => {
   const [subscriber, publisher] = [await open(t), await open(t, two)];
   await subscriber.ask(
     'SUBSCRIBE chan1 chan2\r\n',
@@ -44,7 +44,7 @@ t.test('publish and subscribe over two nodes, in RESP2', async (t) => {
   t.end();
 });
 
-t.test('pushes in RESP3, to the publisher itself, too', async (t) => {
+t.test('Redis listener: sends RESP3 pushes, including to the publisher', async (t) => {
   const client = await open(t);
   client.socket.write('HELLO 3\r\n');
   await until(() => client.text.includes('modules\r\n*0\r\n'));
@@ -57,11 +57,11 @@ t.test('pushes in RESP3, to the publisher itself, too', async (t) => {
   await client.ask('SUBSCRIBE own own\r\n', '>3\r\n$9\r\nsubscribe\r\n$3\r\nown\r\n:1\r\n'.repeat(2));
   await client.ask(
     'GET x\r\n',
-    "-ERR unknown command 'GET', with args beginning with: 'x'. lumesh is a message bus, not a store: see docs/redis.md\r\n",
+    "-ERR unknown command 'GET', with args beginning with: 'x'. lumesh is a message bus, not a store: see docs/compatibility/redis.md\r\n",
   );
 });
 
-t.test('answers come in the order of the requests, whatever waits', async (t) => {
+t.test('Redis listener: replies in request order when some commands are slow', async (t) => {
   const [client, subscriber] = [await open(t), await open(t, two)];
   await subscriber.subscribe('far');
   await client.ask(
@@ -71,14 +71,14 @@ t.test('answers come in the order of the requests, whatever waits', async (t) =>
   await subscriber.expect(words('message', 'far', 'a') + words('message', 'far', 'c'));
 });
 
-t.test('CLIENT REPLY SKIP is about one command, whether it waits or is refused', async (t) => {
+t.test('CLIENT REPLY SKIP: suppresses exactly one reply, even for a slow or rejected command', async (t) => {
   const [client, subscriber] = [await open(t), await open(t, two)];
   await subscriber.subscribe('skip');
   for (const skipped of ['PUBLISH skip a', 'GET a'])
     await client.ask(`CLIENT REPLY SKIP\r\n${skipped}\r\nPUBLISH skip b\r\nPING\r\n`, ':1\r\n+PONG\r\n');
 });
 
-t.test('who shuts its side still gets the answers', async (t) => {
+t.test('Redis listener: a half-closed client receives its replies', async (t) => {
   const [client, subscriber] = [await open(t), await open(t, two)];
   await subscriber.subscribe('shut');
   client.socket.end('PUBLISH shut a\r\nPUBLISH shut b\r\n');
@@ -86,7 +86,7 @@ t.test('who shuts its side still gets the answers', async (t) => {
   t.equal(client.text, ':1\r\n:1\r\n');
 });
 
-t.test('who sends and goes without a look at the answers has sent it all', async (t) => {
+t.test('Redis listener: runs all requests of a client that disconnects without reading', async (t) => {
   const subscriber = await open(t, two);
   await subscriber.subscribe('all');
   const client = await open(t);
@@ -97,7 +97,7 @@ t.test('who sends and goes without a look at the answers has sent it all', async
   await subscriber.expect(numbers.map((number) => words('message', 'all', number)).join(''));
 });
 
-t.test('thousands of channels in one command leave others their turn, and go with their client', async (t) => {
+t.test('SUBSCRIBE: thousands of channels do not block the event loop and are removed on disconnect', async (t) => {
   const [client, other] = [await open(t), await open(t)];
   const names = Array.from({ length: 5000 }, (_, i) => `many:${i}`);
   await client.tell(words('SUBSCRIBE', ...names), 'many:4999\r\n:5000\r\n');
@@ -107,7 +107,7 @@ t.test('thousands of channels in one command leave others their turn, and go wit
   await until(async () => (await other.tell('PUBSUB CHANNELS many:*\r\n')) === '*0\r\n');
 });
 
-t.test('a search for a long pattern among long names leaves others their turn', async (t) => {
+t.test('PUBSUB CHANNELS: a long pattern over long names does not block the event loop', async (t) => {
   const client = await open(t);
   const names = Array.from({ length: 150 }, (_, i) => `${'a'.repeat(1000)}${i}`);
   await client.tell(words('SUBSCRIBE', ...names), '149\r\n:150\r\n');
@@ -115,7 +115,7 @@ t.test('a search for a long pattern among long names leaves others their turn', 
   t.ok((await turnsOf(asker.tell(words('PUBSUB', 'CHANNELS', `*${'a'.repeat(500)}b`), '*0\r\n'))) >= 75);
 });
 
-t.test('thousands of patterns in one command, and a reset, leave others their turn', async (t) => {
+t.test('PSUBSCRIBE and RESET: thousands of patterns do not block the event loop', async (t) => {
   const client = await open(t);
   const patterns = Array.from({ length: 4000 }, (_, i) => `many:${i}:*`);
   t.ok((await turnsOf(client.tell(words('PSUBSCRIBE', ...patterns), 'many:3999:*\r\n:4000\r\n'))) >= 40);
@@ -123,7 +123,7 @@ t.test('thousands of patterns in one command, and a reset, leave others their tu
   t.equal(await client.tell('PUBSUB NUMPAT\r\n'), ':0\r\n');
 });
 
-t.test('any bytes are a name, and a payload', async (t) => {
+t.test('Redis listener: channel names and payloads may be any bytes', async (t) => {
   const [subscriber, publisher] = [await open(t), await open(t, two)];
   const names = ['a b', '\x00', '\xff\xfe', 'a%20b', '', '%-', 'x'.repeat(80)];
   for (const [i, name] of names.entries()) {
@@ -134,7 +134,7 @@ t.test('any bytes are a name, and a payload', async (t) => {
   }
 });
 
-t.test('patterns match as in Redis and count what was delivered', async (t) => {
+t.test('PSUBSCRIBE: matches like Redis, and PUBLISH counts only exact matches', async (t) => {
   const [subscriber, publisher] = [await open(t), await open(t, two)];
   await subscriber.ask(
     'PSUBSCRIBE h[ae]llo.? h\\*\r\n',
@@ -156,7 +156,7 @@ t.test('patterns match as in Redis and count what was delivered', async (t) => {
   );
 });
 
-t.test('shard channels are channels of the mesh', async (t) => {
+t.test('SSUBSCRIBE: shard channels work across nodes', async (t) => {
   const [subscriber, publisher] = [await open(t), await open(t, two)];
   await subscriber.ask('SSUBSCRIBE s\r\n', '*3\r\n$10\r\nssubscribe\r\n$1\r\ns\r\n:1\r\n');
   await publisher.ask('SPUBLISH s m\r\n', ':1\r\n');
@@ -166,7 +166,7 @@ t.test('shard channels are channels of the mesh', async (t) => {
   await subscriber.ask('SUNSUBSCRIBE\r\n', '*3\r\n$12\r\nsunsubscribe\r\n$1\r\ns\r\n:0\r\n');
 });
 
-t.test('PUBSUB speaks of the whole mesh', async (t) => {
+t.test('PUBSUB: reports on the entire cluster', async (t) => {
   const [a, b, asker] = [await open(t), await open(t, two), await open(t)];
   await a.subscribe('mesh.x');
   await b.subscribe('mesh.x');
@@ -180,10 +180,10 @@ t.test('PUBSUB speaks of the whole mesh', async (t) => {
   );
   await asker.ask('PUBSUB NUMPAT\r\n', ':1\r\n');
   const stats = await (await open(t, two)).tell('INFO stats\r\n', 'pubsubshard_channels:0\r\n\r\n');
-  t.match(stats, /\npubsub_channels:2\r\npubsub_patterns:1\r/, 'of this node');
+  t.match(stats, /\npubsub_channels:2\r\npubsub_patterns:1\r/, 'INFO reports only this node');
   asker.socket.write('PUBSUB CHANNELS mesh.*\r\n');
   await until(() => asker.text.length >= '*2\r\n$6\r\nmesh.x\r\n$6\r\nmesh.y\r\n'.length);
-  t.same(
+  t.strictSame(
     asker.text
       .split('\r\n')
       .filter((line) => line.startsWith('mesh'))
@@ -192,21 +192,21 @@ t.test('PUBSUB speaks of the whole mesh', async (t) => {
   );
 });
 
-t.test('messages of other doors come here, and go there', async (t) => {
+t.test('Redis listener: exchanges messages with WebSocket and HTTP clients', async (t) => {
   const [subscriber, publisher] = [await open(t), await open(t, two)];
-  await subscriber.subscribe('doors');
+  await subscriber.subscribe('mixed');
   const web = await Client.open(two.addresses.clients[0]);
   t.teardown(() => web.close());
-  t.match(await web.ask({ op: 'subscribe', channel: 'doors' }), { success: true });
-  t.match(await post(two, '/v1/mesh/publish', { c: 'doors', d: 'from http' }), /"s":2/);
-  await subscriber.expect(words('message', 'doors', 'from http'));
+  t.match(await web.ask({ op: 'subscribe', channel: 'mixed' }), { success: true });
+  t.match(await post(two, '/v1/mesh/publish', { c: 'mixed', d: 'from http' }), /"s":2/);
+  await subscriber.expect(words('message', 'mixed', 'from http'));
   t.equal(await web.text(), 'from http');
-  await publisher.ask('PUBLISH doors text\r\n*3\r\n$7\r\nPUBLISH\r\n$5\r\ndoors\r\n$2\r\n\xff\xfe\r\n', ':2\r\n:2\r\n');
+  await publisher.ask('PUBLISH mixed text\r\n*3\r\n$7\r\nPUBLISH\r\n$5\r\nmixed\r\n$2\r\n\xff\xfe\r\n', ':2\r\n:2\r\n');
   t.match(await web.next(), { data: Buffer.from('text'), binary: false });
   t.match(await web.next(), { data: Buffer.from([0xff, 0xfe]), binary: true });
 });
 
-t.test("Laravel's script publishes to each channel, any other is refused", async (t) => {
+t.test("EVAL: runs Laravel's broadcast script and rejects other scripts", async (t) => {
   const [subscriber, publisher] = [await open(t), await open(t, two)];
   await subscriber.ask(
     'SUBSCRIBE l1 l2\r\n',
@@ -229,8 +229,8 @@ t.test("Laravel's script publishes to each channel, any other is refused", async
   );
 });
 
-t.test('a message of a history that is not known to be kept is an error, not nobody', (t) => {
-  const result = { success: 0, fail: 1, unconfirmed: ['n'], problem: 'not all keepers have acknowledged it' };
+t.test('PUBLISH: returns an error instead of 0 if history may not have stored the message', (t) => {
+  const result = { success: 0, fail: 1, unconfirmed: ['n'], problem: 'timed out waiting for all replicas' };
   const publish = (_channel: string, _data: Uint8Array, _binary: boolean, done: (result: PublishResult) => void) => {
     done(result);
     return null;
@@ -244,14 +244,14 @@ t.test('a message of a history that is not known to be kept is an error, not nob
     const answers: unknown[] = [];
     const command = PUBSUB.find(({ name }) => name === request[0]);
     command?.run(client, request.map(Buffer.from as (text: string) => Buffer), (reply) => void answers.push(reply));
-    t.same(answers, [failure(`ERR ${result.problem}`)], request[0]);
+    t.strictSame(answers, [failure(`ERR ${result.problem}`)], request[0]);
   }
   t.end();
 });
 
-t.test('ActionCable: one connection for all channels, which come and go', async (t) => {
+t.test("Redis listener: supports ActionCable's single connection with changing subscriptions", async (t) => {
   const [listener, publisher] = [await open(t), await open(t, two)];
-  // redis-client says all of this at once, before it knows what is answered.
+  // redis-client pipelines these commands without waiting for replies.
   const login = [words('HELLO', '3'), words('SELECT', '1'), words('CLIENT', 'SETNAME', 'ActionCable-PID-7')];
   t.match(await listener.tell(login.join(''), '+OK\r\n+OK\r\n'), /^%7\r\n/);
   const push = (kind: string, channel: string, count: number) =>
@@ -265,7 +265,7 @@ t.test('ActionCable: one connection for all channels, which come and go', async 
   await listener.ask(words('unsubscribe'), push('unsubscribe', '_action_cable_internal', 0));
 });
 
-t.test('where the settings say so a node has all slots of a Redis Cluster, where it was reached', async (t) => {
+t.test('CLUSTER: with api.redisCluster, a node claims all slots at the address that the client used', async (t) => {
   const node = await startNode('cluster', { api: { redisCluster: true } });
   t.teardown(() => node.close());
   const disabled = '-ERR This instance has cluster support disabled (api.redisCluster)\r\n';
@@ -289,13 +289,13 @@ t.test('where the settings say so a node has all slots of a Redis Cluster, where
   );
 });
 
-t.test('who asks for its server by Sentinel gets the node that it asks, with nothing else to ask', async (t) => {
+t.test('SENTINEL: a node reports itself as the master and lists no other sentinels', async (t) => {
   const client = await open(t, two);
   const port = String(client.socket.remotePort);
   await client.ask(words('sentinel', 'get-master-addr-by-name', 'any'), words('127.0.0.1', port));
-  // Lettuce, ioredis and redis-client make sure of both.
+  // Lettuce, ioredis and redis-client check both.
   await client.ask(words('SENTINEL', 'sentinels', 'any') + words('ROLE'), '*0\r\n*3\r\n$6\r\nmaster\r\n:0\r\n*0\r\n');
-  // redis-py looks for its name in all that there are, node-redis asks for the one.
+  // redis-py searches all masters for its name, and node-redis asks for one master.
   const [all, one] = [words('SENTINEL', 'MASTERS'), words('SENTINEL', 'MASTER', 'mymaster')];
   const state = await client.tell(one, '$6\r\nquorum\r\n$1\r\n1\r\n');
   t.match(
@@ -308,18 +308,18 @@ t.test('who asks for its server by Sentinel gets the node that it asks, with not
   t.match(await client.tell('SENTINEL FAILOVER a\r\n'), /^-ERR unknown subcommand/);
 });
 
-t.test('a monitor of Redis finds what it cannot do without, and a log of slow commands that keeps none', async (t) => {
+t.test('Redis listener: provides the INFO totals and empty SLOWLOG that monitoring agents need', async (t) => {
   const client = await open(t);
   const totals = await client.tell('PING\r\nINFO stats\r\n', 'pubsubshard_channels:0\r\n\r\n');
   t.match(totals, /\ntotal_connections_received:[1-9]\d*\r\ntotal_commands_processed:[1-9]\d*\r/);
-  // Datadog's, which gives up where one of them is missing.
+  // The Datadog agent fails if any of these is missing.
   await client.ask(
     words('CONFIG', 'GET', 'slowlog-max-len') + words('SLOWLOG', 'GET', '128') + words('SLOWLOG', 'LEN'),
     `${words('slowlog-max-len', '0')}*0\r\n:0\r\n`,
   );
 });
 
-t.test('MULTI keeps requests until EXEC, which answers all at once', async (t) => {
+t.test('MULTI: queues requests until EXEC returns all replies', async (t) => {
   const [client, subscriber] = [await open(t), await open(t, two)];
   await subscriber.subscribe('multi');
   const queued = '+QUEUED\r\n';
@@ -347,17 +347,17 @@ t.test('MULTI keeps requests until EXEC, which answers all at once', async (t) =
   );
   await client.ask(
     'MULTI\r\nSUBSCRIBE a\r\nEXEC\r\n',
-    `+OK\r\n-ERR subscribe is not served between MULTI and EXEC\r\n${aborted}`,
+    `+OK\r\n-ERR subscribe is not allowed inside MULTI\r\n${aborted}`,
   );
   await client.ask('MULTI\r\nRESET\r\nPING\r\n', '+OK\r\n+RESET\r\n+PONG\r\n');
   const large = words('PUBLISH', 'multi', 'x'.repeat(600_000));
   await client.ask(
     `MULTI\r\n${large}${large}EXEC\r\n`,
-    `+OK\r\n${queued}-ERR more than 1048576 bytes between MULTI and EXEC\r\n${aborted}`,
+    `+OK\r\n${queued}-ERR the transaction exceeds 1048576 bytes (api.maxBodyBytes)\r\n${aborted}`,
   );
 });
 
-t.test('CLIENT says what is wrong with its words, and chooses nobody by what it does not know', async (t) => {
+t.test('CLIENT: rejects invalid arguments and kills no client for a filter that does not match', async (t) => {
   const client = await open(t);
   await client.ask('CLIENT SETNAME me\r\n', '+OK\r\n');
   await client.ask('CLIENT SETNAME\r\n', "-ERR wrong number of arguments for 'client|setname' command\r\n");
@@ -369,29 +369,26 @@ t.test('CLIENT says what is wrong with its words, and chooses nobody by what it 
   await client.ask('CLIENT KILL MAXAGE 100000\r\n', ':0\r\n');
 });
 
-t.test(
-  'any of the databases of Redis can be selected, and a client that asks how many there are is told so',
-  async (t) => {
-    const client = await open(t);
-    await client.ask('SELECT 15\r\nCONFIG GET databases\r\n', '+OK\r\n*2\r\n$9\r\ndatabases\r\n$2\r\n16\r\n');
-  },
-);
+t.test('SELECT: accepts the 16 databases that CONFIG GET reports', async (t) => {
+  const client = await open(t);
+  await client.ask('SELECT 15\r\nCONFIG GET databases\r\n', '+OK\r\n*2\r\n$9\r\ndatabases\r\n$2\r\n16\r\n');
+});
 
-t.test('who asks to be told of keys that change is never told: there are none', async (t) => {
+t.test('CLIENT TRACKING: accepts ON and OFF', async (t) => {
   const client = await open(t);
   await client.tell('HELLO 3\r\n', '*0\r\n');
   await client.ask('CLIENT TRACKING ON OPTIN\r\nCLIENT TRACKING OFF\r\n', '+OK\r\n+OK\r\n');
   await client.ask('CLIENT TRACKING maybe\r\n', '-ERR syntax error\r\n');
 });
 
-t.test('where the clock is set TIME follows it, and no client becomes older', async (t) => {
+t.test('Redis listener: a clock change affects TIME but not the age of clients', async (t) => {
   const client = await open(t);
   t.intercept(Date, 'now', { value: () => 4_000_000_000_123 });
   await client.ask('TIME\r\n', '*2\r\n$10\r\n4000000000\r\n$6\r\n123000\r\n');
   await client.ask('CLIENT KILL MAXAGE 1000000 SKIPME no\r\n', ':0\r\n');
 });
 
-t.test('CLIENT REPLY OFF silences answers, not what is pushed', async (t) => {
+t.test('CLIENT REPLY OFF: suppresses replies but not pushes', async (t) => {
   const [silent, publisher] = [await open(t), await open(t, two)];
   await silent.ask('CLIENT REPLY OFF\r\nPING\r\nSUBSCRIBE still\r\n', '*3\r\n$9\r\nsubscribe\r\n$5\r\nstill\r\n:1\r\n');
   await publisher.ask('PUBLISH still x\r\n', ':1\r\n');
@@ -399,14 +396,14 @@ t.test('CLIENT REPLY OFF silences answers, not what is pushed', async (t) => {
   await silent.ask('UNSUBSCRIBE\r\n', '*3\r\n$11\r\nunsubscribe\r\n$5\r\nstill\r\n:0\r\n');
 });
 
-t.test('a flood on one connection leaves the others their turn', async (t) => {
+t.test('Redis listener: a flood on one connection does not starve the others', async (t) => {
   const [flood, other] = [await open(t), await open(t)];
   flood.socket.write('PING\r\n'.repeat(20_000));
   await other.ask('ECHO mine\r\n', '$4\r\nmine\r\n');
   await until(() => flood.text.length === '+PONG\r\n'.length * 20_000);
 });
 
-t.test('commands in the wrong place, wrong arguments, no RESP', async (t) => {
+t.test('Redis listener: rejects commands in the wrong mode, invalid arguments and non-RESP input', async (t) => {
   const client = await open(t);
   await client.ask('PUBLISH a\r\n', "-ERR wrong number of arguments for 'publish' command\r\n");
   await client.subscribe('place');
@@ -424,9 +421,9 @@ t.test('commands in the wrong place, wrong arguments, no RESP', async (t) => {
   for (const store of ['SET a b', 'LPUSH a b', 'XADD a * b c', 'REPLICAOF NO ONE', 'FLUSHALL'])
     t.match(await client.tell(`${store}\r\n`), /^-ERR unknown command .*message bus, not a store/, store);
   for (const [bytes, problem] of [
-    ['*1\r\n$9223372036854775807\r\n', 'invalid bulk length: a request may have 1048576 bytes'],
+    ['*1\r\n$9223372036854775807\r\n', 'invalid bulk length: the request limit is 1048576 bytes'],
     ['*9223372036854775807\r\n', 'invalid multibulk length'],
-    // Nobody may subscribe to so many channels.
+    // More arguments than the subscription limit allows.
     ['*1000000\r\n', 'invalid multibulk length'],
     ['*1\r\n'.repeat(100_000), "expected '$', got '*'"],
     ['\x16\x03\x01\x02\x00"\xff\n', 'unbalanced quotes in request'],
@@ -446,7 +443,7 @@ t.test('commands in the wrong place, wrong arguments, no RESP', async (t) => {
   await last.closed;
 });
 
-t.test('logins and roles are those of the API', async (t) => {
+t.test("Redis listener: uses the API's users and roles", async (t) => {
   const node = await startNode('guarded', {
     access: {
       users: [
@@ -480,21 +477,21 @@ t.test('logins and roles are those of the API', async (t) => {
   await stranger.closed;
 });
 
-t.test('one client does not take all patterns of a node', async (t) => {
+t.test('PSUBSCRIBE: enforces the pattern length and api.maxPatterns', async (t) => {
   const node = await startNode('bounded', { api: { maxPatterns: 1 } });
   t.teardown(() => node.close());
   const client = await open(t, node);
   await client.ask(
     `PSUBSCRIBE ${'a'.repeat(1025)}\r\n`,
-    `-ERR cannot subscribe to '${'a'.repeat(128)}': a pattern may have at most 1024 bytes\r\n`,
+    `-ERR cannot subscribe to '${'a'.repeat(128)}': the pattern is longer than 1024 bytes\r\n`,
   );
   await client.ask(
     'PSUBSCRIBE a* b*\r\nPUNSUBSCRIBE a*\r\nPSUBSCRIBE b*\r\n',
-    `*3\r\n$10\r\npsubscribe\r\n$2\r\na*\r\n:1\r\n-ERR cannot subscribe to 'b*': more than 1 patterns (api.maxPatterns)\r\n${'*3\r\n$12\r\npunsubscribe\r\n$2\r\na*\r\n:0\r\n*3\r\n$10\r\npsubscribe\r\n$2\r\nb*\r\n:1\r\n'}`,
+    `*3\r\n$10\r\npsubscribe\r\n$2\r\na*\r\n:1\r\n-ERR cannot subscribe to 'b*': the limit of 1 patterns has been reached (api.maxPatterns)\r\n${'*3\r\n$12\r\npunsubscribe\r\n$2\r\na*\r\n:0\r\n*3\r\n$10\r\npsubscribe\r\n$2\r\nb*\r\n:1\r\n'}`,
   );
 });
 
-t.test('a client that was ended and does not take its answers can be killed', async (t) => {
+t.test('CLIENT KILL: aborts a closing client that does not read its replies', async (t) => {
   const [stuck, other] = [await open(t), await open(t)];
   const address = `127.0.0.1:${stuck.socket.localPort}`;
   stuck.socket.pause();

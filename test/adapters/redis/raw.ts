@@ -1,4 +1,4 @@
-/** A connection to the Redis adapter that keeps what came, as latin1 text. */
+/** A raw connection to the Redis listener that collects its input as latin1 text. */
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import type { Test } from 'tap';
@@ -8,7 +8,7 @@ export class Raw {
   text = '';
   readonly closed: Promise<void>;
 
-  /** `socket` may be one with TLS. */
+  /** `socket` may be a TLS socket. */
   constructor(readonly socket: Socket) {
     socket.on('data', (bytes) => {
       this.text += bytes.toString('latin1');
@@ -18,7 +18,7 @@ export class Raw {
     this.closed = once(socket, 'close').then(() => undefined);
   }
 
-  /** `address`: host:port. */
+  /** Connects to a host:port address. */
   static async open(t: Test, address: string): Promise<Raw> {
     const at = address.lastIndexOf(':');
     const socket = connect({ host: address.slice(0, at), port: Number(address.slice(at + 1)), allowHalfOpen: true });
@@ -27,13 +27,13 @@ export class Raw {
     return new Raw(socket);
   }
 
-  /** Sends it and waits for exactly that answer. */
+  /** Sends the bytes and expects exactly the given reply. */
   async ask(bytes: string, answer: string): Promise<void> {
     this.socket.write(Buffer.from(bytes, 'latin1'));
     await this.expect(answer);
   }
 
-  /** Subscribes to its first channel. */
+  /** Subscribes to a channel. The connection must have no other subscriptions. */
   subscribe(channel: string): Promise<void> {
     return this.ask(words('SUBSCRIBE', channel), `*3\r\n$9\r\nsubscribe\r\n$${channel.length}\r\n${channel}\r\n:1\r\n`);
   }
@@ -48,7 +48,7 @@ export class Raw {
     this.text = '';
   }
 
-  /** Sends it and returns what is answered, up to and with `end`. */
+  /** Sends the bytes and returns the reply, up to and including `end`. */
   async tell(bytes: string, end = '\r\n'): Promise<string> {
     this.socket.write(Buffer.from(bytes, 'latin1'));
     await until(() => this.text.endsWith(end));
@@ -58,7 +58,7 @@ export class Raw {
   }
 }
 
-/** A request, or a message of RESP2, as its words on the wire. */
+/** Encodes a RESP2 array of bulk strings. */
 export function words(...all: readonly string[]): string {
   return `*${all.length}\r\n${all.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`;
 }

@@ -1,6 +1,6 @@
 /**
- * Two Socket.IO servers whose adapter points at two different nodes of a mesh, unchanged but for the URL: the classic adapter with
- * ioredis, the sharded one with node-redis. The nodes are processes of their own, and one is killed.
+ * Tests two Socket.IO servers whose Redis adapters use different nodes: the classic adapter with ioredis, and the
+ * sharded adapter with node-redis. The nodes are separate processes, and one is killed.
  */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
@@ -22,11 +22,12 @@ t.teardown(() => cluster.stop());
 const asker = new Redis(`redis://${addresses[0]}`);
 t.teardown(() => asker.disconnect());
 
-/** Its publishes wait for a node that is away, as long as it takes: nobody would catch their errors. */
+/** Publishes are retried without limit while a node is down, because the adapter does not catch their errors. */
 function classic(t: Test, address: string): Adapter {
   const clients = [0, 1].map(() => new Redis(`redis://${address}`, { maxRetriesPerRequest: null }));
   for (const client of clients) client.on('error', (error) => t.comment(error.message));
-  // The adapter unsubscribes when its server closes, and waits for no answer: what is cut off would be an error that nobody catches.
+  // The adapter unsubscribes on close without awaiting the reply. `quit` lets that finish instead of causing an
+  // unhandled rejection.
   t.teardown(() => Promise.all(clients.map((client) => client.quit())));
   return createAdapter(clients[0], clients[1]);
 }
@@ -58,12 +59,12 @@ async function startServer(t: Test, adapter: Adapter): Promise<{ server: Server;
   return { server, client };
 }
 
-/** The adapters subscribe without waiting for the answer. */
+/** Waits for both servers to subscribe, because the adapters do not await their subscriptions. */
 async function subscribed(command: 'NUMSUB' | 'SHARDNUMSUB', channel: string): Promise<void> {
   while (Number(((await asker.call('PUBSUB', command, channel)) as string[])[1]) < 2);
 }
 
-/** The adapter keeps its record of a question for as long as answers may come. Nobody has to wait for that timer at the end. */
+/** Unrefs the timer that the adapter keeps for an acknowledged broadcast, so that the test does not wait for it. */
 function asking<T>(ask: () => T): T {
   const { setTimeout } = globalThis;
   globalThis.setTimeout = ((fn: () => void, ms: number) => setTimeout(fn, ms).unref()) as typeof setTimeout;
@@ -80,18 +81,18 @@ async function useAll(t: Test, a: { server: Server; client: Socket }, b: typeof 
   b.client.on('message', (text) => got.push(`b ${text}`));
   a.server.to('room').emit('message', 'x');
   await until(() => got.length === 2);
-  t.same(got.sort(), ['a x', 'b x']);
+  t.strictSame(got.sort(), ['a x', 'b x']);
   t.equal((await b.server.in('room').fetchSockets()).length, 2);
-  t.same(await a.server.serverSideEmitWithAck('hello', 'you'), ['hello you']);
+  t.strictSame(await a.server.serverSideEmitWithAck('hello', 'you'), ['hello you']);
   a.client.on('question', (answer) => answer('a'));
   b.client.on('question', (answer) => answer('b'));
   const answers = await asking(() => a.server.timeout(20_000).to('room').emitWithAck('question'));
-  t.same(answers.sort(), ['a', 'b']);
+  t.strictSame(answers.sort(), ['a', 'b']);
 }
 
-t.test('the sharded Redis adapter', async (t) => {
+t.test('Socket.IO: the sharded Redis adapter works across nodes', async (t) => {
   const [a, b] = await Promise.all(addresses.map(async (address) => startServer(t, await sharded(t, address))));
-  // A room is a channel of its own, which a server subscribes to after the join.
+  // Each room is a channel, to which a server subscribes after the join.
   await subscribed('SHARDNUMSUB', 'socket.io#/#');
   await subscribed('SHARDNUMSUB', 'socket.io#/#room#');
   await useAll(t, a, b);
@@ -99,7 +100,7 @@ t.test('the sharded Redis adapter', async (t) => {
   await until(() => !a.client.connected && !b.client.connected);
 });
 
-t.test('the classic Redis adapter; a node is killed under load and comes back, the servers stay', async (t) => {
+t.test('Socket.IO: the classic Redis adapter survives a node being killed and restarted under load', async (t) => {
   const [a, b] = await Promise.all(addresses.map((address) => startServer(t, classic(t, address))));
   await subscribed('NUMSUB', 'socket.io-request#/#');
   await useAll(t, a, b);
@@ -113,7 +114,7 @@ t.test('the classic Redis adapter; a node is killed under load and comes back, t
     b.server.to('room').emit('tick', `b${sent}`);
   }, 5);
   t.teardown(() => clearInterval(load));
-  /** Something that either server sends from now on reaches the clients of both. */
+  /** Waits until a new message from each server has reached the clients of both. */
   const flows = async (): Promise<void> => {
     const from = sent;
     const isHeard = (texts: readonly string[], server: string): boolean =>
@@ -128,11 +129,11 @@ t.test('the classic Redis adapter; a node is killed under load and comes back, t
   await second.start();
   await flows();
   await subscribed('NUMSUB', 'socket.io-request#/#');
-  t.same(await a.server.serverSideEmitWithAck('hello', 'again'), ['hello again']);
+  t.strictSame(await a.server.serverSideEmitWithAck('hello', 'again'), ['hello again']);
   const own = heard.a.filter((text) => text.startsWith('a')).map((text) => Number(text.slice(1)));
-  t.same(
+  t.strictSame(
     own,
     Array.from(own, (_, i) => own[0] + i),
-    'the clients of the other node missed nothing that it sent',
+    'clients of the surviving node missed none of its messages',
   );
 });

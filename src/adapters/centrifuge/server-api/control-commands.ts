@@ -1,6 +1,6 @@
 /**
- * What a back end has done to the connections of a user. The order goes to every node, and each carries it out on its own connections;
- * those of other protocols are subscribed and ended as well, as far as they know what is meant.
+ * Server API commands that act on a user's connections. Each node applies a command to its own connections. Connections
+ * of other protocols are also subscribed, unsubscribed and closed, but ignore Centrifugo-specific details.
  */
 import type { SubscribeOutcome } from '../../../core/message.js';
 import { Client } from '../client.js';
@@ -9,11 +9,11 @@ import { readGrant, type WrittenGrant } from '../grant.js';
 
 export interface Target {
   readonly user: string;
-  /** One client id; empty: all connections of the user. */
+  /** A client ID, or the empty string for all connections of the user. */
   readonly client: string;
 }
 
-/** Plain values: an order travels as JSON. */
+/** Sent between nodes as JSON. */
 export type ControlCommand = Target &
   (
     | {
@@ -21,14 +21,14 @@ export type ControlCommand = Target &
         readonly channel: string;
         readonly grant: WrittenGrant;
       }
-    /** Without a channel: from all. */
+    /** An empty channel means all channels. */
     | { readonly act: 'unsubscribe'; readonly channel: string }
     | { readonly act: 'disconnect'; readonly end: DisconnectCode; readonly spared: readonly string[] }
-    /** Seconds since 1970; 0: never. */
+    /** `expireAt` is in Unix seconds. Zero means no expiry. */
     | { readonly act: 'refresh'; readonly expireAt: number }
   );
 
-/** A connection of this node, of whatever protocol. */
+/** A local connection of any protocol. */
 export interface Connected {
   readonly id: string;
   readonly user: string;
@@ -37,7 +37,7 @@ export interface Connected {
   close(code: number, reason: string): void;
 }
 
-/** As scripts and the API subscribe a connection. */
+/** The subscription operations that scripts and the API use. */
 export interface Subscribing<Connection> {
   subscribe(connection: Connection, channel: string, done: (outcome: SubscribeOutcome) => void): void;
   unsubscribe(connection: Connection, channel: string): unknown;
@@ -47,7 +47,7 @@ export interface Subscribing<Connection> {
 export const matchesTarget = ({ user, client }: Target, { id, user: own, isOpen }: Connected): boolean =>
   isOpen && own === user && (client === '' || client === id);
 
-/** `done` is called once, perhaps at once: with why a subscribe failed, else null. */
+/** Calls `done` once, possibly synchronously, with the reason that a subscribe failed, or null. */
 export function applyCommand<Connection extends Connected>(
   order: ControlCommand,
   connection: Connection,
@@ -77,7 +77,7 @@ export function applyCommand<Connection extends Connected>(
 
 function end(client: Client | null, connection: Connected, { code, reason }: DisconnectCode): void {
   if (client !== null) client.end({ code, reason });
-  // Numbers below 4000 are this protocol's own words.
+  // Codes below 4000 are specific to Centrifugo, so other protocols get a normal close.
   else if (code < 4000) connection.close(1000, reason === DISCONNECTS.forceNoReconnect.reason ? '' : reason);
   else connection.close(code, reason);
 }

@@ -1,4 +1,4 @@
-/** What the server API asks of the node. index.ts connects it. */
+/** The node operations that the server API needs. index.ts implements them. */
 import type { Mesh } from '../../../core/mesh/mesh.js';
 import type { PublishResult } from '../../../core/message.js';
 import type { ControlCommand } from './control-commands.js';
@@ -6,7 +6,7 @@ import type { ControlCommand } from './control-commands.js';
 interface Node {
   readonly nodeId: string;
   readonly version: string;
-  /** null where it did not answer in time. */
+  /** Null if the node did not respond in time. */
   readonly connections: number | null;
   readonly channels: number | null;
   readonly subscriptions: number | null;
@@ -15,13 +15,16 @@ interface Node {
 
 interface ChannelPage {
   readonly channels: readonly { readonly channel: string; readonly subscribers: number }[];
-  /** Null: there are no more. */
+  /** The cursor of the next page, or null on the last page. */
   readonly next: string | null;
 }
 
 export interface ServerDeps
   extends Pick<Mesh, 'hasPresence' | 'hasHistory' | 'membersLacking' | 'presence' | 'history' | 'removeHistory'> {
-  /** `data` belongs to the mesh from here on. Returns why it cannot be accepted now, null when it was; then `done` is called once. */
+  /**
+   * Takes ownership of `data`. Returns the reason if the message is rejected. Otherwise returns null and calls `done`
+   * once.
+   */
   publish(
     channel: string,
     data: Uint8Array,
@@ -29,9 +32,9 @@ export interface ServerDeps
     done: (result: PublishResult) => void,
     options: { readonly key?: string; readonly headers: string; readonly skipHistory: boolean },
   ): string | null;
-  /** Those that match a pattern; empty: all. */
+  /** Lists the channels that match `pattern`, or all channels if it is empty. */
   channels(pattern: string, limit: number, done: (page: ChannelPage) => void): void;
   nodes(done: (nodes: readonly Node[]) => void): void;
-  /** Every node carries it out; `done` is told what went wrong on one of them, else null. */
+  /** Applies the command on every node. Calls `done` with the first failure, or null. */
   order(order: ControlCommand, done: (problem: string | null) => void): void;
 }

@@ -1,4 +1,4 @@
-/** Calls of Centrifugo's server API, whichever format they came in: who may, what is wrong with one, and several one after the other. */
+/** Authorizes, validates and runs server API calls and batches, independently of their wire format. */
 import type { MeshError } from '../../../errors.js';
 import { forEachBatched } from '../../../runtime/for-each-batched.js';
 import { badRequest, ERRORS, type ErrorCode, notAvailable } from '../codes.js';
@@ -6,12 +6,15 @@ import { type Fields, Malformed, type Shape } from '../wire/frames.js';
 import type { ServerDeps } from './deps.js';
 import { AT_ONCE, type Done, type Request, SERVER_METHODS, unsupportedField } from './methods.js';
 
-/** Why the caller may not do what needs that role; null when it may. Each call is asked about, and counted. */
+/**
+ * Returns an error if the caller lacks the role or exceeds its rate limit, or null. Every call in a batch is checked
+ * and counted.
+ */
 export type May = (role: 'read' | 'write') => MeshError | null;
 
 export interface Call {
   readonly method: string;
-  /** Its request, with the fields of the method's shape; throws Malformed. */
+  /** Decodes the request according to the method's shape. Throws Malformed. */
   read(shape: Shape): object;
 }
 
@@ -37,7 +40,7 @@ export class MethodDispatcher {
     called.run(this.mesh, request, done);
   }
 
-  /** One after the other, unless `parallel`: what comes after a subscribe may rely on it. */
+  /** Runs the calls in order unless `parallel` is set, so that a call can rely on an earlier subscribe. */
   runAll(calls: readonly Call[], parallel: boolean, may: May, done: (outcomes: readonly Outcome[]) => void): void {
     const outcomes: Outcome[] = [];
     let open = calls.length;
@@ -47,7 +50,7 @@ export class MethodDispatcher {
         outcomes[at] = [error, result];
         if (--open === 0) return done(outcomes);
         if (parallel) return;
-        // Not within this call: a long batch whose calls end at once would pile up.
+        // Defer the next call, because a long batch of synchronous calls would overflow the stack.
         const soon = (at + 1) % AT_ONCE === 0 ? setImmediate : queueMicrotask;
         soon(() => run(at + 1));
       });

@@ -1,4 +1,4 @@
-/** Centrifugo's server API over gRPC (proto/centrifugo-api.proto): the same methods, with their messages in protobuf. */
+/** Centrifugo's server API over gRPC (proto/centrifugo-api.proto). */
 import type { ServiceDefinition } from '@grpc/grpc-js';
 import { loadSync } from '@grpc/proto-loader';
 import { packagePath } from '../../../runtime/package-path.js';

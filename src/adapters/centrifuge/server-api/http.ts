@@ -1,7 +1,7 @@
 /**
- * Centrifugo's server API on the API port: its back ends change their URL and key. A request is one method (`/api/publish`), several in
- * a batch, or lines of `{"method":…,"params":…}` as its older clients send them. Answers have status 200 and `result` or `error`.
- * A body that cannot be decoded gets status 400, and none of its commands run.
+ * Centrifugo's server API over HTTP, on the API port. A request is a single method (`/api/publish`), a batch, or legacy
+ * lines of `{"method":…,"params":…}`. Responses have status 200 and either `result` or `error`. A body that is empty or
+ * cannot be decoded gets status 400, and none of its commands run.
  */
 import { depthProblem } from '../../../core/util/bigint-json.js';
 import { badRequest, type ErrorCode } from '../codes.js';
@@ -12,9 +12,9 @@ import type { Call, May, MethodDispatcher } from './dispatcher.js';
 import type { ServerGrpc } from './grpc.js';
 import { SERVER_METHODS, shown } from './methods.js';
 
-/** Calls of one batch. */
+/** Maximum number of calls in one batch. */
 const MAX_BATCH = 10_000;
-/** What Centrifugo has besides. Its clients are told in its words that it is not here. */
+/** Centrifugo methods that are not implemented. They get error 104 instead of HTTP status 404. */
 const NOT_SERVED = ['rpc'];
 
 export class ServerApi {
@@ -29,7 +29,7 @@ export class ServerApi {
     readonly grpc: ServerGrpc,
   ) {}
 
-  /** The key that callers of this API send instead of a name and a password. */
+  /** Returns the API key, which callers send instead of a username and password. */
   keyOf(header: (name: string) => string): string {
     return header('x-api-key');
   }
@@ -66,7 +66,7 @@ export class ServerApi {
     if (parallel !== null && typeof parallel !== 'boolean') throw new Malformed('parallel must be true or false');
     if (commands === null) return answer('{}');
     if (!Array.isArray(commands) || commands.length > MAX_BATCH)
-      throw new Malformed(`commands must be a list of at most ${MAX_BATCH}`);
+      throw new Malformed(`commands must be a list of at most ${MAX_BATCH} items`);
     const calls = itemTexts(memberText(body, ['commands'])).map((text): Call => {
       const command = parsed(text);
       // Other fields are skipped, as in Centrifugo. A command without a known method gets error 104.

@@ -1,4 +1,4 @@
-/** Centrifugo's server API, connected to the mesh; and this node's answer to what it has done to connections on all nodes. */
+/** Connects Centrifugo's server API to the mesh, and applies control commands from any node to local connections. */
 
 import type { Connection } from '../../../core/connection.js';
 import { ScatterGather } from '../../../core/mesh/scatter-gather.js';
@@ -47,7 +47,7 @@ export function createServerApi({ mesh, backplane, gateway, subscribing }: NodeC
 
 function problemOf(answers: ReadonlyMap<string, Answer | null>): string | null {
   for (const [nodeId, answer] of answers) {
-    if (answer === null) return `${nodeId} did not answer in time`;
+    if (answer === null) return `request to ${nodeId} timed out`;
     if (answer.problem !== null) return `${nodeId}: ${answer.problem}`;
   }
   return null;

@@ -1,6 +1,6 @@
 /**
- * The methods of Centrifugo's server API, one function each. Requests and results are those of its definition
- * (https://centrifugal.dev/docs/server/server_api); what a mesh has no word for is refused, never passed over.
+ * The methods of Centrifugo's server API (https://centrifugal.dev/docs/server/server_api). Unsupported request fields
+ * are refused, never ignored.
  */
 import { validateChannelName } from '../../../core/channel-name.js';
 import { validateKey } from '../../../core/history/client/query.js';
@@ -13,12 +13,12 @@ import { readHistory, removeHistory } from '../history.js';
 import { overrideProblem, readOverride } from '../override.js';
 import { readPresence, readPresenceStats } from '../presence.js';
 import type { Fields, Shape } from '../wire/frames.js';
-import { tagsOf } from '../wire/headers.js';
 import { Payload } from '../wire/payload.js';
+import { tagsOf } from '../wire/publication.js';
 import type { ControlCommand } from './control-commands.js';
 import type { ServerDeps } from './deps.js';
 
-/** Exactly one of the two. */
+/** Receives either an error or a result. */
 export type Done = (error: ErrorCode | null, result: Fields) => void;
 
 export interface ServerMethod {
@@ -27,7 +27,7 @@ export interface ServerMethod {
   run(mesh: ServerDeps, request: Request, done: Done): void;
 }
 
-/** A request with the fields that its shape has; others are left out there. */
+/** The fields of all requests. A decoded request has only those in its method's shape. */
 export interface Request {
   readonly channel: string;
   readonly channels: readonly string[];
@@ -76,7 +76,7 @@ const PUBLICATION: Shape = {
   version: 'number',
   version_epoch: 'text',
 };
-/** Channels that one answer lists. */
+/** Maximum number of channels in one response. */
 const MAX_CHANNELS = 10_000;
 
 export const SERVER_METHODS: Readonly<Record<string, ServerMethod>> = {
@@ -130,14 +130,12 @@ export const SERVER_METHODS: Readonly<Record<string, ServerMethod>> = {
   info: { role: 'read', shape: {}, run: info },
 };
 
-// ── publish ──
-
-/** What is to be published; or why it cannot be. */
+/** Returns the payload to publish, or an error if the request is invalid. */
 function payloadOf({ data, b64data, idempotency_key }: Request): Payload | ErrorCode {
   const key = idempotency_key === '' ? null : validateKey(idempotency_key, 'idempotency_key');
   if (key !== null) return badRequest(key);
-  if (b64data !== '') return isBase64(b64data) ? Payload.ofBase64(b64data) : badRequest('b64data');
-  return data ?? badRequest('data is needed');
+  if (b64data !== '') return isBase64(b64data) ? Payload.ofBase64(b64data) : badRequest('b64data must be valid base64');
+  return data ?? badRequest('data or b64data is required');
 }
 
 function publish(mesh: ServerDeps, request: Request, done: Done): void {
@@ -162,15 +160,18 @@ function publishTo(mesh: ServerDeps, channel: string, payload: Payload, request:
   if (refused !== null) done({ ...ERRORS.internal, message: refused }, {});
 }
 
-/** Channels that a broadcast publishes to, or calls of a batch, in one turn of the event loop: thousands would hold up the node. */
+/**
+ * Maximum number of broadcast channels or batch calls per event-loop iteration, so that a large request does not block
+ * the node.
+ */
 export const AT_ONCE = 500;
 
-/** Each channel has a response of its own. */
+/** Publishes to several channels and returns one response for each. */
 function broadcast(mesh: ServerDeps, request: Request, done: Done): void {
   const payload = payloadOf(request);
   if (!(payload instanceof Payload)) return done(payload, {});
   const { channels } = request;
-  if (channels.length === 0) return done(badRequest('channels are needed'), {});
+  if (channels.length === 0) return done(badRequest('channels must not be empty'), {});
   const responses: Fields[] = [];
   let open = channels.length;
   const publishOne = ([i, channel]: readonly [number, string]): void =>
@@ -183,13 +184,11 @@ function broadcast(mesh: ServerDeps, request: Request, done: Done): void {
 
 export const shown = ({ code, message }: ErrorCode): Fields => ({ code, message });
 
-// ── connections of a user ──
-
 function order(mesh: ServerDeps, asked: ControlCommand, session: string, done: Done): void {
   const { user, client } = asked;
-  // Clients without a user can be named by their id.
-  if (user === '' && client === '') return done(badRequest('user or client is needed'), {});
-  if (session !== '') return done(notAvailable('session; name the client'), {});
+  // An anonymous client can be addressed by its ID.
+  if (user === '' && client === '') return done(badRequest('user or client is required'), {});
+  if (session !== '') return done(notAvailable('the session field is not supported; use client instead'), {});
   mesh.order({ ...asked, user, client }, (problem) => {
     if (problem === null) done(null, {});
     else done({ ...ERRORS.internal, message: problem }, {});
@@ -206,7 +205,7 @@ function subscribe(mesh: ServerDeps, request: Request, done: Done): void {
   if (conflict !== null) return done(notAvailable(conflict), {});
   const outdated = override === undefined ? [] : mesh.membersLacking('centrifuge-override');
   if (outdated.length > 0) return done(notAvailable(`override requires upgrading ${outdated.join(', ')}`), {});
-  if (!isBase64(b64info) || !isBase64(b64data)) return done(badRequest('b64info and b64data'), {});
+  if (!isBase64(b64info) || !isBase64(b64data)) return done(badRequest('b64info and b64data must be valid base64'), {});
   const grant = { info: info?.json ?? '', b64info, data: data?.json ?? '', b64data, expire_at, override };
   order(mesh, { act: 'subscribe', user, client, channel, grant }, session, done);
 }
@@ -218,22 +217,23 @@ function disconnect(mesh: ServerDeps, request: Request, done: Done): void {
   const reason = wish?.reason || null;
   const isCode = typeof code === 'number' && Number.isInteger(code) && code >= 3000 && code <= 4999;
   if (!isCode || (reason !== null && typeof reason !== 'string')) {
-    return done(badRequest('disconnect must have a code from 3000 to 4999 and a reason'), {});
+    return done(
+      badRequest('disconnect.code must be an integer from 3000 to 4999, and disconnect.reason must be a string'),
+      {},
+    );
   }
   order(mesh, { act: 'disconnect', user, client, end: endOf(code, reason), spared }, session, done);
 }
 
 const parsedOf = (payload: Payload | null): unknown => (payload === null ? null : JSON.parse(payload.json));
 
-// ── looking ──
-
 function channels(mesh: ServerDeps, { pattern }: Request, done: Done): void {
   const problem =
-    pattern === '' ? null : /[?[{\\]/.test(pattern) ? 'only * stands for others' : validatePattern(pattern);
+    pattern === '' ? null : /[?[{\\]/.test(pattern) ? 'the only supported wildcard is *' : validatePattern(pattern);
   if (problem !== null) return done(badRequest(`pattern: ${problem}`), {});
   mesh.channels(pattern, MAX_CHANNELS, ({ channels: found, next }) => {
     if (next !== null) {
-      const text = `more than ${MAX_CHANNELS} channels; name a pattern, or read GET /v1/channels page by page`;
+      const text = `more than ${MAX_CHANNELS} channels match; use a narrower pattern, or page through GET /v1/channels`;
       return done({ ...ERRORS.limitExceeded, message: text }, {});
     }
     const entries = found.map(({ channel, subscribers }) => [channel, { num_clients: subscribers }] as const);

@@ -1,25 +1,23 @@
 /**
- * One format of the protocol on the wire, shared by all connections that use it: reads commands, writes replies, and words for the
- * gateway what does not pass through this adapter (messages of channels, messages to one client, ends). A message is encoded once for
- * all who get it in the same format.
+ * A wire format, shared by all connections that use it. Decodes commands and encodes replies. The gateway also uses it
+ * to encode publications, direct messages and disconnects. Each message is encoded once per format.
  */
 import type { Message } from '../../../core/message.js';
 import { channelOfPresenceStream } from '../../../core/presence-stream-name.js';
 import { DISCONNECTS, type DisconnectCode } from '../codes.js';
 import { presencePush } from '../presence.js';
 import type { Command, Fields } from './frames.js';
-import { membersOf } from './headers.js';
 import { readJson, writeJson } from './json.js';
 import { jsonOf, Payload } from './payload.js';
 import { readProtobuf, writeProtobuf } from './protobuf.js';
-import { publicationOf } from './publication.js';
+import { membersOf, publicationOf } from './publication.js';
 
 interface Frame {
   readonly data: Uint8Array;
   readonly binary: boolean;
 }
 
-/** As the gateway has it: `error` is null where the script or the API asked for the end. */
+/** The gateway's close reason. `error` is null if a script or the API requested the close. */
 interface Ending extends DisconnectCode {
   readonly error: string | null;
 }
@@ -28,9 +26,9 @@ export abstract class ProtocolCodec {
   abstract readonly name: string;
   /** Whether frames are binary. */
   abstract readonly binary: boolean;
-  /** Of an HTTP answer that consists of such frames. */
+  /** The content type of a streaming HTTP response in this format. */
   abstract readonly contentType: string;
-  /** Its clients send commands. */
+  /** False for unidirectional formats, whose clients cannot send commands. */
   readonly speaks: boolean = true;
   private last: Message | null = null;
   private lastWorded: Message | null = null;
@@ -66,7 +64,7 @@ export abstract class ProtocolCodec {
     return { ...ending, code, reason: ending.reason || reason };
   }
 
-  // ── where there is no WebSocket that pings and closes ──
+  // Keepalive and close frames for transports other than WebSocket
 
   get filler(): Uint8Array {
     return this.write({});
@@ -76,7 +74,9 @@ export abstract class ProtocolCodec {
   }
 }
 
-/** The gateway's codes (gateway/close-reasons.ts); a message that is too large stays 1009, which clients know. */
+/**
+ * Maps the codes of gateway/close-reasons.ts. Code 1009 (message too large) is unchanged, because clients recognize it.
+ */
 const OWN_ENDS: ReadonlyMap<number, DisconnectCode> = new Map<number, DisconnectCode>([
   [1001, DISCONNECTS.noPong],
   [1008, DISCONNECTS.tooManyRequests],
@@ -87,7 +87,7 @@ const OWN_ENDS: ReadonlyMap<number, DisconnectCode> = new Map<number, Disconnect
 export class JsonFormat extends ProtocolCodec {
   readonly binary = false;
 
-  /** `before` and `after` part frames where the transport does not. */
+  /** `before` and `after` delimit frames on transports that have no framing. */
   constructor(
     readonly name = 'json',
     readonly contentType = 'application/json',
@@ -108,7 +108,7 @@ export class JsonFormat extends ProtocolCodec {
     return Buffer.from(this.before + text + this.after);
   }
 
-  /** By hand, because there are many. */
+  /** Builds the JSON directly, because this is the hot path. */
   protected publication({ channel, data, binary, position, headers }: Message): Uint8Array {
     const offset = position === undefined ? '' : `,"offset":${position.offset}`;
     const pub = `{"data":${jsonOf(data, binary)}${membersOf(headers)}${offset}}`;
@@ -119,7 +119,10 @@ export class JsonFormat extends ProtocolCodec {
   }
 }
 
-/** For clients that only listen: what they say is how they connect, and what they hear are pushes, which stand for themselves. */
+/**
+ * The format of unidirectional clients. They send only a bare connect request and receive pushes without the reply
+ * envelope.
+ */
 export class UnidirectionalCodec extends JsonFormat {
   override readonly speaks = false;
 

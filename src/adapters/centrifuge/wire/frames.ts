@@ -1,6 +1,6 @@
 /**
- * What clients and this adapter say to each other, in the words of the protocol, whichever its format is on the wire. Source: the
- * protocol's definition, https://github.com/centrifugal/protocol (client.proto); what is not served is left out.
+ * The format-independent messages of the client protocol (client.proto in https://github.com/centrifugal/protocol).
+ * Unsupported messages are omitted.
  */
 import type { Payload } from './payload.js';
 
@@ -9,9 +9,9 @@ export interface ConnectRequest {
   readonly data: Payload | null;
   readonly name: string;
   readonly version: string;
-  /** Headers that a browser cannot set. */
+  /** Emulated headers, for browsers, which cannot set real ones. */
   readonly headers: Readonly<Record<string, string>>;
-  /** Channels that the server subscribed it to before, or that a client in one direction asks for. */
+  /** Earlier server-side subscriptions to recover, or the channels that a unidirectional client requests. */
   readonly subs: Readonly<Record<string, SubscribeRequest>>;
 }
 
@@ -29,13 +29,13 @@ export interface SubscribeRequest {
   readonly delta: string;
   /** The tags filter, not yet validated. */
   readonly tf: object | null;
-  /** Bits; see REJECT_UNRECOVERED. */
+  /** A bit set. See REJECT_UNRECOVERED. */
   readonly flag: number;
-  /** 0: a stream of publications, the only kind served. */
+  /** The subscription type. Only 0 (stream) is supported. */
   readonly type: number;
 }
 
-/** Flag of a subscribe: an error, please, where messages were missed that cannot be had any more. */
+/** The subscribe flag that requests an error if missed messages cannot be recovered. */
 export const REJECT_UNRECOVERED = 2;
 
 export interface Requests {
@@ -60,25 +60,28 @@ export interface Requests {
 
 export type Method = keyof Requests;
 
-/** One request; `id` is 0 for `send` only. Without a method: the answer to a ping. */
+/** A client command. `id` is 0 only for `send`. A command without a method is a pong. */
 export interface Command<M extends Method = Method> {
   readonly id: number;
   readonly method: M | null;
   readonly request: Requests[M];
 }
 
-/** What is wrong with a frame that no client of the protocol would send, in words for the client's developer. */
+/** A protocol violation. The text is addressed to the client's developer. */
 export class Malformed {
   constructor(readonly text: string) {}
 }
 
-/** A frame of a client without a WebSocket, which says whose it is. */
+/** An emulation request: a client frame and the session that it belongs to. */
 export interface Said {
   readonly session: string;
   readonly data: Uint8Array;
 }
 
-/** Fields of a request. `list`: of texts; `texts`: by name; `subs` is a map of subscribe requests, `position` an offset in an epoch. */
+/**
+ * The type of a request field. `list` is a string array, `texts` a string map, `subs` a map of subscribe requests, and
+ * `position` an offset with an epoch.
+ */
 export type Kind = 'text' | 'number' | 'count' | 'flag' | 'payload' | 'list' | 'texts' | 'subs' | 'position' | 'object';
 export type Shape = Readonly<Record<string, Kind>>;
 
@@ -98,7 +101,7 @@ const SUBSCRIBE: Shape = {
   type: 'number',
 };
 
-/** In the order in which they count where a command has more than one. */
+/** The fields of each method. If a command contains several methods, the first in this order is used. */
 export const SHAPES: Readonly<Record<Method, Shape>> = {
   connect: { token: 'text', data: 'payload', name: 'text', version: 'text', headers: 'texts', subs: 'subs' },
   subscribe: SUBSCRIBE,
@@ -135,7 +138,7 @@ export function checkRequest(method: Method, raw: Readonly<Record<string, unknow
 
 export const METHODS = Object.keys(SHAPES) as readonly Method[];
 
-/** A frame to a client: plain values, with payloads where bytes are. */
+/** A field of an outgoing frame. Byte fields are Payload objects. */
 export type Value = string | number | boolean | Payload | undefined | readonly Value[] | Fields;
 export interface Fields {
   readonly [name: string]: Value;

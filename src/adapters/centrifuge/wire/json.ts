@@ -1,6 +1,6 @@
 /**
- * The protocol in JSON: one command or reply per line, several lines in a frame. What people send stays as they wrote it: a number of
- * twenty digits is not for us to round, so payloads are cut out of the text and never parsed into values.
+ * The JSON format: one command or reply per line, and any number of lines per frame. Payloads are sliced from the
+ * source text instead of being reserialized, which would round large numbers.
  */
 import { isUtf8 } from 'node:buffer';
 import { depthProblem } from '../../../core/util/bigint-json.js';
@@ -21,10 +21,10 @@ import {
 import { Payload } from './payload.js';
 import { memberText, memberTexts } from './raw-json.js';
 
-/** The commands of a frame; throws Malformed. */
+/** Decodes the commands of a frame. Throws Malformed. */
 export function readJson(frame: Uint8Array): Command[] {
   const text = Buffer.from(frame.buffer, frame.byteOffset, frame.length).toString();
-  // Over a WebSocket that was looked at already, unless the frame is binary.
+  // The WebSocket layer validates only text frames.
   if (text.includes('\ufffd') && !isUtf8(frame)) throw new Malformed('not UTF-8');
   const commands: Command[] = [];
   for (const line of text.split('\n')) if (line.trim() !== '') commands.push(readLine(line));
@@ -48,7 +48,7 @@ function readLine(line: string): Command {
   const method = METHODS.find((name) => raw[name] !== undefined && raw[name] !== null);
   if (method === undefined) {
     if (id === 0) return PONG;
-    throw new Malformed('a command without a request');
+    throw new Malformed('the command has no known method');
   }
   return { id, method, request: readRequest(method, raw[method], line) };
 }
@@ -59,7 +59,10 @@ function readRequest(method: Method, raw: unknown, line: string): Requests[Metho
   return readFields(SHAPES[method], raw, line, [method]) as unknown as Requests[Method];
 }
 
-/** `path` is where `raw` stands in the request, `text` the JSON that it was parsed from, `passed` how many names lead to that. Throws Malformed. */
+/**
+ * Validates and reads the fields of `raw`. `path` locates `raw` in the request. `text` is the JSON source of the value
+ * at the first `passed` names of that path. Throws Malformed.
+ */
 export function readFields(
   shape: Shape,
   raw: Raw,
@@ -81,9 +84,9 @@ function readField(kind: Kind, value: unknown, text: string, path: readonly stri
     case 'text':
       return absent ? '' : expect(typeof value === 'string', value, path, 'a string');
     case 'number':
-      return absent ? 0 : expect(Number.isSafeInteger(value), value, path, 'a whole number');
+      return absent ? 0 : expect(Number.isSafeInteger(value), value, path, 'an integer');
     case 'count':
-      return absent ? 0 : expect(isCount(value), value, path, 'a whole number from 0 on');
+      return absent ? 0 : expect(isCount(value), value, path, 'a non-negative integer');
     case 'flag':
       return absent ? false : expect(typeof value === 'boolean', value, path, 'true or false');
     case 'list':
@@ -132,7 +135,7 @@ function isCount(value: unknown): value is number {
   return Number.isSafeInteger(value) && (value as number) >= 0;
 }
 
-/** A reply or push as one line, without its end. */
+/** Encodes a reply or push as one line, without a line terminator. */
 export function writeJson(fields: Fields): string {
   let text = '{';
   for (const [name, value] of Object.entries(fields)) {

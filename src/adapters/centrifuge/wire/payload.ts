@@ -1,12 +1,12 @@
 /**
- * What people send, as this adapter passes it on: bytes that stay as they are, with the word whether they are text. JSON clients see text
- * that is JSON as that value, other text as a string, and binary as a string in base64.
+ * Application data: unmodified bytes and a flag for binary content. JSON clients receive valid JSON as a value, other
+ * text as a string, and binary data as a base64 string.
  */
 import { isUtf8 } from 'node:buffer';
 import { depthProblem } from '../../../core/util/bigint-json.js';
 
 const LINE_BREAKS = /[\r\n]/g;
-/** How JSON may begin; everything else need not be tried. */
+/** Text that starts with any other character cannot be JSON and is not parsed. */
 const BEGINS_AS_JSON = /^[\s[{"\-0-9tfn]/;
 
 export class Payload {
@@ -21,13 +21,13 @@ export class Payload {
     return new Payload(Buffer.from(text), false);
   }
 
-  /** Back ends write JSON this way as well, which their clients see as that value. */
+  /** Decodes base64. Backends also send JSON this way, so valid JSON is treated as text. */
   static ofBase64(text: string): Payload {
     const data = Buffer.from(text, 'base64');
     return new Payload(data, !isUtf8(data) || !isJson(data.toString()));
   }
 
-  /** As a part of a frame in JSON. */
+  /** The payload as it appears in a JSON frame. */
   get json(): string {
     this.text ??= jsonOf(this.data, this.binary);
     return this.text;
@@ -38,7 +38,7 @@ export function jsonOf(data: Uint8Array, binary: boolean): string {
   const bytes = Buffer.from(data.buffer, data.byteOffset, data.length);
   if (binary) return `"${bytes.toString('base64')}"`;
   const text = bytes.toString();
-  // Frames end with a line break, and in JSON one can only be white space.
+  // Line breaks delimit frames. In valid JSON they can only be whitespace, so replacing them is safe.
   return isJson(text) ? text.replace(LINE_BREAKS, ' ') : JSON.stringify(text);
 }
 

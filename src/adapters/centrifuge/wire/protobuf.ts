@@ -1,4 +1,4 @@
-/** The protocol in protobuf: each command or reply behind its length, several in a frame. The messages are in proto/centrifuge.proto. */
+/** The protobuf format: any number of length-prefixed commands or replies per frame. See proto/centrifuge.proto. */
 import { isUtf8 } from 'node:buffer';
 import { loadSync, type MessageTypeDefinition } from '@grpc/proto-loader';
 import { packagePath } from '../../../runtime/package-path.js';
@@ -24,11 +24,11 @@ const definitions = loadSync(packagePath('proto/centrifuge.proto'), { keepCase: 
 const codecOf = (name: string) => definitions[`lumesh.centrifuge.${name}`] as MessageTypeDefinition<object, object>;
 const COMMAND = codecOf('Command');
 const REPLY = codecOf('Reply');
-const SAID = codecOf('Said');
+const SAID = codecOf('EmulationRequest');
 
 type Raw = Readonly<Record<string, unknown>>;
 
-/** The commands of a frame, which is copied; throws Malformed. */
+/** Copies a frame and decodes its commands. Throws Malformed. */
 export function readProtobuf(frame: Uint8Array): Command[] {
   const reader = new ByteReader(Buffer.from(frame));
   const commands: Command[] = [];
@@ -50,7 +50,7 @@ function commandOf(raw: Raw): Command {
   const method = METHODS.find((name) => raw[name] !== null);
   if (method !== undefined) return { id, method, request: requestOf(method, raw[method] as Raw) };
   if (id === 0) return PONG;
-  throw new Malformed('a command without a request');
+  throw new Malformed('the command has no known method');
 }
 
 function requestOf(method: Method, raw: Raw): Requests[Method] {
@@ -58,7 +58,7 @@ function requestOf(method: Method, raw: Raw): Requests[Method] {
   return readMessage(SHAPES[method], raw) as unknown as Requests[Method];
 }
 
-/** Fields that were not sent have their empty values already. */
+/** Reads a decoded message, in which absent fields already have their default values. */
 export function readMessage(shape: Shape, raw: Raw): Record<string, unknown> {
   const request: Record<string, unknown> = {};
   for (const [name, kind] of Object.entries(shape)) {
@@ -72,14 +72,14 @@ export function readMessage(shape: Shape, raw: Raw): Record<string, unknown> {
   return request;
 }
 
-/** Whether it is text is not said: what can be text is. A message stands for its JSON. */
+/** Protobuf does not mark bytes as text, so valid UTF-8 is treated as text. A nested message is converted to JSON. */
 function payloadOf(data: Buffer | object | null): Payload | null {
   if (data === null) return null;
   if (!Buffer.isBuffer(data)) return Payload.ofText(JSON.stringify(data));
   return data.length === 0 ? null : new Payload(data, !isUtf8(data));
 }
 
-/** What a client without a WebSocket says; null for what is none of it. */
+/** Decodes an emulation request. Returns null if it is invalid. */
 export function readSaid(body: Uint8Array): Said | null {
   try {
     return SAID.deserialize(Buffer.from(body)) as Said;
@@ -88,7 +88,7 @@ export function readSaid(body: Uint8Array): Said | null {
   }
 }
 
-/** A reply behind its length. */
+/** Encodes a length-prefixed reply. */
 export function writeProtobuf(fields: Fields): Uint8Array {
   return withLength(REPLY.serialize(plain(fields) as object));
 }
@@ -101,7 +101,7 @@ function withLength(message: Buffer): Uint8Array {
   return frame;
 }
 
-/** As the codecs write it. */
+/** Replaces each Payload with its bytes, as the protobuf encoder requires. */
 export function plain(value: Value): unknown {
   if (value instanceof Payload) return value.data;
   if (typeof value !== 'object') return value;

@@ -1,11 +1,12 @@
 /**
- * Messages and positions of the mesh as the protocol has them. Clients keep the epoch that they were told when they subscribed, while
- * offsets go on; so any epoch of the same history is taken back from them.
+ * Converts messages and positions to the protocol's form. Clients keep the epoch from their subscribe reply while
+ * offsets advance, so any epoch of the same history is accepted from them.
  */
 import type { Message, RecoveryResult, Since } from '../../../core/message.js';
 import type { Fields } from './frames.js';
-import { fieldsOf } from './headers.js';
+import { writeJson } from './json.js';
 import { Payload } from './payload.js';
+import { memberText } from './raw-json.js';
 
 export function publicationOf({ data, binary, position, headers }: Message): Fields {
   return { data: new Payload(data, binary), offset: position?.offset, ...fieldsOf(headers) };
@@ -15,7 +16,10 @@ export function sinceOf({ epoch, offset }: { readonly epoch: string; readonly of
   return { epoch, offset, anyEpoch: true };
 }
 
-/** How a subscription begins, for its client; `recovering`: it asked for what it had missed. */
+/**
+ * Returns the position fields and recovered publications of a subscribe result. `recovering` means that the client
+ * requested recovery.
+ */
 export function standingOf(
   history: RecoveryResult | undefined,
   recovering: boolean,
@@ -23,7 +27,7 @@ export function standingOf(
 ): Fields {
   const position = history?.position ?? null;
   if (position === null) return recovering ? { was_recovering: true } : {};
-  // Before what it missed: each of those moves it, as far as the client takes them.
+  // Report the position before the recovered publications. The client advances it as it processes each one.
   const missed = history?.replay[0]?.position;
   return {
     recoverable: true,
@@ -33,4 +37,47 @@ export function standingOf(
     ...(recovering ? { was_recovering: true, recovered: history?.recovered === true } : {}),
     publications: history?.replay.length ? history.replay.map(encode) : undefined,
   };
+}
+
+/**
+ * Publication metadata: the publishing client's info, and tags. It travels through the mesh in the message's headers,
+ * as the JSON that clients receive.
+ */
+interface Said {
+  readonly info?: {
+    readonly user: string;
+    readonly client: string;
+    readonly conn_info?: unknown;
+    readonly chan_info?: unknown;
+  };
+  readonly tags?: Readonly<Record<string, string>>;
+}
+
+interface Publisher {
+  readonly user: string;
+  readonly socket: { readonly id: string };
+  readonly info: Payload | null;
+  readonly subscriptions: ReadonlyMap<string, { readonly info: Payload | null }>;
+}
+
+/** Returns headers with the publisher's info for the channel. */
+export function infoOf({ user, socket, info, subscriptions }: Publisher, channel: string): string {
+  const chan_info = subscriptions.get(channel)?.info ?? undefined;
+  return writeJson({ info: { user, client: socket.id, conn_info: info ?? undefined, chan_info } });
+}
+
+export function tagsOf(tags: Readonly<Record<string, string>>): string {
+  return Object.keys(tags).length > 0 ? writeJson({ tags }) : '';
+}
+
+/** Returns the headers as JSON members with a leading comma, to append to a publication object. */
+export const membersOf = (headers = ''): string => (headers === '' ? '' : `,${headers.slice(1, -1)}`);
+
+export function fieldsOf(headers = ''): Fields {
+  if (headers === '') return {};
+  const { info, tags }: Said = JSON.parse(headers);
+  if (info === undefined) return { tags };
+  const payloadOf = (name: 'conn_info' | 'chan_info'): Payload | undefined =>
+    info[name] === undefined ? undefined : Payload.ofText(memberText(headers, ['info', name]));
+  return { info: { ...info, conn_info: payloadOf('conn_info'), chan_info: payloadOf('chan_info') }, tags };
 }

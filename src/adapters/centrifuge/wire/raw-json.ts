@@ -1,17 +1,20 @@
-/** Finds a member's own text in a JSON text that JSON.parse has taken, so that nothing here need be checked again. */
+/**
+ * Extracts the source text of values from JSON. The input must already have passed JSON.parse and is not validated
+ * again.
+ */
 
 const QUOTE = 34;
 const BACKSLASH = 92;
 const COMMA = 44;
 
-/** The text of the value at a path of names, which must be there. Of a name that is there twice the last one counts, as for JSON.parse. */
+/** Returns the text of the value at `path`, which must exist. As in JSON.parse, the last duplicate key wins. */
 export function memberText(json: string, path: readonly string[]): string {
   let [begin, end] = [0, json.length];
   for (const name of path) [begin, end] = member(json, begin, name);
   return json.slice(begin, end);
 }
 
-/** The texts of the items of a list. */
+/** Returns the text of each array item. */
 export function itemTexts(json: string): string[] {
   const items: string[] = [];
   let next = skipSpace(json, skipSpace(json, 0) + 1);
@@ -24,14 +27,14 @@ export function itemTexts(json: string): string[] {
   return items;
 }
 
-/** The texts of the members of an object by name, in one go: looked for one by one, each would be searched for behind all before it. */
+/** Returns the text of every member of an object in one pass. Separate `memberText` calls would take quadratic time. */
 export function memberTexts(json: string): ReadonlyMap<string, string> {
   const texts = new Map<string, string>();
   eachMember(json, 0, (name, begin, end) => texts.set(textOf(name), json.slice(begin, end)));
   return texts;
 }
 
-/** Where the member's value begins and ends; `at` is before an object. */
+/** Returns the start and end of a member's value in the object that starts at `at`. */
 function member(json: string, at: number, wanted: string): [number, number] {
   let found: [number, number] = [at, at];
   eachMember(json, at, (name, begin, end) => {
@@ -40,7 +43,7 @@ function member(json: string, at: number, wanted: string): [number, number] {
   return found;
 }
 
-/** Calls `see` with the name of each member as it was written, and the place of its value. */
+/** Calls the visitor with each member's quoted name and the range of its value. */
 function eachMember(json: string, at: number, see: (name: string, begin: number, end: number) => void): void {
   let next = skipSpace(json, at) + 1;
   for (;;) {
@@ -75,7 +78,7 @@ function skipValue(json: string, at: number): number {
   }
 }
 
-/** The place after the closing quote. */
+/** Returns the index after the closing quote. */
 function skipString(json: string, at: number): number {
   let end = json.indexOf('"', at + 1);
   while (isEscaped(json, end)) end = json.indexOf('"', end + 1);

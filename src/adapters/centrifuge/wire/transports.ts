@@ -1,31 +1,31 @@
 /**
- * The paths of the protocol, and how its frames come and go at each: over a WebSocket, or as the answer to a request that goes on, where
- * clients speak by other requests (emulation.ts) or only listen.
+ * Maps the protocol's URL paths to transports: WebSocket, or a streaming HTTP response whose client either sends
+ * emulation requests (emulation.ts) or is unidirectional.
  */
 
 import type { Headers } from '../deps.js';
 import { JsonFormat, ProtobufFormat, type ProtocolCodec, UnidirectionalCodec } from './codec.js';
 
-/** The first request of a client, as the gateway gives it. */
+/** The HTTP request that opens a connection. */
 export interface Request {
-  /** Path with query. */
+  /** The path and query string. */
   readonly requestUri: string;
   readonly headers: Headers;
 }
 
 export interface Transport {
   readonly format: ProtocolCodec;
-  /** The subprotocol that the client is told. */
+  /** The WebSocket subprotocol to confirm. */
   readonly protocol?: string;
-  /** What it says with its URL. */
+  /** The first frame, if the client sent it in the URL. */
   readonly first?: Uint8Array;
-  /** Frames of the client come by requests of their own. */
+  /** The client sends its frames in emulation requests. */
   readonly emulated?: boolean;
 }
 
 const JSON_TEXT = 'centrifuge-json';
 const PROTOBUF = 'centrifuge-protobuf';
-/** By which a client names the format; without one, or a word in the URL, it is JSON. */
+/** Formats by WebSocket subprotocol. JSON is the default if neither a subprotocol nor the URL selects one. */
 const SUBPROTOCOLS: ReadonlyMap<string, ProtocolCodec> = new Map<string, ProtocolCodec>([
   [JSON_TEXT, new JsonFormat()],
   [PROTOBUF, new ProtobufFormat()],
@@ -35,7 +35,7 @@ const LINE = ['application/json', '', '\n'] as const;
 const LINES = new JsonFormat('json-lines', ...LINE);
 const MESSAGES = new ProtobufFormat('protobuf-stream');
 const EVENTS = new JsonFormat('json-events', ...EVENT);
-/** Pushes that stand for themselves, as text. */
+/** Pushes without an envelope or delimiters. */
 export const ONE_WAY = new UnidirectionalCodec('one-way');
 const ONE_WAY_LINES = new UnidirectionalCodec('one-way-lines', ...LINE);
 const ONE_WAY_EVENTS = new UnidirectionalCodec('one-way-events', ...EVENT);
@@ -70,15 +70,15 @@ function ofWebSocket({ requestUri, headers }: Request): Transport {
   return { format: SUBPROTOCOLS.get(wanted)!, protocol };
 }
 
-/** A browser's EventSource can say something in its URL only. */
+/** Returns the `cf_connect` query parameter. EventSource can send data only in the URL. */
 function firstOf({ requestUri }: Request): Buffer | undefined {
   const text = new URLSearchParams(requestUri.split('?')[1] ?? '').get('cf_connect');
   return text === null ? undefined : Buffer.from(text);
 }
 
 /**
- * One command to a line, and the first one connects. What is behind it does not count: any page can make a browser ask for a URL, by an image or
- * a link, with the cookies of its user and without an Origin.
+ * Returns only the first line, which is the connect command. Later commands are dropped to prevent CSRF: any page can
+ * make a browser request a URL with the user's cookies and without an Origin header.
  */
 function connectOf(request: Request): Buffer | undefined {
   const first = firstOf(request);

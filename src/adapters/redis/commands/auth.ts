@@ -1,14 +1,14 @@
-/** Who somebody is, and which protocol they speak: AUTH, HELLO, RESET, QUIT. */
+/** The authentication and handshake commands: AUTH, HELLO, RESET and QUIT. */
 
 import { failure, Line, OK, type Reply } from '../resp/encoder.js';
 import { nameProblem } from './client.js';
 import type { Answer, Command, CommandClient } from './types.js';
 
-/** What clients of Redis expect of a server: the version whose answers these are. */
+/** The Redis version whose replies the adapter reproduces and which it reports to clients. */
 export const REDIS_VERSION = '7.4.0';
 const WRONG = failure('WRONGPASS invalid username-password pair or user is disabled.');
 
-/** The user of AUTH with a password alone. */
+/** The user for AUTH with only a password. */
 const DEFAULT_USER = 'default';
 
 function authenticate(client: CommandClient, request: Buffer[], answer: Answer): void {
@@ -24,7 +24,7 @@ function authenticate(client: CommandClient, request: Buffer[], answer: Answer):
 
 function login(client: CommandClient, name: string, password: string, done: (problem: Line | null) => void): void {
   const { entrance } = client.shell;
-  // Without users nobody has a name, but for the one that Redis always has.
+  // Without configured users, only Redis's built-in default user exists.
   if (entrance.open) return done(name === DEFAULT_USER ? null : WRONG);
   entrance.login(name, password, client.ip, (error, caller) => {
     if (error === null) client.caller = caller;

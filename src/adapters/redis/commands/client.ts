@@ -1,4 +1,4 @@
-/** CLIENT: what a client says of itself and asks of its connection. */
+/** The CLIENT command, which inspects and changes connections. */
 
 import { ANONYMOUS, type Role } from '../../../api/auth/authenticator.js';
 import { endpointText } from '../../../net/address.js';
@@ -10,20 +10,20 @@ type Run = (client: CommandClient, args: readonly string[], answer: Answer) => v
 const MAX_NAME = 256;
 const ANY = Number.POSITIVE_INFINITY;
 
-/** What is wrong with a connection's name. */
+/** Returns an error if a connection name is invalid, or null. */
 export function nameProblem(name: string): Line | null {
-  if (name.length > MAX_NAME) return failure(`ERR Client names may have at most ${MAX_NAME} characters.`);
+  if (name.length > MAX_NAME) return failure(`ERR Client names cannot be longer than ${MAX_NAME} characters.`);
   return /^[!-~]*$/.test(name)
     ? null
     : failure('ERR Client names cannot contain spaces, newlines or special characters.');
 }
 
-/** What it does, and how many words may follow: at least, at most. */
+/** Each subcommand's handler and its minimum and maximum number of arguments. */
 const SUBCOMMANDS: Readonly<Record<string, readonly [Run, number, number]>> = {
   id: [(client, _, answer) => answer(client.id), 0, 0],
   getname: [(client, _, answer) => answer(client.name === '' ? null : client.name), 0, 0],
   setname: [rename, 1, 1],
-  /** Which library it is: clients tell, nobody has to know. */
+  /** Client libraries report their name and version, which are not stored. */
   setinfo: [
     (_, [attribute], answer) =>
       answer(/^lib-(name|ver)$/i.test(attribute) ? OK : failure(`ERR Unrecognized option '${attribute}'`)),
@@ -36,7 +36,9 @@ const SUBCOMMANDS: Readonly<Record<string, readonly [Run, number, number]>> = {
   reply: [(client, [mode], answer) => reply(client, mode.toLowerCase(), answer), 1, 1],
   'no-evict': [(_, [state], answer) => answer(onOff(state)), 1, 1],
   'no-touch': [(_, [state], answer) => answer(onOff(state)), 1, 1],
-  /** There are no keys, so none ever changes; some libraries (rueidis) connect with this alone. */
+  /**
+   * Accepted because some libraries (rueidis) require it to connect. There are no keys, so there are no invalidations.
+   */
   tracking: [(_, [state], answer) => answer(onOff(state)), 1, ANY],
   help: [(_, _args, answer) => answer(Object.keys(SUBCOMMANDS).map((name) => name.toUpperCase())), 0, 0],
 };
@@ -67,12 +69,12 @@ function reply(client: CommandClient, mode: string, answer: Answer): void {
     return answer(OK);
   }
   if (mode !== 'off' && mode !== 'skip') return answer(failure('ERR syntax error'));
-  // While replies are off, skipping one more changes nothing.
+  // SKIP has no effect while replies are off.
   if (client.replies !== 'off') client.replies = mode;
   answer(SAID);
 }
 
-/** A line as in Redis' CLIENT LIST. */
+/** Formats one line of CLIENT LIST. */
 function described(client: CommandClient): string {
   const { subscriptions, since } = client;
   const fields = {
@@ -95,13 +97,13 @@ function described(client: CommandClient): string {
     .join(' ');
 }
 
-/** What concerns other clients needs a role; null: the client has it. */
+/** Returns an error if the client lacks the role that an operation on other clients requires, or null. */
 function refusal({ shell, caller, ip }: CommandClient, role: Role): Line | null {
   const refused = shell.entrance.refusal(caller ?? ANONYMOUS, ip, role);
   return refused === null ? null : failure(`NOPERM ${refused.message}`);
 }
 
-/** Of this node's adapter. */
+/** Lists the Redis clients of this node only. */
 function list(client: CommandClient, args: readonly string[]): Reply {
   const refused = refusal(client, 'read');
   if (refused !== null) return refused;
@@ -111,7 +113,7 @@ function list(client: CommandClient, args: readonly string[]): Reply {
     : new Verbatim(chosen.map((one) => `${described(one)}\n`).join(''));
 }
 
-/** `CLIENT KILL ip:port`, or with filters; those it answers by how many were closed. */
+/** Handles `CLIENT KILL ip:port`, and the filter form, which replies with the number of closed clients. */
 function kill(client: CommandClient, args: readonly string[]): Reply {
   const refused = refusal(client, 'write');
   if (refused !== null) return refused;
@@ -129,7 +131,7 @@ function kill(client: CommandClient, args: readonly string[]): Reply {
   return killed.length;
 }
 
-/** Who kills itself hears the answer first. */
+/** A client that kills itself receives the reply first. */
 function end(killed: CommandClient, by: CommandClient): void {
   if (killed === by) killed.endsAfterAnswer();
   else killed.close();
@@ -137,7 +139,7 @@ function end(killed: CommandClient, by: CommandClient): void {
 
 type Filter = (client: CommandClient) => boolean;
 
-/** What Redis calls a client's type. Replicas and masters are none of ours. */
+/** Redis's client types. No client is ever a master or replica. */
 const TYPES = new Map<string, Filter>([
   ['normal', (client) => !client.isSubscribed],
   ['pubsub', (client) => client.isSubscribed],
@@ -146,7 +148,7 @@ const TYPES = new Map<string, Filter>([
   ['slave', () => false],
 ]);
 
-/** By what a client is chosen; an error's text for a value that means nothing. */
+/** Builds a filter from its value, or returns an error message if the value is invalid. */
 const FILTERS: Readonly<Record<string, (value: string) => Filter | string>> = {
   id: (value) => {
     const ids = new Set(value.split(' '));
@@ -160,13 +162,13 @@ const FILTERS: Readonly<Record<string, (value: string) => Filter | string>> = {
   skipme: (value) => (/^(yes|no)$/i.test(value) ? () => true : 'ERR syntax error'),
 };
 
-/** The clients that all filters name; an error's text where a filter is none. */
+/** Returns the clients that match all filters, or an error message if a filter is invalid. */
 function filtered(client: CommandClient, args: readonly string[]): CommandClient[] | string {
   let chosen = [...client.shell.clients.values()];
   for (let i = 0; i < args.length; ) {
     const filter = args[i].toLowerCase();
     if (!Object.hasOwn(FILTERS, filter) || i + 1 >= args.length) return 'ERR syntax error';
-    // LIST ID takes several.
+    // The ID filter accepts several values.
     const end = filter === 'id' ? args.findIndex((word, at) => at > i && !/^[0-9]+$/.test(word)) : i + 2;
     const value = args.slice(i + 1, end < 0 ? args.length : end).join(' ');
     const fits = FILTERS[filter](value);

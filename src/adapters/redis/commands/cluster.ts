@@ -1,7 +1,8 @@
 /**
- * CLUSTER, for clients that are set up for a Redis Cluster. Every node takes every channel, so each says that it has all slots itself,
- * where its client reached it: nobody is ever sent to another node. Of the others a client knows those that its settings name. Clients
- * that find out by themselves would go by that address as well, so it is said only where the settings want it (api.redisCluster).
+ * The CLUSTER command, for clients configured for Redis Cluster. Every node serves every channel, so each claims all
+ * slots at the address that the client used and never redirects. Clients know other nodes only from their own
+ * configuration. The command is opt-in (api.redisCluster), because clients that detect cluster mode would also switch
+ * to that address.
  */
 import { createHash } from 'node:crypto';
 import { endpointText } from '../../../net/address.js';
@@ -10,7 +11,7 @@ import type { Answer, Command, CommandClient } from './types.js';
 
 const LAST_SLOT = 16383;
 
-/** As long as those of Redis, and the same for as long as the node has its name. */
+/** Returns a 40-character ID in Redis's format, derived from the node ID. */
 export function idOf({ shell }: CommandClient): string {
   return createHash('sha1').update(shell.mesh.nodeId).digest('hex');
 }
@@ -60,11 +61,11 @@ function run(client: CommandClient, [, subcommand]: Buffer[], answer: Answer): v
   if (!client.shell.isCluster) return answer(DISABLED);
   const name = subcommand.toString().toLowerCase();
   if (!Object.hasOwn(SUBCOMMANDS, name))
-    return answer(failure('ERR unknown subcommand: CLUSTER has SLOTS, SHARDS, NODES, INFO and MYID'));
+    return answer(failure('ERR unknown subcommand. CLUSTER supports SLOTS, SHARDS, NODES, INFO and MYID.'));
   answer(SUBCOMMANDS[name](client));
 }
 
-/** Which of a slot's nodes may answer: there is one. */
+/** READONLY and READWRITE have no effect, because a slot has only one node. */
 const agree: Command['run'] = ({ shell }, _request, answer) => answer(shell.isCluster ? OK : DISABLED);
 
 export const CLUSTER: readonly Command[] = [

@@ -1,4 +1,4 @@
-/** Publishing and subscribing, and PUBSUB's questions about it. */
+/** The publish and subscribe commands, and PUBSUB. */
 import { isUtf8 } from 'node:buffer';
 import { validateChannelName } from '../../../core/channel-name.js';
 import type { PublishResult } from '../../../core/message.js';
@@ -9,7 +9,7 @@ import { failure, Push, type Reply } from '../resp/encoder.js';
 import { AT_ONCE } from '../subscriptions.js';
 import { type Answer, type Command, type CommandClient, SAID } from './types.js';
 
-/** Kinds that are counted together in the answers to SUBSCRIBE and its kin. */
+/** The subscription kinds that are summed in the count of a subscribe or unsubscribe reply. */
 const COUNTED: Readonly<Record<Kind, readonly Kind[]>> = {
   channel: ['channel', 'pattern'],
   pattern: ['channel', 'pattern'],
@@ -22,7 +22,7 @@ function publish(client: CommandClient, request: Buffer[], answer: Answer): void
   );
 }
 
-/** `done` hears an error, or the number of receivers in the whole mesh. */
+/** Calls `done` with an error or the number of receivers in the cluster. */
 function publishOne(
   client: CommandClient,
   channel: Buffer,
@@ -30,7 +30,8 @@ function publishOne(
   done: (problem: string | null, receivers: number) => void,
 ): void {
   const name = nameOf(channel);
-  // A message of a history that is not known to be kept has a problem, too: 0 would say that nobody listens.
+  // A message that history may not have stored is an error. Replying 0 would wrongly mean that there are no
+  // subscribers.
   const counted = ({ success, problem }: PublishResult): void =>
     done(problem === undefined ? null : `ERR ${problem}`, success);
   const refused =
@@ -38,7 +39,7 @@ function publishOne(
   if (refused !== null) done(`ERR ${refused}`, 0);
 }
 
-/** The one script that Laravel broadcasts with: the same payload to each channel. */
+/** Laravel's broadcast script, which publishes one payload to several channels. */
 const LARAVEL = /^for i = 2, #ARGV do redis\.call\((['"])publish\1, ARGV\[i\], ARGV\[1\]\) end$/;
 
 function evaluate(client: CommandClient, [, script, keys, payload, ...channels]: Buffer[], answer: Answer): void {
@@ -49,7 +50,7 @@ function evaluate(client: CommandClient, [, script, keys, payload, ...channels]:
   ) {
     return answer(
       failure(
-        'ERR lumesh is a message bus, not a store, and runs no scripts but the one that Laravel broadcasts with: see docs/redis.md',
+        "ERR lumesh is a message bus, not a store, and runs no scripts except Laravel's broadcast script: see docs/compatibility/redis.md",
       ),
     );
   }
@@ -65,7 +66,7 @@ function evaluate(client: CommandClient, [, script, keys, payload, ...channels]:
   forEachBatched(channels, publishTo, undefined, AT_ONCE);
 }
 
-/** Confirms each in the order in which they were named, when the whole mesh knows of it. */
+/** Confirms the subscriptions in request order, each once it is active on all nodes. */
 function subscribe(kind: Kind, verb: string, client: CommandClient, [, ...names]: Buffer[], answer: Answer): void {
   const { subscriptions } = client;
   const ended: (string | null | undefined)[] = names.map(() => undefined);
@@ -73,8 +74,9 @@ function subscribe(kind: Kind, verb: string, client: CommandClient, [, ...names]
   const tell = (): void => {
     for (; told < names.length && ended[told] !== undefined; told++) {
       const name = names[told];
-      // One that is named twice is asked for once: the second has ended as the first did.
-      const problem = ended[told] ?? (subscriptions.has(kind, name) ? null : 'as said');
+      // A repeated name is subscribed only once, so it shares the result of its first occurrence.
+      const problem =
+        ended[told] ?? (subscriptions.has(kind, name) ? null : 'the earlier subscribe to this name failed');
       if (problem !== null)
         client.say(failure(`ERR cannot subscribe to '${name.toString().slice(0, 128)}': ${problem}`));
       else
@@ -125,11 +127,11 @@ function ask(client: CommandClient, [, subcommand, ...args]: Buffer[], answer: A
 }
 
 const HELP = [
-  'PUBSUB <subcommand> [<arg> ...]. Subcommands, each about the whole mesh:',
-  'CHANNELS [<pattern>]: channels with a subscriber, those of any other adapter included.',
-  'NUMPAT: how many patterns clients of Redis are subscribed to.',
-  'NUMSUB [<channel> ...]: how many subscribers each channel has.',
-  'SHARDCHANNELS [<pattern>], SHARDNUMSUB [<channel> ...]: the same of shard channels.',
+  'PUBSUB <subcommand> [<arg> ...]. All subcommands cover the entire cluster:',
+  'CHANNELS [<pattern>]: List the channels that have subscribers of any protocol.',
+  'NUMPAT: Count the unique patterns that Redis clients are subscribed to.',
+  'NUMSUB [<channel> ...]: Count the subscribers of each channel.',
+  'SHARDCHANNELS [<pattern>], SHARDNUMSUB [<channel> ...]: Like CHANNELS and NUMSUB, for shard channels.',
 ];
 
 const common = { isForSubscribed: true, role: 'read' } as const;

@@ -1,14 +1,17 @@
 /**
- * SENTINEL, for clients whose settings name several places to ask for the one server that they then use. Every node is such a place, and
- * names itself, where it was reached: when it goes, its clients ask the next one, and use that. A node that has not found its place in the
- * mesh yet knows no server, so nobody waits for it.
+ * The SENTINEL command, for clients that discover their server through Redis Sentinel. Every node acts as a sentinel
+ * and reports itself as the master, so a client fails over by asking the next node. A node that is still joining
+ * reports no master, so that clients do not wait for it.
  */
 
 import { failure, type Reply } from '../resp/encoder.js';
 import { idOf } from './cluster.js';
 import type { Answer, Command, CommandClient } from './types.js';
 
-/** Some (redis-py) ask for all servers, and look for the name in their settings: this one is in everybody's examples. */
+/**
+ * Some clients (redis-py) list all masters and search for their configured name. This is the name that most examples
+ * use.
+ */
 const USUAL_NAME = 'mymaster';
 
 function stateOf(client: CommandClient, name: string): Reply {
@@ -29,7 +32,7 @@ function stateOf(client: CommandClient, name: string): Reply {
 
 const NO_SUCH = failure('ERR No such master with that name: this node is still joining its mesh');
 
-/** What is asked, and whether a server's name follows. */
+/** Each subcommand's handler and its number of arguments. */
 const SUBCOMMANDS: Readonly<
   Record<string, readonly [ask: (client: CommandClient, isJoining: boolean, name: string) => Reply, names: 0 | 1]>
 > = {
@@ -44,7 +47,9 @@ const SUBCOMMANDS: Readonly<
 function run(client: CommandClient, [, subcommand, ...args]: Buffer[], answer: Answer): void {
   const name = subcommand.toString().toLowerCase();
   if (!Object.hasOwn(SUBCOMMANDS, name))
-    return answer(failure(`ERR unknown subcommand: SENTINEL has ${Object.keys(SUBCOMMANDS).join(', ').toUpperCase()}`));
+    return answer(
+      failure(`ERR unknown subcommand. SENTINEL supports ${Object.keys(SUBCOMMANDS).join(', ').toUpperCase()}.`),
+    );
   const [ask, names] = SUBCOMMANDS[name];
   if (args.length !== names) return answer(failure(`ERR wrong number of arguments for 'sentinel|${name}' command`));
   answer(ask(client, client.shell.mesh.isJoining(), String(args[0])));
@@ -52,6 +57,6 @@ function run(client: CommandClient, [, subcommand, ...args]: Buffer[], answer: A
 
 export const SENTINEL: readonly Command[] = [
   { name: 'sentinel', arity: -2, role: null, run },
-  /** Who came by a Sentinel's word makes sure. */
+  /** Sentinel clients use ROLE to verify that they reached a master. */
   { name: 'role', arity: 1, role: null, run: (_client, _request, answer) => answer(['master', 0, []]) },
 ];

@@ -1,4 +1,4 @@
-/** What clients ask of the server itself: PING, ECHO, SELECT, TIME, INFO, CONFIG GET, COMMAND. */
+/** The server commands: PING, ECHO, SELECT, TIME, INFO, CONFIG GET, SLOWLOG and COMMAND. */
 
 import { Glob } from '../glob.js';
 import { failure, Line, OK, type Reply, Verbatim } from '../resp/encoder.js';
@@ -9,7 +9,7 @@ const PONG = new Line('+', 'PONG');
 
 function ping(client: CommandClient, [, text, ...more]: Buffer[], answer: Answer): void {
   if (more.length > 0) return answer(failure("ERR wrong number of arguments for 'ping' command"));
-  // Where only pushes may come, Redis answers in their form.
+  // In RESP2 subscribed mode, Redis formats the reply like a push.
   if (client.protocol === 2 && client.isSubscribed) return answer(['pong', text ?? '']);
   answer(text ?? PONG);
 }
@@ -25,7 +25,7 @@ function select(_: CommandClient, [, database]: Buffer[], answer: Answer): void 
 }
 
 function time(_client: CommandClient, _request: Buffer[], answer: Answer): void {
-  // Not performance.timeOrigin and what has passed since: a machine that was suspended, or whose clock was set, would be off for ever.
+  // Use the wall clock. A monotonic clock would stay wrong after a suspend or a clock adjustment.
   const now = Date.now();
   answer([String(Math.floor(now / 1000)), String((now % 1000) * 1000)]);
 }
@@ -42,7 +42,7 @@ function information(client: CommandClient, [, ...wanted]: Buffer[], answer: Ans
       uptime_in_seconds: Math.floor(process.uptime()),
     },
     Clients: { connected_clients: clients.size, pubsub_clients: subscribed(clients) },
-    // Clients that come back (ioredis) wait for a server that loads its data before they subscribe again.
+    // Reconnecting clients (ioredis) wait until `loading` is 0 before they resubscribe.
     Persistence: { loading: mesh.isJoining() ? 1 : 0, async_loading: 0 },
     Stats: {
       total_connections_received: totals.connections,
@@ -73,13 +73,13 @@ function subscribed(clients: ReadonlyMap<number, CommandClient>): number {
   return count;
 }
 
-/** Settings that programs look at; what they say is so here. */
+/** Returns the Redis settings that clients commonly read, with the values that apply to this node. */
 function settings(client: CommandClient): Readonly<Record<string, string>> {
   const { bounds, maxBackpressureBytes } = client.shell;
   return {
     appendonly: 'no',
     'client-output-buffer-limit': `normal ${maxBackpressureBytes} 0 0 slave 0 0 0 pubsub ${maxBackpressureBytes} 0 0`,
-    // As many as Redis has: StackExchange.Redis lets nobody select one beyond.
+    // Redis's default. StackExchange.Redis refuses to select a database beyond this number.
     databases: String(DATABASES),
     maxmemory: '0',
     'notify-keyspace-events': '',
@@ -92,7 +92,7 @@ function settings(client: CommandClient): Readonly<Record<string, string>> {
 
 function configuration(client: CommandClient, [, subcommand, ...patterns]: Buffer[], answer: Answer): void {
   if (subcommand.toString().toLowerCase() !== 'get' || patterns.length === 0)
-    return answer(failure('ERR only CONFIG GET is served: the settings of a node are in its configuration file'));
+    return answer(failure("ERR only CONFIG GET is supported; change settings in the node's configuration file"));
   const globs = patterns.map((pattern) => new Glob(Buffer.from(pattern.toString().toLowerCase())));
   const rows = Object.entries(settings(client)).filter(([name]) =>
     globs.some((glob) => glob.matches(Buffer.from(name))),
@@ -100,7 +100,7 @@ function configuration(client: CommandClient, [, subcommand, ...patterns]: Buffe
   answer(new Map(rows));
 }
 
-/** What a Redis answers that keeps no log of slow commands: monitors (Datadog) take an error for a server that is ill. */
+/** Reports an empty slow log, because monitoring agents (Datadog) treat an error as an unhealthy server. */
 function slowLog(_client: CommandClient, [, subcommand]: Buffer[], answer: Answer): void {
   const answers = new Map<string, Reply>([
     ['get', []],
@@ -109,7 +109,7 @@ function slowLog(_client: CommandClient, [, subcommand]: Buffer[], answer: Answe
   ]);
   answer(
     answers.get(subcommand.toString().toLowerCase()) ??
-      failure('ERR unknown subcommand: SLOWLOG has GET, LEN and RESET'),
+      failure('ERR unknown subcommand. SLOWLOG supports GET, LEN and RESET.'),
   );
 }
 
@@ -135,13 +135,13 @@ function commands(client: CommandClient, [, subcommand, ...args]: Buffer[], answ
       );
     }
     default:
-      answer(failure('ERR unknown subcommand: COMMAND has COUNT, DOCS, INFO and LIST'));
+      answer(failure('ERR unknown subcommand. COMMAND supports COUNT, DOCS, INFO and LIST.'));
   }
 }
 
-/** Name, arity, flags; first and last key, and the step between them. */
+/** Returns a COMMAND INFO entry: name, arity, flags, first key, last key and key step. */
 function rowOf({ name, arity, isForStrangers, keys }: Command): Reply {
-  // Clients of a cluster (redis-py) choose a node for these by the channel.
+  // Cluster clients (redis-py) route commands with the pubsub flag by channel.
   const flags = [/publish|subscribe|pubsub/.test(name) ? 'pubsub' : '', isForStrangers ? 'no_auth' : '', 'fast'];
   const places = keys === undefined ? [0, 0, 0] : [1, keys === 'all' ? -1 : 1, 1];
   const said = flags.filter((flag) => flag !== '').map((flag) => new Line('+', flag));

@@ -1,6 +1,6 @@
 /**
- * MULTI, EXEC and their kin: pipelines of many libraries (redis-py) begin with one. Requests are kept until EXEC, which carries them out
- * in order and answers all at once. There are no keys that anybody could change meanwhile.
+ * MULTI, EXEC, DISCARD and WATCH. Many libraries (redis-py) wrap pipelines in a transaction. Requests are queued until
+ * EXEC, which runs them in order and returns all replies. WATCH has no effect, because there are no keys.
  */
 import { forEachBatched } from '../../../runtime/for-each-batched.js';
 import { failure, Line, OK, type Reply } from '../resp/encoder.js';
@@ -8,7 +8,7 @@ import { AT_ONCE } from '../subscriptions.js';
 import { type Answer, type Command, type CommandClient, SAID, type Transaction } from './types.js';
 
 const QUEUED = new Line('+', 'QUEUED');
-/** What each word takes beside its bytes, about. */
+/** Approximate memory overhead of one argument, in bytes. */
 const WORD = 100;
 
 class Queue implements Transaction {
@@ -16,7 +16,7 @@ class Queue implements Transaction {
   private bytes = 0;
   private isSpoilt = false;
 
-  /** `maxBytes`: of all its requests. */
+  /** `maxBytes` limits the total size of the queued requests. */
   constructor(private readonly maxBytes: number) {}
 
   add(command: Command, request: Buffer[]): Line {
@@ -31,9 +31,9 @@ class Queue implements Transaction {
   }
 
   private problemOf({ name }: Command): string | null {
-    // Their answers are pushes, which are no part of an answer.
-    if (name.endsWith('subscribe')) return `${name} is not served between MULTI and EXEC`;
-    return this.bytes > this.maxBytes ? `more than ${this.maxBytes} bytes between MULTI and EXEC` : null;
+    // These commands reply with pushes, which cannot be nested in the EXEC reply.
+    if (name.endsWith('subscribe')) return `${name} is not allowed inside MULTI`;
+    return this.bytes > this.maxBytes ? `the transaction exceeds ${this.maxBytes} bytes (api.maxBodyBytes)` : null;
   }
 
   spoil(): void {
@@ -55,7 +55,7 @@ class Queue implements Transaction {
   }
 }
 
-/** The transaction ends. `then` gets it where there was one. */
+/** Builds a command that ends the current transaction and passes it to `then`. */
 function ended(name: string, then: (transaction: Transaction, client: CommandClient, answer: Answer) => void): Command {
   const run: Command['run'] = (client, _request, answer) => {
     const { transaction } = client;

@@ -1,4 +1,4 @@
-/** What a command is, and what it sees of the client that sent it. The commands themselves are listed in commands/index.ts. */
+/** The interfaces between commands and the client that sends them. commands/index.ts lists the commands. */
 
 import type { Principal, Role } from '../../../api/auth/authenticator.js';
 import type { Endpoint } from '../../../net/address.js';
@@ -7,85 +7,84 @@ import type { PubSubQueries } from '../pubsub-queries.js';
 import type { Kind } from '../push-cache.js';
 import type { Line, Protocol, Reply } from '../resp/encoder.js';
 import type { RequestBounds } from '../resp/parser.js';
-import type { SubscriptionCounts } from '../subscription-counts.js';
-import type { Subscriptions } from '../subscriptions.js';
+import type { SubscriptionCounts, Subscriptions } from '../subscriptions.js';
 
-/** The answer of a command that has written its replies by itself. */
-export const SAID = Symbol('said');
+/** The result of a command that has already written its own replies. */
+export const SAID = Symbol('replied');
 export type Answer = (reply: Reply | typeof SAID) => void;
 
 export interface Command {
-  /** In small letters. */
+  /** Lowercase. */
   readonly name: string;
-  /** Words of a request, its name included; negative: at least so many. */
+  /** The number of arguments, including the name. A negative value is a minimum. */
   readonly arity: number;
-  /** What the caller's role must be; null: any. */
+  /** The required role, or null if none is required. */
   readonly role: Role | null;
-  /** Runs beside others of its kind instead of waiting for the commands before it. */
+  /** Runs concurrently with other such commands instead of waiting for them. */
   readonly isSideBySide?: boolean;
-  /** May be sent without a login. */
+  /** Allowed before authentication. */
   readonly isForStrangers?: boolean;
-  /** May be sent in RESP2 while subscribed. */
+  /** Allowed in RESP2 subscribed mode. */
   readonly isForSubscribed?: boolean;
-  /** Is carried out at once between MULTI and EXEC, too. */
+  /** Runs immediately inside MULTI instead of being queued. */
   readonly isForTransactions?: boolean;
   /** The kind of subscription that the command creates. */
   readonly subscribes?: Kind;
-  /** Words that a client of a Redis Cluster chooses a node by: the one behind the name, or all behind it. */
+  /** The arguments by which Redis Cluster clients route the command. */
   readonly keys?: 'first' | 'all';
-  /** `answer` is called once, perhaps at once. `request[0]` is the name. */
+  /** Replies exactly once, possibly synchronously. `request[0]` is the command name. */
   run(client: CommandClient, request: Buffer[], answer: Answer): void;
 }
 
-/** What a client has sent since MULTI. */
+/** The requests queued since MULTI. */
 export interface Transaction {
-  /** Returns what the client is told. */
+  /** Queues a request and returns the reply for it. */
   add(command: Command, request: Buffer[]): Line;
-  /** A request was refused, and so EXEC will be. */
+  /** Makes EXEC fail because a request was rejected. */
   spoil(): void;
   run(client: CommandClient, answer: Answer): void;
 }
 
-/** The adapter that a client came by. */
+/** The listener's state that commands can use. */
 export interface CommandContext extends RedisDeps {
   readonly registry: SubscriptionCounts;
   readonly questions: PubSubQueries;
   readonly commands: ReadonlyMap<string, Command>;
   readonly clients: ReadonlyMap<number, CommandClient>;
-  /** Since the node began. */
+  /** Counted since the node started. */
   readonly totals: { connections: number; commands: number };
   readonly bounds: RequestBounds;
   readonly maxBackpressureBytes: number;
-  /** It passes for a node of a Redis Cluster. */
+  /** The node presents itself as a Redis Cluster node. */
   readonly isCluster: boolean;
 }
 
 export interface CommandClient {
   readonly id: number;
-  /** ip:port. */
+  /** The remote address as ip:port. */
   readonly address: string;
   readonly ip: string;
-  /** Where it reached this node. */
+  /** The local address that the client connected to. */
   readonly reached: Endpoint;
   readonly shell: CommandContext;
   readonly subscriptions: Subscriptions;
-  /** Subscribed: in RESP2 such a client may not do anything else. */
+  /** In RESP2, a subscribed client may send only a few commands. */
   readonly isSubscribed: boolean;
-  /** When it connected, in milliseconds on a clock that nobody sets. */
+  /** The monotonic time of the connect, in milliseconds. */
   readonly since: number;
   readonly lastCommand: string;
   protocol: Protocol;
   /** As set by CLIENT SETNAME. */
   name: string;
-  /** Null before its login. */
+  /** Null until the client authenticates. */
   caller: Principal | null;
-  /** Since MULTI; null: none. */
+  /** Null outside MULTI. */
   transaction: Transaction | null;
-  /** CLIENT REPLY; `skip`: the next command's reply is not written. */
+  /** The CLIENT REPLY mode. `skip` suppresses the next command's reply. */
   replies: 'on' | 'off' | 'skip';
-  /** Writes a further reply of the command that runs. */
+  /** Writes an additional reply of the running command. */
   say(reply: Reply): void;
-  /** The command that runs is the last one. */
+  /** Closes the connection after the running command has replied. */
   endsAfterAnswer(): void;
   close(): void;
 }

@@ -1,13 +1,13 @@
 /**
- * What a connection is answered with, as values, and their bytes in RESP2 and RESP3. A number is an integer, text and bytes are
- * bulk strings, a list is an array, a Map is RESP3's map (in RESP2 a flat array), null is nothing.
+ * Reply values and their RESP2 and RESP3 encodings. A number is an integer, strings and bytes are bulk strings, and a
+ * Map is a RESP3 map or a flat RESP2 array.
  */
 
 export type Protocol = 2 | 3;
 
 const CR = 13;
 const LF = 10;
-/** Answers to PUBLISH are mostly among these. */
+/** Pre-encoded integers, which cover most PUBLISH replies. */
 const SMALL_NUMBERS = Array.from({ length: 1024 }, (_, number) => Buffer.from(`:${number}\r\n`));
 
 export type Reply =
@@ -21,7 +21,7 @@ export type Reply =
   | readonly Reply[]
   | ReadonlyMap<string, Reply>;
 
-/** A line of text: a status such as `+OK`, or an error such as `-ERR no such thing`. Line breaks in it become blanks. */
+/** A status such as `+OK` or an error such as `-ERR syntax error`. Line breaks are replaced with spaces. */
 export class Line {
   constructor(
     readonly sign: '+' | '-',
@@ -29,7 +29,7 @@ export class Line {
   ) {}
 }
 
-/** What comes without being asked for: messages, and the answers to SUBSCRIBE and its kin. In RESP2 a plain array. */
+/** A message or a subscription confirmation: a push in RESP3 and an array in RESP2. */
 export class Push {
   constructor(readonly items: readonly Reply[]) {}
 }
@@ -41,7 +41,7 @@ export class Verbatim {
 
 export const OK = new Line('+', 'OK');
 
-/** An error; `text` begins with its kind in capitals (`ERR`, `NOAUTH` …). */
+/** Returns an error reply. `text` starts with an uppercase error code such as `ERR` or `NOAUTH`. */
 export function failure(text: string): Line {
   return new Line('-', text);
 }
@@ -82,7 +82,7 @@ function writeMap(map: ReadonlyMap<string, Reply>, protocol: Protocol, into: (st
   }
 }
 
-/** Texts that stand beside each other are encoded in one go. */
+/** Concatenates the pieces, encoding adjacent strings together. */
 function join(pieces: readonly (string | Uint8Array)[]): Buffer {
   const buffers: Uint8Array[] = [];
   let text = '';
@@ -97,10 +97,10 @@ function join(pieces: readonly (string | Uint8Array)[]): Buffer {
   return Buffer.concat([...buffers, Buffer.from(text)]);
 }
 
-/** How messages are announced: of a channel, a pattern, a shard channel. */
+/** The push names for channel, pattern and shard channel messages. */
 export type MessageName = 'message' | 'pmessage' | 'smessage';
 
-/** What each begins with, up to the length of the pattern or channel. */
+/** Returns the fixed prefix of each push, up to the length of its pattern or channel. */
 function beginnings(sign: string): Readonly<Record<MessageName, string>> {
   const begin = (name: MessageName) => `${sign}${name === 'pmessage' ? 4 : 3}\r\n$${name.length}\r\n${name}\r\n$`;
   return { message: begin('message'), pmessage: begin('pmessage'), smessage: begin('smessage') };
@@ -110,7 +110,7 @@ const BEGINNINGS: Readonly<Record<Protocol, ReturnType<typeof beginnings>>> = {
   3: beginnings('>'),
 };
 
-/** The commonest push by hand. `pattern`: of a `pmessage`; it and the channel are bytes as latin1. */
+/** The fast path for message pushes. `pattern` (for `pmessage` only) and `channel` are bytes as latin1 strings. */
 export function encodeMessage(
   name: MessageName,
   pattern: string | null,
@@ -136,7 +136,7 @@ export function encodeMessage(
   return bytes;
 }
 
-/** Writes latin1 text, and returns where it ends. Short texts are there before a call into Node.js has begun. */
+/** Writes latin1 text and returns the end offset. For short strings, a loop is faster than a native call. */
 function put(bytes: Buffer, from: number, text: string): number {
   for (let i = 0; i < text.length; i++) bytes[from + i] = text.charCodeAt(i);
   return from + text.length;

@@ -1,20 +1,23 @@
 /**
- * Reads requests from the bytes of one connection: arrays of bulk strings (RESP, https://redis.io/docs/reference/protocol-spec)
- * and inline commands, as typed into telnet. Takes bytes as they come, however they are cut; what a request may hold is bounded.
+ * An incremental parser for the requests of one connection: arrays of bulk strings
+ * (https://redis.io/docs/reference/protocol-spec) and inline commands. It accepts arbitrarily split input and limits
+ * the size of a request.
  */
 import { PIECE_BYTES } from '../../../flow-control/inbound-budget.js';
 
-/** A request that breaks the protocol: the connection gets this text, in Redis' words, and is closed. */
+/**
+ * A protocol violation. The client receives the message, in Redis's wording where there is one, and is disconnected.
+ */
 export class ProtocolError extends Error {
   override readonly name = 'ProtocolError';
 }
 
 export interface RequestBounds {
-  /** Bytes of one argument. */
+  /** Maximum size of one argument, in bytes. */
   readonly maxBulk: number;
-  /** Bytes of all arguments of one request. */
+  /** Maximum total size of a request's arguments, in bytes. */
   readonly maxRequest: number;
-  /** Arguments of one request. */
+  /** Maximum number of arguments in a request. */
   readonly maxArguments: number;
   /** If set, a request over the byte limits is discarded and reported as `OVERSIZED`, unless an argument exceeds this size too. */
   readonly maxDiscardedBulk?: number;
@@ -23,7 +26,7 @@ export interface RequestBounds {
 /** Stands for a request that exceeded the byte limits and was discarded. Compare by identity. */
 export const OVERSIZED: Buffer[] = [Buffer.alloc(0)];
 
-/** The longest inline command, and the longest line with a length: as in Redis. */
+/** Maximum length of an inline command or a length line, as in Redis. */
 const MAX_LINE = 64 * 1024;
 const NOTHING = Buffer.alloc(0);
 const CR = 13;
@@ -32,20 +35,20 @@ const STAR = 42;
 const DOLLAR = 36;
 const MINUS = 45;
 const ZERO = 48;
-/** Of 2^63, the largest length that Redis would read. */
+/** The number of digits in 2^63, the largest length that Redis parses. */
 const MAX_DIGITS = 19;
-/** Lines with a length are nearly all shorter. */
+/** Nearly all length lines are shorter than this. */
 const SHORT_LINE = 8;
 
 export class RespParser {
-  /** What has come and was not read yet, from `at` on; `chunks` came after it and wait until there are enough of them. */
+  /** Unparsed input starts at `at`. Later `chunks` are appended once there are enough bytes to make progress. */
   private bytes: Buffer = NOTHING;
   private at = 0;
   private chunks: Buffer[] = [];
   private waiting = 0;
-  /** Bytes that must be there before it is worth looking again. */
+  /** The number of bytes required before parsing is retried. */
   private needed = 1;
-  /** Of the array that is being read: how many arguments are still to come; 0 between requests. */
+  /** The number of arguments remaining in the current array, or 0 between requests. */
   private left = 0;
   private args: Buffer[] = [];
   private argBytes = 0;
@@ -53,29 +56,29 @@ export class RespParser {
   private isOversized = false;
   /** Bytes of the current argument that are still to be dropped, or -1 between arguments. */
   private toDiscard = -1;
-  /** The first word of the request before: most clients say the same again, and get the same Buffer then. */
+  /** The previous command name. Most clients repeat it, and then the same Buffer is returned. */
   private name: Buffer = NOTHING;
 
-  /** True while a request has begun and not ended. */
+  /** True while a request is partially received. */
   get isWithin(): boolean {
     return this.left > 0 || this.keptBytes > 0;
   }
 
-  /** Memory that requests take which were not read whole. */
+  /** The memory used by unparsed input and the partial request, in bytes. */
   get keptBytes(): number {
     const ofArguments = this.left > 0 ? this.argBytes + this.args.length * PIECE_BYTES : 0;
     return this.bytes.length - this.at + this.waiting + this.chunks.length * PIECE_BYTES + ofArguments;
   }
 
-  /** Takes bytes, which belong to the reader from here on. */
+  /** Appends input and takes ownership of the chunk. */
   push(chunk: Buffer): void {
     this.chunks.push(chunk);
     this.waiting += chunk.length;
   }
 
   /**
-   * The next request, null when it is not whole yet. An empty one (a blank line, `*0`) is passed over. The arguments share
-   * memory with what came, so whoever keeps one copies it. Throws ProtocolError.
+   * Returns the next request, or null if it is incomplete. Skips empty requests (a blank line or `*0`). The arguments
+   * share memory with the input, so copy any that you retain. Throws ProtocolError.
    */
   next(bounds: RequestBounds): Buffer[] | null {
     for (;;) {
@@ -86,7 +89,7 @@ export class RespParser {
     }
   }
 
-  /** Makes one piece of what came; false when too little is there. */
+  /** Concatenates the pending chunks. Returns false if more bytes are needed. */
   private gather(): boolean {
     const have = this.bytes.length - this.at + this.waiting;
     if (have < this.needed) return false;
@@ -102,7 +105,7 @@ export class RespParser {
     return true;
   }
 
-  /** Not whole: what is there stays, and `more` further bytes are waited for. */
+  /** Suspends parsing until `more` additional bytes have arrived. */
   private lacks(more: number): null {
     this.needed = this.bytes.length - this.at + more;
     return null;
@@ -144,7 +147,8 @@ export class RespParser {
         this.at = start;
         return this.lacks(missing);
       }
-      if (this.bytes[end] !== CR || this.bytes[end + 1] !== LF) throw new ProtocolError('bulk string without its end');
+      if (this.bytes[end] !== CR || this.bytes[end + 1] !== LF)
+        throw new ProtocolError('expected CRLF after bulk string');
       this.args.push(this.args.length === 0 ? this.readName(end) : this.bytes.subarray(this.at, end));
       this.argBytes += length;
       this.at = end + 2;
@@ -155,7 +159,7 @@ export class RespParser {
 
   private beginDiscarding(length: number, { maxDiscardedBulk = -1, maxRequest }: RequestBounds): void {
     if (length > maxDiscardedBulk)
-      throw new ProtocolError(`invalid bulk length: a request may have ${maxRequest} bytes`);
+      throw new ProtocolError(`invalid bulk length: the request limit is ${maxRequest} bytes`);
     this.isOversized = true;
     this.toDiscard = length;
     this.args = [];
@@ -169,7 +173,7 @@ export class RespParser {
     this.toDiscard -= dropped;
     if (this.bytes.length - this.at < 2) return false;
     if (this.bytes[this.at] !== CR || this.bytes[this.at + 1] !== LF)
-      throw new ProtocolError('bulk string without its end');
+      throw new ProtocolError('expected CRLF after bulk string');
     this.at += 2;
     this.toDiscard = -1;
     this.left--;
@@ -184,7 +188,7 @@ export class RespParser {
     return this.name;
   }
 
-  /** The number of a line such as `*3` or `$-1`; null when its end has not come. */
+  /** Parses a line such as `*3` or `$-1`. Returns null if it is incomplete. */
   private readLength(tooLong: string, invalid: string): number | null {
     const end = this.lineEnd(tooLong);
     if (end < 0) return this.lacks(1);
@@ -194,12 +198,12 @@ export class RespParser {
     return length;
   }
 
-  /** Where the line ends (its CR); -1 when that has not come. */
+  /** Returns the index of the line's CR, or -1 if the line is incomplete. */
   private lineEnd(tooLong: string): number {
     const end = nextCr(this.bytes, this.at);
     if ((end < 0 ? this.bytes.length : end) - this.at > MAX_LINE) throw new ProtocolError(tooLong);
     if (end < 0 || end + 1 >= this.bytes.length) return -1;
-    if (this.bytes[end + 1] !== LF) throw new ProtocolError('a line ends with CR and LF');
+    if (this.bytes[end + 1] !== LF) throw new ProtocolError('expected LF after CR');
     return end;
   }
 
@@ -213,14 +217,14 @@ export class RespParser {
   }
 }
 
-/** Where the next CR is; -1 where there is none. A loop is over before a call into Node.js has begun. */
+/** Returns the index of the next CR, or -1. For short lines, a loop is faster than a native call. */
 function nextCr(bytes: Buffer, from: number): number {
   const soon = Math.min(from + SHORT_LINE, bytes.length);
   for (let at = from; at < soon; at++) if (bytes[at] === CR) return at;
   return bytes.indexOf(CR, soon);
 }
 
-/** The decimal number between `start` and `end`; null when there is none, or one beyond 64 bits. */
+/** Parses the decimal number between `start` and `end`. Returns null if it is invalid or has too many digits. */
 function numberOf(bytes: Buffer, start: number, end: number): number | null {
   const negative = bytes[start] === MINUS;
   const first = negative ? start + 1 : start;
@@ -236,7 +240,7 @@ function numberOf(bytes: Buffer, start: number, end: number): number | null {
 
 const ESCAPES: Readonly<Record<string, number>> = { n: 10, r: 13, t: 9, b: 8, a: 7 };
 
-/** The words of an inline command: separated by blanks, "…" with escapes as in C, '…' as it is. */
+/** Splits an inline command at whitespace. Double quotes allow C-style escapes, and single quotes are literal. */
 export function splitInline(line: Buffer): Buffer[] {
   const words: Buffer[] = [];
   let at = 0;
@@ -252,7 +256,7 @@ export function splitInline(line: Buffer): Buffer[] {
   return words;
 }
 
-/** Reads one word into `word`; returns where it ended. */
+/** Appends one argument to `word` and returns the index after it. */
 function readWord(line: Buffer, start: number, word: number[]): number {
   let at = start;
   while (at < line.length && !isBlank(line[at])) {

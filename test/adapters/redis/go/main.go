@@ -1,5 +1,5 @@
-// go-redis on two nodes of a mesh: subscribes on the first, publishes on the second. Prints "done" when all was as it is with Redis.
-// No test runs it: go-redis takes a minute of CPU to build. By hand, beside `npm start`: go run . 6786 6796
+// Checks go-redis against two nodes: subscribes on the first, publishes on the second, and prints "done" on success.
+// The test suite does not run it, because go-redis is slow to build. To run it against `npm start`: go run . 6786 6796
 package main
 
 import (

@@ -1,9 +1,9 @@
-/** What the adapter writes in RESP2 is what clients read. */
+/** Checks the RESP2 encoder against redis-parser. */
 
 import t from 'tap';
 import { encodeMessage, encodeReply, Line, Push, type Reply } from '../../../../src/adapters/redis/resp/encoder.js';
 import fc from '../../../property.js';
-import { parsed } from '../parsed.js';
+import { parsed } from '../parse-replies.js';
 
 const bytes = fc.uint8Array({ maxLength: 20 }).map((array) => Buffer.from(array));
 const { reply } = fc.letrec<{ reply: Reply }>((tie) => ({
@@ -20,7 +20,7 @@ const { reply } = fc.letrec<{ reply: Reply }>((tie) => ({
   ),
 }));
 
-/** As a client of RESP2 has it. */
+/** Returns the value that a RESP2 client should decode. */
 function read(value: Reply): unknown {
   if (value instanceof Line) return Buffer.from(value.text.replace(/[\r\n]+/g, ' '));
   if (value instanceof Push) return value.items.map(read);
@@ -29,27 +29,27 @@ function read(value: Reply): unknown {
   return typeof value === 'string' ? Buffer.from(value) : value;
 }
 
-t.test('any reply is read as it was meant', async (t) => {
+t.test('RESP encoder: redis-parser decodes any reply correctly', async (t) => {
   fc.assert(
     fc.property(fc.array(reply, { maxLength: 4 }), (replies) => {
-      t.same(parsed(replies.map((one) => encodeReply(one, 2))), replies.map(read));
+      t.strictSame(parsed(replies.map((one) => encodeReply(one, 2))), replies.map(read));
     }),
     { numRuns: 500 },
   );
 });
 
-t.test('so is any message', async (t) => {
+t.test('RESP encoder: redis-parser decodes any message push correctly', async (t) => {
   fc.assert(
     fc.property(fc.option(bytes), bytes, bytes, (pattern, channel, data) => {
       const name = pattern === null ? 'message' : 'pmessage';
       const expected = [Buffer.from(name), ...(pattern === null ? [] : [pattern]), channel, data];
       const [matched, heard] = [pattern?.toString('latin1') ?? null, channel.toString('latin1')];
-      t.same(parsed([encodeMessage(name, matched, heard, data, 2)]), [expected]);
+      t.strictSame(parsed([encodeMessage(name, matched, heard, data, 2)]), [expected]);
     }),
     { numRuns: 500 },
   );
 });
 
-t.test('an error is one line, whatever its text', async (t) => {
+t.test('RESP encoder: replaces line breaks in an error', async (t) => {
   t.match(parsed([encodeReply(new Line('-', 'ERR a\r\n:1\r\nb'), 2)]), [{ message: 'ERR a :1 b' }]);
 });

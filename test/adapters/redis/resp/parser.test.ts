@@ -1,7 +1,7 @@
 import t from 'tap';
 import { OVERSIZED, ProtocolError, RespParser, splitInline } from '../../../../src/adapters/redis/resp/parser.js';
 import fc from '../../../property.js';
-import { parsed } from '../parsed.js';
+import { parsed } from '../parse-replies.js';
 
 const BOUNDS = { maxArguments: 1000, maxBulk: 10_000, maxRequest: 20_000 };
 
@@ -12,7 +12,7 @@ function request(...words: readonly (string | Buffer)[]): Buffer {
   return Buffer.concat(pieces);
 }
 
-/** All requests of these pieces, as latin1 text. */
+/** Parses all requests in the chunks, as latin1 text. */
 function readAll(pieces: readonly Buffer[], bounds = BOUNDS): string[][] {
   const reader = new RespParser();
   const found: string[][] = [];
@@ -24,7 +24,7 @@ function readAll(pieces: readonly Buffer[], bounds = BOUNDS): string[][] {
   return found;
 }
 
-t.test('requests are the same however their bytes are cut', async (t) => {
+t.test('RespParser: returns the same requests however the input is split', async (t) => {
   const word = fc.uint8Array({ maxLength: 40 }).map((bytes) => Buffer.from(bytes));
   const words = fc.array(word, { minLength: 1, maxLength: 6 });
   fc.assert(
@@ -40,7 +40,7 @@ t.test('requests are the same however their bytes are cut', async (t) => {
           at += cut;
         }
         pieces.push(bytes.subarray(at));
-        t.same(
+        t.strictSame(
           readAll(pieces.filter((piece) => piece.length > 0)),
           all.map((one) => one.map((word) => word.toString('latin1'))),
         );
@@ -49,7 +49,7 @@ t.test('requests are the same however their bytes are cut', async (t) => {
   );
 });
 
-/** The same as redis-parser reads them, up to the first thing that is no request. */
+/** Parses the chunks with redis-parser, up to the first value that is not a request. */
 function readByOthers(pieces: readonly Buffer[]): string[][] {
   const replies = parsed(pieces);
   const isRequest = (reply: unknown): reply is Buffer[] => Array.isArray(reply) && reply.every(Buffer.isBuffer);
@@ -58,7 +58,7 @@ function readByOthers(pieces: readonly Buffer[]): string[][] {
   return requests.filter(({ length }) => length > 0).map((request) => request.map((word) => word.toString('latin1')));
 }
 
-t.test('whatever bytes are broken, redis-parser reads the same requests', async (t) => {
+t.test('RespParser: agrees with redis-parser on corrupted input', async (t) => {
   const word = fc.uint8Array({ maxLength: 20 }).map((bytes) => Buffer.from(bytes));
   const requests = fc.array(fc.array(word, { minLength: 1, maxLength: 5 }), { minLength: 1, maxLength: 5 });
   const breaks = fc.array(fc.tuple(fc.nat(), fc.constantFrom(...Buffer.from('*$:+-\r\n0129x'))), { maxLength: 2 });
@@ -82,15 +82,15 @@ t.test('whatever bytes are broken, redis-parser reads the same requests', async 
       const others = readByOthers(pieces);
       const both = Math.min(own.length, others.length);
       compared += both;
-      t.same(own.slice(0, both), others.slice(0, both));
+      t.strictSame(own.slice(0, both), others.slice(0, both));
     }),
     { numRuns: 2000 },
   );
-  t.ok(compared > 2000, `${compared} requests were read by both`);
+  t.ok(compared > 2000, `both parsers read ${compared} requests`);
 });
 
-t.test('inline commands, blank lines and empty arrays', async (t) => {
-  t.same(readAll([Buffer.from("PING\r\n\r\n*0\r\n*-1\r\n  echo \"a b\\x41\\n\" 'it\\'s'\n")]), [
+t.test('RespParser: parses inline commands and skips blank lines and empty arrays', async (t) => {
+  t.strictSame(readAll([Buffer.from("PING\r\n\r\n*0\r\n*-1\r\n  echo \"a b\\x41\\n\" 'it\\'s'\n")]), [
     ['PING'],
     ['echo', 'a bA\n', "it's"],
   ]);
@@ -98,8 +98,8 @@ t.test('inline commands, blank lines and empty arrays', async (t) => {
   t.throws(() => splitInline(Buffer.from('echo "a"b')), { message: 'unbalanced quotes in request' });
 });
 
-t.test('what is no RESP is refused in the words of Redis', async (t) => {
-  const TOO_LONG = 'invalid bulk length: a request may have 20000 bytes';
+t.test("RespParser: rejects invalid RESP with Redis's error messages", async (t) => {
+  const TOO_LONG = 'invalid bulk length: the request limit is 20000 bytes';
   const cases: readonly [string, string][] = [
     ['*3\r\n$3\r\nSET\r\n$1\r\nx\r\n$2097152000\r\n', TOO_LONG],
     ['*1\r\n$-10\r\n', 'invalid bulk length'],
@@ -107,10 +107,10 @@ t.test('what is no RESP is refused in the words of Redis', async (t) => {
     ['*9223372036854775808\r\n', 'invalid multibulk length'],
     ['*x\r\n', 'invalid multibulk length'],
     ['*1\r\n$9223372036854775807\r\n', TOO_LONG],
-    ['*1\r\n$4\r\nPINGxx', 'bulk string without its end'],
+    ['*1\r\n$4\r\nPINGxx', 'expected CRLF after bulk string'],
     [`*1\r\n$${'1'.repeat(70_000)}`, 'too big bulk count string'],
     ['x'.repeat(70_000), 'too big inline request'],
-    ['*2\rx', 'a line ends with CR and LF'],
+    ['*2\rx', 'expected LF after CR'],
   ];
   for (const [bytes, message] of cases) {
     const reader = new RespParser();
@@ -119,29 +119,29 @@ t.test('what is no RESP is refused in the words of Redis', async (t) => {
   }
 });
 
-t.test('what many empty arguments take counts', async (t) => {
+t.test('RespParser: counts the memory overhead of empty arguments', async (t) => {
   const reader = new RespParser();
   reader.push(Buffer.from(`*101\r\n${'$0\r\n\r\n'.repeat(100)}`));
   t.equal(reader.next({ ...BOUNDS, maxArguments: 200 }), null);
   t.ok(reader.keptBytes > 10_000);
 });
 
-t.test('a large argument that comes in small pieces is not looked at again and again', async (t) => {
+t.test('RespParser: parses a large argument that arrives one byte at a time', async (t) => {
   const large = Buffer.alloc(9_000, 'x');
   const bytes = request('publish', 'c', large);
   const pieces = Array.from({ length: bytes.length }, (_, i) => bytes.subarray(i, i + 1));
-  t.same(readAll(pieces)[0][2].length, 9_000);
+  t.strictSame(readAll(pieces)[0][2].length, 9_000);
 });
 
-t.test('a first word that begins or ends as the one before it is another word', async (t) => {
+t.test('RespParser: does not confuse a command name with a similar previous one', async (t) => {
   const names = ['PUBLISH', 'PUBLISH', 'PUB', 'PUBLISH', 'PUBLISHED', '', 'publish', 'PUBLISH'];
-  t.same(
+  t.strictSame(
     readAll([Buffer.concat(names.map((name) => request(name, 'c')))]),
     names.map((name) => [name, 'c']),
   );
 });
 
-t.test('RequestReader: discards an oversized request without buffering it, however the bytes are split', async (t) => {
+t.test('RespParser: discards an oversized request without buffering it, however the bytes are split', async (t) => {
   const bounds = { maxArguments: 10, maxBulk: 20, maxRequest: 30, maxDiscardedBulk: 1000 };
   const bytes = Buffer.concat([
     request('PUBLISH', 'a', '\r\n'.repeat(400)),

@@ -1,4 +1,4 @@
-/** One address for a client whose server changes, as behind a load balancer. */
+/** A TCP proxy that gives a client one address while its node changes, like a load balancer. */
 
 import type { AddressInfo } from 'node:net';
 import { createConnection, createServer, type Socket } from 'node:net';
@@ -38,12 +38,12 @@ export async function openRoad(t: { teardown(fn: () => unknown): void }, first: 
   });
   return {
     url: `ws://127.0.0.1:${(server.address() as AddressInfo).port}/connection/websocket`,
-    /** Nobody gets through, also who is on it. */
+    /** Closes all connections and refuses new ones. */
     block(): void {
       target = null;
       cut();
     },
-    /** From now on. */
+    /** Routes new connections to `node`. */
     leadTo(node: Clients): void {
       target = node.addresses.clients[0];
     },

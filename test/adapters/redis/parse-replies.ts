@@ -1,4 +1,4 @@
-/** How clients of Redis read RESP2: by redis-parser. */
+/** Parses RESP2 with redis-parser, as real clients do. */
 import { createRequire } from 'node:module';
 
 const Parser = createRequire(import.meta.url)('redis-parser') as new (options: {
@@ -8,7 +8,7 @@ const Parser = createRequire(import.meta.url)('redis-parser') as new (options: {
   returnBuffers: boolean;
 }) => { execute(bytes: Buffer): void };
 
-/** All that stands in these pieces, text as bytes, errors as such; it ends with the first that is no RESP. */
+/** Returns all replies in the chunks, with strings as bytes and errors as Error objects. Stops at invalid RESP. */
 export function parsed(pieces: readonly Buffer[]): unknown[] {
   const replies: unknown[] = [];
   const keep = (reply: unknown): void => void replies.push(reply);
@@ -16,7 +16,7 @@ export function parsed(pieces: readonly Buffer[]): unknown[] {
   try {
     for (const piece of pieces) parser.execute(piece);
   } catch (error) {
-    // It makes an array of any length that it reads.
+    // redis-parser throws if an array length is too large to allocate.
     keep(error);
   }
   return replies;

@@ -1,4 +1,4 @@
-/** How connections reach the adapter and how they end: trusted proxies, TLS, patience, a node that leaves. */
+/** Tests how Redis connections open and close: trusted proxies, TLS, timeouts and node shutdown. */
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { connect as connectTls } from 'node:tls';
@@ -9,7 +9,7 @@ import { startNode } from '../../node/cluster.js';
 import { until } from '../../until.js';
 import { Raw } from './raw.js';
 
-/** How many clients of that node were given up for that reason. */
+/** Returns the node's drop count for a reason. */
 async function dropped({ addresses }: RunningNode, reason: string): Promise<number> {
   const text = await (await fetch(`http://${addresses.api}/metrics`)).text();
   return Number(new RegExp(`^lumesh_drops_total\\{reason="${reason}"\\} (\\d+)$`, 'm').exec(text)?.[1]);
@@ -18,7 +18,7 @@ async function dropped({ addresses }: RunningNode, reason: string): Promise<numb
 const PROXY = 'PROXY TCP4 198.51.100.9 10.0.0.1 56324 6786\r\n';
 const certificates = fileURLToPath(new URL('../../api/fixtures/', import.meta.url));
 
-t.test('a trusted proxy says whom it speaks for, and TLS begins behind its words', async (t) => {
+t.test('Redis listener: accepts a PROXY protocol header from a trusted proxy, followed by TLS', async (t) => {
   const tls = { cert: `${certificates}first.cert.pem`, key: `${certificates}first.key.pem` };
   const node = await startNode('secure', {
     trustedProxies: ['127.0.0.1'],
@@ -41,31 +41,34 @@ t.test('a trusted proxy says whom it speaks for, and TLS begins behind its words
   }
 });
 
-t.test('half a command, and silence before the login, end in time; who waits for its login does not', async (t) => {
-  const node = await startNode('patient', {
-    api: { http: { requestSeconds: 1 } },
-    access: { users: ['default', 'late'].map((username) => ({ username, password: 'p', roles: ['read', 'write'] })) },
-  });
-  t.teardown(() => node.close());
-  const [half, silent, idle, late] = [0, 1, 2, 3].map(() => Raw.open(t, node.addresses.redis));
-  await (await half).ask('AUTH p\r\n*2\r\n$4\r\nECHO\r\n$3\r\nab', '+OK\r\n');
-  await (await idle).ask('AUTH p\r\n', '+OK\r\n');
-  const wrong = '-WRONGPASS invalid username-password pair or user is disabled.\r\n';
-  // The seventh is looked at after one second, the next one two seconds later.
-  const login = (await late).ask(`${'AUTH late guess\r\n'.repeat(7)}AUTH late p\r\n`, `${wrong.repeat(7)}+OK\r\n`);
-  await Promise.all([(await half).closed, (await silent).closed]);
-  await (await idle).ask('PING\r\n', '+PONG\r\n');
-  await login;
-  t.equal(await dropped(node, 'silent_back_end'), 2);
-});
+t.test(
+  'Redis listener: times out partial requests and silent unauthenticated clients, but not a throttled login',
+  async (t) => {
+    const node = await startNode('patient', {
+      api: { http: { requestSeconds: 1 } },
+      access: { users: ['default', 'late'].map((username) => ({ username, password: 'p', roles: ['read', 'write'] })) },
+    });
+    t.teardown(() => node.close());
+    const [half, silent, idle, late] = [0, 1, 2, 3].map(() => Raw.open(t, node.addresses.redis));
+    await (await half).ask('AUTH p\r\n*2\r\n$4\r\nECHO\r\n$3\r\nab', '+OK\r\n');
+    await (await idle).ask('AUTH p\r\n', '+OK\r\n');
+    const wrong = '-WRONGPASS invalid username-password pair or user is disabled.\r\n';
+    // The login throttle delays the seventh attempt by one second and the eighth by two more.
+    const login = (await late).ask(`${'AUTH late guess\r\n'.repeat(7)}AUTH late p\r\n`, `${wrong.repeat(7)}+OK\r\n`);
+    await Promise.all([(await half).closed, (await silent).closed]);
+    await (await idle).ask('PING\r\n', '+PONG\r\n');
+    await login;
+    t.equal(await dropped(node, 'silent_back_end'), 2);
+  },
+);
 
-t.test('a subscriber that reads slowly has all its messages from a node that leaves', async (t) => {
+t.test('Redis listener: a slow subscriber receives all its messages during shutdown', async (t) => {
   const node = await startNode('slowly-read');
   t.teardown(() => node.close());
   const slow = await Raw.open(t, node.addresses.redis);
   await slow.subscribe('c');
   slow.socket.pause();
-  // More than the kernel takes for a client that does not read.
+  // This exceeds the kernel's socket buffers.
   const [count, bytes] = [15, 1_000_000];
   for (let i = 0; i < count; i++) node.mesh.publish('c', Buffer.alloc(bytes, 'x'), false, null);
   const closed = node.close();
@@ -81,7 +84,7 @@ t.test('a subscriber that reads slowly has all its messages from a node that lea
   await closed;
 });
 
-t.test('one client too many is told so, and nothing of it stays', async (t) => {
+t.test('Redis listener: refuses a client beyond api.maxConnections and releases its socket', async (t) => {
   const node = await startNode('full', { api: { maxConnections: 1 } });
   t.teardown(() => node.close());
   const first = await Raw.open(t, node.addresses.redis);
@@ -93,6 +96,6 @@ t.test('one client too many is told so, and nothing of it stays', async (t) => {
     await refused.ask('HELLO 3\r\n', '-ERR max number of clients reached\r\n');
     await refused.closed;
   }
-  await until(() => sockets() === before, 'the sockets of clients that were refused are closed');
+  await until(() => sockets() === before, 'the sockets of refused clients are closed');
   t.equal(await dropped(node, 'too_many_connections'), 3);
 });

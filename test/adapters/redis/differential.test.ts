@@ -1,4 +1,4 @@
-/** Random conversations with a real redis-server, and the same with two nodes of a mesh: the answers are the same bytes. */
+/** Sends random command sequences to redis-server and to a two-node cluster, and compares the replies byte for byte. */
 import { deepStrictEqual } from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -19,7 +19,7 @@ async function startRedis(port: number): Promise<ChildProcess> {
   return server;
 }
 
-/** Pieces of names and patterns that mean something on one side or the other. */
+/** Name fragments that are special in Redis globs or in channel escaping. */
 const MEANINGS = ['a', 'b', '\xff', ' ', '\0', '%', '%20', '%-', '*', '?', '[ab]', '[^a]', '\\', '\\*', ']'];
 const name = fc.array(fc.constantFrom(...MEANINGS), { maxLength: 3 }).map((pieces) => pieces.join(''));
 const names = fc.array(name, { minLength: 1, maxLength: 3 });
@@ -33,10 +33,10 @@ const asking = fc.oneof(
   names.map((all) => ['PUBSUB', 'NUMSUB', ...all]),
   fc.constant(['PUBSUB', 'NUMPAT']),
 );
-/** The first two clients listen, the third asks. */
+/** The first two clients subscribe. The third publishes and queries. */
 const step = fc.oneof(fc.tuple(fc.constantFrom(0, 1), listening), fc.tuple(fc.constant(2), asking));
 
-/** What each client has heard after each step. */
+/** Runs the steps and returns what each client received after each one. */
 async function converse(
   clients: readonly Raw[],
   steps: readonly (readonly [number, readonly string[]])[],
@@ -52,8 +52,8 @@ async function converse(
 }
 
 /**
- * Without the numbers of clients and of the version, and without what HELLO lists last, Redis' modules (Redis 8 has one); and Redis goes
- * through the patterns of a client in an order that changes.
+ * Removes the expected differences: client IDs, the version, HELLO's module list (Redis 8 has one module), and the
+ * order of a client's pattern matches, which varies in Redis.
  */
 function comparable(text: string): string {
   const matched = /[*>]4\r\n\$8\r\npmessage\r\n(\$\d+\r\n[^\r]*\r\n){3}/g;
@@ -63,24 +63,28 @@ function comparable(text: string): string {
     .replace(new RegExp(`(${matched.source})+`, 'g'), (all) => all.match(matched)!.sort().join(''));
 }
 
-t.test('what Redis answers, the adapter answers', { skip: missing('redis-server', '--version') }, async (t) => {
-  const port = await claimPort();
-  const server = await startRedis(port);
-  t.teardown(() => server.kill());
-  const nodes = await startMesh(2);
-  t.teardown(() => Promise.all(nodes.map((node) => node.close())));
-  const [one, two] = nodes.map(({ addresses }) => addresses.redis);
-  const open = (...addresses: string[]) => Promise.all(addresses.map((address) => Raw.open(t, address)));
-  const ofRedis = await open(...Array<string>(3).fill(`127.0.0.1:${port}`));
-  const ofMesh = await open(one, two, two);
-  await fc.assert(
-    fc.asyncProperty(fc.array(step, { minLength: 5, maxLength: 15 }), async (steps) => {
-      const [expected, got] = await Promise.all([converse(ofRedis, steps), converse(ofMesh, steps)]);
-      deepStrictEqual(got, expected);
-    }),
-    { numRuns: 30 },
-  );
-});
+t.test(
+  'Redis listener: replies match redis-server for random command sequences',
+  { skip: missing('redis-server', '--version') },
+  async (t) => {
+    const port = await claimPort();
+    const server = await startRedis(port);
+    t.teardown(() => server.kill());
+    const nodes = await startMesh(2);
+    t.teardown(() => Promise.all(nodes.map((node) => node.close())));
+    const [one, two] = nodes.map(({ addresses }) => addresses.redis);
+    const open = (...addresses: string[]) => Promise.all(addresses.map((address) => Raw.open(t, address)));
+    const ofRedis = await open(...Array<string>(3).fill(`127.0.0.1:${port}`));
+    const ofMesh = await open(one, two, two);
+    await fc.assert(
+      fc.asyncProperty(fc.array(step, { minLength: 5, maxLength: 15 }), async (steps) => {
+        const [expected, got] = await Promise.all([converse(ofRedis, steps), converse(ofMesh, steps)]);
+        deepStrictEqual(got, expected);
+      }),
+      { numRuns: 30 },
+    );
+  },
+);
 
 t.test(
   'Redis listener: SELECT and report types match redis-server',

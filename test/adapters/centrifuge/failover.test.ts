@@ -6,7 +6,7 @@ import t from 'tap';
 import { missing } from '../../missing.js';
 import { Cluster } from '../../processes/cluster.js';
 import { until } from '../../until.js';
-import { openRoad } from './road.js';
+import { openRoad } from './load-balancer.js';
 import { connect, next, subscribe } from './servers.js';
 
 const ROUNDS = 2;
@@ -88,8 +88,8 @@ t.test('Recovery: clients miss nothing when two nodes are killed in turn with SI
   const count = await published;
   while (got.length < count) await next(subscription, 'publication');
   const all = Array.from({ length: count }, (_, i) => i);
-  t.same(got, all);
+  t.strictSame(got, all);
   if (inPython === null) return t.comment('centrifuge-python is not installed');
   await until(() => inPython.length >= count);
-  t.same(inPython, all);
+  t.strictSame(inPython, all);
 });
