@@ -27,7 +27,7 @@ import { ONE_WAY, type Request, transportOf } from './wire/transports.js';
 const PING_SECONDS = 25;
 const MAX_CONCURRENCY = 1024;
 
-type Verdict = {
+type HandshakeResult = {
   readonly accept: true;
   readonly protocol?: string;
   readonly idiom: ProtocolCodec;
@@ -42,8 +42,8 @@ export interface CentrifugeSettings extends Pick<ServerConfig, 'options' | 'idle
 }
 
 export class CentrifugeAdapter {
-  private readonly parts: AdapterContext;
-  private readonly surroundings: ClientDeps;
+  private readonly context: AdapterContext;
+  private readonly clientDeps: ClientDeps;
   private readonly eventClients: SseAuthorizer;
 
   /** Throws a MeshError if an option is invalid. */
@@ -51,52 +51,53 @@ export class CentrifugeAdapter {
     // Ping at least twice per idle timeout, so that a responsive client never times out.
     const pingSeconds =
       idleTimeoutSeconds > 0 ? Math.min(PING_SECONDS, Math.max(1, Math.floor(idleTimeoutSeconds / 2.2))) : PING_SECONDS;
-    const option = (wanted: string): string => String(options.findLast(({ name }) => name === wanted)?.value ?? '');
+    const option = (optionName: string): string =>
+      String(options.findLast(({ name }) => name === optionName)?.value ?? '');
     const hasProxy = (kind: string): (() => boolean) =>
       option(`${kind}_proxy`) === '' ? () => false : () => deps.script.defines(`on_${kind}`);
-    this.parts = {
+    this.context = {
       ...deps,
       tokens: new Tokens(access),
-      agenda: new TimerWheel(deps.clock),
+      timers: new TimerWheel(deps.clock),
       pingSeconds,
       hasRefreshProxy: hasProxy('refresh'),
       hasSubRefreshProxy: hasProxy('sub_refresh'),
       version,
-      open: isLoopback,
-      plan: (client) => expiry.plan(client),
+      allowsAllSubscriptions: isLoopback,
+      schedule: (client) => expiry.schedule(client),
     };
-    this.eventClients = new SseAuthorizer(this.parts);
-    const subscriptions = new Subscriptions(this.parts, readChannelOptions(options));
-    const expiry = new Expiry(this.parts, subscriptions);
-    const commands = commandsOf(this.parts, subscriptions);
-    this.surroundings = {
+    this.eventClients = new SseAuthorizer(this.context);
+    const subscriptions = new Subscriptions(this.context, readChannelOptions(options));
+    const expiry = new Expiry(this.context, subscriptions);
+    const commands = createCommandTable(this.context, subscriptions);
+    this.clientDeps = {
       ...deps,
       concurrency: concurrencyOf(option('concurrency')),
       subscriptions,
       renewed: (client) => {
-        expiry.plan(client);
-        client.write({ push: { refresh: subscriptions.termOf(client) } });
+        expiry.schedule(client);
+        client.write({ push: { refresh: subscriptions.expiryFields(client) } });
       },
       tick: (client, second) => expiry.tick(client, second),
       // The codec has validated the request against the shape of its method.
-      carryOut: (client, { id, method, request }) => commands[method](client, id, request as never),
+      execute: (client, { id, method, request }) => commands[method](client, id, request as never),
     };
   }
 
-  handshake(socket: Socket, request: Request, done: (verdict: Verdict) => void): void {
+  handshake(socket: Socket, request: Request, done: (verdict: HandshakeResult) => void): void {
     const { format, protocol, first, emulated = false } = transportOf(request);
-    this.parts.script.begin(socket);
-    const client = new Client(socket, format, request.headers, this.surroundings);
+    this.context.script.begin(socket);
+    const client = new Client(socket, format, request.headers, this.clientDeps);
     client.transport = transportName(request);
     if (emulated) client.session = `${socket.id}.${this.secret()}`;
     socket.adapter = client;
-    this.parts.plan(client);
+    this.context.schedule(client);
     done({ accept: true, protocol, idiom: format, first });
   }
 
   /** Authorizes a `GET /sse` request. The gateway serves the stream. */
-  events(...asked: Parameters<SseAuthorizer['begin']>): void {
-    this.eventClients.begin(...asked);
+  events(...args: Parameters<SseAuthorizer['begin']>): void {
+    this.eventClients.begin(...args);
   }
 
   /** Encodes a message for subscribers that asked for its channel and position. */
@@ -105,7 +106,7 @@ export class CentrifugeAdapter {
   }
 
   private secret(): string {
-    const { random } = this.parts;
+    const { random } = this.context;
     return Array.from({ length: 4 }, () => random.uint32().toString(36)).join('');
   }
 
@@ -117,8 +118,8 @@ export class CentrifugeAdapter {
     for (const socket of [...subscribers]) {
       const client = 'adapter' in socket ? socket.adapter : null;
       if (!(client instanceof Client)) continue;
-      if (client.subscriptions.get(channel)?.isAsked === false) client.end(DISCONNECTS.insufficientState);
-      else this.surroundings.subscriptions.take(client, channel, UNSUBSCRIBES.insufficientState);
+      if (client.subscriptions.get(channel)?.isClientSide === false) client.end(DISCONNECTS.insufficientState);
+      else this.clientDeps.subscriptions.take(client, channel, UNSUBSCRIBES.insufficientState);
     }
   }
 
@@ -128,11 +129,11 @@ export class CentrifugeAdapter {
 
   closed(socket: Socket, error: string | null): void {
     if (socket.adapter instanceof Client) socket.adapter.closed(error);
-    else this.parts.script.closed(socket, error);
+    else this.context.script.closed(socket, error);
   }
 
   stop(): void {
-    this.parts.agenda.stop();
+    this.context.timers.stop();
   }
 }
 
@@ -151,13 +152,13 @@ function concurrencyOf(text: string): number {
 
 type CommandTable = Readonly<Record<Method, (client: Client, id: number, request: never) => void>>;
 
-function commandsOf(parts: AdapterContext, subscriptions: Subscriptions): CommandTable {
-  const connecting = new ConnectHandler(parts, subscriptions);
-  const commands = new Commands(parts, subscriptions);
-  const renewal = new RefreshHandler(parts, subscriptions);
-  const none = (client: Client, id: number): void => client.fail(id, ERRORS.notAvailable);
+function createCommandTable(context: AdapterContext, subscriptions: Subscriptions): CommandTable {
+  const connect = new ConnectHandler(context, subscriptions);
+  const commands = new Commands(context, subscriptions);
+  const refresh = new RefreshHandler(context, subscriptions);
+  const notAvailable = (client: Client, id: number): void => client.fail(id, ERRORS.notAvailable);
   return {
-    connect: (...command) => connecting.begin(...command),
+    connect: (...command) => connect.begin(...command),
     subscribe: (...command) => commands.subscribe(...command),
     unsubscribe: (...command) => commands.unsubscribe(...command),
     publish: (...command) => commands.publish(...command),
@@ -166,9 +167,9 @@ function commandsOf(parts: AdapterContext, subscriptions: Subscriptions): Comman
     history: (...command) => commands.history(...command),
     rpc: (...command) => commands.rpc(...command),
     send: (...command) => commands.send(...command),
-    refresh: (...command) => renewal.connection(...command),
-    sub_refresh: (...command) => renewal.subscription(...command),
+    refresh: (...command) => refresh.connection(...command),
+    sub_refresh: (...command) => refresh.subscription(...command),
     // The protocol defines this command, but Centrifugo does not implement it either.
-    ping: none,
+    ping: notAvailable,
   };
 }

@@ -9,15 +9,18 @@ export type ChannelOptions = Readonly<Record<(typeof CHANNEL_OPTIONS)[number], (
 
 /** Throws a MeshError that names the option with an invalid value. */
 export function readChannelOptions(options: ServerConfig['options']): ChannelOptions {
-  const given = new Map(options.map(({ name, value }) => [name, String(value).trim()]));
-  const entries = CHANNEL_OPTIONS.map((name) => [name, channelMatcher(name, given.get(name) ?? 'false')]);
+  const values = new Map(options.map(({ name, value }) => [name, String(value).trim()]));
+  const entries = CHANNEL_OPTIONS.map((name) => [name, channelMatcher(name, values.get(name) ?? 'false')]);
   return Object.fromEntries(entries);
 }
 
 function channelMatcher(name: string, value: string): (channel: string) => boolean {
   if (value === 'true' || value === 'false') return () => value === 'true';
-  const invalid = (why: string): MeshError =>
-    new MeshError('invalid_argument', `option ${name} must be true, false or space-separated channel patterns: ${why}`);
+  const invalid = (cause: string): MeshError =>
+    new MeshError(
+      'invalid_argument',
+      `option ${name} must be true, false or space-separated channel patterns: ${cause}`,
+    );
   // Centrifugo's configuration lists delta types, and "fossil" would otherwise be taken for a channel name.
   if (name === 'delta' && value === 'fossil') return () => true;
   const patterns = value.split(/\s+/).map((text) => {

@@ -6,10 +6,10 @@ import { clientFields, recordDrop } from '../../core/drop-reasons.js';
 import type { SubscribeOutcome } from '../../core/message.js';
 import type { Clock, Log, Meter } from '../../core/ports.js';
 import type { SubscribeBuffer } from '../subscribe-buffer.js';
-import { DISCONNECTS, type DisconnectCode, type ErrorCode, endOf, endOfError, errorOf } from './codes.js';
+import { DISCONNECTS, type DisconnectCode, disconnectOf, disconnectOfError, type ErrorCode, errorOf } from './codes.js';
 import type { Headers, Script, Socket } from './deps.js';
 import { type Grant, PLAIN } from './grant.js';
-import { type Asked, callHook, type Deny, disconnects, type HookResult } from './hook-result.js';
+import { callHook, type Deny, disconnects, type HookCall, type HookResult } from './hook-result.js';
 import type { CommitSubscribe, Expirable, SubscribeParams, Subscription } from './subscription.js';
 import type { TimerEntry } from './timer-wheel.js';
 import type { ProtocolCodec } from './wire/codec.js';
@@ -17,10 +17,10 @@ import { type Command, type Fields, Malformed, type Method } from './wire/frames
 import type { Payload } from './wire/payload.js';
 
 /** Maximum number of bytes from emulation requests that may be queued behind a slow command. */
-const WAITING_BYTES = 1_048_576;
+const MAX_QUEUED_BYTES = 1_048_576;
 
 /** Commands with effects outside the connection. They still run if the client disconnects after sending them. */
-const HEARD_BY_OTHERS: ReadonlySet<Method | null> = new Set<Method>(['publish', 'rpc', 'send']);
+const RUN_AFTER_CLOSE: ReadonlySet<Method | null> = new Set<Method>(['publish', 'rpc', 'send']);
 
 /** The callbacks of the commands that may overlap if the `concurrency` option is above 1. */
 const CONCURRENT_CALLBACKS: ReadonlySet<string> = new Set(['on_subscribe', 'on_publish', 'on_rpc']);
@@ -36,14 +36,14 @@ export interface ClientDeps {
   readonly script: Script;
   /** Maximum number of commands of one client that wait for the script at the same time. */
   readonly concurrency: number;
-  carryOut(client: Client, command: Command<Method> & { readonly method: Method }): void;
+  execute(client: Client, command: Command<Method> & { readonly method: Method }): void;
   /** Notifies the client that the server changed the expiry time of its connection. */
   renewed(client: Client): void;
   /** Called when one of the client's timers is due. */
   tick(client: Client, second: number): void;
   /** Adds and removes server-side subscriptions. */
   readonly subscriptions: {
-    add(client: Client, channel: string, done: (outcome: SubscribeOutcome) => void, wish: SubscribeParams): void;
+    add(client: Client, channel: string, done: (outcome: SubscribeOutcome) => void, params: SubscribeParams): void;
     take(client: Client, channel: string, end?: DisconnectCode): boolean;
     takeAll(client: Client): void;
   };
@@ -62,20 +62,20 @@ export class Client implements Expirable, TimerEntry {
   transport = '';
   readonly subscriptions = new Map<string, Subscription>();
   /** Holds messages for the client until its subscribe or connect reply is sent. */
-  standIn: SubscribeBuffer | null = null;
+  subscribeBuffer: SubscribeBuffer | null = null;
   /** True once any subscription has had an expiry time. */
   hasExpiring = false;
   /** Server-side subscriptions made during the connect. They are committed with the connect reply. */
-  readonly first = new Map<string, CommitSubscribe>();
+  readonly initialSubscriptions = new Map<string, CommitSubscribe>();
   /** The timer wheel's second at which the next ping is due. */
   nextPing = 0;
   due = 0;
   /** The secret that identifies the client in emulation requests. Empty for WebSocket and unidirectional clients. */
   session = '';
   /** True if the client has sent anything since the last ping. */
-  answers = true;
+  hasResponded = true;
   /** Bytes of queued emulation frames, to which the gateway cannot apply backpressure. */
-  private waitingBytes = 0;
+  private queuedBytes = 0;
   private backlog: readonly Command[] = [];
   private next = 0;
   private held = false;
@@ -88,14 +88,14 @@ export class Client implements Expirable, TimerEntry {
   /** How this adapter ended it, for the script. */
   private ended: DisconnectCode | null = null;
   /** Notifies the script of the disconnect after all earlier commands have run. */
-  private farewell: (() => void) | null = null;
+  private notifyClosed: (() => void) | null = null;
 
   constructor(
     readonly socket: Socket,
     readonly format: ProtocolCodec,
     /** Headers of the upgrade request. Cleared once the client is connected. */
     public headers: Headers,
-    private readonly around: ClientDeps,
+    private readonly deps: ClientDeps,
   ) {}
 
   /** Stored on the socket, so that the API can find all connections of a user. */
@@ -109,7 +109,7 @@ export class Client implements Expirable, TimerEntry {
   /**
    * The user that later tokens must name. It comes from the first token, even if the script has since renamed the user.
    */
-  get holder(): string {
+  get tokenSubject(): string {
     return this.tokenUser ?? this.user;
   }
 
@@ -119,14 +119,14 @@ export class Client implements Expirable, TimerEntry {
   }
 
   /** True if the socket is closed or closing. */
-  get isOver(): boolean {
+  get isClosing(): boolean {
     return this.phase === 'gone' || this.ended !== null;
   }
 
   // Commands
 
   receive(frame: Uint8Array): void {
-    if (this.isOver) return;
+    if (this.isClosing) return;
     try {
       const commands = this.format.read(frame);
       if (commands.length === 0) return this.refuse('empty frame');
@@ -140,11 +140,11 @@ export class Client implements Expirable, TimerEntry {
   }
 
   /** Accepts a frame from an emulation request. The queue is limited here because there is no socket to pause. */
-  hear(frame: Uint8Array): void {
-    this.answers = true;
-    this.waitingBytes = this.next < this.backlog.length ? this.waitingBytes + frame.length : 0;
-    if (this.waitingBytes <= WAITING_BYTES) return this.receive(frame);
-    recordDrop(this.around, 'unanswered', clientFields(this.socket));
+  receiveEmulated(frame: Uint8Array): void {
+    this.hasResponded = true;
+    this.queuedBytes = this.next < this.backlog.length ? this.queuedBytes + frame.length : 0;
+    if (this.queuedBytes <= MAX_QUEUED_BYTES) return this.receive(frame);
+    recordDrop(this.deps, 'unanswered', clientFields(this.socket));
     this.end(DISCONNECTS.tooManyRequests);
   }
 
@@ -153,14 +153,14 @@ export class Client implements Expirable, TimerEntry {
     this.running = true;
     while (this.next < this.backlog.length && !this.held && this.ended === null) {
       if (this.inFlight.length > 0 && this.mustWait(this.backlog[this.next])) this.unblock = this.hold();
-      else if (this.around.script.mayGoOn(this.socket)) this.carryOut(this.backlog[this.next++]);
-      else this.around.clock.defer(this.hold());
+      else if (this.deps.script.mayGoOn(this.socket)) this.execute(this.backlog[this.next++]);
+      else this.deps.clock.defer(this.hold());
     }
     this.running = false;
     if (this.held) return;
     if (this.inFlight.length === 0) {
-      this.farewell?.();
-      this.farewell = null;
+      this.notifyClosed?.();
+      this.notifyClosed = null;
     }
     if (!this.paused) return;
     this.paused = false;
@@ -170,12 +170,12 @@ export class Client implements Expirable, TimerEntry {
   /** Commands for the same channel never overlap, so an unsubscribe or a publish cannot overtake an earlier command. */
   private mustWait({ method, request }: Command): boolean {
     if (method === null) return false;
-    if (this.inFlight.length >= this.around.concurrency) return true;
+    if (this.inFlight.length >= this.deps.concurrency) return true;
     const { channel = '' } = request as { readonly channel?: string };
     return channel !== '' && this.inFlight.includes(channel);
   }
 
-  private carryOut(command: Command): void {
+  private execute(command: Command): void {
     const { id, method } = command;
     if (method === null && this.phase === 'new') return this.refuse('empty command before connect');
     // A pong needs no processing. Commands that were sent together with a failed connect are ignored.
@@ -183,7 +183,7 @@ export class Client implements Expirable, TimerEntry {
     if (method !== 'connect' && this.phase !== 'in' && this.phase !== 'gone')
       return this.refuse(`${method} before connect`);
     if (id === 0 && method !== 'send') return this.refuse(`${method} without an id`);
-    this.around.carryOut(this, { ...command, method });
+    this.deps.execute(this, { ...command, method });
   }
 
   /** Blocks later commands until the returned function is called. Call it exactly once. */
@@ -199,7 +199,7 @@ export class Client implements Expirable, TimerEntry {
 
   /** Like `hold`, but lets other commands start up to the `concurrency` limit. */
   occupy(channel = ''): () => void {
-    if (this.around.concurrency === 1) return this.hold();
+    if (this.deps.concurrency === 1) return this.hold();
     this.inFlight = [...this.inFlight, channel];
     return () => {
       this.inFlight = this.inFlight.toSpliced(this.inFlight.indexOf(channel), 1);
@@ -211,9 +211,9 @@ export class Client implements Expirable, TimerEntry {
   }
 
   /** Runs a script callback. Calls `done` once, possibly synchronously, with null if the script does not define it. */
-  ask(callback: string, asked: Asked, done: (ruling: HookResult | null) => void): void {
+  callHook(callback: string, call: HookCall, done: (decision: HookResult | null) => void): void {
     const concurrent = this.inFlight.length > 0 && CONCURRENT_CALLBACKS.has(callback);
-    callHook(this.around.script, this.socket, callback, concurrent ? { ...asked, concurrent } : asked, done);
+    callHook(this.deps.script, this.socket, callback, concurrent ? { ...call, concurrent } : call, done);
   }
 
   // Replies
@@ -231,21 +231,21 @@ export class Client implements Expirable, TimerEntry {
   }
 
   fail(id: number, error: ErrorCode): void {
-    if (!this.format.speaks) return this.end(endOfError(error));
+    if (!this.format.isBidirectional) return this.end(disconnectOfError(error));
     const { code, message, temporary } = error;
     this.write({ id, error: { code, message, temporary } });
   }
 
   deny(id: number, { code, reason, kind }: Deny): void {
-    if (disconnects({ code, kind })) return this.end(endOf(code, reason));
+    if (disconnects({ code, kind })) return this.end(disconnectOf(code, reason));
     const error = errorOf(code, reason);
     this.fail(id, kind === undefined ? error : { ...error, temporary: kind === 'temporary' || undefined });
   }
 
   /** Closes the connection because of a protocol violation. */
-  refuse(why: string): void {
-    recordDrop(this.around, 'protocol_error', { ...clientFields(this.socket), why });
-    this.end({ ...DISCONNECTS.badRequest, reason: `${DISCONNECTS.badRequest.reason}: ${why}` });
+  refuse(cause: string): void {
+    recordDrop(this.deps, 'protocol_error', { ...clientFields(this.socket), why: cause });
+    this.end({ ...DISCONNECTS.badRequest, reason: `${DISCONNECTS.badRequest.reason}: ${cause}` });
   }
 
   end(end: DisconnectCode): void {
@@ -257,41 +257,41 @@ export class Client implements Expirable, TimerEntry {
   /** Called after the socket has closed. */
   closed(error: string | null): void {
     const own = this.ended === null ? null : `${this.ended.code} ${this.ended.reason}`;
-    const farewell = (): void => {
+    const notifyClosed = (): void => {
       this.subscriptions.clear();
-      this.around.script.closed(this.socket, error ?? own);
+      this.deps.script.closed(this.socket, error ?? own);
     };
-    const isHeard = this.phase === 'in' && this.ended === null;
-    const rest = isHeard ? this.backlog.slice(this.next).filter(({ method }) => HEARD_BY_OTHERS.has(method)) : [];
+    const runsBacklog = this.phase === 'in' && this.ended === null;
+    const rest = runsBacklog ? this.backlog.slice(this.next).filter(({ method }) => RUN_AFTER_CLOSE.has(method)) : [];
     this.phase = 'gone';
-    for (const channel of this.subscriptions.keys()) this.standIn?.leave(channel);
-    this.first.clear();
+    for (const channel of this.subscriptions.keys()) this.subscribeBuffer?.leave(channel);
+    this.initialSubscriptions.clear();
     this.backlog = rest;
     this.next = 0;
-    if (rest.length === 0 && this.inFlight.length === 0) return farewell();
-    this.farewell = farewell;
+    if (rest.length === 0 && this.inFlight.length === 0) return notifyClosed();
+    this.notifyClosed = notifyClosed;
     this.run();
   }
 
   tick(second: number): void {
-    this.around.tick(this, second);
+    this.deps.tick(this, second);
   }
 
   // Server-side subscriptions, used by scripts and the API
 
   subscribe(channel: string, done: (outcome: SubscribeOutcome) => void, grant: Grant = PLAIN): void {
-    this.around.subscriptions.add(this, channel, done, { grant });
+    this.deps.subscriptions.add(this, channel, done, { grant });
   }
   unsubscribe(channel: string): boolean {
-    return this.around.subscriptions.take(this, channel);
+    return this.deps.subscriptions.take(this, channel);
   }
   /** Sets the connection's expiry time in Unix seconds. Zero means no expiry. */
   renew(expireAt: number): void {
     if (this.phase !== 'in') return;
     this.expireAt = expireAt;
-    this.around.renewed(this);
+    this.deps.renewed(this);
   }
   unsubscribeAll(): void {
-    this.around.subscriptions.takeAll(this);
+    this.deps.subscriptions.takeAll(this);
   }
 }

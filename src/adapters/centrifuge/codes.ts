@@ -27,9 +27,9 @@ export const ERRORS = {
 } as const satisfies Record<string, ErrorCode>;
 
 /** Appends details to the standard message of an error. */
-const more = (error: ErrorCode, text: string): ErrorCode => ({ ...error, message: `${error.message}: ${text}` });
-export const badRequest = (why: string): ErrorCode => more(ERRORS.badRequest, why);
-export const notAvailable = (what: string): ErrorCode => more(ERRORS.notAvailable, what);
+const withDetail = (error: ErrorCode, text: string): ErrorCode => ({ ...error, message: `${error.message}: ${text}` });
+export const badRequest = (cause: string): ErrorCode => withDetail(ERRORS.badRequest, cause);
+export const notAvailable = (what: string): ErrorCode => withDetail(ERRORS.notAvailable, what);
 
 export interface DisconnectCode {
   readonly code: number;
@@ -70,18 +70,18 @@ export function errorOf(code: number, message: string | null): ErrorCode {
   return message === null ? known : { ...known, message };
 }
 
-const END_BY_CODE = new Map<number, DisconnectCode>(Object.values(DISCONNECTS).map((end) => [end.code, end]));
+const DISCONNECT_BY_CODE = new Map<number, DisconnectCode>(Object.values(DISCONNECTS).map((end) => [end.code, end]));
 
-export function endOf(code: number, reason: string | null): DisconnectCode {
-  return { code, reason: reason ?? END_BY_CODE.get(code)?.reason ?? 'disconnect' };
+export function disconnectOf(code: number, reason: string | null): DisconnectCode {
+  return { code, reason: reason ?? DISCONNECT_BY_CODE.get(code)?.reason ?? 'disconnect' };
 }
 
 /** The lowest disconnect code. Lower codes are errors in the reply to a command. */
-export const FIRST_END = 3000;
+export const MIN_DISCONNECT_CODE = 3000;
 /** The highest WebSocket close code. */
-export const LAST_END = 4999;
+export const MAX_DISCONNECT_CODE = 4999;
 
-const END_OF_ERROR = new Map<number, DisconnectCode>([
+const DISCONNECT_BY_ERROR = new Map<number, DisconnectCode>([
   [ERRORS.tokenExpired.code, DISCONNECTS.expired],
   [ERRORS.expired.code, DISCONNECTS.expired],
   [ERRORS.tooManyRequests.code, DISCONNECTS.tooManyRequests],
@@ -89,6 +89,6 @@ const END_OF_ERROR = new Map<number, DisconnectCode>([
 ]);
 
 /** Converts an error to a disconnect, for unidirectional clients, which cannot receive error replies. */
-export function endOfError({ code }: ErrorCode): DisconnectCode {
-  return END_OF_ERROR.get(code) ?? DISCONNECTS.serverError;
+export function disconnectOfError({ code }: ErrorCode): DisconnectCode {
+  return DISCONNECT_BY_ERROR.get(code) ?? DISCONNECTS.serverError;
 }

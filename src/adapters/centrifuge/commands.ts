@@ -17,11 +17,11 @@ import type { Payload } from './wire/payload.js';
 import { infoOf, membersOf, sinceOf, tagsOf } from './wire/publication.js';
 
 /** Polling interval while a client's send buffer is full. */
-const ROOM_MS = 20;
+const BACKPRESSURE_POLL_MS = 20;
 
 export class Commands {
   constructor(
-    private readonly parts: AdapterContext,
+    private readonly context: AdapterContext,
     private readonly subscriptions: Subscriptions,
   ) {}
 
@@ -29,14 +29,14 @@ export class Commands {
     if (request.channel === '') return client.refuse('subscribe without a channel');
     const problem = subscribeProblem(client, request);
     if (problem !== null) return client.fail(id, problem);
-    const go = client.occupy(request.channel);
-    authorizeSubscribe(this.parts, client, request, (grant) => {
+    const release = client.occupy(request.channel);
+    authorizeSubscribe(this.context, client, request, (grant) => {
       if ('yes' in grant) client.deny(id, grant);
-      else if (hasExpired(grant.expireAt, this.parts.unixTime())) client.fail(id, ERRORS.expired);
+      else if (hasExpired(grant.expireAt, this.context.unixTime())) client.fail(id, ERRORS.expired);
       // The server may have subscribed the client while the script was deciding.
       else if (client.subscriptions.has(request.channel)) client.fail(id, ERRORS.alreadySubscribed);
       else if (client.phase === 'in') this.join(client, id, request, grant);
-      go();
+      release();
     });
   }
 
@@ -44,7 +44,7 @@ export class Commands {
     const { channel, token, recover, join_leave: presence } = request;
     const subscription = new Subscription(channel, true);
     subscription.refreshes =
-      token !== '' && this.parts.tokens.verifiesSubscriptions && !this.parts.hasSubRefreshProxy();
+      token !== '' && this.context.tokens.verifiesSubscriptions && !this.context.hasSubRefreshProxy();
     const since = recover ? sinceOf(request) : undefined;
     this.subscriptions.join(client, subscription, { grant, since, presence, request }, (enter) => {
       const { joined, after } = enter();
@@ -66,21 +66,22 @@ export class Commands {
 
   publish(client: Client, id: number, { channel, data, type }: Requests['publish']): void {
     if (channel === '') return client.refuse('publish without a channel');
-    const problem = type !== 0 ? ERRORS.notAvailable : data === null ? badRequest('no data') : channelError(channel);
+    const problem =
+      type !== 0 ? ERRORS.notAvailable : data === null ? badRequest('data is required') : channelError(channel);
     if (problem !== null || data === null) return client.fail(id, problem ?? ERRORS.badRequest);
-    const denied = publishError(this.parts, client, channel);
+    const denied = publishError(this.context, client, channel);
     if (denied !== null) return client.fail(id, denied);
-    const go = client.occupy(channel);
-    const asked = { ...client.identity, channel, data: data.data, subscribed: client.subscriptions.has(channel) };
-    client.ask('on_publish', { args: [asked] }, (ruling) => {
-      if (ruling === null) client.fail(id, ERRORS.permissionDenied);
-      else if (!ruling.yes) client.deny(id, ruling);
+    const release = client.occupy(channel);
+    const event = { ...client.identity, channel, data: data.data, subscribed: client.subscriptions.has(channel) };
+    client.callHook('on_publish', { args: [event] }, (decision) => {
+      if (decision === null) client.fail(id, ERRORS.permissionDenied);
+      else if (!decision.yes) client.deny(id, decision);
       else {
-        const options = publishOptions(client, channel, ruling);
+        const options = publishOptions(client, channel, decision);
         if (options === null) client.fail(id, INVALID_TAGS);
-        else this.publishAs(client, id, channel, ruling.data('data') ?? data, options);
+        else this.publishAs(client, id, channel, decision.data('data') ?? data, options);
       }
-      go();
+      release();
     });
   }
 
@@ -95,32 +96,32 @@ export class Commands {
     { data, binary }: Payload,
     options: PublishOptions,
   ): void {
-    const { mesh } = this.parts;
-    const answer = (problem: string | undefined): void => {
+    const { mesh } = this.context;
+    const reply = (problem: string | undefined): void => {
       if (problem === undefined) client.reply(id, 'publish', {});
       else client.fail(id, ERRORS.internal);
     };
-    const isKept = mesh.hasHistory(channel);
-    const done = isKept ? ({ problem }: PublishResult) => answer(problem) : null;
+    const hasHistory = mesh.hasHistory(channel);
+    const done = hasHistory ? ({ problem }: PublishResult) => reply(problem) : null;
     const refused = mesh.publish(channel, data, binary, done, options);
-    if (refused !== null || !isKept) answer(refused ?? undefined);
+    if (refused !== null || !hasHistory) reply(refused ?? undefined);
   }
 
   presence(client: Client, id: number, request: Requests['presence']): void {
-    this.look(client, id, 'presence', request, readPresence);
+    this.query(client, id, 'presence', request, readPresence);
   }
   presenceStats(client: Client, id: number, request: Requests['presence_stats']): void {
-    this.look(client, id, 'presence_stats', request, readPresenceStats);
+    this.query(client, id, 'presence_stats', request, readPresenceStats);
   }
   history(client: Client, id: number, request: Requests['history']): void {
-    this.look(client, id, 'history', request, readHistory);
+    this.query(client, id, 'history', request, readHistory);
   }
 
   /**
    * Runs a history or presence query for a subscriber of the channel. The reply may exceed the send buffer limit, so
    * the query waits until the buffer has room, and later commands wait for the reply.
    */
-  private look<Request extends { readonly channel: string }>(
+  private query<Request extends { readonly channel: string }>(
     client: Client,
     id: number,
     method: Method,
@@ -128,15 +129,15 @@ export class Commands {
     read: (mesh: Mesh, request: Request, done: (error: ErrorCode | null, result: Fields) => void) => void,
   ): void {
     if (request.channel === '') return client.refuse(`${method} without a channel`);
-    const go = client.hold();
+    const release = client.hold();
     const done = (error: ErrorCode | null, result: Fields): void => {
       if (error !== null) client.fail(id, error);
       else client.reply(id, method, result, true);
-      go();
+      release();
     };
     const begin = (): void => {
-      const { mesh, clock } = this.parts;
-      if (client.socket.hasRoom?.() === false) clock.after(ROOM_MS, begin);
+      const { mesh, clock } = this.context;
+      if (client.socket.hasRoom?.() === false) clock.after(BACKPRESSURE_POLL_MS, begin);
       else if (client.subscriptions.has(request.channel)) read(mesh, request, done);
       else done(ERRORS.permissionDenied, {});
     };
@@ -144,22 +145,22 @@ export class Commands {
   }
 
   rpc(client: Client, id: number, { method, data }: Requests['rpc']): void {
-    const go = client.occupy();
-    const asked = { ...client.identity, method, data: data?.data };
-    client.ask('on_rpc', { args: [asked], whole: true }, (ruling) => {
-      if (ruling === null) client.fail(id, ERRORS.notAvailable);
-      else if (!ruling.yes) client.deny(id, ruling);
-      else client.reply(id, 'rpc', { data: ruling.payload ?? undefined });
-      go();
+    const release = client.occupy();
+    const event = { ...client.identity, method, data: data?.data };
+    client.callHook('on_rpc', { args: [event], whole: true }, (decision) => {
+      if (decision === null) client.fail(id, ERRORS.notAvailable);
+      else if (!decision.yes) client.deny(id, decision);
+      else client.reply(id, 'rpc', { data: decision.payload ?? undefined });
+      release();
     });
   }
 
   /** `send` has no reply, so the connection is closed if the script does not define `on_message`. */
   send(client: Client, _id: number, { data }: Requests['send']): void {
-    const go = client.hold();
-    client.ask('on_message', { args: [data?.data ?? ''] }, (ruling) => {
-      if (ruling === null) client.end(DISCONNECTS.notAvailable);
-      go();
+    const release = client.hold();
+    client.callHook('on_message', { args: [data?.data ?? ''] }, (decision) => {
+      if (decision === null) client.end(DISCONNECTS.notAvailable);
+      release();
     });
   }
 }
@@ -170,14 +171,14 @@ const INVALID_TAGS: ErrorCode = {
 };
 
 /** Reads the options that `on_publish` returned. Returns null if its tags are invalid. */
-function publishOptions(client: Client, channel: string, yes: Allow): PublishOptions | null {
+function publishOptions(client: Client, channel: string, approval: Allow): PublishOptions | null {
   const info = infoOf(client, channel);
-  const tags = readTags(yes.text('tags'));
+  const tags = readTags(approval.text('tags'));
   if (tags === null) return null;
   return {
     headers: tags === '' ? info : `${info.slice(0, -1)}${membersOf(tags)}}`,
-    key: yes.text('idempotency_key') || undefined,
-    skipHistory: yes.flag('skip_history'),
+    key: approval.text('idempotency_key') || undefined,
+    skipHistory: approval.flag('skip_history'),
   };
 }
 

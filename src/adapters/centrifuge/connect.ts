@@ -4,12 +4,12 @@
 import { validateChannelName } from '../../core/channel-name.js';
 import type { SubscribeOutcome } from '../../core/message.js';
 import { Rejected } from '../../jwt/verification-key.js';
-import { maySubscribeTo } from './authorize.js';
+import { authorizeChannels } from './authorize.js';
 import type { Client } from './client.js';
 import { DISCONNECTS, ERRORS } from './codes.js';
 import type { AdapterContext } from './context.js';
 import { type Grant, grantsOf, hasExpired, metaOf } from './grant.js';
-import { type Allow, type Deny, no } from './hook-result.js';
+import { type Allow, type Deny, deny } from './hook-result.js';
 import { infoText } from './presence.js';
 import { rejection } from './refresh.js';
 import type { Subscriptions } from './subscriptions.js';
@@ -18,49 +18,49 @@ import type { ConnectRequest } from './wire/frames.js';
 import { sinceOf } from './wire/publication.js';
 
 /** A connect command in progress. */
-interface Applicant {
+interface PendingConnect {
   readonly client: Client;
   /** The command ID. */
   readonly id: number;
   readonly request: ConnectRequest;
   readonly claims: ConnectClaims | null;
   /** Unblocks the client's next command. */
-  readonly go: () => void;
+  readonly release: () => void;
 }
 
 export class ConnectHandler {
   constructor(
-    private readonly parts: AdapterContext,
+    private readonly context: AdapterContext,
     private readonly subscriptions: Subscriptions,
   ) {}
 
   begin(client: Client, id: number, request: ConnectRequest): void {
     if (client.phase !== 'new') return client.refuse('already connected');
     client.phase = 'connecting';
-    const applicant = { client, id, request, claims: null, go: client.hold() };
-    const { tokens } = this.parts;
-    if (tokens.none || (request.token === '' && tokens.optional)) return this.ask(applicant);
+    const pending = { client, id, request, claims: null, release: client.hold() };
+    const { tokens } = this.context;
+    if (tokens.none || (request.token === '' && tokens.optional)) return this.runConnectHook(pending);
     if (request.token === '') {
       tokens.reportMissing(client.socket);
-      return client.end({ ...DISCONNECTS.badRequest, reason: `${DISCONNECTS.badRequest.reason}: a token is needed` });
+      return client.end({ ...DISCONNECTS.badRequest, reason: `${DISCONNECTS.badRequest.reason}: a token is required` });
     }
     tokens.connect(request.token, client.socket).then((claims) => {
       if (client.phase === 'gone') return;
-      if (claims instanceof Rejected) this.refuse(applicant, rejection(claims));
-      else this.ask({ ...applicant, claims });
+      if (claims instanceof Rejected) this.refuse(pending, rejection(claims));
+      else this.runConnectHook({ ...pending, claims });
     });
   }
 
-  private ask(applicant: Applicant): void {
-    const { client, request, claims } = applicant;
+  private runConnectHook(pending: PendingConnect): void {
+    const { client, request, claims } = pending;
     client.tokenUser = claims?.user ?? null;
     client.user = client.tokenUser ?? '';
     client.info = claims?.info ?? null;
     client.expireAt = claims?.expireAt ?? 0;
-    client.refreshes = claims !== null && client.format.speaks && !this.parts.hasRefreshProxy();
+    client.refreshes = claims !== null && client.format.isBidirectional && !this.context.hasRefreshProxy();
     if (claims !== null && claims.subs.size > 0) client.tokenChannels = [...claims.subs.keys()];
     const { token, data, name, version, headers: client_headers } = request;
-    const asked = {
+    const event = {
       ...client.identity,
       token,
       data: data?.data,
@@ -73,52 +73,57 @@ export class ConnectHandler {
       claims: claims?.all,
       meta: metaOf(claims?.all),
     };
-    client.ask('on_connect', { args: [client.socket.id, asked], headers: client.headers }, (ruling) => {
-      if (ruling !== null && !ruling.yes) return this.refuse(applicant, ruling);
+    client.callHook('on_connect', { args: [client.socket.id, event], headers: client.headers }, (decision) => {
+      if (decision !== null && !decision.yes) return this.refuse(pending, decision);
       // The script accepted the client, so it must get `on_disconnect` even if the client has already disconnected.
-      this.parts.script.letIn(client.socket);
-      if (client.phase !== 'gone') this.letIn(applicant, ruling);
+      this.context.script.letIn(client.socket);
+      if (client.phase !== 'gone') this.accept(pending, decision);
     });
   }
 
-  private letIn(applicant: Applicant, yes: Allow | null): void {
-    const { client, request, claims } = applicant;
-    client.user = yes?.text('user') ?? client.user;
-    client.info = yes?.data('info') ?? client.info;
+  private accept(pending: PendingConnect, approval: Allow | null): void {
+    const { client, request, claims } = pending;
+    client.user = approval?.text('user') ?? client.user;
+    client.info = approval?.data('info') ?? client.info;
     client.socket.info = infoText(client.info, null);
-    client.expireAt = yes?.number('expire_at') ?? client.expireAt;
-    if (hasExpired(client.expireAt, this.parts.unixTime())) return this.refuse(applicant, no(ERRORS.expired));
-    const channels = new Map<string, Grant>([...(claims?.subs ?? []), ...grantsOf(yes?.json('channels'))]);
-    this.addWanted(client, request, channels, () => this.join(applicant, yes, channels));
+    client.expireAt = approval?.number('expire_at') ?? client.expireAt;
+    if (hasExpired(client.expireAt, this.context.unixTime())) return this.refuse(pending, deny(ERRORS.expired));
+    const channels = new Map<string, Grant>([...(claims?.subs ?? []), ...grantsOf(approval?.json('channels'))]);
+    this.addRequestedChannels(client, request, channels, () => this.join(pending, approval, channels));
   }
 
   /**
    * Adds the channels in the request's `subs`. Unidirectional clients list their subscriptions there, and reconnecting
    * clients list their earlier server-side subscriptions. Unauthorized channels are skipped.
    */
-  private addWanted(client: Client, { subs }: ConnectRequest, channels: Map<string, Grant>, then: () => void): void {
-    const wanted = Object.entries(subs)
+  private addRequestedChannels(
+    client: Client,
+    { subs }: ConnectRequest,
+    channels: Map<string, Grant>,
+    then: () => void,
+  ): void {
+    const requested = Object.entries(subs)
       .filter(([channel]) => !channels.has(channel) && validateChannelName(channel) === null)
       .map(([channel, sub]) => ({ ...sub, channel }));
-    maySubscribeTo(this.parts, client, wanted, (grants) => {
+    authorizeChannels(this.context, client, requested, (grants) => {
       for (const [channel, grant] of grants)
-        if (!hasExpired(grant.expireAt, this.parts.unixTime())) channels.set(channel, grant);
+        if (!hasExpired(grant.expireAt, this.context.unixTime())) channels.set(channel, grant);
       then();
     });
   }
 
   /** Subscribes to the channels and then completes the connect. */
-  private join(applicant: Applicant, yes: Allow | null, channels: ReadonlyMap<string, Grant>): void {
-    const { client, request } = applicant;
-    let open = channels.size;
+  private join(pending: PendingConnect, approval: Allow | null, channels: ReadonlyMap<string, Grant>): void {
+    const { client, request } = pending;
+    let remaining = channels.size;
     let problem: Deny | null = null;
     const subscribed = (outcome: SubscribeOutcome): void => {
-      if (!outcome.ok) problem ??= PROBLEMS[outcome.reason] ?? no(ERRORS.internal);
-      if (--open > 0 || client.phase === 'gone') return;
-      if (problem === null) this.enter(applicant, yes);
-      else this.refuse(applicant, problem);
+      if (!outcome.ok) problem ??= SUBSCRIBE_DENIALS[outcome.reason] ?? deny(ERRORS.internal);
+      if (--remaining > 0 || client.phase === 'gone') return;
+      if (problem === null) this.enter(pending, approval);
+      else this.refuse(pending, problem);
     };
-    if (open === 0) this.enter(applicant, yes);
+    if (remaining === 0) this.enter(pending, approval);
     for (const [channel, grant] of channels) {
       const before = request.subs[channel];
       const since = before?.recover ? sinceOf(before) : undefined;
@@ -131,22 +136,22 @@ export class ConnectHandler {
     }
   }
 
-  private enter({ client, id, go }: Applicant, yes: Allow | null): void {
-    const { agenda, random, pingSeconds, version } = this.parts;
+  private enter({ client, id, release: go }: PendingConnect, approval: Allow | null): void {
+    const { timers, random, pingSeconds, version } = this.context;
     client.phase = 'in';
     client.headers = [];
-    const first = [...client.first].map(([channel, enter]) => ({ channel, ...enter() }));
+    const first = [...client.initialSubscriptions].map(([channel, enter]) => ({ channel, ...enter() }));
     const subs = first.flatMap(({ channel, joined }) =>
       'result' in joined ? [[channel, joined.result] as const] : [],
     );
     const result = {
       client: client.socket.id,
       version,
-      ...this.subscriptions.termOf(client),
-      data: yes?.data('data') ?? undefined,
+      ...this.subscriptions.expiryFields(client),
+      data: approval?.data('data') ?? undefined,
       subs: subs.length > 0 ? Object.fromEntries(subs) : undefined,
       ping: pingSeconds,
-      pong: client.format.speaks || undefined,
+      pong: client.format.isBidirectional || undefined,
       session: client.session || undefined,
     };
     client.reply(
@@ -156,24 +161,24 @@ export class ConnectHandler {
       subs.some(([, { publications }]) => publications !== undefined),
     );
     // Jitter spreads the pings of clients that connected at the same time.
-    client.nextPing = agenda.now + Math.ceil((pingSeconds * (1 + random.fraction())) / 2);
-    client.first.clear();
+    client.nextPing = timers.now + Math.ceil((pingSeconds * (1 + random.fraction())) / 2);
+    client.initialSubscriptions.clear();
     for (const { after } of first) after();
-    this.parts.plan(client);
+    this.context.schedule(client);
     go();
   }
 
   /** Rejects the connect. After an error reply the client should disconnect; otherwise it is closed as stale. */
-  private refuse({ client, id, go }: Applicant, why: Deny): void {
+  private refuse({ client, id, release: go }: PendingConnect, denial: Deny): void {
     client.phase = 'refused';
     this.subscriptions.takeAll(client);
-    client.deny(id, why);
+    client.deny(id, denial);
     go();
   }
 }
 
-const PROBLEMS: Readonly<Record<string, Deny>> = {
-  limit: no(DISCONNECTS.channelLimit),
-  node_limit: no(DISCONNECTS.channelLimit),
-  pattern_limit: no(ERRORS.unknownChannel),
+const SUBSCRIBE_DENIALS: Readonly<Record<string, Deny>> = {
+  limit: deny(DISCONNECTS.channelLimit),
+  node_limit: deny(DISCONNECTS.channelLimit),
+  pattern_limit: deny(ERRORS.unknownChannel),
 };

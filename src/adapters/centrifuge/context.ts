@@ -7,7 +7,7 @@ import type { Tokens } from './tokens.js';
 
 export interface AdapterContext extends AdapterDeps {
   readonly tokens: Tokens;
-  readonly agenda: TimerWheel;
+  readonly timers: TimerWheel;
   /** The ping interval. */
   readonly pingSeconds: number;
   /** The `refresh_proxy` option is set and the script handles it, so the server refreshes connections instead of the client. */
@@ -17,7 +17,7 @@ export interface AdapterContext extends AdapterDeps {
   /** The server version in the connect reply. */
   readonly version: string;
   /** Allows all subscriptions if the script does not define `on_subscribe`. */
-  readonly open: boolean;
+  readonly allowsAllSubscriptions: boolean;
   /** Reschedules a client's timer after it connects or one of its expiry times changes. */
-  plan(client: Client): void;
+  schedule(client: Client): void;
 }

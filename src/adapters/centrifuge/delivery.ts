@@ -10,7 +10,7 @@ import { compileTagsFilter, type TagsFilter } from './tags-filter.js';
 import type { ProtocolCodec } from './wire/codec.js';
 import { DeltaEncoder } from './wire/delta.js';
 import type { Fields } from './wire/frames.js';
-import { standingOf } from './wire/publication.js';
+import { recoveryFields } from './wire/publication.js';
 
 /** Cache recovery searches this many publications for the newest one that passes the tags filter, as Centrifugo does by default. */
 const CACHE_SEARCH_LIMIT = 300;
@@ -31,7 +31,7 @@ export function planDelivery(
   options: ChannelOptions,
   format: ProtocolCodec,
   channel: string,
-  { grant: { override }, since: asked, presence, request }: SubscribeParams,
+  { grant: { override }, since: requested, presence, request }: SubscribeParams,
 ): Delivery | ErrorCode {
   if (request !== undefined && request.type !== 0) return ERRORS.notAvailable;
   const problem = overrideProblem(mesh, channel, override);
@@ -45,17 +45,22 @@ export function planDelivery(
 
   const recovers = override?.force_recovery !== false || request?.recoverable === true;
   const automatic = options.auto_cache_recover(channel);
-  const cacheMode = (automatic || (asked !== undefined && options.cache_recovery(channel))) && mesh.hasHistory(channel);
+  const cacheMode =
+    (automatic || (requested !== undefined && options.cache_recovery(channel))) && mesh.hasHistory(channel);
   const newest = { epoch: '', offset: filter === null ? -1 : -CACHE_SEARCH_LIMIT };
-  const since = !recovers ? undefined : cacheMode ? newest : asked;
+  const since = !recovers ? undefined : cacheMode ? newest : requested;
   return {
     since,
     joinLeave: presence === true || (override?.force_push_join_leave ?? options.force_push_join_leave(channel)),
     view: delta ?? (filter === null ? null : filteredView(filter, format)),
     result(history) {
-      let kept = history && filter !== null ? { ...history, replay: history.replay.filter(filter) } : history;
-      if (kept && since === newest) kept = recoverFromCache(kept, asked);
-      const fields = standingOf(kept, since !== undefined, delta ? (message) => delta.encode(message) : undefined);
+      let selected = history && filter !== null ? { ...history, replay: history.replay.filter(filter) } : history;
+      if (selected && since === newest) selected = recoverFromCache(selected, requested);
+      const fields = recoveryFields(
+        selected,
+        since !== undefined,
+        delta ? (message) => delta.encode(message) : undefined,
+      );
       return { ...fields, ...(recovers ? {} : { recoverable: undefined }), ...(delta ? { delta: true } : {}) };
     },
   };
@@ -66,10 +71,13 @@ function filteredView(filter: TagsFilter, format: ProtocolCodec): ChannelView {
 }
 
 /** Keeps only the newest publication, or none if the client is already at the current position. */
-function recoverFromCache(history: RecoveryResult, asked: Since | undefined): RecoveryResult {
+function recoverFromCache(history: RecoveryResult, requested: Since | undefined): RecoveryResult {
   const { position } = history;
   const isCurrent =
-    asked !== undefined && asked.offset > 0 && asked.offset === position?.offset && asked.epoch === position.epoch;
+    requested !== undefined &&
+    requested.offset > 0 &&
+    requested.offset === position?.offset &&
+    requested.epoch === position.epoch;
   const replay = isCurrent ? [] : history.replay.slice(-1);
   return { ...history, replay, recovered: isCurrent || replay.length > 0 };
 }

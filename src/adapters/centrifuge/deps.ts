@@ -1,14 +1,14 @@
 /** The subset of a node that the adapter uses. */
 import type { FramedConnection } from '../../core/connection.js';
-import type { Mesh as WholeMesh } from '../../core/mesh/mesh.js';
+import type { Mesh as FullMesh } from '../../core/mesh/mesh.js';
 import type { Clock, Log, Meter, Random, Subscriber } from '../../core/ports.js';
 
-export interface Socket extends Omit<Subscriber, 'isOpen'>, Pick<FramedConnection, OfLine> {
+export interface Socket extends Omit<Subscriber, 'isOpen'>, Pick<FramedConnection, ConnectionMembers> {
   /** The adapter's state for this socket, which is its Client. */
   adapter: unknown;
 }
 
-type OfLine =
+type ConnectionMembers =
   | 'remoteAddress'
   | 'isOpen'
   | 'user'
@@ -22,14 +22,14 @@ type OfLine =
   | 'resume';
 
 export type Mesh = Pick<
-  WholeMesh,
+  FullMesh,
   'subscribe' | 'unsubscribe' | 'publish' | 'hasPresence' | 'setPresence' | 'presence' | 'hasHistory' | 'history'
 >;
 
 /**
  * A value returned by a callback. Strings and nested tables are bytes, and a top-level table is a map of its fields.
  */
-export type Answer = null | boolean | number | Buffer | ReadonlyMap<string, null | boolean | number | Buffer>;
+export type HookValue = null | boolean | number | Buffer | ReadonlyMap<string, null | boolean | number | Buffer>;
 
 export type Headers = readonly (readonly [string, string])[];
 
@@ -43,14 +43,14 @@ export interface Script<Client = Socket> {
   mayGoOn(socket: Client): boolean;
   ask(
     socket: Client,
-    question: {
+    call: {
       readonly name: string;
       readonly args: readonly unknown[];
       readonly headers?: Headers;
       readonly whole?: boolean;
       readonly concurrent?: boolean;
       /** Receives null if the callback failed. The error has been logged. */
-      done(answers: readonly Answer[] | null): void;
+      done(results: readonly HookValue[] | null): void;
     },
   ): void;
   closed(socket: Client, error: string | null): void;

@@ -10,10 +10,10 @@ import type { HandshakeRequest } from '../../core/connection.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 import { depthProblem } from '../../core/util/bigint-json.js';
 import { Client } from './client.js';
-import type { Said } from './wire/frames.js';
-import { readSaid } from './wire/protobuf.js';
+import type { EmulationRequest } from './wire/frames.js';
+import { readEmulationRequest } from './wire/protobuf.js';
 
-const QUESTION = 'centrifuge said';
+const PEER_REQUEST = 'centrifuge said';
 const NO_CONTENT = 204;
 const BAD_REQUEST = 400;
 const NOT_FOUND = 404;
@@ -25,36 +25,42 @@ export class Emulation {
     /** Returns the adapter state of a local connection. */
     private readonly adapterOf: (id: string) => unknown,
   ) {
-    mesh.handle(QUESTION, (body, reply) => reply(this.hear(body), new Uint8Array()));
+    mesh.handle(PEER_REQUEST, (body, reply) => reply(this.deliver(body), new Uint8Array()));
   }
 
   /** Calls `done` once with an HTTP status. */
   serve({ headers }: HandshakeRequest, body: Uint8Array, done: (status: number) => void): void {
     const contentType = headers.find(([name]) => name === 'content-type')?.[1];
-    const said = contentType === 'application/octet-stream' ? readSaid(body) : readJsonSaid(body);
-    if (said === null) return done(BAD_REQUEST);
-    const boot = bootOfClientId(idOf(said.session));
+    const request =
+      contentType === 'application/octet-stream' ? readEmulationRequest(body) : readJsonEmulationRequest(body);
+    if (request === null) return done(BAD_REQUEST);
+    const boot = bootOfClientId(idOf(request.session));
     if (boot === null) return done(NOT_FOUND);
-    this.mesh.request(boot, QUESTION, Buffer.concat([Buffer.from(`${said.session}\n`), said.data]), (outcome) => {
-      if (outcome.ok) done(NO_CONTENT);
-      else done(outcome.reason === 'refused' || outcome.reason === 'no_such_node' ? NOT_FOUND : UNAVAILABLE);
-    });
+    this.mesh.request(
+      boot,
+      PEER_REQUEST,
+      Buffer.concat([Buffer.from(`${request.session}\n`), request.data]),
+      (outcome) => {
+        if (outcome.ok) done(NO_CONTENT);
+        else done(outcome.reason === 'refused' || outcome.reason === 'no_such_node' ? NOT_FOUND : UNAVAILABLE);
+      },
+    );
   }
 
   /** Passes a frame to its client. Returns false if the connection has closed or the session does not match. */
-  private hear(body: Uint8Array): boolean {
+  private deliver(body: Uint8Array): boolean {
     const end = body.indexOf(0x0a);
     const session = Buffer.from(body.subarray(0, end)).toString();
     const client = this.adapterOf(idOf(session));
     if (!(client instanceof Client) || client.session !== session) return false;
-    client.hear(body.subarray(end + 1));
+    client.receiveEmulated(body.subarray(end + 1));
     return true;
   }
 }
 
 const idOf = (session: string): string => session.split('.', 1)[0];
 
-function readJsonSaid(body: Uint8Array): Said | null {
+function readJsonEmulationRequest(body: Uint8Array): EmulationRequest | null {
   if (!isUtf8(body)) return null;
   const text = Buffer.from(body).toString();
   if (depthProblem(text) !== null) return null;

@@ -13,39 +13,39 @@ const STALE_SECONDS = 10;
 
 export class Expiry {
   constructor(
-    private readonly parts: AdapterContext,
+    private readonly context: AdapterContext,
     private readonly subscriptions: Subscriptions,
   ) {}
 
   /** Schedules the client for its earliest deadline. */
-  plan(client: Client): void {
-    const { agenda } = this.parts;
-    if (client.phase !== 'in') return agenda.list(client, agenda.now + STALE_SECONDS);
-    let first = client.nextPing - agenda.now;
-    for (const term of termsOf(client)) first = Math.min(first, this.secondsLeft(term));
-    agenda.list(client, agenda.now + first);
+  schedule(client: Client): void {
+    const { timers } = this.context;
+    if (client.phase !== 'in') return timers.schedule(client, timers.now + STALE_SECONDS);
+    let first = client.nextPing - timers.now;
+    for (const term of expirablesOf(client)) first = Math.min(first, this.secondsLeft(term));
+    timers.schedule(client, timers.now + first);
   }
 
   private secondsLeft({ expireAt, refreshes }: Expirable): number {
-    return Math.ceil(expireAt + (refreshes ? GRACE_SECONDS : 0) - this.parts.unixTime());
+    return Math.ceil(expireAt + (refreshes ? GRACE_SECONDS : 0) - this.context.unixTime());
   }
 
   tick(client: Client, second: number): void {
-    if (client.isOver) return;
+    if (client.isClosing) return;
     if (client.phase !== 'in') return client.end(DISCONNECTS.stale);
     if (second >= client.nextPing) {
       // For WebSocket clients, the gateway's idle timeout detects a missing pong.
-      if (client.session !== '' && !client.answers) return client.end(DISCONNECTS.noPong);
-      client.answers = false;
+      if (client.session !== '' && !client.hasResponded) return client.end(DISCONNECTS.noPong);
+      client.hasResponded = false;
       client.write({});
-      client.nextPing = second + this.parts.pingSeconds;
+      client.nextPing = second + this.context.pingSeconds;
     }
-    for (const term of termsOf(client)) {
+    for (const term of expirablesOf(client)) {
       if (this.secondsLeft(term) > 0) continue;
       if (term === client) this.endConnection(client);
       else this.endSubscription(client, (term as { channel: string } & Expirable).channel, term);
     }
-    this.plan(client);
+    this.schedule(client);
   }
 
   private endConnection(client: Client): void {
@@ -65,20 +65,20 @@ export class Expiry {
   /** Asks the script for a new expiry time. The script gets the same grace period as a client. */
   private renew(client: Client, term: Expirable, callback: string, request: object, otherwise: () => void): void {
     term.refreshes = true;
-    client.ask(callback, { args: [{ ...request, ...client.identity }] }, (ruling) => {
+    client.callHook(callback, { args: [{ ...request, ...client.identity }] }, (decision) => {
       if (client.phase !== 'in') return;
       term.refreshes = false;
-      const until = ruling?.yes ? ruling.number('expire_at') : null;
-      if (until === null || (until !== 0 && until <= this.parts.unixTime())) return otherwise();
+      const until = decision?.yes ? decision.number('expire_at') : null;
+      if (until === null || (until !== 0 && until <= this.context.unixTime())) return otherwise();
       term.expireAt = until;
-      setInfo(this.parts.mesh, client, term, ruling?.yes ? ruling.data('info') : null);
-      this.plan(client);
+      setInfo(this.context.mesh, client, term, decision?.yes ? decision.data('info') : null);
+      this.schedule(client);
     });
   }
 }
 
 /** Returns the connection and the subscriptions that have an expiry time. */
-function termsOf(client: Client): Expirable[] {
+function expirablesOf(client: Client): Expirable[] {
   const terms: Expirable[] = client.expireAt > 0 ? [client] : [];
   if (client.hasExpiring) for (const one of client.subscriptions.values()) if (one.expireAt > 0) terms.push(one);
   return terms;

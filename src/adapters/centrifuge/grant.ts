@@ -16,7 +16,7 @@ export interface Grant {
 export type Claims = Readonly<Record<string, unknown>>;
 
 /** A grant serialized for another node. */
-export interface WrittenGrant {
+export interface SerializedGrant {
   /** The original JSON text, or the empty string if absent. */
   readonly info: string;
   readonly data: string;
@@ -43,7 +43,7 @@ export function grantOf(claims: Claims): Grant {
   };
 }
 
-export function readGrant({ info, b64info, data, b64data, expire_at: expireAt, override }: WrittenGrant): Grant {
+export function readGrant({ info, b64info, data, b64data, expire_at: expireAt, override }: SerializedGrant): Grant {
   return { info: payloadOf(info, b64info), data: payloadOf(data, b64data), expireAt, override };
 }
 
@@ -51,7 +51,9 @@ export function readGrant({ info, b64info, data, b64data, expire_at: expireAt, o
 export function grantsOf(channels: unknown): ReadonlyMap<string, Grant> {
   if (Array.isArray(channels)) return new Map(channels.map((channel) => [String(channel), PLAIN]));
   if (!isObject(channels)) return new Map();
-  return new Map(Object.entries(channels).map(([channel, more]) => [channel, isObject(more) ? grantOf(more) : PLAIN]));
+  return new Map(
+    Object.entries(channels).map(([channel, options]) => [channel, isObject(options) ? grantOf(options) : PLAIN]),
+  );
 }
 
 /** The `meta` claim as JSON text, because a Lua table would lose nulls and the digits of large integers. */

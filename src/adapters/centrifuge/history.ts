@@ -10,10 +10,10 @@ import type { Fields, Requests } from './wire/frames.js';
 import { publicationOf, sinceOf } from './wire/publication.js';
 
 interface Mesh {
-  history(channel: string, question: HistoryQuery, done: (outcome: HistoryOutcome) => void): void;
+  history(channel: string, query: HistoryQuery, done: (outcome: HistoryOutcome) => void): void;
 }
 
-type Asked = Pick<Requests['history'], 'since' | 'reverse'> & { readonly limit: number };
+type PageRequest = Pick<Requests['history'], 'since' | 'reverse'> & { readonly limit: number };
 
 /** Calls `done` once with either an error or a result. */
 export function readHistory(
@@ -21,22 +21,22 @@ export function readHistory(
   { channel, limit, since, reverse }: Requests['history'],
   done: (error: ErrorCode | null, result: Fields) => void,
 ): void {
-  const bad = (why: string): void => done(badRequest(why), {});
+  const bad = (cause: string): void => done(badRequest(cause), {});
   const problem = validateChannelName(channel);
   if (problem !== null) return bad(problem);
   if (limit < -1 || limit > MAX_READ) return bad(`limit must be between -1 (all) and ${MAX_READ}`);
-  const asked: Asked = { limit: limit === -1 ? MAX_READ : limit, since, reverse };
-  const answer = (outcome: HistoryOutcome): void => {
-    if (!outcome.ok) return done(outcome.reason === 'no_history' ? NONE_KEPT : ERRORS.internal, {});
+  const page: PageRequest = { limit: limit === -1 ? MAX_READ : limit, since, reverse };
+  const respond = (outcome: HistoryOutcome): void => {
+    if (!outcome.ok) return done(outcome.reason === 'no_history' ? NO_HISTORY : ERRORS.internal, {});
     if (!outcome.recovered) return done(ERRORS.unrecoverablePosition, {});
-    done(null, { publications: pageOf(outcome.messages, asked).map(publicationOf), ...outcome.position });
+    done(null, { publications: pageOf(outcome.messages, page).map(publicationOf), ...outcome.position });
   };
-  const question = questionFor(asked);
-  const whole = (): void => mesh.history(channel, { limit: MAX_READ }, answer);
-  if (question === null) return whole();
-  mesh.history(channel, question, (outcome) => {
-    if (outcome.ok && outcome.reason === 'too_old') whole();
-    else answer(outcome);
+  const query = queryFor(page);
+  const readAll = (): void => mesh.history(channel, { limit: MAX_READ }, respond);
+  if (query === null) return readAll();
+  mesh.history(channel, query, (outcome) => {
+    if (outcome.ok && outcome.reason === 'too_old') readAll();
+    else respond(outcome);
   });
 }
 
@@ -48,13 +48,13 @@ export function removeHistory(
 ): void {
   const problem = validateChannelName(channel);
   if (problem !== null) return done(badRequest(problem), {});
-  mesh.removeHistory(channel, (why) =>
-    done(why === null ? null : why === 'no_history' ? NONE_KEPT : ERRORS.internal, {}),
+  mesh.removeHistory(channel, (cause) =>
+    done(cause === null ? null : cause === 'no_history' ? NO_HISTORY : ERRORS.internal, {}),
   );
 }
 
 /** Returns a query for only the requested page, or null if the entire history must be read to find the page. */
-function questionFor({ limit, since, reverse }: Asked): HistoryQuery | null {
+function queryFor({ limit, since, reverse }: PageRequest): HistoryQuery | null {
   if (limit === 0 || (since === null && reverse)) return { limit };
   if (since === null) return { since: { epoch: '', offset: 0 }, limit };
   if (since.epoch === '') return null;
@@ -64,12 +64,12 @@ function questionFor({ limit, since, reverse }: Asked): HistoryQuery | null {
 }
 
 /** Selects the requested page from `messages`, which are ordered oldest first. */
-function pageOf(messages: readonly Message[], { limit, since, reverse }: Asked): readonly Message[] {
+function pageOf(messages: readonly Message[], { limit, since, reverse }: PageRequest): readonly Message[] {
   const offsetOf = ({ position }: Message): number => position?.offset ?? 0;
-  const border = since?.offset ?? (reverse ? Number.POSITIVE_INFINITY : 0);
-  if (!reverse) return messages.filter((message) => offsetOf(message) > border).slice(0, limit);
-  const before = messages.filter((message) => offsetOf(message) < border);
+  const boundary = since?.offset ?? (reverse ? Number.POSITIVE_INFINITY : 0);
+  if (!reverse) return messages.filter((message) => offsetOf(message) > boundary).slice(0, limit);
+  const before = messages.filter((message) => offsetOf(message) < boundary);
   return before.reverse().slice(0, limit);
 }
 
-const NONE_KEPT = notAvailable('the channel has no history');
+const NO_HISTORY = notAvailable('the channel has no history');

@@ -1,8 +1,8 @@
 /** Interprets the result of a script callback as an approval with optional fields, or as a denial with a code. */
 import { isUtf8 } from 'node:buffer';
 import { parseBigIntJson } from '../../core/util/bigint-json.js';
-import { DISCONNECTS, ERRORS, FIRST_END, LAST_END } from './codes.js';
-import type { Answer, Headers, Script, Socket } from './deps.js';
+import { DISCONNECTS, ERRORS, MAX_DISCONNECT_CODE, MIN_DISCONNECT_CODE } from './codes.js';
+import type { Headers, HookValue, Script, Socket } from './deps.js';
 import { Payload } from './wire/payload.js';
 
 export interface Deny {
@@ -17,16 +17,16 @@ export interface Deny {
 export class Allow {
   readonly yes = true;
 
-  constructor(private readonly answer: Answer = null) {}
+  constructor(private readonly value: HookValue = null) {}
 
   /** The callback's return value as a payload. */
   get payload(): Payload | null {
-    return payloadOf(this.answer instanceof Map ? null : (this.answer as PlainAnswer));
+    return payloadOf(this.value instanceof Map ? null : (this.value as ScalarValue));
   }
 
   /** Returns a field of the table that the callback returned. */
-  private field(name: string): PlainAnswer {
-    return this.answer instanceof Map ? (this.answer.get(name) ?? null) : null;
+  private field(name: string): ScalarValue {
+    return this.value instanceof Map ? (this.value.get(name) ?? null) : null;
   }
   data(name: string): Payload | null {
     return payloadOf(this.field(name));
@@ -49,10 +49,10 @@ export class Allow {
   }
 }
 
-type PlainAnswer = null | boolean | number | Buffer;
+type ScalarValue = null | boolean | number | Buffer;
 export type HookResult = Allow | Deny;
 
-export interface Asked {
+export interface HookCall {
   /** The callback's arguments. An object must come last. */
   readonly args: readonly unknown[];
   readonly headers?: Headers;
@@ -62,34 +62,37 @@ export interface Asked {
   readonly concurrent?: boolean;
 }
 
-export function no({ code }: { readonly code: number }, reason: string | null = null): Deny {
+export function deny({ code }: { readonly code: number }, reason: string | null = null): Deny {
   return { yes: false, code, reason };
 }
-const DENIED = no(ERRORS.permissionDenied);
-const FAILED = no(ERRORS.internal);
+const DENIED = deny(ERRORS.permissionDenied);
+const FAILED = deny(ERRORS.internal);
 
 /** Calls `done` once, possibly synchronously, with null if the script does not define the callback. */
 export function callHook(
   script: Script,
   socket: Socket,
   name: string,
-  asked: Asked,
-  done: (ruling: HookResult | null) => void,
+  call: HookCall,
+  done: (decision: HookResult | null) => void,
 ): void {
   if (!script.defines(name)) return done(null);
-  script.ask(socket, { name, ...asked, done: (answers) => done(answers === null ? FAILED : rulingOf(answers)) });
+  script.ask(socket, { name, ...call, done: (results) => done(results === null ? FAILED : parseHookResult(results)) });
 }
 
 /** `false [, code [, reason [, kind]]]` is a refusal. So is nil followed by any value, which is how Lua functions report failure. */
-function rulingOf([first = null, ...rest]: readonly Answer[]): HookResult {
+function parseHookResult([first = null, ...rest]: readonly HookValue[]): HookResult {
   if (first !== false && (first !== null || rest.every((value) => value === null))) return new Allow(first);
   const [code, text, named] = rest;
   if (typeof code !== 'number') return DENIED;
   const reason = Buffer.isBuffer(text) ? text.toString() : null;
   const kind = KINDS.find((name) => name === String(named));
   const isValid = Number.isInteger(code) && code > 0 && code <= MAX_ERROR_CODE;
-  if (!disconnects({ code, kind })) return { ...no(isValid ? { code } : DENIED, reason), kind };
-  return no(isValid && code >= FIRST_END && code <= LAST_END ? { code } : DISCONNECTS.serverError, reason);
+  if (!disconnects({ code, kind })) return { ...deny(isValid ? { code } : DENIED, reason), kind };
+  return deny(
+    isValid && code >= MIN_DISCONNECT_CODE && code <= MAX_DISCONNECT_CODE ? { code } : DISCONNECTS.serverError,
+    reason,
+  );
 }
 
 const KINDS = ['error', 'temporary', 'disconnect'] as const;
@@ -97,10 +100,10 @@ const MAX_ERROR_CODE = 0xffffffff;
 
 /** Whether a refusal closes the connection instead of answering the command with an error. */
 export function disconnects({ code, kind }: Pick<Deny, 'code' | 'kind'>): boolean {
-  return kind === undefined ? code >= FIRST_END : kind === 'disconnect';
+  return kind === undefined ? code >= MIN_DISCONNECT_CODE : kind === 'disconnect';
 }
 
-function payloadOf(value: PlainAnswer): Payload | null {
+function payloadOf(value: ScalarValue): Payload | null {
   if (value === null) return null;
   return Buffer.isBuffer(value) ? new Payload(value, !isUtf8(value)) : Payload.ofText(String(value));
 }

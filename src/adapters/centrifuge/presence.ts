@@ -26,15 +26,15 @@ function clientInfo({ client, user, info }: PresenceMember): Fields {
 }
 
 function infosOf(text: string): Fields {
-  const whole = { conn_info: Payload.ofText(text) };
+  const asConnectionInfo = { conn_info: Payload.ofText(text) };
   try {
     const infos: unknown = parseBigIntJson(text);
-    if (typeof infos !== 'object' || infos === null || Array.isArray(infos)) return whole;
+    if (typeof infos !== 'object' || infos === null || Array.isArray(infos)) return asConnectionInfo;
     const entries = Object.entries(infos);
-    if (!entries.every(([name]) => name === 'conn_info' || name === 'chan_info')) return whole;
+    if (!entries.every(([name]) => name === 'conn_info' || name === 'chan_info')) return asConnectionInfo;
     return Object.fromEntries(entries.map(([name, info]) => [name, Payload.ofText(stringifyBigIntJson(info))]));
   } catch {
-    return whole;
+    return asConnectionInfo;
   }
 }
 
@@ -50,18 +50,18 @@ type Done = (error: ErrorCode | null, result: Fields) => void;
 
 /** Calls `done` once with either an error or a result. */
 export function readPresence(mesh: PresenceMesh, { channel }: { readonly channel: string }, done: Done): void {
-  ask(mesh, channel, undefined, done, ({ members }) => ({
+  queryPresence(mesh, channel, undefined, done, ({ members }) => ({
     presence: Object.fromEntries(members.map((member) => [member.client, clientInfo(member)])),
   }));
 }
 
 export function readPresenceStats(mesh: PresenceMesh, { channel }: { readonly channel: string }, done: Done): void {
-  ask(mesh, channel, 0, done, ({ clients, users }) => ({ num_clients: clients, num_users: users }));
+  queryPresence(mesh, channel, 0, done, ({ clients, users }) => ({ num_clients: clients, num_users: users }));
 }
 
 type Found = Extract<PresenceOutcome, { ok: true }>;
 
-function ask(
+function queryPresence(
   mesh: PresenceMesh,
   channel: string,
   limit: number | undefined,

@@ -5,7 +5,7 @@ import { DISCONNECTS, ERRORS } from './codes.js';
 import type { AdapterContext } from './context.js';
 import type { Mesh } from './deps.js';
 import { type Grant, metaOf } from './grant.js';
-import { type Deny, no } from './hook-result.js';
+import { type Deny, deny } from './hook-result.js';
 import { infoText } from './presence.js';
 import { type Expirable, Subscription } from './subscription.js';
 import type { Subscriptions } from './subscriptions.js';
@@ -15,26 +15,26 @@ import type { Payload } from './wire/payload.js';
 
 export class RefreshHandler {
   constructor(
-    private readonly parts: AdapterContext,
+    private readonly context: AdapterContext,
     private readonly subscriptions: Subscriptions,
   ) {}
 
   connection(client: Client, id: number, { token }: Requests['refresh']): void {
     if (token === '') return client.refuse('refresh without a token');
-    if (this.parts.tokens.none) return client.fail(id, ERRORS.notAvailable);
-    if (this.parts.hasRefreshProxy()) return client.refuse('the server refreshes this connection');
-    this.renew(client, id, 'refresh', client, this.parts.tokens.connect(token, client.socket, client.holder), {
+    if (this.context.tokens.none) return client.fail(id, ERRORS.notAvailable);
+    if (this.context.hasRefreshProxy()) return client.refuse('the server refreshes this connection');
+    this.renew(client, id, 'refresh', client, this.context.tokens.connect(token, client.socket, client.tokenSubject), {
       token,
     });
   }
 
   subscription(client: Client, id: number, { channel, token }: Requests['sub_refresh']): void {
     if (channel === '' || token === '') return client.refuse('sub_refresh without a channel or token');
-    if (!this.parts.tokens.verifiesSubscriptions) return client.fail(id, ERRORS.notAvailable);
+    if (!this.context.tokens.verifiesSubscriptions) return client.fail(id, ERRORS.notAvailable);
     const subscription = client.subscriptions.get(channel);
     if (subscription === undefined) return client.fail(id, ERRORS.permissionDenied);
-    if (this.parts.hasSubRefreshProxy()) return client.refuse('the server refreshes this subscription');
-    const granted = this.parts.tokens.subscribe(token, channel, client.holder, client.socket);
+    if (this.context.hasSubRefreshProxy()) return client.refuse('the server refreshes this subscription');
+    const granted = this.context.tokens.subscribe(token, channel, client.tokenSubject, client.socket);
     this.renew(client, id, 'sub_refresh', subscription, granted, { channel, token });
   }
 
@@ -46,37 +46,38 @@ export class RefreshHandler {
     granted: Promise<Grant | ConnectClaims | Rejected>,
     request: object,
   ): void {
-    const go = client.hold();
-    const denied = (why: Deny): void => {
-      client.deny(id, why);
-      go();
+    const release = client.hold();
+    const denied = (denial: Deny): void => {
+      client.deny(id, denial);
+      release();
     };
     granted.then((grant) => {
-      if (client.phase !== 'in') return go();
+      if (client.phase !== 'in') return release();
       if (grant instanceof Rejected) {
         if (grant.why !== 'expired') return denied(rejection(grant));
         // Clients treat a permanent error as final, although their next token may be valid. Make them reconnect or
         // retry instead.
-        if (method === 'refresh') return denied(no(DISCONNECTS.expired));
+        if (method === 'refresh') return denied(deny(DISCONNECTS.expired));
         client.fail(id, { ...ERRORS.tokenExpired, temporary: true });
-        return go();
+        return release();
       }
       const claims = method === 'refresh' ? (grant as ConnectClaims) : null;
-      if (claims !== null && channelsDiffer(client, claims)) return denied(no(DISCONNECTS.insufficientState));
-      const asked = { ...client.identity, ...request, claims: claims?.all, meta: metaOf(claims?.all) };
-      client.ask(`on_${method}`, { args: [asked] }, (ruling) => {
-        if (ruling !== null && !ruling.yes) return denied(ruling);
-        const until = ruling?.number('expire_at') ?? grant.expireAt;
-        if (until !== 0 && until <= this.parts.unixTime()) return denied(no(ERRORS.expired));
+      if (claims !== null && channelsDiffer(client, claims)) return denied(deny(DISCONNECTS.insufficientState));
+      const event = { ...client.identity, ...request, claims: claims?.all, meta: metaOf(claims?.all) };
+      client.callHook(`on_${method}`, { args: [event] }, (decision) => {
+        if (decision !== null && !decision.yes) return denied(decision);
+        const until = decision?.number('expire_at') ?? grant.expireAt;
+        if (until !== 0 && until <= this.context.unixTime()) return denied(deny(ERRORS.expired));
         term.expireAt = until;
         if (term !== client) client.hasExpiring = true;
         term.refreshes = true;
-        setInfo(this.parts.mesh, client, term, ruling?.data('info') ?? grant.info);
+        setInfo(this.context.mesh, client, term, decision?.data('info') ?? grant.info);
         if (claims !== null) this.applyChannels(client, claims);
-        const who = method === 'refresh' ? { client: client.socket.id, version: this.parts.version } : {};
-        client.reply(id, method, { ...who, ...this.subscriptions.termOf(term) });
-        if (client.phase === 'in') this.parts.plan(client);
-        go();
+        const connectionFields =
+          method === 'refresh' ? { client: client.socket.id, version: this.context.version } : {};
+        client.reply(id, method, { ...connectionFields, ...this.subscriptions.expiryFields(term) });
+        if (client.phase === 'in') this.context.schedule(client);
+        release();
       });
     });
   }
@@ -86,10 +87,10 @@ export class RefreshHandler {
     for (const channel of client.tokenChannels) {
       const subscription = client.subscriptions.get(channel);
       const grant = subs.get(channel);
-      if (subscription === undefined || subscription.isAsked || grant === undefined) continue;
+      if (subscription === undefined || subscription.isClientSide || grant === undefined) continue;
       subscription.expireAt = grant.expireAt;
       if (grant.expireAt > 0) client.hasExpiring = true;
-      setInfo(this.parts.mesh, client, subscription, grant.info);
+      setInfo(this.context.mesh, client, subscription, grant.info);
     }
     client.tokenChannels = [...subs.keys()];
   }
@@ -98,7 +99,7 @@ export class RefreshHandler {
 /** Whether a new connection token adds a channel, or drops one that the previous token subscribed the client to. */
 function channelsDiffer({ subscriptions, tokenChannels }: Client, { subs }: ConnectClaims): boolean {
   if ([...subs.keys()].some((channel) => !subscriptions.has(channel))) return true;
-  return tokenChannels.some((channel) => !subs.has(channel) && subscriptions.get(channel)?.isAsked === false);
+  return tokenChannels.some((channel) => !subs.has(channel) && subscriptions.get(channel)?.isClientSide === false);
 }
 
 /** Replaces the info of a connection or subscription and updates presence. Null keeps the current info. */
@@ -114,8 +115,8 @@ export function setInfo(mesh: Mesh, client: Client, term: Expirable, info: Paylo
 
 /** Converts a token rejection to the error or disconnect that the client receives. */
 export function rejection({ why, error }: Rejected): Deny {
-  if (why === 'expired') return no(ERRORS.tokenExpired);
+  if (why === 'expired') return deny(ERRORS.tokenExpired);
   return why === 'unavailable'
-    ? no(ERRORS.internal)
-    : no(DISCONNECTS.invalidToken, `${DISCONNECTS.invalidToken.reason}: ${error}`);
+    ? deny(ERRORS.internal)
+    : deny(DISCONNECTS.invalidToken, `${DISCONNECTS.invalidToken.reason}: ${error}`);
 }

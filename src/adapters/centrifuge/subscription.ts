@@ -40,7 +40,7 @@ export class Subscription implements Expirable {
   refreshes = false;
   info: Payload | null = null;
   /** The client receives join and leave events. */
-  hearsPresence = false;
+  receivesJoinLeave = false;
 
   constructor(
     readonly channel: string,
@@ -48,6 +48,6 @@ export class Subscription implements Expirable {
      * True for a client-side subscription, which the client renews itself. Server-side subscriptions are restored on
      * connect.
      */
-    readonly isAsked: boolean,
+    readonly isClientSide: boolean,
   ) {}
 }

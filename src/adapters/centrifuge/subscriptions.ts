@@ -24,7 +24,7 @@ import {
 } from './subscription.js';
 import type { Fields } from './wire/frames.js';
 
-const PROBLEMS: Readonly<Record<Refused, ErrorCode>> = {
+const SUBSCRIBE_ERRORS: Readonly<Record<Refused, ErrorCode>> = {
   // Clients retry after an internal error.
   timeout: ERRORS.internal,
   not_ready: ERRORS.internal,
@@ -37,7 +37,7 @@ const PROBLEMS: Readonly<Record<Refused, ErrorCode>> = {
 
 export class Subscriptions {
   constructor(
-    private readonly parts: AdapterContext,
+    private readonly context: AdapterContext,
     private readonly options: ChannelOptions,
   ) {}
 
@@ -47,35 +47,35 @@ export class Subscriptions {
   join(
     client: Client,
     subscription: Subscription,
-    wish: SubscribeParams,
-    known: (enter: CommitSubscribe, outcome: SubscribeOutcome) => void,
+    params: SubscribeParams,
+    confirmed: (enter: CommitSubscribe, outcome: SubscribeOutcome) => void,
   ): void {
     const { channel } = subscription;
-    const { grant } = wish;
-    const delivery = planDelivery(this.parts.mesh, this.options, client.format, channel, wish);
+    const { grant } = params;
+    const delivery = planDelivery(this.context.mesh, this.options, client.format, channel, params);
     if ('code' in delivery) {
       // The protocol has no error reply for one channel of a connect command.
       const { code } = delivery.code === ERRORS.badRequest.code ? DISCONNECTS.badRequest : DISCONNECTS.notAvailable;
       if (client.phase === 'connecting') client.end({ code, reason: delivery.message });
       const joined = { error: delivery, reason: 'closed' } as const;
-      return known(() => ({ joined, after: NOTHING }), { ok: false, reason: 'closed' });
+      return confirmed(() => ({ joined, after: NOTHING }), { ok: false, reason: 'closed' });
     }
     client.subscriptions.set(channel, subscription);
     subscription.info = grant.info;
     subscription.expireAt = grant.expireAt;
     if (grant.expireAt > 0) client.hasExpiring = true;
-    const { mesh } = this.parts;
-    const begin = (hear: () => void): void => {
-      client.standIn ??= new SubscribeBuffer(client.socket, mesh, this.parts, channelPresenceOf(client));
-      client.standIn.subscribe(channel, delivery.since, (outcome) =>
-        known(() => this.enter(client, subscription, grant, delivery, outcome, hear), outcome),
+    const { mesh } = this.context;
+    const begin = (startJoinLeave: () => void): void => {
+      client.subscribeBuffer ??= new SubscribeBuffer(client.socket, mesh, this.context, channelPresenceOf(client));
+      client.subscribeBuffer.subscribe(channel, delivery.since, (outcome) =>
+        confirmed(() => this.enter(client, subscription, grant, delivery, outcome, startJoinLeave), outcome),
       );
     };
     if (!delivery.joinLeave || !mesh.hasPresence(channel)) return begin(NOTHING);
     mesh.presence(channel, { limit: 0 }, (outcome) => {
-      const hasLeft = client.isOver || client.subscriptions.get(channel) !== subscription;
-      if (hasLeft) known(() => LEFT, JOINED);
-      else begin(() => this.hearPresence(client, subscription, outcome.ok ? outcome.position : undefined));
+      const hasLeft = client.isClosing || client.subscriptions.get(channel) !== subscription;
+      if (hasLeft) confirmed(() => LEFT, JOINED);
+      else begin(() => this.subscribeJoinLeave(client, subscription, outcome.ok ? outcome.position : undefined));
     });
   }
 
@@ -84,10 +84,10 @@ export class Subscriptions {
     subscription: Subscription,
     grant: Grant,
     delivery: Delivery,
-    known: SubscribeOutcome,
-    hear: () => void,
+    confirmed: SubscribeOutcome,
+    startJoinLeave: () => void,
   ): ReturnType<CommitSubscribe> {
-    const { mesh } = this.parts;
+    const { mesh } = this.context;
     const { channel } = subscription;
     // The client unsubscribed while the subscribe was pending. The buffer may now belong to a newer subscription.
     if (client.subscriptions.get(channel) !== subscription) return LEFT;
@@ -97,24 +97,25 @@ export class Subscriptions {
       if (info !== null && mesh.hasPresence(channel))
         mesh.setPresence(client.socket, { user: client.user, info: infoText(client.info, info) }, channel);
     };
-    if (known.ok && known.history?.partial) {
-      const since = known.history.position!;
+    if (confirmed.ok && confirmed.history?.partial) {
+      const since = confirmed.history.position!;
       const after = (): void => {
-        if (subscription.expireAt > 0) this.parts.plan(client);
+        if (subscription.expireAt > 0) this.context.schedule(client);
         this.replayRest(client, subscription, since, () => {
           showInfo();
-          hear();
+          startJoinLeave();
         });
       };
-      return { joined: this.joined(client, subscription, grant, delivery, known), after };
+      return { joined: this.joined(client, subscription, grant, delivery, confirmed), after };
     }
-    const [outcome, early] = known.ok && client.standIn ? client.standIn.handOver(channel, known) : [known, []];
+    const [outcome, buffered] =
+      confirmed.ok && client.subscribeBuffer ? client.subscribeBuffer.handOver(channel, confirmed) : [confirmed, []];
     if (outcome.ok) showInfo();
     const after = (): void => {
-      if (early.length > 0) client.socket.replay(early);
+      if (buffered.length > 0) client.socket.replay(buffered);
       if (!outcome.ok) return;
-      hear();
-      if (subscription.expireAt > 0) this.parts.plan(client);
+      startJoinLeave();
+      if (subscription.expireAt > 0) this.context.schedule(client);
     };
     return { joined: this.joined(client, subscription, grant, delivery, outcome), after };
   }
@@ -131,10 +132,10 @@ export class Subscriptions {
       if (outcome.ok && outcome.history?.recovered) {
         client.socket.replay(outcome.history.replay);
         done();
-      } else if (subscription.isAsked) this.take(client, channel, UNSUBSCRIBES.insufficientState);
+      } else if (subscription.isClientSide) this.take(client, channel, UNSUBSCRIBES.insufficientState);
       else client.end(DISCONNECTS.insufficientState);
     };
-    if (isCurrent()) this.parts.mesh.subscribe(client.socket, channel, finished, { since });
+    if (isCurrent()) this.context.mesh.subscribe(client.socket, channel, finished, { since });
   }
 
   private joined(
@@ -146,43 +147,44 @@ export class Subscriptions {
   ): Joined {
     const { channel } = subscription;
     if (outcome.ok) {
-      const standing = delivery.result(outcome.history);
-      return { result: { ...this.termOf(subscription), ...standing, data: grant.data ?? undefined } };
+      const position = delivery.result(outcome.history);
+      return { result: { ...this.expiryFields(subscription), ...position, data: grant.data ?? undefined } };
     }
     client.subscriptions.delete(channel);
     client.socket.setView(channel, null);
-    return { error: PROBLEMS[outcome.reason], reason: outcome.reason };
+    return { error: SUBSCRIBE_ERRORS[outcome.reason], reason: outcome.reason };
   }
 
   /**
    * Starts join and leave events, including the client's own join. Must run after the subscribe reply, because clients
    * ignore earlier pushes.
    */
-  private hearPresence(client: Client, subscription: Subscription, since: Since | undefined): void {
+  private subscribeJoinLeave(client: Client, subscription: Subscription, since: Since | undefined): void {
     const { channel } = subscription;
     if (client.subscriptions.get(channel) !== subscription) return;
-    subscription.hearsPresence = true;
-    const answered = (outcome: SubscribeOutcome): void => {
+    subscription.receivesJoinLeave = true;
+    const onSubscribed = (outcome: SubscribeOutcome): void => {
       for (const message of (outcome.ok && outcome.history?.replay) || []) {
         const push = presencePush(message);
         if (push !== null) client.write(push, true);
       }
     };
-    this.parts.mesh.subscribe(client.socket, presenceStreamOf(channel), answered, { since });
+    this.context.mesh.subscribe(client.socket, presenceStreamOf(channel), onSubscribed, { since });
   }
 
   /** Returns the `expires` and `ttl` fields, or no fields if the client does not need to refresh. */
-  termOf({ expireAt, refreshes }: Expirable): Fields {
+  expiryFields({ expireAt, refreshes }: Expirable): Fields {
     if (expireAt === 0 || !refreshes) return {};
-    return { expires: true, ttl: Math.max(1, Math.ceil(expireAt - this.parts.unixTime())) };
+    return { expires: true, ttl: Math.max(1, Math.ceil(expireAt - this.context.unixTime())) };
   }
 
   /** Unsubscribes the client without sending a push. */
   leave(client: Client, channel: string): void {
-    const { mesh } = this.parts;
-    if (client.subscriptions.get(channel)?.hearsPresence) mesh.unsubscribe(client.socket, presenceStreamOf(channel));
+    const { mesh } = this.context;
+    if (client.subscriptions.get(channel)?.receivesJoinLeave)
+      mesh.unsubscribe(client.socket, presenceStreamOf(channel));
     client.subscriptions.delete(channel);
-    client.standIn?.leave(channel);
+    client.subscribeBuffer?.leave(channel);
     mesh.unsubscribe(client.socket, channel);
     client.socket.setView(channel, null);
   }
@@ -193,13 +195,13 @@ export class Subscriptions {
    * Subscribes the client and sends a push. During a connect, the subscription is reported in the connect reply
    * instead.
    */
-  add(client: Client, channel: string, done: (outcome: SubscribeOutcome) => void, wish: SubscribeParams): void {
+  add(client: Client, channel: string, done: (outcome: SubscribeOutcome) => void, params: SubscribeParams): void {
     if (client.subscriptions.has(channel)) return done(JOINED);
     // The protocol has no pattern subscriptions.
     if (validateChannelName(channel) !== null) return done({ ok: false, reason: 'pattern_limit' });
-    this.join(client, new Subscription(channel, false), wish, (enter, outcome) => {
+    this.join(client, new Subscription(channel, false), params, (enter, outcome) => {
       if (outcome.ok && client.phase !== 'in') {
-        client.first.set(channel, enter);
+        client.initialSubscriptions.set(channel, enter);
         return done(JOINED);
       }
       const { joined, after } = enter();
@@ -220,7 +222,7 @@ export class Subscriptions {
   take(client: Client, channel: string, { code, reason }: DisconnectCode = UNSUBSCRIBES.server): boolean {
     if (!client.subscriptions.has(channel)) return false;
     this.leave(client, channel);
-    client.first.delete(channel);
+    client.initialSubscriptions.delete(channel);
     if (client.phase === 'in') client.write({ push: { channel, unsubscribe: { code, reason } } });
     return true;
   }

@@ -12,11 +12,11 @@ export interface TimerEntry {
 
 export class TimerWheel {
   private readonly lists = new Map<number, TimerEntry[]>();
-  private done: number;
+  private lastSecond: number;
   private cancel: Cancel;
 
   constructor(private readonly clock: Clock) {
-    this.done = this.now;
+    this.lastSecond = this.now;
     this.cancel = clock.after(SECOND_MS, this.tick);
   }
 
@@ -26,13 +26,13 @@ export class TimerWheel {
   }
 
   /** Schedules the entry for `second`, or for the next tick if that has passed. Replaces its earlier schedule. */
-  list(who: TimerEntry, second: number): void {
-    const due = Math.max(second, this.done + 1);
-    if (who.due === due) return;
-    who.due = due;
+  schedule(entry: TimerEntry, second: number): void {
+    const due = Math.max(second, this.lastSecond + 1);
+    if (entry.due === due) return;
+    entry.due = due;
     const list = this.lists.get(due);
-    if (list) list.push(who);
-    else this.lists.set(due, [who]);
+    if (list) list.push(entry);
+    else this.lists.set(due, [entry]);
   }
 
   stop(): void {
@@ -42,14 +42,14 @@ export class TimerWheel {
   private readonly tick = (): void => {
     this.cancel = this.clock.after(SECOND_MS, this.tick);
     const { now } = this;
-    while (this.done < now) {
-      this.done++;
-      const list = this.lists.get(this.done) ?? [];
-      this.lists.delete(this.done);
-      for (const who of list) {
-        if (who.due !== this.done) continue;
-        who.due = 0;
-        who.tick(now);
+    while (this.lastSecond < now) {
+      this.lastSecond++;
+      const list = this.lists.get(this.lastSecond) ?? [];
+      this.lists.delete(this.lastSecond);
+      for (const entry of list) {
+        if (entry.due !== this.lastSecond) continue;
+        entry.due = 0;
+        entry.tick(now);
       }
     }
   };

@@ -11,22 +11,22 @@ import type { InboundSource } from '../../flow-control/inbound-budget.js';
 import type { SendLimit } from '../../flow-control/session.js';
 import { type Endpoint, plainIp } from '../../net/address.js';
 import {
-  type Answer,
   type Command,
   type CommandClient,
   type CommandContext,
-  SAID,
+  REPLIED,
+  type Respond,
   type Transaction,
 } from './commands/types.js';
 import { type OutputBatcher, OutputBuffer } from './output-buffer.js';
 import type { PushCache } from './push-cache.js';
 import { ReplyQueue } from './reply-queue.js';
 import { encodeReply, failure, type Line, type Protocol, Push, type Reply } from './resp/encoder.js';
-import { OVERSIZED, ProtocolError, type RequestBounds, RespParser } from './resp/parser.js';
+import { OVERSIZED, ProtocolError, type RequestLimits, RespParser } from './resp/parser.js';
 import { Subscriptions } from './subscriptions.js';
 
 /** State shared by all clients of a listener. */
-export interface ClientShell extends CommandContext {
+export interface ClientContext extends CommandContext {
   readonly pushes: PushCache;
   readonly outputs: OutputBatcher;
   readonly sendLimit: SendLimit;
@@ -35,9 +35,9 @@ export interface ClientShell extends CommandContext {
 }
 
 /** Maximum number of publishes in flight per client. Reading pauses at this limit. */
-const MAX_UNDER_WAY = 4096;
+const MAX_IN_FLIGHT = 4096;
 /** Maximum number of requests per time slice. */
-const AT_ONCE = 16;
+const REQUESTS_PER_SLICE = 16;
 /** Limits on the requests that are read ahead of the running command. Each word may become a subscription. */
 const READ_AHEAD_WORDS = 512;
 const READ_AHEAD_BYTES = 64 * 1024;
@@ -49,7 +49,7 @@ const LONGEST_NAME = 16;
 const LINGER_MS = 5000;
 const MIN_BYTES_PER_MS = 16;
 /** Request limits for unauthenticated clients, as in Redis. */
-const STRANGERS: RequestBounds = { maxArguments: 10, maxBulk: 16 * 1024, maxRequest: 64 * 1024 };
+const UNAUTHENTICATED_LIMITS: RequestLimits = { maxArguments: 10, maxBulk: 16 * 1024, maxRequest: 64 * 1024 };
 
 export class Client implements CommandClient, Schedulable, InboundSource {
   name = '';
@@ -60,11 +60,11 @@ export class Client implements CommandClient, Schedulable, InboundSource {
   readonly since = performance.now();
   readonly subscriptions: Subscriptions;
 
-  private reader = new RespParser();
+  private parser = new RespParser();
   readonly output: OutputBuffer;
-  private readonly answers = new ReplyQueue((bytes) => this.output.write(bytes));
+  private readonly replyQueue = new ReplyQueue((bytes) => this.output.write(bytes));
   /** The number of publishes in flight. */
-  private underWay = 0;
+  private inFlight = 0;
   /** An exclusive command is running. */
   private isBusy = false;
   /** Requests that were read but have not run yet, oldest first. A protocol error is reported when its turn comes. */
@@ -75,31 +75,31 @@ export class Client implements CommandClient, Schedulable, InboundSource {
   private word: Buffer | null = null;
   private command: Command | undefined;
   /** All complete requests have been handled, so the client needs more input. */
-  private isHungry = true;
+  private needsInput = true;
   private isClosed = false;
   private isDeferred = false;
-  /** No further requests will run. In contrast, `isInputOver` still lets the received requests run. */
-  private ends = false;
-  private isInputOver = false;
+  /** No further requests will run. In contrast, `isInputEnded` still lets the received requests run. */
+  private isEnding = false;
+  private isInputEnded = false;
   /** The monotonic time of the last input, in milliseconds. */
-  heardAt = 0;
+  lastInputAt = 0;
   /**
    * The deadline for aborting a closing connection. Without it, a client that never reads would hold its slot forever.
    */
-  cutAt = Number.POSITIVE_INFINITY;
+  abortAt = Number.POSITIVE_INFINITY;
 
   constructor(
     readonly id: number,
     readonly address: string,
     readonly ip: string,
-    readonly shell: ClientShell,
+    readonly context: ClientContext,
     private readonly socket: Socket,
   ) {
-    this.caller = shell.entrance.open ? ANONYMOUS : null;
-    this.output = new OutputBuffer(shell.outputs, socket, shell.sendLimit, this);
-    const gaveUp = (reason: string): void => this.gaveUp(reason);
-    const listener = { output: this.output, pushes: shell.pushes, gaveUp };
-    this.subscriptions = new Subscriptions(shell.mesh, shell.registry, shell, listener);
+    this.caller = context.host.open ? ANONYMOUS : null;
+    this.output = new OutputBuffer(context.outputs, socket, context.sendLimit, this);
+    const reportDrop = (reason: string): void => this.reportDrop(reason);
+    const listener = { output: this.output, pushes: context.pushes, reportDrop };
+    this.subscriptions = new Subscriptions(context.mesh, context.registry, context, listener);
   }
 
   get protocol(): Protocol {
@@ -114,24 +114,24 @@ export class Client implements CommandClient, Schedulable, InboundSource {
     return this.subscriptions.size > 0;
   }
 
-  get reached(): Endpoint {
+  get localEndpoint(): Endpoint {
     const { localAddress = '', localPort = 0 } = this.socket;
     return { ip: plainIp(localAddress) ?? '', port: localPort };
   }
 
   /** True if the node is waiting for the client to authenticate or to complete a request. */
-  get isAwaited(): boolean {
-    return this.isHungry && (this.caller === null || this.reader.isWithin);
+  get isWaitingForClient(): boolean {
+    return this.needsInput && (this.caller === null || this.parser.hasPartialRequest);
   }
 
   received(bytes: Buffer, now: number): void {
-    if (this.isClosed || this.ends) return;
-    this.heardAt = now;
-    this.reader.push(bytes);
-    this.isHungry = false;
+    if (this.isClosed || this.isEnding) return;
+    this.lastInputAt = now;
+    this.parser.push(bytes);
+    this.needsInput = false;
     if (this.isDeferred) return this.endSlice();
     if (PUBLISH_NAME.test(bytes.toString('latin1', 0, PEEKED_BYTES))) return this.defer();
-    this.goOn();
+    this.schedule();
     // Pause the socket if the client is waiting for its time slice.
     this.endSlice();
   }
@@ -144,49 +144,49 @@ export class Client implements CommandClient, Schedulable, InboundSource {
     this.isDeferred = true;
     setImmediate(() => {
       this.isDeferred = false;
-      this.goOn();
+      this.schedule();
       this.endSlice();
     });
   }
 
   /** Writes a push or an additional reply of the running command. CLIENT REPLY does not suppress pushes. */
-  say(reply: Reply): void {
+  writeReply(reply: Reply): void {
     if (this.replies === 'on' || reply instanceof Push) this.output.write(encodeReply(reply, this.protocol));
   }
 
   /** Handles a half-close: runs and answers the received requests, then closes the connection. */
-  inputOver(): void {
-    this.isInputOver = true;
-    this.goOn();
+  endInput(): void {
+    this.isInputEnded = true;
+    this.schedule();
   }
 
-  endsAfterAnswer(): void {
-    this.ends = true;
+  closeAfterReply(): void {
+    this.isEnding = true;
   }
 
   /** Stops accepting requests, and closes after the commands in flight have been answered. */
   end(): void {
     if (this.isClosed) return;
-    this.ends = true;
+    this.isEnding = true;
     this.socket.pause();
-    if (this.underWay > 0 || this.isBusy) return;
+    if (this.inFlight > 0 || this.isBusy) return;
     this.output.flush();
     this.release();
     this.socket.end();
     // Discard further input. Closing with unread data would reset the connection and lose the last replies.
     this.socket.resume();
-    this.cutAt = performance.now() + LINGER_MS + this.output.socketBufferedBytes / MIN_BYTES_PER_MS;
+    this.abortAt = performance.now() + LINGER_MS + this.output.socketBufferedBytes / MIN_BYTES_PER_MS;
   }
 
   /**
    * Handles a closed socket. As in Redis, received requests still run, because some clients disconnect without reading
    * replies.
    */
-  gone(): void {
+  socketClosed(): void {
     if (this.isClosed) return;
     this.output.close();
     this.subscriptions.close();
-    this.inputOver();
+    this.endInput();
   }
 
   /** Aborts the connection, even if replies are still buffered. */
@@ -197,27 +197,27 @@ export class Client implements CommandClient, Schedulable, InboundSource {
 
   private release(): void {
     this.isClosed = true;
-    this.shell.entrance.shares.forget(this);
+    this.context.host.shares.forget(this);
     this.output.close();
     this.subscriptions.close();
   }
 
-  private goOn(): void {
-    if (!this.isClosed && !this.ends) this.shell.entrance.shares.wake(this);
+  private schedule(): void {
+    if (!this.isClosed && !this.isEnding) this.context.host.shares.wake(this);
   }
 
   /** Runs the next batch of requests. Returns true if more may be ready. */
   runSlice(): boolean {
-    for (let taken = 0; taken < AT_ONCE; taken++) if (!this.takeNext()) return false;
+    for (let taken = 0; taken < REQUESTS_PER_SLICE; taken++) if (!this.runNext()) return false;
     return true;
   }
 
   endSlice(): void {
-    if (this.isClosed || this.ends) return;
-    if (!this.isHungry) this.readAhead();
-    if (this.isHungry) this.socket.resume();
+    if (this.isClosed || this.isEnding) return;
+    if (!this.needsInput) this.readAhead();
+    if (this.needsInput) this.socket.resume();
     else this.socket.pause();
-    this.shell.entrance.shares.keeps(this, this.isHungry ? this.reader.keptBytes : 0);
+    this.context.host.shares.keeps(this, this.needsInput ? this.parser.bufferedBytes : 0);
   }
 
   /**
@@ -227,15 +227,15 @@ export class Client implements CommandClient, Schedulable, InboundSource {
    */
   private readAhead(): void {
     const { caller, queued } = this;
-    if (caller === null || this.transaction !== null || !this.shell.entrance.isValid(caller, 'read')) return;
-    if (this.isBusy && !this.shell.commands.get(this.lastCommand)?.isForSubscribed) return;
-    if (this.underWay > 0 && queued.length > 0) this.prepare(queued[0]);
+    if (caller === null || this.transaction !== null || !this.context.host.isValid(caller, 'read')) return;
+    if (this.isBusy && !this.context.commands.get(this.lastCommand)?.allowedWhileSubscribed) return;
+    if (this.inFlight > 0 && queued.length > 0) this.prepare(queued[0]);
     while (this.queuedWords < READ_AHEAD_WORDS && this.queuedBytes < READ_AHEAD_BYTES) {
       const last = queued.at(-1);
       if (last !== undefined && !this.allowsReadAhead(last)) return;
       const request = this.read();
       if (request === null) {
-        this.isHungry = true;
+        this.needsInput = true;
         return;
       }
       this.enqueue(request, 'push');
@@ -252,7 +252,7 @@ export class Client implements CommandClient, Schedulable, InboundSource {
 
   private allowsReadAhead(request: Buffer[] | ProtocolError): boolean {
     const command = request instanceof ProtocolError ? undefined : this.commandOf(request[0]);
-    return command?.isForSubscribed === true && !command.isForStrangers;
+    return command?.allowedWhileSubscribed === true && !command.allowedUnauthenticated;
   }
 
   private enqueue(request: Buffer[] | ProtocolError, end: 'push' | 'unshift'): void {
@@ -266,16 +266,16 @@ export class Client implements CommandClient, Schedulable, InboundSource {
     for (const word of request) this.queuedBytes += sign * word.length;
   }
 
-  private takeNext(): boolean {
-    if (this.isBusy || this.isClosed || this.ends) return false;
+  private runNext(): boolean {
+    if (this.isBusy || this.isClosed || this.isEnding) return false;
     const request = this.nextRequest();
-    this.isHungry = request === null;
+    this.needsInput = request === null;
     if (request === null) {
-      if (this.isInputOver && this.underWay === 0 && !this.ends) this.end();
+      if (this.isInputEnded && this.inFlight === 0 && !this.isEnding) this.end();
       return false;
     }
     const command = this.commandOf(request[0]);
-    if (this.underWay >= MAX_UNDER_WAY || (this.underWay > 0 && !command?.isSideBySide)) {
+    if (this.inFlight >= MAX_IN_FLIGHT || (this.inFlight > 0 && !command?.isConcurrent)) {
       this.enqueue(request, 'unshift');
       return false;
     }
@@ -291,13 +291,13 @@ export class Client implements CommandClient, Schedulable, InboundSource {
       request = this.read();
     }
     if (!(request instanceof ProtocolError)) return request;
-    this.brokeProtocol(request.message);
+    this.failProtocol(request.message);
     return null;
   }
 
   private read(): Buffer[] | ProtocolError | null {
     try {
-      return this.reader.next(this.caller === null ? STRANGERS : this.shell.bounds);
+      return this.parser.next(this.caller === null ? UNAUTHENTICATED_LIMITS : this.context.limits);
     } catch (error) {
       if (!(error instanceof ProtocolError)) throw error;
       return error;
@@ -309,14 +309,14 @@ export class Client implements CommandClient, Schedulable, InboundSource {
     if (name !== this.word) {
       this.word = name;
       this.command =
-        name.length > LONGEST_NAME ? undefined : this.shell.commands.get(name.toString('latin1').toLowerCase());
+        name.length > LONGEST_NAME ? undefined : this.context.commands.get(name.toString('latin1').toLowerCase());
     }
     return this.command;
   }
 
-  private brokeProtocol(text: string): void {
-    this.shell.entrance.failed(new MeshError('invalid_argument', text));
-    this.answers.fill(this.answers.place(), this.encoded(failure(`ERR Protocol error: ${text}`)));
+  private failProtocol(text: string): void {
+    this.context.host.failed(new MeshError('invalid_argument', text));
+    this.replyQueue.fill(this.replyQueue.reserve(), this.encoded(failure(`ERR Protocol error: ${text}`)));
     this.end();
   }
 
@@ -324,10 +324,10 @@ export class Client implements CommandClient, Schedulable, InboundSource {
     return this.address;
   }
 
-  refuseUnfinished(why: string): void {
-    this.reader = new RespParser();
-    this.shell.entrance.failed(new MeshError('overloaded', why));
-    this.answers.fill(this.answers.place(), this.encoded(failure(`ERR ${why}`)));
+  refuseUnfinished(cause: string): void {
+    this.parser = new RespParser();
+    this.context.host.failed(new MeshError('overloaded', cause));
+    this.replyQueue.fill(this.replyQueue.reserve(), this.encoded(failure(`ERR ${cause}`)));
     this.end();
   }
 
@@ -335,33 +335,33 @@ export class Client implements CommandClient, Schedulable, InboundSource {
     const isSkipped = this.replies === 'skip';
     // SKIP applies only to this command, even if the next one starts before it completes.
     if (isSkipped) this.replies = 'on';
-    const instead = this.toldInstead(command, request);
-    if (instead === 'stray') return this.close();
-    const place = this.answers.place();
-    const answer: Answer = (reply) => {
-      if (command?.isSideBySide) this.underWay--;
+    const intercepted = this.intercept(command, request);
+    if (intercepted === 'stray') return this.close();
+    const place = this.replyQueue.reserve();
+    const answer: Respond = (reply) => {
+      if (command?.isConcurrent) this.inFlight--;
       else this.isBusy = false;
-      this.answers.fill(place, isSkipped ? NOTHING : this.encoded(reply));
-      if (this.ends) this.end();
-      else if (!this.isHungry || this.isInputOver || this.queued.length > 0) this.goOn();
+      this.replyQueue.fill(place, isSkipped ? NOTHING : this.encoded(reply));
+      if (this.isEnding) this.end();
+      else if (!this.needsInput || this.isInputEnded || this.queued.length > 0) this.schedule();
     };
-    if (instead === null && command !== undefined) {
+    if (intercepted === null && command !== undefined) {
       this.lastCommand = command.name;
-      this.shell.totals.commands++;
-      if (command.isSideBySide) this.underWay++;
+      this.context.totals.commands++;
+      if (command.isConcurrent) this.inFlight++;
       else this.isBusy = true;
       return command.run(this, request, answer);
     }
-    this.answers.fill(place, isSkipped ? NOTHING : this.encoded(instead as Line));
+    this.replyQueue.fill(place, isSkipped ? NOTHING : this.encoded(intercepted as Line));
   }
 
   /** Returns the error or QUEUED reply if the command must not run now, or null. */
-  private toldInstead(command: Command | undefined, request: Buffer[]): Line | 'stray' | null {
+  private intercept(command: Command | undefined, request: Buffer[]): Line | 'stray' | null {
     const refused = this.refusal(command, request);
     const { transaction } = this;
-    if (transaction === null || command?.isForTransactions) return refused;
+    if (transaction === null || command?.runsInsideMulti) return refused;
     if (refused === null) return transaction.add(command as Command, request);
-    transaction.spoil();
+    transaction.abort();
     return refused;
   }
 
@@ -370,22 +370,22 @@ export class Client implements CommandClient, Schedulable, InboundSource {
    */
   private refusal(command: Command | undefined, request: readonly Buffer[]): Line | 'stray' | null {
     if (request === OVERSIZED) {
-      const text = `request too large: the limit is ${this.shell.bounds.maxRequest} bytes (api.maxBodyBytes)`;
-      this.shell.entrance.failed(new MeshError('too_large', text));
+      const text = `request too large: the limit is ${this.context.limits.maxRequest} bytes (api.maxBodyBytes)`;
+      this.context.host.failed(new MeshError('too_large', text));
       return failure(`ERR ${text}`);
     }
     if (command === undefined)
       return /^(post|host:)$/i.test(request[0].toString('latin1', 0, 32)) ? 'stray' : unknownCommand(request);
     if (command.arity > 0 ? request.length !== command.arity : request.length < -command.arity)
       return failure(`ERR wrong number of arguments for '${command.name}' command`);
-    if (this.caller === null || !this.shell.entrance.isValid(this.caller)) {
+    if (this.caller === null || !this.context.host.isValid(this.caller)) {
       this.caller = null;
-      if (!command.isForStrangers) return failure('NOAUTH Authentication required.');
+      if (!command.allowedUnauthenticated) return failure('NOAUTH Authentication required.');
     } else if (command.role !== null) {
-      const refused = this.shell.entrance.refusal(this.caller, this.ip, command.role);
+      const refused = this.context.host.refusal(this.caller, this.ip, command.role);
       if (refused !== null) return this.failure(refused, command.name, command.role);
     }
-    if (this.protocol === 2 && this.isSubscribed && !command.isForSubscribed) {
+    if (this.protocol === 2 && this.isSubscribed && !command.allowedWhileSubscribed) {
       return failure(
         `ERR Can't execute '${command.name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context`,
       );
@@ -394,7 +394,7 @@ export class Client implements CommandClient, Schedulable, InboundSource {
   }
 
   private failure(error: MeshError, command: string, role: Role): Line {
-    this.shell.entrance.failed(error);
+    this.context.host.failed(error);
     if (error.kind === 'forbidden')
       return failure(
         `NOPERM User ${this.caller?.name} has no permissions to run the '${command}' command: it needs the role "${role}"`,
@@ -402,13 +402,13 @@ export class Client implements CommandClient, Schedulable, InboundSource {
     return failure(`ERR ${error.message}`);
   }
 
-  private encoded(reply: Reply | typeof SAID): Uint8Array {
-    return reply !== SAID && this.replies === 'on' ? encodeReply(reply, this.protocol) : NOTHING;
+  private encoded(reply: Reply | typeof REPLIED): Uint8Array {
+    return reply !== REPLIED && this.replies === 'on' ? encodeReply(reply, this.protocol) : NOTHING;
   }
 
-  gaveUp(reason: string): void {
-    const { address, name, caller, shell } = this;
-    recordDrop(shell, reason, { client: address, user: caller?.name, name, transport: 'redis' });
+  reportDrop(reason: string): void {
+    const { address, name, caller, context } = this;
+    recordDrop(context, reason, { client: address, user: caller?.name, name, transport: 'redis' });
   }
 }
 

@@ -10,7 +10,7 @@ type Step = number | Uint8Array | 'one' | 'run';
 /** Maximum length of a coarse pattern. A longer one is truncated and ends with `*`. */
 const MAX_COARSE = 200;
 /** Enough for the longest channel name with a `*` before each byte, so further steps cannot change the result. */
-const MOST_STEPS = 2050;
+const MAX_STEPS = 2050;
 const BACKSLASH = 92;
 const STAR = 42;
 
@@ -37,7 +37,7 @@ export class Glob {
       if (steps[step] === 'run') {
         run = ++step;
         runAt = at;
-      } else if (step < steps.length && takes(steps[step], channel[at])) {
+      } else if (step < steps.length && matchesByte(steps[step], channel[at])) {
         step++;
         at++;
       } else if (run >= 0) {
@@ -50,13 +50,13 @@ export class Glob {
   }
 }
 
-function takes(step: Step, byte: number): boolean {
+function matchesByte(step: Step, byte: number): boolean {
   return step === byte || step === 'one' || (typeof step === 'object' && (step[byte >> 3] & (1 << (byte & 7))) !== 0);
 }
 
 function stepsOf(pattern: Uint8Array): Step[] {
   const steps: Step[] = [];
-  for (let at = 0; at < pattern.length && steps.length < MOST_STEPS; at++) {
+  for (let at = 0; at < pattern.length && steps.length < MAX_STEPS; at++) {
     const char = String.fromCharCode(pattern[at]);
     if (char === '*') {
       if (steps.at(-1) !== 'run') steps.push('run');

@@ -8,11 +8,11 @@ import type { Adapter, NodeContext } from '../adapter.js';
 import { RedisListener } from './listener.js';
 
 /** The name of the peer request for PUBSUB queries. */
-const QUESTION = 'redis';
+const PEER_REQUEST = 'redis';
 
 export const redis: Adapter = { apiListener: (node, host) => createListener(node, host('redis')) };
 
-function createListener({ config: { api }, mesh, log, meter }: NodeContext, entrance: AdapterHost): RedisListener {
+function createListener({ config: { api }, mesh, log, meter }: NodeContext, host: AdapterHost): RedisListener {
   const publishOptions = { allNodes: api.redisPublishToAllNodes };
   return new RedisListener(
     {
@@ -20,10 +20,10 @@ function createListener({ config: { api }, mesh, log, meter }: NodeContext, entr
       port: api.redisPort,
       isEnabled: api.redisEnabled,
       isCluster: api.redisCluster,
-      patienceMs: api.http.requestSeconds * 1000,
+      requestTimeoutMs: api.http.requestSeconds * 1000,
     },
     {
-      entrance,
+      host,
       log,
       meter,
       mesh: {
@@ -37,9 +37,9 @@ function createListener({ config: { api }, mesh, log, meter }: NodeContext, entr
         subscriberCounts: mesh.subscriberCounts.bind(mesh),
         subscribersOf: mesh.subscribersOf.bind(mesh),
         channelCount: () => mesh.counts().channels,
-        askAll: (question, done) => askAllNodes(mesh, question, done),
-        onQuestion: (answer) =>
-          mesh.handle(QUESTION, (question, reply) => answer(question, (said) => reply(true, said))),
+        queryAll: (query, done) => queryAllNodes(mesh, query, done),
+        onQuery: (handler) =>
+          mesh.handle(PEER_REQUEST, (query, reply) => handler(query, (response) => reply(true, response))),
       },
     },
   );
@@ -49,19 +49,19 @@ function createListener({ config: { api }, mesh, log, meter }: NodeContext, entr
  * Skips unreachable nodes, whose subscribers could not receive messages either. A timeout is an error, because that
  * node may have some.
  */
-function askAllNodes(
+function queryAllNodes(
   mesh: Mesh,
-  question: Uint8Array,
-  done: (error: string | null, answers: readonly Uint8Array[]) => void,
+  query: Uint8Array,
+  done: (error: string | null, responses: readonly Uint8Array[]) => void,
 ): void {
-  requestAll(mesh, QUESTION, question, (outcomes) => {
-    const answers: Uint8Array[] = [];
+  requestAll(mesh, PEER_REQUEST, query, (outcomes) => {
+    const responses: Uint8Array[] = [];
     let error: string | null = null;
     for (const [nodeId, outcome] of outcomes) {
-      if (outcome.ok) answers.push(outcome.body);
+      if (outcome.ok) responses.push(outcome.body);
       else if (outcome.reason !== 'unreachable' && outcome.reason !== 'no_such_node')
         error = `${nodeId}: ${outcome.text}`;
     }
-    done(error, answers);
+    done(error, responses);
   });
 }

@@ -9,7 +9,7 @@ import { apiSendLimit } from '../../flow-control/session.js';
 import { type Endpoint, endpointText } from '../../net/address.js';
 import { KEEP_ALIVE_MS, portError } from '../../net/listen.js';
 import { setSharedInterval } from '../../runtime/timers.js';
-import { Client, type ClientShell } from './client.js';
+import { Client, type ClientContext } from './client.js';
 import { COMMANDS } from './commands/index.js';
 import type { RedisDeps } from './deps.js';
 import { OutputBatcher } from './output-buffer.js';
@@ -29,7 +29,7 @@ export interface RedisSettings {
   readonly isEnabled: boolean;
   readonly isCluster: boolean;
   /** Idle timeout for a client that is unauthenticated or has sent a partial request. */
-  readonly patienceMs: number;
+  readonly requestTimeoutMs: number;
 }
 
 /**
@@ -40,9 +40,9 @@ const ARGUMENTS = 1024;
 /** The default `proto-max-bulk-len` of Redis, which treats a longer argument as a protocol error. */
 const REDIS_MAX_BULK = 512 * 1024 * 1024;
 const SWEEP_MS = 1000;
-const LOOK_MS = 20;
+const CLOSE_POLL_MS = 20;
 /** How long a refused client has to disconnect. */
-const FAREWELL_MS = 5000;
+const REFUSED_LINGER_MS = 5000;
 
 /** A client that half-closes still receives its replies. */
 const SOCKET = { noDelay: true, allowHalfOpen: true };
@@ -52,8 +52,8 @@ export class RedisListener {
   port = 0;
   private readonly server: Server;
   private readonly clients = new Map<number, Client>();
-  private readonly shell: ClientShell;
-  private readonly restSweep: () => void;
+  private readonly context: ClientContext;
+  private readonly stopSweep: () => void;
   private lastId = 0;
 
   constructor(
@@ -62,17 +62,17 @@ export class RedisListener {
   ) {
     const { maxBodyBytes, maxBackpressureBytes, maxSubscriptions, maxPatterns, isCluster } = settings;
     const registry = new SubscriptionCounts();
-    this.shell = {
+    this.context = {
       ...deps,
       commands: COMMANDS,
       registry,
-      questions: new PubSubQueries(deps.mesh, registry),
+      queries: new PubSubQueries(deps.mesh, registry),
       pushes: new PushCache(),
-      outputs: new OutputBatcher(deps.entrance.outbound),
+      outputs: new OutputBatcher(deps.host.outbound),
       sendLimit: apiSendLimit(settings),
       clients: this.clients,
       totals: { connections: 0, commands: 0 },
-      bounds: {
+      limits: {
         maxArguments: Math.max(ARGUMENTS, maxSubscriptions + 1),
         maxBulk: maxBodyBytes,
         maxRequest: maxBodyBytes,
@@ -85,10 +85,10 @@ export class RedisListener {
     };
     this.server = createServer(SOCKET, (raw) => {
       raw.setKeepAlive(true, KEEP_ALIVE_MS);
-      deps.entrance.accept(raw, (socket, client) => this.accept(socket, client));
+      deps.host.accept(raw, (socket, client) => this.accept(socket, client));
     });
-    deps.entrance.outbound.track(() => Array.from(this.clients.values(), ({ output }) => output));
-    this.restSweep = setSharedInterval(SWEEP_MS, () => this.sweep());
+    deps.host.outbound.track(() => Array.from(this.clients.values(), ({ output }) => output));
+    this.stopSweep = setSharedInterval(SWEEP_MS, () => this.sweep());
   }
 
   get isEnabled(): boolean {
@@ -122,9 +122,9 @@ export class RedisListener {
 
   /** Closes subscribers whose credentials no longer grant read access. Call this after the users change. */
   recheck(): void {
-    const { entrance } = this.deps;
+    const { host } = this.deps;
     for (const client of this.clients.values())
-      if (client.caller !== null && client.isSubscribed && !entrance.isValid(client.caller, 'read')) client.close();
+      if (client.caller !== null && client.isSubscribed && !host.isValid(client.caller, 'read')) client.close();
   }
 
   /** Stops accepting connections. Returns the clients, so that the caller can close them gradually. */
@@ -135,12 +135,12 @@ export class RedisListener {
 
   /** Closes the remaining clients, allowing `graceMs` for them to read their buffered output. */
   async close(graceMs: number): Promise<void> {
-    this.restSweep();
+    this.stopSweep();
     this.server.close();
     for (const client of this.clients.values()) client.end();
     const deadline = performance.now() + graceMs;
     while (this.clients.size > 0 && performance.now() < deadline)
-      await new Promise((look) => setTimeout(look, LOOK_MS));
+      await new Promise((resolve) => setTimeout(resolve, CLOSE_POLL_MS));
     for (const client of this.clients.values()) {
       if (client.output.socketBufferedBytes > 0) client.output.markSlow();
       client.close();
@@ -151,16 +151,16 @@ export class RedisListener {
     // The connection was still in its handshake when the port closed.
     if (!this.server.listening) return void socket.destroy();
     if (this.clients.size >= this.settings.maxConnections) return this.refuse(socket, from);
-    const client = new Client(++this.lastId, endpointText(from), from.ip, this.shell, socket);
-    client.heardAt = performance.now();
+    const client = new Client(++this.lastId, endpointText(from), from.ip, this.context, socket);
+    client.lastInputAt = performance.now();
     this.clients.set(client.id, client);
-    this.shell.totals.connections++;
+    this.context.totals.connections++;
     socket.on('data', (bytes) => client.received(bytes, performance.now()));
     // A 'close' event follows.
     socket.on('error', () => undefined);
-    socket.on('end', () => client.inputOver());
+    socket.on('end', () => client.endInput());
     socket.on('close', () => {
-      client.gone();
+      client.socketClosed();
       this.clients.delete(client.id);
     });
     // Reading a PROXY protocol header may have left the socket paused.
@@ -170,18 +170,18 @@ export class RedisListener {
   /** Replies with an error, then discards input until the client disconnects or the timeout expires. */
   private refuse(socket: Socket, from: Endpoint): void {
     recordDrop(this.deps, 'too_many_connections', { address: from.ip, port: this.port });
-    const late = setTimeout(() => socket.destroy(), FAREWELL_MS).unref();
+    const late = setTimeout(() => socket.destroy(), REFUSED_LINGER_MS).unref();
     socket.on('error', () => undefined).once('close', () => clearTimeout(late));
     socket.resume().end('-ERR max number of clients reached\r\n');
   }
 
   private sweep(): void {
     const now = performance.now();
-    const longAgo = now - this.settings.patienceMs;
+    const cutoff = now - this.settings.requestTimeoutMs;
     for (const client of this.clients.values()) {
-      if (client.cutAt < now) client.close();
-      else if (client.heardAt < longAgo && client.isAwaited) {
-        client.gaveUp('silent_back_end');
+      if (client.abortAt < now) client.close();
+      else if (client.lastInputAt < cutoff && client.isWaitingForClient) {
+        client.reportDrop('silent_back_end');
         client.close();
       }
     }

@@ -14,13 +14,13 @@ interface Row {
   /** The total size of all pieces. */
   readonly bytes: number;
   /** The most recent extension of this row. Clients that append the same pieces in the same order share a row. */
-  longer: number;
+  extension: number;
   joined: Uint8Array | null;
 }
 
 const NOTHING = new Uint8Array(0);
 /** The initial row of every output. */
-const EMPTY: Row = { before: 0, piece: NOTHING, bytes: 0, longer: 0, joined: null };
+const EMPTY: Row = { before: 0, piece: NOTHING, bytes: 0, extension: 0, joined: null };
 
 /**
  * Batches the output of all clients of a listener. Each client refers to its row by index, because storing an integer
@@ -38,15 +38,15 @@ export class OutputBatcher {
   }
 
   /** Returns the row that extends `row` with `piece`. */
-  and(row: number, piece: Uint8Array): number {
+  append(row: number, piece: Uint8Array): number {
     const { rows } = this;
-    const { longer, bytes } = rows[row];
+    const { extension: longer, bytes } = rows[row];
     if (longer !== 0 && rows[longer].piece === piece) return longer;
-    rows[row].longer = rows.length;
-    return rows.push({ before: row, piece, bytes: bytes + piece.length, longer: 0, joined: null }) - 1;
+    rows[row].extension = rows.length;
+    return rows.push({ before: row, piece, bytes: bytes + piece.length, extension: 0, joined: null }) - 1;
   }
 
-  all(row: number): Uint8Array {
+  bytesOf(row: number): Uint8Array {
     const { before, joined, piece } = this.rows[row];
     if (before === 0) return piece;
     return joined ?? this.join(row);
@@ -82,7 +82,7 @@ export class OutputBuffer extends Session {
     private readonly outputs: OutputBatcher,
     private readonly socket: Socket,
     limit: SendLimit,
-    private readonly client: { gaveUp(reason: string): void; close(): void },
+    private readonly client: { reportDrop(reason: string): void; close(): void },
   ) {
     super(limit);
   }
@@ -103,7 +103,7 @@ export class OutputBuffer extends Session {
       this.outputs.add(this);
     }
     this.bytesWithRow += piece.length;
-    this.row = this.outputs.and(this.row, piece);
+    this.row = this.outputs.append(this.row, piece);
     return true;
   }
 
@@ -111,7 +111,7 @@ export class OutputBuffer extends Session {
     const { row, socket } = this;
     if (row === 0) return;
     this.row = 0;
-    const bytes = this.outputs.all(row);
+    const bytes = this.outputs.bytesOf(row);
     socket.write(bytes);
     if (socket.writableLength > 0) this.outputs.budget.gave(bytes.length);
   }
@@ -123,7 +123,7 @@ export class OutputBuffer extends Session {
   }
 
   recordDrop(reason: string): void {
-    this.client.gaveUp(reason);
+    this.client.reportDrop(reason);
   }
 
   protected disconnectSlow(): void {

@@ -12,12 +12,12 @@ import type { SubscriptionCounts } from './subscriptions.js';
 /** Maximum number of channels or patterns in one node's response. */
 const MAX_LISTED = 100_000;
 
-type Question =
+type PubSubQuery =
   | { readonly of: 'channels' | 'shards'; readonly pattern: string | null }
   | { readonly of: 'subscribers' | 'shard_subscribers'; readonly names: readonly string[] }
   | { readonly of: 'patterns' };
 
-type Answer =
+type PubSubResponse =
   | { readonly names: readonly string[] }
   | { readonly counts: readonly number[] }
   | { readonly error: string };
@@ -30,22 +30,22 @@ export class PubSubQueries {
     private readonly mesh: Mesh,
     private readonly registry: SubscriptionCounts,
   ) {
-    mesh.onQuestion((question, reply) =>
-      this.answer(JSON.parse(Buffer.from(question).toString()) as Question, (answer) => reply(encode(answer))),
+    mesh.onQuery((query, reply) =>
+      this.handle(JSON.parse(Buffer.from(query).toString()) as PubSubQuery, (response) => reply(encode(response))),
     );
   }
 
   /** Lists the escaped names of channels that have a subscriber on any node and match `pattern`, if given. */
   channels(shard: boolean, pattern: Buffer | null, done: Done<readonly string[]>): void {
-    const question = { of: shard ? 'shards' : 'channels', pattern: pattern?.toString('base64') ?? null } as const;
-    this.askAll(question, (error, answers) => done(error, namesOf(answers)));
+    const query = { of: shard ? 'shards' : 'channels', pattern: pattern?.toString('base64') ?? null } as const;
+    this.queryAll(query, (error, responses) => done(error, namesOf(responses)));
   }
 
   /** Counts the subscribers of each channel in the cluster, excluding pattern subscribers. */
   subscribers(shard: boolean, names: readonly string[], done: Done<readonly number[]>): void {
-    this.askAll({ of: shard ? 'shard_subscribers' : 'subscribers', names }, (error, answers) => {
+    this.queryAll({ of: shard ? 'shard_subscribers' : 'subscribers', names }, (error, responses) => {
       const sums = names.map((_, i) =>
-        answers.reduce((sum, answer) => sum + ('counts' in answer ? (answer.counts[i] ?? 0) : 0), 0),
+        responses.reduce((sum, response) => sum + ('counts' in response ? (response.counts[i] ?? 0) : 0), 0),
       );
       done(error, sums);
     });
@@ -53,35 +53,35 @@ export class PubSubQueries {
 
   /** Counts the unique patterns of Redis clients on all nodes. */
   patterns(done: Done<number>): void {
-    this.askAll({ of: 'patterns' }, (error, answers) => done(error, namesOf(answers).length));
+    this.queryAll({ of: 'patterns' }, (error, responses) => done(error, namesOf(responses).length));
   }
 
-  private askAll(question: Question, done: Done<readonly Answer[]>): void {
-    this.mesh.askAll(encode(question), (error, bodies) => {
-      const answers = bodies.map((body) => JSON.parse(Buffer.from(body).toString()) as Answer);
-      const failed = answers.find((answer) => 'error' in answer) as { error: string } | undefined;
-      done(error ?? failed?.error ?? null, answers);
+  private queryAll(query: PubSubQuery, done: Done<readonly PubSubResponse[]>): void {
+    this.mesh.queryAll(encode(query), (error, bodies) => {
+      const responses = bodies.map((body) => JSON.parse(Buffer.from(body).toString()) as PubSubResponse);
+      const failed = responses.find((response) => 'error' in response) as { error: string } | undefined;
+      done(error ?? failed?.error ?? null, responses);
     });
   }
 
-  private answer(question: Question, told: (answer: Answer) => void): void {
-    switch (question.of) {
+  private handle(query: PubSubQuery, respond: (response: PubSubResponse) => void): void {
+    switch (query.of) {
       case 'subscribers':
-        return told({ counts: question.names.map((name) => this.mesh.subscribersOf(name)) });
+        return respond({ counts: query.names.map((name) => this.mesh.subscribersOf(name)) });
       case 'shard_subscribers':
-        return told({ counts: question.names.map((name) => this.registry.shards.get(name) ?? 0) });
+        return respond({ counts: query.names.map((name) => this.registry.shards.get(name) ?? 0) });
       case 'patterns':
-        return told(
+        return respond(
           listed(
             [...this.registry.patterns.keys()].map((pattern) => Buffer.from(pattern, 'latin1').toString('base64')),
           ),
         );
       case 'shards':
-        return findMatching(this.registry.shards.keys(), question.pattern, told);
+        return findMatching(this.registry.shards.keys(), query.pattern, respond);
       case 'channels':
-        return findMatching(channelNames(this.mesh), question.pattern, told);
+        return findMatching(channelNames(this.mesh), query.pattern, respond);
       default:
-        return told({ error: 'PUBSUB failed: a node runs a version that does not support this query' });
+        return respond({ error: 'PUBSUB failed: a node runs a version that does not support this query' });
     }
   }
 }
@@ -96,26 +96,30 @@ function* channelNames(mesh: Mesh): Iterable<string> {
 const STEPS_AT_ONCE = 1_000_000;
 const LONGEST_NAME = 1024;
 
-function findMatching(names: Iterable<string>, pattern: string | null, told: (answer: Answer) => void): void {
+function findMatching(
+  names: Iterable<string>,
+  pattern: string | null,
+  respond: (response: PubSubResponse) => void,
+): void {
   const bytes = Buffer.from(pattern ?? '', 'base64');
   const glob = pattern === null ? null : new Glob(bytes);
   const atOnce = Math.ceil(STEPS_AT_ONCE / LONGEST_NAME / Math.max(1, Math.min(bytes.length, LONGEST_NAME)));
   const found: string[] = [];
-  const look = (name: string): void => {
+  const check = (name: string): void => {
     if (glob === null || glob.matches(bytesOf(name))) found.push(name);
   };
-  forEachBatched(names, look, () => told(listed(found)), atOnce);
+  forEachBatched(names, check, () => respond(listed(found)), atOnce);
 }
 
-function listed(names: readonly string[]): Answer {
+function listed(names: readonly string[]): PubSubResponse {
   if (names.length <= MAX_LISTED) return { names };
   return {
     error: `PUBSUB failed: a node has ${names.length} results, and the limit is ${MAX_LISTED}; use a narrower pattern`,
   };
 }
 
-function namesOf(answers: readonly Answer[]): string[] {
-  return [...new Set(answers.flatMap((answer) => ('names' in answer ? answer.names : [])))];
+function namesOf(responses: readonly PubSubResponse[]): string[] {
+  return [...new Set(responses.flatMap((response) => ('names' in response ? response.names : [])))];
 }
 
 function encode(value: unknown): Uint8Array {

@@ -14,17 +14,17 @@ export class ReplyQueue {
   constructor(private readonly write: (bytes: Uint8Array) => void) {}
 
   /** Reserves a slot for the reply to the current request. */
-  place(): ReplySlot {
-    const place: ReplySlot = { bytes: null, next: null };
-    if (this.last === null) this.first = place;
-    else this.last.next = place;
-    this.last = place;
-    return place;
+  reserve(): ReplySlot {
+    const slot: ReplySlot = { bytes: null, next: null };
+    if (this.last === null) this.first = slot;
+    else this.last.next = slot;
+    this.last = slot;
+    return slot;
   }
 
   /** Stores a reply, and writes it once all earlier replies have been written. */
-  fill(place: ReplySlot, bytes: Uint8Array): void {
-    place.bytes = bytes;
+  fill(slot: ReplySlot, bytes: Uint8Array): void {
+    slot.bytes = bytes;
     for (let { first } = this; first !== null && first.bytes !== null; first = first.next) {
       this.first = first.next;
       if (first.bytes.length > 0) this.write(first.bytes);

@@ -21,7 +21,7 @@ export interface Listener {
   readonly output: OutputBuffer;
   readonly pushes: PushCache;
   /** Records that the client exceeded a limit, under the drop reason `reason`. */
-  gaveUp(reason: string): void;
+  reportDrop(reason: string): void;
 }
 
 /** Maximum number of messages buffered before the confirmation. Further ones count as failed deliveries. */
@@ -66,7 +66,7 @@ export class Subscription implements Subscriber {
     this.held ??= new PendingMessages(
       MAX_HELD,
       () => 1,
-      (reason) => this.listener.gaveUp(reason),
+      (reason) => this.listener.reportDrop(reason),
     );
     return this.held.hold(this.name, message);
   }
@@ -84,7 +84,7 @@ export class Subscription implements Subscriber {
  * Maximum number of subscriptions added or removed per event-loop iteration, so that a large command does not block the
  * node.
  */
-export const AT_ONCE = 100;
+export const BATCH_SIZE = 100;
 
 /** In bytes, and equal to the limit for channel names. */
 const LONGEST_PATTERN = 1024;
@@ -113,7 +113,7 @@ export class Subscriptions {
   constructor(
     private readonly mesh: Mesh,
     private readonly registry: SubscriptionCounts,
-    private readonly bounds: { readonly maxSubscriptions: number; readonly maxPatterns: number },
+    private readonly limits: { readonly maxSubscriptions: number; readonly maxPatterns: number },
     private readonly listener: Listener,
   ) {}
 
@@ -139,9 +139,9 @@ export class Subscriptions {
   subscribe(kind: Kind, bytes: Buffer, done: (problem: string | null) => void): void {
     if (this.isClosed) return done('closed');
     if (this.has(kind, bytes)) return done(null);
-    const full = this.whyFull(kind);
+    const full = this.limitError(kind);
     if (full !== null) {
-      this.listener.gaveUp(full.reason);
+      this.listener.reportDrop(full.reason);
       return done(full.text);
     }
     const key = keyOf(kind, bytes);
@@ -166,7 +166,7 @@ export class Subscriptions {
   prepare(kind: Kind, bytes: Buffer): void {
     const key = `${kind} ${keyOf(kind, bytes)}`;
     if (this.isClosed || this.has(kind, bytes) || this.prepared.has(key)) return;
-    if (this.whyFull(kind, this.prepared.size) !== null) return;
+    if (this.limitError(kind, this.prepared.size) !== null) return;
     const registration = this.register(kind, bytes);
     if (typeof registration !== 'string') this.prepared.set(key, registration);
   }
@@ -195,8 +195,8 @@ export class Subscriptions {
     return registration;
   }
 
-  private whyFull(kind: Kind, reserved = 0): { readonly reason: string; readonly text: string } | null {
-    const { maxSubscriptions, maxPatterns } = this.bounds;
+  private limitError(kind: Kind, reserved = 0): { readonly reason: string; readonly text: string } | null {
+    const { maxSubscriptions, maxPatterns } = this.limits;
     if (this.size + reserved >= maxSubscriptions) {
       const text = `the limit of ${maxSubscriptions} subscriptions has been reached (api.maxSubscriptions)`;
       return { reason: 'too_many_subscriptions', text };
@@ -209,12 +209,12 @@ export class Subscriptions {
   }
 
   /** Writes the confirmation through the callback, then delivers the buffered messages. */
-  confirm(kind: Kind, bytes: Buffer, say: () => void): void {
+  confirm(kind: Kind, bytes: Buffer, writeConfirmation: () => void): void {
     const subscription = this.all[kind].get(keyOf(kind, bytes));
-    if (subscription === undefined || subscription.isConfirmed) return say();
+    if (subscription === undefined || subscription.isConfirmed) return writeConfirmation();
     this.confirmed[kind]++;
     this.registry.added(subscription);
-    say();
+    writeConfirmation();
     subscription.release();
   }
 
@@ -227,7 +227,7 @@ export class Subscriptions {
 
   /** Calls `done` once, possibly synchronously. */
   unsubscribeAll(done?: () => void): void {
-    forEachBatched(this.every(), ({ kind, bytes }) => this.unsubscribe(kind, bytes), done, AT_ONCE);
+    forEachBatched(this.every(), ({ kind, bytes }) => this.unsubscribe(kind, bytes), done, BATCH_SIZE);
   }
 
   private *every(): Iterable<Subscription> {

@@ -12,7 +12,7 @@ import fc from '../../property.js';
 import { FakeNode, FakeSocket } from './fake-node.js';
 import { SECRET, sign } from './servers.js';
 
-const NO_CLIENT: readonly (readonly [what: string, line: string, reason: RegExp])[] = [
+const MALFORMED_COMMANDS: readonly (readonly [what: string, line: string, reason: RegExp])[] = [
   ['text', 'hello', /not JSON/],
   ['a list', '[]', /must be an object/],
   ['an unknown method', '{"id":2,"dance":{}}', /no known method/],
@@ -40,43 +40,43 @@ t.test('Centrifuge adapter: requires a subscription token on a public listener w
   ] as const) {
     const node = new FakeNode({}, options, { isLoopback });
     const socket = node.connected();
-    t.match(node.say(socket, { id: 2, subscribe: { channel: 'b' } }), [refused]);
-    node.say(socket, { id: 3, subscribe: { channel: 'a', token } });
+    t.match(node.send(socket, { id: 2, subscribe: { channel: 'b' } }), [refused]);
+    node.send(socket, { id: 3, subscribe: { channel: 'a', token } });
     while (socket.frames.length === 0) await new Promise((resolve) => setImmediate(resolve));
-    t.match(socket.said(), [{ id: 3, subscribe: {} }]);
+    t.match(socket.takeFrames(), [{ id: 3, subscribe: {} }]);
   }
 });
 
 t.test('Centrifuge adapter: a malformed command closes only its own connection, with a reason', async (t) => {
   const node = new FakeNode();
   const other = node.connected();
-  for (const [what, line, reason] of NO_CLIENT) {
+  for (const [what, line, reason] of MALFORMED_COMMANDS) {
     const socket = node.connected();
-    t.strictSame(node.say(socket, line), [], what);
+    t.strictSame(node.send(socket, line), [], what);
     t.match(socket.end, { code: 3501, reason }, what);
   }
   const early = node.open();
-  node.say(early, { id: 1, subscribe: { channel: 'a' } });
+  node.send(early, { id: 1, subscribe: { channel: 'a' } });
   t.match(early.end, { code: 3501, reason: /subscribe before connect/ });
-  t.strictSame(node.say(other, { id: 2, subscribe: { channel: 'a' } }), [{ id: 2, subscribe: {} }]);
-  t.equal(node.counts.get('drops_total:protocol_error'), NO_CLIENT.length + 1);
+  t.strictSame(node.send(other, { id: 2, subscribe: { channel: 'a' } }), [{ id: 2, subscribe: {} }]);
+  t.equal(node.counts.get('drops_total:protocol_error'), MALFORMED_COMMANDS.length + 1);
 });
 
 t.test("Centrifuge adapter: rejected commands get Centrifugo's error codes", async (t) => {
   const node = new FakeNode({ on_subscribe: () => [] });
   const socket = node.connected();
-  const asked = (command: object) => node.say(socket, { id: 5, ...command });
+  const send = (command: object) => node.send(socket, { id: 5, ...command });
   const error = (code: number) => [{ id: 5, error: { code } }];
-  t.match(asked({ subscribe: { channel: 'full' } }), error(106));
-  t.match(asked({ subscribe: { channel: 'a' } }), [{ id: 5, subscribe: {} }]);
-  t.match(asked({ subscribe: { channel: 'a' } }), error(105), 'a second subscribe is rejected');
-  t.match(asked({ subscribe: { channel: 'b', type: 1 } }), error(108), 'map subscriptions are not available');
-  t.match(asked({ subscribe: { channel: 'with space' } }), error(107));
-  t.match(asked({ publish: { channel: 'a', data: 1 } }), error(103));
-  t.match(asked({ rpc: { method: 'x' } }), error(108));
-  t.match(asked({ refresh: { token: 'x' } }), error(108));
+  t.match(send({ subscribe: { channel: 'full' } }), error(106));
+  t.match(send({ subscribe: { channel: 'a' } }), [{ id: 5, subscribe: {} }]);
+  t.match(send({ subscribe: { channel: 'a' } }), error(105), 'a second subscribe is rejected');
+  t.match(send({ subscribe: { channel: 'b', type: 1 } }), error(108), 'map subscriptions are not available');
+  t.match(send({ subscribe: { channel: 'with space' } }), error(107));
+  t.match(send({ publish: { channel: 'a', data: 1 } }), error(103));
+  t.match(send({ rpc: { method: 'x' } }), error(108));
+  t.match(send({ refresh: { token: 'x' } }), error(108));
   t.equal(socket.end, null);
-  node.say(socket, { send: { data: 1 } });
+  node.send(socket, { send: { data: 1 } });
   t.match(socket.end, { code: 3508 }, 'send has no reply, so the connection is closed');
 });
 
@@ -84,11 +84,11 @@ t.test('Centrifuge adapter: runs a large frame in order over several ticks while
   const node = new FakeNode({ on_publish: () => [null] });
   const socket = node.connected();
   const commands = Array.from({ length: 1000 }, (_, i) => ({ id: i + 2, publish: { channel: 'c', data: i } }));
-  const first = node.say(socket, ...commands);
+  const first = node.send(socket, ...commands);
   t.ok(first.length < 1000 && socket.pauses === 1);
   while (socket.pauses > 0) await new Promise((resolve) => setImmediate(resolve));
   t.strictSame(
-    [...first, ...socket.said()].map((reply) => (reply as { id: number }).id),
+    [...first, ...socket.takeFrames()].map((reply) => (reply as { id: number }).id),
     commands.map(({ id }) => id),
   );
   t.equal(node.published.at(-1), 'c 999');
@@ -97,7 +97,7 @@ t.test('Centrifuge adapter: runs a large frame in order over several ticks while
 t.test('Centrifuge adapter: pauses the socket during a flood of small frames', async (t) => {
   const node = new FakeNode();
   const socket = node.connected();
-  for (let i = 0; i < 1000 && socket.pauses === 0; i++) node.say(socket, {});
+  for (let i = 0; i < 1000 && socket.pauses === 0; i++) node.send(socket, {});
   t.equal(socket.pauses, 1);
   while (socket.pauses > 0) await new Promise((resolve) => setImmediate(resolve));
 });
@@ -105,15 +105,15 @@ t.test('Centrifuge adapter: pauses the socket during a flood of small frames', a
 t.test('Centrifuge adapter: runs history commands one at a time and respects backpressure', async (t) => {
   const node = new FakeNode();
   const socket = node.connected();
-  node.say(socket, { id: 2, subscribe: { channel: 'slow' } });
-  node.answer();
-  socket.said();
-  node.say(socket, ...[3, 4].map((id) => ({ id, history: { channel: 'slow', limit: -1 } })));
+  node.send(socket, { id: 2, subscribe: { channel: 'slow' } });
+  node.confirmSubscribes();
+  socket.takeFrames();
+  node.send(socket, ...[3, 4].map((id) => ({ id, history: { channel: 'slow', limit: -1 } })));
   t.equal(node.reads.length, 1);
   socket.isFull = true;
   node.reads[0]();
   await node.clock.advance(1000);
-  t.match(socket.said(), [{ id: 3, error: { code: 108 } }]);
+  t.match(socket.takeFrames(), [{ id: 3, error: { code: 108 } }]);
   t.equal(node.reads.length, 1);
   socket.isFull = false;
   await node.clock.advance(1000);
@@ -124,7 +124,7 @@ t.test('Centrifuge adapter: runs the queued publishes of a closed connection bef
   const node = new FakeNode({ on_publish: () => [null] });
   const socket = node.connected();
   const commands = Array.from({ length: 1000 }, (_, i) => ({ id: i + 2, publish: { channel: 'c', data: i } }));
-  node.say(socket, ...commands, { id: 2000, subscribe: { channel: 'c' } });
+  node.send(socket, ...commands, { id: 2000, subscribe: { channel: 'c' } });
   node.adapter.closed(socket, 'gone');
   t.strictSame(node.ends, []);
   while (node.ends.length === 0) await new Promise((resolve) => setImmediate(resolve));
@@ -136,25 +136,25 @@ t.test('Centrifuge adapter: runs the queued publishes of a closed connection bef
 t.test('Centrifuge adapter: delivers messages published during a subscribe once, after the reply', async (t) => {
   const node = new FakeNode();
   const socket = node.connected();
-  t.strictSame(node.say(socket, { id: 2, subscribe: { channel: 'slow' } }), []);
+  t.strictSame(node.send(socket, { id: 2, subscribe: { channel: 'slow' } }), []);
   t.equal(node.publish('one'), 1);
-  t.strictSame(socket.said(), [], 'nothing is sent before the reply, because clients would ignore it');
-  node.answer();
+  t.strictSame(socket.takeFrames(), [], 'nothing is sent before the reply, because clients would ignore it');
+  node.confirmSubscribes();
   t.equal(node.publish('two'), 1);
   const publication = (data: string) => ({ push: { channel: 'slow', pub: { data } } });
-  t.strictSame(socket.said(), [{ id: 2, subscribe: {} }, publication('one'), publication('two')]);
-  node.say(socket, { id: 3, unsubscribe: { channel: 'slow' } });
+  t.strictSame(socket.takeFrames(), [{ id: 2, subscribe: {} }, publication('one'), publication('two')]);
+  node.send(socket, { id: 3, unsubscribe: { channel: 'slow' } });
   t.equal(node.publish('three'), 0);
 
-  node.say(socket, { id: 4, subscribe: { channel: 'slow' } });
+  node.send(socket, { id: 4, subscribe: { channel: 'slow' } });
   for (let i = 0; i < 5; i++) t.equal(node.publish('x'.repeat(300_000)), i < 3 ? 1 : 0, 'the buffer is limited');
   t.equal(node.counts.get('drops_total:subscribe_backlog'), 2);
-  t.match(node.say(socket, { id: 5, unsubscribe: { channel: 'slow' } }), [{ id: 4 }, { id: 5 }]);
+  t.match(node.send(socket, { id: 5, unsubscribe: { channel: 'slow' } }), [{ id: 4 }, { id: 5 }]);
   t.equal(node.on('slow').size, 0, 'unsubscribing during the subscribe leaves no subscriber');
-  node.say(socket, { id: 6, subscribe: { channel: 'slow' } });
-  node.answer();
+  node.send(socket, { id: 6, subscribe: { channel: 'slow' } });
+  node.confirmSubscribes();
   t.strictSame(
-    socket.said(),
+    socket.takeFrames(),
     [{ id: 6, subscribe: {} }],
     'messages buffered for the earlier subscription are discarded',
   );
@@ -164,17 +164,17 @@ t.test('Centrifuge adapter: delivers messages on server-side channels after the 
   const channels = Buffer.from('{"quick":{},"slow":{}}');
   const node = new FakeNode({ on_connect: () => [new Map([['channels', channels]])] });
   const socket = node.open();
-  t.strictSame(node.say(socket, { id: 1, connect: {} }), []);
+  t.strictSame(node.send(socket, { id: 1, connect: {} }), []);
   t.equal(node.publish('one', 'quick'), 1);
-  t.strictSame(socket.said(), []);
-  node.answer();
-  const said = socket.said() as { connect?: { subs: object } }[];
-  t.strictSame(said[0]?.connect?.subs, { quick: {}, slow: {} });
-  t.strictSame(said.slice(1), [{ push: { channel: 'quick', pub: { data: 'one' } } }]);
+  t.strictSame(socket.takeFrames(), []);
+  node.confirmSubscribes();
+  const frames = socket.takeFrames() as { connect?: { subs: object } }[];
+  t.strictSame(frames[0]?.connect?.subs, { quick: {}, slow: {} });
+  t.strictSame(frames.slice(1), [{ push: { channel: 'quick', pub: { data: 'one' } } }]);
 
   const early = node.open();
   node.on('slow').clear();
-  node.say(early, { id: 1, connect: {} });
+  node.send(early, { id: 1, connect: {} });
   node.adapter.closed(early, null);
   t.strictSame(
     [...node.on('quick'), ...node.on('slow')],
@@ -188,12 +188,12 @@ t.test(
   async (t) => {
     const node = new FakeNode();
     const socket = node.connected();
-    node.say(socket, { id: 2, subscribe: { channel: 'slow' } });
+    node.send(socket, { id: 2, subscribe: { channel: 'slow' } });
     node.publish('typing');
     node.publish('one', 'slow', { epoch: 'e', offset: 7 });
     const history = { position: { epoch: 'e', offset: 7 }, recovered: null, reason: null, replay: [] };
-    node.answer({ ok: true, degraded: false, history });
-    t.match(socket.said(), [{ subscribe: { epoch: 'e', offset: 6 } }, { push: {} }, { push: {} }]);
+    node.confirmSubscribes({ ok: true, degraded: false, history });
+    t.match(socket.takeFrames(), [{ subscribe: { epoch: 'e', offset: 6 } }, { push: {} }, { push: {} }]);
   },
 );
 
@@ -204,12 +204,12 @@ t.test('Centrifuge adapter: asks a client to resubscribe or reconnect after an u
   const ended = (channel: string) => ({
     push: { channel, unsubscribe: { code: 2500, reason: 'insufficient state' } },
   });
-  node.say(socket, { id: 2, subscribe: { channel: 'a' } });
+  node.send(socket, { id: 2, subscribe: { channel: 'a' } });
   node.adapter.missed('a', node.on('a'));
-  t.strictSame([socket.said(), socket.end], [[ended('a')], null]);
-  node.say(socket, { id: 3, subscribe: { channel: 'slow' } });
+  t.strictSame([socket.takeFrames(), socket.end], [[ended('a')], null]);
+  node.send(socket, { id: 3, subscribe: { channel: 'slow' } });
   node.adapter.missed('slow', node.on('slow'));
-  t.strictSame(socket.said(), [{ id: 3, subscribe: {} }, ended('slow')], 'a pending subscription is also ended');
+  t.strictSame(socket.takeFrames(), [{ id: 3, subscribe: {} }, ended('slow')], 'a pending subscription is also ended');
   node.adapter.missed('given', node.on('given'));
   t.strictSame(socket.end, { code: 3010, reason: 'insufficient state' });
 });
@@ -230,7 +230,7 @@ t.test('Centrifuge adapter: preserves the exact JSON text of payloads', async (t
   const node = new FakeNode({ on_publish: () => [null] });
   const socket = node.connected();
   const data = '{"n":12345678901234567890, "f":1.0,"data":"}\\"\\\\","publish":{"data":3}}';
-  node.say(socket, `{"id":2,"publish":{"data":1,"channel":"c\\u0064","data":${data} }}`);
+  node.send(socket, `{"id":2,"publish":{"data":1,"channel":"c\\u0064","data":${data} }}`);
   t.strictSame(node.published, [`cd ${data}`]);
 });
 
@@ -253,8 +253,8 @@ t.test('Centrifuge adapter: closes a client that never sends connect, and pings 
   await node.clock.advance(12_000);
   t.match(silent.end, { code: 3502, reason: 'stale' });
   await node.clock.advance(38_000);
-  t.strictSame(socket.said(), [{}, {}]);
-  t.strictSame(node.say(socket, '{}'), [], 'a pong gets no reply');
+  t.strictSame(socket.takeFrames(), [{}, {}]);
+  t.strictSame(node.send(socket, '{}'), [], 'a pong gets no reply');
   t.equal(socket.end, null);
 });
 
@@ -265,7 +265,7 @@ t.test('Centrifuge adapter: queued publishes of a closed connection still see it
   });
   const socket = node.connected();
   const commands = Array.from({ length: 1000 }, (_, i) => ({ id: i + 3, publish: { channel: 'c', data: i } }));
-  node.say(socket, { id: 2, subscribe: { channel: 'c' } }, ...commands);
+  node.send(socket, { id: 2, subscribe: { channel: 'c' } }, ...commands);
   node.adapter.closed(socket, null);
   while (node.ends.length === 0) await new Promise((resolve) => setImmediate(resolve));
   t.equal(node.published.length, 1000);
@@ -281,10 +281,10 @@ t.test(
     const exp = Math.floor(node.now) + 60;
     const socket = node.open();
     const ask = async (command: object) => {
-      node.say(socket, command);
+      node.send(socket, command);
       while (socket.frames.length === 0 && socket.end === null) await new Promise((resolve) => setImmediate(resolve));
       t.equal(socket.end, null);
-      return socket.said();
+      return socket.takeFrames();
     };
     await ask({ id: 1, connect: { token: await sign({ sub: '42', exp }) } });
     t.equal(socket.user, 'Ann');
@@ -303,24 +303,24 @@ t.test('Centrifuge adapter: closes a connection when its token expires unless it
   };
   const enter = async () => {
     const socket = node.open();
-    node.say(socket, { id: 1, connect: { token: await token(60) } });
+    node.send(socket, { id: 1, connect: { token: await token(60) } });
     while (socket.frames.length === 0) await settle();
-    t.match(socket.said(), [{ id: 1, connect: { expires: true, ttl: 60 } }]);
+    t.match(socket.takeFrames(), [{ id: 1, connect: { expires: true, ttl: 60 } }]);
     return socket;
   };
   const [idle, renewed, thief] = [await enter(), await enter(), await enter()];
-  node.say(renewed, { id: 2, refresh: { token: await token(1000) } });
-  node.say(thief, { id: 2, refresh: { token: await token(1000, 'other') } });
+  node.send(renewed, { id: 2, refresh: { token: await token(1000) } });
+  node.send(thief, { id: 2, refresh: { token: await token(1000, 'other') } });
   while (renewed.frames.length === 0 || thief.end === null) await settle();
-  t.match(renewed.said(), [{ id: 2, refresh: { expires: true, ttl: 1000 } }]);
+  t.match(renewed.takeFrames(), [{ id: 2, refresh: { expires: true, ttl: 1000 } }]);
   t.match(thief.end, { code: 3500, reason: /another user/ });
   const short = await sign({ sub: 'u', channel: 'a', exp: Math.floor(node.now) + 30 });
-  node.say(renewed, { id: 3, subscribe: { channel: 'a' } }, { id: 4, sub_refresh: { channel: 'a', token: short } });
+  node.send(renewed, { id: 3, subscribe: { channel: 'a' } }, { id: 4, sub_refresh: { channel: 'a', token: short } });
   while (renewed.frames.length === 0) await settle();
-  t.match(renewed.said(), [{ id: 4, sub_refresh: { expires: true, ttl: 30 } }]);
+  t.match(renewed.takeFrames(), [{ id: 4, sub_refresh: { expires: true, ttl: 30 } }]);
   await node.clock.advance(80_000);
   t.match(
-    renewed.said().filter((said) => JSON.stringify(said) !== '{}'),
+    renewed.takeFrames().filter((frames) => JSON.stringify(frames) !== '{}'),
     [{ push: { channel: 'a', unsubscribe: { code: 2501 } } }],
     'a subscription without an expiry takes it from its first token',
   );
@@ -340,9 +340,9 @@ t.test(
       on_refresh: () => (++renewals < 3 ? [new Map([['expire_at', node.now + 30]])] : [false]),
     });
     const socket = node.connected();
-    node.say(socket, { id: 2, subscribe: { channel: 'short' } });
+    node.send(socket, { id: 2, subscribe: { channel: 'short' } });
     await node.clock.advance(12_000);
-    t.strictSame(socket.said(), [
+    t.strictSame(socket.takeFrames(), [
       { push: { channel: 'short', unsubscribe: { code: 2501, reason: 'subscription expired' } } },
     ]);
     await node.clock.advance(70_000);
@@ -358,9 +358,9 @@ t.test('Centrifuge adapter: a server-side subscription expires at the time that 
   const socket = node.connected();
   const grant = { ...PLAIN, expireAt: node.now + 3 };
   (socket.adapter as Client).subscribe('short', (outcome) => t.ok(outcome.ok), grant);
-  t.match(socket.said(), [{ push: { channel: 'short', subscribe: {} } }]);
+  t.match(socket.takeFrames(), [{ push: { channel: 'short', subscribe: {} } }]);
   await node.clock.advance(5_000);
-  t.match(socket.said(), [{ push: { channel: 'short', unsubscribe: { code: 2501 } } }]);
+  t.match(socket.takeFrames(), [{ push: { channel: 'short', unsubscribe: { code: 2501 } } }]);
 });
 
 t.test('Centrifuge adapter: closes an SSE client at expiry and releases the timers of closed clients', async (t) => {
@@ -378,8 +378,8 @@ t.test('Centrifuge adapter: closes an SSE client at expiry and releases the time
   t.equal(stays.end, null);
   await node.clock.advance(3_000);
   t.match(stays.end, { code: 3005 });
-  const { parts } = node.adapter as unknown as { parts: { agenda: { lists: Map<number, unknown> } } };
-  t.strictSame([...parts.agenda.lists], []);
+  const { context } = node.adapter as unknown as { context: { timers: { lists: Map<number, unknown> } } };
+  t.strictSame([...context.timers.lists], []);
 });
 
 t.test('Centrifuge adapter: random commands get one reply each, in order, or a disconnect', async () => {
@@ -417,7 +417,7 @@ t.test('Centrifuge adapter: random commands get one reply each, in order, or a d
       const node = new FakeNode({ on_publish: () => [null], on_rpc: () => [7], on_message: () => [] });
       const socket = node.connected();
       const text = commands.map(({ id, method, request }) => JSON.stringify({ id, [method]: request })).join('\n');
-      const answers = node.say(socket, cut === null ? text : text.slice(0, cut)) as { id?: number }[];
+      const answers = node.send(socket, cut === null ? text : text.slice(0, cut)) as { id?: number }[];
       const ids = commands.filter(({ method }) => method !== 'send').map(({ id }) => id);
       const answered = answers.flatMap(({ id }) => id ?? []);
       if (answered.some((id, i) => id !== ids[i])) return false;
@@ -440,7 +440,7 @@ t.test('Centrifuge adapter: truncated or corrupt protobuf closes only its own co
     const bytes = serialize({ id: i + 1, ...command });
     return Buffer.concat([Buffer.of(bytes.length), bytes]);
   });
-  const whole = Buffer.concat(frames);
+  const complete = Buffer.concat(frames);
   const node = new FakeNode();
   const other = node.connected();
   const endAfter = (bytes: Uint8Array) => {
@@ -448,22 +448,22 @@ t.test('Centrifuge adapter: truncated or corrupt protobuf closes only its own co
     node.adapter.message(socket, bytes);
     return socket.end;
   };
-  const named = Buffer.from(whole);
-  named[whole.indexOf('x')] = 0xff;
+  const named = Buffer.from(complete);
+  named[complete.indexOf('x')] = 0xff;
   t.match(endAfter(named), { code: 3501, reason: /not UTF-8/ });
   const json = node.connected();
   node.adapter.message(json, Buffer.from('{"id":2,"subscribe":{"channel":"\xff"}}', 'latin1'));
   t.match(json.end, { code: 3501, reason: /not UTF-8/ });
-  const between = [frames[0].length, frames[0].length + frames[1].length, whole.length];
-  for (let length = 1; length <= whole.length; length++) {
+  const between = [frames[0].length, frames[0].length + frames[1].length, complete.length];
+  for (let length = 1; length <= complete.length; length++) {
     const expected = between.includes(length) ? null : { code: 3501, reason: /not protobuf/ };
-    t.match(endAfter(whole.subarray(0, length)), expected, `${length} bytes`);
+    t.match(endAfter(complete.subarray(0, length)), expected, `${length} bytes`);
   }
   fc.assert(
-    fc.property(fc.nat(whole.length - 1), fc.uint8Array({ minLength: 1, maxLength: 6 }), (at, garbage) => {
-      const end = endAfter(Buffer.concat([whole.subarray(0, at), garbage, whole.subarray(at + garbage.length)]));
+    fc.property(fc.nat(complete.length - 1), fc.uint8Array({ minLength: 1, maxLength: 6 }), (at, garbage) => {
+      const end = endAfter(Buffer.concat([complete.subarray(0, at), garbage, complete.subarray(at + garbage.length)]));
       return end === null || end.code >= 3500;
     }),
   );
-  t.strictSame(node.say(other, { id: 2, subscribe: { channel: 'b' } }), [{ id: 2, subscribe: {} }]);
+  t.strictSame(node.send(other, { id: 2, subscribe: { channel: 'b' } }), [{ id: 2, subscribe: {} }]);
 });

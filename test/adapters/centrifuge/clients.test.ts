@@ -3,7 +3,7 @@ import { type PublicationContext, UnauthorizedError } from 'centrifuge';
 import t from 'tap';
 import { Client, post, startMesh } from '../../node/cluster.js';
 import { until } from '../../until.js';
-import { openRoad } from './load-balancer.js';
+import { startLoadBalancer } from './load-balancer.js';
 import { connect, connectBinary, next, SECRET, scripted, shipped, sign, subscribe, urlOf } from './servers.js';
 
 const LUA = `
@@ -54,28 +54,34 @@ t.teardown(() => Promise.all([one.close(), two.close()]));
 
 t.test('centrifuge-js: receives publications from clients and the API on any node, unchanged', async (t) => {
   const [a, b] = [connect(t, urlOf(one)), connect(t, urlOf(two))];
-  const [, got] = await subscribe(a, 'news');
+  const [, received] = await subscribe(a, 'news');
   await b.publish('news', { n: 1, deep: ['ü', null] });
   await b.publish('news', 'text');
-  const said = async (d: string, t?: string) => post(two, '/v1/mesh/publish', { c: 'news', d, t });
-  t.equal(await said('{"big":\n12345678901234567890}'), '{"E":null,"r":{"s":1,"f":0}}');
-  await said('no JSON');
-  await said('AAEC', 'binary');
-  await until(() => got.length === 5);
-  t.strictSame(got, [{ n: 1, deep: ['ü', null] }, 'text', { big: Number('12345678901234567890') }, 'no JSON', 'AAEC']);
+  const publishText = async (d: string, t?: string) => post(two, '/v1/mesh/publish', { c: 'news', d, t });
+  t.equal(await publishText('{"big":\n12345678901234567890}'), '{"E":null,"r":{"s":1,"f":0}}');
+  await publishText('no JSON');
+  await publishText('AAEC', 'binary');
+  await until(() => received.length === 5);
+  t.strictSame(received, [
+    { n: 1, deep: ['ü', null] },
+    'text',
+    { big: Number('12345678901234567890') },
+    'no JSON',
+    'AAEC',
+  ]);
 });
 
 t.test('centrifuge-js: receives nothing after unsubscribing, and can resubscribe', async (t) => {
   const client = connect(t, urlOf(one));
-  const [subscription, got] = await subscribe(client, 'adapter');
+  const [subscription, received] = await subscribe(client, 'adapter');
   subscription.unsubscribe();
   await client.publish('adapter', 1);
   t.equal(await post(two, '/v1/mesh/publish', { c: 'adapter', d: '2' }), '{"E":null,"r":{"s":0,"f":0}}');
   subscription.subscribe();
   await subscription.ready();
   await client.publish('adapter', 3);
-  await until(() => got.length === 1);
-  t.strictSame(got, [3]);
+  await until(() => received.length === 1);
+  t.strictSame(received, [3]);
 });
 
 t.test('centrifuge-js: the script controls connects, subscriptions and publications', async (t) => {
@@ -156,7 +162,7 @@ t.test('centrifuge-js: the disconnect code determines whether the client reconne
 
 t.test('Centrifugo tokens: authorize the connection and its channels', async (t) => {
   const url = urlOf(one, 2);
-  t.match(await next(connect(t, url), 'disconnected'), { code: 3501, reason: /token is needed/ });
+  t.match(await next(connect(t, url), 'disconnected'), { code: 3501, reason: /token is required/ });
   const forged = `${(await sign({ sub: '42' })).slice(0, -4)}AAAA`;
   t.match(await next(connect(t, url, { token: forged }), 'disconnected'), { code: 3500, reason: /signature/ });
   const expired = await sign({ sub: '42', exp: 1000 });
@@ -221,11 +227,11 @@ t.test('centrifuge-js: protobuf clients interoperate with JSON clients and prese
 
 t.test('centrifuge-js: a high fan-out channel delivers in order to JSON and protobuf clients', async (t) => {
   const clients = Array.from({ length: 24 }, (_, i) => (i % 2 === 0 ? connect : connectBinary)(t, urlOf(one)));
-  const got = (await Promise.all(clients.map((client) => subscribe(client, 'wide')))).map(([, list]) => list);
+  const received = (await Promise.all(clients.map((client) => subscribe(client, 'wide')))).map(([, list]) => list);
   for (let i = 0; i < 50; i++) await post(two, '/v1/mesh/publish', { c: 'wide', d: String(i) });
-  await until(() => got.every((list) => list.length === 50));
+  await until(() => received.every((list) => list.length === 50));
   const expected = Array.from({ length: 50 }, (_, i) => i);
-  for (const list of got)
+  for (const list of received)
     t.strictSame(
       list.map((data) => Number(typeof data === 'number' ? data : Buffer.from(data as Uint8Array))),
       expected,
@@ -233,25 +239,25 @@ t.test('centrifuge-js: a high fan-out channel delivers in order to JSON and prot
 });
 
 t.test('centrifuge-js: recovers missed messages on another node and reads history', async (t) => {
-  const road = await openRoad(t, one);
-  const client = connect(t, road.url);
-  const [subscription, got] = await subscribe(client, 'keep.a');
-  const say = (d: number) => post(two, '/v1/mesh/publish', { c: 'keep.a', d: String(d) });
-  await say(1);
-  await until(() => got.length === 1);
-  road.block();
-  for (const d of [2, 3]) await say(d);
+  const balancer = await startLoadBalancer(t, one);
+  const client = connect(t, balancer.url);
+  const [subscription, received] = await subscribe(client, 'keep.a');
+  const publish = (d: number) => post(two, '/v1/mesh/publish', { c: 'keep.a', d: String(d) });
+  await publish(1);
+  await until(() => received.length === 1);
+  balancer.block();
+  for (const d of [2, 3]) await publish(d);
   const subscribed = next(subscription, 'subscribed');
-  road.leadTo(two);
+  balancer.routeTo(two);
   t.match(await subscribed, {
     wasRecovering: true,
     recovered: true,
     recoverable: true,
     streamPosition: { offset: 1 },
   });
-  await say(4);
-  await until(() => got.length === 4);
-  t.strictSame(got, [1, 2, 3, 4]);
+  await publish(4);
+  await until(() => received.length === 4);
+  t.strictSame(received, [1, 2, 3, 4]);
   const all = await subscription.history({ limit: -1 });
   t.match(all, { offset: 4, publications: [{ offset: 1 }, { offset: 2 }, { offset: 3 }, { data: 4, offset: 4 }] });
   const page = await subscription.history({ limit: 2, since: { offset: 1, epoch: all.epoch } });
@@ -272,20 +278,20 @@ function read(payload: unknown): unknown {
   if (!(payload instanceof Uint8Array)) return payload;
   return payload.length === 0 ? undefined : JSON.parse(Buffer.from(payload).toString());
 }
-const told = ({ data, info, tags }: Omit<PublicationContext, 'channel'>): unknown[] => [
+const summarize = ({ data, info, tags }: Omit<PublicationContext, 'channel'>): unknown[] => [
   read(data),
   info ? [info.user, info.client, read(info.connInfo), read(info.chanInfo)] : null,
   { ...tags },
 ];
 
 t.test('centrifuge-js: live, recovered and history publications carry publisher info and tags', async (t) => {
-  const road = await openRoad(t, one);
-  const [subscription] = await subscribe(connect(t, road.url), 'keep.who');
+  const balancer = await startLoadBalancer(t, one);
+  const [subscription] = await subscribe(connect(t, balancer.url), 'keep.who');
   const [binary] = await subscribe(connectBinary(t, urlOf(two)), 'keep.who');
-  const got: unknown[] = [];
+  const received: unknown[] = [];
   const inBinary: unknown[] = [];
-  subscription.on('publication', (publication) => void got.push(told(publication)));
-  binary.on('publication', (publication) => void inBinary.push(told(publication)));
+  subscription.on('publication', (publication) => void received.push(summarize(publication)));
+  binary.on('publication', (publication) => void inBinary.push(summarize(publication)));
   const [ann, nobody] = [connect(t, urlOf(two, 1), { data: 'ann' }), connect(t, urlOf(one))];
   const [{ client: id }, { client: other }] = await Promise.all(
     [ann, nobody].map((client) => next<{ client: string }>(client, 'connected')),
@@ -304,15 +310,15 @@ t.test('centrifuge-js: live, recovered and history publications carry publisher 
     [4, null, {}],
   ];
   await publish();
-  await until(() => got.length === 4 && inBinary.length === 4);
-  t.strictSame([got, inBinary], [expected, expected]);
-  road.block();
+  await until(() => received.length === 4 && inBinary.length === 4);
+  t.strictSame([received, inBinary], [expected, expected]);
+  balancer.block();
   await publish();
-  road.leadTo(two);
-  await until(() => got.length === 8);
-  t.strictSame(got.slice(4), expected);
+  balancer.routeTo(two);
+  await until(() => received.length === 8);
+  t.strictSame(received.slice(4), expected);
   for (const reader of [subscription, binary])
-    t.strictSame((await reader.history({ limit: 4 })).publications.map(told), expected);
+    t.strictSame((await reader.history({ limit: 4 })).publications.map(summarize), expected);
 });
 
 t.test('centrifuge-js: subscribe, unsubscribe and subscribe in one tick succeeds, as React requires', async (t) => {
@@ -331,16 +337,16 @@ t.test('centrifuge-js: subscribe, unsubscribe and subscribe in one tick succeeds
 });
 
 t.test('centrifuge-js: server-side subscriptions are recovered after a reconnect', async (t) => {
-  const road = await openRoad(t, one);
-  const client = connect(t, road.url);
+  const balancer = await startLoadBalancer(t, one);
+  const client = connect(t, balancer.url);
   const ids = await next<{ client: string }>(client, 'connected');
   const subscribed = next(client, 'subscribed');
   await post(one, '/api/subscribe', { client: ids.client, channel: 'keep.given' });
   await subscribed;
-  road.block();
+  balancer.block();
   await post(two, '/api/publish', { channel: 'keep.given', data: 'missed' });
   const [again, publication] = [next(client, 'subscribed'), next(client, 'publication')];
-  road.leadTo(two);
+  balancer.routeTo(two);
   t.match(await again, { channel: 'keep.given', wasRecovering: true, recovered: true });
   t.match(await publication, { data: 'missed' });
 });

@@ -6,7 +6,7 @@ import t from 'tap';
 import { missing } from '../../missing.js';
 import { Cluster } from '../../processes/cluster.js';
 import { until } from '../../until.js';
-import { openRoad } from './load-balancer.js';
+import { startLoadBalancer } from './load-balancer.js';
 import { connect, next, subscribe } from './servers.js';
 
 const ROUNDS = 2;
@@ -65,20 +65,20 @@ async function followInPython(t: { teardown(fn: () => unknown): void }, url: str
 
 t.test('Recovery: clients miss nothing when two nodes are killed in turn with SIGKILL', async (t) => {
   const [, second, third] = cluster.nodes;
-  const road = await openRoad(t, second);
-  const client = connect(t, road.url);
-  const [subscription, got] = await subscribe(client, 'keep.feed');
-  const inPython = hasPython ? await followInPython(t, road.url) : null;
+  const balancer = await startLoadBalancer(t, second);
+  const client = connect(t, balancer.url);
+  const [subscription, received] = await subscribe(client, 'keep.feed');
+  const inPython = hasPython ? await followInPython(t, balancer.url) : null;
   let over = false;
   const published = publishAll(() => over);
   for (const [killed, after] of [
     [second, third],
     [third, second],
   ].slice(0, ROUNDS)) {
-    const seen = got.length + 50;
-    while (got.length < seen) await next(subscription, 'publication');
+    const seen = received.length + 50;
+    while (received.length < seen) await next(subscription, 'publication');
     const subscribed = next(subscription, 'subscribed');
-    road.leadTo(after);
+    balancer.routeTo(after);
     await killed.end('SIGKILL');
     t.match(await subscribed, { wasRecovering: true, recovered: true });
     await killed.start();
@@ -86,9 +86,9 @@ t.test('Recovery: clients miss nothing when two nodes are killed in turn with SI
   }
   over = true;
   const count = await published;
-  while (got.length < count) await next(subscription, 'publication');
+  while (received.length < count) await next(subscription, 'publication');
   const all = Array.from({ length: count }, (_, i) => i);
-  t.strictSame(got, all);
+  t.strictSame(received, all);
   if (inPython === null) return t.comment('centrifuge-python is not installed');
   await until(() => inPython.length >= count);
   t.strictSame(inPython, all);

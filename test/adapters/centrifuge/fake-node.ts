@@ -2,16 +2,16 @@
 import { ClientAccess } from '../../../src/access/client-access.js';
 import { mergeOptions } from '../../../src/access/listener-options.js';
 import { CentrifugeAdapter, type CentrifugeSettings } from '../../../src/adapters/centrifuge/adapter.js';
-import type { Answer, Mesh, Script, Socket } from '../../../src/adapters/centrifuge/deps.js';
+import type { HookValue, Mesh, Script, Socket } from '../../../src/adapters/centrifuge/deps.js';
 import type { Message, Position, SubscribeOutcome } from '../../../src/core/message.js';
 import type { Subscriber } from '../../../src/core/ports.js';
 import { Counts, Lines, TestClock } from '../../gateway/harness.js';
 
 const JOINED: SubscribeOutcome = { ok: true, degraded: false };
 
-type Question = Parameters<Script['ask']>[1];
+type HookCall = Parameters<Script['ask']>[1];
 /** Each function receives the callback's last argument and returns the callback's results. */
-export type Callbacks = Readonly<Record<string, (request: Record<string, unknown>) => readonly Answer[]>>;
+export type Callbacks = Readonly<Record<string, (request: Record<string, unknown>) => readonly HookValue[]>>;
 
 export class FakeSocket implements Socket {
   adapter: unknown = null;
@@ -55,7 +55,7 @@ export class FakeSocket implements Socket {
     this.pauses--;
   }
   /** Returns the parsed frames that were sent to the socket since the last call. */
-  said(): unknown[] {
+  takeFrames(): unknown[] {
     return this.frames.splice(0).flatMap((frame) =>
       frame
         .toString()
@@ -70,7 +70,7 @@ export class FakeNode {
   readonly counts = new Counts();
   readonly published: string[] = [];
   readonly ends: (string | null)[] = [];
-  /** Subscribers by channel. The first subscribe to `slow` stays pending until `answer` is called. */
+  /** Subscribers by channel. The first subscribe to `slow` stays pending until `confirmSubscribes` is called. */
   private readonly subscriberCounts = new Map<string, Set<Subscriber>>();
   private readonly waiting = new Map<Subscriber, (outcome: SubscribeOutcome) => void>();
   readonly adapter: CentrifugeAdapter;
@@ -118,23 +118,23 @@ export class FakeNode {
   }
 
   /** Sends a frame and returns the replies. Like the gateway, drops frames from a closing socket. */
-  say(socket: FakeSocket, ...lines: (string | object)[]): unknown[] {
+  send(socket: FakeSocket, ...lines: (string | object)[]): unknown[] {
     const text = lines.map((line) => (typeof line === 'string' ? line : JSON.stringify(line))).join('\n');
     if (socket.isOpen) this.adapter.message(socket, Buffer.from(text));
-    return socket.said();
+    return socket.takeFrames();
   }
 
   /** Returns a socket that has completed the connect command. */
   connected(): FakeSocket {
     const socket = this.open();
-    this.say(socket, { id: 1, connect: {} });
+    this.send(socket, { id: 1, connect: {} });
     return socket;
   }
 
   on(channel: string): Set<Subscriber> {
-    const audience = this.subscriberCounts.get(channel) ?? new Set();
-    this.subscriberCounts.set(channel, audience);
-    return audience;
+    const subscribers = this.subscriberCounts.get(channel) ?? new Set();
+    this.subscriberCounts.set(channel, subscribers);
+    return subscribers;
   }
 
   /** Returns the number of subscribers that received the message. */
@@ -144,7 +144,7 @@ export class FakeNode {
     return wanting.filter((subscriber) => subscriber.onMessage(message)).length;
   }
 
-  answer(outcome = JOINED): void {
+  confirmSubscribes(outcome = JOINED): void {
     const waiting = [...this.waiting.values()];
     this.waiting.clear();
     for (const done of waiting) done(outcome);
@@ -154,9 +154,9 @@ export class FakeNode {
     return {
       subscribe: (subscriber: Subscriber, channel: string, done: (outcome: SubscribeOutcome) => void) => {
         if (channel === 'full') return done({ ok: false, reason: 'limit' });
-        const audience = this.on(channel);
-        const isKnown = channel !== 'slow' || audience.size > 0;
-        audience.add(subscriber);
+        const subscribers = this.on(channel);
+        const isKnown = channel !== 'slow' || subscribers.size > 0;
+        subscribers.add(subscriber);
         if (isKnown) done(JOINED);
         else this.waiting.set(subscriber, done);
       },
@@ -197,7 +197,7 @@ export class FakeNode {
         }
         return ++this.inTurn <= 256;
       },
-      ask: (_socket, { name, args, done }: Question) =>
+      ask: (_socket, { name, args, done }: HookCall) =>
         done(callbacks[name](args[args.length - 1] as Record<string, unknown>)),
       closed: (_socket, error) => void this.ends.push(error),
     };

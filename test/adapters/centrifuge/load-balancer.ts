@@ -7,7 +7,7 @@ interface Clients {
   readonly addresses: { readonly clients: readonly string[] };
 }
 
-export async function openRoad(t: { teardown(fn: () => unknown): void }, first: Clients) {
+export async function startLoadBalancer(t: { teardown(fn: () => unknown): void }, first: Clients) {
   let target: string | null = first.addresses.clients[0];
   const sockets = new Set<Socket>();
   const cut = (): void => {
@@ -44,7 +44,7 @@ export async function openRoad(t: { teardown(fn: () => unknown): void }, first: 
       cut();
     },
     /** Routes new connections to `node`. */
-    leadTo(node: Clients): void {
+    routeTo(node: Clients): void {
       target = node.addresses.clients[0];
     },
   };

@@ -38,38 +38,40 @@ class WithHeader extends WebSocket {
   }
 }
 
-type Question = Readonly<Record<string, string>> & { readonly data: unknown };
+type ProxyRequest = Readonly<Record<string, string>> & { readonly data: unknown };
 
 t.test('Proxy endpoints: a backend written for Centrifugo works unchanged', async (t) => {
   const soon = () => Math.ceil(Date.now() / 1000) + 1;
-  const asked: string[] = [];
-  const questions: Question[] = [];
-  const answers: Readonly<Record<string, (question: Question) => object>> = {
+  const endpoints: string[] = [];
+  const proxyRequests: ProxyRequest[] = [];
+  const handlers: Readonly<Record<string, (proxyRequest: ProxyRequest) => object>> = {
     connect: ({ data }) => ({
       result: { user: data, info: { name: 'Ann' }, data: { hi: [] }, expire_at: soon(), channels: ['all'] },
     }),
-    refresh: () => ({ result: { expired: asked.filter((what) => what === 'refresh').length > 1, expire_at: soon() } }),
+    refresh: () => ({
+      result: { expired: endpoints.filter((what) => what === 'refresh').length > 1, expire_at: soon() },
+    }),
     subscribe: ({ channel }) =>
       channel === 'no' ? { error: { code: 1000, message: 'not you' } } : { result: { expire_at: soon() } },
     sub_refresh: () => ({ result: {} }),
     publish: ({ data, user }) => ({ result: { data: { data, user } } }),
     rpc: ({ data }) => ({ result: { b64data: btoa(`{"got":${data}}`) } }),
   };
-  const backEnd = createServer(async (request, response) => {
+  const backend = createServer(async (request, response) => {
     const what = request.url?.slice(1) ?? '';
-    asked.push(what);
+    endpoints.push(what);
     let body = '';
     for await (const part of request) body += part;
-    const question = JSON.parse(body);
-    questions.push(question);
-    if (question.method === 'fail') response.statusCode = 500;
-    const isKnown = request.headers['x-shop'] === 'a' && typeof question.client === 'string';
-    response.end(JSON.stringify(isKnown ? answers[what](question) : {}));
+    const proxyRequest = JSON.parse(body);
+    proxyRequests.push(proxyRequest);
+    if (proxyRequest.method === 'fail') response.statusCode = 500;
+    const isKnown = request.headers['x-shop'] === 'a' && typeof proxyRequest.client === 'string';
+    response.end(JSON.stringify(isKnown ? handlers[what](proxyRequest) : {}));
   });
-  await new Promise<void>((resolve) => backEnd.listen(0, '127.0.0.1', resolve));
-  t.teardown(() => backEnd.close());
-  const { port } = backEnd.address() as AddressInfo;
-  const urls = Object.keys(answers).map((what) => [`${what}_proxy`, `http://127.0.0.1:${port}/${what}`]);
+  await new Promise<void>((resolve) => backend.listen(0, '127.0.0.1', resolve));
+  t.teardown(() => backend.close());
+  const { port } = backend.address() as AddressInfo;
+  const urls = Object.keys(handlers).map((what) => [`${what}_proxy`, `http://127.0.0.1:${port}/${what}`]);
   const servers = [shipped({ ...Object.fromEntries(urls), proxy_http_headers: 'Cookie, X-Shop' })];
   const node = await startNode('node-1', { servers });
   t.teardown(() => node.close());
@@ -89,13 +91,17 @@ t.test('Proxy endpoints: a backend written for Centrifugo works unchanged', asyn
   t.strictSame((await client.rpc('count', 1)).data, { got: 1 });
   await t.rejects(client.rpc('fail', 1), { code: 100 });
   t.match(await ended, { code: 3005 }, 'the connection expires after one refresh');
-  await until(() => asked.includes('sub_refresh'), 'the subscription also expires');
-  t.match(questions[asked.indexOf('sub_refresh')], { user: 'ann', channel: 'yes' });
+  await until(() => endpoints.includes('sub_refresh'), 'the subscription also expires');
+  t.match(proxyRequests[endpoints.indexOf('sub_refresh')], { user: 'ann', channel: 'yes' });
 
   const inProtobuf = connectBinary(t, urlOf(node), { websocket: WithHeader, data: Buffer.from('"bob"') });
   await inProtobuf.rpc('count', Buffer.from('{"a":1}'));
-  t.match(questions.at(-1), { user: 'bob', data: { a: 1 } });
+  t.match(proxyRequests.at(-1), { user: 'bob', data: { a: 1 } });
   const forged = '1,"user":"ann"';
   await inProtobuf.rpc('count', Buffer.from(forged));
-  t.match(questions.at(-1), { user: 'bob', b64data: btoa(forged) }, 'a non-JSON payload cannot inject request fields');
+  t.match(
+    proxyRequests.at(-1),
+    { user: 'bob', b64data: btoa(forged) },
+    'a non-JSON payload cannot inject request fields',
+  );
 });

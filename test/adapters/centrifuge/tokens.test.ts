@@ -13,14 +13,14 @@ const signWith = (key: KeyObject, alg: string, kid?: string): Promise<string> =>
   new SignJWT({ sub: 'ann' }).setProtectedHeader({ alg, kid }).sign(key);
 
 /** Sends a command and resolves with the first reply or the disconnect. */
-async function heard(node: FakeNode, socket: FakeSocket, command: object): Promise<unknown> {
-  const [now] = node.say(socket, command);
+async function request(node: FakeNode, socket: FakeSocket, command: object): Promise<unknown> {
+  const [now] = node.send(socket, command);
   if (now !== undefined) return now;
   await until(() => socket.frames.length > 0 || socket.end !== null);
-  return socket.said()[0] ?? socket.end;
+  return socket.takeFrames()[0] ?? socket.end;
 }
 
-const connect = (node: FakeNode, token: string) => heard(node, node.open(), { id: 1, connect: { token } });
+const connect = (node: FakeNode, token: string) => request(node, node.open(), { id: 1, connect: { token } });
 
 t.test('Centrifugo tokens: RSA, ECDSA and HMAC keys work together', async (t) => {
   const [rsa, curve] = [
@@ -108,18 +108,20 @@ t.test('Centrifugo tokens: a bad token fails only its own command, and a later v
   const enter = async () => {
     const socket = node.open();
     const exp = Math.floor(node.now) + 60;
-    t.match(await heard(node, socket, { id: 1, connect: { token: await sign({ sub: 'ann', exp }) } }), { connect: {} });
+    t.match(await request(node, socket, { id: 1, connect: { token: await sign({ sub: 'ann', exp }) } }), {
+      connect: {},
+    });
     return socket;
   };
   const [late, socket] = [await enter(), await enter()];
   const over = (claims: object) => sign({ sub: 'ann', exp: 1000, ...claims });
   t.match(
-    await heard(node, late, { id: 2, refresh: { token: await over({}) } }),
+    await request(node, late, { id: 2, refresh: { token: await over({}) } }),
     { code: 3005 },
     'the client is told to reconnect',
   );
 
-  const asked = async (command: object) => heard(node, socket, { id: 2, ...command });
+  const asked = async (command: object) => request(node, socket, { id: 2, ...command });
   const forged = `${(await sign({ sub: 'ann', channel: 'a' })).slice(0, -4)}AAAA`;
   t.match(await asked({ subscribe: { channel: 'a', token: forged } }), { error: { code: 103, message: /signature/ } });
   const expired = await over({ channel: 'a' });
@@ -146,9 +148,9 @@ t.test('Centrifugo tokens: time claims give the same results as in Centrifugo', 
 async function subscribeWith(options: Record<string, string>, user: string, claims?: (id: string) => object) {
   const node = new FakeNode({}, { token_hmac_secret: SECRET, ...options });
   const socket = node.open();
-  await heard(node, socket, { id: 1, connect: { token: await sign({ sub: user }) } });
+  await request(node, socket, { id: 1, connect: { token: await sign({ sub: user }) } });
   const token = claims && (await sign({ sub: user, channel: 'a', ...claims(socket.id) }));
-  return heard(node, socket, { id: 2, subscribe: { channel: 'a', token } });
+  return request(node, socket, { id: 2, subscribe: { channel: 'a', token } });
 }
 
 t.test('Centrifugo tokens: a subscription token is bound to its connection, expiry and key', async (t) => {
@@ -160,7 +162,7 @@ t.test('Centrifugo tokens: a subscription token is bound to its connection, expi
   t.match(await subscribeWith(separate, 'ann', () => ({})), { error: { code: 103 } }, 'the connection key is refused');
   const node = new FakeNode({}, { subscription_token_hmac_secret: SECRET, subscribe: '' });
   const subscribe = { channel: 'a', token: await sign({ channel: 'a' }) };
-  t.match(await heard(node, node.connected(), { id: 2, subscribe }), { subscribe: {} });
+  t.match(await request(node, node.connected(), { id: 2, subscribe }), { subscribe: {} });
 });
 
 t.test('Centrifugo tokens: an anonymous user subscribes only if an option or a token allows it', async (t) => {

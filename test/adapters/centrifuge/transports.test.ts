@@ -65,12 +65,12 @@ t.test('Transports: HTTP streaming and WebSocket work over TLS', async (t) => {
 });
 
 /** Reads a streaming HTTP response in pieces that end with a delimiter. */
-class Answer {
+class ResponseStream {
   private text = '';
   private constructor(private readonly reader: ReadableStreamDefaultReader<Uint8Array>) {}
-  static async open(url: string, init: RequestInit = {}): Promise<Answer> {
+  static async open(url: string, init: RequestInit = {}): Promise<ResponseStream> {
     const { body } = await fetch(url, init);
-    return new Answer((body as ReadableStream<Uint8Array>).getReader());
+    return new ResponseStream((body as ReadableStream<Uint8Array>).getReader());
   }
   async next(end = '\n'): Promise<Record<string, unknown>> {
     return JSON.parse((await this.piece(end)).replace(/^data: /, ''));
@@ -93,14 +93,14 @@ class Answer {
 
 t.test('Unidirectional transports: subscribe to and recover the channels in the connect request', async (t) => {
   const query = (connect: object): string => `?cf_connect=${encodeURIComponent(JSON.stringify(connect))}`;
-  const events = await Answer.open(at(`/connection/uni_sse${query({ subs: { 'keep.a': {}, 'x#5': {} } })}`));
+  const events = await ResponseStream.open(at(`/connection/uni_sse${query({ subs: { 'keep.a': {}, 'x#5': {} } })}`));
   const { connect } = (await events.next('\n\n')) as { connect: { subs: Record<string, { epoch: string }> } };
   t.strictSame(Object.keys(connect.subs), ['keep.a'], "another user's channel is skipped");
   await post(two, '/v1/mesh/publish', { c: 'keep.a', d: '"first"' });
   t.match(await events.next('\n\n'), { channel: 'keep.a', pub: { data: 'first', offset: 1 } });
   await events.close();
   const subs = { 'keep.a': { recover: true, offset: 0, epoch: connect.subs['keep.a'].epoch } };
-  const lines = await Answer.open(at('/connection/uni_http_stream', two), {
+  const lines = await ResponseStream.open(at('/connection/uni_http_stream', two), {
     method: 'POST',
     body: JSON.stringify({ subs }),
   });
@@ -109,7 +109,7 @@ t.test('Unidirectional transports: subscribe to and recover the channels in the 
   });
   await lines.close();
   const many = Object.fromEntries(Array.from({ length: 2500 }, (_, i) => [`many:${i}`, {}]));
-  const all = await Answer.open(at('/connection/uni_http_stream'), {
+  const all = await ResponseStream.open(at('/connection/uni_http_stream'), {
     method: 'POST',
     body: JSON.stringify({ subs: many }),
   });
@@ -129,7 +129,7 @@ t.test('SSE transport: runs only the connect command from the URL, which prevent
   listener.send('{"subs":{"by-url":{}}}');
   await listener.text();
   const commands = '{"id":1,"connect":{}}\n{"id":2,"publish":{"channel":"by-url","data":"first"}}';
-  const events = await Answer.open(at(`/connection/sse?cf_connect=${encodeURIComponent(commands)}`));
+  const events = await ResponseStream.open(at(`/connection/sse?cf_connect=${encodeURIComponent(commands)}`));
   t.match(await events.next('\n\n'), { id: 1, connect: {} });
   await post(one, '/v1/mesh/publish', { c: 'by-url', d: '"second"' });
   t.match(JSON.parse(await listener.text()), { pub: { data: 'second' } });
@@ -137,8 +137,8 @@ t.test('SSE transport: runs only the connect command from the URL, which prevent
 });
 
 t.test('Unidirectional transports: verify tokens and send the disconnect code', async (t) => {
-  const open = async (token: string): Promise<Answer> =>
-    Answer.open(at('/connection/uni_http_stream', one, 1), { method: 'POST', body: JSON.stringify({ token }) });
+  const open = async (token: string): Promise<ResponseStream> =>
+    ResponseStream.open(at('/connection/uni_http_stream', one, 1), { method: 'POST', body: JSON.stringify({ token }) });
   const good = await open(await sign({ sub: 'ann', channels: ['hers'] }));
   t.match(await good.next(), { connect: { subs: { hers: {} } } });
   await good.close();
@@ -146,14 +146,14 @@ t.test('Unidirectional transports: verify tokens and send the disconnect code', 
 });
 
 t.test('GET /sse: streams and recovers authorized channels on a Centrifugo listener', async (t) => {
-  const events = await Answer.open(at('/sse?channel=keep.sse&channel=news'));
+  const events = await ResponseStream.open(at('/sse?channel=keep.sse&channel=news'));
   t.match(await events.piece('\n\n'), /^event: ready\nid: .*\nretry: /);
   await post(two, '/v1/mesh/publish', { c: 'keep.sse', d: 'first' });
   const id = /^id: (.*)\ndata: first$/.exec(await events.piece('\n\n'))?.[1] as string;
   await events.close();
   await post(two, '/v1/mesh/publish', { c: 'keep.sse', d: 'second' });
   const headers = { 'last-event-id': id };
-  const later = await Answer.open(at('/sse?channel=keep.sse&channel=news&positions=true', two), { headers });
+  const later = await ResponseStream.open(at('/sse?channel=keep.sse&channel=news&positions=true', two), { headers });
   const missed = (await later.piece('\n\n')).replace(/^id: .*\ndata: /, '');
   t.strictSame(JSON.parse(missed), { channel: 'keep.sse', pub: { data: 'second', offset: 2 } });
   await later.close();
@@ -165,11 +165,11 @@ t.test('GET /sse: requires a valid token and closes the stream when it expires',
   const path = '/sse?channel=hers';
   for (const more of ['', '&token=wrong']) t.equal((await fetch(at(path + more, one, 1))).status, 401, more);
   const token = await sign({ sub: 'ann', exp: Math.ceil(Date.now() / 1000) + 2 });
-  const events = await Answer.open(at(`${path}&token=${token}`, one, 1));
+  const events = await ResponseStream.open(at(`${path}&token=${token}`, one, 1));
   t.match(await events.piece('\n\n'), /^event: ready\nretry: /);
   t.match(await events.piece('\n\n'), /^event: close\ndata: {"code":3005,/);
   const authorization = `Bearer ${await sign({ sub: 'ann' })}`;
-  const other = await Answer.open(at(path, one, 1), { headers: { authorization } });
+  const other = await ResponseStream.open(at(path, one, 1), { headers: { authorization } });
   t.match(await other.piece('\n\n'), /^event: ready\nretry: /);
   await other.close();
 });
@@ -184,9 +184,9 @@ t.test('GET /sse: calls on_connect, on_subscribe and on_disconnect', async (t) =
     function on_disconnect(id) mix.mesh.publish("free", "gone") end`;
   const [node] = await startMesh(1, { servers: [scripted(t, lua)] });
   t.teardown(() => node.close());
-  const listener = await Answer.open(at('/sse?channel=free', node));
+  const listener = await ResponseStream.open(at('/sse?channel=free', node));
   await listener.piece('\n\n');
-  const other = await Answer.open(at('/sse?channel=free&channel=granted', node));
+  const other = await ResponseStream.open(at('/sse?channel=free&channel=granted', node));
   await other.piece('\n\n');
   for (const no of ['x-no', 'x-yes'])
     t.equal((await fetch(at('/sse?channel=else', node), { headers: { [no]: '1' } })).status, 403, no);
@@ -202,9 +202,13 @@ t.test('GET /sse: calls on_connect, on_subscribe and on_disconnect', async (t) =
 t.test('HTTP transports: invalid requests get an error status', async (t) => {
   const status = async (path: string, init: RequestInit): Promise<number> =>
     (await fetch(at(path, one, 1), init)).status;
-  const say = (session: string) => ({ method: 'POST', body: JSON.stringify({ session, data: '{}' }) });
-  t.equal(await status('/emulation', say('1.x')), 404);
-  t.equal(await status('/emulation', say(`${4294967297n * 5n}.x`)), 404, 'the session names an unknown node');
+  const emulationRequest = (session: string) => ({ method: 'POST', body: JSON.stringify({ session, data: '{}' }) });
+  t.equal(await status('/emulation', emulationRequest('1.x')), 404);
+  t.equal(
+    await status('/emulation', emulationRequest(`${4294967297n * 5n}.x`)),
+    404,
+    'the session names an unknown node',
+  );
   t.equal(await status('/emulation', { method: 'POST', body: '{' }), 400);
   t.equal(await status('/emulation', { method: 'GET' }), 405);
   t.equal(await status('/connection/http_stream', { method: 'POST', body: 'x'.repeat(5000) }), 413);
@@ -239,35 +243,38 @@ t.test('Emulation: discards a request with ambiguous framing and the requests be
   t.teardown(() => listener.close());
   listener.send('{"subs":{"smuggled":{}}}');
   await listener.text();
-  const stream = await Answer.open(at('/connection/http_stream'), { method: 'POST', body: '{"id":1,"connect":{}}' });
+  const stream = await ResponseStream.open(at('/connection/http_stream'), {
+    method: 'POST',
+    body: '{"id":1,"connect":{}}',
+  });
   t.teardown(() => stream.close());
   const { connect } = (await stream.next()) as { connect: { session: string } };
-  const say = (data: string, more = ''): string => {
+  const emulationRequest = (data: string, more = ''): string => {
     const command = JSON.stringify({ id: 2, publish: { channel: 'smuggled', data } });
     const body = JSON.stringify({ session: connect.session, data: command });
     return `POST /emulation HTTP/1.1\r\nHost: localhost\r\nContent-Length: ${body.length}\r\n${more}\r\n${body}`;
   };
   const port = Number(one.addresses.clients[0].split(':')[1]);
-  const inChunks = say('first').replace(
+  const inChunks = emulationRequest('first').replace(
     /Content-Length: (\d+)\r\n\r\n(.*)/s,
     (_, size, body) =>
       `Transfer-Encoding: chunked, identity\r\n\r\n${Number(size).toString(16)}\r\n${body}\r\n0\r\n\r\n`,
   );
   const preflight = 'OPTIONS /sse HTTP/1.1\r\nHost: localhost\r\nContent-Length: 0\r\nContent-Length: 5\r\n\r\n';
-  for (const first of [say('first', 'Content-Length: 5\r\n'), inChunks, preflight]) {
+  for (const first of [emulationRequest('first', 'Content-Length: 5\r\n'), inChunks, preflight]) {
     const client = await RawHttp.open(port);
-    client.write(first + say('behind'));
+    client.write(first + emulationRequest('behind'));
     await client.closed;
   }
-  t.match(await (await RawHttp.open(port)).ask(say('third')), { status: 204 });
+  t.match(await (await RawHttp.open(port)).ask(emulationRequest('third')), { status: 204 });
   t.match(JSON.parse(await listener.text()), { pub: { data: 'third' } });
 });
 
 t.test('HTTP transports: close a connection that floods requests or tiny chunks', async (t) => {
   const port = Number(one.addresses.clients[0].split(':')[1]);
-  const flood = async (head: string, crumb: string): Promise<void> => {
+  const flood = async (head: string, chunk: string): Promise<void> => {
     const client = await RawHttp.open(port);
-    await client.write(head + crumb.repeat(20_000)).closed;
+    await client.write(head + chunk.repeat(20_000)).closed;
     t.ok(client.socket.bytesRead < 1_000_000, `${client.socket.bytesRead} bytes`);
     client.socket.destroy();
   };
@@ -278,7 +285,7 @@ t.test('HTTP transports: close a connection that floods requests or tiny chunks'
 
 t.test('Unidirectional transports: send disconnect 3001 when the node shuts down', async (t) => {
   const [leaving] = await startMesh(1, { servers: [shipped()] });
-  const answer = await Answer.open(at('/connection/uni_sse', leaving));
+  const answer = await ResponseStream.open(at('/connection/uni_sse', leaving));
   t.match(await answer.next('\n\n'), { connect: { ping: 25 } });
   const end = answer.next('\n\n');
   await leaving.close();

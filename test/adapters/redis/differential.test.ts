@@ -13,8 +13,8 @@ import { Raw, words } from './raw.js';
 async function startRedis(port: number): Promise<ChildProcess> {
   const settings = ['--port', String(port), '--bind', '127.0.0.1', '--save', '', '--dir', tmpdir()];
   const server = spawn('redis-server', settings);
-  let said = '';
-  while (!said.includes('Ready to accept connections')) said += (await once(server.stdout, 'data'))[0];
+  let output = '';
+  while (!output.includes('Ready to accept connections')) output += (await once(server.stdout, 'data'))[0];
   server.stdout.resume();
   return server;
 }
@@ -37,18 +37,21 @@ const asking = fc.oneof(
 const step = fc.oneof(fc.tuple(fc.constantFrom(0, 1), listening), fc.tuple(fc.constant(2), asking));
 
 /** Runs the steps and returns what each client received after each one. */
-async function converse(
+async function runSteps(
   clients: readonly Raw[],
   steps: readonly (readonly [number, readonly string[]])[],
 ): Promise<string[][]> {
-  const heard: string[][] = [];
+  const received: string[][] = [];
   for (const [speaker, request] of steps) {
     const first = await clients[speaker].tell(words(...request) + words('PING', 'end'), 'end\r\n');
     const others = clients.filter((client) => client !== clients[speaker]);
-    heard.push([first, ...(await Promise.all(others.map((client) => client.tell(words('PING', 'end'), 'end\r\n'))))]);
+    received.push([
+      first,
+      ...(await Promise.all(others.map((client) => client.tell(words('PING', 'end'), 'end\r\n')))),
+    ]);
   }
   for (const client of clients) await client.tell(words('RESET'), '+RESET\r\n');
-  return heard.map((texts) => texts.map(comparable));
+  return received.map((texts) => texts.map(comparable));
 }
 
 /**
@@ -78,7 +81,7 @@ t.test(
     const ofMesh = await open(one, two, two);
     await fc.assert(
       fc.asyncProperty(fc.array(step, { minLength: 5, maxLength: 15 }), async (steps) => {
-        const [expected, got] = await Promise.all([converse(ofRedis, steps), converse(ofMesh, steps)]);
+        const [expected, got] = await Promise.all([runSteps(ofRedis, steps), runSteps(ofMesh, steps)]);
         deepStrictEqual(got, expected);
       }),
       { numRuns: 30 },

@@ -235,7 +235,7 @@ t.test('PUBLISH: returns an error instead of 0 if history may not have stored th
     done(result);
     return null;
   };
-  const client = { shell: { mesh: { publish } } } as unknown as CommandClient;
+  const client = { context: { mesh: { publish } } } as unknown as CommandClient;
   const laravel = 'for i = 2, #ARGV do redis.call("publish", ARGV[i], ARGV[1]) end';
   for (const request of [
     ['publish', 'c', 'x'],

@@ -9,7 +9,7 @@ const Parser = createRequire(import.meta.url)('redis-parser') as new (options: {
 }) => { execute(bytes: Buffer): void };
 
 /** Returns all replies in the chunks, with strings as bytes and errors as Error objects. Stops at invalid RESP. */
-export function parsed(pieces: readonly Buffer[]): unknown[] {
+export function parseReplies(pieces: readonly Buffer[]): unknown[] {
   const replies: unknown[] = [];
   const keep = (reply: unknown): void => void replies.push(reply);
   const parser = new Parser({ returnReply: keep, returnError: keep, returnFatalError: keep, returnBuffers: true });

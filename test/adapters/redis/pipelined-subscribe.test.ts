@@ -19,14 +19,14 @@ async function start(t: Test, overrides: Partial<AdapterHost> = {}) {
   const pending: ((outcome: SubscribeOutcome) => void)[] = [];
   const mesh = {
     newClientId: () => '1',
-    onQuestion() {},
+    onQuery() {},
     subscribe(subscriber: Subscriber, name: string, done: (outcome: SubscribeOutcome) => void) {
       subscribers.set(name, subscriber);
       pending.push(done);
     },
     unsubscribe: (_: Subscriber, name: string) => subscribers.delete(name),
   } as unknown as Mesh;
-  const entrance: AdapterHost = {
+  const host: AdapterHost = {
     shares: new FairScheduler(() => 0),
     outbound: { track() {}, gave() {} },
     accept: (socket, taken) => taken(socket, { ip: '127.0.0.1', port: 1 }),
@@ -45,8 +45,8 @@ async function start(t: Test, overrides: Partial<AdapterHost> = {}) {
     maxPatterns: 4,
   };
   const adapter = new RedisListener(
-    { bind: '127.0.0.1', port: 0, isEnabled: true, isCluster: false, patienceMs: 60_000, ...limits },
-    { mesh, entrance, log: quietLog(), meter: { count() {}, observe() {} } },
+    { bind: '127.0.0.1', port: 0, isEnabled: true, isCluster: false, requestTimeoutMs: 60_000, ...limits },
+    { mesh, host: host, log: quietLog(), meter: { count() {}, observe() {} } },
   );
   await adapter.listen();
   t.teardown(() => adapter.close(0));

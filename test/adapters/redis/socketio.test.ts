@@ -19,8 +19,8 @@ type Adapter = ServerOptions['adapter'];
 const cluster = await Cluster.start(2);
 const addresses = cluster.nodes.map((node) => node.addresses.redis);
 t.teardown(() => cluster.stop());
-const asker = new Redis(`redis://${addresses[0]}`);
-t.teardown(() => asker.disconnect());
+const observer = new Redis(`redis://${addresses[0]}`);
+t.teardown(() => observer.disconnect());
 
 /** Publishes are retried without limit while a node is down, because the adapter does not catch their errors. */
 function classic(t: Test, address: string): Adapter {
@@ -61,11 +61,11 @@ async function startServer(t: Test, adapter: Adapter): Promise<{ server: Server;
 
 /** Waits for both servers to subscribe, because the adapters do not await their subscriptions. */
 async function subscribed(command: 'NUMSUB' | 'SHARDNUMSUB', channel: string): Promise<void> {
-  while (Number(((await asker.call('PUBSUB', command, channel)) as string[])[1]) < 2);
+  while (Number(((await observer.call('PUBSUB', command, channel)) as string[])[1]) < 2);
 }
 
 /** Unrefs the timer that the adapter keeps for an acknowledged broadcast, so that the test does not wait for it. */
-function asking<T>(ask: () => T): T {
+function withUnrefTimers<T>(ask: () => T): T {
   const { setTimeout } = globalThis;
   globalThis.setTimeout = ((fn: () => void, ms: number) => setTimeout(fn, ms).unref()) as typeof setTimeout;
   try {
@@ -86,7 +86,7 @@ async function useAll(t: Test, a: { server: Server; client: Socket }, b: typeof 
   t.strictSame(await a.server.serverSideEmitWithAck('hello', 'you'), ['hello you']);
   a.client.on('question', (answer) => answer('a'));
   b.client.on('question', (answer) => answer('b'));
-  const answers = await asking(() => a.server.timeout(20_000).to('room').emitWithAck('question'));
+  const answers = await withUnrefTimers(() => a.server.timeout(20_000).to('room').emitWithAck('question'));
   t.strictSame(answers.sort(), ['a', 'b']);
 }
 
@@ -104,9 +104,9 @@ t.test('Socket.IO: the classic Redis adapter survives a node being killed and re
   const [a, b] = await Promise.all(addresses.map((address) => startServer(t, classic(t, address))));
   await subscribed('NUMSUB', 'socket.io-request#/#');
   await useAll(t, a, b);
-  const heard = { a: [] as string[], b: [] as string[] };
-  a.client.on('tick', (text) => heard.a.push(text));
-  b.client.on('tick', (text) => heard.b.push(text));
+  const received = { a: [] as string[], b: [] as string[] };
+  a.client.on('tick', (text) => received.a.push(text));
+  b.client.on('tick', (text) => received.b.push(text));
   let sent = 0;
   const load = setInterval(() => {
     sent++;
@@ -117,20 +117,20 @@ t.test('Socket.IO: the classic Redis adapter survives a node being killed and re
   /** Waits until a new message from each server has reached the clients of both. */
   const flows = async (): Promise<void> => {
     const from = sent;
-    const isHeard = (texts: readonly string[], server: string): boolean =>
+    const hasReceived = (texts: readonly string[], server: string): boolean =>
       texts.some((text) => text.startsWith(server) && Number(text.slice(1)) > from);
-    await until(() => ['a', 'b'].every((server) => isHeard(heard.a, server) && isHeard(heard.b, server)));
+    await until(() => ['a', 'b'].every((server) => hasReceived(received.a, server) && hasReceived(received.b, server)));
   };
   await flows();
   const [, second] = cluster.nodes;
   await second.end('SIGKILL');
   const without = sent + 50;
-  await until(() => heard.a.includes(`a${without}`));
+  await until(() => received.a.includes(`a${without}`));
   await second.start();
   await flows();
   await subscribed('NUMSUB', 'socket.io-request#/#');
   t.strictSame(await a.server.serverSideEmitWithAck('hello', 'again'), ['hello again']);
-  const own = heard.a.filter((text) => text.startsWith('a')).map((text) => Number(text.slice(1)));
+  const own = received.a.filter((text) => text.startsWith('a')).map((text) => Number(text.slice(1)));
   t.strictSame(
     own,
     Array.from(own, (_, i) => own[0] + i),

@@ -5,7 +5,7 @@
 import type { SubscribeOutcome } from '../../../core/message.js';
 import { Client } from '../client.js';
 import { DISCONNECTS, type DisconnectCode } from '../codes.js';
-import { readGrant, type WrittenGrant } from '../grant.js';
+import { readGrant, type SerializedGrant } from '../grant.js';
 
 export interface Target {
   readonly user: string;
@@ -19,7 +19,7 @@ export type ControlCommand = Target &
     | {
         readonly act: 'subscribe';
         readonly channel: string;
-        readonly grant: WrittenGrant;
+        readonly grant: SerializedGrant;
       }
     /** An empty channel means all channels. */
     | { readonly act: 'unsubscribe'; readonly channel: string }
@@ -49,28 +49,28 @@ export const matchesTarget = ({ user, client }: Target, { id, user: own, isOpen 
 
 /** Calls `done` once, possibly synchronously, with the reason that a subscribe failed, or null. */
 export function applyCommand<Connection extends Connected>(
-  order: ControlCommand,
+  command: ControlCommand,
   connection: Connection,
   subscribing: Subscribing<Connection>,
   done: (problem: string | null) => void,
 ): void {
   const client = connection.adapter instanceof Client ? connection.adapter : null;
-  switch (order.act) {
+  switch (command.act) {
     case 'subscribe': {
-      const told = (outcome: SubscribeOutcome): void => done(outcome.ok ? null : outcome.reason);
-      if (client !== null) client.subscribe(order.channel, told, readGrant(order.grant));
-      else subscribing.subscribe(connection, order.channel, told);
+      const onSubscribed = (outcome: SubscribeOutcome): void => done(outcome.ok ? null : outcome.reason);
+      if (client !== null) client.subscribe(command.channel, onSubscribed, readGrant(command.grant));
+      else subscribing.subscribe(connection, command.channel, onSubscribed);
       return;
     }
     case 'unsubscribe':
-      if (order.channel === '') subscribing.unsubscribeAll(connection);
-      else subscribing.unsubscribe(connection, order.channel);
+      if (command.channel === '') subscribing.unsubscribeAll(connection);
+      else subscribing.unsubscribe(connection, command.channel);
       return done(null);
     case 'disconnect':
-      if (!order.spared.includes(connection.id)) end(client, connection, order.end);
+      if (!command.spared.includes(connection.id)) end(client, connection, command.end);
       return done(null);
     case 'refresh':
-      client?.renew(order.expireAt);
+      client?.renew(command.expireAt);
       return done(null);
   }
 }

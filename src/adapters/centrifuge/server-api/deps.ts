@@ -36,5 +36,5 @@ export interface ServerDeps
   channels(pattern: string, limit: number, done: (page: ChannelPage) => void): void;
   nodes(done: (nodes: readonly Node[]) => void): void;
   /** Applies the command on every node. Calls `done` with the first failure, or null. */
-  order(order: ControlCommand, done: (problem: string | null) => void): void;
+  control(command: ControlCommand, done: (problem: string | null) => void): void;
 }

@@ -3,8 +3,8 @@ import type { ServiceDefinition } from '@grpc/grpc-js';
 import { loadSync } from '@grpc/proto-loader';
 import { packagePath } from '../../../runtime/package-path.js';
 import { plain, readMessage } from '../wire/protobuf.js';
-import type { Call, May, MethodDispatcher, Outcome } from './dispatcher.js';
-import { SERVER_METHODS, shown } from './methods.js';
+import type { Authorize, Call, CallResult, MethodDispatcher } from './dispatcher.js';
+import { errorFields, SERVER_METHODS } from './methods.js';
 
 const definitions = loadSync(packagePath('proto/centrifugo-api.proto'), {
   keepCase: true,
@@ -24,22 +24,22 @@ export class ServerGrpc {
 
   constructor(private readonly calls: MethodDispatcher) {}
 
-  call(name: string, request: object, may: May, answer: (response: object) => void): void {
-    if (name === 'Batch') return this.batch(request as Batch, may, answer);
+  call(name: string, request: object, authorize: Authorize, respond: (response: object) => void): void {
+    if (name === 'Batch') return this.batch(request as Batch, authorize, respond);
     const method = name.replace(/\B[A-Z]/g, '_$&').toLowerCase();
-    this.calls.run(callOf(method, request as Raw), may, (error, result) =>
-      answer(error === null ? { result: plain(result) } : { error: shown(error) }),
+    this.calls.run(callOf(method, request as Raw), authorize, (error, result) =>
+      respond(error === null ? { result: plain(result) } : { error: errorFields(error) }),
     );
   }
 
-  private batch({ commands, parallel }: Batch, may: May, answer: (response: object) => void): void {
+  private batch({ commands, parallel }: Batch, authorize: Authorize, respond: (response: object) => void): void {
     const calls = commands.map((command) => {
       const method = Object.keys(SERVER_METHODS).find((name) => command[name] !== null) ?? '';
       return callOf(method, command[method] as Raw);
     });
-    const replyOf = ([error, result]: Outcome, i: number): object =>
-      error === null ? { [calls[i].method]: plain(result) } : { error: shown(error) };
-    this.calls.runAll(calls, parallel, may, (outcomes) => answer({ replies: outcomes.map(replyOf) }));
+    const replyOf = ([error, result]: CallResult, i: number): object =>
+      error === null ? { [calls[i].method]: plain(result) } : { error: errorFields(error) };
+    this.calls.runAll(calls, parallel, authorize, (outcomes) => respond({ replies: outcomes.map(replyOf) }));
   }
 }
 

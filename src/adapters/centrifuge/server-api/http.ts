@@ -8,20 +8,20 @@ import { badRequest, type ErrorCode } from '../codes.js';
 import { type Fields, Malformed } from '../wire/frames.js';
 import { readFields, writeJson } from '../wire/json.js';
 import { itemTexts, memberText } from '../wire/raw-json.js';
-import type { Call, May, MethodDispatcher } from './dispatcher.js';
+import type { Authorize, Call, MethodDispatcher } from './dispatcher.js';
 import type { ServerGrpc } from './grpc.js';
-import { SERVER_METHODS, shown } from './methods.js';
+import { errorFields, SERVER_METHODS } from './methods.js';
 
 /** Maximum number of calls in one batch. */
 const MAX_BATCH = 10_000;
 /** Centrifugo methods that are not implemented. They get error 104 instead of HTTP status 404. */
-const NOT_SERVED = ['rpc'];
+const UNSUPPORTED_METHODS = ['rpc'];
 
 export class ServerApi {
   readonly paths: readonly string[] = [
     '/api',
     '/api/batch',
-    ...[...Object.keys(SERVER_METHODS), ...NOT_SERVED].map(pathOf),
+    ...[...Object.keys(SERVER_METHODS), ...UNSUPPORTED_METHODS].map(pathOf),
   ];
 
   constructor(
@@ -34,50 +34,53 @@ export class ServerApi {
     return header('x-api-key');
   }
 
-  serve(path: string, body: string, may: May, answer: (json: string, status?: number) => void): void {
+  serve(path: string, body: string, authorize: Authorize, respond: (json: string, status?: number) => void): void {
     try {
-      if (path === '/api') return this.lines(body, may, answer);
-      if (path === '/api/batch') return this.batch(body, may, answer);
+      if (path === '/api') return this.lines(body, authorize, respond);
+      if (path === '/api/batch') return this.batch(body, authorize, respond);
       const method = path.slice(pathOf('').length);
-      this.calls.run(callOf(method, body.trim() || '{}'), may, (error, result) => answer(envelope(error, result)));
+      this.calls.run(callOf(method, body.trim() || '{}'), authorize, (error, result) =>
+        respond(envelope(error, result)),
+      );
     } catch (error) {
       if (!(error instanceof Malformed)) throw error;
       // A malformed request counts against the rate limit like any other.
-      may('read');
-      answer(envelope(badRequest(error.text), {}), 400);
+      authorize('read');
+      respond(envelope(badRequest(error.text), {}), 400);
     }
   }
 
-  private lines(body: string, may: May, answer: (json: string) => void): void {
+  private lines(body: string, authorize: Authorize, respond: (json: string) => void): void {
     const calls = body.split('\n').flatMap((line): Call[] => {
       if (line.trim() === '') return [];
-      const { method, params } = parsed(line);
+      const { method, params } = parseObject(line);
       if (typeof method !== 'string') throw new Malformed('method must be a string');
       return [callOf(method, params === undefined ? '{}' : memberText(line, ['params']))];
     });
     if (calls.length === 0) throw new Malformed('no command');
-    this.calls.runAll(calls, false, may, (outcomes) =>
-      answer(outcomes.map(([error, result]) => envelope(error, result)).join('\n')),
+    this.calls.runAll(calls, false, authorize, (outcomes) =>
+      respond(outcomes.map(([error, result]) => envelope(error, result)).join('\n')),
     );
   }
 
-  private batch(body: string, may: May, answer: (json: string) => void): void {
-    const { commands = null, parallel = null } = parsed(body);
+  private batch(body: string, authorize: Authorize, respond: (json: string) => void): void {
+    const { commands = null, parallel = null } = parseObject(body);
     if (parallel !== null && typeof parallel !== 'boolean') throw new Malformed('parallel must be true or false');
-    if (commands === null) return answer('{}');
+    if (commands === null) return respond('{}');
     if (!Array.isArray(commands) || commands.length > MAX_BATCH)
       throw new Malformed(`commands must be a list of at most ${MAX_BATCH} items`);
     const calls = itemTexts(memberText(body, ['commands'])).map((text): Call => {
-      const command = parsed(text);
+      const command = parseObject(text);
       // Other fields are skipped, as in Centrifugo. A command without a known method gets error 104.
       const method = Object.keys(SERVER_METHODS).find((name) => (command[name] ?? null) !== null);
       return method === undefined ? callOf('', '{}') : callOf(method, memberText(text, [method]));
     });
-    this.calls.runAll(calls, parallel === true, may, (outcomes) => {
+    this.calls.runAll(calls, parallel === true, authorize, (outcomes) => {
       const replies = outcomes.map(
-        ([error, result], i): Fields => (error === null ? { [calls[i].method]: result } : { error: shown(error) }),
+        ([error, result], i): Fields =>
+          error === null ? { [calls[i].method]: result } : { error: errorFields(error) },
       );
-      answer(writeJson({ replies }));
+      respond(writeJson({ replies }));
     });
   }
 }
@@ -87,11 +90,11 @@ const pathOf = (method: string): string => `/api/${method}`;
 /** Decodes the request immediately, so that a malformed command fails its whole batch before any command runs. */
 function callOf(method: string, json: string): Call {
   const shape = Object.hasOwn(SERVER_METHODS, method) ? SERVER_METHODS[method].shape : {};
-  const request = readFields(shape, parsed(json), json, []);
+  const request = readFields(shape, parseObject(json), json, []);
   return { method, read: () => request };
 }
 
-function parsed(json: string): Readonly<Record<string, unknown>> {
+function parseObject(json: string): Readonly<Record<string, unknown>> {
   const tooDeep = depthProblem(json);
   if (tooDeep !== null) throw new Malformed(tooDeep);
   let value: unknown;
@@ -105,4 +108,4 @@ function parsed(json: string): Readonly<Record<string, unknown>> {
 }
 
 const envelope = (error: ErrorCode | null, result: Fields): string =>
-  writeJson(error === null ? { result } : { error: shown(error) });
+  writeJson(error === null ? { result } : { error: errorFields(error) });

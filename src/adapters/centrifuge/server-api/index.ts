@@ -9,26 +9,26 @@ import { MethodDispatcher } from './dispatcher.js';
 import { ServerGrpc } from './grpc.js';
 import { ServerApi } from './http.js';
 
-interface Answer {
+interface ControlResult {
   readonly problem: string | null;
 }
 
 export function createServerApi({ mesh, backplane, gateway, subscribing }: NodeContext): ServerApi {
-  const orders = new ScatterGather<ControlCommand, Answer>(mesh, 'centrifuge', (order, told) => {
+  const commands = new ScatterGather<ControlCommand, ControlResult>(mesh, 'centrifuge', (order, respond) => {
     let problem: string | null = null;
-    let open = 1;
-    const done = (why: string | null): void => {
-      problem ??= why;
-      if (--open === 0) told({ problem });
+    let remaining = 1;
+    const done = (cause: string | null): void => {
+      problem ??= cause;
+      if (--remaining === 0) respond({ problem });
     };
-    const look = (connection: Connection): void => {
+    const apply = (connection: Connection): void => {
       if (!matchesTarget(order, connection)) return;
-      open++;
+      remaining++;
       applyCommand<Connection>(order, connection, subscribing, done);
     };
     const one = order.client === '' ? undefined : gateway.connection(order.client);
     const candidates = order.client === '' ? gateway.connections() : one === undefined ? [] : [one];
-    forEachBatched(candidates, look, () => done(null));
+    forEachBatched(candidates, apply, () => done(null));
   });
   const calls = new MethodDispatcher({
     publish: (channel, data, binary, done, options) => backplane.publish(channel, data, binary, done, options),
@@ -36,19 +36,19 @@ export function createServerApi({ mesh, backplane, gateway, subscribing }: NodeC
     hasHistory: (channel) => mesh.hasHistory(channel),
     membersLacking: (feature) => mesh.membersLacking(feature),
     presence: (channel, options, done) => mesh.presence(channel, options, done),
-    history: (channel, question, done) => backplane.history(channel, question, done),
+    history: (channel, query, done) => backplane.history(channel, query, done),
     removeHistory: (channel, done) => mesh.removeHistory(channel, done),
     channels: (match, limit, done) => backplane.channels({ prefix: '', match, after: '', limit }, done),
     nodes: (done) => backplane.nodes(false, done),
-    order: (order, done) => orders.ask(order, (answers) => done(problemOf(answers))),
+    control: (order, done) => commands.ask(order, (results) => done(problemOf(results))),
   });
   return new ServerApi(calls, new ServerGrpc(calls));
 }
 
-function problemOf(answers: ReadonlyMap<string, Answer | null>): string | null {
-  for (const [nodeId, answer] of answers) {
-    if (answer === null) return `request to ${nodeId} timed out`;
-    if (answer.problem !== null) return `${nodeId}: ${answer.problem}`;
+function problemOf(results: ReadonlyMap<string, ControlResult | null>): string | null {
+  for (const [nodeId, result] of results) {
+    if (result === null) return `request to ${nodeId} timed out`;
+    if (result.problem !== null) return `${nodeId}: ${result.problem}`;
   }
   return null;
 }

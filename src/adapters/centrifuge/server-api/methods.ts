@@ -8,7 +8,7 @@ import type { PublishResult } from '../../../core/message.js';
 import { validatePattern } from '../../../core/pattern.js';
 import { forEachBatched } from '../../../runtime/for-each-batched.js';
 import { isBase64 } from '../../../wire/text-encoding.js';
-import { badRequest, DISCONNECTS, ERRORS, type ErrorCode, endOf, notAvailable } from '../codes.js';
+import { badRequest, DISCONNECTS, disconnectOf, ERRORS, type ErrorCode, notAvailable } from '../codes.js';
 import { readHistory, removeHistory } from '../history.js';
 import { overrideProblem, readOverride } from '../override.js';
 import { readPresence, readPresenceStats } from '../presence.js';
@@ -103,7 +103,7 @@ export const SERVER_METHODS: Readonly<Record<string, ServerMethod>> = {
     run(mesh, { channel, user, client, session }, done) {
       const problem = channel === '' ? null : validateChannelName(channel);
       if (problem !== null) return done(badRequest(problem), {});
-      order(mesh, { act: 'unsubscribe', channel, user, client }, session, done);
+      sendControl(mesh, { act: 'unsubscribe', channel, user, client }, session, done);
     },
   },
   disconnect: { role: 'write', shape: { ...TARGET, whitelist: 'list', disconnect: 'payload' }, run: disconnect },
@@ -115,7 +115,7 @@ export const SERVER_METHODS: Readonly<Record<string, ServerMethod>> = {
       const act = expired
         ? ({ act: 'disconnect', end: DISCONNECTS.expired, spared: [] } as const)
         : ({ act: 'refresh', expireAt: expire_at } as const);
-      order(mesh, { ...act, user, client }, session, done);
+      sendControl(mesh, { ...act, user, client }, session, done);
     },
   },
   history: {
@@ -164,7 +164,7 @@ function publishTo(mesh: ServerDeps, channel: string, payload: Payload, request:
  * Maximum number of broadcast channels or batch calls per event-loop iteration, so that a large request does not block
  * the node.
  */
-export const AT_ONCE = 500;
+export const BATCH_SIZE = 500;
 
 /** Publishes to several channels and returns one response for each. */
 function broadcast(mesh: ServerDeps, request: Request, done: Done): void {
@@ -173,23 +173,23 @@ function broadcast(mesh: ServerDeps, request: Request, done: Done): void {
   const { channels } = request;
   if (channels.length === 0) return done(badRequest('channels must not be empty'), {});
   const responses: Fields[] = [];
-  let open = channels.length;
+  let remaining = channels.length;
   const publishOne = ([i, channel]: readonly [number, string]): void =>
     publishTo(mesh, channel, payload, request, (error, result) => {
-      responses[i] = error === null ? { result } : { error: shown(error) };
-      if (--open === 0) done(null, { responses });
+      responses[i] = error === null ? { result } : { error: errorFields(error) };
+      if (--remaining === 0) done(null, { responses });
     });
-  forEachBatched(channels.entries(), publishOne, undefined, AT_ONCE);
+  forEachBatched(channels.entries(), publishOne, undefined, BATCH_SIZE);
 }
 
-export const shown = ({ code, message }: ErrorCode): Fields => ({ code, message });
+export const errorFields = ({ code, message }: ErrorCode): Fields => ({ code, message });
 
-function order(mesh: ServerDeps, asked: ControlCommand, session: string, done: Done): void {
-  const { user, client } = asked;
+function sendControl(mesh: ServerDeps, command: ControlCommand, session: string, done: Done): void {
+  const { user, client } = command;
   // An anonymous client can be addressed by its ID.
   if (user === '' && client === '') return done(badRequest('user or client is required'), {});
   if (session !== '') return done(notAvailable('the session field is not supported; use client instead'), {});
-  mesh.order({ ...asked, user, client }, (problem) => {
+  mesh.control({ ...command, user, client }, (problem) => {
     if (problem === null) done(null, {});
     else done({ ...ERRORS.internal, message: problem }, {});
   });
@@ -207,14 +207,14 @@ function subscribe(mesh: ServerDeps, request: Request, done: Done): void {
   if (outdated.length > 0) return done(notAvailable(`override requires upgrading ${outdated.join(', ')}`), {});
   if (!isBase64(b64info) || !isBase64(b64data)) return done(badRequest('b64info and b64data must be valid base64'), {});
   const grant = { info: info?.json ?? '', b64info, data: data?.json ?? '', b64data, expire_at, override };
-  order(mesh, { act: 'subscribe', user, client, channel, grant }, session, done);
+  sendControl(mesh, { act: 'subscribe', user, client, channel, grant }, session, done);
 }
 
 function disconnect(mesh: ServerDeps, request: Request, done: Done): void {
   const { user, client, session, whitelist: spared } = request;
-  const wish = parsedOf(request.disconnect) as { code?: unknown; reason?: unknown } | null;
-  const code = wish?.code || DISCONNECTS.forceNoReconnect.code;
-  const reason = wish?.reason || null;
+  const options = parsedOf(request.disconnect) as { code?: unknown; reason?: unknown } | null;
+  const code = options?.code || DISCONNECTS.forceNoReconnect.code;
+  const reason = options?.reason || null;
   const isCode = typeof code === 'number' && Number.isInteger(code) && code >= 3000 && code <= 4999;
   if (!isCode || (reason !== null && typeof reason !== 'string')) {
     return done(
@@ -222,7 +222,7 @@ function disconnect(mesh: ServerDeps, request: Request, done: Done): void {
       {},
     );
   }
-  order(mesh, { act: 'disconnect', user, client, end: endOf(code, reason), spared }, session, done);
+  sendControl(mesh, { act: 'disconnect', user, client, end: disconnectOf(code, reason), spared }, session, done);
 }
 
 const parsedOf = (payload: Payload | null): unknown => (payload === null ? null : JSON.parse(payload.json));
@@ -243,9 +243,9 @@ function channels(mesh: ServerDeps, { pattern }: Request, done: Done): void {
 
 function info(mesh: ServerDeps, _: Request, done: Done): void {
   mesh.nodes((nodes) => {
-    const living = nodes.filter(({ connections }) => connections !== null);
+    const responding = nodes.filter(({ connections }) => connections !== null);
     done(null, {
-      nodes: living.map(({ nodeId, version, connections, channels, subscriptions, figures }) => ({
+      nodes: responding.map(({ nodeId, version, connections, channels, subscriptions, figures }) => ({
         uid: nodeId,
         name: nodeId,
         version: `lumesh ${version}`,

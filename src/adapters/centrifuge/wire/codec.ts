@@ -18,7 +18,7 @@ interface Frame {
 }
 
 /** The gateway's close reason. `error` is null if a script or the API requested the close. */
-interface Ending extends DisconnectCode {
+interface CloseReason extends DisconnectCode {
   readonly error: string | null;
 }
 
@@ -29,9 +29,9 @@ export abstract class ProtocolCodec {
   /** The content type of a streaming HTTP response in this format. */
   abstract readonly contentType: string;
   /** False for unidirectional formats, whose clients cannot send commands. */
-  readonly speaks: boolean = true;
+  readonly isBidirectional: boolean = true;
   private last: Message | null = null;
-  private lastWorded: Message | null = null;
+  private lastEncoded: Message | null = null;
 
   /** Throws Malformed. */
   abstract read(frame: Uint8Array): Command[];
@@ -42,10 +42,10 @@ export abstract class ProtocolCodec {
     if (message !== this.last) {
       const data =
         channelOfPresenceStream(message.channel) === null ? this.publication(message) : this.presence(message);
-      this.lastWorded = data === null ? null : { ...message, data, binary: this.binary };
+      this.lastEncoded = data === null ? null : { ...message, data, binary: this.binary };
       this.last = message;
     }
-    return this.lastWorded;
+    return this.lastEncoded;
   }
 
   private presence(message: Message): Uint8Array | null {
@@ -57,8 +57,8 @@ export abstract class ProtocolCodec {
     return { data: this.write({ push: { message: { data: new Payload(data, binary) } } }), binary: this.binary };
   }
 
-  ending(ending: Ending): Ending {
-    if (ending.error !== null) return { ...ending, ...OWN_ENDS.get(ending.code) };
+  ending(ending: CloseReason): CloseReason {
+    if (ending.error !== null) return { ...ending, ...GATEWAY_DISCONNECTS.get(ending.code) };
     if (ending.code !== 1000) return ending;
     const { code, reason } = DISCONNECTS.forceNoReconnect;
     return { ...ending, code, reason: ending.reason || reason };
@@ -77,7 +77,7 @@ export abstract class ProtocolCodec {
 /**
  * Maps the codes of gateway/close-reasons.ts. Code 1009 (message too large) is unchanged, because clients recognize it.
  */
-const OWN_ENDS: ReadonlyMap<number, DisconnectCode> = new Map<number, DisconnectCode>([
+const GATEWAY_DISCONNECTS: ReadonlyMap<number, DisconnectCode> = new Map<number, DisconnectCode>([
   [1001, DISCONNECTS.noPong],
   [1008, DISCONNECTS.tooManyRequests],
   [1012, DISCONNECTS.shutdown],
@@ -124,7 +124,7 @@ export class JsonFormat extends ProtocolCodec {
  * envelope.
  */
 export class UnidirectionalCodec extends JsonFormat {
-  override readonly speaks = false;
+  override readonly isBidirectional = false;
 
   override read(frame: Uint8Array): Command[] {
     const text = Buffer.from(frame.buffer, frame.byteOffset, frame.length).toString().trim();

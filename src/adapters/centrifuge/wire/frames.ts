@@ -73,7 +73,7 @@ export class Malformed {
 }
 
 /** An emulation request: a client frame and the session that it belongs to. */
-export interface Said {
+export interface EmulationRequest {
   readonly session: string;
   readonly data: Uint8Array;
 }

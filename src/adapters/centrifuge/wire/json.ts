@@ -61,26 +61,26 @@ function readRequest(method: Method, raw: unknown, line: string): Requests[Metho
 
 /**
  * Validates and reads the fields of `raw`. `path` locates `raw` in the request. `text` is the JSON source of the value
- * at the first `passed` names of that path. Throws Malformed.
+ * at the first `depth` names of that path. Throws Malformed.
  */
 export function readFields(
   shape: Shape,
   raw: Raw,
   text: string,
   path: readonly string[],
-  passed = 0,
+  depth = 0,
 ): Record<string, unknown> {
   const fields: Record<string, unknown> = {};
   for (const [name, kind] of Object.entries(shape))
-    fields[name] = readField(kind, raw[name], text, [...path, name], passed);
+    fields[name] = readField(kind, raw[name], text, [...path, name], depth);
   return fields;
 }
 
-function readField(kind: Kind, value: unknown, text: string, path: readonly string[], passed: number): unknown {
+function readField(kind: Kind, value: unknown, text: string, path: readonly string[], depth: number): unknown {
   const absent = value === undefined || value === null;
   switch (kind) {
     case 'payload':
-      return value === undefined ? null : Payload.ofText(memberText(text, path.slice(passed)));
+      return value === undefined ? null : Payload.ofText(memberText(text, path.slice(depth)));
     case 'text':
       return absent ? '' : expect(typeof value === 'string', value, path, 'a string');
     case 'number':
@@ -96,7 +96,7 @@ function readField(kind: Kind, value: unknown, text: string, path: readonly stri
       return absent ? null : expect(isObject(value), value, path, 'an object');
     case 'position':
       if (absent) return null;
-      if (!isObject(value)) throw wrong(path, 'an object');
+      if (!isObject(value)) throw invalidField(path, 'an object');
       return readFields({ offset: 'count', epoch: 'text' }, value, text, path);
     default:
       return absent ? {} : readMap(kind, value, text, path);
@@ -104,11 +104,11 @@ function readField(kind: Kind, value: unknown, text: string, path: readonly stri
 }
 
 function readMap(kind: 'texts' | 'subs', value: unknown, text: string, path: readonly string[]): unknown {
-  if (!isObject(value)) throw wrong(path, 'an object');
+  if (!isObject(value)) throw invalidField(path, 'an object');
   const texts = kind === 'subs' ? memberTexts(memberText(text, path)) : null;
   const entries = Object.entries(value).map(([name, item]) => {
     if (kind === 'texts') return [name, expect(typeof item === 'string', item, [...path, name], 'a string')] as const;
-    if (!isObject(item)) throw wrong([...path, name], 'an object');
+    if (!isObject(item)) throw invalidField([...path, name], 'an object');
     checkRequest('subscribe', item);
     const within = [...path, name];
     return [name, readFields(SHAPES.subscribe, item, texts?.get(name) ?? '', within, within.length)] as const;
@@ -116,12 +116,12 @@ function readMap(kind: 'texts' | 'subs', value: unknown, text: string, path: rea
   return Object.fromEntries(entries);
 }
 
-function expect<T>(right: boolean, value: T, path: readonly string[], what: string): T {
-  if (!right) throw wrong(path, what);
+function expect<T>(isValid: boolean, value: T, path: readonly string[], what: string): T {
+  if (!isValid) throw invalidField(path, what);
   return value;
 }
 
-function wrong(path: readonly string[], what: string): Malformed {
+function invalidField(path: readonly string[], what: string): Malformed {
   return new Malformed(`${path.join('.').slice(0, 60)} must be ${what}`);
 }
 

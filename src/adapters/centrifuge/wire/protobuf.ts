@@ -7,13 +7,13 @@ import { readStrictly } from '../../../wire/text-encoding.js';
 import {
   type Command,
   checkRequest,
+  type EmulationRequest,
   type Fields,
   Malformed,
   METHODS,
   type Method,
   PONG,
   type Requests,
-  type Said,
   SHAPES,
   type Shape,
   type Value,
@@ -24,7 +24,7 @@ const definitions = loadSync(packagePath('proto/centrifuge.proto'), { keepCase: 
 const codecOf = (name: string) => definitions[`lumesh.centrifuge.${name}`] as MessageTypeDefinition<object, object>;
 const COMMAND = codecOf('Command');
 const REPLY = codecOf('Reply');
-const SAID = codecOf('EmulationRequest');
+const EMULATION_REQUEST = codecOf('EmulationRequest');
 
 type Raw = Readonly<Record<string, unknown>>;
 
@@ -80,9 +80,9 @@ function payloadOf(data: Buffer | object | null): Payload | null {
 }
 
 /** Decodes an emulation request. Returns null if it is invalid. */
-export function readSaid(body: Uint8Array): Said | null {
+export function readEmulationRequest(body: Uint8Array): EmulationRequest | null {
   try {
-    return SAID.deserialize(Buffer.from(body)) as Said;
+    return EMULATION_REQUEST.deserialize(Buffer.from(body)) as EmulationRequest;
   } catch {
     return null;
   }

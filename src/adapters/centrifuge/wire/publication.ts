@@ -20,7 +20,7 @@ export function sinceOf({ epoch, offset }: { readonly epoch: string; readonly of
  * Returns the position fields and recovered publications of a subscribe result. `recovering` means that the client
  * requested recovery.
  */
-export function standingOf(
+export function recoveryFields(
   history: RecoveryResult | undefined,
   recovering: boolean,
   encode: (message: Message) => Fields = publicationOf,
@@ -43,7 +43,7 @@ export function standingOf(
  * Publication metadata: the publishing client's info, and tags. It travels through the mesh in the message's headers,
  * as the JSON that clients receive.
  */
-interface Said {
+interface PublicationHeaders {
   readonly info?: {
     readonly user: string;
     readonly client: string;
@@ -75,7 +75,7 @@ export const membersOf = (headers = ''): string => (headers === '' ? '' : `,${he
 
 export function fieldsOf(headers = ''): Fields {
   if (headers === '') return {};
-  const { info, tags }: Said = JSON.parse(headers);
+  const { info, tags }: PublicationHeaders = JSON.parse(headers);
   if (info === undefined) return { tags };
   const payloadOf = (name: 'conn_info' | 'chan_info'): Payload | undefined =>
     info[name] === undefined ? undefined : Payload.ofText(memberText(headers, ['info', name]));

@@ -35,16 +35,16 @@ export function memberTexts(json: string): ReadonlyMap<string, string> {
 }
 
 /** Returns the start and end of a member's value in the object that starts at `at`. */
-function member(json: string, at: number, wanted: string): [number, number] {
+function member(json: string, at: number, key: string): [number, number] {
   let found: [number, number] = [at, at];
   eachMember(json, at, (name, begin, end) => {
-    if (textOf(name) === wanted) found = [begin, end];
+    if (textOf(name) === key) found = [begin, end];
   });
   return found;
 }
 
 /** Calls the visitor with each member's quoted name and the range of its value. */
-function eachMember(json: string, at: number, see: (name: string, begin: number, end: number) => void): void {
+function eachMember(json: string, at: number, visit: (name: string, begin: number, end: number) => void): void {
   let next = skipSpace(json, at) + 1;
   for (;;) {
     next = skipSpace(json, next);
@@ -52,7 +52,7 @@ function eachMember(json: string, at: number, see: (name: string, begin: number,
     const nameEnd = skipString(json, next);
     const begin = skipSpace(json, skipSpace(json, nameEnd) + 1);
     const end = skipValue(json, begin);
-    see(json.slice(next, nameEnd), begin, end);
+    visit(json.slice(next, nameEnd), begin, end);
     next = skipSpace(json, end);
     if (json.charCodeAt(next) !== COMMA) return;
     next++;

@@ -3,9 +3,9 @@
 import { ANONYMOUS, type Role } from '../../../api/auth/authenticator.js';
 import { endpointText } from '../../../net/address.js';
 import { failure, type Line, OK, type Reply, Verbatim } from '../resp/encoder.js';
-import { type Answer, type Command, type CommandClient, SAID } from './types.js';
+import { type Command, type CommandClient, REPLIED, type Respond } from './types.js';
 
-type Run = (client: CommandClient, args: readonly string[], answer: Answer) => void;
+type Run = (client: CommandClient, args: readonly string[], respond: Respond) => void;
 
 const MAX_NAME = 256;
 const ANY = Number.POSITIVE_INFINITY;
@@ -20,62 +20,62 @@ export function nameProblem(name: string): Line | null {
 
 /** Each subcommand's handler and its minimum and maximum number of arguments. */
 const SUBCOMMANDS: Readonly<Record<string, readonly [Run, number, number]>> = {
-  id: [(client, _, answer) => answer(client.id), 0, 0],
-  getname: [(client, _, answer) => answer(client.name === '' ? null : client.name), 0, 0],
+  id: [(client, _, respond) => respond(client.id), 0, 0],
+  getname: [(client, _, respond) => respond(client.name === '' ? null : client.name), 0, 0],
   setname: [rename, 1, 1],
   /** Client libraries report their name and version, which are not stored. */
   setinfo: [
-    (_, [attribute], answer) =>
-      answer(/^lib-(name|ver)$/i.test(attribute) ? OK : failure(`ERR Unrecognized option '${attribute}'`)),
+    (_, [attribute], respond) =>
+      respond(/^lib-(name|ver)$/i.test(attribute) ? OK : failure(`ERR Unrecognized option '${attribute}'`)),
     2,
     2,
   ],
-  info: [(client, _, answer) => answer(new Verbatim(`${described(client)}\n`)), 0, 0],
-  list: [(client, args, answer) => answer(list(client, args)), 0, ANY],
-  kill: [(client, args, answer) => answer(kill(client, args)), 1, ANY],
-  reply: [(client, [mode], answer) => reply(client, mode.toLowerCase(), answer), 1, 1],
-  'no-evict': [(_, [state], answer) => answer(onOff(state)), 1, 1],
-  'no-touch': [(_, [state], answer) => answer(onOff(state)), 1, 1],
+  info: [(client, _, respond) => respond(new Verbatim(`${describeClient(client)}\n`)), 0, 0],
+  list: [(client, args, respond) => respond(list(client, args)), 0, ANY],
+  kill: [(client, args, respond) => respond(kill(client, args)), 1, ANY],
+  reply: [(client, [mode], respond) => reply(client, mode.toLowerCase(), respond), 1, 1],
+  'no-evict': [(_, [state], respond) => respond(onOff(state)), 1, 1],
+  'no-touch': [(_, [state], respond) => respond(onOff(state)), 1, 1],
   /**
    * Accepted because some libraries (rueidis) require it to connect. There are no keys, so there are no invalidations.
    */
-  tracking: [(_, [state], answer) => answer(onOff(state)), 1, ANY],
-  help: [(_, _args, answer) => answer(Object.keys(SUBCOMMANDS).map((name) => name.toUpperCase())), 0, 0],
+  tracking: [(_, [state], respond) => respond(onOff(state)), 1, ANY],
+  help: [(_, _args, respond) => respond(Object.keys(SUBCOMMANDS).map((name) => name.toUpperCase())), 0, 0],
 };
 
-function run(client: CommandClient, [, subcommand, ...args]: Buffer[], answer: Answer): void {
+function run(client: CommandClient, [, subcommand, ...args]: Buffer[], respond: Respond): void {
   const name = subcommand.toString().toLowerCase();
   if (!Object.hasOwn(SUBCOMMANDS, name))
-    return answer(failure(`ERR unknown subcommand '${name.slice(0, 128)}'. Try CLIENT HELP.`));
+    return respond(failure(`ERR unknown subcommand '${name.slice(0, 128)}'. Try CLIENT HELP.`));
   const [act, least, most] = SUBCOMMANDS[name];
   if (args.length < least || args.length > most)
-    return answer(failure(`ERR wrong number of arguments for 'client|${name}' command`));
-  act(client, args.map(String), answer);
+    return respond(failure(`ERR wrong number of arguments for 'client|${name}' command`));
+  act(client, args.map(String), respond);
 }
 
-function rename(client: CommandClient, [name]: readonly string[], answer: Answer): void {
+function rename(client: CommandClient, [name]: readonly string[], respond: Respond): void {
   const problem = nameProblem(name);
   if (problem === null) client.name = name;
-  answer(problem ?? OK);
+  respond(problem ?? OK);
 }
 
 function onOff(state: string): Reply {
   return /^(on|off)$/i.test(state) ? OK : failure('ERR syntax error');
 }
 
-function reply(client: CommandClient, mode: string, answer: Answer): void {
+function reply(client: CommandClient, mode: string, respond: Respond): void {
   if (mode === 'on') {
     client.replies = 'on';
-    return answer(OK);
+    return respond(OK);
   }
-  if (mode !== 'off' && mode !== 'skip') return answer(failure('ERR syntax error'));
+  if (mode !== 'off' && mode !== 'skip') return respond(failure('ERR syntax error'));
   // SKIP has no effect while replies are off.
   if (client.replies !== 'off') client.replies = mode;
-  answer(SAID);
+  respond(REPLIED);
 }
 
 /** Formats one line of CLIENT LIST. */
-function described(client: CommandClient): string {
+function describeClient(client: CommandClient): string {
   const { subscriptions, since } = client;
   const fields = {
     id: client.id,
@@ -98,8 +98,8 @@ function described(client: CommandClient): string {
 }
 
 /** Returns an error if the client lacks the role that an operation on other clients requires, or null. */
-function refusal({ shell, caller, ip }: CommandClient, role: Role): Line | null {
-  const refused = shell.entrance.refusal(caller ?? ANONYMOUS, ip, role);
+function refusal({ context, caller, ip }: CommandClient, role: Role): Line | null {
+  const refused = context.host.refusal(caller ?? ANONYMOUS, ip, role);
   return refused === null ? null : failure(`NOPERM ${refused.message}`);
 }
 
@@ -110,7 +110,7 @@ function list(client: CommandClient, args: readonly string[]): Reply {
   const chosen = filtered(client, args);
   return typeof chosen === 'string'
     ? failure(chosen)
-    : new Verbatim(chosen.map((one) => `${described(one)}\n`).join(''));
+    : new Verbatim(chosen.map((one) => `${describeClient(one)}\n`).join(''));
 }
 
 /** Handles `CLIENT KILL ip:port`, and the filter form, which replies with the number of closed clients. */
@@ -118,7 +118,7 @@ function kill(client: CommandClient, args: readonly string[]): Reply {
   const refused = refusal(client, 'write');
   if (refused !== null) return refused;
   if (args.length === 1) {
-    const named = [...client.shell.clients.values()].find(({ address }) => address === args[0]);
+    const named = [...client.context.clients.values()].find(({ address }) => address === args[0]);
     if (named === undefined) return failure('ERR No such client');
     end(named, client);
     return OK;
@@ -133,7 +133,7 @@ function kill(client: CommandClient, args: readonly string[]): Reply {
 
 /** A client that kills itself receives the reply first. */
 function end(killed: CommandClient, by: CommandClient): void {
-  if (killed === by) killed.endsAfterAnswer();
+  if (killed === by) killed.closeAfterReply();
   else killed.close();
 }
 
@@ -155,7 +155,7 @@ const FILTERS: Readonly<Record<string, (value: string) => Filter | string>> = {
     return ({ id }) => ids.has(String(id));
   },
   addr: (value) => (client) => client.address === value,
-  laddr: (value) => (client) => endpointText(client.reached) === value,
+  laddr: (value) => (client) => endpointText(client.localEndpoint) === value,
   user: (value) => (client) => (client.caller?.name || 'default') === value,
   type: (value) => TYPES.get(value.toLowerCase()) ?? `ERR Unknown client type '${value.slice(0, 128)}'`,
   maxage: (value) => (client) => performance.now() - client.since >= Number(value) * 1000,
@@ -164,7 +164,7 @@ const FILTERS: Readonly<Record<string, (value: string) => Filter | string>> = {
 
 /** Returns the clients that match all filters, or an error message if a filter is invalid. */
 function filtered(client: CommandClient, args: readonly string[]): CommandClient[] | string {
-  let chosen = [...client.shell.clients.values()];
+  let chosen = [...client.context.clients.values()];
   for (let i = 0; i < args.length; ) {
     const filter = args[i].toLowerCase();
     if (!Object.hasOwn(FILTERS, filter) || i + 1 >= args.length) return 'ERR syntax error';

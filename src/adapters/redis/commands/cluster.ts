@@ -7,21 +7,21 @@
 import { createHash } from 'node:crypto';
 import { endpointText } from '../../../net/address.js';
 import { failure, OK, type Reply, Verbatim } from '../resp/encoder.js';
-import type { Answer, Command, CommandClient } from './types.js';
+import type { Command, CommandClient, Respond } from './types.js';
 
 const LAST_SLOT = 16383;
 
 /** Returns a 40-character ID in Redis's format, derived from the node ID. */
-export function idOf({ shell }: CommandClient): string {
-  return createHash('sha1').update(shell.mesh.nodeId).digest('hex');
+export function idOf({ context }: CommandClient): string {
+  return createHash('sha1').update(context.mesh.nodeId).digest('hex');
 }
 
 const DISABLED = failure('ERR This instance has cluster support disabled (api.redisCluster)');
 
 const SUBCOMMANDS: Readonly<Record<string, (client: CommandClient) => Reply>> = {
-  slots: (client) => [[0, LAST_SLOT, [client.reached.ip, client.reached.port, idOf(client), []]]],
+  slots: (client) => [[0, LAST_SLOT, [client.localEndpoint.ip, client.localEndpoint.port, idOf(client), []]]],
   shards: (client) => {
-    const { ip, port } = client.reached;
+    const { ip, port } = client.localEndpoint;
     const node = {
       id: idOf(client),
       port,
@@ -39,7 +39,9 @@ const SUBCOMMANDS: Readonly<Record<string, (client: CommandClient) => Reply>> = 
     ];
   },
   nodes: (client) =>
-    new Verbatim(`${idOf(client)} ${endpointText(client.reached)}@0 myself,master - 0 0 0 connected 0-${LAST_SLOT}\n`),
+    new Verbatim(
+      `${idOf(client)} ${endpointText(client.localEndpoint)}@0 myself,master - 0 0 0 connected 0-${LAST_SLOT}\n`,
+    ),
   info: () =>
     new Verbatim(
       Object.entries({
@@ -57,19 +59,20 @@ const SUBCOMMANDS: Readonly<Record<string, (client: CommandClient) => Reply>> = 
   myid: idOf,
 };
 
-function run(client: CommandClient, [, subcommand]: Buffer[], answer: Answer): void {
-  if (!client.shell.isCluster) return answer(DISABLED);
+function run(client: CommandClient, [, subcommand]: Buffer[], respond: Respond): void {
+  if (!client.context.isCluster) return respond(DISABLED);
   const name = subcommand.toString().toLowerCase();
   if (!Object.hasOwn(SUBCOMMANDS, name))
-    return answer(failure('ERR unknown subcommand. CLUSTER supports SLOTS, SHARDS, NODES, INFO and MYID.'));
-  answer(SUBCOMMANDS[name](client));
+    return respond(failure('ERR unknown subcommand. CLUSTER supports SLOTS, SHARDS, NODES, INFO and MYID.'));
+  respond(SUBCOMMANDS[name](client));
 }
 
 /** READONLY and READWRITE have no effect, because a slot has only one node. */
-const agree: Command['run'] = ({ shell }, _request, answer) => answer(shell.isCluster ? OK : DISABLED);
+const acceptInClusterMode: Command['run'] = ({ context }, _request, respond) =>
+  respond(context.isCluster ? OK : DISABLED);
 
 export const CLUSTER: readonly Command[] = [
   { name: 'cluster', arity: -2, role: null, run },
-  { name: 'readonly', arity: 1, role: null, run: agree },
-  { name: 'readwrite', arity: 1, role: null, run: agree },
+  { name: 'readonly', arity: 1, role: null, run: acceptInClusterMode },
+  { name: 'readwrite', arity: 1, role: null, run: acceptInClusterMode },
 ];

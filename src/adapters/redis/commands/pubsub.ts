@@ -6,8 +6,8 @@ import { forEachBatched } from '../../../runtime/for-each-batched.js';
 import { bytesOf, nameOf } from '../channel-escaping.js';
 import type { Kind } from '../push-cache.js';
 import { failure, Push, type Reply } from '../resp/encoder.js';
-import { AT_ONCE } from '../subscriptions.js';
-import { type Answer, type Command, type CommandClient, SAID } from './types.js';
+import { BATCH_SIZE } from '../subscriptions.js';
+import { type Command, type CommandClient, REPLIED, type Respond } from './types.js';
 
 /** The subscription kinds that are summed in the count of a subscribe or unsubscribe reply. */
 const COUNTED: Readonly<Record<Kind, readonly Kind[]>> = {
@@ -16,9 +16,9 @@ const COUNTED: Readonly<Record<Kind, readonly Kind[]>> = {
   shard: ['shard'],
 };
 
-function publish(client: CommandClient, request: Buffer[], answer: Answer): void {
+function publish(client: CommandClient, request: Buffer[], respond: Respond): void {
   publishOne(client, request[1], request[2], (problem, receivers) =>
-    answer(problem === null ? receivers : failure(problem)),
+    respond(problem === null ? receivers : failure(problem)),
   );
 }
 
@@ -35,20 +35,20 @@ function publishOne(
   const counted = ({ success, problem }: PublishResult): void =>
     done(problem === undefined ? null : `ERR ${problem}`, success);
   const refused =
-    validateChannelName(name) ?? client.shell.mesh.publish(name, Buffer.from(data), !isUtf8(data), counted);
+    validateChannelName(name) ?? client.context.mesh.publish(name, Buffer.from(data), !isUtf8(data), counted);
   if (refused !== null) done(`ERR ${refused}`, 0);
 }
 
 /** Laravel's broadcast script, which publishes one payload to several channels. */
 const LARAVEL = /^for i = 2, #ARGV do redis\.call\((['"])publish\1, ARGV\[i\], ARGV\[1\]\) end$/;
 
-function evaluate(client: CommandClient, [, script, keys, payload, ...channels]: Buffer[], answer: Answer): void {
+function evaluate(client: CommandClient, [, script, keys, payload, ...channels]: Buffer[], respond: Respond): void {
   if (
     !LARAVEL.test(script.toString().trim().replace(/\s+/g, ' ')) ||
     keys.toString() !== '0' ||
     payload === undefined
   ) {
-    return answer(
+    return respond(
       failure(
         "ERR lumesh is a message bus, not a store, and runs no scripts except Laravel's broadcast script: see docs/compatibility/redis.md",
       ),
@@ -56,74 +56,74 @@ function evaluate(client: CommandClient, [, script, keys, payload, ...channels]:
   }
   let waiting = channels.length;
   let problem: string | null = null;
-  if (waiting === 0) return answer(null);
-  const published = (wrong: string | null): void => {
-    problem ??= wrong;
+  if (waiting === 0) return respond(null);
+  const published = (error: string | null): void => {
+    problem ??= error;
     waiting--;
-    if (waiting === 0) answer(problem === null ? null : failure(problem));
+    if (waiting === 0) respond(problem === null ? null : failure(problem));
   };
   const publishTo = (channel: Buffer): void => publishOne(client, channel, payload, published);
-  forEachBatched(channels, publishTo, undefined, AT_ONCE);
+  forEachBatched(channels, publishTo, undefined, BATCH_SIZE);
 }
 
 /** Confirms the subscriptions in request order, each once it is active on all nodes. */
-function subscribe(kind: Kind, verb: string, client: CommandClient, [, ...names]: Buffer[], answer: Answer): void {
+function subscribe(kind: Kind, verb: string, client: CommandClient, [, ...names]: Buffer[], respond: Respond): void {
   const { subscriptions } = client;
   const ended: (string | null | undefined)[] = names.map(() => undefined);
-  let told = 0;
-  const tell = (): void => {
-    for (; told < names.length && ended[told] !== undefined; told++) {
-      const name = names[told];
+  let confirmed = 0;
+  const confirmReady = (): void => {
+    for (; confirmed < names.length && ended[confirmed] !== undefined; confirmed++) {
+      const name = names[confirmed];
       // A repeated name is subscribed only once, so it shares the result of its first occurrence.
       const problem =
-        ended[told] ?? (subscriptions.has(kind, name) ? null : 'the earlier subscribe to this name failed');
+        ended[confirmed] ?? (subscriptions.has(kind, name) ? null : 'the earlier subscribe to this name failed');
       if (problem !== null)
-        client.say(failure(`ERR cannot subscribe to '${name.toString().slice(0, 128)}': ${problem}`));
+        client.writeReply(failure(`ERR cannot subscribe to '${name.toString().slice(0, 128)}': ${problem}`));
       else
         subscriptions.confirm(kind, name, () =>
-          client.say(new Push([verb, name, subscriptions.count(...COUNTED[kind])])),
+          client.writeReply(new Push([verb, name, subscriptions.count(...COUNTED[kind])])),
         );
     }
-    if (told === names.length) answer(SAID);
+    if (confirmed === names.length) respond(REPLIED);
   };
-  const askOne = ([i, name]: readonly [number, Buffer]): void =>
+  const subscribeOne = ([i, name]: readonly [number, Buffer]): void =>
     subscriptions.subscribe(kind, name, (problem) => {
       ended[i] = problem;
-      tell();
+      confirmReady();
     });
-  forEachBatched(names.entries(), askOne, undefined, AT_ONCE);
+  forEachBatched(names.entries(), subscribeOne, undefined, BATCH_SIZE);
 }
 
-function unsubscribe(kind: Kind, verb: string, client: CommandClient, [, ...names]: Buffer[], answer: Answer): void {
+function unsubscribe(kind: Kind, verb: string, client: CommandClient, [, ...names]: Buffer[], respond: Respond): void {
   const named = names.length > 0 ? names : client.subscriptions.list(kind).map(({ bytes }) => bytes);
-  const say = (name: Buffer | null): void =>
-    client.say(new Push([verb, name, client.subscriptions.count(...COUNTED[kind])]));
-  if (named.length === 0) say(null);
+  const confirm = (name: Buffer | null): void =>
+    client.writeReply(new Push([verb, name, client.subscriptions.count(...COUNTED[kind])]));
+  if (named.length === 0) confirm(null);
   const endOne = (name: Buffer): void => {
     client.subscriptions.unsubscribe(kind, name);
-    say(name);
+    confirm(name);
   };
-  forEachBatched(named, endOne, () => answer(SAID), AT_ONCE);
+  forEachBatched(named, endOne, () => respond(REPLIED), BATCH_SIZE);
 }
 
-function ask(client: CommandClient, [, subcommand, ...args]: Buffer[], answer: Answer): void {
-  const { questions } = client.shell;
+function query(client: CommandClient, [, subcommand, ...args]: Buffer[], respond: Respond): void {
+  const { queries } = client.context;
   const done = (error: string | null, reply: () => Reply): void =>
-    answer(error === null ? reply() : failure(`ERR ${error}`));
+    respond(error === null ? reply() : failure(`ERR ${error}`));
   const name = subcommand.toString().toLowerCase();
   const isShard = name.startsWith('shard');
   if ((name === 'channels' || name === 'shardchannels') && args.length <= 1) {
-    return questions.channels(isShard, args[0] ?? null, (error, names) => done(error, () => names.map(bytesOf)));
+    return queries.channels(isShard, args[0] ?? null, (error, names) => done(error, () => names.map(bytesOf)));
   }
   if (name === 'numsub' || name === 'shardnumsub') {
-    if (args.length === 0) return answer([]);
-    return questions.subscribers(isShard, args.map(nameOf), (error, counts) =>
+    if (args.length === 0) return respond([]);
+    return queries.subscribers(isShard, args.map(nameOf), (error, counts) =>
       done(error, () => args.flatMap((channel, i) => [channel, counts[i]])),
     );
   }
-  if (name === 'numpat' && args.length === 0) return questions.patterns((error, count) => done(error, () => count));
-  if (name === 'help') return answer(HELP);
-  answer(failure(`ERR unknown subcommand or wrong number of arguments for '${name.slice(0, 128)}'. Try PUBSUB HELP.`));
+  if (name === 'numpat' && args.length === 0) return queries.patterns((error, count) => done(error, () => count));
+  if (name === 'help') return respond(HELP);
+  respond(failure(`ERR unknown subcommand or wrong number of arguments for '${name.slice(0, 128)}'. Try PUBSUB HELP.`));
 }
 
 const HELP = [
@@ -134,10 +134,10 @@ const HELP = [
   'SHARDCHANNELS [<pattern>], SHARDNUMSUB [<channel> ...]: Like CHANNELS and NUMSUB, for shard channels.',
 ];
 
-const common = { isForSubscribed: true, role: 'read' } as const;
+const common = { allowedWhileSubscribed: true, role: 'read' } as const;
 export const PUBSUB: readonly Command[] = [
-  { name: 'publish', arity: 3, role: 'write', isSideBySide: true, run: publish },
-  { name: 'spublish', arity: 3, role: 'write', isSideBySide: true, keys: 'first', run: publish },
+  { name: 'publish', arity: 3, role: 'write', isConcurrent: true, run: publish },
+  { name: 'spublish', arity: 3, role: 'write', isConcurrent: true, keys: 'first', run: publish },
   { name: 'eval', arity: -3, role: 'write', run: evaluate },
   {
     name: 'subscribe',
@@ -170,5 +170,5 @@ export const PUBSUB: readonly Command[] = [
     keys: 'all',
     run: (...call) => unsubscribe('shard', 'sunsubscribe', ...call),
   },
-  { name: 'pubsub', arity: -2, role: 'read', run: ask },
+  { name: 'pubsub', arity: -2, role: 'read', run: query },
 ];

@@ -6,16 +6,16 @@
 
 import { failure, type Reply } from '../resp/encoder.js';
 import { idOf } from './cluster.js';
-import type { Answer, Command, CommandClient } from './types.js';
+import type { Command, CommandClient, Respond } from './types.js';
 
 /**
  * Some clients (redis-py) list all masters and search for their configured name. This is the name that most examples
  * use.
  */
-const USUAL_NAME = 'mymaster';
+const DEFAULT_MASTER_NAME = 'mymaster';
 
 function stateOf(client: CommandClient, name: string): Reply {
-  const { ip, port } = client.reached;
+  const { ip, port } = client.localEndpoint;
   const state = {
     name,
     ip,
@@ -36,27 +36,30 @@ const NO_SUCH = failure('ERR No such master with that name: this node is still j
 const SUBCOMMANDS: Readonly<
   Record<string, readonly [ask: (client: CommandClient, isJoining: boolean, name: string) => Reply, names: 0 | 1]>
 > = {
-  'get-master-addr-by-name': [({ reached }, isJoining) => (isJoining ? null : [reached.ip, String(reached.port)]), 1],
+  'get-master-addr-by-name': [
+    ({ localEndpoint }, isJoining) => (isJoining ? null : [localEndpoint.ip, String(localEndpoint.port)]),
+    1,
+  ],
   master: [(client, isJoining, name) => (isJoining ? NO_SUCH : stateOf(client, name)), 1],
-  masters: [(client, isJoining) => (isJoining ? [] : [stateOf(client, USUAL_NAME)]), 0],
+  masters: [(client, isJoining) => (isJoining ? [] : [stateOf(client, DEFAULT_MASTER_NAME)]), 0],
   sentinels: [() => [], 1],
   replicas: [() => [], 1],
   slaves: [() => [], 1],
 };
 
-function run(client: CommandClient, [, subcommand, ...args]: Buffer[], answer: Answer): void {
+function run(client: CommandClient, [, subcommand, ...args]: Buffer[], respond: Respond): void {
   const name = subcommand.toString().toLowerCase();
   if (!Object.hasOwn(SUBCOMMANDS, name))
-    return answer(
+    return respond(
       failure(`ERR unknown subcommand. SENTINEL supports ${Object.keys(SUBCOMMANDS).join(', ').toUpperCase()}.`),
     );
-  const [ask, names] = SUBCOMMANDS[name];
-  if (args.length !== names) return answer(failure(`ERR wrong number of arguments for 'sentinel|${name}' command`));
-  answer(ask(client, client.shell.mesh.isJoining(), String(args[0])));
+  const [handler, names] = SUBCOMMANDS[name];
+  if (args.length !== names) return respond(failure(`ERR wrong number of arguments for 'sentinel|${name}' command`));
+  respond(handler(client, client.context.mesh.isJoining(), String(args[0])));
 }
 
 export const SENTINEL: readonly Command[] = [
   { name: 'sentinel', arity: -2, role: null, run },
   /** Sentinel clients use ROLE to verify that they reached a master. */
-  { name: 'role', arity: 1, role: null, run: (_client, _request, answer) => answer(['master', 0, []]) },
+  { name: 'role', arity: 1, role: null, run: (_client, _request, respond) => respond(['master', 0, []]) },
 ];

@@ -6,12 +6,12 @@ import type { RedisDeps } from '../deps.js';
 import type { PubSubQueries } from '../pubsub-queries.js';
 import type { Kind } from '../push-cache.js';
 import type { Line, Protocol, Reply } from '../resp/encoder.js';
-import type { RequestBounds } from '../resp/parser.js';
+import type { RequestLimits } from '../resp/parser.js';
 import type { SubscriptionCounts, Subscriptions } from '../subscriptions.js';
 
 /** The result of a command that has already written its own replies. */
-export const SAID = Symbol('replied');
-export type Answer = (reply: Reply | typeof SAID) => void;
+export const REPLIED = Symbol('replied');
+export type Respond = (reply: Reply | typeof REPLIED) => void;
 
 export interface Command {
   /** Lowercase. */
@@ -21,19 +21,19 @@ export interface Command {
   /** The required role, or null if none is required. */
   readonly role: Role | null;
   /** Runs concurrently with other such commands instead of waiting for them. */
-  readonly isSideBySide?: boolean;
+  readonly isConcurrent?: boolean;
   /** Allowed before authentication. */
-  readonly isForStrangers?: boolean;
+  readonly allowedUnauthenticated?: boolean;
   /** Allowed in RESP2 subscribed mode. */
-  readonly isForSubscribed?: boolean;
+  readonly allowedWhileSubscribed?: boolean;
   /** Runs immediately inside MULTI instead of being queued. */
-  readonly isForTransactions?: boolean;
+  readonly runsInsideMulti?: boolean;
   /** The kind of subscription that the command creates. */
   readonly subscribes?: Kind;
   /** The arguments by which Redis Cluster clients route the command. */
   readonly keys?: 'first' | 'all';
   /** Replies exactly once, possibly synchronously. `request[0]` is the command name. */
-  run(client: CommandClient, request: Buffer[], answer: Answer): void;
+  run(client: CommandClient, request: Buffer[], respond: Respond): void;
 }
 
 /** The requests queued since MULTI. */
@@ -41,19 +41,19 @@ export interface Transaction {
   /** Queues a request and returns the reply for it. */
   add(command: Command, request: Buffer[]): Line;
   /** Makes EXEC fail because a request was rejected. */
-  spoil(): void;
-  run(client: CommandClient, answer: Answer): void;
+  abort(): void;
+  run(client: CommandClient, respond: Respond): void;
 }
 
 /** The listener's state that commands can use. */
 export interface CommandContext extends RedisDeps {
   readonly registry: SubscriptionCounts;
-  readonly questions: PubSubQueries;
+  readonly queries: PubSubQueries;
   readonly commands: ReadonlyMap<string, Command>;
   readonly clients: ReadonlyMap<number, CommandClient>;
   /** Counted since the node started. */
   readonly totals: { connections: number; commands: number };
-  readonly bounds: RequestBounds;
+  readonly limits: RequestLimits;
   readonly maxBackpressureBytes: number;
   /** The node presents itself as a Redis Cluster node. */
   readonly isCluster: boolean;
@@ -65,8 +65,8 @@ export interface CommandClient {
   readonly address: string;
   readonly ip: string;
   /** The local address that the client connected to. */
-  readonly reached: Endpoint;
-  readonly shell: CommandContext;
+  readonly localEndpoint: Endpoint;
+  readonly context: CommandContext;
   readonly subscriptions: Subscriptions;
   /** In RESP2, a subscribed client may send only a few commands. */
   readonly isSubscribed: boolean;
@@ -83,8 +83,8 @@ export interface CommandClient {
   /** The CLIENT REPLY mode. `skip` suppresses the next command's reply. */
   replies: 'on' | 'off' | 'skip';
   /** Writes an additional reply of the running command. */
-  say(reply: Reply): void;
+  writeReply(reply: Reply): void;
   /** Closes the connection after the running command has replied. */
-  endsAfterAnswer(): void;
+  closeAfterReply(): void;
   close(): void;
 }

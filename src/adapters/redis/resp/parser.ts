@@ -12,7 +12,7 @@ export class ProtocolError extends Error {
   override readonly name = 'ProtocolError';
 }
 
-export interface RequestBounds {
+export interface RequestLimits {
   /** Maximum size of one argument, in bytes. */
   readonly maxBulk: number;
   /** Maximum total size of a request's arguments, in bytes. */
@@ -60,12 +60,12 @@ export class RespParser {
   private name: Buffer = NOTHING;
 
   /** True while a request is partially received. */
-  get isWithin(): boolean {
-    return this.left > 0 || this.keptBytes > 0;
+  get hasPartialRequest(): boolean {
+    return this.left > 0 || this.bufferedBytes > 0;
   }
 
   /** The memory used by unparsed input and the partial request, in bytes. */
-  get keptBytes(): number {
+  get bufferedBytes(): number {
     const ofArguments = this.left > 0 ? this.argBytes + this.args.length * PIECE_BYTES : 0;
     return this.bytes.length - this.at + this.waiting + this.chunks.length * PIECE_BYTES + ofArguments;
   }
@@ -80,10 +80,10 @@ export class RespParser {
    * Returns the next request, or null if it is incomplete. Skips empty requests (a blank line or `*0`). The arguments
    * share memory with the input, so copy any that you retain. Throws ProtocolError.
    */
-  next(bounds: RequestBounds): Buffer[] | null {
+  next(limits: RequestLimits): Buffer[] | null {
     for (;;) {
       if (!this.gather()) return null;
-      const request = this.left > 0 ? this.readArguments(bounds) : this.readStart(bounds);
+      const request = this.left > 0 ? this.readArguments(limits) : this.readStart(limits);
       if (request === null) return null;
       if (request.length > 0) return request;
     }
@@ -106,46 +106,46 @@ export class RespParser {
   }
 
   /** Suspends parsing until `more` additional bytes have arrived. */
-  private lacks(more: number): null {
+  private waitFor(more: number): null {
     this.needed = this.bytes.length - this.at + more;
     return null;
   }
 
-  private readStart(bounds: RequestBounds): Buffer[] | null {
+  private readStart(limits: RequestLimits): Buffer[] | null {
     if (this.bytes[this.at] !== STAR) return this.readInline();
     const count = this.readLength('too big mbulk count string', 'invalid multibulk length');
     if (count === null) return null;
-    if (count > bounds.maxArguments) throw new ProtocolError('invalid multibulk length');
+    if (count > limits.maxArguments) throw new ProtocolError('invalid multibulk length');
     if (count <= 0) return [];
     this.left = count;
     this.args = [];
     this.argBytes = 0;
     this.isOversized = false;
-    return this.readArguments(bounds);
+    return this.readArguments(limits);
   }
 
-  private readArguments(bounds: RequestBounds): Buffer[] | null {
+  private readArguments(limits: RequestLimits): Buffer[] | null {
     while (this.left > 0) {
       if (this.toDiscard >= 0) {
-        if (!this.discardArgument()) return this.lacks(1);
+        if (!this.discardArgument()) return this.waitFor(1);
         continue;
       }
       const start = this.at;
-      if (start >= this.bytes.length) return this.lacks(1);
+      if (start >= this.bytes.length) return this.waitFor(1);
       const type = this.bytes[start];
       if (type !== DOLLAR) throw new ProtocolError(`expected '$', got '${printable(type)}'`);
       const length = this.readLength('too big bulk count string', 'invalid bulk length');
       if (length === null) return null;
       if (length < 0) throw new ProtocolError('invalid bulk length');
-      if (this.isOversized || length > bounds.maxBulk || this.argBytes + length > bounds.maxRequest) {
-        this.beginDiscarding(length, bounds);
+      if (this.isOversized || length > limits.maxBulk || this.argBytes + length > limits.maxRequest) {
+        this.beginDiscarding(length, limits);
         continue;
       }
       const end = this.at + length;
       const missing = end + 2 - this.bytes.length;
       if (missing > 0) {
         this.at = start;
-        return this.lacks(missing);
+        return this.waitFor(missing);
       }
       if (this.bytes[end] !== CR || this.bytes[end + 1] !== LF)
         throw new ProtocolError('expected CRLF after bulk string');
@@ -157,7 +157,7 @@ export class RespParser {
     return this.isOversized ? OVERSIZED : this.args;
   }
 
-  private beginDiscarding(length: number, { maxDiscardedBulk = -1, maxRequest }: RequestBounds): void {
+  private beginDiscarding(length: number, { maxDiscardedBulk = -1, maxRequest }: RequestLimits): void {
     if (length > maxDiscardedBulk)
       throw new ProtocolError(`invalid bulk length: the request limit is ${maxRequest} bytes`);
     this.isOversized = true;
@@ -191,7 +191,7 @@ export class RespParser {
   /** Parses a line such as `*3` or `$-1`. Returns null if it is incomplete. */
   private readLength(tooLong: string, invalid: string): number | null {
     const end = this.lineEnd(tooLong);
-    if (end < 0) return this.lacks(1);
+    if (end < 0) return this.waitFor(1);
     const length = numberOf(this.bytes, this.at + 1, end);
     if (length === null) throw new ProtocolError(invalid);
     this.at = end + 2;
@@ -210,7 +210,7 @@ export class RespParser {
   private readInline(): Buffer[] | null {
     const end = this.bytes.indexOf(LF, this.at);
     if ((end < 0 ? this.bytes.length : end) - this.at > MAX_LINE) throw new ProtocolError('too big inline request');
-    if (end < 0) return this.lacks(1);
+    if (end < 0) return this.waitFor(1);
     const line = this.bytes.subarray(this.at, end > this.at && this.bytes[end - 1] === CR ? end - 1 : end);
     this.at = end + 1;
     return splitInline(line);

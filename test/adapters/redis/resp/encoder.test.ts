@@ -3,7 +3,7 @@
 import t from 'tap';
 import { encodeMessage, encodeReply, Line, Push, type Reply } from '../../../../src/adapters/redis/resp/encoder.js';
 import fc from '../../../property.js';
-import { parsed } from '../parse-replies.js';
+import { parseReplies } from '../parse-replies.js';
 
 const bytes = fc.uint8Array({ maxLength: 20 }).map((array) => Buffer.from(array));
 const { reply } = fc.letrec<{ reply: Reply }>((tie) => ({
@@ -32,7 +32,7 @@ function read(value: Reply): unknown {
 t.test('RESP encoder: redis-parser decodes any reply correctly', async (t) => {
   fc.assert(
     fc.property(fc.array(reply, { maxLength: 4 }), (replies) => {
-      t.strictSame(parsed(replies.map((one) => encodeReply(one, 2))), replies.map(read));
+      t.strictSame(parseReplies(replies.map((one) => encodeReply(one, 2))), replies.map(read));
     }),
     { numRuns: 500 },
   );
@@ -44,12 +44,12 @@ t.test('RESP encoder: redis-parser decodes any message push correctly', async (t
       const name = pattern === null ? 'message' : 'pmessage';
       const expected = [Buffer.from(name), ...(pattern === null ? [] : [pattern]), channel, data];
       const [matched, heard] = [pattern?.toString('latin1') ?? null, channel.toString('latin1')];
-      t.strictSame(parsed([encodeMessage(name, matched, heard, data, 2)]), [expected]);
+      t.strictSame(parseReplies([encodeMessage(name, matched, heard, data, 2)]), [expected]);
     }),
     { numRuns: 500 },
   );
 });
 
 t.test('RESP encoder: replaces line breaks in an error', async (t) => {
-  t.match(parsed([encodeReply(new Line('-', 'ERR a\r\n:1\r\nb'), 2)]), [{ message: 'ERR a :1 b' }]);
+  t.match(parseReplies([encodeReply(new Line('-', 'ERR a\r\n:1\r\nb'), 2)]), [{ message: 'ERR a :1 b' }]);
 });

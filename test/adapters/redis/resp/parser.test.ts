@@ -1,7 +1,7 @@
 import t from 'tap';
 import { OVERSIZED, ProtocolError, RespParser, splitInline } from '../../../../src/adapters/redis/resp/parser.js';
 import fc from '../../../property.js';
-import { parsed } from '../parse-replies.js';
+import { parseReplies } from '../parse-replies.js';
 
 const BOUNDS = { maxArguments: 1000, maxBulk: 10_000, maxRequest: 20_000 };
 
@@ -51,7 +51,7 @@ t.test('RespParser: returns the same requests however the input is split', async
 
 /** Parses the chunks with redis-parser, up to the first value that is not a request. */
 function readByOthers(pieces: readonly Buffer[]): string[][] {
-  const replies = parsed(pieces);
+  const replies = parseReplies(pieces);
   const isRequest = (reply: unknown): reply is Buffer[] => Array.isArray(reply) && reply.every(Buffer.isBuffer);
   const end = replies.findIndex((reply) => !isRequest(reply));
   const requests = (end < 0 ? replies : replies.slice(0, end)) as Buffer[][];
@@ -123,7 +123,7 @@ t.test('RespParser: counts the memory overhead of empty arguments', async (t) =>
   const reader = new RespParser();
   reader.push(Buffer.from(`*101\r\n${'$0\r\n\r\n'.repeat(100)}`));
   t.equal(reader.next({ ...BOUNDS, maxArguments: 200 }), null);
-  t.ok(reader.keptBytes > 10_000);
+  t.ok(reader.bufferedBytes > 10_000);
 });
 
 t.test('RespParser: parses a large argument that arrives one byte at a time', async (t) => {
@@ -157,7 +157,7 @@ t.test('RespParser: discards an oversized request without buffering it, however 
       reader.push(bytes.subarray(at, at + size));
       for (let next = reader.next(bounds); next !== null; next = reader.next(bounds))
         found.push(next === OVERSIZED ? 'oversized' : next.join(' '));
-      if (at > 100 && at < 700) mostKept = Math.max(mostKept, reader.keptBytes);
+      if (at > 100 && at < 700) mostKept = Math.max(mostKept, reader.bufferedBytes);
     }
     t.strictSame(found, ['oversized', 'oversized', 'oversized', 'PING']);
     t.equal(mostKept, 0);
