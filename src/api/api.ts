@@ -15,12 +15,12 @@ import type { Backplane } from './backplane.js';
 import type { TakeConnection } from './grpc/listener.js';
 import { GrpcApi } from './grpc/server.js';
 import { type HttpAdapter, routeAdapter } from './http/adapter.js';
+import type { ConnectionLimits } from './http/connection.js';
 import { type Discovery, serveDiscovery } from './http/discovery.js';
 import { parseErrorResponse, routeCalls, serveBy } from './http/handlers.js';
+import { HttpListener } from './http/listener.js';
 import { createRoutes } from './http/routes.js';
 import { type Asset, routePages, serveOther } from './http/system-routes.js';
-import type { ConnectionLimits } from './http-server/connection.js';
-import { HttpListener } from './http-server/listener.js';
 import { Operations } from './operations.js';
 import type { Queue } from './queue/queue.js';
 import { TlsContext } from './tls-context.js';
@@ -176,11 +176,12 @@ function createListener(
     shared: sharePort ?? false,
     clients: gate.clients,
     maxConnections: api.http.maxConnections,
+    maxHeaderBytes: api.http.maxHeadBytes,
     limits: connectionLimits(api),
     shares,
     now,
     serve: serveBy(routes, gate, serveOther(asset ?? (() => null))),
-    faulty: (fault) => parseErrorResponse(gate, fault),
+    errorReply: (error) => parseErrorResponse(gate, error),
     draining: () => gate.draining,
     refused: (address) => recordDrop(backplane, 'connection_limit', { address, limit: 'api.http.maxConnections' }),
   });
@@ -188,7 +189,6 @@ function createListener(
 
 function connectionLimits({ http, maxBodyBytes }: ApiConfig): ConnectionLimits {
   return {
-    maxHeadBytes: http.maxHeadBytes,
     maxBodyBytes,
     keepAliveMs: http.keepAliveSeconds * 1000,
     requestMs: http.requestSeconds * 1000,

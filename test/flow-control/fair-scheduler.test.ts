@@ -1,7 +1,7 @@
 import { connect, type Socket } from 'node:net';
 import { PassThrough } from 'node:stream';
 import t from 'tap';
-import { HttpConnection } from '../../src/api/http-server/connection.js';
+import { createHttpServer, HttpConnection } from '../../src/api/http/connection.js';
 import { FairScheduler, type Schedulable } from '../../src/flow-control/fair-scheduler.js';
 import { live } from '../api/live.js';
 import { publish, RawHttp, request } from '../api/live-raw.js';
@@ -161,14 +161,15 @@ t.test('FairScheduler: closes a deferred connection that ended with a partial re
     socket as unknown as Socket,
     { ip: '127.0.0.1', port: 1 },
     {
-      limits: { ...times, maxHeadBytes: 1000, maxBodyBytes: 1000, lingerBytes: 1000 },
+      server: createHttpServer(1000),
+      limits: { ...times, maxBodyBytes: 1000, lingerBytes: 1000 },
       shares,
       now: () => clock.now,
       serve() {},
-      faulty: () => ({ status: 408, type: '', body: '' }),
+      errorReply: () => ({ status: 408, type: '', body: '' }),
       draining: () => false,
-      finished() {},
-      forget() {},
+      onFinished() {},
+      onClosed() {},
     },
   );
   socket.emit('data', Buffer.from('GET / HT'));

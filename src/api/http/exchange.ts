@@ -9,7 +9,7 @@ import { textOfHead } from '../../wire/text-encoding.js';
 import type { LoginDone, Principal, Role } from '../auth/authenticator.js';
 import type { RequestGuard } from '../auth/request-guard.js';
 import { errorEnvelope } from '../envelope.js';
-import type { Reply, Request } from '../http-server/request.js';
+import type { Reply, Request } from './request.js';
 
 export class Exchange {
   /** Where the caller is counted and its host pattern looked at. */
@@ -24,8 +24,8 @@ export class Exchange {
     readonly request: Request,
   ) {
     this.address = gate.clients.of(request.peer, () => ({
-      xForwardedFor: request.headers('x-forwarded-for'),
-      forwarded: request.headers('forwarded'),
+      xForwardedFor: request.header('x-forwarded-for'),
+      forwarded: request.header('forwarded'),
     }));
     this.authorization = gate.access.open ? '' : request.header('authorization');
     const origin = request.header('origin');
@@ -43,9 +43,9 @@ export class Exchange {
 
   answer(reply: Reply): void {
     const tooMuch = reply.status === 413;
-    if (this.origin === '') return this.request.answer(reply, tooMuch);
+    if (this.origin === '') return this.request.respond(reply, tooMuch);
     const headers = { ...reply.headers, 'access-control-allow-origin': this.origin, vary: 'origin' };
-    this.request.answer({ ...reply, headers }, tooMuch);
+    this.request.respond({ ...reply, headers }, tooMuch);
   }
 
   json(body: string): void {

@@ -7,12 +7,12 @@ import { MeshError } from '../../errors.js';
 import type { Principal } from '../auth/authenticator.js';
 import type { RequestGuard } from '../auth/request-guard.js';
 import { resultEnvelope } from '../envelope.js';
-import type { Request as HttpRequest, Reply } from '../http-server/request.js';
-import type { ParseError } from '../http-server/request-parser.js';
 import { API_METHODS, type Call, type Request, requestOfText } from '../methods.js';
 import { invalid, type Operations } from '../operations.js';
+import type { ProtocolError } from './connection.js';
 import { Exchange, errorReply } from './exchange.js';
 import { PUBLISH_PATH, publishBody } from './publish-route.js';
+import type { Request as HttpRequest, Reply } from './request.js';
 import type { Routes, Serve } from './routes.js';
 
 export interface HttpShell {
@@ -53,9 +53,7 @@ export function sendAllowedMethods(exchange: Exchange, methods: readonly string[
 }
 
 /** The answer to what is no request, or did not come in time. */
-export function parseErrorResponse(gate: RequestGuard, fault: ParseError | null): Reply {
-  const text = fault?.text ?? 'the request did not arrive in time (api.http.requestTimeoutSeconds)';
-  const status = fault === null ? 408 : { syntax: 400, limit: 431, version: 505, memory: 429 }[fault.kind];
+export function parseErrorResponse(gate: RequestGuard, { status, text }: ProtocolError): Reply {
   const kind = status === 429 ? 'overloaded' : status === 431 ? 'too_large' : 'invalid_argument';
   const error = new MeshError(kind, text, status === 429 ? 1 : undefined);
   gate.failed(error);

@@ -16,7 +16,6 @@ import { leaving, type RequestGuard } from '../auth/request-guard.js';
 import type { Backplane } from '../backplane.js';
 import { errorEnvelope, excerpt, type Params, parseObject, resultEnvelope, SUCCESS } from '../envelope.js';
 import { tooLarge } from '../http/exchange.js';
-import type { ServerWebSocket } from '../http-server/websocket.js';
 import { eventJson, gapJson, subscribedJson } from '../message-json.js';
 import { type Answer, API_METHODS, countsJson, type Request } from '../methods.js';
 import { invalid, type Operations } from '../operations.js';
@@ -28,6 +27,7 @@ import { encodePublishResponse } from './counts-answer.js';
 import { PresenceWatches } from './presence-watches.js';
 import { readQuickPublish } from './publish-fast-path.js';
 import { exactParams, idOfRefused, paramsOf, requestId } from './request-envelope.js';
+import type { ServerWebSocket } from './socket.js';
 
 /** What all connections of the WebSocket API share. */
 export interface WebSocketShell {

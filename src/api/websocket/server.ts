@@ -1,8 +1,10 @@
 /**
  * The WebSocket API (`/ws/v1`): the same calls as over HTTP, many at a time on one connection, and what only a connection can
  * have: consuming the queue and subscribing to channels. connection.ts is one connection's calls,
- * http-server/websocket.ts its frames; this file is the handshake and what they share.
+ * socket.ts its frames; this file is the handshake and what they share.
  */
+
+import type { WebSocketServer } from 'ws';
 import { recordDrop } from '../../core/drop-reasons.js';
 import { MeshError } from '../../errors.js';
 import { withTimeout } from '../../runtime/with-timeout.js';
@@ -10,9 +12,9 @@ import type { Principal } from '../auth/authenticator.js';
 import { leaving } from '../auth/request-guard.js';
 import type { Exchange } from '../http/exchange.js';
 import type { Routes } from '../http/routes.js';
-import { acceptOf, ServerWebSocket } from '../http-server/websocket.js';
 import { invalid } from '../operations.js';
 import { ApiConnection, type WebSocketShell } from './connection.js';
+import { createWebSocketServer, ServerWebSocket, type WebSocketLimits } from './socket.js';
 
 export const WEBSOCKET_PATH = '/ws/v1';
 const UPGRADE_REQUIRED = 426;
@@ -27,7 +29,18 @@ export class WebSocketApi {
   /** Called when the last connection is gone. */
   private emptied = (): void => {};
 
+  private readonly socketLimits: WebSocketLimits;
+  private readonly server: WebSocketServer;
+
   constructor(private readonly shell: WebSocketShell) {
+    const { limits } = shell;
+    // A message of up to twice the limit gets an error response. A larger one closes the connection.
+    this.server = createWebSocketServer(limits.maxBodyBytes * 2);
+    this.socketLimits = {
+      // A slow subscriber gets a close frame at the limit (see connection.ts) and is aborted at twice the limit.
+      maxBackpressureBytes: limits.maxBackpressureBytes * 2,
+      idleMs: limits.idleTimeoutSeconds * 1000,
+    };
     shell.outbound.track(() => this.open.keys());
   }
 
@@ -67,7 +80,7 @@ export class WebSocketApi {
 
   private handshake(exchange: Exchange): void {
     const { request } = exchange;
-    if (!request.wantsWebSocket || request.method !== 'GET' || request.head.minor === 0) {
+    if (!request.wantsWebSocket || request.method !== 'GET' || request.isHttp10) {
       const text = `${WEBSOCKET_PATH} is the WebSocket API and wants an upgrade: connect with ws:// or wss://`;
       const headers = { upgrade: 'websocket', connection: 'upgrade' };
       return exchange.refuse(new MeshError('no_such_method', text), UPGRADE_REQUIRED, headers);
@@ -79,7 +92,7 @@ export class WebSocketApi {
     if (!KEY.test(request.header('sec-websocket-key'))) {
       return exchange.refuse(invalid('sec-websocket-key must be 16 bytes in base64 (RFC 6455, 4.1)'));
     }
-    exchange.login((caller) => this.accept(exchange, caller));
+    exchange.login((caller) => request.afterEarlierResponses(() => this.accept(exchange, caller)));
   }
 
   private accept(exchange: Exchange, caller: Principal): void {
@@ -91,22 +104,11 @@ export class WebSocketApi {
       return exchange.refuse(new MeshError('overloaded', text, 1));
     }
     const { request } = exchange;
-    const taken = request.handOver();
+    const taken = request.detachSocket();
     if (taken === null) return;
     const { socket, unread } = taken;
-    const accept = acceptOf(request.header('sec-websocket-key'));
-    socket.write(
-      `HTTP/1.1 101 Switching Protocols\r\nupgrade: websocket\r\nconnection: upgrade\r\nsec-websocket-accept: ${accept}\r\n\r\n`,
-    );
     const connection = new ApiConnection(this.shell, caller, exchange.address, (late) => this.flushLater(late));
-    const bounds = {
-      // A message over the limit gets its error as long as it is not absurd; beyond that the connection ends.
-      maxPayloadBytes: limits.maxBodyBytes * 2,
-      // A subscriber over the bound is closed with a word (connection.ts); beyond twice the bound it is cut.
-      maxBackpressureBytes: limits.maxBackpressureBytes * 2,
-      idleMs: limits.idleTimeoutSeconds * 1000,
-    };
-    const webSocket = new ServerWebSocket(socket, bounds, shares, now, {
+    const webSocket = new ServerWebSocket(socket, this.socketLimits, shares, now, {
       message: (bytes, isBinary) => connection.received(bytes, isBinary),
       drained: () => connection.drained(),
       buffered: (bytes) => this.shell.outbound.gave(bytes),
@@ -121,7 +123,7 @@ export class WebSocketApi {
     });
     this.open.set(connection, webSocket);
     connection.opened(webSocket);
-    webSocket.start(unread);
+    webSocket.start(this.server, request.message, unread);
   }
 
   private flushLater(connection: ApiConnection): void {

@@ -6,7 +6,7 @@
  */
 import type { ChildProcess } from 'node:child_process';
 import { createServer, type Socket } from 'node:net';
-import { API_CONNECTION } from '../../api/http-server/listener.js';
+import { API_CONNECTION } from '../../api/http/listener.js';
 import { MeshError } from '../../errors.js';
 import { openServer } from '../../net/listen.js';
 

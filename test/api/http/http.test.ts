@@ -70,7 +70,8 @@ t.test('a send or call whose connection is gone says so with 401 or 301', async 
   ]);
 });
 
-const BOTTOMLESS = `${'['.repeat(100_000)}${']'.repeat(100_000)}`;
+const nested = (depth: number) => `${'['.repeat(depth)}${']'.repeat(depth)}`;
+const DEEP = nested(900);
 const BAD: readonly (readonly [string, string, string, RegExp])[] = [
   ['not JSON', '/v1/mesh/publish', '{"c":', /the body must be a JSON object/],
   ['a list', '/v1/mesh/publish', '[]', /the body must be a JSON object/],
@@ -100,9 +101,10 @@ const BAD: readonly (readonly [string, string, string, RegExp])[] = [
     `{"c":"${CLIENT}","f":"set_context","a":[{"\\ud800":1}]}`,
     /half of a surrogate pair/,
   ],
-  ['bottomless arguments', '/v1/conn/call', `{"c":1,"f":"set_context","a":[{"x":${BOTTOMLESS}}]}`, /nested 64 deep/],
-  ['a bottomless function', '/v1/conn/call', `{"c":1,"f":${BOTTOMLESS}}`, /not a list/],
-  ['a bottomless type', '/v1/mesh/publish', `{"c":"a","d":"x","t":${BOTTOMLESS}}`, /not a list/],
+  ['bottomless arguments', '/v1/conn/call', `{"c":1,"f":"set_context","a":[{"x":${DEEP}}]}`, /nested 64 deep/],
+  ['a bottomless function', '/v1/conn/call', `{"c":1,"f":${DEEP}}`, /not a list/],
+  ['a bottomless type', '/v1/mesh/publish', `{"c":"a","d":"x","t":${DEEP}}`, /not a list/],
+  ['JSON over the depth limit', '/v1/conn/call', `{"c":1,"f":${nested(100_000)}}`, /more than 1000 levels/],
   ['a long type', '/v1/mesh/publish', `{"c":"a","d":"x","t":"${'x'.repeat(9999)}"}`, /^.{100,200}$/],
   ['waiting neither way', '/v1/mesh/publish', '{"c":"a","d":"x","a":"no"}', /a must be true/],
   [

@@ -10,9 +10,10 @@ import { setSharedInterval } from '../../runtime/timers.js';
 import { withTimeout } from '../../runtime/with-timeout.js';
 import type { ClientAddressResolver } from '../auth/client-address.js';
 import type { TlsContext } from '../tls-context.js';
-import { HttpConnection, type HttpConnectionDeps } from './connection.js';
+import { createHttpServer, HttpConnection, type HttpConnectionDeps } from './connection.js';
 
-export interface ListenerOptions extends Omit<HttpConnectionDeps, 'finished' | 'forget'> {
+export interface ListenerOptions extends Omit<HttpConnectionDeps, 'server' | 'onFinished' | 'onClosed'> {
+  readonly maxHeaderBytes: number;
   readonly bind: string;
   readonly port: number;
   readonly certificate: TlsContext;
@@ -54,8 +55,9 @@ export class HttpListener {
   constructor(private readonly options: ListenerOptions) {
     this.shell = {
       ...options,
-      finished: (connection) => this.finished(connection),
-      forget: (connection) => {
+      server: createHttpServer(options.maxHeaderBytes),
+      onFinished: (connection) => this.finished(connection),
+      onClosed: (connection) => {
         this.connections.delete(connection);
         this.finished(connection);
       },
@@ -130,9 +132,9 @@ export class HttpListener {
     this.server.close();
     await this.allFinished(ON_ITS_WAY_MS);
     process.off('message', this.onHandedOver);
-    for (const connection of this.connections) connection.drain();
+    for (const connection of this.connections) connection.closeIfIdle();
     await this.allFinished(graceMs);
-    for (const connection of this.connections) connection.cut();
+    for (const connection of this.connections) connection.abort();
     this.rest();
   }
 

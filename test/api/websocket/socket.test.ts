@@ -1,8 +1,9 @@
 import { once } from 'node:events';
+import { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
-import { Duplex, PassThrough } from 'node:stream';
+import { Duplex } from 'node:stream';
 import t from 'tap';
-import { ServerWebSocket, type WebSocketEvents } from '../../../src/api/http-server/websocket.js';
+import { createWebSocketServer, ServerWebSocket, type WebSocketEvents } from '../../../src/api/websocket/socket.js';
 import { FairScheduler } from '../../../src/flow-control/fair-scheduler.js';
 import { frame, upgrade } from '../../raw-web-socket.js';
 import { live, raw } from '../live.js';
@@ -11,21 +12,32 @@ import { live, raw } from '../live.js';
 function webSocketOn(stream: Duplex, events: Partial<WebSocketEvents> = {}, idleMs = 1_000_000) {
   const clock = { now: 0 };
   const shares = new FairScheduler(() => clock.now);
-  const limits = { maxPayloadBytes: 1000, maxBackpressureBytes: 1000, idleMs };
+  const limits = { maxBackpressureBytes: 1000, idleMs };
   const ignored = { message() {}, drained() {}, buffered() {}, tooSlow() {}, silent() {}, closing() {}, closed() {} };
   const webSocket = new ServerWebSocket(stream as Socket, limits, shares, () => clock.now, { ...ignored, ...events });
-  return { webSocket, clock, shares };
+  const request = new IncomingMessage(stream as Socket);
+  request.method = 'GET';
+  request.headers = { upgrade: 'websocket', 'sec-websocket-version': '13', 'sec-websocket-key': `${'A'.repeat(22)}==` };
+  const start = (unread: Buffer = Buffer.alloc(0)) => webSocket.start(createWebSocketServer(1000), request, unread);
+  return { webSocket, start, clock, shares };
 }
 
 const nextTurn = () => new Promise<void>((resolve) => setImmediate(resolve));
 
-t.test('who has left before it was let in is gone', async () => {
-  const socket = new Duplex({ read: () => null, write: (_chunk, _encoding, done) => done() });
+/** A socket that discards everything written to it. */
+const nullSocket = () => new Duplex({ read() {}, write: (_chunk, _encoding, done) => done() });
+
+t.test('ServerWebSocket: closes a connection whose client disconnected during authentication', async (t) => {
+  const socket = nullSocket();
   socket.push(null);
   await once(socket.resume(), 'end');
-  const finished = once(socket, 'finish');
-  webSocketOn(socket).webSocket.start(Buffer.alloc(0));
-  await finished;
+  const events: string[] = [];
+  const closed = once(socket, 'close');
+  webSocketOn(socket, { closing: () => void events.push('closing'), closed: () => void events.push('closed') }).start();
+  t.equal(socket.writableEnded, true);
+  await closed;
+  await nextTurn();
+  t.strictSame(events, ['closing', 'closed']);
 });
 
 t.test('who does not answer a ping is told so when the idle timeout is over, and not later', async (t) => {
@@ -34,8 +46,8 @@ t.test('who does not answer a ping is told so when the idle timeout is over, and
   Object.defineProperty(socket, 'bytesWritten', { get: () => Buffer.concat(written).length });
   const silentAt: number[] = [];
   let tick = 0;
-  const { webSocket } = webSocketOn(socket, { silent: () => void silentAt.push(tick) }, 10_000);
-  webSocket.start(Buffer.alloc(0));
+  const { webSocket, start } = webSocketOn(socket, { silent: () => void silentAt.push(tick) }, 10_000);
+  start();
   for (tick = 0; tick <= 10_000; tick += 1000) webSocket.tick(tick);
   t.same(silentAt, [10_000]);
   t.match(String(Buffer.concat(written)), /api\.idleTimeoutSeconds/);
@@ -45,15 +57,15 @@ t.test('who does not answer a ping is told so when the idle timeout is over, and
 });
 
 t.test('nothing more is read from a connection whose turn has not come', async (t) => {
-  const socket = new PassThrough();
+  const socket = nullSocket();
   const got: string[] = [];
-  const { webSocket, clock, shares } = webSocketOn(socket, { message: (bytes) => void got.push(bytes.toString()) });
+  const { start, clock, shares } = webSocketOn(socket, { message: (bytes) => void got.push(bytes.toString()) });
   const longWork = () => {
     clock.now += 100;
     return false;
   };
   shares.wake({ runSlice: longWork, endSlice() {} });
-  webSocket.start(Buffer.alloc(0));
+  start();
   socket.emit('data', frame(0x81, 'x'));
   t.ok(socket.isPaused());
   t.same(got, [], 'this turn has no time left');
@@ -64,13 +76,13 @@ t.test('nothing more is read from a connection whose turn has not come', async (
 
 t.test('of many small messages few are handled at a time, so that others can come in between', async (t) => {
   let messages = 0;
-  const { webSocket, clock } = webSocketOn(new PassThrough(), {
+  const { start, clock } = webSocketOn(nullSocket(), {
     message() {
       messages++;
       clock.now += 10;
     },
   });
-  webSocket.start(Buffer.concat(Array<Buffer>(1000).fill(frame(0x81, 'x'))));
+  start(Buffer.concat(Array<Buffer>(1000).fill(frame(0x81, 'x'))));
   t.ok(messages <= 18, `${messages} at first`);
   while (messages < 1000) {
     const before = messages;
