@@ -1,15 +1,9 @@
 /** Logins of gRPC calls: the metadata `authorization`, looked at before a call reaches its method; and errors as status codes. */
-import grpc, {
-  type Metadata,
-  type ServerInterceptingCallInterface,
-  type ServerInterceptor,
-  type StatusObject,
-} from '@grpc/grpc-js';
+import grpc, { type Metadata, type ServerInterceptor, type StatusObject } from '@grpc/grpc-js';
 import { ERRORS, type MeshError } from '../../errors.js';
 import { remoteEndpoint } from '../../net/address.js';
 import { ANONYMOUS, type Principal } from '../auth/authenticator.js';
 import type { RequestGuard } from '../auth/request-guard.js';
-import { tooLarge } from '../http/exchange.js';
 
 export interface Known {
   readonly caller: Principal;
@@ -32,7 +26,6 @@ export function loginInterceptor(gate: RequestGuard, callers: Callers, beforeHea
   return (method, call) => {
     const isHealth = method.path.startsWith(HEALTH_PATH);
     if (isHealth) beforeHealth();
-    sayWhatIsTooLarge(call, gate);
     return new grpc.ServerInterceptingCall(call, {
       start(next) {
         next({
@@ -57,17 +50,6 @@ export function loginInterceptor(gate: RequestGuard, callers: Callers, beforeHea
         });
       },
     });
-  };
-}
-
-/** The library refuses by itself what is larger than it may be, and in its own words: here it says what others are told. */
-function sayWhatIsTooLarge(call: ServerInterceptingCallInterface, gate: RequestGuard): void {
-  const send = call.sendStatus.bind(call);
-  call.sendStatus = (status) => {
-    if (status.code !== grpc.status.RESOURCE_EXHAUSTED || status.metadata) return send(status);
-    const error = tooLarge(gate.limits.maxBodyBytes);
-    gate.failed(error);
-    send(statusOf(error));
   };
 }
 

@@ -17,20 +17,12 @@ export interface Framed {
   copy(target: Buffer, at: number): unknown;
 }
 
-/**
- * Several messages as one piece of the stream. For a call that the library serves: grpc-js asks what `responseSerialize`
- * returned for its length and to copy itself behind a header of five bytes; this copies itself over that header, every message
- * with its own.
- */
+/** Several messages, each framed with its own header. `byteLength` includes the headers. */
 export class Batch {
-  readonly byteLength: number;
-
   constructor(
     private readonly messages: readonly Framed[],
-    bytes: number,
-  ) {
-    this.byteLength = bytes - HEADER_BYTES;
-  }
+    readonly byteLength: number,
+  ) {}
 
   copy(target: Buffer): void {
     let at = 0;
@@ -44,15 +36,10 @@ export class Batch {
 
   /** As bytes of the stream. */
   whole(): Buffer {
-    const bytes = Buffer.allocUnsafe(this.byteLength + HEADER_BYTES);
+    const bytes = Buffer.allocUnsafe(this.byteLength);
     this.copy(bytes);
     return bytes;
   }
-}
-
-/** The `responseSerialize` of methods whose calls are written to by a FramedWriter. */
-export function serializeBatch(batch: unknown): Buffer {
-  return batch as Buffer;
 }
 
 /** One write is about this large at most, so that a client that stops reading holds little. */

@@ -128,7 +128,7 @@ export class PublishStream implements Schedulable, InboundSource {
     const slot: Slot = { id: request?.id ?? 0, answer: null };
     this.slots.push(slot);
     const done: Done<PublishResult> = (error, result) => this.settle(slot, error, result);
-    const problem = request === null ? invalid('the message is no PublishRequest') : validatePayload(request);
+    const problem = request === null ? invalid('the message is not a valid PublishRequest') : validatePayload(request);
     const refused = this.shell.refusal() ?? problem;
     if (refused !== null || request === null) return done(refused, NOTHING);
     const { channel, data, binary, key, traceparent } = request;

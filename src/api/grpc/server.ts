@@ -28,20 +28,21 @@ import { readStrictly } from '../../wire/text-encoding.js';
 import type { Principal } from '../auth/authenticator.js';
 import { leaving, type RequestGuard } from '../auth/request-guard.js';
 import type { Backplane } from '../backplane.js';
+import { tooLarge } from '../http/exchange.js';
 import { invalid, type Operations } from '../operations.js';
 import type { TlsContext } from '../tls-context.js';
 import type { GrpcAdapter } from './adapter.js';
 import { type Callers, callerOf, HEALTH_PATH, loginInterceptor, statusOf } from './auth-interceptor.js';
 import { type PublishRequest, validatePayload } from './codec.js';
 import { GrpcFrameDecoder } from './frame-decoder.js';
-import { serializeBatch } from './framed-writer.js';
+import { type StreamHandler, serializeBatch } from './grpc-js-internals.js';
 import { GrpcPort, type TakeConnection } from './listener.js';
 import { type FollowPresenceRequest, GrpcPresence } from './presence-stream.js';
 import { PublishStream } from './publish-stream.js';
 import { GrpcCall } from './raw-call.js';
 import { reflectionOf } from './reflection.js';
 import { StreamBuffers } from './stream-buffers.js';
-import { type BeginCall, interceptStreams } from './stream-dispatcher.js';
+import { interceptStreams } from './stream-dispatcher.js';
 import { GrpcSubscription, type SubscribeRequest } from './subscribe-stream.js';
 
 export interface GrpcShell {
@@ -57,10 +58,8 @@ export interface GrpcShell {
   readonly adapters: readonly GrpcAdapter[];
 }
 
-/** Bytes that are no request. Not null: the library takes that for a client that sent nothing, and answers UNIMPLEMENTED itself. */
-const NONE = 'none';
-/** A request as the library reads it. */
-type Read<T> = T | typeof NONE;
+/** A deserialized request, or the error to respond with if the message is malformed or too large. */
+type Read<T> = T | MeshError;
 type Unary = (call: ServerUnaryCall<Read<unknown>, unknown>, answer: sendUnaryData<unknown>) => void;
 type Done = (error: MeshError | null, response: object | null) => void;
 
@@ -118,7 +117,8 @@ export class GrpcApi {
   constructor(private readonly shell: GrpcShell) {
     const { limits, gate } = shell;
     this.server = new grpc.Server({
-      'grpc.max_receive_message_length': limits.maxBodyBytes,
+      // A message of up to twice the limit gets the API's error. grpc-js rejects a larger one with the same status code.
+      'grpc.max_receive_message_length': limits.maxBodyBytes * 2,
       'grpc.max_concurrent_streams': MAX_STREAMS_PER_CONNECTION,
       'grpc.keepalive_time_ms': limits.grpcKeepAliveSeconds * 1000,
       'grpc.keepalive_timeout_ms': limits.grpcKeepAliveTimeoutSeconds * 1000,
@@ -126,14 +126,14 @@ export class GrpcApi {
     });
     this.buffers = new StreamBuffers(shell.outbound);
     const notePath = this.addServices();
-    const beforeCall: BeginCall = (stream, headers) => {
+    const beforeCall: StreamHandler = (stream, headers) => {
       const path = headers[':path'] ?? '';
       notePath(path);
       if (FOLLOWING_PATHS.includes(path)) this.buffers.opened(stream, headers);
     };
     // TLS, where there is any, ends at the port.
     const connections = this.server.createConnectionInjector(grpc.ServerCredentials.createInsecure());
-    const publishStream: BeginCall = (stream, headers) => this.publishStream(stream, headers);
+    const publishStream: StreamHandler = (stream, headers) => this.publishStream(stream, headers);
     this.sessions = interceptStreams(
       this.server,
       shell.shares,
@@ -214,16 +214,16 @@ export class GrpcApi {
   /** Returns what must hear the path of each call first. */
   private addServices(): (path: string) => void {
     const methods = { ...(DEFINITION[SERVICE] as grpc.ServiceDefinition) };
-    for (const [name, method] of Object.entries(methods)) methods[name] = lenient(method);
+    for (const [name, method] of Object.entries(methods)) methods[name] = this.withCheckedRequest(method);
     this.encodePresence = methods.FollowPresence.responseSerialize;
     for (const name of ['Subscribe', 'FollowPresence'])
       methods[name] = { ...methods[name], responseSerialize: serializeBatch };
     this.server.addService(methods, {
-      publish: this.unary<PublishRequest>('write', 'PublishRequest', this.publish.bind(this)),
-      send: this.unary<SendRequest>('write', 'SendRequest', this.send.bind(this)),
+      publish: this.unary<PublishRequest>('write', this.publish.bind(this)),
+      send: this.unary<SendRequest>('write', this.send.bind(this)),
       subscribe: (call: ServerWritableStream<Read<SubscribeRequest>, unknown>) => this.subscribe(call),
-      history: this.unary<HistoryRequest>('read', 'HistoryRequest', this.history.bind(this)),
-      presence: this.unary<PresenceRequest>('read', 'PresenceRequest', this.presence.bind(this)),
+      history: this.unary<HistoryRequest>('read', this.history.bind(this)),
+      presence: this.unary<PresenceRequest>('read', this.presence.bind(this)),
       followPresence: (call: ServerWritableStream<Read<FollowPresenceRequest>, unknown>) => this.followPresence(call),
     });
     for (const adapter of this.shell.adapters) this.addAdapter(adapter);
@@ -234,7 +234,7 @@ export class GrpcApi {
   private addAdapter(adapter: GrpcAdapter): void {
     const methods = Object.keys(adapter.service).map((name) => {
       const serve: Unary = (call, answer) => {
-        if (call.request === NONE) return this.refuse(answer, invalid('the message is none of its type'));
+        if (call.request instanceof MeshError) return this.refuse(answer, call.request);
         try {
           const may = (role: 'read' | 'write') => this.refusal(call, role);
           adapter.call(name, call.request as object, may, (response) => answer(null, response));
@@ -244,16 +244,28 @@ export class GrpcApi {
       };
       return [name, serve] as const;
     });
-    const service = Object.entries(adapter.service).map(([name, method]) => [name, lenient(method)] as const);
+    const service = Object.entries(adapter.service).map(
+      ([name, method]) => [name, this.withCheckedRequest(method)] as const,
+    );
     this.server.addService(Object.fromEntries(service), Object.fromEntries(methods));
   }
 
+  /** Makes the deserializer return an error for a bad message. If it threw, grpc-js would respond with INTERNAL. */
+  private withCheckedRequest(method: grpc.MethodDefinition<unknown, unknown>): grpc.MethodDefinition<unknown, unknown> {
+    const { maxBodyBytes } = this.shell.limits;
+    const requestDeserialize = (bytes: Buffer): Read<unknown> => {
+      if (bytes.length > maxBodyBytes) return tooLarge(maxBodyBytes);
+      try {
+        return readStrictly(method.requestDeserialize, bytes);
+      } catch {
+        return invalid(`the message is not a valid ${method.path.split('/')[2]}Request`);
+      }
+    };
+    return { ...method, requestDeserialize };
+  }
+
   /** A method with one request and one response: `serve` gets what may be served. */
-  private unary<Q>(
-    role: 'read' | 'write',
-    type: string,
-    serve: (request: Q, done: Done, metadata: Metadata) => void,
-  ): Unary {
+  private unary<Q>(role: 'read' | 'write', serve: (request: Q, done: Done, metadata: Metadata) => void): Unary {
     return (call, answer) => {
       const { request, metadata } = call;
       const done: Done = (error, response) => {
@@ -262,7 +274,7 @@ export class GrpcApi {
       };
       const refused = this.refusal(call, role);
       if (refused !== null) done(refused, null);
-      else if (request === NONE) done(invalid(`the message is no ${type}`), null);
+      else if (request instanceof MeshError) done(request, null);
       else serve(request as Q, done, metadata);
     };
   }
@@ -317,18 +329,17 @@ export class GrpcApi {
   /** A stream that only this side writes to: it ends with its login (`recheck`) and with the node. */
   private follow<Q>(
     call: ServerWritableStream<Read<Q>, unknown>,
-    type: string,
     open: (ended: (error: MeshError | null) => void, whose: LogFields) => Follower<Q>,
   ): void {
     const { request } = call;
     const { gate } = this.shell;
-    const unread = request === NONE ? invalid(`the message is no ${type}`) : null;
+    const unread = request instanceof MeshError ? request : null;
     const refused = unread ?? this.refusal(call, 'read') ?? (gate.draining ? leaving() : null);
     const end = (error: MeshError): void => {
       gate.failed(error);
       call.emit('error', statusOf(error));
     };
-    if (refused !== null || request === NONE) return end(refused as MeshError);
+    if (refused !== null) return end(refused);
     this.countStream(call);
     const { caller, address } = callerOf(this.callers, call.metadata);
     const ended = (error: MeshError | null): void => {
@@ -338,17 +349,17 @@ export class GrpcApi {
     const follower = open(ended, { client: address, user: caller.name, transport: 'grpc' });
     this.subscribed.set(call, (error) => follower.close(error));
     this.buffers.attach(call.metadata, follower);
-    follower.begin(request);
+    follower.begin(request as Q);
   }
 
   private subscribe(call: ServerWritableStream<Read<SubscribeRequest>, unknown>): void {
-    this.follow(call, 'SubscribeRequest', (ended, whose) => new GrpcSubscription(call, this.shell, ended, whose));
+    this.follow(call, (ended, whose) => new GrpcSubscription(call, this.shell, ended, whose));
   }
 
   private followPresence(call: ServerWritableStream<Read<FollowPresenceRequest>, unknown>): void {
     const { backplane, limits, outbound } = this.shell;
     const shell = { backplane, limits, outbound, encode: this.encodePresence };
-    this.follow(call, 'FollowPresenceRequest', (ended, whose) => new GrpcPresence(call, shell, ended, whose));
+    this.follow(call, (ended, whose) => new GrpcPresence(call, shell, ended, whose));
   }
 
   private history({ channel, limit, since, reverse }: HistoryRequest, done: Done): void {
@@ -392,19 +403,4 @@ export class GrpcApi {
 /** As the library writes it: the position is text there. */
 function withText<T extends { readonly position?: Position }>({ position, ...rest }: T): object {
   return position === undefined ? rest : { ...rest, position: formatPosition(position) };
-}
-
-/** Makes a method read bytes that are no message of its type, or have texts that are not UTF-8, as NONE, so that they are answered with the contract's error. */
-function lenient(method: grpc.MethodDefinition<unknown, unknown>): grpc.MethodDefinition<unknown, unknown> {
-  return { ...method, requestDeserialize: orNone(method.requestDeserialize) };
-}
-
-function orNone<T>(read: (bytes: Buffer) => T): (bytes: Buffer) => Read<T> {
-  return (bytes) => {
-    try {
-      return readStrictly(read, bytes);
-    } catch {
-      return NONE;
-    }
-  };
 }

@@ -8,9 +8,8 @@ import type { Server } from '@grpc/grpc-js';
 import { Fifo } from '../../core/util/fifo.js';
 import type { FairScheduler, Schedulable } from '../../flow-control/fair-scheduler.js';
 import { type InboundSource, PIECE_BYTES } from '../../flow-control/inbound-budget.js';
+import { detachStreamHandler, type StreamHandler } from './grpc-js-internals.js';
 import { forgetLongDeadline } from './raw-call.js';
-
-export type BeginCall = (stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => void;
 
 /** The calls of one connection that have not begun. */
 class Calls implements Schedulable {
@@ -46,46 +45,42 @@ function watch(stream: ServerHttp2Stream, shares: FairScheduler): void {
 export function interceptStreams(
   server: Server,
   shares: FairScheduler,
-  own: ReadonlyMap<string, BeginCall>,
-  before: BeginCall,
+  own: ReadonlyMap<string, StreamHandler>,
+  before: StreamHandler,
 ): ReadonlySet<Http2Session> {
   const sessions = new Set<Http2Session>();
   const connections = new WeakMap<object, Calls>();
-  // biome-ignore lint/complexity/useLiteralKeys: the library has no other way to its HTTP/2 server; the compiler notices another name
-  for (const http2 of server['http2Servers'].keys()) {
-    const [library] = http2.listeners('stream') as BeginCall[];
-    http2.removeAllListeners('stream');
-    http2.on('session', (session: Http2Session) => {
-      sessions.add(session);
-      session.once('close', () => sessions.delete(session));
-    });
-    http2.on('stream', (stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => {
-      // Also where its connection has ended already: that is still to be told as an error.
-      stream.on('error', ignore);
-      const { session } = stream;
-      if (session === undefined) return;
-      let calls = connections.get(session);
-      if (calls === undefined) {
-        calls = new Calls();
-        connections.set(session, calls);
-        session.once('close', () => shares.forget(calls as Calls));
+  const { http2, handler } = detachStreamHandler(server);
+  http2.on('session', (session: Http2Session) => {
+    sessions.add(session);
+    session.once('close', () => sessions.delete(session));
+  });
+  http2.on('stream', (stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => {
+    // Also where its connection has ended already: that is still to be told as an error.
+    stream.on('error', ignore);
+    const { session } = stream;
+    if (session === undefined) return;
+    let calls = connections.get(session);
+    if (calls === undefined) {
+      calls = new Calls();
+      connections.set(session, calls);
+      session.once('close', () => shares.forget(calls as Calls));
+    }
+    const isGrpc = headers['content-type']?.startsWith('application/grpc') && headers[':method'] === 'POST';
+    forgetLongDeadline(headers);
+    const begin = isGrpc ? own.get(headers[':path'] ?? '') : undefined;
+    calls.waiting.push(() => {
+      // Closed without an error, it would stay until somebody has read it to its end.
+      if (stream.closed) stream.destroy();
+      else if (begin !== undefined) begin(stream, headers);
+      else {
+        before(stream, headers);
+        handler(stream, headers);
+        watch(stream, shares);
       }
-      const isGrpc = headers['content-type']?.startsWith('application/grpc') && headers[':method'] === 'POST';
-      forgetLongDeadline(headers);
-      const begin = isGrpc ? own.get(headers[':path'] ?? '') : undefined;
-      calls.waiting.push(() => {
-        // Closed without an error, it would stay until somebody has read it to its end.
-        if (stream.closed) stream.destroy();
-        else if (begin !== undefined) begin(stream, headers);
-        else {
-          before(stream, headers);
-          library(stream, headers);
-          watch(stream, shares);
-        }
-      });
-      shares.wake(calls);
     });
-  }
+    shares.wake(calls);
+  });
   return sessions;
 }
 

@@ -10,7 +10,8 @@ import {
   encodeReply,
   type RequestId,
 } from '../../../src/api/grpc/codec.js';
-import { type Framed, FramedWriter, serializeBatch } from '../../../src/api/grpc/framed-writer.js';
+import { type Framed, FramedWriter } from '../../../src/api/grpc/framed-writer.js';
+import { serializeBatch } from '../../../src/api/grpc/grpc-js-internals.js';
 import type { SubscribeResult } from '../../../src/api/subscriber-session.js';
 import { ERRORS, type ErrorName, MeshError } from '../../../src/errors.js';
 import { ByteReader } from '../../../src/wire/protobuf.js';

@@ -89,7 +89,7 @@ t.test('errors have the status of the table and their number as a trailer', asyn
     const path = '/lumesh.v1.Lumesh/Presence';
     client.makeUnaryRequest(path, same, same, Buffer.from([0x0a, 1, 0xff]), (error) => resolve(error?.details));
   });
-  t.equal(notText, 'the message is no PresenceRequest');
+  t.equal(notText, 'the message is not a valid PresenceRequest');
   const long = `${'a'.repeat(23)}😀${'b'.repeat(1024)}`;
   t.match(await refused('publish', { channel: long }), ['INVALID_ARGUMENT', '101', /at most 1024 bytes/]);
   mesh.outcome = { ok: false, reason: 'no_connection', text: 'gone, with half a pair: \ud83d' };
@@ -170,7 +170,7 @@ t.test('a message that is no PublishRequest is answered by an error, and the str
   // A payload that claims more bytes than there are, and { channel: "c" }.
   call.write(Buffer.from([0, 0, 0, 0, 3, 0x12, 0x7f, 0x61, 0, 0, 0, 0, 3, 0x0a, 1, 0x63]));
   const [answer] = await once(call, 'data');
-  t.match(String(answer), /the message is no PublishRequest/);
+  t.match(String(answer), /the message is not a valid PublishRequest/);
   while (mesh.published.length === 0) await new Promise(setImmediate);
   t.match(mesh.published, [{ channel: 'c' }]);
 });
