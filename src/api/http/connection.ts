@@ -363,7 +363,7 @@ export class HttpConnection extends Duplex implements Schedulable, InboundSource
   override cork(): void {}
   override uncork(): void {}
 
-  override write(chunk: string | Uint8Array, encoding?: unknown, callback?: () => void): boolean {
+  override write(chunk: string | Uint8Array, encoding?: unknown, callback?: unknown): boolean {
     const { socket } = this;
     if (chunk.length > 0 && socket.writable) {
       // Responses that had to wait for another node already arrive in batches.
@@ -371,7 +371,7 @@ export class HttpConnection extends Duplex implements Schedulable, InboundSource
       socket.write(chunk, encoding as BufferEncoding);
       if (socket.writableLength > MAX_BATCHED_BYTES) socket.uncork();
     }
-    if (callback) process.nextTick(callback);
+    if (typeof callback === 'function') process.nextTick(callback);
     return true;
   }
 

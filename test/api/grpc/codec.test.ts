@@ -10,7 +10,7 @@ import {
   encodeReply,
   type RequestId,
 } from '../../../src/api/grpc/codec.js';
-import { type Framed, FramedWriter } from '../../../src/api/grpc/framed-writer.js';
+import { type Batch, type Framed, FramedWriter } from '../../../src/api/grpc/framed-writer.js';
 import { serializeBatch } from '../../../src/api/grpc/grpc-js-internals.js';
 import type { SubscribeResult } from '../../../src/api/subscriber-session.js';
 import { ERRORS, type ErrorName, MeshError } from '../../../src/errors.js';
@@ -156,7 +156,7 @@ t.test('a batch is its messages, each behind a header of its own, and large ones
   const sink = {
     write(message: unknown, callback: () => void) {
       // What grpc-js does with the result of responseSerialize.
-      const batch = serializeBatch(message);
+      const batch = serializeBatch(message as Batch);
       const output = Buffer.allocUnsafe(batch.byteLength + 5);
       output.writeUInt8(0, 0);
       output.writeUInt32BE(batch.byteLength, 1);

@@ -38,12 +38,13 @@ t.test(
       {
         stream(call: grpc.ServerWritableStream<Buffer, Batch>) {
           const messages = texts.map((text) => Buffer.from(text));
-          call.end(
+          call.write(
             new Batch(
               messages,
               messages.reduce((sum, message) => sum + 5 + message.length, 0),
             ),
           );
+          call.end();
         },
       },
     );
