@@ -1,4 +1,4 @@
-/** How adapters of other protocols let back ends in: by the API's logins, roles and limits; and what the API asks of such an adapter. */
+/** The API services that a protocol adapter uses: authentication, authorization, rate limits and flow control. */
 import type { Socket } from 'node:net';
 import type { MeshError } from '../errors.js';
 import type { FairScheduler } from '../flow-control/fair-scheduler.js';
@@ -9,46 +9,43 @@ import type { RequestGuard, Transport } from './auth/request-guard.js';
 import type { TlsContext } from './tls-context.js';
 
 export interface AdapterHost {
-  /** Connections work by turns with all others of the API. */
+  /** The scheduler that all API connections share. */
   readonly shares: Pick<FairScheduler, 'wake' | 'forget' | 'keeps'>;
   /** The node-wide limit of send buffers. */
   readonly outbound: SharedBudget;
-  /**
-   * Calls `taken` when a connection that was accepted is a client's: a trusted proxy has said whom it speaks for (PROXY protocol),
-   * and what is read and written is what TLS leaves of it. The socket may be paused then.
-   */
+  /** Reads the PROXY header, if any, sets up TLS, and then calls `taken`. The socket may be paused at that point. */
   accept(raw: Socket, taken: (socket: Socket, client: Endpoint) => void): void;
-  /** Nobody has to log in: there are no users. */
+  /** True if no users are configured, so no authentication is required. */
   readonly open: boolean;
-  /** `done` is called once, perhaps at once. */
+  /** Authenticates a user. Calls `done` once, possibly synchronously. */
   login(name: string, password: string, address: string, done: LoginDone): void;
-  /** Counts a call, and says why it may not run; null when it may. */
+  /** Counts a request and returns the error to reject it with, or null if it is allowed. */
   refusal(caller: Principal, address: string, role: Role): MeshError | null;
-  /** Whether a login still counts, and has that role where one is named: users may have changed. */
+  /** Returns true if the principal is still valid after a reload and has `role`, if one is given. */
   isValid(caller: Principal, role?: Role): boolean;
-  /** Counts an error that a back end was answered with. */
+  /** Counts an error that was returned to a client. */
   failed(error: MeshError): void;
 }
 
-/** A port of another protocol. It opens, drains and closes with the API's own. */
+/** The listener of a protocol adapter. It opens, drains and closes together with the API's own ports. */
 export interface AdapterListener {
   readonly transport: Transport;
   /** False if the configuration turns the port off. */
   readonly isEnabled: boolean;
   readonly port: number;
-  /** Open connections. */
+  /** Number of open connections. */
   readonly connections: number;
-  /** Throws a MeshError that names the setting when the port cannot be had. */
+  /** Opens the port. Throws a MeshError that names the setting on failure. */
   listen(): Promise<void>;
-  /** Users have changed. */
+  /** Reauthorizes open connections after the users have changed. */
   recheck(): void;
-  /** Takes no more connections. Returns those that there are: `end` answers what is under way, and closes. */
+  /** Stops accepting connections and returns the open ones. `end` finishes a connection's requests and closes it. */
   stopListening(): readonly { end(): void }[];
-  /** Ends those that are still there, and gives them `graceMs`. */
+  /** Closes the remaining connections, waiting at most `graceMs`. */
   close(graceMs: number): Promise<void>;
 }
 
-/** The entrance of one transport; calls are counted under its name. */
+/** Creates the host for one transport. Requests are counted under the transport's name. */
 export function entranceOf(
   gate: RequestGuard,
   certificate: TlsContext,

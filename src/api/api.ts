@@ -1,6 +1,6 @@
 /**
- * The API of a node, put together: one list of operations behind HTTP, the WebSocket API and gRPC, with one gate for logins,
- * roles and limits. node/build.ts creates it, hands it the mesh as a Backplane, and the scripts its Queue.
+ * Assembles a node's API. HTTP, WebSocket and gRPC share one set of operations and one guard for authentication, roles
+ * and limits.
  */
 import type { AccessConfig, ApiConfig } from '../config/schema.js';
 import { recordDrop } from '../core/drop-reasons.js';
@@ -31,54 +31,56 @@ export interface ApiOptions {
   readonly access: AccessConfig;
   readonly backplane: Backplane;
   readonly queue: Queue;
-  /** Back ends that publish wait for it; without one they never do. */
+  /** Applies backpressure to publishers. Without it, publishers are never paused. */
   readonly outflow?: OutputThrottle;
   /** The node-wide limit of send buffers (`waitingBytes`). Without it, only the per-connection limit applies. */
   readonly outbound?: SharedBudget;
-  /** Bounds requests that have not come whole; nothing does when left out. */
+  /** Limits the memory of partial requests. Unlimited by default. */
   readonly unfinished?: InboundBudget;
-  /** The console's files; none when left out. */
+  /** The console's static files. */
   readonly asset?: Asset;
-  /** What HTTP/1.1 clients may read on the gRPC port, by path; nothing when left out. */
+  /** Pages that HTTP/1.1 clients can read on the gRPC port. */
   readonly discovery?: Discovery;
-  /** Proxies whose word on a client's address is believed; nobody when left out. */
+  /** Proxies that are trusted to report the client's address. */
   readonly trustedProxies?: readonly string[];
-  /** Ports of other protocols, let in by the API's logins; none when left out. */
+  /** Creates the listeners of protocol adapters, which use the API's authentication. */
   adapters?(entrance: (transport: Transport) => AdapterHost): readonly AdapterListener[];
-  /** HTTP APIs of other systems on the API port; none when left out. */
+  /** Compatibility HTTP APIs to serve on the API port. */
   readonly httpAdapters?: readonly HttpAdapter[];
-  /** Milliseconds on a monotonic clock. */
+  /** Monotonic clock, in milliseconds. */
   readonly now?: () => number;
-  /** Several processes share the ports (`--workers`). */
+  /** True if several processes share the ports (`--workers`). */
   readonly sharePort?: boolean;
 }
 
 export interface Api {
   /** Starts listening. Throws a MeshError that names the setting when a port cannot be opened. `open` may skip a secondary port. */
   listen(open?: (setting: string, listen: () => Promise<void>) => Promise<void>): Promise<void>;
-  /** The ports that were bound, once listening. */
+  /** The bound ports, available after `listen`. */
   readonly httpPort: number;
   readonly grpcPort: number;
-  /** Of another protocol's adapter; 0 when there is none. */
+  /** Returns an adapter's port, or 0 if there is no such adapter. */
   portOf(transport: Transport): number;
-  /** As it was given, for the gauges queue_depth and queue_age_seconds. */
+  /** Exposed for the queue_depth and queue_age_seconds gauges. */
   readonly queue: Queue;
-  /** Open connections by transport, for the gauge api_connections. */
+  /** Returns the number of open connections per transport, for the api_connections gauge. */
   connections(): ReadonlyMap<string, number>;
   reloadAccess(access: AccessConfig): void;
-  /** Reads the certificate files again, for new connections. Files that cannot be used change nothing, and the log says why. */
+  /** Reloads the certificate for new connections. If the files are invalid, logs the cause and returns false. */
   reloadTls(): boolean;
-  /** Answers readiness with 503 and asks back ends to go elsewhere; calls are answered until close. */
+  /** Fails readiness checks and asks backends to reconnect elsewhere. Requests are still served until `close`. */
   drain(): void;
-  /** The adapters of other protocols take no more clients. Returns those that they have, to be ended one after the other. */
+  /**
+   * Stops the adapters from accepting clients. Returns their connections so that the caller can close them gradually.
+   */
   stopAdapters(): readonly { end(): void }[];
-  /** Takes no more; what is under way has CLOSE_MS to be answered. */
+  /** Stops accepting connections and gives in-flight requests CLOSE_MS to finish. */
   close(): Promise<void>;
 }
 
 const UNLIMITED: SharedBudget = { track: () => {}, gave: () => {} };
 
-/** A publish waits two seconds for its counts. */
+/** Longer than the two seconds that a publish waits for its delivery counts. */
 const CLOSE_MS = 2500;
 
 export async function createApi(options: ApiOptions): Promise<Api> {
@@ -132,7 +134,11 @@ export async function createApi(options: ApiOptions): Promise<Api> {
         return true;
       } catch (error) {
         const reason = (error as Error).message;
-        backplane.log.error('certificate not replaced', { event: 'certificate_refused', port: listener.port, reason });
+        backplane.log.error('cannot reload the certificate; keeping the current one', {
+          event: 'certificate_refused',
+          port: listener.port,
+          reason,
+        });
         return false;
       }
     },
@@ -158,7 +164,7 @@ interface ListenerParts {
   readonly now: () => number;
 }
 
-/** The API port with all that is served there. */
+/** Creates the API port's listener with all its routes. */
 function createListener(
   { api, backplane, asset, sharePort, httpAdapters }: ApiOptions,
   parts: ListenerParts,

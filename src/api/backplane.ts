@@ -1,22 +1,24 @@
-/** What the API asks of the node. node/backplane.ts provides it; tests have a fake beside them. Outcomes are values; texts are for people. */
+/** The interface through which the API uses the node. node/backplane.ts implements it. */
 import type { Mesh } from '../core/mesh/mesh.js';
 import type { CallOutcome } from '../core/message.js';
 import type { Log, Meter } from '../core/ports.js';
 
-/** Sums since the node started, and what it takes now. */
+/** Counters since the node started, and its current resource usage. */
 export interface NodeStats {
   readonly seconds: number;
   readonly publishes: number;
   readonly deliveries: number;
-  /** Messages from clients. */
+  /** Messages received from clients. */
   readonly received: number;
-  /** By reason (docs/operations.md "Reasons in drops_total"). */
+  /** Drop counts by reason. */
   readonly drops: Readonly<Record<string, number>>;
   readonly cpuSeconds: number;
   readonly memoryBytes: number;
-  /** The worst of the last second. */
+  /** Maximum event-loop delay in the last second. */
   readonly loopDelayMs: number;
-  /** What it may keep: `historyBytes` and `waitingBytes` of its configuration, or what follows from the memory there where they are 0. */
+  /**
+   * The effective memory limits for history and send buffers, either configured or derived from the available memory.
+   */
   readonly bounds: { readonly historyBytes: number; readonly waitingBytes: number };
 }
 
@@ -28,16 +30,16 @@ export interface NodeReport {
   readonly api: string;
   readonly version: string;
   readonly self: boolean;
-  /** null where that node did not answer in time. */
+  /** Null if the node did not respond in time. */
   readonly connections: number | null;
   readonly channels: number | null;
   readonly subscriptions: number | null;
-  /** Why it is not ready, as its /readyz says; empty when it is. */
+  /** The reasons that the node's /readyz reports. Empty if it is ready. */
   readonly reasons: readonly string[] | null;
   readonly figures: NodeStats | null;
-  /** When and why it went, for a node that is dead or has left; null while it lives. */
+  /** How long ago and why the node died or left. Null for a live node. */
   readonly gone: { readonly seconds: number; readonly why: string } | null;
-  /** Seen from this node; null for itself. Milliseconds, bytes, counts. */
+  /** The link from the reporting node to this node. Null for the reporting node itself. */
   readonly link: {
     readonly roundTripMs: number | null;
     readonly lastCanaryMs: number | null;
@@ -47,12 +49,12 @@ export interface NodeReport {
   } | null;
 }
 
-/** One direction of a link: what `from` knows of it. */
+/** One direction of a peer link, as reported by `from`. */
 export interface LinkReport {
   readonly from: string;
   readonly to: string;
   readonly state: 'open' | 'closed';
-  /** The third node that passes everything on, where the two do not reach each other. */
+  /** The relay node, if the two nodes cannot connect directly. */
   readonly through: string | null;
   readonly roundTripMs: number | null;
   readonly lastCanaryMs: number | null;
@@ -60,28 +62,28 @@ export interface LinkReport {
   readonly dropped: number;
 }
 
-/** Per second, on all nodes. */
+/** A channel's cluster-wide rates, per second. */
 export interface TrafficReport {
   readonly channel: string;
   readonly publishes: number;
   readonly deliveries: number;
 }
 
-/** One server's script on one node. */
+/** The state of one server's script on one node. */
 export interface ScriptReport {
   readonly node: string;
-  /** Its place in the configuration's list. */
+  /** Index of the server in the configuration. */
   readonly server: number;
   readonly protocol: string;
   readonly entry: string;
-  /** The same on every node that runs the same files. */
+  /** Identical on all nodes that run the same files. */
   readonly version: string;
-  /** Since that version was loaded. */
+  /** Time since this version was loaded. */
   readonly seconds: number;
   readonly reloads: number;
-  /** Why the files as they are now do not load; null while they run. */
+  /** The error that prevents the current files from loading, or null. */
   readonly refused: string | null;
-  /** Callbacks started, those that ended with an error, and those that wait now. */
+  /** Numbers of started, failed and currently suspended callbacks. */
   readonly callbacks: number;
   readonly errors: number;
   readonly waiting: number;
@@ -89,7 +91,7 @@ export interface ScriptReport {
   readonly timers: number;
   readonly memoryBytes: number;
   readonly memoryLimitBytes: number;
-  /** The last errors with their tracebacks, the latest first. */
+  /** Recent errors with tracebacks, newest first. */
   readonly latest: readonly {
     readonly at: string;
     readonly callback: string;
@@ -98,92 +100,95 @@ export interface ScriptReport {
   }[];
 }
 
-/** One topic of mix.queue on one node. */
+/** The state of one `mix.queue` topic on one node. */
 export interface QueueReport {
   readonly node: string;
   readonly topic: string;
   readonly waiting: number;
-  /** How long the oldest of them has waited. */
+  /** Age of the oldest queued value. */
   readonly seconds: number;
-  /** Values that consumers have and did not acknowledge. */
+  /** Values that were delivered but not yet acknowledged. */
   readonly unacknowledged: number;
   readonly consumers: number;
 }
 
-/** Something that happened, as one or several nodes saw it. */
+/** A cluster event, as reported by one or more nodes. */
 export interface EventReport {
-  /** ISO 8601, by the clock of the first one that saw it. */
+  /** ISO 8601 time, from the first node that reported the event. */
   readonly at: string;
-  /** A name of core/events.ts; of a newer version perhaps another one. */
+  /** An event name from core/events.ts. Newer nodes may report other names. */
   readonly event: string;
   readonly level: 'info' | 'warn' | 'error';
-  /** In words, as in the log. */
+  /** The log message. */
   readonly text: string;
-  /** How often it came in a row. */
+  /** Number of consecutive occurrences. */
   readonly times: number;
   readonly nodes: readonly string[];
-  /** Who and why: `member`, `reason` and the like, as in the log. */
+  /** The log fields, such as `member` and `reason`. */
   readonly fields: Readonly<Record<string, unknown>>;
 }
 
 export interface ChannelReport {
   readonly channel: string;
-  /** Subscriptions per node that a message would be handed to, those to patterns included; null where that node did not answer in time. */
+  /** Subscriptions per node, including matching patterns. Null for a node that did not respond in time. */
   readonly subscribers: Readonly<Record<string, number | null>>;
-  /** Patterns of any node that the channel matches. */
+  /** Subscribed patterns on any node that match the channel. */
   readonly patterns: readonly string[];
-  /** In the order in which they are asked. */
+  /** The channel's directory owners, in lookup order. */
   readonly owners: readonly string[];
-  /** Who would be sent to now, and why (mesh-status.ts RouteReason). */
+  /** The nodes that a publish would be sent to now, each with its `RouteReason`. */
   readonly route: readonly { readonly nodeId: string; readonly why: string }[];
-  /** A publish here has to ask an owner, and `route` is what that one answered; null when none did. Null for who need not ask. */
+  /**
+   * Null if this node needs no lookup. Otherwise `route` came from the owner `answeredBy`, which is null if no owner
+   * responded.
+   */
   readonly lookup: { readonly answeredBy: string | null } | null;
   /**
-   * Null for a channel without history. `position`: of its last message; null where there was none yet, or its sequencer, the first of
-   * the keepers, did not answer. `messages`: that each of them keeps; null where it did not answer.
+   * Null for a channel without history. `keepers` lists the replicas, leader first; `messages` is null for a replica
+   * that did not respond. `position` is null if the channel is empty or the leader did not respond.
    */
   readonly history: {
     readonly position: string | null;
     readonly bytes: number;
     readonly keepers: readonly { readonly nodeId: string; readonly messages: number | null }[];
   } | null;
-  /** It is told who is on it. */
+  /** True if presence is enabled for the channel. */
   readonly presence: boolean;
 }
 
-/** Which channels to list. */
+/** Filter and page of a channel list. */
 export interface ChannelQuery {
-  /** What their names begin with. */
+  /** Channel name prefix. */
   readonly prefix: string;
-  /** A pattern that they match (core/pattern.ts); empty: any. */
+  /** A channel pattern (core/pattern.ts). Empty matches all channels. */
   readonly match: string;
-  /** Only those behind this name; empty: from the first one on. */
+  /** Lists channels after this name. Empty starts at the beginning. */
   readonly after: string;
   readonly limit: number;
 }
 
 export interface ChannelList {
-  /** By name. `subscribers` of the whole mesh, those to patterns not included, on so many `nodes`. */
+  /** Sorted by name. `subscribers` is the cluster-wide count without pattern subscribers, spread over `nodes` nodes. */
   readonly channels: readonly { readonly channel: string; readonly subscribers: number; readonly nodes: number }[];
-  /** `after` of the next page; null on the last one. */
+  /** The `after` value for the next page, or null on the last page. */
   readonly next: string | null;
-  /** Of all pages: how many channels each node has subscribers of; null where it did not answer in time. */
+  /** Matching channels per node, across all pages. Null for a node that did not respond in time. */
   readonly matching: Readonly<Record<string, number | null>>;
 }
 
-/** Clients that fit everything that is not empty. */
+/** Selects the connections that match every non-empty field. */
 export interface ConnectionFilter {
   readonly id: string;
   readonly node: string;
   readonly user: string;
-  /** They get what is published there, by the channel or by a pattern. */
+  /** Matches connections subscribed to this channel, directly or through a pattern. */
   readonly channel: string;
-  /** A pattern of the address without its port. */
+  /** A pattern for the IP address. */
   readonly address: string;
 }
 
 export interface ConnectionQuery extends ConnectionFilter {
-  /** Only those behind this client id; empty: from the first one on. */
+  /** Lists connections after this client ID. Empty starts at the beginning. */
   readonly after: string;
   readonly limit: number;
 }
@@ -191,35 +196,35 @@ export interface ConnectionQuery extends ConnectionFilter {
 export interface ConnectionReport {
   readonly id: string;
   readonly node: string;
-  /** Empty while nobody has said who it is. */
+  /** Empty if no user has been set. */
   readonly user: string;
   readonly protocol: string;
-  /** ip:port */
+  /** The client's `ip:port`. */
   readonly address: string;
-  /** How long it has been connected. */
+  /** Age of the connection. */
   readonly seconds: number;
-  /** Sent to it and not taken yet. */
+  /** Size of the send buffer. */
   readonly waitingBytes: number;
   readonly subscriptions: number;
-  /** The first of its channels and patterns. */
+  /** The first few subscribed channels and patterns. */
   readonly channels: readonly string[];
 }
 
 export interface ConnectionList {
-  /** By client id. */
+  /** Sorted by client ID. */
   readonly connections: readonly ConnectionReport[];
   readonly next: string | null;
-  /** Of all pages, per node; null where it did not answer in time. */
+  /** Matching connections per node, across all pages. Null for a node that did not respond in time. */
   readonly matching: Readonly<Record<string, number | null>>;
 }
 
 export interface ConnectionsClosed {
   readonly closed: number;
-  /** Nodes that did not answer in time, and may have closed some. */
+  /** Nodes that did not respond in time. They may still have closed connections. */
   readonly unconfirmed: readonly string[];
 }
 
-/** What `conn.call` can call on a connection. */
+/** The connection methods that `conn.call` can invoke. */
 export const CONNECTION_CALLS = [
   'set_context_value',
   'set_context',
@@ -231,15 +236,15 @@ export const CONNECTION_CALLS = [
 ] as const;
 export type ConnectionCall = (typeof CONNECTION_CALLS)[number];
 
-/** What people and tools ask of the whole mesh. Every node is asked; what one does not answer in time is left out, or null. */
+/** Cluster-wide admin queries. Data from a node that does not respond in time is omitted or null. */
 export interface Reports {
-  /** `gone`: with those that ended lately. */
+  /** Lists the nodes. If `gone` is true, includes nodes that recently died or left. */
   nodes(gone: boolean, done: (nodes: readonly NodeReport[]) => void): void;
-  /** Of all nodes, to all others. */
+  /** Lists the links between all pairs of nodes. */
   links(done: (links: readonly LinkReport[]) => void): void;
   channel(channel: string, done: (report: ChannelReport) => void): void;
   channels(query: ChannelQuery, done: (list: ChannelList) => void): void;
-  /** The busiest channels of the mesh; counted from the first question on. */
+  /** Lists the busiest channels. Counting starts with the first query. */
   traffic(limit: number, done: (channels: readonly TrafficReport[]) => void): void;
   connections(query: ConnectionQuery, done: (list: ConnectionList) => void): void;
   closeConnections(
@@ -250,11 +255,11 @@ export interface Reports {
   ): void;
   scripts(done: (scripts: readonly ScriptReport[]) => void): void;
   queues(done: (queues: readonly QueueReport[]) => void): void;
-  /** What happened lately in the mesh, the newest first. */
+  /** Lists recent cluster events, newest first. */
   events(limit: number, done: (events: readonly EventReport[]) => void): void;
 }
 
-/** What back ends have of the mesh as everybody has it. */
+/** The members of `Mesh` that the API uses directly. */
 type OfMesh =
   | 'nodeId'
   | 'publish'
@@ -270,14 +275,20 @@ export interface Backplane extends Reports, Pick<Mesh, OfMesh> {
   readonly version: string;
   readonly log: Log;
   readonly meter: Meter;
-  /** Why this node takes no publishes, in words, for /readyz and for error 104; empty when it does. */
+  /** Returns the reasons why this node cannot accept publishes, for /readyz and error 104. Empty if it is ready. */
   notReadyReasons(): readonly string[];
-  /** Where several nodes of a machine share the ports: its name, the nodes that are up, and why those beside this one are not ready. */
+  /**
+   * Present with `--workers`. Returns the machine's name, its running nodes, and the reasons why other workers are not
+   * ready.
+   */
   machine?(): { readonly name: string; readonly nodes: readonly string[]; readonly reasons: readonly string[] };
-  /** The same for a caller that is traced (W3C's `traceparent`): what it publishes is written down. Null where that says no; absent: nobody asks. */
+  /**
+   * Returns a backplane that traces publishes under a W3C `traceparent`, or null if the request is not sampled. Absent
+   * if tracing is off.
+   */
   traced?(traceparent: string): Backplane | null;
   send(clientId: string, data: Uint8Array, binary: boolean, done: (outcome: CallOutcome) => void): void;
   call(clientId: string, call: ConnectionCall, args: readonly unknown[], done: (outcome: CallOutcome) => void): void;
-  /** Prometheus text. */
+  /** Returns the metrics in Prometheus text format. */
   metrics(): Promise<string>;
 }

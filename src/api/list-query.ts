@@ -1,17 +1,15 @@
-/**
- * Reads what lists are asked for: which page, and of what. What is left out or empty asks for everything.
- */
+/** Parses the filter and paging parameters of list methods. A missing or empty filter matches everything. */
 import { validateChannelName } from '../core/channel-name.js';
 import { validatePattern } from '../core/pattern.js';
 import type { ChannelQuery, ConnectionFilter, ConnectionQuery } from './backplane.js';
 import { excerpt, type Params } from './envelope.js';
 
-/** Items of a page, unless `limit` says otherwise; and the most that it may say. */
+/** The default and maximum page sizes. */
 export const PAGE = 100;
 export const LARGEST_PAGE = 1000;
 const LONGEST_TEXT = 1024;
 
-/** What was read, or what is wrong with it. */
+/** The parsed value, or a validation error message. */
 export type Read<Query> = Query | string;
 
 export function channelQuery(params: Params): Read<ChannelQuery> {
@@ -40,17 +38,19 @@ export function connectionQuery(params: Params): Read<ConnectionQuery> {
 const CLOSING = ['c', 'node', 'user', 'channel', 'address', 'code', 'reason'];
 
 /**
- * For closing: somebody must be meant, and a node alone means everybody there. Unlike elsewhere an unknown name is refused: with `chanel`
- * passed over, all connections of a user would be closed, and not those on one channel.
+ * Parses the filter for closing connections, which must select more than a node. Unknown parameters are rejected,
+ * because ignoring a misspelled filter would close too many connections.
  */
 export function connectionFilter(params: Params): Read<ConnectionFilter> {
   const unknown = Object.keys(params).find((name) => !CLOSING.includes(name));
-  if (unknown !== undefined) return `${excerpt(unknown)} is unknown; known: ${CLOSING.join(', ')}`;
+  if (unknown !== undefined) return `unknown parameter ${excerpt(unknown)}; expected one of ${CLOSING.join(', ')}`;
   const read = new Reader(params);
   const filter = filterOf(read);
   if (read.problem !== null) return read.problem;
   const { id, user, channel, address } = filter;
-  return id + user + channel + address === '' ? 'say whom to close: c, user, channel or address' : filter;
+  return id + user + channel + address === ''
+    ? 'specify the connections to close with c, user, channel or address'
+    : filter;
 }
 
 function filterOf(read: Reader): ConnectionFilter {
@@ -63,7 +63,7 @@ function filterOf(read: Reader): ConnectionFilter {
   };
 }
 
-/** Reads parameter by parameter and keeps the first problem. */
+/** Reads parameters one at a time and records the first validation error. */
 class Reader {
   problem: string | null = null;
 

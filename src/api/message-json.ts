@@ -1,11 +1,11 @@
-/** Messages, positions and histories as the API writes them in JSON. */
+/** JSON encodings of messages, history and presence for the API. */
 import { formatPosition } from '../core/history/position.js';
 import type { HistoryOutcome, Message, PresenceOutcome } from '../core/message.js';
 import { infoOf, type PresenceChangeEntry, type PresenceMember } from '../core/presence/entry-codec.js';
 import { SUCCESS } from './envelope.js';
 import type { Beginnings } from './subscriber-session.js';
 
-/** `"t":…,"d":…`, and the position on a channel with history. */
+/** Returns a message's `t` and `d` fields, and its `position` if it has one. */
 function bodyJson({ data, binary, position }: Message): string {
   const bytes = Buffer.from(data.buffer, data.byteOffset, data.byteLength);
   const at = position === undefined ? '' : `,"position":"${formatPosition(position)}"`;
@@ -17,7 +17,7 @@ function bodyJson({ data, binary, position }: Message): string {
 /** The most recent event, which all subscribers of one message share instead of holding a copy each. */
 let lastEvent: { readonly message: Message; readonly pattern: string | null; readonly json: string } | null = null;
 
-/** The event of a subscribed back end; `pattern`: by which the message came, null when by its channel. */
+/** Encodes a message event. `pattern` is the matching pattern, or null for a channel subscription. */
 export function eventJson(message: Message, pattern: string | null): string {
   if (lastEvent?.message === message && lastEvent.pattern === pattern) return lastEvent.json;
   const by = pattern === null ? '"mesh.subscribe","p":{' : `"mesh.psubscribe","p":{"p":${JSON.stringify(pattern)},`;
@@ -26,12 +26,12 @@ export function eventJson(message: Message, pattern: string | null): string {
   return json;
 }
 
-/** The event of a back end for whom messages of a channel are lost; null: perhaps, of any. */
+/** Encodes a gap event, which reports lost messages. A null channel means that any channel may be affected. */
 export function gapJson(channel: string | null, pattern: string | null): string {
   return JSON.stringify({ e: 'gap', p: { p: pattern ?? undefined, c: channel ?? undefined } });
 }
 
-/** The result of a subscribe: `history` says where channels with one stand, and what became of the positions asked for. */
+/** Encodes a subscribe result, with the position and recovery result of each channel that has history. */
 export function subscribedJson(began: Beginnings): string {
   if (began.size === 0) return SUCCESS;
   const history = [...began].map(([channel, { position, recovered, reason }]) => [
@@ -59,7 +59,7 @@ export function presenceJson(outcome: Extract<PresenceOutcome, { ok: true }>): s
   return `{"position":"${formatPosition(position)}",${counts},"members":[${list.join(',')}]}`;
 }
 
-/** The event of a connection that follows the presence of a channel. */
+/** Encodes a presence change event. */
 export function changeJson(channel: string, change: PresenceChangeEntry): string {
   const { event, clients, users } = change;
   const said = `"event":"${event}",${memberJson(change)},"clients":${clients},"users":${users}`;
@@ -70,7 +70,7 @@ function memberJson({ client, user, info }: PresenceMember): string {
   return `"client":"${client}","user":${JSON.stringify(user)},"info":${infoJson(info)}`;
 }
 
-/** As it was given, where it is JSON: a long number keeps its digits. */
+/** Embeds JSON info verbatim so that large numbers keep their digits. Other text is encoded as a string. */
 function infoJson(info: string): string {
   const value = infoOf(info);
   return value === null ? 'null' : value === info ? JSON.stringify(info) : info;

@@ -1,6 +1,6 @@
 /**
- * The calls of docs/api.md in their JSON form: method name, HTTP path, the role a user needs, and how parameters become an
- * operation and its outcome JSON. handlers.ts, server.ts and openapi.ts all read this one list.
+ * The JSON API methods (docs/reference/api.md), with their HTTP routes, required roles and handlers. The HTTP server,
+ * the WebSocket server and the OpenAPI document all use this list.
  */
 
 import type { PublishResult } from '../core/message.js';
@@ -12,28 +12,28 @@ import { historyJson, presenceJson } from './message-json.js';
 import { invalid, type Operations } from './operations.js';
 import type { Effect } from './websocket/call-order.js';
 
-/** What a call was sent with. `text` is the JSON object that holds the parameters; see `exactClientId`. */
+/** The parameters of a method call. */
 export interface Request {
   readonly params: Params;
-  /** The parameters again, with integers beyond 2^53 as strings. */
+  /** Parses the parameters again, with integers above 2^53 as strings. */
   exact(): Params;
-  /** Over WebSocket: the caller's span, as HTTP and gRPC have it in a header. */
+  /** Returns the trace context of a WebSocket call. HTTP and gRPC carry it in a header. */
   traceparent?(): unknown;
 }
 
-/** `json` is the result as JSON text; meaningless when there is an error. */
+/** Receives the result as JSON text. `json` is meaningless if there is an error. */
 export type Answer = (error: MeshError | null, json: string) => void;
 
 type Outcome = (error: MeshError | null, outcome: unknown) => void;
-/** Parameters that a GET may have, and what each is. */
+/** The query parameters of a GET route and their types. */
 type Query = Readonly<Record<string, 'string' | 'integer' | 'boolean'>>;
 
 export interface Call {
   readonly method: string;
   readonly role: 'read' | 'write';
-  /** What has to be in order with the other calls of a connection; left out for what only looks. */
+  /** Determines ordering relative to other calls on the connection. Omitted for read-only methods. */
   readonly effect?: Effect;
-  /** Null for what only the WebSocket API has. A `*` is the parameter `c`, URL-decoded. */
+  /** The HTTP route, or null for WebSocket-only methods. A `*` in the path is URL-decoded into the parameter `c`. */
   readonly http: {
     readonly verb: 'GET' | 'POST';
     readonly path: string;
@@ -42,12 +42,12 @@ export interface Call {
   run(operations: Operations, request: Request, answer: Answer): void;
 }
 
-/** What subscribers get of a trace that says nothing else. */
+/** The default payload of a trace. */
 const TRACED = '{"lumesh":"trace"}';
-/** The answer where the counts are not awaited. */
+/** The result of a publish that does not wait for delivery counts. */
 const ACCEPTED = '{"s":0,"f":0,"a":false}';
 
-/** The two are the same but for what `c` names. */
+/** Creates the handler for publish or broadcast, which differ only in whether `c` is a list. */
 function publishing(operation: 'publish' | 'broadcast'): Call['run'] {
   return (operations, { params }, answer) => {
     const data = payload(params);
@@ -64,7 +64,7 @@ function publishing(operation: 'publish' | 'broadcast'): Call['run'] {
 
 const LIMIT = { limit: 'integer' } as const;
 
-/** A call that only looks, and answers with the outcome as it is. */
+/** Defines a read-only method whose result is serialized unchanged. */
 function report(
   method: string,
   path: string,
@@ -187,22 +187,22 @@ export const API_METHODS: readonly Call[] = [
   report('version', '/v1/version', (operations, _, done) => done(null, operations.version())),
 ];
 
-/** Answers with the outcome as it is. */
+/** Returns a callback that responds with the result as JSON. */
 function asJson(answer: Answer): Outcome {
   return (error, outcome) => answer(error, JSON.stringify(outcome));
 }
 
-/** The payload of `d` and `t` as bytes, or what is wrong with it. */
+/** Decodes the payload from `d` and `t`, or returns a validation error message. */
 function payload(params: Params): Buffer | string {
   const { d, t } = params;
   if (d === undefined) return 'd is missing: the data, a string';
   if (typeof d !== 'string')
     return `d must be a string, not ${d === null ? 'null' : typeof d}: JSON goes into it as text`;
-  // CONNMIX' clients write "no type" in any of these ways.
+  // CONNMIX clients use all of these values for the default type.
   if (t === undefined || t === null || t === '' || t === 'text') {
     const bytes = Buffer.from(d);
-    // A lone surrogate has no UTF-8 form; Buffer.from would quietly deliver U+FFFD instead.
-    if (bytes.length !== d.length && /\p{Surrogate}/u.test(d)) return 'd must not contain half of a surrogate pair';
+    // An unpaired surrogate has no UTF-8 encoding, and Buffer.from would silently replace it with U+FFFD.
+    if (bytes.length !== d.length && /\p{Surrogate}/u.test(d)) return 'd must not contain an unpaired surrogate';
     return bytes;
   }
   if (t !== 'binary') return `t must be "text" or "binary", not ${excerpt(t)}`;
@@ -210,14 +210,14 @@ function payload(params: Params): Buffer | string {
   return Buffer.from(d, 'base64');
 }
 
-/** Client ids may come as strings or as numbers; beyond 2^53 their digits are read from the text itself. */
+/** Returns the client ID, which may be a string or a number. A number above 2^53 is reread from the JSON source. */
 function clientId(request: Request): unknown {
   const { c } = request.params;
   if (typeof c !== 'number') return c;
   return mayBeRounded(c) ? request.exact().c : String(c);
 }
 
-/** The counts of a publish as JSON. */
+/** Encodes a publish result as JSON. */
 export function countsJson(result: PublishResult): string {
   const both = `{"s":${result.success},"f":${result.fail}`;
   const { unconfirmed, position } = result;
@@ -226,7 +226,7 @@ export function countsJson(result: PublishResult): string {
   return `${both}${nodes}${at}}`;
 }
 
-/** A request whose parameters are the whole JSON text (HTTP). */
+/** Parses an HTTP body, in which the top-level object holds the parameters. */
 export function requestOfText(text: string): Request | null {
   const params = parseObject(text);
   if (params === null) return null;

@@ -1,7 +1,6 @@
 /**
- * Everything that a back end can ask of the mesh, each checked once: HTTP, WebSocket and gRPC only turn their bytes into these
- * calls and the outcomes into their envelopes, so limits and errors are the same over all of them. Queue consumption lives in
- * queue.ts and subscribing in subscriber-session.ts, because they belong to one connection.
+ * The transport-independent API operations and their validation, so that HTTP, WebSocket and gRPC have the same limits
+ * and errors. Per-connection operations are in queue/queue.ts and subscriber-session.ts.
  */
 import { validateChannelName } from '../core/channel-name.js';
 import { bootOfClientId } from '../core/client-id.js';
@@ -31,20 +30,20 @@ import { channelQuery, connectionFilter, connectionQuery, limitOf } from './list
 
 type Kept = Extract<HistoryOutcome, { ok: true }>;
 type There = Extract<PresenceOutcome, { ok: true }>;
-/** Exactly one of the two is null. */
+/** Receives an operation's outcome. `result` is meaningful only if `error` is null. */
 export type Done<T> = (error: MeshError | null, result: T) => void;
 
-/** Channels or patterns that one call may name. */
+/** Maximum number of channels or patterns in one call. */
 export const MAX_AT_ONCE = 1000;
-/** Nesting of conn.call's arguments; the connection's node turns them into Lua tables. */
+/** Maximum nesting of `conn.call` arguments, which are converted to Lua tables. */
 const MAX_DEPTH = 64;
-/** WebSocket's code for a clean close. */
+/** The WebSocket close code for a normal closure. */
 const NORMAL = 1000;
 const EMPTY: PublishResult = { success: 0, fail: 0, unconfirmed: [] };
 
 export interface Version {
   readonly version: string;
-  /** The node's name; where several share the port, the machine's. */
+  /** The node name, or the machine name if several workers share the port. */
   readonly node: string;
   /** Names of all nodes that share the port. */
   readonly nodes?: readonly string[];
@@ -53,7 +52,10 @@ export interface Version {
 export class Operations {
   constructor(private readonly backplane: Backplane) {}
 
-  /** For one call, whose caller may be traced; `traceparent` is asked for only where somebody wants to know. */
+  /**
+   * Returns the operations to use for one request, traced if the caller asks for it. Calls `traceparent` only if
+   * tracing is enabled.
+   */
   of(traceparent?: () => unknown): Operations {
     if (this.backplane.traced === undefined) return this;
     const text = traceparent?.();
@@ -62,8 +64,9 @@ export class Operations {
   }
 
   /**
-   * Publishes to one channel. `data` is the mesh's from here on, and UTF-8 where it is text. `wait` false: `done` gets zeros as
-   * soon as the message is accepted. `key`: of a channel with history (docs/history.md "Keys"); on others it says nothing.
+   * Publishes to one channel. Takes ownership of `data`, which must be UTF-8 unless `binary` is set. If `wait` is
+   * false, `done` receives zero counts as soon as the message is accepted. `key` is an idempotency key and works on any
+   * channel.
    */
   publish(
     channel: unknown,
@@ -82,7 +85,7 @@ export class Operations {
     else if (!wait) done(null, EMPTY);
   }
 
-  /** Publishes one message and writes its way down. */
+  /** Publishes one message and records its route. */
   trace(
     channel: unknown,
     data: Uint8Array,
@@ -96,7 +99,7 @@ export class Operations {
     if (refused !== null) done(this.notAccepted(refused), { result: EMPTY, steps });
   }
 
-  /** Publishes the same bytes to several channels and sums the counts. Nothing is published when one name is wrong. */
+  /** Publishes the same data to several channels and sums the counts. Publishes nothing if any name is invalid. */
   broadcast(channels: unknown, data: Uint8Array, binary: boolean, wait: boolean, done: Done<PublishResult>): void {
     const problem = validateList(CHANNELS, channels);
     if (problem !== null) return done(invalid(problem), EMPTY);
@@ -121,13 +124,13 @@ export class Operations {
         continue;
       }
       const error = this.notAccepted(refused);
-      const text = `${error.message}; ${index} of ${names.length} channels were published to`;
+      const text = `${error.message}; published to ${index} of ${names.length} channels`;
       return done(new MeshError(error.kind, text, error.retryAfter), EMPTY);
     }
     arrived();
   }
 
-  /** Sends to one client of any node. */
+  /** Sends a message to one client on any node. */
   send(clientId: unknown, data: Uint8Array, binary: boolean, done: Done<null>): void {
     const problem = validateClientId(clientId);
     if (problem !== null) return done(invalid(problem), null);
@@ -135,7 +138,7 @@ export class Operations {
     this.backplane.send(clientId as string, data, binary, (outcome) => done(callError(outcome, 'send_failed'), null));
   }
 
-  /** Calls a function of one connection of any node. */
+  /** Calls a method of one connection on any node. */
   call(clientId: unknown, name: unknown, args: unknown, done: Done<null>): void {
     const problem = validateClientId(clientId) ?? validateCall(name, args);
     if (problem !== null) return done(invalid(problem), null);
@@ -171,7 +174,7 @@ export class Operations {
     this.backplane.channel(channel as string, (report) => done(null, report));
   }
 
-  /** What is kept of a channel with history: the newest messages, or what came after a position. */
+  /** Reads the newest messages of a channel, or the messages after a position. */
   history(channel: unknown, asked: Parameters<typeof parseHistoryQuery>[0], done: Done<Kept | null>): void {
     const problem = problemOf(channel);
     const question = parseHistoryQuery(asked);
@@ -179,13 +182,13 @@ export class Operations {
     this.backplane.history(channel as string, question, (outcome) => {
       if (outcome.ok) return done(null, outcome);
       if (outcome.reason === 'no_history')
-        return done(invalid('the channel has no history (history in the configuration)'), null);
-      const text = `the history of ${channel} cannot be read now: ${outcome.reason}`;
+        return done(invalid('the channel has no history; enable it with the history setting'), null);
+      const text = `cannot read the history of ${channel}: ${outcome.reason}`;
       done(new MeshError('not_ready', text, 1), null);
     });
   }
 
-  /** Who is on a channel with presence: at most `limit` of them, none but the counts with 0. */
+  /** Lists up to `limit` members of a presence channel. A limit of 0 returns only the counts. */
   presence(channel: unknown, { limit }: Params, done: Done<There | null>): void {
     const problem = problemOf(channel) ?? validateLimit(limit);
     if (problem !== null) return done(invalid(problem), null);
@@ -218,7 +221,7 @@ export class Operations {
     this.backplane.connections(query, (list) => done(null, list));
   }
 
-  /** Closes all connections that fit; with a code and a reason as `close` of a single one. */
+  /** Closes all connections that match the filter, with an optional close code and reason. */
   closeConnections(params: Params, done: Done<ConnectionsClosed | null>): void {
     const { code = NORMAL, reason = '' } = params;
     const filter = connectionFilter(params);
@@ -240,23 +243,23 @@ export class Operations {
   }
 }
 
-/** A message that is not known to be kept was not published, as far as its publisher may rely on it. */
+/** Returns an error if the message is not known to be stored, because the publisher cannot rely on it. */
 function notKept({ problem }: PublishResult): MeshError | null {
   return problem === undefined ? null : new MeshError('overloaded', problem, 1);
 }
 
-/** Why nobody can say who is on a channel. */
+/** Converts a failed presence query to an API error. */
 export function notThere(channel: string, reason: Extract<PresenceOutcome, { ok: false }>['reason']): MeshError {
   if (reason === 'no_presence')
-    return invalid('the channel has no presence (presence: true in the configuration of history)');
-  return new MeshError('not_ready', `who is on ${channel} cannot be told now: ${reason}`, 1);
+    return invalid('the channel has no presence; set presence: true in its history settings');
+  return new MeshError('not_ready', `cannot read the presence of ${channel}: ${reason}`, 1);
 }
 
 export function invalid(text: string): MeshError {
   return new MeshError('invalid_argument', text);
 }
 
-/** What is wrong with a list of channels, or of patterns. */
+/** Validates a list of channels or patterns. Returns an error message, or null. */
 export function validateList({ kind, problem }: SubscriptionKind, list: unknown): string | null {
   if (!Array.isArray(list)) return `${kind}s must be a list of strings`;
   if (list.length === 0) return `the list of ${kind}s must not be empty`;
@@ -282,7 +285,7 @@ function callError(outcome: CallOutcome, kind: 'send_failed' | 'call_failed'): M
   return outcome.reason === 'invalid' ? invalid(outcome.text) : new MeshError(kind, outcome.text);
 }
 
-/** What is wrong with conn.call's function name or its arguments. */
+/** Validates the method name and arguments of `conn.call`. Returns an error message, or null. */
 function validateCall(name: unknown, args: unknown): string | null {
   if (!CONNECTION_CALLS.includes(name as ConnectionCall))
     return `f must be one of ${CONNECTION_CALLS.join(', ')}, not ${excerpt(name)}`;
@@ -313,35 +316,39 @@ function validateClose(list: readonly unknown[]): string | null {
   if (list.length > 2) return 'close takes a code and a reason, both optional';
   if (code !== undefined && code !== null) {
     const allowed = code === 1000 || (Number.isInteger(code) && (code as number) >= 3000 && (code as number) <= 4999);
-    if (!allowed && !isServerCloseCode(code)) return 'a close code is 1000, 1001, 1003, 1008 to 1013, or 3000 to 4999';
+    if (!allowed && !isServerCloseCode(code))
+      return 'a close code must be 1000, 1001, 1003, 1008 to 1013, or 3000 to 4999';
   }
   if (reason === undefined || reason === null) return null;
   if (typeof reason !== 'string' || !reason.isWellFormed() || Buffer.byteLength(reason) > 123)
-    return 'a close reason is text of at most 123 bytes';
+    return 'a close reason must be text of at most 123 bytes';
   return null;
 }
 
-/** What is wrong with `c`, the name of a channel; null when it is fine. */
+/** Validates the channel parameter `c`. Returns an error message, or null. */
 const problemOf = (c: unknown): string | null =>
   c === undefined ? 'c is missing: the channel, a string' : validateChannelName(c);
 
 const isServerCloseCode = (code: unknown): boolean =>
   code === 1001 || code === 1003 || (Number.isInteger(code) && (code as number) >= 1008 && (code as number) <= 1013);
 
-/** An empty list counts: PHP writes an empty object so. */
+/** Also accepts an empty array, which is how PHP encodes an empty object. */
 const isObject = (value: unknown): boolean =>
   typeof value === 'object' && value !== null && (!Array.isArray(value) || value.length === 0);
 
-/** What is wrong with a value for a context. Walks level by level instead of recursing: the nesting comes from outside. */
+/**
+ * Validates a context value. It iterates level by level, because recursion on untrusted nesting could overflow the
+ * stack.
+ */
 function validateContext(value: unknown): string | null {
   let level: unknown[] = [value];
   for (let depth = 0; level.length > 0; depth++) {
-    if (depth > MAX_DEPTH) return `arguments may be nested ${MAX_DEPTH} deep`;
+    if (depth > MAX_DEPTH) return `arguments must not be nested more than ${MAX_DEPTH} levels deep`;
     const next: unknown[] = [];
     for (const item of level) {
       if (typeof item === 'number' && losesDigits(item))
         return 'an integer beyond 2^53 would lose digits: send it as a string';
-      if (typeof item === 'string' && !item.isWellFormed()) return 'text must not contain half of a surrogate pair';
+      if (typeof item === 'string' && !item.isWellFormed()) return 'text must not contain an unpaired surrogate';
       if (typeof item === 'object' && item !== null)
         for (const [key, inner] of Object.entries(item)) next.push(key, inner);
     }
@@ -350,6 +357,6 @@ function validateContext(value: unknown): string | null {
   return null;
 }
 
-/** A 64-bit integer, such as a user's id, that JSON.parse has rounded: the script would go on with somebody else's. */
+/** Detects a 64-bit integer that JSON.parse has rounded. A rounded user ID would identify a different user. */
 const losesDigits = (value: number): boolean =>
   Number.isInteger(value) && !Number.isSafeInteger(value) && Math.abs(value) <= 2 ** 64;

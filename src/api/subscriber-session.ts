@@ -1,4 +1,4 @@
-/** A back end as a subscriber, whatever transport it came by: what it has subscribed to, all or nothing of a call, and the bound. */
+/** The subscriptions of one backend connection or stream, independent of the transport. */
 import { parsePosition, validatePosition } from '../core/history/position.js';
 import type { Message, RecoveryResult, SubscribeOutcome } from '../core/message.js';
 import type { ReplaySubscriber, Subscriber } from '../core/ports.js';
@@ -8,32 +8,32 @@ import type { Backplane } from './backplane.js';
 import { excerpt } from './envelope.js';
 import { invalid, validateList } from './operations.js';
 
-/** Channels and patterns one connection or stream may be subscribed to. */
+/** Maximum number of channels and patterns per connection or stream. */
 const MAX_SUBSCRIPTIONS = 10_000;
 
-/** The transport of a back end. */
+/** The transport that delivers to a backend. */
 export interface MessageSink {
   /**
-   * Writes a message; false when it could not. `pattern`: by which it came, null when by its channel. `missed`: it was published
-   * before the back end came, and may wait beyond the bound.
+   * Writes a message and returns false if it was dropped. `pattern` is null for a channel subscription. `missed` marks
+   * a replayed message, which may exceed the send buffer limit.
    */
   take(message: Message, pattern: string | null, missed: boolean): boolean;
-  /** Writes that messages of that channel (null: perhaps, of any) cannot be had any more; `pattern`: by which it gets them. */
+  /** Reports lost messages. A null channel means that any channel may be affected. */
   gap(channel: string | null, pattern: string | null): void;
-  /** False while much waits for the back end. */
+  /** Returns false while the send buffer is too full for a replay to continue. */
   hasRoom(): boolean;
 }
 
-/** How a subscription to a channel with history began, by channel: its position, and what became of the one asked for. */
+/** The starting position and recovery result of a subscription to a channel with history. */
 export type SubscribeResult = Pick<RecoveryResult, 'position' | 'recovered' | 'reason'>;
 export type Beginnings = ReadonlyMap<string, SubscribeResult>;
 const NONE: Beginnings = new Map();
 
-/** A subscription, and how many calls want it: those that succeeded and those that wait. */
+/** A subscription, with the number of successful or pending calls that requested it. */
 interface SharedSubscription {
   readonly what: SubscriptionKind;
   readonly text: string;
-  /** What the mesh calls it. */
+  /** The subscription's name in the mesh. */
   readonly name: string;
   readonly subscriber: Subscriber;
   calls: number;
@@ -41,9 +41,9 @@ interface SharedSubscription {
 
 export class SubscriberSession {
   private readonly subscriptions = new Map<string, SharedSubscription>();
-  /** How many of them are patterns. */
+  /** Number of pattern subscriptions. */
   private patterns = 0;
-  /** The subscriber of all its channels. Each pattern has one of its own, which knows by which pattern a message came. */
+  /** The subscriber for all channels. Each pattern has its own subscriber so that messages can name the pattern. */
   private readonly ofChannels: Subscriber;
 
   constructor(
@@ -68,8 +68,8 @@ export class SubscriberSession {
   }
 
   /**
-   * All of them or none: a call that fails leaves only what another call wants, too. `done` once the whole mesh knows of all, and what
-   * came after the positions of `since` (by channel) was written.
+   * Subscribes to all the names or none; a failed call keeps only the subscriptions that other calls also requested.
+   * Calls `done` once the cluster has confirmed them and the messages after the `since` positions are written.
    */
   subscribe(
     what: SubscriptionKind,
@@ -83,7 +83,7 @@ export class SubscriberSession {
     const added = named.filter((text) => !this.subscriptions.has(what.name(text)));
     const full = this.whyFull(what, added.length);
     if (full !== null) return done(new MeshError('overloaded', full), NONE);
-    // Before the mesh has acknowledged them: many calls may wait for that at once.
+    // Count the subscriptions before they are confirmed, so that concurrent calls cannot exceed the limit.
     const wanted = named.map((text) => this.want(what, text));
     this.ask(wanted, (since ?? {}) as Record<string, string>, (failed, began) => {
       if (failed !== null) for (const subscription of wanted) this.release(subscription);
@@ -91,7 +91,7 @@ export class SubscriberSession {
     });
   }
 
-  /** Why so many more would be too many; null when they are not. */
+  /** Returns an error message if `more` additional subscriptions would exceed a limit, or null. */
   private whyFull({ kind }: SubscriptionKind, more: number): string | null {
     if (this.subscriptions.size + more > MAX_SUBSCRIPTIONS)
       return `at most ${MAX_SUBSCRIPTIONS} channels and patterns on one connection`;
@@ -112,7 +112,7 @@ export class SubscriberSession {
     return subscription;
   }
 
-  /** `done` when the mesh knows of all of them, or at the first failure. */
+  /** Subscribes in the mesh. Calls `done` when all subscriptions are confirmed, or on the first failure. */
   private ask(
     wanted: readonly SharedSubscription[],
     since: Readonly<Record<string, string>>,
@@ -137,7 +137,7 @@ export class SubscriberSession {
     }
   }
 
-  /** Live messages may have come while other channels of the call were waited for. */
+  /** Refreshes the positions, because live messages may have arrived while other channels were pending. */
   private upToNow(began: ReadonlyMap<string, RecoveryResult>): Beginnings {
     return new Map(
       [...began].map(([channel, { position, recovered, reason }]) => [
@@ -149,11 +149,14 @@ export class SubscriberSession {
 
   private release(subscription: SharedSubscription): void {
     subscription.calls--;
-    // It may have ended meanwhile, and another one of that name may have begun.
+    // The subscription may have ended and been replaced by a new one with the same name.
     if (subscription.calls === 0 && this.subscriptions.get(subscription.name) === subscription) this.end(subscription);
   }
 
-  /** Ends subscriptions to these channels or patterns, or to all of that kind where `texts` is left out. Returns what is wrong with `texts`. */
+  /**
+   * Unsubscribes from the given names, or from all of that kind if `texts` is omitted. Returns an error if `texts` is
+   * invalid.
+   */
   unsubscribe(what: SubscriptionKind, texts: unknown): MeshError | null {
     if (texts === undefined || texts === null) {
       for (const subscription of this.subscriptions.values())
@@ -180,15 +183,15 @@ export class SubscriberSession {
   }
 }
 
-/** What is wrong with positions by channel; null when they are fine, or left out. */
+/** Validates the optional `since` parameter. Returns an error message, or null. */
 function sinceProblem(since: unknown, channels: readonly string[]): string | null {
   if (since === undefined || since === null) return null;
-  // PHP writes an empty object as an empty list.
+  // PHP encodes an empty object as an empty array.
   if (typeof since !== 'object' || (Array.isArray(since) && since.length > 0))
     return 'since must be an object of positions by channel';
   const named = new Set(channels);
   for (const [channel, position] of Object.entries(since)) {
-    if (!named.has(channel)) return `since names ${excerpt(channel)}, which is no channel of this call`;
+    if (!named.has(channel)) return `since names ${excerpt(channel)}, which is not a channel of this call`;
     const wrong = validatePosition(position);
     if (wrong !== null) return `since of ${excerpt(channel)}: ${wrong}`;
   }

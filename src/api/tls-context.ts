@@ -1,13 +1,12 @@
-/** The API's certificate, and TLS on the connections that come in. */
 import type { Socket } from 'node:net';
 import { MeshError } from '../errors.js';
 import { type PortCertificate, readCertificate, type TlsFiles, wrapTls } from '../net/tls.js';
 
-/** What accepted connections are secured with; nothing happens to them without TLS. */
+/** Holds the API's certificate and wraps accepted connections in TLS, if it is configured. */
 export class TlsContext {
   private present: PortCertificate | null = null;
 
-  /** A MeshError names the setting and the file that cannot be used. */
+  /** Throws a MeshError that names the setting and the file if the certificate is invalid. */
   constructor(private readonly files: TlsFiles) {
     try {
       this.reload();
@@ -16,12 +15,12 @@ export class TlsContext {
     }
   }
 
-  /** Reads the files again, for new connections. Throws a MeshError that names them, and keeps the old ones, when they are not usable. */
+  /** Reloads the certificate for new connections. If the files are invalid, throws and keeps the current one. */
   reload(): void {
     this.present = readCertificate(this.files);
   }
 
-  /** The connection as its client speaks. `protocols`: what may be agreed on (ALPN). */
+  /** Returns a TLS socket, or `raw` if TLS is off. `protocols` lists the ALPN protocols to offer. */
   secured(raw: Socket, protocols?: readonly string[]): Socket {
     return this.present === null ? raw : wrapTls(raw, this.present.context, protocols);
   }

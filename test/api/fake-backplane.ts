@@ -1,4 +1,4 @@
-/** A Backplane for tests: a mesh of one node with scripted subscribers, whose outcomes a test can set. */
+/** A fake single-node Backplane whose results the test controls. */
 
 import type {
   Backplane,
@@ -47,7 +47,7 @@ export const FIGURES: NodeStats = {
 export class FakeBackplane implements Backplane {
   readonly nodeId = 'node-1';
   readonly version = '1.2.3';
-  /** Lines of the level error. */
+  /** Messages logged at the error level. */
   readonly errors: string[] = [];
   readonly warnings: { readonly message: string; readonly fields?: unknown }[] = [];
   readonly log: Log = {
@@ -56,7 +56,7 @@ export class FakeBackplane implements Backplane {
     warn: (message, fields) => void this.warnings.push({ message, fields }),
     error: (message) => void this.errors.push(message),
   };
-  /** `name/label` → sum */
+  /** Counter values, keyed by `name/label`. */
   readonly counted = new Map<string, number>();
   readonly meter: Meter = {
     count: (name, by = 1, label = '') => {
@@ -66,22 +66,22 @@ export class FakeBackplane implements Backplane {
     observe() {},
   };
   reasons: string[] = [];
-  /** Set to make publish refuse with this text. */
+  /** If set, `publish` fails with this message. */
   refusal: string | null = null;
-  /** What publish answers besides the counts of subscribed back ends. */
+  /** The base result of `publish`. Deliveries to subscribed backends are added to it. */
   result: PublishResult = { success: 0, fail: 0, unconfirmed: [] };
   outcome: CallOutcome = { ok: true };
   subscribeOutcome: SubscribeOutcome = { ok: true, degraded: false };
-  /** Answers of publish wait here while it is not null, to be called by the test. */
+  /** If not null, collects the callbacks of `publish` for the test to run. */
   held: (() => void)[] | null = null;
   private watched: { readonly count: number; readonly reached: () => void } | null = null;
-  /** The same for send, call and subscribe. */
+  /** Like `held`, for `send`, `call` and `subscribe`. */
   heldChanges: (() => void)[] | null = null;
   readonly published: (Message & { waited: boolean })[] = [];
   readonly sent: { clientId: string; text: string; binary: boolean }[] = [];
   readonly calls: { clientId: string; call: ConnectionCall; args: readonly unknown[] }[] = [];
   readonly subscribers = new Map<string, Set<Subscriber>>();
-  /** Positions that subscribes asked for, by channel. */
+  /** The position that each subscribe requested, by channel. */
   readonly since = new Map<string, string>();
   readonly questions: HistoryQuery[] = [];
   historyOutcome: HistoryOutcome = {
@@ -119,7 +119,7 @@ export class FakeBackplane implements Backplane {
     return null;
   }
 
-  /** Fulfilled when so many publishes have come. */
+  /** Resolves when `count` messages have been published. */
   awaitPublishes(count: number): Promise<void> {
     return new Promise((reached) => {
       this.watched = { count, reached };
@@ -257,7 +257,7 @@ export class FakeBackplane implements Backplane {
     done([{ at, event: 'dead', level: 'warn', text: 'member dead', times: 1, nodes: [this.nodeId], fields }]);
   }
 
-  /** What lists were asked for, and whom to close. */
+  /** Recorded list queries and close requests. */
   readonly queries: (ChannelQuery | ConnectionQuery)[] = [];
   readonly closings: unknown[] = [];
 

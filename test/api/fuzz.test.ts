@@ -1,4 +1,6 @@
-/** Random input on every door of the API: always the contract's error, never a crash or a hang, and others are still served. */
+/**
+ * Sends random input to every API transport and checks that it gets a documented error and that the node keeps serving.
+ */
 import { once } from 'node:events';
 import { connect as connectHttp2 } from 'node:http2';
 import { connect } from 'node:net';
@@ -24,7 +26,7 @@ const params = fc.record(
   { requiredKeys: [] },
 );
 
-/** What a call may be answered with: a result, or an error of the table. */
+/** Returns true if the text is a result or a documented error other than an internal one. */
 function isAnswer(text: string): boolean {
   const answer = JSON.parse(text);
   if (answer.E === null) return 'r' in answer;
@@ -36,7 +38,7 @@ async function stillServes({ answer }: Live): Promise<boolean> {
   return status === 200;
 }
 
-t.test('random parameters over HTTP', async (t) => {
+t.test('API fuzzing: HTTP handles random parameters', async (t) => {
   const running = await live(t);
   const paths = ['/v1/mesh/publish', '/v1/mesh/send', '/v1/conn/call', '/v1/mesh/broadcast'];
   await fc.assert(
@@ -49,7 +51,7 @@ t.test('random parameters over HTTP', async (t) => {
   t.ok(await stillServes(running));
 });
 
-t.test('random bytes as an HTTP body', async (t) => {
+t.test('API fuzzing: HTTP rejects random bytes in the body', async (t) => {
   const running = await live(t);
   await fc.assert(
     fc.asyncProperty(fc.uint8Array({ maxLength: 200 }), async (bytes) => {
@@ -61,7 +63,7 @@ t.test('random bytes as an HTTP body', async (t) => {
   t.ok(await stillServes(running));
 });
 
-t.test('random calls and texts on the WebSocket API', async (t) => {
+t.test('API fuzzing: WebSocket handles random calls and text', async (t) => {
   const running = await live(t);
   const client = await running.socket();
   const methods = [
@@ -88,7 +90,7 @@ t.test('random calls and texts on the WebSocket API', async (t) => {
   t.equal(await client.ask('ping'), 'pong');
 });
 
-t.test('random topics and channels of a connection', async (t) => {
+t.test('API fuzzing: WebSocket handles random topic and channel lists', async (t) => {
   const running = await live(t);
   await fc.assert(
     fc.asyncProperty(fc.oneof(value, fc.array(fc.string(), { maxLength: 5 })), async (list) => {
@@ -106,7 +108,7 @@ t.test('random topics and channels of a connection', async (t) => {
   t.ok(await stillServes(running));
 });
 
-t.test('binary frames of random bytes on the WebSocket API', async (t) => {
+t.test('API fuzzing: WebSocket handles random binary messages', async (t) => {
   const running = await live(t);
   const client = await running.socket();
   await fc.assert(
@@ -118,11 +120,11 @@ t.test('binary frames of random bytes on the WebSocket API', async (t) => {
   );
 });
 
-t.test('random bytes as gRPC messages end with a status of the contract', async (t) => {
+t.test('API fuzzing: gRPC returns a documented status for random messages', async (t) => {
   const { api } = await live(t);
   const session = connectHttp2(`http://127.0.0.1:${api.grpcPort}`);
   t.teardown(() => session.destroy());
-  // OK, INVALID_ARGUMENT, NOT_FOUND, RESOURCE_EXHAUSTED, UNIMPLEMENTED (compressed), INTERNAL (cut off).
+  // OK, INVALID_ARGUMENT, NOT_FOUND, RESOURCE_EXHAUSTED, UNIMPLEMENTED (compressed) and INTERNAL (truncated).
   const expected = new Set(['0', '3', '5', '8', '12', '13']);
   const methods = ['Publish', 'PublishStream', 'Send'];
   await fc.assert(
@@ -147,7 +149,7 @@ t.test('random bytes as gRPC messages end with a status of the contract', async 
         const frame = Buffer.alloc(5);
         frame.writeUInt32BE(body.length, 1);
         stream.resume();
-        // A message that is cut off never becomes one: such a call is the client's to end.
+        // The server keeps waiting for the rest of a truncated message, so the client has to end the call.
         if (framed) stream.end(Buffer.concat([frame, body]));
         else stream.end(body, () => stream.close());
         await once(stream, 'close');
@@ -158,7 +160,7 @@ t.test('random bytes as gRPC messages end with a status of the contract', async 
   );
 });
 
-/** A frame of HTTP/2 (RFC 9113, 4.1). */
+/** Encodes an HTTP/2 frame (RFC 9113, 4.1). */
 function frame(type: number, flags: number, stream: number, payload: Uint8Array = new Uint8Array()): Buffer {
   const head = Buffer.alloc(9);
   head.writeUIntBE(payload.length, 0, 3);
@@ -167,7 +169,7 @@ function frame(type: number, flags: number, stream: number, payload: Uint8Array 
   return Buffer.concat([head, payload]);
 }
 
-/** Headers of a call, each written out (RFC 7541, 6.2.2). */
+/** Encodes a call's headers as HPACK literals (RFC 7541, 6.2.2). */
 function headersOf(path: string): Buffer {
   const pseudo = { ':method': 'POST', ':scheme': 'http', ':path': path, ':authority': 'a' };
   const headers = { ...pseudo, 'content-type': 'application/grpc' };
@@ -175,14 +177,14 @@ function headersOf(path: string): Buffer {
   return Buffer.from(texts.flatMap(([name, value]) => [0, ...name, ...value]));
 }
 
-t.test('gRPC calls that end in the packet in which they began', async (t) => {
+t.test('API fuzzing: gRPC releases calls that are opened and reset in the same packet', async (t) => {
   const { api, answer } = await live(t, { users: [{ username: 'a', password: 'b' }] });
   const paths = ['lumesh.v1.Lumesh/PublishStream', 'lumesh.v1.Lumesh/Subscribe', 'grpc.health.v1.Health/Watch'];
   const [HEADERS, RESET, SETTINGS, WINDOW] = [1, 3, 4, 8];
   const ends: readonly ((stream: number) => Buffer)[] = [
     (stream) => frame(RESET, 0, stream, Buffer.from([0, 0, 0, 0])),
     (stream) => frame(RESET, 0, stream, Buffer.from([0, 0, 0, 8])),
-    // A window that grows by nothing is an error of the whole connection.
+    // A window update of zero is a connection error.
     () => frame(WINDOW, 0, 0, Buffer.alloc(4)),
   ];
   for (const end of ends) {

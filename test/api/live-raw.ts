@@ -1,4 +1,4 @@
-/** A raw HTTP client for tests: writes bytes, reads answers one by one, and sees how the connection ends. */
+/** A raw HTTP client for tests. It writes arbitrary bytes and reads responses one at a time. */
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 
@@ -9,12 +9,12 @@ export interface Answer {
 }
 
 export class RawHttp {
-  /** What came and was not taken yet: put together when somebody looks, since a long answer comes in thousands of pieces. */
+  /** Unread chunks. They are concatenated lazily because a large response arrives in thousands of chunks. */
   private pieces: Buffer[] = [];
   private size = 0;
   private wake: () => void = () => {};
   private over = false;
-  /** The other side has ended or cut the connection. */
+  /** Resolves when the server closes or resets the connection. */
   readonly closed: Promise<void>;
 
   private constructor(readonly socket: Socket) {
@@ -50,7 +50,7 @@ export class RawHttp {
     return this;
   }
 
-  /** Text up to and with `end`. */
+  /** Reads text up to and including `end`. */
   private async until(end: string): Promise<string> {
     for (;;) {
       const at = this.bytes.indexOf(end);
@@ -74,7 +74,7 @@ export class RawHttp {
     return text;
   }
 
-  /** The next answer; `head`: it has no body whatever its length says. */
+  /** Reads the next response. Pass `head` for a HEAD request, whose response has no body. */
   async answer(head = false): Promise<Answer> {
     const [first, ...lines] = (await this.until('\r\n\r\n')).trimEnd().split('\r\n');
     const headers: Record<string, string> = {};
@@ -84,7 +84,7 @@ export class RawHttp {
     return { status: Number(/^HTTP\/1\.1 (\d{3}) /.exec(first)?.[1]), headers, body: this.take(size) };
   }
 
-  /** Writes a request and reads its answer. */
+  /** Sends a request and reads its response. */
   ask(bytes: string | Uint8Array): Promise<Answer> {
     return this.write(bytes).answer();
   }
@@ -94,12 +94,12 @@ export class RawHttp {
   }
 }
 
-/** A request of this shape, with a Host that every node answers to. */
+/** Builds a request with a Host header that every node accepts. */
 export function request(line: string, headers: readonly string[] = [], body = '', version = '1.1'): string {
   return [`${line} HTTP/${version}`, 'Host: localhost', ...headers, '', body].join('\r\n');
 }
 
-/** A publish of `data` to the channel c. */
+/** Builds a request that publishes `data` to channel "c". */
 export function publish(data: string, headers: readonly string[] = []): string {
   const body = JSON.stringify({ c: 'c', d: data });
   return request('POST /v1/mesh/publish', [`Content-Length: ${Buffer.byteLength(body)}`, ...headers], body);

@@ -1,4 +1,4 @@
-/** Starts an API on free ports for a test, with a fake mesh behind it, and speaks to it as a back end would. */
+/** Starts an API with a fake backplane on free ports, and provides clients for it. */
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import type { Test } from 'tap';
@@ -35,7 +35,7 @@ export interface Live {
   readonly queue: Queue;
   readonly url: string;
   post(path: string, body: unknown, headers?: Record<string, string>): Promise<Response>;
-  /** Status and body text of a POST. */
+  /** Sends a POST request and returns the status and body. */
   answer(path: string, body: unknown, headers?: Record<string, string>): Promise<[number, string]>;
   socket(headers?: Record<string, string>): Promise<Client>;
 }
@@ -85,7 +85,7 @@ export async function live(t: Test, options: LiveOptions = {}): Promise<Live> {
   };
 }
 
-/** A WebSocket client that hands out what arrived, one by one, in order. */
+/** A WebSocket client that returns received messages in order. */
 export class Client {
   private readonly arrivals = new Arrivals<string>();
   readonly closed: Promise<number>;
@@ -117,7 +117,7 @@ export class Client {
   }
 }
 
-/** Writes bytes to a port and returns everything that came back until it was closed or `enough` matches. */
+/** Sends bytes to a port and returns the output once it matches `enough` or the connection closes. */
 export function raw(port: number, bytes: string | Uint8Array, enough: RegExp): Promise<string> {
   return new Promise((resolve) => {
     const socket = connect(port, '127.0.0.1');

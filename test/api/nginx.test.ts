@@ -1,4 +1,4 @@
-/** A real nginx in front of the API: its defaults, kept connections, HEAD, refusals, buffering and WebSocket. */
+/** Runs the API behind a real nginx in several proxy configurations. */
 import t from 'tap';
 import { missing } from '../missing.js';
 import { startNginx } from '../proxies.js';
@@ -9,11 +9,11 @@ const KEPT = `proxy_http_version 1.1; proxy_set_header Upgrade $http_upgrade; pr
 const skip = missing('nginx', '-v');
 
 for (const [how, location] of [
-  ['as it is, with HTTP/1.0 and a connection for each request', ''],
-  ['with kept connections', KEPT],
-  ['that passes bodies on as they come', `${KEPT} proxy_request_buffering off; proxy_buffering off;`],
+  ['serves requests with the default HTTP/1.0 upstream', ''],
+  ['serves requests over keep-alive connections', KEPT],
+  ['serves requests without buffering', `${KEPT} proxy_request_buffering off; proxy_buffering off;`],
 ]) {
-  t.test(`nginx ${how}`, { skip }, async (t) => {
+  t.test(`nginx: ${how}`, { skip }, async (t) => {
     const { api, mesh } = await live(t, { api: { hosts: ['api'] } });
     const url = await startNginx(t, { ports: [api.httpPort], location, probe: '/healthz' });
     const publish = () => fetch(`${url}/v1/mesh/publish`, { method: 'POST', body: '{"c":"c","d":"x"}' });
@@ -36,7 +36,7 @@ for (const [how, location] of [
   });
 }
 
-t.test('nginx as a trusted proxy, and the WebSocket API behind it', { skip }, async (t) => {
+t.test('nginx: forwards the client address and WebSocket connections as a trusted proxy', { skip }, async (t) => {
   const users = [{ username: 'u', password: 'p', host: '203.0.113.7' }];
   const { api } = await live(t, { users, trustedProxies: ['127.0.0.1'] });
   const url = await startNginx(t, { ports: [api.httpPort], location: `${KEPT}`, probe: '/healthz' });

@@ -9,7 +9,7 @@ import { FakeBackplane } from './fake-backplane.js';
 const TIMEOUT: SubscribeOutcome = { ok: false, reason: 'timeout' };
 const OK: SubscribeOutcome = { ok: true, degraded: false };
 
-/** A back end whose subscribes wait until the test answers them, like those of a mesh. */
+/** Creates a session whose subscribes stay pending until the test completes them. */
 function backEnd(maxPatterns = 5000) {
   const mesh = new FakeBackplane();
   const waiting = new Map<string, (outcome: SubscribeOutcome) => void>();
@@ -33,17 +33,17 @@ function backEnd(maxPatterns = 5000) {
   return { mesh, one, call, callFor, answer, subscribed };
 }
 
-t.test('a call of which one channel fails leaves nothing behind, neither what was subscribed nor what waits', (t) => {
+t.test("SubscriberSession: if one channel fails, the call's confirmed and pending subscriptions are removed", (t) => {
   const { call, answer, subscribed } = backEnd();
   const failing = call('known', 'bad', 'waits');
   answer(OK, 'known');
   answer(TIMEOUT, 'bad');
   t.match(failing.error, { kind: 'not_ready', message: /"bad": timeout/ });
-  t.same(subscribed(), []);
+  t.strictSame(subscribed(), []);
   t.end();
 });
 
-t.test('a failure at once stops the call, and nothing is asked of the mesh for the rest', (t) => {
+t.test('SubscriberSession: a synchronous failure skips the remaining channels', (t) => {
   const { mesh, one, subscribed } = backEnd();
   const asked: string[] = [];
   mesh.subscribe = (subscriber, channel, done) => {
@@ -53,12 +53,12 @@ t.test('a failure at once stops the call, and nothing is asked of the mesh for t
     done(OK);
   };
   one.subscribe(CHANNELS, ['a', 'full', 'b'], (error) => t.match(error, { kind: 'overloaded' }));
-  t.same(asked, ['a', 'full']);
-  t.same(subscribed(), []);
+  t.strictSame(asked, ['a', 'full']);
+  t.strictSame(subscribed(), []);
   t.end();
 });
 
-t.test('a failed call takes nothing from another call of the same connection, whether that is done or waits', (t) => {
+t.test('SubscriberSession: a failed call keeps the subscriptions of other calls', (t) => {
   const { call, answer, subscribed } = backEnd();
   const before = call('done');
   answer(OK, 'done');
@@ -67,26 +67,26 @@ t.test('a failed call takes nothing from another call of the same connection, wh
   const meanwhile = call('shared');
   answer(TIMEOUT, 'bad');
   t.match(failing.error, { kind: 'not_ready' });
-  t.same(subscribed().sort(), ['done', 'shared']);
+  t.strictSame(subscribed().sort(), ['done', 'shared']);
   answer(OK, 'shared');
   t.equal(meanwhile.error, null);
   t.end();
 });
 
-t.test('a call that fails after everything was unsubscribed does not touch what was subscribed since', (t) => {
+t.test('SubscriberSession: a late failure does not remove a newer subscription to the same channel', (t) => {
   const { one, call, answer, subscribed } = backEnd();
   const old = call('c', 'bad');
   one.unsubscribeAll();
   const since = call('c');
   answer(TIMEOUT, 'bad');
   t.match(old.error, { kind: 'not_ready' });
-  t.same(subscribed(), ['c']);
+  t.strictSame(subscribed(), ['c']);
   answer(OK, 'c');
   t.equal(since.error, null);
   t.end();
 });
 
-t.test('a failed call gives its places back', (t) => {
+t.test('SubscriberSession: a failed call no longer counts against the limit', (t) => {
   const { call, answer } = backEnd();
   const names = (prefix: string) => Array.from({ length: 1000 }, (_, i) => `${prefix}-${i}`);
   for (let i = 0; i < 10; i++) {
@@ -94,12 +94,12 @@ t.test('a failed call gives its places back', (t) => {
     answer(TIMEOUT, 'failing-999');
     t.match(failing.error, { kind: 'not_ready' });
   }
-  for (let i = 0; i < 10; i++) t.equal(call(...names(`${i}`)).error, undefined, 'waits, so it is not refused');
+  for (let i = 0; i < 10; i++) t.equal(call(...names(`${i}`)).error, undefined, 'the call is pending, not rejected');
   t.match(call('one-more').error, { kind: 'overloaded' });
   t.end();
 });
 
-t.test('channels and patterns share the bound, and each kind ends without the other', (t) => {
+t.test('SubscriberSession: channels and patterns share a limit but are unsubscribed separately', (t) => {
   const { one, callFor, answer, subscribed } = backEnd();
   const many = (prefix: string) => Array.from({ length: 1000 }, (_, i) => `${prefix}-${i}`);
   for (let i = 0; i < 9; i++) callFor(CHANNELS, ...many(`${i}`));
@@ -109,51 +109,51 @@ t.test('channels and patterns share the bound, and each kind ends without the ot
   t.equal(subscribed().length, 1000);
   const both = [callFor(CHANNELS, 'room.*'), callFor(PATTERNS, 'room.*')];
   t.equal(one.unsubscribe(PATTERNS, null), null);
-  t.same(subscribed(), ['room.*'], 'the channel of that name');
+  t.strictSame(subscribed(), ['room.*'], 'keeps the channel with the same name');
   answer(OK, 'room.*');
-  t.same(
+  t.strictSame(
     both.map(({ error }) => error),
     [null, undefined],
   );
   one.unsubscribeAll();
-  t.same(subscribed(), []);
+  t.strictSame(subscribed(), []);
   t.end();
 });
 
-t.test('patterns have a bound of their own, so that one back end does not take all of a node', (t) => {
+t.test('SubscriberSession: enforces a separate limit on patterns', (t) => {
   const { one, callFor } = backEnd(2);
   callFor(PATTERNS, 'a*', 'b*');
   t.match(callFor(PATTERNS, 'c*').error, { kind: 'overloaded', message: /at most 2 patterns .*api\.maxPatterns/ });
-  t.equal(callFor(PATTERNS, 'a*').error, undefined, 'it has that one');
+  t.equal(callFor(PATTERNS, 'a*').error, undefined, 'accepts a pattern that is already subscribed');
   one.unsubscribe(PATTERNS, ['a*']);
   t.equal(callFor(PATTERNS, 'c*').error, undefined);
   t.end();
 });
 
-t.test('single subscriptions end, whichever calls named them; what is no channel ends nothing', (t) => {
+t.test('SubscriberSession: unsubscribes individual channels and rejects invalid lists', (t) => {
   const { one, call, callFor, answer, subscribed } = backEnd();
   call('a', 'b');
   call('b', 'c');
   callFor(PATTERNS, 'b');
   answer(OK, 'a', 'b', 'c');
   t.equal(one.unsubscribe(CHANNELS, ['b', 'unknown']), null);
-  t.same(subscribed(), ['a', 'c', patternName('b')]);
+  t.strictSame(subscribed(), ['a', 'c', patternName('b')]);
   for (const texts of ['a', [], ['a', 7], [['a']], {}, ['a', 'b c']]) {
     t.match(one.unsubscribe(CHANNELS, texts), { kind: 'invalid_argument', message: /channel/ });
   }
-  t.same(subscribed(), ['a', 'c', patternName('b')]);
+  t.strictSame(subscribed(), ['a', 'c', patternName('b')]);
   const again = call('b');
   answer(OK, 'b');
   t.equal(again.error, null);
-  t.same(subscribed().length, 4);
+  t.strictSame(subscribed().length, 4);
   t.end();
 });
 
-t.test('what is no pattern is refused before anything is asked of the mesh', (t) => {
+t.test('SubscriberSession: rejects invalid patterns before subscribing to any', (t) => {
   const { one, subscribed } = backEnd();
   for (const texts of [undefined, 'room.*', [], [1], [{ toString: 1 }], ['ok.*', 'a b*']]) {
     one.subscribe(PATTERNS, texts, (error) => t.match(error, { kind: 'invalid_argument', message: /pattern/ }));
   }
-  t.same(subscribed(), []);
+  t.strictSame(subscribed(), []);
   t.end();
 });

@@ -12,7 +12,7 @@ import { Client, live, raw } from './live.js';
 
 const fixtures = fileURLToPath(new URL('./fixtures/', import.meta.url));
 
-/** The name in the certificate that a port shows to a new connection. */
+/** Returns the common name of the certificate that a port presents. */
 async function shown(port: number): Promise<string> {
   const socket = connect({ port, host: '127.0.0.1', rejectUnauthorized: false, ALPNProtocols: ['h2', 'http/1.1'] });
   await once(socket, 'secureConnect');
@@ -21,7 +21,7 @@ async function shown(port: number): Promise<string> {
   return name;
 }
 
-t.test('the API and gRPC ports speak TLS, and take new certificates without dropping anybody', async (t) => {
+t.test('API TLS: serves HTTP and gRPC and reloads the certificate without dropping connections', async (t) => {
   const folder = t.testdir({});
   const tls = { cert: join(folder, 'cert.pem'), key: join(folder, 'key.pem') };
   const use = (name: string) => {
@@ -31,14 +31,14 @@ t.test('the API and gRPC ports speak TLS, and take new certificates without drop
   use('first');
   const { api, mesh } = await live(t, { api: { tls } });
   const port = api.httpPort;
-  t.same([await shown(port), await shown(api.grpcPort)], ['first', 'first']);
+  t.strictSame([await shown(port), await shown(api.grpcPort)], ['first', 'first']);
   const early = await Client.open(`wss://127.0.0.1:${port}/ws/v1`);
 
   use('second');
   api.reloadTls();
   t.equal(api.httpPort, port);
-  t.same([await shown(port), await shown(api.grpcPort)], ['second', 'second']);
-  t.equal(await early.ask('ping'), 'pong', 'the connection of before lives on');
+  t.strictSame([await shown(port), await shown(api.grpcPort)], ['second', 'second']);
+  t.equal(await early.ask('ping'), 'pong', 'keeps an existing connection open');
   const late = await Client.open(`wss://127.0.0.1:${port}/ws/v1`);
   t.match(await late.ask({ m: 'version' }), /"node":"node-1"/);
 
@@ -50,38 +50,46 @@ t.test('the API and gRPC ports speak TLS, and take new certificates without drop
   t.teardown(() => client.close());
   const stream = publishStream(client);
   stream.write({ channel: 'c', data: Buffer.from('hi') });
-  t.match(await once(stream, 'data'), [{ success: '0' }], 'calls of gRPC are answered, too');
+  t.match(await once(stream, 'data'), [{ success: '0' }], 'serves gRPC with the new certificate');
   stream.end();
 
   writeFileSync(tls.cert, 'no certificate');
   api.reloadTls();
-  t.same([await shown(port), await shown(api.grpcPort)], ['second', 'second'], 'a broken file changes nothing');
-  t.match(mesh.errors, [/certificate not replaced/]);
+  t.strictSame(
+    [await shown(port), await shown(api.grpcPort)],
+    ['second', 'second'],
+    'keeps the certificate if the file is invalid',
+  );
+  t.match(mesh.errors, [/cannot reload the certificate/]);
 
-  // Half of a renewal that goes from ECDSA to RSA: OpenSSL takes the two, and then refuses everybody.
+  // A half-finished renewal from ECDSA to RSA. OpenSSL loads this pair but then fails every handshake.
   use('first');
   const { privateKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });
   writeFileSync(tls.key, privateKey.export({ type: 'pkcs8', format: 'pem' }));
   t.notOk(api.reloadTls());
-  t.same([await shown(port), await shown(api.grpcPort)], ['second', 'second'], 'nor does the key of another kind');
+  t.strictSame(
+    [await shown(port), await shown(api.grpcPort)],
+    ['second', 'second'],
+    'keeps the certificate if the key type does not match',
+  );
 });
 
-t.test('a connection whose TLS breaks is closed', async (t) => {
+t.test('API TLS: closes a connection after an invalid record', async (t) => {
   const { api } = await live(t, {
     api: { tls: { cert: `${fixtures}first.cert.pem`, key: `${fixtures}first.key.pem` } },
   });
   await sendBrokenRecord(api.httpPort);
   await sendBrokenRecord(api.grpcPort, ['h2']);
   const plain = await raw(api.httpPort, 'GET / HTTP/1.1\r\nhost: localhost\r\n\r\n', /https/);
-  t.match(plain, /^HTTP\/1\.1 400 .*This port speaks TLS/s, 'who speaks HTTP without it is told');
+  t.match(plain, /^HTTP\/1\.1 400 .*This port speaks TLS/s, 'tells a plaintext client to use TLS');
 });
 
-t.test('certificate files that are missing stop the start and are named', async (t) => {
+t.test('API TLS: startup fails and names a missing certificate file', async (t) => {
   const tls = { cert: '/nowhere/cert.pem', key: '/nowhere/key.pem' };
   await t.rejects(live(t, { api: { tls } }), { message: /api\.tls: .*\/nowhere\/cert\.pem/ });
 });
 
-t.test('a consumer of the queue gets value after value, also over TLS', async (t) => {
+t.test('API TLS: a queue consumer receives consecutive values', async (t) => {
   const tls = { cert: join(fixtures, 'first.cert.pem'), key: join(fixtures, 'first.key.pem') };
   const { api, queue } = await live(t, { api: { tls } });
   const client = await Client.open(`wss://127.0.0.1:${api.httpPort}/ws/v1`);

@@ -1,31 +1,32 @@
 /**
- * Who may use the API: users, roles and the addresses they may come from. A login is the value of an Authorization header (or of
- * gRPC's `authorization` metadata): HTTP Basic, or `Bearer name:password`, or a key alone (`apikey password`). Passwords are
- * compared in constant time, wrong ones slow guesses at their user from their address down (login-throttle.ts). A login that was right
- * is remembered for its address by its keyed hash: scrypt takes tens of milliseconds, and somebody else's guesses must not hold
- * up who knows the password.
+ * Authenticates API users and checks their roles and allowed addresses. Credentials come from the Authorization header
+ * or gRPC's `authorization` metadata: HTTP Basic, `Bearer name:password`, or `apikey password`.
+ *
+ * Passwords are compared in constant time, and failures are throttled per user and address (login-throttle.ts).
+ * Successful logins are cached per address as a keyed hash, because scrypt is slow and an attacker's guesses must not
+ * delay a client that knows the password.
  */
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 import type { AccessConfig } from '../../config/schema.js';
 import { setBounded } from '../../core/util/bounded-map.js';
 import { MeshError } from '../../errors.js';
 import { textOfHead } from '../../wire/text-encoding.js';
-import { rateLimitKey } from './counted-as.js';
 import { LoginThrottle } from './login-throttle.js';
 import { verifyScrypt } from './password.js';
+import { rateLimitKey } from './rate-limit.js';
 
 export type Role = 'read' | 'write';
 
-/** Who calls. `name` is empty where no users are configured; then everybody who reaches the port may do everything. */
+/** An authenticated caller. If no users are configured, `name` is empty and every caller has full access. */
 export interface Principal {
   readonly name: string;
-  /** Changes with the password and the host pattern: a login is worth nothing after that. */
+  /** Changes with the user's password or host pattern, which invalidates existing logins. */
   readonly credentials: string;
 }
 
 export type LoginDone = (error: MeshError | null, caller: Principal) => void;
 
-/** Runs `fn` after so many milliseconds. */
+/** Runs `fn` after `ms` milliseconds. */
 export type Later = (ms: number, fn: () => void) => void;
 
 interface Credentials {
@@ -38,26 +39,29 @@ type CheckDone = (outcome: Outcome) => void;
 
 interface User extends Principal {
   readonly roles: readonly Role[];
-  /** What an address must match; null for any. */
+  /** The allowed client addresses, or null to allow any. */
   readonly host: RegExp | null;
-  /** Keyed hash of the plain password, or null when only a scrypt hash is known. */
+  /** Keyed hash of the plaintext password, or null if only a scrypt hash is configured. */
   readonly digest: Buffer | null;
   readonly passwordHash: string;
 }
 
 export const ANONYMOUS: Principal = { name: '', credentials: '' };
 const MAX_REMEMBERED = 10_000;
-/** Of a name that is counted or told; users' own are no longer. */
+/** Names are truncated to this length for throttling and logging. Configured names are never longer. */
 const MAX_NAME = 128;
-/** Different passwords that are checked at once: scrypt runs in the thread pool, and more would starve whatever else uses it. */
+/** Maximum concurrent scrypt checks. More would starve other users of the thread pool. */
 const MAX_CHECKS = 64;
-/** Of one address: each name is free to fail a few times, and who tries thousands of names must leave room for the others. */
+/**
+ * Maximum concurrent checks per address. Throttling is per name, so one address could otherwise use all checks by
+ * trying many names.
+ */
 const MAX_CHECKS_OF_ADDRESS = 16;
 
 export class Authenticator {
   private users = new Map<string, User>();
   private metricsNeedLogin = false;
-  /** Logins that were right: address, name and keyed hash. */
+  /** Successful logins, keyed by address, name and password hash. */
   private readonly remembered = new Map<string, User>();
   /**
    * Keyed hashes of logins that failed. Repeating one is not a new guess, so it is refused without a delay. Otherwise a client
@@ -66,21 +70,21 @@ export class Authenticator {
   private rejected = new Map<string, true>();
   private readonly key = randomBytes(32);
   private readonly brake: LoginThrottle;
-  /** Who waits for a check that is under way: many connections of one back end often come at once. */
+  /** Callbacks of each running check. A backend often opens many connections at once, and they share one check. */
   private readonly checks = new Map<string, CheckDone[]>();
 
   constructor(
     config: AccessConfig,
     now: () => number,
     private readonly later: Later = (ms, fn) => void setTimeout(fn, ms).unref(),
-    /** Told of each login with a wrong name or password. */
+    /** Called for each login with a wrong name or password. */
     private readonly wrong: (name: string, address: string) => void = () => undefined,
   ) {
     this.brake = new LoginThrottle(now);
     this.reload(config);
   }
 
-  /** Takes over changed users at once, for open connections with their next call. */
+  /** Applies new user settings. Open connections are affected from their next request. */
   reload(config: AccessConfig): void {
     this.metricsNeedLogin = config.metrics === 'users';
     this.remembered.clear();
@@ -93,17 +97,20 @@ export class Authenticator {
     }
   }
 
-  /** No users: no login is asked for. */
+  /** True if no users are configured, so no authentication is required. */
   get open(): boolean {
     return this.users.size === 0;
   }
 
-  /** Whether metrics and health are answered without a login. */
+  /** True if the metrics and health endpoints need no authentication. */
   get metricsOpen(): boolean {
     return this.open || !this.metricsNeedLogin;
   }
 
-  /** Why `caller` may not do what needs `role`, null when it may. Asked on every call, so that a reload takes effect at once. */
+  /**
+   * Returns an error if `caller` lacks `role`, or null. Runs for every request so that a reload takes effect
+   * immediately.
+   */
   refusal(caller: Principal, role: Role): MeshError | null {
     if (this.open) return null;
     const user = this.userOf(caller);
@@ -111,7 +118,7 @@ export class Authenticator {
     return user.roles.includes(role) ? null : new MeshError('forbidden', `user ${user.name} has no role "${role}"`);
   }
 
-  /** The login still counts, since its user has not changed; and has that role, where one is named. */
+  /** Returns true if the caller's credentials are unchanged and the user has `role`, if one is given. */
   isValid(caller: Principal, role?: Role): boolean {
     if (this.open) return true;
     const user = this.userOf(caller);
@@ -123,7 +130,7 @@ export class Authenticator {
     return user?.credentials === credentials ? user : undefined;
   }
 
-  /** Finds who an Authorization header ("" for none) is, coming from `address`. `done` is called once, perhaps at once. */
+  /** Authenticates an Authorization header, which is empty if absent. Calls `done` once, possibly synchronously. */
   login(header: string, address: string, done: LoginDone): void {
     if (this.open) return done(null, ANONYMOUS);
     const authorization = textOfHead(header);
@@ -131,12 +138,17 @@ export class Authenticator {
     if (key !== null) return this.loginByKey(key[1], address, done);
     const credentials = parseAuthorization(authorization);
     if (credentials === null) {
-      return done(new MeshError('not_authorised', 'a login is needed: HTTP Basic, or Bearer name:password'), ANONYMOUS);
+      return done(
+        new MeshError('not_authorised', 'authentication required: use HTTP Basic or Bearer name:password'),
+        ANONYMOUS,
+      );
     }
     this.loginAs(credentials, address, done);
   }
 
-  /** For who brings a password alone. Of a user whose password is kept as a hash it is `name:password`. */
+  /**
+   * Authenticates an API key. The key is a plaintext password, or `name:password` if the password is stored as a hash.
+   */
   loginByKey(key: string, address: string, done: LoginDone): void {
     const digest = this.digest(key);
     let name = '';
@@ -144,11 +156,11 @@ export class Authenticator {
       if (user.digest !== null && timingSafeEqual(user.digest, digest)) name = user.name;
     }
     const named = name === '' ? parsePair(key) : null;
-    // Guesses at keys are counted together: whose key it would be is not known before one is right.
+    // All wrong keys are throttled together, because a wrong key does not identify a user.
     this.loginAs(named ?? { name, password: key }, address, done, named?.name ?? '');
   }
 
-  /** The same for who says name and password by another protocol. `counted`: the name under which wrong ones are counted. */
+  /** Authenticates a name and password. Failures are throttled under the name `counted`. */
   loginAs({ name, password }: Credentials, address: string, done: LoginDone, counted = name): void {
     if (this.open) return done(null, ANONYMOUS);
     const named = this.users.get(name);
@@ -162,7 +174,7 @@ export class Authenticator {
     const attempt = this.digest(JSON.stringify([address, name, password])).toString('base64');
     const told = (outcome: Outcome): void => {
       if (outcome === 'busy')
-        return done(new MeshError('overloaded', 'too many logins are being checked', 1), ANONYMOUS);
+        return done(new MeshError('overloaded', 'too many logins are in progress; retry later', 1), ANONYMOUS);
       if (outcome === 'right' && user !== undefined && this.users.get(name) === user) {
         this.brake.succeeded(place);
         this.remember(login, user);
@@ -175,7 +187,7 @@ export class Authenticator {
     if (rejected.has(attempt)) return told('wrong');
     const delay = this.brake.delayMs(place);
     if (delay === null) {
-      const text = `too many wrong logins of ${name.slice(0, MAX_NAME)} from this address`;
+      const text = `too many failed logins for ${name.slice(0, MAX_NAME)} from this address`;
       return done(new MeshError('overloaded', text, 10), ANONYMOUS);
     }
     const look = (): void => this.check(user, { name, password }, digest, place, told);
@@ -184,8 +196,8 @@ export class Authenticator {
   }
 
   /**
-   * `place`: what a wrong one is counted by. `user` is undefined for a name that nobody has here; it takes as long as a wrong
-   * password, so that names cannot be probed.
+   * Verifies a password and counts a failure under `throttleKey`. An unknown user takes as long as a wrong password, so
+   * that timing does not reveal user names.
    */
   private check(
     user: User | undefined,
@@ -204,7 +216,7 @@ export class Authenticator {
     const others = this.checks.get(key);
     if (others !== undefined) return void others.push(done);
     if (this.checks.size >= MAX_CHECKS || this.checksOf(place) >= MAX_CHECKS_OF_ADDRESS) return done('busy');
-    // A guess counts before its outcome is known: else those that come together would all be looked at before the first one counts.
+    // Count the attempt as failed in advance. Otherwise concurrent guesses would all run before the throttle applies.
     this.brake.failed(place);
     if (hash === '') return done('wrong');
     const waiting = [done];
@@ -215,7 +227,7 @@ export class Authenticator {
     });
   }
 
-  /** Checks under way for the address of a place. */
+  /** Returns the number of running checks from the address in a throttle key. */
   private checksOf(place: string): number {
     const address = place.slice(0, place.indexOf(' ') + 1);
     return [...this.checks.keys()].filter((key) => key.startsWith(address)).length;
@@ -236,7 +248,7 @@ export class Authenticator {
   }
 }
 
-/** What an Authorization header holds; null when it is nothing of ours. */
+/** Parses Basic or Bearer credentials. Returns null for any other header. */
 function parseAuthorization(header: string): Credentials | null {
   const match = /^(basic|bearer) +(\S.*)$/i.exec(header);
   if (match === null) return null;
@@ -249,7 +261,7 @@ function parsePair(pair: string): Credentials | null {
   return colon < 1 ? null : { name: pair.slice(0, colon), password: pair.slice(colon + 1) };
 }
 
-/** `*` stands for any characters except "."; a lone `*` for every address. */
+/** Compiles a host pattern, in which `*` matches any characters except ".". Returns null if it allows every address. */
 export function hostPattern(pattern: string): RegExp | null {
   if (pattern === '*' || pattern === '') return null;
   const parts = pattern.split('*').map((part) => part.replace(/[\\^$.+?()[\]{}|/]/g, '\\$&'));

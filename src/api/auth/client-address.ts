@@ -1,6 +1,6 @@
 /**
- * Where the API's clients are: the other side of a connection or, where that is a trusted proxy, whom it speaks for. A proxy of
- * connections says so with the PROXY protocol in front of everything else, one of requests in their headers.
+ * Determines the address of an API client. A trusted proxy can report it with the PROXY protocol or in forwarding
+ * headers; otherwise it is the socket's remote address.
  */
 import type { Socket } from 'node:net';
 import { type Endpoint, endpointText, remoteEndpoint } from '../../net/address.js';
@@ -9,10 +9,10 @@ import { type ForwardingHeaders, TrustedProxies } from '../../net/trusted-proxie
 
 export class ClientAddressResolver {
   private readonly proxies: TrustedProxies;
-  /** Whom open connections of proxies speak for, by the endpoint of the proxy. */
+  /** Client addresses from PROXY headers, keyed by the proxy's endpoint. */
   private readonly announced = new Map<string, Endpoint>();
 
-  /** `broken`: a trusted proxy sent a header that cannot be read. */
+  /** `broken` is called when a trusted proxy sends an invalid PROXY header. */
   constructor(
     trusted: readonly string[],
     private readonly broken: (proxy: Endpoint, header: string) => void,
@@ -21,8 +21,8 @@ export class ClientAddressResolver {
   }
 
   /**
-   * Calls `taken` with the client of a new connection: at once, or when a trusted proxy has said whom it speaks for. The socket is
-   * paused then, with bytes that were read already.
+   * Calls `taken` with the client's address. For a trusted proxy it first waits for a PROXY header, and then leaves the
+   * socket paused with any following bytes buffered.
    */
   accept(socket: Socket, taken: (client: Endpoint) => void): void {
     const proxy = remoteEndpoint(socket);
@@ -44,7 +44,7 @@ export class ClientAddressResolver {
     socket.once('close', () => this.announced.delete(key));
   }
 
-  /** The client's address of a request on a connection. `headers` are looked at only where they may say something. */
+  /** Returns the client address of a request. Calls `headers` only if trusted proxies are configured. */
   of(peer: Endpoint, headers: () => ForwardingHeaders): string {
     if (this.proxies.none) return peer.ip;
     const client = this.announced.get(endpointText(peer)) ?? peer;
@@ -53,5 +53,5 @@ export class ClientAddressResolver {
 }
 
 function ignore(): void {
-  // 'close' follows.
+  // A 'close' event always follows.
 }

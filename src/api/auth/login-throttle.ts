@@ -1,7 +1,7 @@
 /**
- * Slows the guessing of passwords, for each user and address by itself. After a few wrong logins each further one waits before
- * it is looked at, and twice as long after each that was wrong, too. Logins wait instead of being refused, so that a right one
- * among them succeeds. Only when too many wait are more of them refused.
+ * Slows down password guessing, per user and address. After a few failures, each attempt is delayed, and the delay
+ * doubles with every further failure. Attempts are delayed rather than rejected so that a correct one still succeeds,
+ * unless too many are already queued.
  */
 import { setBounded } from '../../core/util/bounded-map.js';
 
@@ -10,12 +10,12 @@ const FIRST_WAIT_MS = 1_000;
 const LONGEST_WAIT_MS = 10_000;
 const FORGET_AFTER_MS = 600_000;
 const MAX_PLACES = 10_000;
-/** Logins that may wait at one place. */
+/** Maximum number of queued attempts per key. */
 const MAX_WAITING = 8;
 
 interface Record {
   failures: number;
-  /** When the next one may be looked at. */
+  /** The earliest time at which the next attempt may be checked. */
   next: number;
   last: number;
 }
@@ -25,7 +25,7 @@ export class LoginThrottle {
 
   constructor(private readonly now: () => number) {}
 
-  /** Milliseconds after which one more login of this place may be looked at, 0 for at once; null when too many wait already. */
+  /** Returns how long to delay the next attempt for a key, or null if too many are already queued. */
   delayMs(place: string): number | null {
     const now = this.now();
     const record = this.places.get(place);
@@ -52,7 +52,7 @@ export class LoginThrottle {
   }
 }
 
-/** How long the next login waits after so many wrong ones. */
+/** Returns the delay after the given number of failures. */
 function pauseMs(failures: number): number {
   const excess = failures - FREE_FAILURES;
   return excess <= 0 ? 0 : Math.min(LONGEST_WAIT_MS, FIRST_WAIT_MS * 2 ** Math.min(excess - 1, 16));

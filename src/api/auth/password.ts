@@ -1,12 +1,15 @@
-/** scrypt hashes of passwords in the form `scrypt$N$r$p$salt$hash` (salt and hash in base64), as `lumesh config hash` prints them. */
+/**
+ * Verifies password hashes of the form `scrypt$N$r$p$salt$hash` (base64 salt and hash), as printed by `lumesh config
+ * hash`.
+ */
 import { scrypt, timingSafeEqual } from 'node:crypto';
 
-/** More than this is no sensible setting but a way to stop the node. */
+/** Prevents excessive scrypt parameters from exhausting the node's memory. */
 const MAX_MEMORY_BYTES = 256 * 1024 * 1024;
 
-/** Whether `password` has that hash; false, too, for a text that is no hash. Runs in the thread pool. */
+/** Resolves to true if `password` matches the hash, and to false if it does not or the hash is malformed. */
 export function verifyScrypt(password: string, encoded: string): Promise<boolean> {
-  // Of at least 16 bytes: the first few, where it was cut off, are those of other passwords, too.
+  // Require a hash of at least 16 bytes, because a truncated hash would also match other passwords.
   const match = /^scrypt\$(\d{1,8})\$(\d{1,3})\$(\d{1,3})\$([A-Za-z0-9+/]+=*)\$([A-Za-z0-9+/]{22,}=*)$/.exec(encoded);
   if (match === null) return Promise.resolve(false);
   const [N, r, p] = [Number(match[1]), Number(match[2]), Number(match[3])];

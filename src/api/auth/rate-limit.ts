@@ -1,31 +1,31 @@
-/** Rate limits: token buckets that hold one second's worth, for one connection and for each user (or address, without users). */
+/** Token-bucket rate limits, per connection and per user (or per address if no users are configured). */
 import { setBounded } from '../../core/util/bounded-map.js';
 import { TokenBucket } from '../../core/util/token-bucket.js';
 
 const MAX_KEYS = 10_000;
 
-/** Holds one second's worth of `perSecond`; `now` in ms. */
+/** Creates a bucket with a burst capacity of one second. `now` is in milliseconds. */
 export function oneSecond(perSecond: number, now: number): TokenBucket {
   return new TokenBucket(perSecond, perSecond, now);
 }
 
-/** One bucket per key; idle keys are forgotten. */
+/** Keeps one token bucket per key and evicts idle keys. */
 export class RateLimit {
   private readonly buckets = new Map<string, TokenBucket>();
   private sweptAt = Number.NEGATIVE_INFINITY;
 
-  /** `perSecond` 0 is no limit. */
+  /** A `perSecond` of 0 disables the limit. */
   constructor(
     readonly perSecond: number,
     private readonly now: () => number,
   ) {}
 
-  /** Keys that are remembered. */
+  /** Number of tracked keys. */
   get size(): number {
     return this.buckets.size;
   }
 
-  /** 0 when the call may go on, else the seconds until one may. */
+  /** Takes a token. Returns 0 on success, or the seconds until one is available. */
   take(key: string): number {
     if (this.perSecond === 0) return 0;
     const now = this.now();
@@ -38,10 +38,25 @@ export class RateLimit {
     return bucket.take(now);
   }
 
-  /** A full bucket is the same as none. */
+  /** Removes full buckets, which are equivalent to new ones. */
   private forget(now: number): void {
     if (now - this.sweptAt < 1000) return;
     this.sweptAt = now;
     for (const [key, bucket] of this.buckets) if (bucket.isFull(now)) this.buckets.delete(key);
   }
+}
+
+/**
+ * Returns the key that limits use for an address. IPv6 addresses are grouped by /64, because one client usually
+ * controls the entire prefix.
+ */
+export function rateLimitKey(address: string): string {
+  if (!address.includes(':')) return address;
+  const [head, tail] = address.split('::').map((part) => part.split(':'));
+  const zeros = tail === undefined ? 0 : 8 - head.length - tail.length;
+  const groups = [...head, ...Array(Math.max(0, zeros)).fill('0'), ...(tail ?? [])];
+  return `${groups
+    .slice(0, 4)
+    .map((group) => group || '0')
+    .join(':')}::/64`;
 }

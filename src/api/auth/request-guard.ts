@@ -1,6 +1,6 @@
 /**
- * What every call passes before it runs, whatever it came by: login, role, rate limits; and what is counted about it. One gate
- * serves all transports of a node.
+ * Applies authentication, roles and rate limits to requests, and counts requests and errors. All transports of a node
+ * share one guard.
  */
 
 import type { AccessConfig, ApiConfig } from '../../config/schema.js';
@@ -11,35 +11,34 @@ import { matchesOrigin } from '../../net/origins.js';
 import type { Backplane } from '../backplane.js';
 import { Authenticator, type Principal, type Role } from './authenticator.js';
 import type { ClientAddressResolver } from './client-address.js';
-import { rateLimitKey } from './counted-as.js';
-import { oneSecond, RateLimit } from './rate-limit.js';
+import { oneSecond, RateLimit, rateLimitKey } from './rate-limit.js';
 
 const LOOPBACK = /^(localhost|127(\.[0-9]{1,3}){3}|\[::1\])$/;
-/** What no site can give itself: an address, a name that every browser takes for this machine, or nothing (HTTP/1.0). */
+/** Hosts that DNS rebinding cannot produce: an IP address, localhost, or no host at all (HTTP/1.0). */
 const ADDRESS = /^([0-9]{1,3}(\.[0-9]{1,3}){3}|\[[0-9a-f:.%]+\]|localhost|)$/;
 
-/** One line for all wrong logins of so long. */
+/** Minimum interval between log lines about failed logins. */
 const WRONG_LOGINS_MS = 1000;
 
 /** The `transport` label of API metrics: `http`, `websocket`, `grpc`, or the name that an adapter chose. */
 export type Transport = string;
 
-/** For who is connected to a node that drains, or wants to be. */
+/** Returns the error for requests and connections that are rejected while the node drains. */
 export const leaving = (): MeshError => new MeshError('not_ready', 'this node is draining', 1);
 
 export class RequestGuard {
   readonly access: Authenticator;
-  /** From drain() on: readiness is false and no new connection is taken. */
+  /** While true, readiness checks fail and new long-lived connections are rejected. */
   draining = false;
   readonly allowedOrigins: readonly string[];
   private readonly hosts: ReadonlySet<string>;
-  /** The one that passed last: it is mostly the same. */
+  /** Caches the last accepted Host header, which rarely changes. */
   private lastHost = '';
   private readonly rate: RateLimit;
-  /** Calls of this turn, by transport; counting each by itself would cost as much as reading it. */
+  /** Requests per transport in this event-loop iteration. Updating the metric for each request would be too slow. */
   private readonly calls: Record<Transport, number> = {};
   private callsWait = false;
-  /** Since the last line about them in the log, and when that was. */
+  /** Failed logins since the last log line, and the time of that line. */
   private wrongLogins = 0;
   private wrongToldAt = Number.NEGATIVE_INFINITY;
 
@@ -57,14 +56,14 @@ export class RequestGuard {
   }
 
   /**
-   * Refuses a Host that is no address: a node without logins trusts whoever reaches it, and any site can give itself a name that
-   * leads to this machine and then read it as its own (DNS rebinding). A page cannot choose the Host that its browser sends.
+   * Prevents DNS rebinding by rejecting unknown host names. Without users, the node trusts every caller, and any
+   * website could point its own name at this machine. A page cannot override the Host header.
    */
   hostRefusal(host: string): MeshError | null {
     if (!this.access.open || host === this.lastHost || this.hosts.has('*')) return null;
     const name = nameOf(host);
     if (!ADDRESS.test(name) && !this.hosts.has(name)) {
-      const text = `without users this node answers only to addresses, localhost and what api.hosts lists, not to ${name.slice(0, 200)}`;
+      const text = `host ${name.slice(0, 200)} is not allowed; add it to api.hosts or configure users`;
       return new MeshError('forbidden', text);
     }
     this.lastHost = host;
@@ -72,25 +71,28 @@ export class RequestGuard {
   }
 
   /**
-   * Refuses what a browser sends for a page of another site: such a page could otherwise publish through the login that the
-   * browser remembers, or through a node that trusts its own machine. Most back ends send no Origin; those that do name the host
-   * that they call. A bearer is nothing that a browser remembers: who sends one knows it.
+   * Rejects cross-origin browser requests, which could otherwise use cached Basic credentials or reach a node without
+   * users. Backends send no Origin, or the host that they call. Bearer tokens are exempt because browsers never attach
+   * them automatically.
    */
   originRefusal(origin: string, host: string, authorization: string): MeshError | null {
     if (origin === '' || matchesOrigin(this.allowedOrigins, origin)) return null;
     const page = /^https?:\/\/([^/]+)$/i.exec(origin);
     if (page !== null && isSameHost(nameOf(page[1]), nameOf(host))) return null;
     if (!this.access.open && /^bearer /i.test(authorization)) return null;
-    return new MeshError('forbidden', `pages of ${origin.slice(0, 200)} may not call this API (api.origins)`);
+    return new MeshError('forbidden', `origin ${origin.slice(0, 200)} is not allowed (api.origins)`);
   }
 
-  /** Of a connection's own calls; null: no limit. */
+  /** Creates the rate limiter for one connection, or returns null if there is no limit. */
   connectionRate(): TokenBucket | null {
     const perSecond = this.limits.connectionRequestsPerSecond;
     return perSecond === 0 ? null : oneSecond(perSecond, this.now());
   }
 
-  /** Counts a call and says why it may not run; null when it may. `own`: its connection's rate. */
+  /**
+   * Counts a request and returns the error to reject it with, or null. `connectionBucket` is the connection's rate
+   * limiter.
+   */
   refusal(
     transport: Transport,
     caller: Principal,
@@ -135,43 +137,43 @@ export class RequestGuard {
     });
   }
 
-  /** A line in the log for who mistyped, and for who guesses: but no more of them than can be read. */
+  /** Logs failed logins, at most once per WRONG_LOGINS_MS. */
   private wrongLogin(user: string, address: string, why?: string): void {
     this.wrongLogins++;
     if (this.now() - this.wrongToldAt < WRONG_LOGINS_MS) return;
     const fields = { event: 'wrong_login', user, address, logins: this.wrongLogins } as const;
     if (why === undefined) this.backplane.log.warn('wrong login', fields);
-    else this.backplane.log.warn('a login may not do what it wanted', { ...fields, why });
+    else this.backplane.log.warn('request denied: the user lacks the required role', { ...fields, why });
     this.wrongToldAt = this.now();
     this.wrongLogins = 0;
   }
 
-  /** Counts an error that a back end was answered with. */
+  /** Counts an error that was returned to a client. */
   failed(error: MeshError): void {
     this.backplane.meter.count('api_errors_total', 1, error.kind);
   }
 
-  /** Of all nodes behind this port. */
+  /** Returns the reasons why this node, or a worker that shares its port, is not ready. */
   notReadyReasons(): readonly string[] {
     const others = this.backplane.machine?.().reasons ?? [];
     return [...this.backplane.notReadyReasons(), ...(this.draining ? ['draining'] : []), ...others];
   }
 
-  /** An exception out of our own code: a bug, answered as such and logged, never passed on. */
+  /** Logs an unexpected exception and returns a generic error that does not expose it. */
   bug(error: unknown): MeshError {
-    this.backplane.log.error('a call of the API failed inside', {
+    this.backplane.log.error('API request failed with an internal error', {
       error: error instanceof Error ? (error.stack ?? error.message) : String(error),
     });
-    return new MeshError('internal', 'internal error; the log of this node says more');
+    return new MeshError('internal', "internal error; see the node's log for details");
   }
 }
 
-/** A host without its port, in lower case; IPv6 in brackets. */
+/** Returns the lowercase host without its port. IPv6 addresses keep their brackets. */
 function nameOf(host: string): string {
   return host.replace(/:[0-9]*$/, '').toLowerCase();
 }
 
-/** Whatever the port; all names of this machine's loopback are one. */
+/** Compares two host names, treating all loopback names as equal. */
 function isSameHost(one: string, other: string): boolean {
   return one === other || (LOOPBACK.test(one) && LOOPBACK.test(other));
 }

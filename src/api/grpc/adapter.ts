@@ -1,12 +1,14 @@
-/** Another system's gRPC API on the gRPC port: behind the same logins, roles and limits, with that system's own messages. */
+/** A compatibility gRPC service on the gRPC port. It shares the API's authentication, roles and limits. */
 import type { ServiceDefinition } from '@grpc/grpc-js';
 import type { MeshError } from '../../errors.js';
 import type { Role } from '../auth/authenticator.js';
 
 export interface GrpcAdapter {
-  /** Its methods by name; each has one request and one response. */
+  /** The service definition. All methods are unary. */
   readonly service: ServiceDefinition;
-  /** `may` counts a call and says why it may not run, null when it may. `answer` is called once. */
+  /**
+   * Handles a call and invokes `respond` once. `authorize` counts the call and returns an error if it is not allowed.
+   */
   call(
     method: string,
     request: object,

@@ -1,4 +1,4 @@
-/** Logins of gRPC calls: the metadata `authorization`, looked at before a call reaches its method; and errors as status codes. */
+/** Authenticates gRPC calls from their `authorization` metadata, and maps errors to gRPC statuses. */
 import grpc, { type Metadata, type ServerInterceptor, type StatusObject } from '@grpc/grpc-js';
 import { ERRORS, type MeshError } from '../../errors.js';
 import { remoteEndpoint } from '../../net/address.js';
@@ -10,7 +10,7 @@ export interface Known {
   readonly address: string;
 }
 
-/** Who makes a call, by the call's own metadata object. */
+/** The caller of each call, keyed by the call's metadata object. */
 export type Callers = WeakMap<Metadata, Known>;
 
 export const HEALTH_PATH = '/grpc.health.v1.Health/';
@@ -21,7 +21,7 @@ export function callerOf(callers: Callers, metadata: Metadata): Known {
   return callers.get(metadata) ?? NOBODY;
 }
 
-/** `beforeHealth` runs before a health request is answered, so that it tells of now. */
+/** Creates the authentication interceptor. `beforeHealth` runs before each health check to refresh the status. */
 export function loginInterceptor(gate: RequestGuard, callers: Callers, beforeHealth: () => void): ServerInterceptor {
   return (method, call) => {
     const isHealth = method.path.startsWith(HEALTH_PATH);
@@ -53,7 +53,7 @@ export function loginInterceptor(gate: RequestGuard, callers: Callers, beforeHea
   };
 }
 
-/** An error of the table as gRPC says it. */
+/** Converts an API error to a gRPC status. */
 export function statusOf(error: MeshError): StatusObject {
   const metadata = new grpc.Metadata();
   metadata.set('lumesh-code', String(error.code));

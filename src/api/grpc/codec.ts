@@ -1,6 +1,6 @@
 /**
- * The messages of the two gRPC streams ↔ bytes, by hand with wire/protobuf.ts, because they are many; field numbers are those of
- * proto/lumesh.proto, and a test compares each with the library's codec. Unary calls go through the library.
+ * Hand-written protobuf codecs for the high-volume PublishStream and Subscribe messages. Field numbers follow
+ * proto/lumesh.proto, and tests compare the output with protobufjs. Unary calls use protobufjs.
  */
 import { isUtf8 } from 'node:buffer';
 import { formatPosition } from '../../core/history/position.js';
@@ -21,7 +21,7 @@ import { invalid } from '../operations.js';
 import type { SubscribeResult } from '../subscriber-session.js';
 import type { Framed } from './framed-writer.js';
 
-/** Echoed. Where it does not fit a number, it is the varint as it came. */
+/** The ID to echo in the reply. An ID too large for a number is kept as its raw varint bytes. */
 export type RequestId = number | Uint8Array;
 
 export interface PublishRequest {
@@ -29,18 +29,18 @@ export interface PublishRequest {
   readonly data: Uint8Array;
   readonly binary: boolean;
   readonly id: RequestId;
-  /** Idempotency key; undefined where there is none. */
+  /** The idempotency key, if any. */
   readonly key: string | undefined;
-  /** The caller's span; undefined where it is not traced. */
+  /** The caller's trace context, if any. */
   readonly traceparent: string | undefined;
 }
 
 const NO_BYTES = new Uint8Array(0);
-/** Bytes of a varint that fits a number: of seven bits each. */
+/** The longest varint that always fits in a JavaScript number, at seven bits per byte. */
 const NUMBER_BYTES = 7;
-/** Channels that were published to. */
+/** Caches decoded channel names. */
 const channels = new StringInterner(() => null);
-/** Tags: field number * 8 + wire type (0 varint, 2 with a length). */
+/** Tags are the field number * 8 plus the wire type (0 for varint, 2 for length-delimited). */
 const CHANNEL = 0x0a;
 const DATA = 0x12;
 const BINARY = 0x18;
@@ -59,7 +59,7 @@ const REPLY_POSITION = 0x32;
 const RECOVERED = 0x10;
 const REASON = 0x1a;
 
-/** Throws MalformedBatch for what is no PublishRequest. The payload is a view of the reader's bytes. */
+/** Decodes a PublishRequest or throws MalformedBatch. The payload shares memory with the reader. */
 export function decodePublish(reader: ByteReader): PublishRequest {
   let channel = '';
   let data: Uint8Array = NO_BYTES;
@@ -85,23 +85,23 @@ function idOf(reader: ByteReader): RequestId {
   let end = at + 1;
   while (end < reader.end && bytes[end - 1] >= 0x80) end++;
   if (end - at <= NUMBER_BYTES) return reader.varint();
-  // Ten bytes hold 64 bits; a longer number is none.
-  if (end - at > 10 || bytes[end - 1] >= 0x80) throw new MalformedBatch('an id has more than 64 bits');
+  // A 64-bit varint has at most ten bytes.
+  if (end - at > 10 || bytes[end - 1] >= 0x80) throw new MalformedBatch('the id exceeds 64 bits');
   reader.at = end;
   return bytes.subarray(at, end);
 }
 
-/** `known`: where it is one that comes again and again. */
+/** Reads a string and validates its UTF-8. `known` caches frequently repeated values. */
 function textOf(reader: ByteReader, known?: StringInterner): string {
   const { at, bytes } = reader;
   const text = known === undefined ? reader.text() : known.next(reader);
-  // Only what is no text, and U+FFFD itself, is read as that.
+  // Invalid UTF-8 decodes to U+FFFD, so the bytes need checking only if that character is present.
   if (text.includes('\ufffd') && !isUtf8(new ByteReader(bytes, at).view()))
-    throw new MalformedBatch('a text is not UTF-8');
+    throw new MalformedBatch('a string is not valid UTF-8');
   return text;
 }
 
-/** Text must be UTF-8: clients close a WebSocket that carries anything else. */
+/** Rejects text payloads with invalid UTF-8, which would make WebSocket clients disconnect. */
 export function validatePayload({
   data,
   binary,
@@ -113,7 +113,10 @@ export function validatePayload({
   return invalid('the data of a text message must be UTF-8; send other bytes as binary');
 }
 
-/** A PublishReply that tells of counts alone, as most do: a buffer for each would cost more than all the rest of it. */
+/**
+ * The common PublishReply, with no error or unconfirmed nodes. It encodes itself directly into the batch to avoid an
+ * allocation.
+ */
 class CountsReply implements Framed {
   readonly length: number;
   private readonly position: string;
@@ -131,7 +134,7 @@ class CountsReply implements Framed {
   }
 }
 
-/** A PublishReply; `error` null for a result. */
+/** Encodes a PublishReply. `error` is null on success. */
 export function encodeReply(id: RequestId, error: MeshError | null, result: PublishResult): Framed {
   if (error === null && result.unconfirmed.length === 0) return new CountsReply(id, result);
   const parts: Uint8Array[] = [];
@@ -149,7 +152,7 @@ export function encodeReply(id: RequestId, error: MeshError | null, result: Publ
   return Buffer.concat(parts);
 }
 
-/** A Message for a subscribed back end; `pattern`: by which it came, null when by its channel. */
+/** Encodes a Message. `pattern` is the matching pattern, or null for a channel subscription. */
 export function encodeMessage({ channel, data, binary, position }: Message, pattern: string | null): Buffer {
   const parts = [field(CHANNEL, Buffer.from(channel))];
   if (data.length > 0) parts.push(field(DATA, data));
@@ -159,7 +162,7 @@ export function encodeMessage({ channel, data, binary, position }: Message, patt
   return Buffer.concat(parts);
 }
 
-/** A Message that says what became of a position that was asked for. */
+/** Encodes a Message that reports the result of a recovery. */
 export function encodeBeginning(channel: string, { position, recovered, reason }: SubscribeResult): Buffer {
   const parts: Buffer[] = [];
   if (position !== null) parts.push(field(CHANNEL, Buffer.from(formatPosition(position))));
@@ -168,7 +171,7 @@ export function encodeBeginning(channel: string, { position, recovered, reason }
   return Buffer.concat([field(CHANNEL, Buffer.from(channel)), field(BEGAN, Buffer.concat(parts))]);
 }
 
-/** A Message that says that others of the channel are lost; null: perhaps, of any. */
+/** Encodes a Message that reports lost messages. A null channel means that any channel may be affected. */
 export function encodeGap(channel: string | null, pattern: string | null): Buffer {
   const texts = [field(CHANNEL, Buffer.from(channel ?? '')), field(PATTERN, Buffer.from(pattern ?? ''))];
   return Buffer.concat([...texts, Buffer.from([GAP, 1])]);
@@ -187,7 +190,7 @@ function putCounts(bytes: Buffer, at: number, { success, fail }: PublishResult):
   return putNumber(bytes, putNumber(bytes, at, SUCCESS, success), FAIL, fail);
 }
 
-/** A position is ASCII, and shorter than 128 bytes. */
+/** Writes the position field. A position is ASCII and shorter than 128 bytes, so its length takes one byte. */
 function putPosition(bytes: Buffer, at: number, position: string): number {
   if (position === '') return at;
   bytes[at] = REPLY_POSITION;

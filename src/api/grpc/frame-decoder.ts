@@ -1,4 +1,6 @@
-/** Reads the messages of one gRPC stream from its bytes, however they are cut: five bytes (compressed or not, length), then the message. */
+/**
+ * Splits a gRPC byte stream into messages. Each message has a five-byte header with a compression flag and a length.
+ */
 import { gunzipSync, inflateSync } from 'node:zlib';
 import { MeshError } from '../../errors.js';
 import { PIECE_BYTES } from '../../flow-control/inbound-budget.js';
@@ -12,21 +14,21 @@ const INFLATE: ReadonlyMap<string, typeof inflateSync> = new Map([
   ['deflate', inflateSync],
 ]);
 
-/** Encodings of messages that are understood. */
+/** The supported message encodings. */
 export const ENCODINGS = ['identity', ...INFLATE.keys()].join(',');
 
 export class GrpcFrameDecoder {
   private bytes: Buffer = NOTHING;
   private at = 0;
   private reader = new ByteReader(NOTHING);
-  /** What came after `bytes`; put together with it when there is enough. */
+  /** Chunks received after `bytes`. They are concatenated only when enough data has arrived. */
   private chunks: Buffer[] = [];
   private chunkBytes = 0;
   private needed = HEADER_BYTES;
 
   constructor(
     private readonly maxBytes: number,
-    /** The stream's grpc-encoding. */
+    /** The value of the grpc-encoding header. */
     private readonly encoding: string,
   ) {}
 
@@ -35,24 +37,24 @@ export class GrpcFrameDecoder {
     this.chunkBytes += chunk.length;
   }
 
-  /** Bytes that are here. */
+  /** Number of buffered bytes. */
   get length(): number {
     return this.bytes.length - this.at + this.chunkBytes;
   }
 
-  /** Memory that they take. */
+  /** Estimated memory use, including the overhead per chunk. */
   get keptBytes(): number {
     return this.length + this.chunks.length * PIECE_BYTES;
   }
 
-  /** It is worth asking for the next message. */
+  /** True if enough bytes have arrived for `next` to make progress. */
   get isReady(): boolean {
     return this.length >= this.needed;
   }
 
   /**
-   * A reader of the next message, good until the one after it is asked for; null when it is not whole yet. It shares memory with what
-   * came. Throws a MeshError that ends the stream.
+   * Returns a reader for the next message, or null if it is incomplete. The reader shares memory with the input and is
+   * valid until the next call. Throws a MeshError if the stream must end.
    */
   next(): ByteReader | null {
     if (!this.isReady) return null;
@@ -85,16 +87,17 @@ export class GrpcFrameDecoder {
 
   private inflated(message: Buffer): Buffer {
     const inflate = INFLATE.get(this.encoding);
-    if (inflate === undefined) throw invalid(`messages may be compressed by ${ENCODINGS}, not by "${this.encoding}"`);
+    if (inflate === undefined)
+      throw invalid(`unsupported message encoding "${this.encoding}"; expected one of ${ENCODINGS}`);
     try {
       return inflate(message, { maxOutputLength: this.maxBytes });
     } catch (error) {
       const isTooLarge = (error as NodeJS.ErrnoException).code === 'ERR_BUFFER_TOO_LARGE';
-      throw isTooLarge ? this.tooLarge() : invalid(`the message is not compressed by ${this.encoding}`);
+      throw isTooLarge ? this.tooLarge() : invalid(`cannot decompress the message as ${this.encoding}`);
     }
   }
 
   private tooLarge(): MeshError {
-    return new MeshError('too_large', `a message may have at most ${this.maxBytes} bytes (api.maxBodyBytes)`);
+    return new MeshError('too_large', `the message exceeds ${this.maxBytes} bytes (api.maxBodyBytes)`);
   }
 }

@@ -1,17 +1,16 @@
 /**
- * Writes the messages of one gRPC stream in batches: everything of an event-loop turn is one write, and while a write is under
- * way the next batch collects. grpc-js writes one message at a time and waits for each: about 25 thousand a second on a stream,
- * a fifth of what it does with batches (bench/api-grpc.mjs).
+ * Writes the messages of a gRPC stream in batches: one write per event-loop iteration, with the next batch collecting
+ * while a write is in flight. This is several times faster than writing each message separately.
  */
 
-/** What a call offers for writing: a Writable in object mode. */
+/** The writable side of a call. */
 interface Sink {
   write(batch: Batch, written: () => void): unknown;
 }
 
 const HEADER_BYTES = 5;
 
-/** A message: a Buffer, or what writes itself where the bytes of many are put together. */
+/** A Buffer, or a message that encodes itself directly into the batch. */
 export interface Framed {
   readonly length: number;
   copy(target: Buffer, at: number): unknown;
@@ -34,7 +33,7 @@ export class Batch {
     }
   }
 
-  /** As bytes of the stream. */
+  /** Returns the framed messages as one buffer. */
   whole(): Buffer {
     const bytes = Buffer.allocUnsafe(this.byteLength);
     this.copy(bytes);
@@ -42,13 +41,13 @@ export class Batch {
   }
 }
 
-/** One write is about this large at most, so that a client that stops reading holds little. */
+/** Approximate maximum size of one write. It limits the memory held for a client that stops reading. */
 const WRITE_BYTES = 256 * 1024;
 
 export class FramedWriter {
   private messages: Framed[] = [];
   private bytes = 0;
-  /** A write is under way, or waits for the end of the turn. */
+  /** True while a write is in flight or scheduled. */
   private busy = false;
   private readonly write = (): void => {
     this.busy = this.messages.length > 0;
@@ -56,13 +55,13 @@ export class FramedWriter {
     this.progressed();
   };
 
-  /** `progressed` is called after each write; `isIdle` says whether it was the last. */
+  /** `progressed` is called after each write. `isIdle` then shows whether more writes are pending. */
   constructor(
     private readonly sink: Sink,
     private readonly progressed: () => void,
   ) {}
 
-  /** Bytes that wait to be written. */
+  /** Number of queued bytes. */
   get waiting(): number {
     return this.bytes;
   }
@@ -79,7 +78,7 @@ export class FramedWriter {
     setImmediate(this.write);
   }
 
-  /** Forgets what waits. */
+  /** Drops the queued messages. */
   discard(): void {
     this.messages = [];
     this.bytes = 0;

@@ -1,7 +1,6 @@
 /**
- * The port of the gRPC API. It is gRPC's, but for clients that speak HTTP/1.1 to it, as those of CONNMIX do: without TLS the first
- * bytes of a connection tell the two apart (HTTP/2 with prior knowledge begins with a preface of its own, RFC 9113 section 3.4), with TLS
- * the protocol that client and server agreed on (ALPN), if they did.
+ * Listens on the gRPC port, which also accepts HTTP/1.1 for CONNMIX clients. The protocol is chosen by ALPN if the
+ * client uses it, and otherwise by whether the connection starts with the HTTP/2 preface (RFC 9113, 3.4).
  */
 import { createServer, type Server, type Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
@@ -10,7 +9,7 @@ import { openServer } from '../../net/listen.js';
 import type { ClientAddressResolver } from '../auth/client-address.js';
 import type { TlsContext } from '../tls-context.js';
 
-/** Takes a connection; the socket may be paused, with bytes that were read already. */
+/** Takes over a connection. The socket may be paused with buffered bytes. */
 export type TakeConnection = (socket: Socket, client: Endpoint) => void;
 
 export interface GrpcPortOptions {
@@ -18,23 +17,23 @@ export interface GrpcPortOptions {
   readonly port: number;
   readonly certificate: TlsContext;
   readonly clients: ClientAddressResolver;
-  /** At the same time; one more is closed, and `refused` tells of it. */
+  /** Connections beyond this limit are closed and reported to `refused`. */
   readonly maxConnections: number;
   refused(address: string): void;
   readonly http2: TakeConnection;
   readonly http1: TakeConnection;
 }
 
-/** No method of HTTP/1.1 begins like the preface of HTTP/2, and these bytes are enough to know. */
+/** The start of the HTTP/2 preface. No HTTP/1.1 method begins with these bytes. */
 const PREFACE = Buffer.from('PRI');
-/** A connection that has not said anything for so long is closed. */
+/** Time allowed for a client to send its first bytes. */
 const SILENCE_MS = 10_000;
 const HTTP2 = 'h2';
 
 export class GrpcPort {
   port = 0;
   private readonly server: Server;
-  /** Connections of which it is not known yet whether they speak HTTP/2 or HTTP/1.1. */
+  /** Connections whose protocol is not known yet. */
   private readonly sockets = new Set<Socket>();
 
   constructor(private readonly options: GrpcPortOptions) {
@@ -44,7 +43,7 @@ export class GrpcPort {
         this.keep(socket);
         if (!(socket instanceof TLSSocket)) return this.look(socket, client);
         socket.once('secure', () => {
-          // Null or false where the client named no protocol, as some proxies do.
+          // The value is null or false if the client did not use ALPN, as with some proxies.
           if (socket.alpnProtocol) this.handOver(socket, client, socket.alpnProtocol === HTTP2);
           else this.look(socket, client);
         });
@@ -54,7 +53,7 @@ export class GrpcPort {
     this.server.on('drop', (dropped) => options.refused(dropped?.remoteAddress ?? ''));
   }
 
-  /** Opens the port; a MeshError says why it could not. */
+  /** Opens the port, or throws a MeshError. */
   async listen(): Promise<void> {
     this.port = await openServer(this.server, this.options.bind, this.options.port);
   }
@@ -64,7 +63,7 @@ export class GrpcPort {
     for (const socket of this.sockets) socket.destroy();
   }
 
-  /** Waits for as many bytes as it takes to know what a client speaks, and puts them back. */
+  /** Reads enough bytes to identify the protocol, and then puts them back. */
   private look(socket: Socket, client: Endpoint): void {
     let seen = Buffer.alloc(0);
     const read = (part: Buffer): void => {
@@ -72,7 +71,7 @@ export class GrpcPort {
       const isPreface = PREFACE.subarray(0, seen.length).equals(seen.subarray(0, PREFACE.length));
       if (isPreface && seen.length < PREFACE.length) return;
       socket.pause().off('data', read).off('timeout', silent).setTimeout(0);
-      // Once only: while 'readable' is listened to, what is put back is offered again at once, for ever if no more comes.
+      // Unshift only once. With a 'readable' listener, each unshift fires the event again and would loop forever.
       socket.unshift(seen);
       this.handOver(socket, client, isPreface);
     };
@@ -82,7 +81,7 @@ export class GrpcPort {
 
   private handOver(socket: Socket, client: Endpoint, isHttp2: boolean): void {
     this.sockets.delete(socket);
-    // Node.js refuses HTTP/2 over TLS to who did not name it.
+    // Node.js rejects HTTP/2 over TLS unless it was negotiated by ALPN.
     if (isHttp2 && socket instanceof TLSSocket) socket.alpnProtocol = HTTP2;
     if (isHttp2) this.options.http2(socket, client);
     else this.options.http1(socket, client);

@@ -1,4 +1,4 @@
-/** One FollowPresence stream: who is on a channel, and every change after that. Ended when the client does not read. */
+/** A FollowPresence stream: sends a channel's member list and then every change. A slow consumer is disconnected. */
 import { validateChannelName } from '../../core/channel-name.js';
 import { formatPosition } from '../../core/history/position.js';
 import type { PresenceOutcome } from '../../core/message.js';
@@ -13,7 +13,7 @@ export interface FollowPresenceRequest {
 }
 
 export interface GrpcPresenceShell extends StreamContext {
-  /** A PresenceEvent as bytes. */
+  /** Encodes a PresenceEvent. */
   encode(event: object): Buffer;
 }
 
@@ -32,7 +32,7 @@ export class GrpcPresence extends StreamSession<GrpcPresenceShell> {
       (change) => this.changed(change),
       (outcome) => this.began(channel, outcome),
     );
-    // It may have ended within the call.
+    // The stream may have ended synchronously during the call.
     if (this.over) cancel();
     else this.cancel = cancel;
   }

@@ -1,6 +1,6 @@
 /**
- * One PublishStream: takes requests by turns with others (flow-control/fair-scheduler.ts) and as long as their answers find a way out, answers each
- * once, in order. What waits is not read: HTTP/2 then lets the client send one window, 64 KB, and no more.
+ * A PublishStream call. Requests are handled under the fair scheduler, and each gets one reply, in order. Reading stops
+ * while replies are backed up, and HTTP/2 flow control then limits the client to one 64 KB window.
  */
 
 import type { PublishResult } from '../../core/message.js';
@@ -16,22 +16,22 @@ import type { GrpcFrameDecoder } from './frame-decoder.js';
 import { type Framed, FramedWriter } from './framed-writer.js';
 import type { GrpcCall } from './raw-call.js';
 
-/** Requests that may wait for their counts, and answers for the client to read them; beyond it reading stops. */
+/** Reading pauses at this many in-flight requests, or this many bytes of unsent replies. */
 const MAX_UNDER_WAY = 8192;
 const MAX_WAITING_BYTES = 1024 * 1024;
-/** Requests of one piece of work. */
+/** Requests handled per scheduler slice. */
 const AT_ONCE = 16;
 
 export interface PublishStreamShell {
   readonly operations: Operations;
   readonly shares: FairScheduler;
-  /** Why the next request may not run (role, rate limits); null when it may. */
+  /** Applies the role and rate limits to the next request. Returns an error, or null if it is allowed. */
   refusal(): MeshError | null;
   /** Counts an error. */
   failed(error: MeshError): void;
 }
 
-/** A request under way, in its place in the order of answers. */
+/** An in-flight request and its place in the reply order. */
 interface Slot {
   readonly id: RequestId;
   answer: Framed | null;
@@ -43,7 +43,7 @@ export class PublishStream implements Schedulable, InboundSource {
   private readonly slots = new Fifo<Slot>();
   private readonly writer: FramedWriter;
   private ended = false;
-  /** Why this side takes no more. */
+  /** The status to end the stream with. Once it is set, no more requests are read. */
   private why: MeshError | null = null;
 
   constructor(
@@ -87,13 +87,13 @@ export class PublishStream implements Schedulable, InboundSource {
     this.fail(new MeshError('overloaded', why, 1));
   }
 
-  /** Answers what has begun, and carries out nothing more: its client hears why, and that the rest is for another node. */
+  /** Replies to the in-flight requests, ignores the rest, and then ends the stream with the given error. */
   close(why: MeshError): void {
     this.why = why;
     this.endWhenAnswered();
   }
 
-  /** There are requests, and room for their answers. */
+  /** Returns true if a request is available and there is room for its reply. */
   private mayTake(): boolean {
     return (
       this.why === null &&
@@ -140,7 +140,7 @@ export class PublishStream implements Schedulable, InboundSource {
     return traceparent === undefined ? operations : operations.of(() => traceparent);
   }
 
-  /** Writes the answers at the front that are there. */
+  /** Stores a reply and writes all completed replies at the front of the queue. */
   private settle(slot: Slot, error: MeshError | null, result: PublishResult): void {
     if (error !== null) this.shell.failed(error);
     slot.answer = encodeReply(slot.id, error, result);
@@ -157,7 +157,7 @@ export class PublishStream implements Schedulable, InboundSource {
   }
 }
 
-/** Null for bytes that are none. */
+/** Decodes a request, or returns null if it is malformed. */
 function requestOf(message: ByteReader): PublishRequest | null {
   try {
     return decodePublish(message);

@@ -1,4 +1,4 @@
-/** One streaming call of gRPC on its HTTP/2 stream: headers, messages out, the status at its end (grpc's PROTOCOL-HTTP2.md). */
+/** Implements a streaming gRPC response directly on an HTTP/2 stream, following gRPC's PROTOCOL-HTTP2.md. */
 import type { IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2';
 import grpc, { type StatusObject } from '@grpc/grpc-js';
 import { ENCODINGS } from './frame-decoder.js';
@@ -6,16 +6,19 @@ import type { Batch } from './framed-writer.js';
 
 const OK: StatusObject = { code: grpc.status.OK, details: '', metadata: new grpc.Metadata() };
 const UNIT_MS: Readonly<Record<string, number>> = { H: 3_600_000, M: 60_000, S: 1000, m: 1, u: 1e-3, n: 1e-6 };
-/** What a timer can wait for. */
+/** The longest delay that setTimeout supports. */
 const LONGEST_MS = 2 ** 31 - 1;
 
-/** How long the client waits for the call, ms; undefined where it does not say, or says it wrong. */
+/** Returns the call's grpc-timeout in milliseconds, or undefined if it is missing or invalid. */
 function patienceOf(headers: IncomingHttpHeaders): number | undefined {
   const [, amount, unit] = /^(\d{1,8})([HMSmun])$/.exec(String(headers['grpc-timeout'])) ?? [];
   return unit === undefined ? undefined : Number(amount) * UNIT_MS[unit];
 }
 
-/** A client that waits for a month looks at the clock itself: the library would count 31 bits of that, and end the call at once. */
+/**
+ * Removes a timeout of more than 24 days, which overflows in grpc-js and ends the call immediately. The client still
+ * enforces it.
+ */
 export function forgetLongDeadline(headers: IncomingHttpHeaders): void {
   if ((patienceOf(headers) ?? 0) > LONGEST_MS) delete headers['grpc-timeout'];
 }
@@ -43,12 +46,12 @@ export class GrpcCall {
     stream.once('close', () => clearTimeout(timer));
   }
 
-  /** Nothing more is written. */
+  /** True once nothing more can be written. */
   get isOver(): boolean {
     return this.isEnding || this.stream.closed;
   }
 
-  /** `written` is called when there is room for more. */
+  /** Writes a batch and calls `written` when the stream can accept more. */
   write(batch: Batch, written: () => void): void {
     if (!this.isOver) this.stream.write(batch.whole(), written);
   }
@@ -60,7 +63,7 @@ export class GrpcCall {
     const trailers = { ...metadata.toHttp2Headers(), 'grpc-status': code, 'grpc-message': encodeURI(details) };
     this.stream.once('wantTrailers', () => {
       this.stream.sendTrailers(trailers);
-      // What the client still sends is not waited for; closed at once, the trailers would not leave.
+      // Close without waiting for the rest of the request, but only after the trailers have been sent.
       setImmediate(() => this.stream.close());
     });
     this.stream.end();

@@ -1,4 +1,4 @@
-/** Server reflection (grpc.reflection.v1): what generic clients such as grpcurl and Postman learn of this node's services. */
+/** gRPC server reflection, which lets generic clients such as grpcurl and Postman discover the services. */
 import type { Server } from '@grpc/grpc-js';
 import type { MessageTypeDefinition, PackageDefinition } from '@grpc/proto-loader';
 import { ReflectionService } from '@grpc/reflection';
@@ -7,8 +7,8 @@ import descriptor, { type IDescriptorProto } from 'protobufjs/ext/descriptor/ind
 const { FileDescriptorProto } = descriptor;
 
 /**
- * Returns what must hear the path of each call before the server does. The first call for reflection adds it: few nodes ever
- * get one, and to describe everything takes 40 ms.
+ * Returns a hook to call with each request path before grpc-js handles it. The hook adds the reflection service on
+ * first use, because building it is slow and few nodes need it.
  */
 export function reflectionOf(
   server: Server,
@@ -24,15 +24,15 @@ export function reflectionOf(
 }
 
 function addReflection(server: Server, definition: PackageDefinition, services: string[]): void {
-  // Every type of a definition has the descriptors of all its files.
+  // Every message type carries the descriptors of all files in the definition.
   const type = Object.values(definition).find((one): one is MessageTypeDefinition<object, object> => 'type' in one)!;
   const fileDescriptorProtos = type.fileDescriptorProtos.map(withMapEntries);
   new ReflectionService({ type: { ...type, fileDescriptorProtos } }, { services }).addToServer(server);
 }
 
 /**
- * A map is described as a list of entries, whose type is called after the field: SinceEntry for `since` (descriptor.proto,
- * MessageOptions.map_entry). protobufjs calls it Since, and then strict clients refuse the whole file.
+ * Renames map entry types as descriptor.proto requires, such as SinceEntry for the field `since`. protobufjs names the
+ * type Since, which makes strict clients reject the file.
  */
 function withMapEntries(file: Buffer): Buffer {
   const { messageType, ...rest } = FileDescriptorProto.toObject(FileDescriptorProto.decode(file));

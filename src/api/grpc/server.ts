@@ -1,7 +1,4 @@
-/**
- * The gRPC side of the API (proto/lumesh.proto): the same operations, with gRPC's status codes. The standard health service and
- * server reflection run beside it, so that generic clients and probes work.
- */
+/** The gRPC API (proto/lumesh.proto), together with the standard health and reflection services. */
 import type { Http2Session, IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2';
 import grpc, {
   type Metadata,
@@ -53,7 +50,7 @@ export interface GrpcShell {
   readonly shares: FairScheduler;
   readonly outbound: SharedBudget;
   readonly certificate: TlsContext;
-  /** Takes who speaks HTTP/1.1 to the port. */
+  /** Takes over connections that use HTTP/1.1. */
   readonly http1: TakeConnection;
   readonly adapters: readonly GrpcAdapter[];
 }
@@ -63,7 +60,7 @@ type Read<T> = T | MeshError;
 type Unary = (call: ServerUnaryCall<Read<unknown>, unknown>, answer: sendUnaryData<unknown>) => void;
 type Done = (error: MeshError | null, response: object | null) => void;
 
-/** The server side of a stream that follows something. */
+/** The session of a server-streaming call. */
 interface Follower<Q> extends Session {
   begin(request: Q): void;
   close(error: MeshError): void;
@@ -87,7 +84,7 @@ interface PresenceRequest {
   readonly counts_only: boolean;
 }
 
-/** keepCase: reflection shows the names as they are here. */
+/** `keepCase` makes reflection report the field names exactly as in the .proto file. */
 const DEFINITION = loadSync([packagePath('proto/lumesh.proto'), healthProto], {
   longs: Number,
   defaults: true,
@@ -101,7 +98,7 @@ const MAX_STREAMS_PER_CONNECTION = 1000;
 export class GrpcApi {
   private readonly server: grpc.Server;
   private readonly entrance: GrpcPort;
-  /** Connections. */
+  /** Open HTTP/2 connections. */
   private readonly sessions: ReadonlySet<Http2Session>;
   private readonly callers: Callers = new WeakMap();
   private readonly health = new HealthImplementation({ '': 'NOT_SERVING', [SERVICE]: 'NOT_SERVING' });
@@ -109,7 +106,7 @@ export class GrpcApi {
   private readonly restHealth: () => void;
   private open = 0;
   private encodePresence: (event: object) => Buffer = () => Buffer.alloc(0);
-  /** Open streams that only this side writes to, and how to end each. */
+  /** Open server-streaming calls, each with a function that ends it. */
   private readonly subscribed = new Map<ServerWritableStream<unknown, unknown>, (error: MeshError) => void>();
   private readonly publishing = new Set<PublishStream>();
   private readonly buffers: StreamBuffers;
@@ -131,7 +128,7 @@ export class GrpcApi {
       notePath(path);
       if (FOLLOWING_PATHS.includes(path)) this.buffers.opened(stream, headers);
     };
-    // TLS, where there is any, ends at the port.
+    // The listener terminates TLS, so grpc-js needs no credentials.
     const connections = this.server.createConnectionInjector(grpc.ServerCredentials.createInsecure());
     const publishStream: StreamHandler = (stream, headers) => this.publishStream(stream, headers);
     this.sessions = interceptStreams(
@@ -153,17 +150,17 @@ export class GrpcApi {
     this.restHealth = setSharedInterval(HEALTH_LOOK_MS, () => this.showHealth());
   }
 
-  /** Streams that are open. */
+  /** Number of open streaming calls. */
   get streams(): number {
     return this.open;
   }
 
-  /** 0 before it listens, and where another process of this machine serves gRPC. */
+  /** The bound port. It is 0 before `listen`, and if another worker serves gRPC. */
   get port(): number {
     return this.entrance.port;
   }
 
-  /** `shared`: another process of this machine may have the port already, and serves gRPC for this one, too (`--workers`). */
+  /** Opens the port. With `shared` (`--workers`), it is not an error if another worker already holds the port. */
   async listen(shared: boolean): Promise<void> {
     try {
       await this.entrance.listen();
@@ -174,7 +171,7 @@ export class GrpcApi {
     }
   }
 
-  /** Users have changed: streams whose login may no longer read end. */
+  /** Ends the streams of users that have lost read access. */
   recheck(): void {
     for (const [call, close] of this.subscribed) {
       const refused = this.shell.gate.access.refusal(callerOf(this.callers, call.metadata).caller, 'read');
@@ -182,16 +179,20 @@ export class GrpcApi {
     }
   }
 
-  /** Says NOT_SERVING and asks clients to connect elsewhere. Streams end when they have said what they have to; calls are answered until `close`. */
+  /**
+   * Reports NOT_SERVING, sends GOAWAY, and ends streams after their queued messages. Unary calls are served until
+   * `close`.
+   */
   drain(): void {
     this.showHealth();
     for (const end of [...this.subscribed.values()]) end(leaving());
     for (const stream of this.publishing) stream.close(leaving());
-    // Not by the library: it would cut them off after a while, and not wait for them at the end.
+    // Close the sessions directly. grpc-js's own drain would abort them after a timeout and not wait for them at
+    // shutdown.
     for (const session of this.sessions) session.close();
   }
 
-  /** Gives what is under way `graceMs`, and cuts the rest. */
+  /** Waits up to `graceMs` for in-flight calls and aborts the rest. */
   async close(graceMs: number): Promise<void> {
     this.drain();
     this.restHealth();
@@ -201,7 +202,9 @@ export class GrpcApi {
     this.server.forceShutdown();
   }
 
-  /** Whoever watches is written to with each `setStatus`, and might not read for months. */
+  /**
+   * Updates the health status only if it changed, because every `setStatus` writes to watchers that may not be reading.
+   */
   private showHealth(): void {
     const ready = this.shell.gate.notReadyReasons().length === 0;
     if (ready === this.isServing) return;
@@ -211,7 +214,7 @@ export class GrpcApi {
     this.health.setStatus(SERVICE, status);
   }
 
-  /** Returns what must hear the path of each call first. */
+  /** Registers the services. Returns the reflection hook, which must see each request path first. */
   private addServices(): (path: string) => void {
     const methods = { ...(DEFINITION[SERVICE] as grpc.ServiceDefinition) };
     for (const [name, method] of Object.entries(methods)) methods[name] = this.withCheckedRequest(method);
@@ -264,7 +267,7 @@ export class GrpcApi {
     return { ...method, requestDeserialize };
   }
 
-  /** A method with one request and one response: `serve` gets what may be served. */
+  /** Wraps a unary handler with the role, rate limit and request checks. */
   private unary<Q>(role: 'read' | 'write', serve: (request: Q, done: Done, metadata: Metadata) => void): Unary {
     return (call, answer) => {
       const { request, metadata } = call;
@@ -326,7 +329,7 @@ export class GrpcApi {
     call.stream.once('close', () => this.publishing.delete(publishes));
   }
 
-  /** A stream that only this side writes to: it ends with its login (`recheck`) and with the node. */
+  /** Starts a server-streaming call. The call ends if its user loses access or the node drains. */
   private follow<Q>(
     call: ServerWritableStream<Read<Q>, unknown>,
     open: (ended: (error: MeshError | null) => void, whose: LogFields) => Follower<Q>,
@@ -374,7 +377,7 @@ export class GrpcApi {
     this.shell.operations.presence(channel, asked, (error, there) => done(error, there && withText(there)));
   }
 
-  /** Role and rate limits of one request. */
+  /** Applies the role and rate limits to one request. */
   private refusal(
     call: grpc.ServerUnaryCall<unknown, unknown> | ServerWritableStream<unknown, unknown>,
     role: 'read' | 'write',
@@ -400,7 +403,7 @@ export class GrpcApi {
   }
 }
 
-/** As the library writes it: the position is text there. */
+/** Converts the position to the string form that the protobuf messages use. */
 function withText<T extends { readonly position?: Position }>({ position, ...rest }: T): object {
   return position === undefined ? rest : { ...rest, position: formatPosition(position) };
 }

@@ -1,7 +1,6 @@
 /**
- * Calls of gRPC connections, before the library sees them. They begin by turns with everybody else (flow-control/fair-scheduler.ts), and some are
- * not the library's at all: of a stream it reads and decodes all that came before anybody can say stop, and takes ten times as long
- * for a small message as it takes to publish it.
+ * Intercepts gRPC calls before grpc-js sees them. Calls start under the fair scheduler, and some bypass grpc-js
+ * entirely, because it decodes all buffered messages of a stream at once and is slow for small messages.
  */
 import { constants, type Http2Session, type IncomingHttpHeaders, type ServerHttp2Stream } from 'node:http2';
 import type { Server } from '@grpc/grpc-js';
@@ -11,7 +10,7 @@ import { type InboundSource, PIECE_BYTES } from '../../flow-control/inbound-budg
 import { detachStreamHandler, type StreamHandler } from './grpc-js-internals.js';
 import { forgetLongDeadline } from './raw-call.js';
 
-/** The calls of one connection that have not begun. */
+/** The calls of one connection that have not started yet. */
 class Calls implements Schedulable {
   readonly waiting = new Fifo<() => void>();
 
@@ -23,7 +22,10 @@ class Calls implements Schedulable {
   endSlice(): void {}
 }
 
-/** The library gathers a request, and says nothing before it is whole. Refused, a client is told RESOURCE_EXHAUSTED (grpc's PROTOCOL-HTTP2.md). */
+/**
+ * Counts a request that grpc-js is still buffering against the partial-request limit. A rejected client sees
+ * RESOURCE_EXHAUSTED.
+ */
 function watch(stream: ServerHttp2Stream, shares: FairScheduler): void {
   let bytes = 0;
   const sender: InboundSource = {
@@ -39,8 +41,8 @@ function watch(stream: ServerHttp2Stream, shares: FairScheduler): void {
 }
 
 /**
- * `own`: what is served without the library, by path; `before` sees any other call first. To be called when the server
- * has its connection injector, and no connection yet. Returns those that there will be, as they come and go.
+ * Routes the paths in `own` to their handlers, and passes other calls to `before` and then to grpc-js. Call this after
+ * creating the connection injector and before the first connection. Returns the live set of HTTP/2 sessions.
  */
 export function interceptStreams(
   server: Server,
@@ -56,7 +58,7 @@ export function interceptStreams(
     session.once('close', () => sessions.delete(session));
   });
   http2.on('stream', (stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => {
-    // Also where its connection has ended already: that is still to be told as an error.
+    // Attach this first: a stream can emit an error even if its session has already ended.
     stream.on('error', ignore);
     const { session } = stream;
     if (session === undefined) return;
@@ -70,7 +72,7 @@ export function interceptStreams(
     forgetLongDeadline(headers);
     const begin = isGrpc ? own.get(headers[':path'] ?? '') : undefined;
     calls.waiting.push(() => {
-      // Closed without an error, it would stay until somebody has read it to its end.
+      // A stream that closed without an error stays in memory until it is read or destroyed.
       if (stream.closed) stream.destroy();
       else if (begin !== undefined) begin(stream, headers);
       else {
@@ -85,5 +87,5 @@ export function interceptStreams(
 }
 
 function ignore(): void {
-  // 'close' follows.
+  // A 'close' event always follows.
 }

@@ -1,4 +1,4 @@
-/** One Subscribe stream: a back end as a subscriber of channels and patterns, ended when it does not read. */
+/** A Subscribe stream, which subscribes a backend to channels and patterns. A slow consumer is disconnected. */
 import grpc from '@grpc/grpc-js';
 import type { Message } from '../../core/message.js';
 import { CHANNELS, PATTERNS, type SubscriptionKind } from '../../core/subscription-kind.js';
@@ -10,7 +10,7 @@ import { StreamSession } from './stream-session.js';
 export interface SubscribeRequest {
   readonly channels: readonly string[];
   readonly patterns: readonly string[];
-  /** Positions by channel. */
+  /** The position to recover from, per channel. */
   readonly since: Readonly<Record<string, string>>;
 }
 
@@ -34,7 +34,7 @@ export class GrpcSubscription extends StreamSession implements MessageSink {
   begin({ channels, patterns, since }: SubscribeRequest): void {
     const lists: [SubscriptionKind, readonly string[], unknown][] =
       patterns.length > 0 ? [[PATTERNS, patterns, undefined]] : [];
-    // A request that names nothing is refused for its empty list of channels.
+    // A request with no channels and no patterns is rejected as an empty channel list.
     if (channels.length > 0 || lists.length === 0) lists.push([CHANNELS, channels, since]);
     let waiting = lists.length;
     const known = (error: MeshError | null, began: Beginnings): void => {
@@ -47,12 +47,12 @@ export class GrpcSubscription extends StreamSession implements MessageSink {
     for (const [what, texts, from] of lists) this.backEnd.subscribe(what, texts, known, from);
   }
 
-  /** What has come for it is written first. */
+  /** Ends the stream with an error after the queued messages are written. */
   close(why: MeshError): void {
     if (this.over) return;
     this.over = true;
     this.why = why;
-    // Not within the delivery that found it slow.
+    // Deferred, because this can run during a delivery that is iterating over the subscribers.
     setImmediate(() => this.backEnd.unsubscribeAll());
     this.written();
   }

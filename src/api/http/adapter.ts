@@ -1,4 +1,4 @@
-/** Another system's HTTP API on the API port: behind the same logins, roles and limits, in that system's own words. */
+/** A compatibility HTTP API on the API port. It shares the API's authentication, roles and limits. */
 import type { MeshError } from '../../errors.js';
 import type { Principal, Role } from '../auth/authenticator.js';
 import type { RequestGuard } from '../auth/request-guard.js';
@@ -7,18 +7,21 @@ import type { Exchange } from './exchange.js';
 import type { Routes } from './routes.js';
 
 export interface HttpAdapter {
-  /** What is POSTed to. */
+  /** The POST paths to serve. */
   readonly paths: readonly string[];
-  /** The key that a request brings in the place of a login; empty: none, and the API's own login counts. */
+  /** Returns the request's API key. If it is empty, the Authorization header is used instead. */
   keyOf(header: (name: string) => string): string;
-  /** `may` counts a call and says why it may not run, null when it may. `answer` is called once, with JSON and a status that defaults to 200. */
+  /**
+   * Handles a request and calls `respond` once; the status defaults to 200. `authorize` counts the request and returns
+   * an error if it is not allowed.
+   */
   serve(
     path: string,
     body: string,
     may: (role: Role) => MeshError | null,
     answer: (json: string, status?: number) => void,
   ): void;
-  /** The same calls over gRPC. */
+  /** The gRPC version of the same API. */
   readonly grpc?: GrpcAdapter;
 }
 

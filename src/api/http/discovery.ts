@@ -1,10 +1,10 @@
-/** What clients that speak HTTP/1.1 find on the port of gRPC: a few pages to read, and where everything else is. */
+/** Serves the discovery pages for HTTP/1.1 clients on the gRPC port. */
 import { MeshError } from '../../errors.js';
 import type { RequestGuard } from '../auth/request-guard.js';
 import { serveBy } from './handlers.js';
 import { createRoutes, type Serve } from './routes.js';
 
-/** By path, what is answered as JSON. */
+/** Maps each path to a function that returns its JSON body. */
 export type Discovery = ReadonlyMap<string, () => object>;
 
 export function serveDiscovery(gate: RequestGuard, pages: Discovery): ReturnType<typeof serveBy> {
@@ -15,6 +15,6 @@ export function serveDiscovery(gate: RequestGuard, pages: Discovery): ReturnType
 }
 
 const nowhere: Serve = (exchange) => {
-  const text = `no such path: ${exchange.request.path.slice(0, 200)}; this is the port of gRPC, with /version and /v1/nodes for clients of CONNMIX. Other calls, metrics and the console are on api.port`;
+  const text = `no such path: ${exchange.request.path.slice(0, 200)}; the gRPC port serves only /version and /v1/nodes over HTTP/1.1, for CONNMIX clients. The HTTP API, metrics and the console are on api.port`;
   exchange.refuse(new MeshError('no_such_method', text));
 };

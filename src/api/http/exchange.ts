@@ -1,6 +1,6 @@
 /**
- * One HTTP request and its one answer, as the API's calls see it: what every request passes (Host, Origin, login, role), its body
- * as text, and the answer with what browsers and clients want to read beside it.
+ * One HTTP request and its response. Checks the Host, Origin, credentials and role, reads the body, and adds CORS and
+ * error headers.
  */
 import { isUtf8 } from 'node:buffer';
 import { MeshError } from '../../errors.js';
@@ -12,13 +12,13 @@ import { errorEnvelope } from '../envelope.js';
 import type { Reply, Request } from './request.js';
 
 export class Exchange {
-  /** Where the caller is counted and its host pattern looked at. */
+  /** The client address, used for rate limits and host patterns. */
   readonly address: string;
   private readonly authorization: string;
-  /** The page's origin that a browser's answer must name; empty where no browser asked across origins. */
+  /** The value for Access-Control-Allow-Origin, or empty if the request is not from an allowed origin. */
   private readonly origin: string;
 
-  /** Ends at once, with `isOver`, when another site's page asks. */
+  /** Rejects the request immediately if its Host or Origin is not allowed; `isOver` is then true. */
   constructor(
     private readonly gate: RequestGuard,
     readonly request: Request,
@@ -36,7 +36,7 @@ export class Exchange {
     else if (foreign !== null) this.refuse(foreign);
   }
 
-  /** Answered already, or the other side is gone. */
+  /** True once the response has been sent or the client has disconnected. */
   get isOver(): boolean {
     return this.request.over;
   }
@@ -52,14 +52,14 @@ export class Exchange {
     this.answer({ status: 200, type: JSON_TYPE, body });
   }
 
-  /** `status` where HTTP has a closer word than the error table (405, 421, 426). */
+  /** Sends an error. Pass `status` if HTTP has a more specific code than the error's own, such as 405, 421 or 426. */
   refuse(error: MeshError, status: number = error.status, headers: Record<string, string> = {}): void {
     if (this.isOver) return;
     this.gate.failed(error);
     this.answer(errorReply(error, status, headers));
   }
 
-  /** Finds out who asks, by a key where there is one; answers itself when that cannot be said. */
+  /** Authenticates the request, by API key if one is given. Sends the error response on failure. */
   login(known: (caller: Principal) => void, key = ''): void {
     const told: LoginDone = (error, caller) => {
       if (error !== null) this.refuse(error);
@@ -69,7 +69,7 @@ export class Exchange {
     else this.gate.access.loginByKey(textOfHead(key), this.address, told);
   }
 
-  /** Finds out who asks and whether the call may run; answers itself when not. */
+  /** Authenticates the request and applies the role and rate limits. Sends the error response on failure. */
   admit(role: Role, admitted: (caller: Principal) => void): void {
     this.login((caller) => {
       const refused = this.gate.refusal('http', caller, this.address, role);
@@ -78,7 +78,7 @@ export class Exchange {
     });
   }
 
-  /** Calls `done` when `identify` has said who asks and the whole body is there: that must be read at once, a login may take longer. */
+  /** Authenticates and reads the body concurrently, and calls `done` when both have finished. */
   receive(
     max: number,
     identify: (known: (caller: Principal) => void) => void,
@@ -99,7 +99,10 @@ export class Exchange {
     });
   }
 
-  /** Reads the whole body as text; answers itself when it is too large, or not UTF-8. To be called at once. */
+  /**
+   * Reads the body as text, or sends an error if it is too large or not UTF-8. Must be called synchronously from the
+   * handler.
+   */
   readText(max: number, done: (text: string) => void): void {
     if (this.isOver) return;
     if ((this.request.bodyLength ?? 0) > max) return this.refuse(tooLarge(max));
@@ -112,7 +115,7 @@ export class Exchange {
       if (!last) return;
       const body = parts.length === 1 ? parts[0] : Buffer.concat(parts);
       if (isUtf8(body)) done(body.toString());
-      else this.refuse(new MeshError('invalid_argument', 'the body must be JSON in UTF-8'));
+      else this.refuse(new MeshError('invalid_argument', 'the body must be UTF-8 encoded JSON'));
     });
   }
 }
@@ -128,5 +131,5 @@ export function errorReply(error: MeshError, status: number = error.status, more
 }
 
 export function tooLarge(max: number): MeshError {
-  return new MeshError('too_large', `a request may have at most ${max} bytes (api.maxBodyBytes)`);
+  return new MeshError('too_large', `the request exceeds ${max} bytes (api.maxBodyBytes)`);
 }

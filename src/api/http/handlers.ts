@@ -1,7 +1,4 @@
-/**
- * The HTTP side of the API port: the calls of methods.ts under their paths, every answer an envelope. Pages that are no calls
- * (metrics, health, OpenAPI, console) are in system-routes.ts; how requests come and go on a connection is in server/.
- */
+/** Serves the methods of methods.ts over HTTP. Metrics, health, OpenAPI and the console are in system-routes.ts. */
 import { depthProblem } from '../../core/util/bigint-json.js';
 import { MeshError } from '../../errors.js';
 import type { Principal } from '../auth/authenticator.js';
@@ -31,7 +28,7 @@ export function routeCalls(routes: Routes, shell: HttpShell): void {
   }
 }
 
-/** Serves each request by its path, and says what is wrong with those that have none. */
+/** Returns a handler that routes each request and passes unknown paths to `other`. */
 export function serveBy(routes: Routes, gate: RequestGuard, other: Serve): (request: HttpRequest) => void {
   return (request) => {
     const exchange = new Exchange(gate, request);
@@ -44,15 +41,15 @@ export function serveBy(routes: Routes, gate: RequestGuard, other: Serve): (requ
   };
 }
 
-/** Answers a request with a method that its path has not: with those that it has. */
+/** Responds to OPTIONS, or to an unsupported method, with the methods that the path allows. */
 export function sendAllowedMethods(exchange: Exchange, methods: readonly string[]): void {
   const { method, path } = exchange.request;
   if (method === 'OPTIONS') return exchange.answer(options(methods));
-  const text = `${method} is not a method of ${path.slice(0, 200)}; use ${methods.join(' or ')}`;
+  const text = `method ${method} is not allowed for ${path.slice(0, 200)}; use ${methods.join(' or ')}`;
   exchange.refuse(new MeshError('no_such_method', text), 405, { allow: allowed(methods) });
 }
 
-/** The answer to what is no request, or did not come in time. */
+/** Builds the response for a malformed, oversized or timed-out request. */
 export function parseErrorResponse(gate: RequestGuard, { status, text }: ProtocolError): Reply {
   const kind = status === 429 ? 'overloaded' : status === 431 ? 'too_large' : 'invalid_argument';
   const error = new MeshError(kind, text, status === 429 ? 1 : undefined);
@@ -111,14 +108,14 @@ function run(shell: HttpShell, call: Call, exchange: Exchange, request: Request)
   }
 }
 
-/** A parameter of a URL as its JSON would be; text that is none of its type stays text, for the call to refuse. */
+/** Converts a query parameter to its declared type. An invalid value stays a string, which the method then rejects. */
 function typed(text: string | null, type: 'string' | 'integer' | 'boolean'): unknown {
   if (type === 'integer' && text !== null && /^[0-9]{1,15}$/.test(text)) return Number(text);
   if (type === 'boolean' && (text === 'true' || text === 'false')) return text === 'true';
   return text;
 }
 
-/** What a browser asks before it lets a page of another origin call; pages of the same origin never ask. */
+/** Builds the response to an OPTIONS request or CORS preflight. */
 function options(methods: readonly string[]): Reply {
   const headers = {
     'access-control-allow-methods': methods.join(', '),

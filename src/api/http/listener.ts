@@ -1,7 +1,4 @@
-/**
- * The API port itself: accepts connections, plain or with TLS, and looks at the clock for all of them. Certificates are exchanged
- * for new connections only.
- */
+/** Listens on the API port, with or without TLS, and runs the timeout checks of all its connections. */
 import { createServer, type Server, Socket } from 'node:net';
 import { MeshError } from '../../errors.js';
 import type { Endpoint } from '../../net/address.js';
@@ -17,39 +14,39 @@ export interface ListenerOptions extends Omit<HttpConnectionDeps, 'server' | 'on
   readonly bind: string;
   readonly port: number;
   readonly certificate: TlsContext;
-  /** The port is open in the process that forked this one, which hands over connections as messages. */
+  /** True if the parent process owns the port and passes connections over IPC. */
   readonly shared: boolean;
   readonly clients: ClientAddressResolver;
-  /** HTTP connections at the same time. */
+  /** Maximum number of concurrent HTTP connections. */
   readonly maxConnections: number;
-  /** Tells of a connection that was closed because there are too many. */
+  /** Called when a connection is closed because of `maxConnections`. */
   refused(address: string): void;
 }
 
-/** What is asked at every tick of the clock. */
+/** An object that checks its timeouts once per tick. */
 export interface Ticking {
   tick(now: number): void;
 }
 
-/** What a connection that is handed over comes with. */
+/** The IPC message that accompanies a passed connection. */
 export const API_CONNECTION = 'lumesh: a connection of the API port';
 
 const TICK_MS = 1000;
-/** At the end a connection without a request is kept so long: its client may have sent one, and could not know. */
+/** At shutdown, idle connections stay open this long in case a request is already in transit. */
 const ON_ITS_WAY_MS = 50;
 const LAST_TURNS = 30;
 
 export class HttpListener {
   port = 0;
-  /** Whatever else lives on accepted sockets, and ends in time. */
+  /** Other users of accepted sockets that need the tick, such as the WebSocket API. */
   readonly ticking = new Set<Ticking>();
   private readonly server: Server;
   private readonly connections = new Set<HttpConnection>();
-  /** Those of them that still read requests or have an answer to come. */
+  /** Connections that are still reading requests or have a response pending. */
   private readonly speaking = new Set<HttpConnection>();
   private readonly shell: HttpConnectionDeps;
   private rest: () => void = () => {};
-  /** Called when the last of `speaking` has finished. */
+  /** Called when the last active connection has finished. */
   private silent = (): void => {};
 
   constructor(private readonly options: ListenerOptions) {
@@ -65,7 +62,7 @@ export class HttpListener {
     this.server = createServer({ allowHalfOpen: true, noDelay: true }, (socket) => this.accept(socket));
   }
 
-  /** Opens the port; a MeshError says why it could not. */
+  /** Opens the port, or throws a MeshError. */
   async listen(): Promise<void> {
     const { bind, port, shared } = this.options;
     this.rest = setSharedInterval(TICK_MS, () => this.tick());
@@ -79,7 +76,7 @@ export class HttpListener {
   }
 
   private readonly onHandedOver = (message: unknown, socket: unknown): void => {
-    // Without a socket: the connection was closed on its way here.
+    // The socket is missing if the connection closed while it was being passed.
     if (message !== API_CONNECTION || !(socket instanceof Socket)) return;
     socket.allowHalfOpen = true;
     this.accept(socket.setNoDelay(true));
@@ -93,7 +90,7 @@ export class HttpListener {
     );
   }
 
-  /** Serves a connection that another port has accepted, by pages of its own. */
+  /** Serves a connection that another listener accepted, with its own request handler. */
   adopt(socket: Socket, peer: Endpoint, serve: HttpConnectionDeps['serve']): void {
     if (this.isFull(socket)) return;
     socket.allowHalfOpen = true;
@@ -125,9 +122,9 @@ export class HttpListener {
     if (this.speaking.size === 0) this.silent();
   }
 
-  /** Accepts no more, gives what is under way `graceMs` to be answered, and ends the rest. */
+  /** Stops accepting connections, waits up to `graceMs` for in-flight requests, and aborts the rest. */
   async close(graceMs: number): Promise<void> {
-    // Who waits to be accepted would be reset with the port, and a turn takes one of them.
+    // Closing the port resets connections in the accept queue, and each event-loop iteration accepts one of them.
     for (let turn = 0; turn < LAST_TURNS; turn++) await new Promise(setImmediate);
     this.server.close();
     await this.allFinished(ON_ITS_WAY_MS);

@@ -1,15 +1,17 @@
-/** Which path is served by what: the one table of the API port. */
+/** The routing table of the API port. */
 import type { Exchange } from './exchange.js';
 
 export type Serve = (exchange: Exchange) => void;
 
-/** A path: by method, what serves it. GET serves HEAD as well. */
+/** The handlers of one path, by method. The GET handler also serves HEAD. */
 type Methods = ReadonlyMap<string, Serve>;
 
 export interface Routes {
-  /** `path` may hold one `*`, for any characters: the more of a path is written out, the earlier it is asked. */
+  /** Adds a route. `path` may contain one `*`, which matches any characters. Longer patterns take precedence. */
   add(path: string, method: string, serve: Serve): void;
-  /** What serves a request; else what `path` can do, empty where there is no such path. */
+  /**
+   * Returns the handler, or the path's allowed methods if this method has none. The list is empty for an unknown path.
+   */
   find(path: string, method: string): Serve | readonly string[];
 }
 

@@ -1,4 +1,4 @@
-/** What the API port serves beside the calls: metrics, health, the OpenAPI document, the console, and "no such path". */
+/** Serves metrics, health checks, the OpenAPI document, the console and 404 responses. */
 import { MeshError } from '../../errors.js';
 import type { RequestGuard } from '../auth/request-guard.js';
 import type { Backplane } from '../backplane.js';
@@ -8,7 +8,7 @@ import type { Exchange } from './exchange.js';
 import { sendAllowedMethods } from './handlers.js';
 import type { Routes, Serve } from './routes.js';
 
-/** A file of the console by its URL path ("/" is its page); null when there is none. */
+/** Returns the console file for a URL path, or null if there is none. */
 export type Asset = (path: string) => { readonly type: string; readonly body: string | Uint8Array } | null;
 
 const METRICS_TYPE = 'text/plain; version=0.0.4; charset=utf-8';
@@ -38,7 +38,7 @@ export function routePages(routes: Routes, gate: RequestGuard, backplane: Backpl
   routes.add('/openapi.json', 'GET', (exchange) => exchange.admit('read', () => exchange.json(document)));
 }
 
-/** The console's files, and what is found nowhere. */
+/** Returns the fallback handler, which serves console files or a 404. */
 export function serveOther(asset: Asset): Serve {
   return (exchange) => {
     const { path, method, wantsWebSocket } = exchange.request;
@@ -56,7 +56,7 @@ export function serveOther(asset: Asset): Serve {
 
 function servePage(exchange: Exchange, page: NonNullable<ReturnType<Asset>>): void {
   exchange.admit('read', () => {
-    // The page can publish: no other site may put it into a frame of its own.
+    // The console can publish, so forbid framing to prevent clickjacking.
     const headers = { 'x-content-type-options': 'nosniff', 'x-frame-options': 'DENY', 'cache-control': 'no-cache' };
     exchange.answer({ status: 200, type: page.type, body: page.body, headers });
   });

@@ -1,4 +1,4 @@
-/** The few kinds of JSON schema that the API's descriptions are made of. */
+/** Helpers for building the API's JSON schemas. */
 
 export type Schema = Readonly<Record<string, unknown>>;
 
@@ -16,5 +16,5 @@ export const CHANNEL: Schema = {
   minLength: 1,
   maxLength: 1024,
   pattern: '^[^\\s\\u0000-\\u001f\\u007f-\\u009f]+$',
-  description: 'A channel: 1 to 1,024 bytes of UTF-8 without white space or control characters.',
+  description: 'A channel name: 1 to 1,024 bytes of UTF-8 without white space or control characters.',
 };

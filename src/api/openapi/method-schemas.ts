@@ -1,4 +1,4 @@
-/** The JSON schemas of the API's requests and answers, for the OpenAPI document. openapi.ts puts them under their paths. */
+/** JSON schemas of the API's requests and responses, for the OpenAPI document. */
 
 import { CONNECTION_CALLS } from '../backplane.js';
 import { LARGEST_PAGE, PAGE } from '../list-query.js';
@@ -11,25 +11,26 @@ const clientId: Schema = {
     { type: 'string', pattern: '^[0-9]{1,20}$' },
     { type: 'integer', minimum: 0 },
   ],
-  description: 'A client id. Numbers beyond 2^53 keep all their digits.',
+  description: 'A client ID. Numbers above 2^53 are read without rounding.',
 };
 const payload = {
-  d: text('The data: text, or base64 where `t` is "binary".'),
+  d: text('The payload: text, or base64 if `t` is "binary".'),
   t: {
     enum: ['text', 'binary', '', null],
     default: 'text',
-    description: 'How subscribers receive it; "" and null are text.',
+    description: 'The message type. An empty string or null means text.',
   },
 };
 const wait: Schema = {
   type: ['boolean', 'null'],
   default: true,
-  description: 'false: answer as soon as the message is accepted, with zeros for the counts and "a":false.',
+  description: 'If false, responds as soon as the message is accepted, with zero counts and "a":false.',
 };
 
 const key: Schema = {
   type: ['string', 'null'],
-  description: 'Idempotency key of 1 to 255 bytes. A repeated publish with the same key is not delivered again.',
+  description:
+    'Idempotency key of 1 to 255 bytes, valid on any channel. A repeated publish with the same key is not delivered again.',
 };
 
 const closeCode: Schema = {
@@ -38,37 +39,47 @@ const closeCode: Schema = {
   description: 'WebSocket close code: 1000, 1001, 1003, 1008 to 1013, or 3000 to 4999.',
 };
 
-/** Whom a list of connections, or closing them, is about. */
+/** The filters for listing and closing connections. */
 const only = (description: string): Schema => ({ type: ['string', 'null'], description });
 const filter = {
-  c: { anyOf: [clientId, { type: 'null' }], description: 'Only the one with that client id.' },
-  node: only('Only on that node.'),
-  user: only('Only those of that user (`conn:set_user` in Lua, or a login).'),
-  channel: only('Only those that get what is published there, by the channel or by a pattern.'),
-  address: only('Only from addresses that match; `*` stands for any run of characters, as in 10.0.*'),
+  c: { anyOf: [clientId, { type: 'null' }], description: 'Matches the connection with this client ID.' },
+  node: only('Matches connections on this node.'),
+  user: only('Matches connections of this user, as set by `conn:set_user` in Lua or by authentication.'),
+  channel: only('Matches connections subscribed to this channel, directly or through a pattern.'),
+  address: only('Matches client addresses. `*` matches any characters, as in `10.0.*`.'),
 };
 const page = {
-  after: text('`next` of the page before.'),
-  limit: { type: 'integer', minimum: 1, maximum: LARGEST_PAGE, default: PAGE, description: 'Items of a page.' },
+  after: text('The `next` value of the previous page.'),
+  limit: {
+    type: 'integer',
+    minimum: 1,
+    maximum: LARGEST_PAGE,
+    default: PAGE,
+    description: 'Maximum number of items per page.',
+  },
 };
 
-/** What stands in the query of a GET, all of it optional. */
+/** The query parameters of each GET method. All are optional. */
 export const QUERIES: Readonly<Record<string, Readonly<Record<string, Schema>>>> = {
   channels: {
-    prefix: text('What the names begin with.'),
-    match: text('A pattern that they match, as in *1001*'),
+    prefix: text('Channel name prefix.'),
+    match: text('A channel pattern, such as `*1001*`.'),
     ...page,
   },
   connections: { ...filter, ...page },
-  nodes: { gone: { type: 'boolean', default: false, description: 'With members that ended within the last hour.' } },
+  nodes: {
+    gone: { type: 'boolean', default: false, description: 'Includes nodes that died or left within the last hour.' },
+  },
   history: {
-    limit: { type: 'integer', description: 'Messages at most, 100 unless it says otherwise, up to 10,000.' },
+    limit: { type: 'integer', description: 'Maximum number of messages. The default is 100 and the limit is 10,000.' },
     since: text(
-      'A position: what came after it. "0" is the beginning of the channel, "-20" where it was 20 messages ago.',
+      'Returns messages after this position. "0" is the start of the channel, and "-20" is 20 messages before the end.',
     ),
     reverse: { type: 'boolean', description: 'Newest first.' },
   },
-  presence: { limit: { type: 'integer', description: 'Members at most, up to 10,000; 0: the counts alone.' } },
+  presence: {
+    limit: { type: 'integer', description: 'Maximum number of members, up to 10,000. 0 returns only the counts.' },
+  },
   traffic: { limit: page.limit },
   events: { limit: page.limit },
 };
@@ -107,16 +118,20 @@ export const REQUESTS: Readonly<Record<string, Schema>> = {
   'conn.call': object(
     {
       c: clientId,
-      f: { enum: [...CONNECTION_CALLS], description: 'The function of the connection.' },
+      f: { enum: [...CONNECTION_CALLS], description: 'The connection method to call.' },
       a: {
         type: 'array',
         items: {},
-        description: 'Its arguments: [key, value], [object], [channel, …], [channel, …], [code, reason].',
+        description:
+          'The arguments, depending on the method: [key, value], [object], [channel, …], [channel, …], [code, reason].',
       },
     },
     ['c', 'f'],
   ),
-  'mesh.trace': object({ c: CHANNEL, d: only('The message; left out: one that says what it is.') }, ['c']),
+  'mesh.trace': object(
+    { c: CHANNEL, d: only('The payload. Defaults to a message that identifies itself as a trace.') },
+    ['c'],
+  ),
   'connections.close': object(
     { ...filter, code: closeCode, reason: { type: ['string', 'null'], description: 'At most 123 bytes.' } },
     [],
@@ -134,43 +149,54 @@ export const EXAMPLES: Readonly<Record<string, unknown>> = {
 
 const counts = object(
   {
-    s: count('Subscribers that got it. Exact when `u` is absent, else a lower bound.'),
-    f: count('Subscribers that could not get it.'),
+    s: count('Number of subscribers that the message was sent to. It is a lower bound if `u` is present.'),
+    f: count('Number of subscribers that the message could not be sent to.'),
     u: { type: 'array', items: { type: 'string' }, description: 'Nodes that did not confirm in time.' },
-    o: count('On a channel with history: the offset of the message.'),
-    ep: text('On a channel with history: the epoch of its position.'),
+    o: count('The offset of the message, if the channel has history.'),
+    ep: text('The epoch of the message, if the channel has history.'),
     a: {
       type: 'boolean',
       enum: [false],
-      description: 'There when the request said "a":false: the counts were not awaited.',
+      description: 'Present if the request set "a":false, in which case the counts are zero.',
     },
   },
   ['s', 'f'],
 );
 const success = object({ s: { type: 'boolean', enum: [true] } });
 
-const position = text('A position, for `since`. Hand it back as it is.');
+const position = text('An opaque position that can be passed as `since`.');
 const kept = object(
   {
-    position: text('The newest position of the channel.'),
-    recovered: { type: 'boolean', description: 'false: not everything since the position is there; no message comes.' },
-    reason: text('Why: unknown_epoch, future, too_old, rules_differ.'),
+    position: text('The latest position of the channel.'),
+    recovered: {
+      type: 'boolean',
+      description: 'False if some messages after the position are unavailable. No messages are returned in that case.',
+    },
+    reason: text('Why recovery failed: unknown_epoch, future, too_old or rules_differ.'),
     messages: {
       type: 'array',
-      items: object({ t: { enum: ['text', 'binary'] }, d: text('The data; base64 where `t` is "binary".'), position }),
+      items: object({
+        t: { enum: ['text', 'binary'] },
+        d: text('The payload, in base64 if `t` is "binary".'),
+        position,
+      }),
     },
   },
   ['position', 'recovered', 'messages'],
 );
 
 const there = object({
-  position: text('What is told of the channel’s presence after it has changed since.'),
-  clients: count('Clients on the channel.'),
-  users: count('Different users among them; all without one count as one.'),
-  complete: { type: 'boolean', description: '`members` are all of them.' },
+  position: text('The position of this snapshot. Presence events after it are later changes.'),
+  clients: count('Number of clients on the channel.'),
+  users: count('Number of distinct users. All anonymous clients count as one.'),
+  complete: { type: 'boolean', description: 'True if `members` lists every member.' },
   members: {
     type: 'array',
-    items: object({ client: text('Client id.'), user: text('As whom; empty: nobody in particular.'), info: {} }),
+    items: object({
+      client: text('The client ID.'),
+      user: text('The user ID, or empty for an anonymous client.'),
+      info: {},
+    }),
   },
 });
 
@@ -184,8 +210,8 @@ export const RESULTS: Readonly<Record<string, Schema>> = {
   ...REPORTS,
   version: object(
     {
-      version: text('Version of lumesh.'),
-      node: text('Name of the node; with --workers, of the machine.'),
+      version: text('The lumesh version.'),
+      node: text('The node name, or the machine name with --workers.'),
       nodes: {
         type: 'array',
         items: text('Name of a node that shares the port.'),
@@ -198,15 +224,18 @@ export const RESULTS: Readonly<Record<string, Schema>> = {
 
 export const READINESS = object({
   ready: { type: 'boolean' },
-  reasons: { type: 'array', items: { type: 'string' }, description: 'Why it is not ready.' },
+  reasons: { type: 'array', items: { type: 'string' }, description: 'The reasons why the node is not ready.' },
 });
 
 export const ERROR_ENVELOPE = object({
   E: object(
     {
-      c: { type: 'integer', description: 'Number of the error table.' },
-      m: text('What was wrong.'),
-      retryAfter: { type: 'number', description: 'Seconds after which a retry may succeed, where waiting helps.' },
+      c: { type: 'integer', description: 'The error code.' },
+      m: text('The error message.'),
+      retryAfter: {
+        type: 'number',
+        description: 'Seconds to wait before retrying. Present only if a retry can succeed.',
+      },
     },
     ['c', 'm'],
   ),

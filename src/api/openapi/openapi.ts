@@ -1,4 +1,4 @@
-/** The OpenAPI 3.1 description of the HTTP API, made from the list of calls, their schemas and the error table. */
+/** Builds the OpenAPI 3.1 document from the method list, the schemas and the error table. */
 import { ERRORS } from '../../errors.js';
 import { PUBLISH_PATH } from '../http/publish-route.js';
 import { API_METHODS, type Call } from '../methods.js';
@@ -18,22 +18,22 @@ import {
 const SUMMARIES: Readonly<Record<string, string>> = {
   'mesh.publish': 'Publish to a channel, in the CONNMIX request format.',
   'mesh.broadcast': 'Publish the same data to several channels.',
-  'mesh.send': 'Send to one client, on whichever node it is.',
-  'conn.call': 'Call a function of one connection, on whichever node it is.',
-  'mesh.trace': 'Publish one message, and say which way it went, with times.',
-  nodes: 'The members of the mesh, as this node sees them.',
-  channel: 'Where a channel’s subscribers are, and where a publish would go.',
-  history: 'What is kept of a channel with history.',
-  presence: 'Who is on a channel with presence.',
-  links: 'Who reaches whom, as each node sees it.',
-  traffic: 'The busiest channels, counted while somebody asks.',
-  scripts: 'The Lua scripts of each node: versions, memory, errors.',
-  queues: 'What waits in the topics of mix.queue, and who takes it.',
-  events: 'What happened lately in the mesh.',
-  channels: 'The channels that have subscribers, a page at a time.',
-  connections: 'The clients that are connected, a page at a time.',
-  'connections.close': 'Close the connections of a user, of a channel, or from an address.',
-  version: 'What runs here.',
+  'mesh.send': 'Send a message to one client on any node.',
+  'conn.call': 'Call a method of one connection on any node.',
+  'mesh.trace': 'Publish a message and report its route with timings.',
+  nodes: 'List the cluster members known to this node.',
+  channel: 'Describe the subscribers and route of a channel.',
+  history: 'Read the history of a channel.',
+  presence: 'List the members of a presence channel.',
+  links: 'List the peer links of every node.',
+  traffic: 'List the busiest channels. Traffic is counted only while it is being queried.',
+  scripts: 'List the Lua scripts of every node, with versions, memory use and errors.',
+  queues: 'List the `mix.queue` topics and their consumers.',
+  events: 'List recent cluster events.',
+  channels: 'List the channels that have subscribers, with pagination.',
+  connections: 'List client connections, with pagination.',
+  'connections.close': 'Close connections by client ID, user, channel or address.',
+  version: 'Get the version and node name.',
 };
 
 export function openApi(version: string): object {
@@ -49,7 +49,7 @@ export function openApi(version: string): object {
       version,
       license: { name: 'MIT', identifier: 'MIT' },
       description:
-        'Push to WebSocket and TCP clients of a mesh. Any node answers for the whole mesh. Where users are configured, calls need HTTP Basic, or `Authorization: Bearer name:password`.',
+        'Publish to clients and inspect a lumesh cluster. Any node serves requests for the entire cluster. If users are configured, authenticate with HTTP Basic or `Authorization: Bearer name:password`.',
     },
     servers: [{ url: '/' }],
     security: [{}, { basic: [] }, { bearer: [] }],
@@ -69,7 +69,7 @@ function publishOperation(): object {
   return {
     operationId: 'publish',
     summary: 'Publish a message to a channel.',
-    description: 'Needs the role "write".',
+    description: 'Requires the "write" role.',
     requestBody: body({ $ref: '#/components/schemas/PublishRequest' }, example),
     responses: {
       200: { description: 'The message was published.', ...content({ $ref: '#/components/schemas/PublishResponse' }) },
@@ -83,17 +83,17 @@ function operation(call: Call): object {
   return {
     operationId: call.method,
     summary: SUMMARIES[call.method],
-    description: `Needs the role "${call.role}". Over the WebSocket API: \`${call.method}\`.`,
+    description: `Requires the "${call.role}" role. WebSocket method: \`${call.method}\`.`,
     ...parameters(call),
     ...(request === undefined ? {} : { requestBody: body(request, EXAMPLES[call.method]) }),
     responses: {
-      200: { description: 'Done.', ...content(resultEnvelope(RESULTS[call.method])) },
+      200: { description: 'Success.', ...content(resultEnvelope(RESULTS[call.method])) },
       ...errorResponses(),
     },
   };
 }
 
-/** One response per status that the error table has, naming the errors behind it. */
+/** Returns one response per HTTP status in the error table, listing the errors that use it. */
 function errorResponses(): Record<string, object> {
   const byStatus = new Map<number, string[]>();
   for (const { status, code, cure } of Object.values(ERRORS)) {
@@ -113,16 +113,16 @@ function operatorPaths(): Record<string, object> {
   const readiness = content(READINESS);
   const metrics = { description: 'Prometheus text format.', content: { 'text/plain': { schema: { type: 'string' } } } };
   const alive = {
-    description: 'It lives.',
+    description: 'The process is alive.',
     ...content({ type: 'object', properties: { alive: { type: 'boolean', enum: [true] } }, required: ['alive'] }),
   };
   return {
-    '/healthz': page('healthz', 'Whether the process lives.', { 200: alive }),
-    '/readyz': page('readyz', 'Whether the node delivers: joined, scripts loaded, not draining.', {
+    '/healthz': page('healthz', 'Check that the process is alive.', { 200: alive }),
+    '/readyz': page('readyz', 'Check that the node has joined the cluster, loaded its scripts and is not draining.', {
       200: { description: 'Ready.', ...readiness },
-      503: { description: 'Not ready, and why.', ...readiness },
+      503: { description: 'The node is not ready.', ...readiness },
     }),
-    '/metrics': page('metrics', 'Numbers for Prometheus.', { 200: metrics }),
+    '/metrics': page('metrics', 'Get Prometheus metrics.', { 200: metrics }),
   };
 }
 

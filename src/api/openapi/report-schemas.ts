@@ -1,60 +1,71 @@
-/** The JSON schemas of what people and tools ask of the whole mesh: nodes, links, channels, connections, scripts, events. */
+/** JSON schemas of the admin query results, for the OpenAPI document. */
 import { CHANNEL, count, countOrNull, millisecondsOrNull, object, type Schema, text } from './json-schema.js';
 
 const figures = object({
-  seconds: { type: 'number', description: 'Since the node started; so are all sums.' },
-  publishes: count('Publishes that entered the mesh there.'),
-  deliveries: count('Messages handed to subscribers there.'),
-  received: count('Messages from its clients.'),
+  seconds: { type: 'number', description: 'Uptime. All counters cover this period.' },
+  publishes: count('Publishes that entered the cluster at this node.'),
+  deliveries: count('Messages delivered to subscribers on this node.'),
+  received: count('Messages received from clients.'),
   drops: {
     type: 'object',
     additionalProperties: { type: 'integer' },
-    description: 'Messages and connections given up, by reason.',
+    description: 'Dropped messages and connections, by reason.',
   },
   cpuSeconds: { type: 'number' },
   memoryBytes: count('Resident memory of the process.'),
-  loopDelayMs: { type: 'number', description: 'The worst delay of its event loop within the last second.' },
+  loopDelayMs: { type: 'number', description: 'Maximum event-loop delay in the last second.' },
   bounds: object({
-    historyBytes: count('What it may keep of histories: the setting, or what follows from the memory there.'),
-    waitingBytes: count(
-      'What may wait for all its clients together: the setting, or what follows from the memory there.',
-    ),
+    historyBytes: count('Memory limit for history, either configured or derived from the available memory.'),
+    waitingBytes: count('Memory limit for all send buffers, either configured or derived from the available memory.'),
   }),
 });
 
 const link = {
-  roundTripMs: millisecondsOrNull('Round trip between the two.'),
-  lastCanaryMs: millisecondsOrNull('Milliseconds since a message was last echoed over the data link.'),
-  queueBytes: count('Bytes that wait to be sent.'),
-  dropped: count('Messages that were refused.'),
+  roundTripMs: millisecondsOrNull('Round-trip time in milliseconds.'),
+  lastCanaryMs: millisecondsOrNull('Milliseconds since a canary was last echoed over the data link.'),
+  queueBytes: count('Bytes queued for sending.'),
+  dropped: count('Number of dropped messages.'),
 };
 
 const node = object({
-  nodeId: text('Name of the node.'),
-  state: text('alive or suspect; of the node that answered also joining, starting, leaving; dead or left.'),
+  nodeId: text('The node name.'),
+  state: text('alive, suspect, dead or left. The responding node can also be joining, starting or leaving.'),
   role: text('joining, full, or leaving.'),
-  address: text('host:port that peers use.'),
-  api: text('host:port of its API.'),
-  version: text('Version of lumesh that it runs.'),
-  self: { type: 'boolean', description: 'The node that answered; with --workers, each that shares its port.' },
-  connections: countOrNull('Client connections; null where the node did not answer in time.'),
-  channels: countOrNull('Channels with subscribers there.'),
-  subscriptions: countOrNull('Subscriptions there.'),
+  address: text('The host:port for peer connections.'),
+  api: text('The host:port of the API.'),
+  version: text('The lumesh version.'),
+  self: {
+    type: 'boolean',
+    description: 'True for the responding node and, with --workers, for every node that shares its port.',
+  },
+  connections: countOrNull('Number of client connections, or null if the node did not respond in time.'),
+  channels: countOrNull('Number of channels with subscribers on the node.'),
+  subscriptions: countOrNull('Number of subscriptions on the node.'),
   reasons: {
     anyOf: [{ type: 'null' }, { type: 'array', items: { type: 'string' } }],
-    description: 'Why it is not ready, as its /readyz says; empty when it is, null where it did not answer in time.',
+    description:
+      'The reasons that /readyz reports. Empty if the node is ready, and null if it did not respond in time.',
   },
-  figures: { anyOf: [{ type: 'null' }, figures], description: 'Null where the node did not answer in time.' },
+  figures: {
+    anyOf: [{ type: 'null' }, figures],
+    description: 'Node statistics, or null if the node did not respond in time.',
+  },
   gone: {
     anyOf: [
       { type: 'null' },
-      object({ seconds: count('Since the answering node learned of it.'), why: text('Why it was given up.') }),
+      object({
+        seconds: count('Time since the responding node learned of the departure.'),
+        why: text('The reason for the departure.'),
+      }),
     ],
-    description: 'Null while it lives.',
+    description: 'Null for a live node.',
   },
   link: {
-    anyOf: [{ type: 'null' }, object({ ...link, digest: text('The view that it announced last.') })],
-    description: 'As seen from the node that answered; null for itself.',
+    anyOf: [
+      { type: 'null' },
+      object({ ...link, digest: text('Digest of the last membership view that the node announced.') }),
+    ],
+    description: 'The link from the responding node. Null for the responding node itself.',
   },
 });
 
@@ -63,51 +74,56 @@ const channelReport = object({
   subscribers: {
     type: 'object',
     additionalProperties: { type: ['integer', 'null'] },
-    description:
-      'Subscribers by node, once for each of their subscriptions, those to patterns included; null where that node did not answer in time.',
+    description: 'Subscriptions per node, including matching patterns. Null for a node that did not respond in time.',
   },
   patterns: {
     type: 'array',
     items: { type: 'string' },
-    description: 'Patterns with a subscriber somewhere that the channel matches.',
+    description: 'Subscribed patterns on any node that match the channel.',
   },
   owners: {
     type: 'array',
     items: { type: 'string' },
-    description: 'The nodes that keep its directory, in the order in which they are asked.',
+    description: 'The directory owners of the channel, in lookup order.',
   },
   route: {
     type: 'array',
-    items: object({ nodeId: text('A node.'), why: text('Why a publish would be sent to it now.') }),
+    items: object({ nodeId: text('The node name.'), why: text('Why a publish would be sent to this node.') }),
   },
   history: {
     anyOf: [
       { type: 'null' },
       object({
-        position: { type: ['string', 'null'], description: 'Of its last message; null where there was none yet.' },
-        bytes: count('Bytes of the messages kept, about.'),
+        position: { type: ['string', 'null'], description: 'Position of the last message, or null if there is none.' },
+        bytes: count('Approximate size of the retained messages.'),
         keepers: {
           type: 'array',
-          items: object({ nodeId: text('A node.'), messages: countOrNull('That it keeps; null: no answer.') }),
-          description: 'The nodes that keep it; the first gives the positions.',
+          items: object({
+            nodeId: text('The node name.'),
+            messages: countOrNull('Number of retained messages, or null if the node did not respond.'),
+          }),
+          description: 'The replicas, with the leader first.',
         },
       }),
     ],
     description: 'Null for a channel without history.',
   },
-  presence: { type: 'boolean', description: 'Whether it is told who is on it.' },
+  presence: { type: 'boolean', description: 'True if presence is enabled for the channel.' },
   lookup: {
     anyOf: [{ type: 'null' }, object({ answeredBy: { type: ['string', 'null'] } })],
     description:
-      'Null where the answering node owns the channel or holds a lease. Else it asked, and the route is what that owner said; null when none answered.',
+      'Null if the responding node owns the channel or holds a lease. Otherwise the route came from the owner `answeredBy`, which is null if no owner responded.',
   },
 });
 
-const next: Schema = { type: ['string', 'null'], description: '`after` of the next page; null on the last one.' };
+const next: Schema = {
+  type: ['string', 'null'],
+  description: 'The `after` value for the next page, or null on the last page.',
+};
 const matching = (what: string): Schema => ({
   type: 'object',
   additionalProperties: { type: ['integer', 'null'] },
-  description: `How many ${what} on all pages, by node; null where it did not answer in time.`,
+  description: `Number of ${what} per node, across all pages. Null for a node that did not respond in time.`,
 });
 
 const channelList = object({
@@ -115,58 +131,62 @@ const channelList = object({
     type: 'array',
     items: object({
       channel: CHANNEL,
-      subscribers: count('Subscribers in the whole mesh, those to patterns not included.'),
-      nodes: count('On so many nodes.'),
+      subscribers: count('Number of subscribers in the cluster, excluding pattern subscribers.'),
+      nodes: count('Number of nodes with subscribers.'),
     }),
   },
   next,
-  matching: matching('channels with subscribers there are'),
+  matching: matching('matching channels'),
 });
 
 const connectionList = object({
   connections: {
     type: 'array',
     items: object({
-      id: text('Client id.'),
-      node: text('Where it is connected.'),
-      user: text('Whose it is; empty while nobody has said.'),
+      id: text('The client ID.'),
+      node: text('The node that holds the connection.'),
+      user: text('The user ID, or empty if none has been set.'),
       protocol: text('websocket or socket.'),
       address: text('ip:port'),
-      seconds: count('How long it has been connected.'),
-      waitingBytes: count('Bytes that were sent to it and that it has not taken yet.'),
-      subscriptions: count('Channels and patterns.'),
-      channels: { type: 'array', items: { type: 'string' }, description: 'The first of them.' },
+      seconds: count('Age of the connection.'),
+      waitingBytes: count('Size of the send buffer.'),
+      subscriptions: count('Number of subscribed channels and patterns.'),
+      channels: {
+        type: 'array',
+        items: { type: 'string' },
+        description: 'The first few subscribed channels and patterns.',
+      },
     }),
   },
   next,
-  matching: matching('connections there are'),
+  matching: matching('matching connections'),
 });
 
-/** By method. */
+/** Result schemas, keyed by method name. */
 export const REPORTS: Readonly<Record<string, Schema>> = {
   nodes: { type: 'array', items: node },
   channel: channelReport,
   'mesh.trace': object({
-    s: count('Subscribers that got it.'),
-    f: count('Subscribers that could not get it.'),
+    s: count('Number of subscribers that the message was sent to.'),
+    f: count('Number of subscribers that the message could not be sent to.'),
     way: {
       type: 'array',
       items: object({
-        ms: { type: 'number', description: 'Since the publish began.' },
+        ms: { type: 'number', description: 'Time since the publish started.' },
         what: { enum: ['asked', 'answered', 'sent', 'delivered', 'silent'] },
-        node: { type: ['string', 'null'], description: 'Null: an owner of the channel.' },
-        success: count('Of `delivered`.'),
-        fail: count('Of `delivered`.'),
+        node: { type: ['string', 'null'], description: 'The node involved. Null means an owner of the channel.' },
+        success: count('Successful deliveries of a `delivered` step.'),
+        fail: count('Failed deliveries of a `delivered` step.'),
       }),
     },
   }),
   links: {
     type: 'array',
     items: object({
-      from: text('The node that says so.'),
-      to: text('The other node.'),
+      from: text('The reporting node.'),
+      to: text('The peer node.'),
       state: { enum: ['open', 'closed'] },
-      through: { type: ['string', 'null'], description: 'The node that passes everything on between the two.' },
+      through: { type: ['string', 'null'], description: 'The relay node, if the link is not direct.' },
       ...link,
     }),
   },
@@ -174,67 +194,71 @@ export const REPORTS: Readonly<Record<string, Schema>> = {
     type: 'array',
     items: object({
       channel: CHANNEL,
-      publishes: { type: 'number', description: 'Per second, on all nodes.' },
-      deliveries: { type: 'number', description: 'Per second, on all nodes.' },
+      publishes: { type: 'number', description: 'Publishes per second, across the cluster.' },
+      deliveries: { type: 'number', description: 'Deliveries per second, across the cluster.' },
     }),
   },
   scripts: {
     type: 'array',
     items: object({
-      node: text('Where it runs.'),
-      server: count('Place of its server in the configuration.'),
+      node: text('The node that runs the script.'),
+      server: count('Index of the server in the configuration.'),
       protocol: text('websocket or socket.'),
-      entry: text('Its entry file, with the folder.'),
-      version: text('The same on every node that runs the same files.'),
-      seconds: count('Since that version was loaded.'),
-      reloads: count('Times that a newer version took over.'),
-      refused: { type: ['string', 'null'], description: 'Why the files as they are now do not load.' },
+      entry: text('Path of the entry file.'),
+      version: text('Identical on all nodes that run the same files.'),
+      seconds: count('Time since this version was loaded.'),
+      reloads: count('Number of reloads.'),
+      refused: { type: ['string', 'null'], description: 'The error that prevents the current files from loading.' },
       callbacks: count('Callbacks started.'),
-      errors: count('Those that ended with an error.'),
-      waiting: count('Those that wait for something now.'),
-      connections: count('Connections that it knows.'),
-      timers: count('Timers that are set.'),
-      memoryBytes: count('What its VM holds.'),
-      memoryLimitBytes: count('What it may hold (lua.memoryLimitMb).'),
+      errors: count('Number of callbacks that failed.'),
+      waiting: count('Number of suspended callbacks.'),
+      connections: count('Number of connections that the script handles.'),
+      timers: count('Number of active timers.'),
+      memoryBytes: count('Memory used by the Lua VM.'),
+      memoryLimitBytes: count('Memory limit of the Lua VM (lua.memoryLimitMb).'),
       latest: {
         type: 'array',
         items: object({
           at: { type: 'string', format: 'date-time' },
-          callback: text('Where.'),
+          callback: text('The callback that failed.'),
           error: text('Message and traceback.'),
-          times: count('How often.'),
+          times: count('Number of occurrences.'),
         }),
-        description: 'The last errors, the latest first.',
+        description: 'Recent errors, newest first.',
       },
     }),
   },
   queues: {
     type: 'array',
     items: object({
-      node: text('Whose queue it is.'),
+      node: text('The node that holds the queue.'),
       topic: text('The topic.'),
-      waiting: count('Values that wait for a consumer.'),
-      seconds: { type: 'number', description: 'How long the oldest of them has waited.' },
-      unacknowledged: count('Values that consumers have and did not acknowledge.'),
-      consumers: count('Connections that take from it.'),
+      waiting: count('Number of queued values.'),
+      seconds: { type: 'number', description: 'Age of the oldest queued value.' },
+      unacknowledged: count('Number of values delivered but not yet acknowledged.'),
+      consumers: count('Number of consuming connections.'),
     }),
   },
   events: {
     type: 'array',
     items: object({
-      at: { type: 'string', format: 'date-time', description: 'By the clock of the first node that saw it.' },
-      event: text('Its name (docs/operations.md "Events").'),
+      at: {
+        type: 'string',
+        format: 'date-time',
+        description: 'Time of the event, from the first node that reported it.',
+      },
+      event: text('The event name.'),
       level: { enum: ['info', 'warn', 'error'] },
-      text: text('In words, as in the log.'),
-      times: count('So often in a row.'),
-      nodes: { type: 'array', items: { type: 'string' }, description: 'Who saw it.' },
-      fields: { type: 'object', description: 'Who and why, as in the log.' },
+      text: text('The log message.'),
+      times: count('Number of consecutive occurrences.'),
+      nodes: { type: 'array', items: { type: 'string' }, description: 'The nodes that reported the event.' },
+      fields: { type: 'object', description: 'The log fields.' },
     }),
   },
   channels: channelList,
   connections: connectionList,
   'connections.close': object({
-    closed: count('Connections that were closed.'),
-    unconfirmed: { type: 'array', items: { type: 'string' }, description: 'Nodes that did not answer in time.' },
+    closed: count('Number of closed connections.'),
+    unconfirmed: { type: 'array', items: { type: 'string' }, description: 'Nodes that did not respond in time.' },
   }),
 };

@@ -1,19 +1,19 @@
-/** A consumer of the queue as the queue keeps it: what it has, what it may take, and what is written to it. queue.ts decides who gets what. */
+/** The queue's per-consumer state and event encoding. queue.ts assigns values to consumers. */
 
-/** A back end's connection, or another node of this machine on behalf of its own, as the queue uses it. */
+/** A backend connection, or another worker that consumes on behalf of its own connections. */
 export interface Consumer {
-  /** Bytes written to it that the operating system has not taken yet. */
+  /** Returns the size of the consumer's send buffer. */
   buffered(): number;
-  /** Writes events, in order. Never refuses: the queue writes only while nothing is buffered. */
+  /** Writes events in order. It cannot fail, because the queue writes only when the send buffer is empty. */
   writeEvents(events: readonly string[]): void;
-  /** Another node: takes values as they are instead, to hand them to its own consumers (worker-sharing.ts). */
+  /** Present if the consumer is another worker, which passes the values on to its own consumers (worker-sharing.ts). */
   borrow?(values: readonly Value[]): void;
 }
 
-/** How every event ends. Clients of CONNMIX find an id of null in events, which answer no request. */
+/** The end of every event. CONNMIX clients expect a null ID in events. */
 export const EVENT_END = '},"id":null}';
 
-/** A value on its way to another node. */
+/** A value that is lent to another worker. */
 export interface Value {
   readonly number: number;
   readonly event: string;
@@ -22,18 +22,18 @@ export interface Value {
 
 export interface Item {
   readonly topic: string;
-  /** The event for a consumer that does not acknowledge. */
+  /** The encoded event, without an acknowledgment number. */
   readonly event: string;
   readonly at: number;
-  /** Somebody got it before, and may have dealt with it. */
+  /** True if the value was delivered before and may already have been processed. */
   again: boolean;
-  /** Called once, when somebody is done with it. */
+  /** Called once, when the value has been consumed. */
   readonly done: () => void;
-  /** Another node's, which is told of that as well, and when nobody here is left to take it. */
+  /** Set if the value was borrowed from another worker. */
   readonly lender?: Lender;
 }
 
-/** Where a borrowed value came from. */
+/** Reports to the lending worker that a value was consumed or is being returned. */
 export interface Lender {
   done(): void;
   back(again: boolean): void;
@@ -41,17 +41,17 @@ export interface Lender {
 
 export interface ConsumerState {
   readonly consumer: Consumer;
-  /** None once it has stopped; it is remembered until it is done with what it has. */
+  /** Empty after the consumer cancels. Its state remains until its outstanding values are settled. */
   topics: readonly string[];
-  /** Values that it may have and not acknowledge; 0 when it does not acknowledge any. */
+  /** Maximum number of unacknowledged values, or 0 if the consumer does not use acknowledgments. */
   window: number;
-  /** By the number that it acknowledges, oldest first. */
+  /** Keyed by acknowledgment number, oldest first. */
   readonly unacknowledged: Map<number, Item>;
-  /** Written without a number, but perhaps still in the connection's buffer; oldest first. */
+  /** Values that need no acknowledgment but may still be in the send buffer, oldest first. */
   unsent: Item[];
 }
 
-/** A value with the number that its consumer acknowledges; null for one that does not. */
+/** A value with its acknowledgment number, which is null if the consumer does not use acknowledgments. */
 export interface NumberedItem {
   readonly item: Item;
   readonly number: number | null;
@@ -68,7 +68,7 @@ function eventOf({ item, number }: NumberedItem): string {
   return `${item.event.slice(0, -EVENT_END.length)},"q":${number}${item.again ? ',"r":true' : ''}${EVENT_END}`;
 }
 
-/** True when the consumer had it. */
+/** Acknowledges a value. Returns false if the consumer does not hold it. */
 export function acknowledged(state: ConsumerState | undefined, number: number): boolean {
   const item = state?.unacknowledged.get(number);
   if (item === undefined) return false;
@@ -84,7 +84,7 @@ export const hasRoom = ({ window, unacknowledged }: ConsumerState): boolean =>
 export const isReady = (state: ConsumerState): boolean =>
   state.unsent.length === 0 && state.consumer.buffered() === 0 && hasRoom(state);
 
-/** Forgets the written values that the operating system has by now: all but the last `buffered` bytes. */
+/** Completes the values that have left the send buffer. */
 export function trimUnsent(state: ConsumerState): void {
   let left = state.consumer.buffered();
   let keep = state.unsent.length;
@@ -93,16 +93,16 @@ export function trimUnsent(state: ConsumerState): void {
   state.unsent = state.unsent.slice(keep);
 }
 
-/** Bytes of a WebSocket text frame from a server (RFC 6455, 5.2). */
+/** Returns the size of a server's WebSocket text frame (RFC 6455, 5.2). */
 function frameBytes(text: string): number {
   const bytes = Buffer.byteLength(text);
   return bytes + (bytes < 126 ? 2 : bytes < 65536 ? 4 : 10);
 }
 
-/** Values that a consumer may have and not acknowledge. */
+/** The largest allowed acknowledgment window. */
 export const MAX_WINDOW = 10_000;
 
-/** Null as well: some languages write what is left out so. */
+/** Accepts null too, which some languages send for an omitted value. */
 export const isWindow = (window: unknown): window is number | null | undefined =>
   window === undefined ||
   window === null ||

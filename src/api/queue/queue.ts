@@ -1,8 +1,9 @@
 /**
- * The queue of this node: what Lua pushed (mix.queue.push) and back ends consume over the WebSocket API. Bounded in memory, one
- * list per topic. Several consumers of a topic share it, each value goes to one. A value is done with once the consumer has
- * acknowledged it; or, with a consumer that does not acknowledge, once the operating system has it. Those that a consumer had
- * and was not done with when it went away go back to the front, for the others.
+ * The node's bounded in-memory queue. Lua pushes values with `mix.queue.push`, and backends consume them over the
+ * WebSocket API. Each value goes to one consumer of its topic.
+ *
+ * A value is complete when it is acknowledged or, if the consumer does not use acknowledgments, when it leaves the send
+ * buffer. If a consumer disconnects, its incomplete values return to the front of the topic.
  */
 
 import type { LuaConfig } from '../../config/schema.js';
@@ -31,20 +32,20 @@ import {
 
 export type QueueLimits = LuaConfig['queue'];
 
-/** `length`: values that wait in the topic, this one included. */
+/** `length` is the number of queued values in the topic, including the new one. */
 export type PushOutcome =
   | { readonly ok: true; readonly length: number }
   | { readonly ok: false; readonly error: string };
 
 interface Topic {
   readonly items: Fifo<Item>;
-  /** Other nodes' values, for consumers of this one; they come first, as they are older. */
+  /** Values borrowed from other workers for local consumers. They are older, so they are delivered first. */
   readonly borrowed: Fifo<Item>;
-  /** In turn: who got a value goes to the end. */
+  /** In round-robin order: a consumer moves to the end after it receives values. */
   readonly consumers: ConsumerState[];
 }
 
-/** So much is written to one consumer before looking whether its connection keeps up. */
+/** Bytes written to one consumer before its send buffer is checked again. */
 const BATCH_BYTES = 64 * 1024;
 const MAX_TOPIC_BYTES = 255;
 
@@ -54,7 +55,7 @@ export class Queue {
   private readonly awake = new Set<string>();
   private lastNumber = 0;
   private bytes = 0;
-  /** Called when consumers of this node came or went. */
+  /** Called when a local consumer starts or stops. */
   demandChanged: (() => void) | undefined;
 
   constructor(
@@ -64,7 +65,7 @@ export class Queue {
     private readonly tell: { readonly log: Log; readonly meter: Meter },
   ) {}
 
-  /** Appends a value; `json` is its JSON text. */
+  /** Appends a value, given as JSON text. */
   push(topic: string, clientId: string, json: string): PushOutcome {
     const problem = validateTopic(topic);
     if (problem !== null) return { ok: false, error: problem };
@@ -76,7 +77,7 @@ export class Queue {
       return this.refused(
         'queue_full',
         whose,
-        `topic ${topic} is full: ${topicSize} values wait (lua.queue.topicSize)`,
+        `topic ${topic} is full: ${topicSize} values are queued (lua.queue.topicSize)`,
       );
     const head = `{"e":"queue.pop","p":{"n":${JSON.stringify(this.nodeId)},"c":${JSON.stringify(clientId)}`;
     const event = `${head},"t":${JSON.stringify(topic)},"d":${json}${EVENT_END}`;
@@ -96,8 +97,8 @@ export class Queue {
   }
 
   /**
-   * Starts handing the topics' values to `consumer`, the waiting ones first. `window`: how many it may have and not acknowledge;
-   * left out, it acknowledges none. Null, or why not.
+   * Starts delivering the topics to `consumer`, or returns an error. `window` limits its unacknowledged values; if
+   * omitted, acknowledgments are not used.
    */
   consume(consumer: Consumer, topics: unknown, window?: unknown): MeshError | null {
     if (!Array.isArray(topics) || topics.length === 0)
@@ -110,18 +111,21 @@ export class Queue {
       return new MeshError('invalid_argument', `k must be a whole number from 1 to ${MAX_WINDOW}, or left out`);
     }
     if ((this.states.get(consumer)?.topics.length ?? 0) > 0)
-      return new MeshError('already_consuming', 'this connection consumes already');
+      return new MeshError('already_consuming', 'this connection is already consuming');
     const names = [...new Set(topics as string[])];
     const added = names.filter((name) => !this.topics.has(name)).length;
     if (this.topics.size + added > this.limits.maxTopics) {
-      const text = `the queue may have ${this.limits.maxTopics} topics (lua.queue.maxTopics)`;
+      const text = `the queue is limited to ${this.limits.maxTopics} topics (lua.queue.maxTopics)`;
       return new MeshError('consume_failed', text);
     }
     this.serve(consumer, names, window ?? 0);
     return null;
   }
 
-  /** Lends values of a topic to another node, at most `window` at a time; 0: no more. The bounds of topics are for those who name them. */
+  /**
+   * Lends up to `window` values of a topic at a time to another worker; 0 stops lending. The topic limit does not
+   * apply, because that worker already enforced it.
+   */
   lend(consumer: Consumer, topic: string, window: number): void {
     const state = this.states.get(consumer);
     if (state !== undefined && state.topics.length > 0 && window > 0) state.window = window;
@@ -130,7 +134,7 @@ export class Queue {
     this.wake(topic);
   }
 
-  /** Another node's value, for a consumer of this one; false when there is none. */
+  /** Queues another worker's value for local consumers. Returns false if the topic has none. */
   borrow(topic: string, { event, again }: Value, lender: Lender): boolean {
     const record = this.topics.get(topic);
     if (record === undefined || !record.consumers.some(isLocal)) return false;
@@ -139,7 +143,7 @@ export class Queue {
     return true;
   }
 
-  /** Another node could not pass those values on: they go back to the front. */
+  /** Requeues values that another worker could not deliver. */
   returned(consumer: Consumer, numbers: readonly (readonly [number: number, again: boolean])[]): void {
     const state = this.states.get(consumer);
     if (state === undefined) return;
@@ -154,7 +158,7 @@ export class Queue {
     this.goOn(state);
   }
 
-  /** How many values of each topic consumers of this node would take, those that they have included: what other nodes may lend. */
+  /** Returns the total window of the local consumers per topic, which limits how many values other workers may lend. */
   demand(unlimited: number): ReadonlyMap<string, number> {
     const wanted = new Map<string, number>();
     for (const [name, { consumers }] of this.topics) {
@@ -190,8 +194,8 @@ export class Queue {
   }
 
   /**
-   * It is done with the values of those numbers (one, or a list). Null, or which of them it does not have, and then the others
-   * count; none do when something else than a number is among them.
+   * Acknowledges one number or a list. An unknown number produces an error, but the others still apply. If the list
+   * contains a non-integer, nothing is acknowledged.
    */
   acknowledge(consumer: Consumer, numbers: unknown): MeshError | null {
     const state = this.states.get(consumer);
@@ -205,15 +209,15 @@ export class Queue {
     return new MeshError('invalid_argument', `q: this connection has no value ${excerpt(unknown[0])} to acknowledge`);
   }
 
-  /** It takes values, or is not done with those that it had. */
+  /** Returns true if the consumer is active or still has outstanding values. */
   readonly remembers = (consumer: Consumer): boolean => this.states.has(consumer);
 
-  /** Whether it takes values now. */
+  /** Returns true if the consumer is active. */
   consumes(consumer: Consumer): boolean {
     return (this.states.get(consumer)?.topics.length ?? 0) > 0;
   }
 
-  /** Stops handing values to `consumer`, which stays connected. False when it did not consume. */
+  /** Stops delivering to a consumer that stays connected. Returns false if it was not consuming. */
   cancel(consumer: Consumer): boolean {
     const state = this.states.get(consumer);
     if (state === undefined || state.topics.length === 0) return false;
@@ -222,7 +226,7 @@ export class Queue {
     return true;
   }
 
-  /** The connection is gone: what it was not done with goes to the others. Nobody asked for more topics, so their bound does not hold. */
+  /** Removes a disconnected consumer and requeues its outstanding values, even if that exceeds the topic limit. */
   gone(consumer: Consumer): void {
     const state = this.states.get(consumer);
     if (state === undefined) return;
@@ -232,7 +236,7 @@ export class Queue {
     this.states.delete(consumer);
   }
 
-  /** Values that somebody had and was not done with, oldest first, for the others. */
+  /** Returns values, given oldest first, to the front of their topics. */
   private putBack(items: readonly Item[]): void {
     for (const item of [...items].reverse()) {
       const topic = this.topic(item.topic);
@@ -241,7 +245,7 @@ export class Queue {
     }
   }
 
-  /** The connection's buffer went down. */
+  /** Resumes delivery after the consumer's send buffer has shrunk. */
   drained(consumer: Consumer): void {
     const state = this.states.get(consumer);
     if (state === undefined) return;
@@ -249,35 +253,37 @@ export class Queue {
     this.goOn(state);
   }
 
-  /** It may take more, or there is nothing left to remember it for. */
+  /**
+   * Schedules delivery if the consumer is ready, and removes its state if it has stopped and has nothing outstanding.
+   */
   private goOn(state: ConsumerState): void {
     const done = state.unacknowledged.size === 0 && state.unsent.length === 0;
     if (done && state.topics.length === 0) this.states.delete(state.consumer);
     if (isReady(state)) for (const name of state.topics) this.wake(name);
   }
 
-  /** Bytes of all values that were pushed here and nobody is done with. */
+  /** Total size of the values that were pushed on this node and are not complete. */
   get heldBytes(): number {
     return this.bytes;
   }
 
-  /** Values that wait, by topic. */
+  /** Returns the number of queued values per topic. */
   depths(): ReadonlyMap<string, number> {
     return new Map([...this.topics].map(([name, topic]) => [name, topic.items.length]));
   }
 
-  /** Connections of this node that take from each topic. */
+  /** Returns the number of local consumers per topic. */
   consumers(): ReadonlyMap<string, number> {
     return new Map([...this.topics].map(([name, { consumers }]) => [name, consumers.filter(isLocal).length]));
   }
 
-  /** Seconds that the oldest waiting value of each topic has waited. */
+  /** Returns the age in seconds of the oldest queued value per topic. */
   ages(): ReadonlyMap<string, number> {
     const now = this.clock.now();
     return new Map([...this.topics].map(([name, { items }]) => [name, (now - (items.first()?.at ?? now)) / 1000]));
   }
 
-  /** Values that consumers have and did not acknowledge yet, by topic. */
+  /** Returns the number of unacknowledged values per topic. */
   unacknowledged(): ReadonlyMap<string, number> {
     const counts = new Map<string, number>();
     for (const state of this.states.values()) {
@@ -291,7 +297,7 @@ export class Queue {
     return { ok: false, error };
   }
 
-  /** The topic's record, made when there is none. */
+  /** Returns the topic, creating it if necessary. */
   private topic(name: string): Topic {
     const known = this.topics.get(name);
     if (known !== undefined) return known;
@@ -312,7 +318,7 @@ export class Queue {
     if (isLocal(state)) this.demandChanged?.();
   }
 
-  /** Other nodes' values go back when nobody here is left to take them. */
+  /** Returns borrowed values if no local consumer remains, and deletes the topic if it is unused. */
   private tidy(name: string, topic: Topic): void {
     if (!topic.consumers.some(isLocal)) {
       for (let item = topic.borrowed.shift(); item !== undefined; item = topic.borrowed.shift()) {
@@ -322,7 +328,9 @@ export class Queue {
     if (topic.items.length === 0 && topic.consumers.length === 0) this.topics.delete(name);
   }
 
-  /** Hands out at the end of the turn, so that what was pushed together is written together. */
+  /**
+   * Schedules delivery for the end of the event-loop iteration, so that values pushed together are written together.
+   */
   private wake(topic: string): void {
     if (this.awake.size === 0) this.clock.defer(() => this.handOut());
     this.awake.add(topic);
@@ -338,7 +346,7 @@ export class Queue {
     }
   }
 
-  /** Gives each ready consumer of the topic its share of one round. True when there may be another round. */
+  /** Distributes one batch among the topic's ready consumers. Returns true if another round may be needed. */
   private handRound(topic: Topic): boolean {
     const ready = topic.consumers.filter(isReady);
     const takers = [...ready];
@@ -350,7 +358,7 @@ export class Queue {
       state = takers.shift()
     ) {
       const item = (isLocal(state) ? topic.borrowed.shift() : undefined) ?? topic.items.shift();
-      // Only another node's values are left, which are for consumers of this one.
+      // Only borrowed values remain, and they must not be lent on.
       if (item === undefined) continue;
       batches.get(state)?.push(this.give(state, item));
       bytes += item.event.length;
@@ -365,7 +373,7 @@ export class Queue {
     return bytes > 0 && topic.items.length + topic.borrowed.length > 0;
   }
 
-  /** From now on it is the consumer's, until that is done with it. */
+  /** Records that the consumer holds the value until it is complete. */
   private give(state: ConsumerState, item: Item): NumberedItem {
     if (state.window === 0) {
       state.unsent.push(item);
@@ -378,8 +386,8 @@ export class Queue {
 }
 
 function validateTopic(topic: unknown): string | null {
-  if (typeof topic !== 'string' || topic === '') return 'a topic must be a string that is not empty';
-  // The metrics would have several of one name.
-  if (!topic.isWellFormed()) return 'a topic must not contain half of a surrogate pair';
-  return Buffer.byteLength(topic) > MAX_TOPIC_BYTES ? `a topic may have at most ${MAX_TOPIC_BYTES} bytes` : null;
+  if (typeof topic !== 'string' || topic === '') return 'a topic must be a non-empty string';
+  // Topics that differ only in unpaired surrogates would share one metric label.
+  if (!topic.isWellFormed()) return 'a topic must not contain an unpaired surrogate';
+  return Buffer.byteLength(topic) > MAX_TOPIC_BYTES ? `a topic must not exceed ${MAX_TOPIC_BYTES} bytes` : null;
 }

@@ -1,14 +1,13 @@
 /**
- * The queues of the nodes that share a port (`--workers`). A consumer reaches one of these nodes and is to get what all of them
- * hold. So each node tells the others how many values of each topic its consumers would take. The others lend it that many, and
- * are told when a value is done with or no consumer is left. When a node dies, the others still have the values that it
- * borrowed, and give them to the next.
+ * Shares the queues of the workers on one port (`--workers`), so that a consumer connected to one worker receives the
+ * values of all. Each worker announces its demand per topic, the others lend it that many values, and it reports each
+ * value as consumed or returned. If a worker dies, the lenders requeue the values that it borrowed.
  */
 
 import type { Consumer, Lender, Value } from './consumer.js';
 import type { Queue } from './queue.js';
 
-/** What this asks of the other nodes; `body` is JSON, what is told to one arrives in order. */
+/** Messaging between workers. Bodies are JSON, and messages to one worker arrive in order. */
 export interface QueueSiblings {
   others(): readonly { readonly key: string }[];
   onChange(fn: () => void): void;
@@ -16,7 +15,10 @@ export interface QueueSiblings {
   onTold(op: string, fn: (from: string, body: unknown) => void): void;
 }
 
-/** So many values are lent for a consumer that takes all there is: done with once they are written, they are few at a time. */
+/**
+ * The window assumed for a consumer without acknowledgments. Its values complete as soon as they are written, so a
+ * small window is enough.
+ */
 const UNLIMITED = 64;
 
 interface Want {
@@ -33,19 +35,19 @@ interface Settled {
   readonly back: readonly (readonly [number: number, again: boolean])[];
 }
 
-/** By the key of a node, then by topic. */
+/** Keyed by worker, then by topic. */
 type Borrowers = ReadonlyMap<string, ReadonlyMap<string, Consumer>>;
 
-/** Returns whom values of which topic are lent to. */
+/** Starts sharing the queue. Returns the live map of borrowers. */
 export function shareQueue(queue: Queue, siblings: QueueSiblings, defer: (fn: () => void) => void): Borrowers {
   tellDemand(siblings, queue, defer);
   borrowFrom(siblings, queue, defer);
   return lendTo(siblings, queue);
 }
 
-/** Tells the others how many values of which topic the consumers of this node would take, whenever that changes. */
+/** Sends the local demand per topic to the other workers whenever it changes. */
 function tellDemand(siblings: QueueSiblings, queue: Queue, defer: (fn: () => void) => void): void {
-  /** What each of the others was told last, by topic. */
+  /** The demand last sent to each worker. */
   let told = new Map<string, ReadonlyMap<string, number>>();
   let comparing = false;
   const compare = () => {
@@ -69,7 +71,7 @@ function tellDemand(siblings: QueueSiblings, queue: Queue, defer: (fn: () => voi
   siblings.onChange(compareSoon);
 }
 
-/** Takes values that others lend for the consumers of this node, and tells them what became of each. */
+/** Accepts lent values for local consumers and reports their outcomes to the lenders. */
 function borrowFrom(siblings: QueueSiblings, queue: Queue, defer: (fn: () => void) => void): void {
   const settling = new Map<string, Map<string, { done: number[]; back: [number, boolean][] }>>();
   const settle = (key: string, topic: string) => {
@@ -100,7 +102,7 @@ function borrowFrom(siblings: QueueSiblings, queue: Queue, defer: (fn: () => voi
   });
 }
 
-/** Lends this node's values to others that have consumers for them. */
+/** Lends this worker's values to workers that have consumers for them. */
 function lendTo(siblings: QueueSiblings, queue: Queue): Borrowers {
   const borrowers = new Map<string, Map<string, Consumer>>();
   const borrower = (key: string, topic: string): Consumer => {
@@ -116,7 +118,7 @@ function lendTo(siblings: QueueSiblings, queue: Queue): Borrowers {
     topics.set(topic, made);
     return made;
   };
-  /** Topics may have ever new names. */
+  /** Removes an idle borrower, because the set of topic names is unbounded. */
   const forgetIdle = (key: string, topic: string): void => {
     const topics = borrowers.get(key);
     const consumer = topics?.get(topic);

@@ -1,10 +1,9 @@
 /**
- * The order of one connection's calls. There are three kinds: publishes, sends, and changes (subscribe, unsubscribe, context,
- * close). Calls of one kind begin at once, because what goes the same way arrives in order. Between kinds one waits for the
- * other:
- * - a publish for the changes and sends before it;
- * - a send for the changes and publishes before it, so that a client which is told "subscribed" is;
- * - a change for the publishes before it.
+ * Orders the calls of one connection. A call is a publish, a send, or a change (subscribe, unsubscribe, context,
+ * close). Calls of the same kind start immediately because they follow the same path and stay in order. Across kinds:
+ * - A publish waits for earlier changes and sends.
+ * - A send waits for earlier changes and publishes, so a client is subscribed by the time it receives a confirmation.
+ * - A change waits for earlier publishes.
  */
 import { Fifo } from '../../core/util/fifo.js';
 
@@ -20,27 +19,27 @@ export class CallOrder {
   private readonly waiting = new Fifo<Waiting>();
   private running = false;
 
-  /** Calls that wait for others. */
+  /** Number of queued calls. */
   get length(): number {
     return this.waiting.length;
   }
 
-  /** Counts a call as begun when it may begin now; `done` must follow. */
+  /** Starts a call and returns true if it does not have to wait. The caller must then call `done`. */
   begin(effect: Effect): boolean {
     if (this.waiting.length > 0 || this.mustWait(effect)) return false;
     this.underWay[effect]++;
     return true;
   }
 
-  /** Begins a call, by `run`, when it is its turn. */
+  /** Queues a call. `run` is invoked when the call may start. */
   later(effect: Effect, run: () => void): void {
     this.waiting.push({ effect, run });
   }
 
-  /** A call has taken effect, or failed. */
+  /** Marks a call as finished and starts the queued calls that it was blocking. */
   done(effect: Effect): void {
     this.underWay[effect]--;
-    // A call that is answered at once would else begin the next one within itself, and so on.
+    // Avoid unbounded recursion when calls complete synchronously.
     if (this.running) return;
     this.running = true;
     for (let first = this.waiting.first(); first !== undefined; first = this.waiting.first()) {

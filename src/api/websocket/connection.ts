@@ -1,4 +1,7 @@
-/** One connection of the WebSocket API: reads requests, writes answers and events, and gives back what it held when it closes. */
+/**
+ * One connection of the WebSocket API. It handles requests, writes responses and events, and releases its subscriptions
+ * on close.
+ */
 
 import { isUtf8 } from 'node:buffer';
 import type { ApiConfig } from '../../config/schema.js';
@@ -23,13 +26,12 @@ import type { Consumer } from '../queue/consumer.js';
 import type { Queue } from '../queue/queue.js';
 import { type MessageSink, SubscriberSession } from '../subscriber-session.js';
 import { CallOrder, type Effect } from './call-order.js';
-import { encodePublishResponse } from './counts-answer.js';
 import { PresenceWatches } from './presence-watches.js';
-import { readQuickPublish } from './publish-fast-path.js';
+import { encodePublishResponse, readQuickPublish } from './publish-fast-path.js';
 import { exactParams, idOfRefused, paramsOf, requestId } from './request-envelope.js';
 import type { ServerWebSocket } from './socket.js';
 
-/** What all connections of the WebSocket API share. */
+/** The dependencies that all WebSocket API connections share. */
 export interface WebSocketShell {
   readonly gate: RequestGuard;
   readonly operations: Operations;
@@ -41,9 +43,9 @@ export interface WebSocketShell {
   now(): number;
 }
 
-/** Requests of one connection that may wait for their outcome at the same time. */
+/** Maximum number of in-flight requests per connection. */
 const MAX_UNDER_WAY = 65_536;
-/** Calls that may wait for the ones before them to take effect; beyond it nothing more is read until half of them have begun. */
+/** Reading pauses when this many calls are queued behind earlier ones, and resumes at half that number. */
 const MAX_OUT_OF_TURN = 1024;
 const DRAINING = 1012;
 const SLOW = 1013;
@@ -57,7 +59,7 @@ interface Method {
   readonly run: Run;
 }
 
-/** Every method of the WebSocket API: those of the list, and those that belong to one connection. */
+/** All WebSocket methods: the shared API methods and the per-connection ones. */
 export const METHODS = new Map<string, Method>();
 for (const call of API_METHODS) {
   METHODS.set(call.method, {
@@ -91,7 +93,7 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
     this.late.length = 0;
     this.lateBytes = 0;
   };
-  /** True while a message is handled: the socket is corked then, so writing at once costs nothing extra. */
+  /** True while a message is being handled. The socket is corked then, so immediate writes are batched. */
   private corked = false;
   private readonly order = new CallOrder();
   private held = false;
@@ -99,7 +101,7 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
   private underWay = 0;
   private backEnd: SubscriberSession | null = null;
   private follows: PresenceWatches | null = null;
-  /** It has asked for events: of the queue, or of channels. */
+  /** True once the client has requested queue, channel or presence events. */
   private receives = false;
 
   constructor(
@@ -117,13 +119,13 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
   }
 
   received(bytes: Buffer, isBinary: boolean): void {
-    // What came for it earlier in this turn is older than what it is sent now.
+    // Write deferred output first, because it is older than the response to this message.
     if (this.late.length > 0) this.writeLate();
     this.corked = true;
     try {
       const max = this.shell.limits.maxBodyBytes;
       if (bytes.length > max) this.refuse(tooLarge(max), idOfRefused(bytes.toString()));
-      else if (isBinary && !isUtf8(bytes)) this.refuse(invalid('a message must be JSON in UTF-8'), null);
+      else if (isBinary && !isUtf8(bytes)) this.refuse(invalid('a message must be UTF-8 encoded JSON'), null);
       else this.handle(bytes);
     } catch (error) {
       this.refuse(this.shell.gate.bug(error), null);
@@ -155,7 +157,7 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
     });
   }
 
-  /** It waits until what was sent before it has taken effect; many that wait stop the reading. */
+  /** Queues a call behind earlier ones, and pauses reading if too many are queued. */
   private inTurn(effect: Effect, run: () => void): void {
     this.order.later(effect, run);
     if (this.order.length < MAX_OUT_OF_TURN || this.held) return;
@@ -163,7 +165,7 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
     this.socket?.hold(true);
   }
 
-  /** One call less is under way. */
+  /** Runs after each call completes, to resume reading or finish draining. */
   private answered(): void {
     if (this.held && this.order.length < MAX_OUT_OF_TURN / 2) {
       this.held = false;
@@ -204,7 +206,7 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
       if (effect !== undefined) this.order.done(effect);
       this.answered();
     };
-    // Who has gone meanwhile has nothing to hear, and must not be subscribed.
+    // Skip read calls after a disconnect, so that a closed connection is never subscribed.
     if (this.socket === null && role === 'read') return answer(null, '');
     try {
       run(this, request, answer);
@@ -217,7 +219,8 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
     const refused = this.shell.gate.refusal('websocket', this.caller, this.address, role, this.bucket);
     if (refused !== null) return refused;
     if (this.leaving) return leaving();
-    if (this.underWay >= MAX_UNDER_WAY) return new MeshError('overloaded', `${MAX_UNDER_WAY} calls wait already`, 1);
+    if (this.underWay >= MAX_UNDER_WAY)
+      return new MeshError('overloaded', `too many calls in flight on this connection (limit ${MAX_UNDER_WAY})`, 1);
     return null;
   }
 
@@ -226,7 +229,7 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
     this.write(errorEnvelope(error, id));
   }
 
-  /** Writes at once where that is cheap, else with everything else of this turn. */
+  /** Writes immediately if the socket is corked, and otherwise at the end of the event-loop iteration. */
   private write(text: string): void {
     if (this.socket === null) return;
     if (this.corked) return this.socket.send(text, false);
@@ -234,12 +237,14 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
     if (this.late.push(text) === 1) this.flushLater(this);
   }
 
-  /** Writes what came after its message was handled. */
+  /** Writes the deferred output. */
   flush(): void {
     this.socket?.cork(this.writeLate);
   }
 
-  /** Users have changed. A login that is gone ends the connection; so does a lost role where events would go on coming. */
+  /**
+   * Closes the connection if its credentials are no longer valid, or if it receives events and has lost the read role.
+   */
   recheck(): void {
     const refused = this.shell.gate.access.refusal(this.caller, 'read');
     if (refused === null || (refused.kind === 'forbidden' && !this.receives)) return;
@@ -247,7 +252,10 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
     this.end(NOT_ALLOWED, refused.message);
   }
 
-  /** The node goes: what is under way is answered, then it ends. Nobody else has this queue: its consumers stay until all clients `areGone`. */
+  /**
+   * Closes the connection once its in-flight calls finish. A queue consumer stays until `clientsGone`, because the
+   * queue exists only on this node.
+   */
   drain(areGone: boolean): void {
     this.leaving = areGone || !this.shell.queue.consumes(this);
     if (this.leaving && this.underWay === 0) this.end(DRAINING, 'draining');
@@ -258,7 +266,7 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
     this.socket?.end(code, reason);
   }
 
-  /** What would be written to it from here on is for others, or did not arrive. */
+  /** Stops queue, channel and presence delivery as soon as nothing more can be sent. */
   closing(): void {
     this.shell.queue.cancel(this);
     this.backEnd?.unsubscribeAll();
@@ -276,7 +284,6 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
     this.shell.queue.drained(this);
   }
 
-  // ── queue ──
   pop({ t, k }: Params, answer: Answer): void {
     this.receives = true;
     answer(this.shell.queue.consume(this, t, k), SUCCESS);
@@ -288,21 +295,20 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
 
   unpop(answer: Answer): void {
     const done = this.shell.queue.cancel(this);
-    answer(done ? null : new MeshError('cancel_failed', 'this connection does not consume'), SUCCESS);
+    answer(done ? null : new MeshError('cancel_failed', 'this connection is not consuming'), SUCCESS);
   }
 
   buffered(): number {
     return this.socket?.getBufferedAmount() ?? 0;
   }
 
-  /** Consumer: called by the queue at the end of a turn. */
+  /** Writes queue events as one batch. */
   writeEvents(events: readonly string[]): void {
     this.socket?.cork(() => {
       for (const event of events) this.socket?.send(event, false);
     });
   }
 
-  // ── channels and patterns ──
   subscribe(what: SubscriptionKind, texts: unknown, answer: Answer, since?: unknown): void {
     this.receives = true;
     this.subscriber().subscribe(what, texts, (error, began) => answer(error, subscribedJson(began)), since);
@@ -323,7 +329,7 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
     return this.follows;
   }
 
-  /** An event that is no message. */
+  /** Writes a presence or gap event, subject to the send buffer limit. */
   private tell(event: string): void {
     if (this.admit(0) === 'sent') this.write(event);
   }
@@ -348,7 +354,6 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
     setImmediate(() => this.end(SLOW, 'slow consumer'));
   }
 
-  /** Outlet */
   take(message: Message, pattern: string | null, missed: boolean): boolean {
     if (this.socket === null || this.isSlow || (!missed && this.admit(0) !== 'sent')) return false;
     const event = eventJson(message, pattern);
@@ -357,7 +362,6 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
     return true;
   }
 
-  /** Outlet */
   gap(channel: string | null, pattern: string | null): void {
     this.tell(gapJson(channel, pattern));
   }
@@ -367,7 +371,7 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
   }
 }
 
-/** Counts and nothing else. */
+/** Returns true if the result has only counts, with no position or unconfirmed nodes. */
 const isPlain = ({ unconfirmed, position }: PublishResult): boolean =>
   unconfirmed.length === 0 && position === undefined;
 

@@ -1,4 +1,6 @@
-/** The channels whose presence one connection of the WebSocket API follows: the list is the answer, each change after it an event. */
+/**
+ * The presence watches of one WebSocket API connection. The member list is the response, and later changes are events.
+ */
 import { validateChannelName } from '../../core/channel-name.js';
 import type { Cancel } from '../../core/ports.js';
 import { MeshError } from '../../errors.js';
@@ -12,7 +14,7 @@ const MOST = 1000;
 
 interface Follow {
   cancel: Cancel;
-  /** Null once it was called. */
+  /** Null once the response has been sent. */
   answer: Answer | null;
 }
 
@@ -29,7 +31,10 @@ export class PresenceWatches {
     if (problem !== null) return answer(invalid(problem), '');
     const name = channel as string;
     if (this.follows.size >= MOST && !this.follows.has(name))
-      return answer(new MeshError('overloaded', `the presence of at most ${MOST} channels on one connection`), '');
+      return answer(
+        new MeshError('overloaded', `a connection can follow the presence of at most ${MOST} channels`),
+        '',
+      );
     this.end(name);
     const follow: Follow = { cancel: () => {}, answer };
     this.follows.set(name, follow);
@@ -45,7 +50,7 @@ export class PresenceWatches {
     );
   }
 
-  /** What it does not follow is passed over. */
+  /** Stops watching a channel. Succeeds even if the channel is not being watched. */
   unfollow(channel: unknown, answer: Answer): void {
     const problem = validateChannelName(channel);
     if (problem !== null) return answer(invalid(problem), '');
@@ -53,13 +58,13 @@ export class PresenceWatches {
     answer(null, SUCCESS);
   }
 
-  /** One that has no list yet is answered all the same: later calls of the connection wait for that. */
+  /** Ends a watch. A pending watch gets an error response, because later calls on the connection wait for it. */
   private end(name: string): void {
     const follow = this.follows.get(name);
     if (follow === undefined) return;
     this.follows.delete(name);
     follow.cancel();
-    follow.answer?.(new MeshError('not_ready', `the presence of ${name} was no longer followed`), '');
+    follow.answer?.(new MeshError('not_ready', `presence.follow for ${name} was canceled`), '');
   }
 
   close(): void {

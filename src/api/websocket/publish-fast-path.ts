@@ -1,25 +1,24 @@
 /**
- * Reads the one request that is sent more often than all others, in the form in which most clients write it:
+ * A fast parser for the most common request, in the exact form that most clients send:
  *
  *   {"m":"mesh.publish","p":{"c":"user:1001","d":"Hello,World!"},"i":12345}
  *
- * straight from its bytes, without a detour over text and JSON.parse; the payload's bytes are never decoded. Measured with
- * bench/api-websocket.mjs: a third less CPU per publish. Whatever looks different in any way is left to the general reader.
+ * It reads the bytes directly and never decodes the payload. Any other form falls back to JSON.parse.
  */
 
 export interface QuickPublish {
   readonly channel: string;
   readonly data: Uint8Array;
-  /** The request's id; null when it has none. */
+  /** The request ID, or null if there is none. */
   readonly id: number | null;
 }
 
 const HEAD = Buffer.from('{"m":"mesh.publish","p":{"c":"');
 const MIDDLE = Buffer.from('","d":"');
 const ID = Buffer.from('"},"i":');
-/** Longer messages are bound by their bytes, where JSON.parse is good. */
+/** JSON.parse is faster for longer messages. */
 const MAX_BYTES = 1024;
-/** Numbers of up to 15 digits are exact and written without an exponent. */
+/** Integers of up to 15 digits are exact and are printed without an exponent. */
 const MAX_DIGITS = 15;
 
 const QUOTE = 0x22;
@@ -27,18 +26,18 @@ const BACKSLASH = 0x5c;
 const CLOSE = 0x7d;
 const ZERO = 0x30;
 
-/** 1 for the bytes that stand for themselves in a JSON string: no quote, no backslash, no control character. */
+/** Marks the bytes that need no escaping in a JSON string. */
 const PLAIN = new Uint8Array(256).fill(1, 0x20);
 PLAIN[QUOTE] = 0;
 PLAIN[BACKSLASH] = 0;
 
-/** Payloads are copied into memory that many share: an allocation of its own for each would cost more than all the rest. */
+/** Payloads are copied into a shared slab, because an allocation per message would dominate the cost. */
 const SLAB_BYTES = 64 * 1024;
 let memory = new ArrayBuffer(SLAB_BYTES);
 let slab = new Uint8Array(memory);
 let slabUsed = 0;
 
-/** `bytes` are valid UTF-8. Null when they are not exactly of that form. */
+/** Parses valid UTF-8 bytes. Returns null if they are not in the expected form. */
 export function readQuickPublish(bytes: Buffer): QuickPublish | null {
   const { length } = bytes;
   if (length > MAX_BYTES || !startsWith(bytes, 0, HEAD)) return null;
@@ -55,7 +54,7 @@ export function readQuickPublish(bytes: Buffer): QuickPublish | null {
   for (at += MIDDLE.length; at < length && PLAIN[bytes[at]] === 1; at++) slab[to++] = bytes[at];
   const id = idAt(bytes, at);
   if (id === undefined) return null;
-  // Not by subarray(), nor by asking the slab for its memory: both take twice as long.
+  // This constructor is faster than subarray() or reading `slab.buffer`.
   const data = new Uint8Array(memory, slabUsed, to - slabUsed);
   slabUsed = to;
   return { channel: bytes.toString('utf8', HEAD.length, channelEnd), data, id };
@@ -67,14 +66,14 @@ function startsWith(bytes: Buffer, at: number, expected: Buffer): boolean {
   return true;
 }
 
-/** What follows the data: `"}}` or `"},"i":123}`. Undefined for anything else. */
+/** Parses the suffix after the data. Returns the ID for `"},"i":123}`, null for `"}}`, and undefined otherwise. */
 function idAt(bytes: Buffer, at: number): number | null | undefined {
   const last = bytes.length - 1;
   if (bytes[at] === QUOTE && bytes[at + 1] === CLOSE && bytes[at + 2] === CLOSE && at + 2 === last) return null;
   const start = at + ID.length;
   if (!startsWith(bytes, at, ID) || bytes[last] !== CLOSE || last - start < 1 || last - start > MAX_DIGITS)
     return undefined;
-  // JSON knows no leading zeros.
+  // JSON does not allow leading zeros.
   if (bytes[start] === ZERO && last - start > 1) return undefined;
   let value = 0;
   for (let i = start; i < last; i++) {
@@ -83,4 +82,40 @@ function idAt(bytes: Buffer, at: number): number | null | undefined {
     value = value * 10 + digit;
   }
   return value;
+}
+
+/** Fits the longest response, with two counts and an ID of 16 digits each. */
+const scratch = new Uint8Array(96);
+const PREFIX = '{"E":null,"r":{"s":';
+
+let written = { success: -1, fail: -1, end: 0 };
+
+/**
+ * Encodes `{"E":null,"r":{"s":3,"f":0},"i":12345}` into a buffer that the next call reuses. The counts rarely change, so
+ * usually only the ID is rewritten. The arguments must be non-negative safe integers.
+ */
+export function encodePublishResponse(success: number, fail: number, id: number): Uint8Array {
+  if (success !== written.success || fail !== written.fail) {
+    written = { success, fail, end: putText(0, `${PREFIX}${success},"f":${fail}},"i":`) };
+  }
+  const end = putDigits(written.end, id);
+  scratch[end] = 0x7d;
+  return scratch.subarray(0, end + 1);
+}
+
+function putText(at: number, ascii: string): number {
+  for (let i = 0; i < ascii.length; i++) scratch[at + i] = ascii.charCodeAt(i);
+  return at + ascii.length;
+}
+
+function putDigits(at: number, value: number): number {
+  let end = at + 1;
+  for (let rest = value; rest >= 10; rest = Math.floor(rest / 10)) end++;
+  let rest = value;
+  for (let to = end - 1; to >= at; to--) {
+    const next = Math.floor(rest / 10);
+    scratch[to] = ZERO + (rest - next * 10);
+    rest = next;
+  }
+  return end;
 }

@@ -1,4 +1,4 @@
-/** What is around a request of the WebSocket API, `{"m":method,"p":{parameters},"i":id}`: its id and its parameters. */
+/** Extracts the ID and parameters from a WebSocket request, `{"m":method,"p":{parameters},"i":id}`. */
 import { withLongIntegersAsText } from '../../core/util/bigint-json.js';
 import { MeshError } from '../../errors.js';
 import { mayBeRounded, type Params, parseObject } from '../envelope.js';
@@ -6,16 +6,16 @@ import { invalid } from '../operations.js';
 
 const NO_PARAMS: Params = {};
 
-/** No parameters; PHP writes an empty object as an empty list. */
+/** Returns true if there are no parameters. PHP encodes an empty object as an empty array. */
 const isEmpty = (p: unknown): boolean => p === undefined || p === null || (Array.isArray(p) && p.length === 0);
 
-/** `queue.pop` takes its topics also as they were sent before version 1.0.3 of CONNMIX: a bare list. */
+/** Returns the parameters. `queue.pop` also accepts a bare topic list, as sent by CONNMIX clients before 1.0.3. */
 export function paramsOf(method: unknown, p: unknown): unknown {
   if (isEmpty(p)) return NO_PARAMS;
   return method === 'queue.pop' && Array.isArray(p) ? { t: p } : p;
 }
 
-/** The request's id (`i`, or `id`) as JSON text to echo; null when it has none. */
+/** Returns the request ID (`i` or `id`) as JSON text, or null if there is none. */
 export function requestId(envelope: Params, text: string): string | null | MeshError {
   const id = envelope.i ?? envelope.id;
   if (id === undefined || id === null) return null;
@@ -26,13 +26,13 @@ export function requestId(envelope: Params, text: string): string | null | MeshE
   return String(exact?.i ?? exact?.id ?? id);
 }
 
-/** The id of a message that is refused unread, because whoever sent it waits for an answer with that id; null when it has none. */
+/** Returns the ID of a rejected message, if it has one, so that the client can match the error to its request. */
 export function idOfRefused(text: string): string | null {
   const id = requestId(parseObject(text) ?? {}, text);
   return id instanceof MeshError ? null : id;
 }
 
-/** The parameters with long integers as text, digit by digit. */
+/** Parses the parameters with large integers as strings. */
 export function exactParams(text: string): Params {
   const params = parseObject(withLongIntegersAsText(text))?.p;
   return typeof params === 'object' && params !== null ? (params as Params) : NO_PARAMS;

@@ -1,7 +1,6 @@
 /**
- * The WebSocket API (`/ws/v1`): the same calls as over HTTP, many at a time on one connection, and what only a connection can
- * have: consuming the queue and subscribing to channels. connection.ts is one connection's calls,
- * socket.ts its frames; this file is the handshake and what they share.
+ * The WebSocket API (`/ws/v1`), which offers the HTTP methods plus queue consumption and subscriptions. This file
+ * handles the handshake and tracks connections; connection.ts handles requests, and socket.ts handles frames.
  */
 
 import type { WebSocketServer } from 'ws';
@@ -18,15 +17,15 @@ import { createWebSocketServer, ServerWebSocket, type WebSocketLimits } from './
 
 export const WEBSOCKET_PATH = '/ws/v1';
 const UPGRADE_REQUIRED = 426;
-/** Sixteen bytes in base64 (RFC 6455, 4.1). */
+/** A valid key is 16 bytes in base64 (RFC 6455, 4.1). */
 const KEY = /^[+/0-9A-Za-z]{22}==$/;
 
 export class WebSocketApi {
   private readonly open = new Map<ApiConnection, ServerWebSocket>();
-  /** Connections with answers that came after their message was handled; written together at the end of the turn. */
+  /** Connections with deferred output, which is flushed at the end of the event-loop iteration. */
   private waiting: ApiConnection[] = [];
 
-  /** Called when the last connection is gone. */
+  /** Called when the last connection closes. */
   private emptied = (): void => {};
 
   private readonly socketLimits: WebSocketLimits;
@@ -52,22 +51,22 @@ export class WebSocketApi {
     for (const method of ['GET', 'POST']) routes.add(WEBSOCKET_PATH, method, (exchange) => this.handshake(exchange));
   }
 
-  /** The clock goes on. */
+  /** Checks the timeouts of all connections. */
   tick(now: number): void {
     for (const webSocket of this.open.values()) webSocket.tick(now);
   }
 
-  /** Users have changed. */
+  /** Reauthorizes all connections after the users have changed. */
   recheck(): void {
     for (const connection of [...this.open.keys()]) connection.recheck();
   }
 
-  /** Asks every back end to go to another node, once it has been answered what it asked; consumers of the queue when clients are gone. */
+  /** Closes each connection once its in-flight calls finish. Queue consumers stay until `clientsGone`. */
   drain(areGone: boolean): void {
     for (const connection of [...this.open.keys()]) connection.drain(areGone);
   }
 
-  /** Ends all: what they have asked is answered first, if that takes no longer than `graceMs`. */
+  /** Closes all connections, waiting up to `graceMs` for in-flight calls. */
   async close(graceMs: number): Promise<void> {
     this.drain(true);
     if (this.open.size > 0) {
@@ -81,13 +80,13 @@ export class WebSocketApi {
   private handshake(exchange: Exchange): void {
     const { request } = exchange;
     if (!request.wantsWebSocket || request.method !== 'GET' || request.isHttp10) {
-      const text = `${WEBSOCKET_PATH} is the WebSocket API and wants an upgrade: connect with ws:// or wss://`;
+      const text = `${WEBSOCKET_PATH} requires a WebSocket upgrade; connect with ws:// or wss://`;
       const headers = { upgrade: 'websocket', connection: 'upgrade' };
       return exchange.refuse(new MeshError('no_such_method', text), UPGRADE_REQUIRED, headers);
     }
     if (request.header('sec-websocket-version') !== '13') {
       const headers = { 'sec-websocket-version': '13' };
-      return exchange.refuse(invalid('WebSocket version 13 is spoken here (RFC 6455)'), UPGRADE_REQUIRED, headers);
+      return exchange.refuse(invalid('only WebSocket version 13 is supported (RFC 6455)'), UPGRADE_REQUIRED, headers);
     }
     if (!KEY.test(request.header('sec-websocket-key'))) {
       return exchange.refuse(invalid('sec-websocket-key must be 16 bytes in base64 (RFC 6455, 4.1)'));
@@ -100,7 +99,7 @@ export class WebSocketApi {
     if (gate.draining) return exchange.refuse(leaving());
     if (this.open.size >= limits.maxConnections) {
       recordDrop(backplane, 'connection_limit', { address: exchange.address, limit: 'api.maxConnections' });
-      const text = `this node takes ${limits.maxConnections} connections (api.maxConnections)`;
+      const text = `this node has reached its limit of ${limits.maxConnections} connections (api.maxConnections)`;
       return exchange.refuse(new MeshError('overloaded', text, 1));
     }
     const { request } = exchange;

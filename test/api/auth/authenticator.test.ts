@@ -3,14 +3,14 @@ import { once } from 'node:events';
 import t from 'tap';
 import { WebSocket } from 'ws';
 import { Authenticator, hostPattern } from '../../../src/api/auth/authenticator.js';
-import { rateLimitKey } from '../../../src/api/auth/counted-as.js';
 import { LoginThrottle } from '../../../src/api/auth/login-throttle.js';
+import { rateLimitKey } from '../../../src/api/auth/rate-limit.js';
 import { accessOf, live, type UserSetting } from '../live.js';
 
 const basic = (pair: string) => ({ authorization: `Basic ${Buffer.from(pair).toString('base64')}` });
 const bearer = (pair: string) => ({ authorization: `Bearer ${pair}` });
 
-/** Cheap parameters: the tests check the rules, not the cost. */
+/** Hashes a password with cheap scrypt parameters to keep the tests fast. */
 function hashOf(password: string): string {
   const salt = randomBytes(16);
   const hash = scryptSync(password, salt, 32, { N: 1024, r: 8, p: 1 });
@@ -19,7 +19,7 @@ function hashOf(password: string): string {
 
 const MESSAGE = { c: 'c', d: 'x' };
 
-t.test('Basic and Bearer logins are taken, for plain and for hashed passwords', async (t) => {
+t.test('Authenticator: accepts Basic and Bearer credentials for plaintext and hashed passwords', async (t) => {
   const users = [
     { username: 'plain', password: 'pass:word' },
     { username: 'hashed', passwordHash: hashOf('secret') },
@@ -38,10 +38,10 @@ t.test('Basic and Bearer logins are taken, for plain and for hashed passwords', 
   ]) {
     t.equal((await answer('/v1/mesh/publish', MESSAGE, login))[0], 200, login.authorization);
   }
-  t.equal((await answer('/v1/mesh/publish', MESSAGE, basic('hashed:secret')))[0], 200, 'a remembered login');
+  t.equal((await answer('/v1/mesh/publish', MESSAGE, basic('hashed:secret')))[0], 200, 'accepts a cached login');
 });
 
-t.test('no login, a wrong one, an unknown user and nonsense are refused alike, and nothing is published', async (t) => {
+t.test('Authenticator: rejects missing, wrong, unknown and malformed credentials with the same error', async (t) => {
   const { post, mesh } = await live(t, {
     users: [
       { username: 'a', password: 'b' },
@@ -55,13 +55,13 @@ t.test('no login, a wrong one, an unknown user and nonsense are refused alike, a
     t.equal(JSON.parse(await response.text()).E.c, 102);
   }
   t.equal(mesh.published.length, 0);
-  t.same(mesh.warnings[0], {
+  t.strictSame(mesh.warnings[0], {
     message: 'wrong login',
     fields: { event: 'wrong_login', user: 'a', address: '127.0.0.1', logins: 1 },
   });
 });
 
-t.test('the read role may look but not publish', async (t) => {
+t.test('Authenticator: the read role allows queries but not publishing', async (t) => {
   const users = [{ username: 'r', password: 'p', roles: ['read'] }];
   const { url, answer, socket, mesh } = await live(t, { users });
   t.equal((await fetch(`${url}/v1/nodes`, { headers: basic('r:p') })).status, 200);
@@ -74,13 +74,13 @@ t.test('the read role may look but not publish', async (t) => {
   t.match(JSON.parse(await client.ask({ m: 'version', i: 2 })), { E: null, i: 2 });
 });
 
-t.test('an upgrade needs a login, too', async (t) => {
+t.test('Authenticator: a WebSocket upgrade requires authentication', async (t) => {
   const { url } = await live(t, { users: [{ username: 'a', password: 'b' }] });
   const [, response] = await once(new WebSocket(`${url.replace('http', 'ws')}/ws/v1`), 'unexpected-response');
   t.equal(response.statusCode, 401);
 });
 
-t.test('metrics and health are open, unless the configuration says otherwise', async (t) => {
+t.test('Authenticator: metrics and health need no authentication unless configured', async (t) => {
   const users = [{ username: 'a', password: 'b', roles: ['read'] }];
   const open = await live(t, { users });
   for (const path of ['/metrics', '/healthz', '/readyz']) t.equal((await fetch(open.url + path)).status, 200, path);
@@ -89,7 +89,7 @@ t.test('metrics and health are open, unless the configuration says otherwise', a
   t.equal((await fetch(`${shut.url}/metrics`, { headers: basic('a:b') })).status, 200);
 });
 
-t.test('a user may be bound to addresses', async (t) => {
+t.test('Authenticator: restricts a user to the configured addresses', async (t) => {
   const users = [
     { username: 'here', password: 'p', host: '127.0.*.*' },
     { username: 'there', password: 'p', host: '10.*.*.*' },
@@ -99,18 +99,18 @@ t.test('a user may be bound to addresses', async (t) => {
   t.equal((await answer('/v1/mesh/publish', MESSAGE, basic('there:p')))[0], 401);
 });
 
-t.test('host patterns match whole addresses, part by part', async (t) => {
+t.test('hostPattern: matches the entire address, one component per wildcard', async (t) => {
   const matches = (pattern: string, address: string) => hostPattern(pattern)?.test(address) ?? true;
   t.ok(matches('*', '10.1.2.3'));
   t.ok(matches('172.16.*.*', '172.16.0.9'));
   t.notOk(matches('172.16.*.*', '172.160.0.9'));
   t.notOk(matches('172.16.*.*', '1.172.16.0.9'));
-  t.notOk(matches('172.16.*', '172.16.0.9'), 'one * is one part');
+  t.notOk(matches('172.16.*', '172.16.0.9'), 'a wildcard matches only one component');
   t.notOk(matches('1.1.1.1', '1a1.1.1'));
   t.ok(matches('2001:db8:*', '2001:db8::1'));
 });
 
-t.test('whoever has one IPv6 address has its whole /64, so they count as one; IPv4 counts by itself', async (t) => {
+t.test('rateLimitKey: groups IPv6 addresses by /64 and keeps IPv4 addresses separate', async (t) => {
   const counted: [string, string][] = [
     ['10.1.2.3', '10.1.2.3'],
     ['2001:db8:1:2:3:4:5:6', '2001:db8:1:2::/64'],
@@ -135,14 +135,14 @@ t.test('whoever has one IPv6 address has its whole /64, so they count as one; IP
     access.login(bearer(`a:${password}`).authorization, address, () => {});
   for (let i = 1; i <= 6; i++) login(`2001:db8::${i}`, 'guess');
   login('2001:db8::7', 'b');
-  t.same(waited, [1000], 'the next address of the same /64');
+  t.strictSame(waited, [1000], 'delays another address in the same /64');
   login('2001:db8:0:1::7', 'b');
   for (let i = 1; i <= 7; i++) login(`10.0.0.${i}`, 'guess');
-  t.equal(waited.length, 1, 'addresses of others');
+  t.equal(waited.length, 1, 'does not delay unrelated addresses');
 });
 
-t.test('changed users hold at once, also for open connections', async (t) => {
-  // So long that a close frame has no room for what is said of it.
+t.test('Authenticator: a reload applies immediately to open connections', async (t) => {
+  // The error for this name is too long for a close frame.
   const long = 'é'.repeat(100);
   const users = [
     { username: 'a', password: 'b' },
@@ -157,15 +157,15 @@ t.test('changed users hold at once, also for open connections', async (t) => {
   await consumer.ask({ m: 'queue.pop', p: { t: ['login'] } });
   api.reloadAccess(accessOf({ users: [{ username: long, password: 'w', roles: ['write'] }] }));
   t.equal((await answer('/v1/mesh/publish', MESSAGE, basic('a:b')))[0], 401);
-  t.equal(await client.closed, 1008, 'a user that is gone');
-  t.equal(await consumer.closed, 1008, 'a consumer that may not read any more');
+  t.equal(await client.closed, 1008, 'disconnects a removed user');
+  t.equal(await consumer.closed, 1008, 'disconnects a consumer that lost the read role');
   t.match(JSON.parse(await kept.ask({ m: 'version' })), { E: { c: 102, m: /no role "read"/ } });
   t.match(JSON.parse(await kept.ask({ m: 'mesh.publish', p: MESSAGE })), { E: null });
   api.reloadAccess(accessOf({ users: [{ username: long, password: 'new' }] }));
-  t.equal(await kept.closed, 1008, 'a changed password');
+  t.equal(await kept.closed, 1008, 'disconnects a user whose password changed');
 });
 
-/** Logins of one address against a clock that the test moves, with what they were answered. */
+/** Makes login attempts from one address, with a clock that the test controls. */
 function logins(user: UserSetting) {
   const state = { now: 0 };
   const due: { at: number; fn: () => void }[] = [];
@@ -188,19 +188,19 @@ function logins(user: UserSetting) {
   };
 }
 
-t.test('guesses wait longer and longer, and hold up neither another user nor who knows the password', async (t) => {
+t.test('LoginThrottle: delays guesses without delaying other users or cached logins', async (t) => {
   const address = logins({ username: 'a', password: 'b' });
   t.equal(await address.try('a:b'), 'in');
   for (let guess = 0; guess < 6; guess++) t.equal(await address.try(`a:${guess}`), 'not_authorised');
   const late = address.try('a:7');
   t.equal(address.waiting(), 1);
-  t.equal(await address.try('a:b'), 'in', 'it was right before, from here');
-  t.equal(await address.try('other:p'), 'in', 'somebody else');
+  t.equal(await address.try('a:b'), 'in', 'accepts a cached login without delay');
+  t.equal(await address.try('other:p'), 'in', 'accepts another user without delay');
   address.pass(1000);
   t.equal(await late, 'not_authorised');
 });
 
-t.test('a right login for the first time waits among the guesses, and succeeds', async (t) => {
+t.test('LoginThrottle: a correct first login is delayed and then succeeds', async (t) => {
   const address = logins({ username: 'a', password: 'b' });
   for (let guess = 0; guess < 6; guess++) await address.try(`a:${guess}`);
   const right = address.try('a:b');
@@ -210,7 +210,7 @@ t.test('a right login for the first time waits among the guesses, and succeeds',
   t.equal(await address.try('a:b'), 'in');
 });
 
-t.test('guesses at a hashed password count before their outcome is known, and only so many wait', async (t) => {
+t.test('LoginThrottle: counts concurrent guesses before they are verified and limits the queue', async (t) => {
   const address = logins({ username: 'a', passwordHash: hashOf('b') });
   const guesses = Array.from({ length: 30 }, (_, i) => address.try(`a:${i}`));
   t.equal(address.waiting(), 8);
@@ -218,7 +218,7 @@ t.test('guesses at a hashed password count before their outcome is known, and on
   t.equal(await guesses[0], 'not_authorised');
 });
 
-t.test('who tries many names at once leaves others room to log in', async (t) => {
+t.test('Authenticator: one address trying many names does not block other addresses', async (t) => {
   const access = new Authenticator(accessOf({ users: [{ username: 'a', passwordHash: hashOf('b') }] }), () => 0);
   const login = (pair: string, address: string) =>
     new Promise<string>((resolve) =>
@@ -229,19 +229,19 @@ t.test('who tries many names at once leaves others room to log in', async (t) =>
   t.equal(await guesses[99], 'overloaded');
 });
 
-t.test('a hash that was cut off is nobody’s, though it is the beginning of one', async (t) => {
+t.test('Authenticator: a truncated password hash matches no password', async (t) => {
   const hash = hashOf('b');
   const cut = hash.slice(0, hash.lastIndexOf('$') + 2);
   t.equal(await logins({ username: 'a', passwordHash: cut }).try('a:anything'), 'not_authorised');
 });
 
-t.test('many connections of one back end log in at once with one check of the password', async (t) => {
+t.test('Authenticator: concurrent logins with the same password all succeed', async (t) => {
   const { post } = await live(t, { users: [{ username: 'a', passwordHash: hashOf('b') }] });
   const logins = Array.from({ length: 100 }, () => post('/v1/mesh/publish', MESSAGE, basic('a:b')));
   t.ok((await Promise.all(logins)).every(({ status }) => status === 200));
 });
 
-t.test('the brake doubles up to ten seconds and forgets after ten minutes', async (t) => {
+t.test('LoginThrottle: the delay doubles up to ten seconds and resets after ten minutes', async (t) => {
   let now = 0;
   const brake = new LoginThrottle(() => now);
   const waits = [];
@@ -251,37 +251,34 @@ t.test('the brake doubles up to ten seconds and forgets after ten minutes', asyn
     waits.push(wait);
     now += wait + 20_000;
   }
-  t.same(waits, [0, 0, 0, 0, 0, 1000, 2000, 4000, 8000, 10_000, 10_000, 10_000]);
+  t.strictSame(waits, [0, 0, 0, 0, 0, 1000, 2000, 4000, 8000, 10_000, 10_000, 10_000]);
   t.equal(brake.delayMs('y'), 0);
   now += 700_000;
   brake.failed('x');
   t.equal(brake.delayMs('x'), 0);
 });
 
-t.test(
-  'who guesses at keys is slowed as who guesses at passwords, and who had the right one before is not',
-  async (t) => {
-    const waited: number[] = [];
-    const access = new Authenticator(
-      accessOf({ users: [{ username: 'a', password: 'right' }] }),
-      () => 0,
-      (ms) => waited.push(ms),
-    );
-    const outcomes: string[] = [];
-    const bring = (key: string, address: string) =>
-      access.loginByKey(key, address, (error) => void outcomes.push(error?.kind ?? 'in'));
-    bring('right', '10.0.0.1');
-    t.same(outcomes.splice(0), ['in']);
-    for (let i = 0; i < 6; i++) bring(`guess ${i}`, '10.0.0.1');
-    for (let i = 0; i < 6; i++) bring(`guess ${i}`, '10.0.0.2');
-    outcomes.length = 0;
-    waited.length = 0;
-    bring('right', '10.0.0.2');
-    t.same([outcomes, waited], [[], [1000]], 'a guess that happens to be right waits as the others do');
-    bring('right', '10.0.0.1');
-    t.same(outcomes, ['in']);
-  },
-);
+t.test('LoginThrottle: delays API key guesses but not a cached key', async (t) => {
+  const waited: number[] = [];
+  const access = new Authenticator(
+    accessOf({ users: [{ username: 'a', password: 'right' }] }),
+    () => 0,
+    (ms) => waited.push(ms),
+  );
+  const outcomes: string[] = [];
+  const bring = (key: string, address: string) =>
+    access.loginByKey(key, address, (error) => void outcomes.push(error?.kind ?? 'in'));
+  bring('right', '10.0.0.1');
+  t.strictSame(outcomes.splice(0), ['in']);
+  for (let i = 0; i < 6; i++) bring(`guess ${i}`, '10.0.0.1');
+  for (let i = 0; i < 6; i++) bring(`guess ${i}`, '10.0.0.2');
+  outcomes.length = 0;
+  waited.length = 0;
+  bring('right', '10.0.0.2');
+  t.strictSame([outcomes, waited], [[], [1000]], 'delays a correct key from a throttled address');
+  bring('right', '10.0.0.1');
+  t.strictSame(outcomes, ['in']);
+});
 
 t.test('Access: a repeated wrong password is refused at once and does not delay the right one', async (t) => {
   for (const secret of [{ password: 'b' }, { passwordHash: hashOf('b') }]) {

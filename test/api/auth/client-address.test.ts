@@ -9,7 +9,7 @@ import { lumeshClient } from '../grpc/lumesh-client.js';
 import { live, raw } from '../live.js';
 
 const fixtures = fileURLToPath(new URL('../fixtures/', import.meta.url));
-/** May only come from there, so that an answer tells whom the node took the caller for. */
+/** The user is restricted to one address, so the response status shows which address the node resolved. */
 const users = [{ username: 'u', password: 'p', host: '203.0.113.7' }];
 const PROXY = { trustedProxies: ['127.0.0.0/8'], users };
 
@@ -22,7 +22,7 @@ const V2 = Buffer.concat([
   Buffer.from([0x21, 0x11, 0, 12, 203, 0, 113, 7, 192, 0, 2, 1, 0xd9, 3, 0x1a, 0x85]),
 ]);
 
-t.test('trusted proxies say where a request comes from, in headers or before the connection', async (t) => {
+t.test('Client address: a trusted proxy can report it in headers or with the PROXY protocol', async (t) => {
   const { api, mesh } = await live(t, PROXY);
   for (const [what, bytes, status] of [
     ['nothing', get(), 401],
@@ -37,11 +37,15 @@ t.test('trusted proxies say where a request comes from, in headers or before the
   ] as const) {
     t.match(await raw(api.httpPort, bytes, /\}$/), new RegExp(`^HTTP/1\\.1 ${status} `), what);
   }
-  t.equal(await raw(api.httpPort, `PROXY TCP4 nonsense\r\n${get()}`, /never/), '', 'a broken header is no request');
+  t.equal(
+    await raw(api.httpPort, `PROXY TCP4 nonsense\r\n${get()}`, /never/),
+    '',
+    'closes the connection after an invalid PROXY header',
+  );
   t.equal(mesh.counted.get('drops_total/proxy_header'), 1);
 });
 
-t.test('the header of a proxy may come in pieces, and holds for the whole connection', async (t) => {
+t.test('Client address: a PROXY header may be fragmented and applies to every request on the connection', async (t) => {
   const { api } = await live(t, PROXY);
   const socket = connectTcp(api.httpPort, '127.0.0.1').setNoDelay();
   t.teardown(() => socket.destroy());
@@ -55,9 +59,10 @@ t.test('the header of a proxy may come in pieces, and holds for the whole connec
   }
   socket.write(get() + get());
   while ((text.match(/HTTP\/1\.1 200/g) ?? []).length < 2) await once(socket, 'data');
+  t.strictSame(text.match(/HTTP\/1\.1 \d+/g), ['HTTP/1.1 200', 'HTTP/1.1 200']);
 });
 
-t.test('from others, what proxies say is ignored', async (t) => {
+t.test('Client address: ignores forwarding information from untrusted peers', async (t) => {
   const { api } = await live(t, { users });
   t.match(await raw(api.httpPort, get('X-Forwarded-For: 203.0.113.7'), /\}$/), /^HTTP\/1\.1 401 /);
   t.match(await raw(api.httpPort, V1 + get(), /\}$/), /^HTTP\/1\.1 400 /);
@@ -65,7 +70,7 @@ t.test('from others, what proxies say is ignored', async (t) => {
   t.match(await raw(elsewhere.api.httpPort, get('Forwarded: for=203.0.113.7'), /\}$/), /^HTTP\/1\.1 401 /);
 });
 
-t.test('a proxy speaks before TLS begins', async (t) => {
+t.test('Client address: reads the PROXY header before the TLS handshake', async (t) => {
   const tls = { cert: join(fixtures, 'first.cert.pem'), key: join(fixtures, 'first.key.pem') };
   const { api } = await live(t, { ...PROXY, api: { tls } });
   for (const [header, status] of [
@@ -83,7 +88,7 @@ t.test('a proxy speaks before TLS begins', async (t) => {
   }
 });
 
-t.test('gRPC behind a proxy: by metadata, and by the PROXY protocol', async (t) => {
+t.test('Client address: gRPC honors forwarding metadata and the PROXY protocol', async (t) => {
   const { api } = await live(t, PROXY);
   const publish = (client: grpc.Client, metadata: grpc.Metadata) =>
     new Promise<number | undefined>((resolve) => {
@@ -105,7 +110,7 @@ t.test('gRPC behind a proxy: by metadata, and by the PROXY protocol', async (t) 
   t.equal(await publish(client, login()), grpc.status.UNAUTHENTICATED);
   t.equal(await publish(client, login(['x-forwarded-for', '203.0.113.7'])), undefined);
 
-  // A proxy of connections: says who connects, then only passes bytes on.
+  // A TCP proxy that sends a PROXY header and then relays bytes.
   const proxy = createServer((socket) => {
     const node = connectTcp(api.grpcPort, '127.0.0.1');
     node.write(V1);

@@ -1,4 +1,4 @@
-/** The hand-written codec of the streams against the library's, for every message that fits the proto. */
+/** Compares the hand-written stream codecs with protobufjs. */
 import { fileURLToPath } from 'node:url';
 import { loadSync, type ServiceDefinition } from '@grpc/proto-loader';
 import t from 'tap';
@@ -39,7 +39,7 @@ function readReply(reply: Framed): object {
 
 const readPublish = (bytes: Buffer) => decodePublish(new ByteReader(bytes));
 
-t.test('a PublishRequest is read as the library writes it', async (t) => {
+t.test('gRPC codec: decodes any PublishRequest that protobufjs encodes', async (t) => {
   fc.assert(
     fc.property(text, bytes, fc.boolean(), uint64, text, text, (channel, data, binary, id, key, traceparent) => {
       const request = { channel, data: Buffer.from(data), binary, id: String(id), key, traceparent };
@@ -54,20 +54,20 @@ t.test('a PublishRequest is read as the library writes it', async (t) => {
       );
     }),
   );
-  t.pass('all of them');
+  t.pass('the property holds');
 });
 
-t.test('a text that is not UTF-8 is none, and U+FFFD itself is', async (t) => {
+t.test('gRPC codec: rejects invalid UTF-8 but accepts U+FFFD', async (t) => {
   const bytes = PublishStream.requestSerialize({ channel: 'a\ufffd', key: 'k' }) as Buffer;
   t.match(readPublish(bytes), { channel: 'a\ufffd', key: 'k' });
   for (const at of [bytes.indexOf('a'), bytes.indexOf('k')]) {
     const wrong = Buffer.from(bytes);
     wrong[at] = 0xff;
-    t.throws(() => readPublish(wrong), { message: 'a text is not UTF-8' });
+    t.throws(() => readPublish(wrong), { message: 'a string is not valid UTF-8' });
   }
 });
 
-t.test('the library reads texts as strictly, however many have U+FFFD', async (t) => {
+t.test('readStrictly: detects invalid UTF-8 among many strings that contain U+FFFD', async (t) => {
   const channels = Array.from({ length: 300_000 }, (_, i) => `\ufffd\ufffd${i}`);
   const bytes = Subscribe.requestSerialize({ channels, since: { k: 'a' } }) as Buffer;
   const read = readStrictly(Subscribe.requestDeserialize, bytes) as { readonly channels: readonly string[] };
@@ -75,11 +75,11 @@ t.test('the library reads texts as strictly, however many have U+FFFD', async (t
   for (const at of [bytes.indexOf('0'), bytes.lastIndexOf('9'), bytes.lastIndexOf('k')]) {
     const wrong = Buffer.from(bytes);
     wrong[at] = 0xff;
-    t.throws(() => readStrictly(Subscribe.requestDeserialize, wrong), { message: 'a text is not UTF-8' });
+    t.throws(() => readStrictly(Subscribe.requestDeserialize, wrong), { message: 'a string is not valid UTF-8' });
   }
 });
 
-t.test('a PublishReply is written as the library reads it', async (t) => {
+t.test('gRPC codec: protobufjs decodes any encoded PublishReply', async (t) => {
   const kinds = Object.keys(ERRORS) as ErrorName[];
   const error = fc.option(
     fc.record({
@@ -96,18 +96,18 @@ t.test('a PublishReply is written as the library reads it', async (t) => {
       const expected = failed ? { success: 0, fail: 0, unconfirmed: [] } : result;
       const reply = readReply(encodeReply(request.id, failed, expected)) as Record<string, unknown>;
       t.match(reply, { success: `${expected.success}`, fail: `${expected.fail}`, id: `${id}` });
-      t.same(reply.unconfirmed, expected.unconfirmed);
+      t.strictSame(reply.unconfirmed, expected.unconfirmed);
       if (failed === null) t.equal(reply.error, null);
       else {
         const retryAfterMs = String((problem?.retryAfter ?? 0) * 1000);
-        t.same(reply.error, { code: failed.code, message: failed.message, retryAfterMs });
+        t.strictSame(reply.error, { code: failed.code, message: failed.message, retryAfterMs });
       }
     }),
     { numRuns: 50 },
   );
 });
 
-t.test('a Message is written as the library reads it', async (t) => {
+t.test('gRPC codec: protobufjs decodes any encoded Message', async (t) => {
   fc.assert(
     fc.property(text, bytes, fc.boolean(), fc.option(text), (channel, data, binary, pattern) => {
       const read = Subscribe.responseDeserialize(encodeMessage({ channel, data, binary }, pattern)) as {
@@ -124,10 +124,10 @@ t.test('a Message is written as the library reads it', async (t) => {
       );
     }),
   );
-  t.pass('all of them');
+  t.pass('the property holds');
 });
 
-t.test('keys, positions and beginnings are written and read as the library does', async (t) => {
+t.test('gRPC codec: keys, positions, gaps and recovery results match protobufjs', async (t) => {
   const position = { epoch: '1k2f9x-3', offset: 57 };
   const request = (fields: object) => readPublish(PublishStream.requestSerialize(fields) as Buffer);
   t.equal(request({ channel: 'c', key: 'ü1', id: '7' }).key, 'ü1');
@@ -150,12 +150,12 @@ t.test('keys, positions and beginnings are written and read as the library does'
   });
 });
 
-t.test('a batch is its messages, each behind a header of its own, and large ones are split', async (t) => {
+t.test('FramedWriter: frames each message and splits large batches', async (t) => {
   const written: Buffer[] = [];
   const done: (() => void)[] = [];
   const sink = {
     write(message: unknown, callback: () => void) {
-      // What grpc-js does with the result of responseSerialize.
+      // Mimic how grpc-js uses the result of responseSerialize.
       const batch = serializeBatch(message as Batch);
       const output = Buffer.allocUnsafe(batch.byteLength + 5);
       output.writeUInt8(0, 0);
@@ -173,12 +173,12 @@ t.test('a batch is its messages, each behind a header of its own, and large ones
   writer.add(Buffer.alloc(200_000, 2));
   writer.add(Buffer.from('last'));
   await new Promise(setImmediate);
-  t.equal(written.length, 1, 'one write at a time');
+  t.equal(written.length, 1, 'only one write is in flight');
   t.equal(written[0].length, 5 + 3 + 5 + 2 * 200_005);
-  t.same(written[0].subarray(0, 14), Buffer.from('\0\0\0\0\x03one\0\0\0\0\0\0'));
+  t.strictSame(written[0].subarray(0, 14), Buffer.from('\0\0\0\0\x03one\0\0\0\0\0\0'));
   t.notOk(writer.isIdle);
   done[0]();
-  t.same(written[1], Buffer.from('\0\0\0\0\x04last'));
+  t.strictSame(written[1], Buffer.from('\0\0\0\0\x04last'));
   done[1]();
   t.ok(writer.isIdle);
   t.equal(writer.waiting, 0);

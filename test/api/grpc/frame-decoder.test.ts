@@ -17,13 +17,13 @@ function all(messages: GrpcFrameDecoder): string[] {
   return got;
 }
 
-t.test('what many small pieces take beside their bytes counts', async (t) => {
+t.test('GrpcFrameDecoder: counts the memory overhead of small chunks', async (t) => {
   const messages = new GrpcFrameDecoder(1000, 'identity');
   for (let i = 0; i < 100; i++) messages.push(Buffer.alloc(1));
   t.ok(messages.keptBytes > 10_000);
 });
 
-t.test('messages are the same however their bytes are cut', async (t) => {
+t.test('GrpcFrameDecoder: decodes the same messages for any chunk size', async (t) => {
   const texts = ['', 'a', 'b'.repeat(300), '', 'c'];
   const bytes = Buffer.concat(texts.map((text) => framed(Buffer.from(text))));
   for (const size of [1, 2, 5, 7, 100, bytes.length]) {
@@ -33,22 +33,22 @@ t.test('messages are the same however their bytes are cut', async (t) => {
       messages.push(bytes.subarray(at, at + size));
       got.push(...all(messages));
     }
-    t.same(got, texts, `pieces of ${size}`);
+    t.strictSame(got, texts, `chunks of ${size} bytes`);
   }
 });
 
-t.test('compressed messages are read, and bounded by what they become', async (t) => {
+t.test('GrpcFrameDecoder: decompresses messages and limits their decompressed size', async (t) => {
   const text = 'x'.repeat(1000);
   for (const [encoding, compress] of [['gzip', gzipSync] as const, ['deflate', deflateSync] as const]) {
     const messages = new GrpcFrameDecoder(1000, encoding);
     messages.push(framed(compress(text), 1));
-    t.same(all(messages), [text], encoding);
+    t.strictSame(all(messages), [text], encoding);
     messages.push(framed(compress(`${text}x`), 1));
-    t.throws(() => messages.next(), { message: /at most 1000 bytes/ });
+    t.throws(() => messages.next(), { message: /exceeds 1000 bytes/ });
   }
   for (const encoding of ['snappy', 'constructor']) {
     const other = new GrpcFrameDecoder(1000, encoding);
     other.push(framed(Buffer.from('x'), 1));
-    t.throws(() => other.next(), { message: `by identity,gzip,deflate, not by "${encoding}"` });
+    t.throws(() => other.next(), { message: `encoding "${encoding}"; expected one of identity,gzip,deflate` });
   }
 });

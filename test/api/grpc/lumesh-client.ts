@@ -1,4 +1,4 @@
-/** A gRPC client of a node's API, made from proto/lumesh.proto as any back end would make it. */
+/** A gRPC client generated from proto/lumesh.proto, as a backend would create it. */
 import { fileURLToPath } from 'node:url';
 import grpc from '@grpc/grpc-js';
 import { loadSync } from '@grpc/proto-loader';
@@ -26,7 +26,7 @@ export function followPresence(client: grpc.Client, channel: string): grpc.Clien
   return (client as unknown as { followPresence: Follow }).followPresence({ channel });
 }
 
-/** An answer to a publish. */
+/** A decoded PublishReply. */
 export interface Reply {
   success: string;
   fail: string;

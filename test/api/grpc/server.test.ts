@@ -37,7 +37,7 @@ function unary(client: grpc.Client, method: string, request: object, metadata = 
   });
 }
 
-/** Subscribed to the channel a, and not read. No gRPC client: those read on their own account. */
+/** Subscribes to channel "a" on a paused HTTP/2 stream. A gRPC client would read ahead by itself. */
 function subscribedStream(session: ClientHttp2Session): ClientHttp2Stream {
   const stream = session.request({
     ':method': 'POST',
@@ -50,16 +50,16 @@ function subscribedStream(session: ClientHttp2Session): ClientHttp2Stream {
   return stream;
 }
 
-t.test('a publish is answered with its counts and the nodes that did not confirm', async (t) => {
+t.test('gRPC Publish: returns the delivery counts and the unconfirmed nodes', async (t) => {
   const { client, mesh } = await grpcLive(t);
   mesh.result = { success: 3, fail: 1, unconfirmed: ['node-2'] };
   const reply = await unary(client, 'publish', { channel: 'c', data: Buffer.from([0, 255]), binary: true });
   t.match(reply, { success: '3', fail: '1', unconfirmed: ['node-2'] });
   t.match(mesh.published[0], { channel: 'c', binary: true });
-  t.same([...mesh.published[0].data], [0, 255]);
+  t.strictSame([...mesh.published[0].data], [0, 255]);
 });
 
-t.test('more gRPC connections than allowed are closed and counted', async (t) => {
+t.test('gRPC: closes and counts connections over the limit', async (t) => {
   const { api, mesh } = await live(t, { api: { maxConnections: 1 } });
   const first = connect(api.grpcPort, '127.0.0.1');
   const second = connect(api.grpcPort, '127.0.0.1').resume();
@@ -69,13 +69,13 @@ t.test('more gRPC connections than allowed are closed and counted', async (t) =>
   t.notOk(first.closed);
 });
 
-t.test('errors have the status of the table and their number as a trailer', async (t) => {
+t.test('gRPC: errors carry the documented status and a lumesh-code trailer', async (t) => {
   const { client, mesh } = await grpcLive(t);
   const refused = async (method: string, request: object) => {
     const error = (await unary(client, method, request).catch((e) => e)) as grpc.ServiceError;
     return [grpc.status[error.code], error.metadata.get('lumesh-code')[0], error.details];
   };
-  t.same(await refused('publish', { channel: 'a b' }), [
+  t.strictSame(await refused('publish', { channel: 'a b' }), [
     'INVALID_ARGUMENT',
     '101',
     'a channel must not contain white space or control characters: "a b"',
@@ -105,13 +105,13 @@ t.test('errors have the status of the table and their number as a trailer', asyn
   ]);
 });
 
-t.test('a send reaches its client', async (t) => {
+t.test('gRPC Send: delivers the message to the client', async (t) => {
   const { client, mesh } = await grpcLive(t);
   await unary(client, 'send', { clientId: CLIENT, data: Buffer.from('hi') });
-  t.same(mesh.sent, [{ clientId: CLIENT, text: 'hi', binary: false }]);
+  t.strictSame(mesh.sent, [{ clientId: CLIENT, text: 'hi', binary: false }]);
 });
 
-t.test('a stream answers every publish once, in order, with its 64-bit id, errors included', async (t) => {
+t.test('gRPC PublishStream: replies once per request, in order, with its 64-bit ID, including errors', async (t) => {
   const { client, mesh } = await grpcLive(t);
   mesh.held = [];
   const call = stream(client);
@@ -123,7 +123,7 @@ t.test('a stream answers every publish once, in order, with its 64-bit id, error
   for (const answer of mesh.held.reverse()) answer();
   const replies: Reply[] = [];
   for await (const reply of call) replies.push(reply);
-  t.same(
+  t.strictSame(
     replies.map((reply) => reply.id),
     [...ids, '5'],
   );
@@ -131,7 +131,7 @@ t.test('a stream answers every publish once, in order, with its 64-bit id, error
   t.equal(replies[0].error, null);
 });
 
-t.test('a node that drains answers what a stream has published, ends it, and takes calls but no streams', async (t) => {
+t.test('gRPC: a draining node finishes and ends streams, rejects new ones, and still serves unary calls', async (t) => {
   const { client, mesh, api, address } = await grpcLive(t);
   mesh.held = [];
   const call = stream(client);
@@ -153,10 +153,10 @@ t.test('a node that drains answers what a stream has published, ends it, and tak
   answer();
   t.match(await reply, [{ id: '1', error: null }]);
   t.match(await ended, leaving);
-  t.equal(mesh.published.length, 2, 'what came late is for another node');
+  t.equal(mesh.published.length, 2, 'does not publish a request that arrives after the drain starts');
 });
 
-t.test('a message that is no PublishRequest is answered by an error, and the stream goes on', async (t) => {
+t.test('gRPC PublishStream: replies with an error to a malformed request and continues', async (t) => {
   const { api, mesh } = await grpcLive(t);
   const session = connectHttp2(`http://127.0.0.1:${api.grpcPort}`);
   t.teardown(() => session.destroy());
@@ -167,7 +167,7 @@ t.test('a message that is no PublishRequest is answered by an error, and the str
     'content-type': 'application/grpc',
     te: 'trailers',
   });
-  // A payload that claims more bytes than there are, and { channel: "c" }.
+  // A request with a truncated payload, followed by { channel: "c" }.
   call.write(Buffer.from([0, 0, 0, 0, 3, 0x12, 0x7f, 0x61, 0, 0, 0, 0, 3, 0x0a, 1, 0x63]));
   const [answer] = await once(call, 'data');
   t.match(String(answer), /the message is not a valid PublishRequest/);
@@ -175,16 +175,16 @@ t.test('a message that is no PublishRequest is answered by an error, and the str
   t.match(mesh.published, [{ channel: 'c' }]);
 });
 
-t.test('a message over the limit ends its stream with the reason', async (t) => {
+t.test('gRPC PublishStream: ends the stream if a message exceeds the size limit', async (t) => {
   const { client, mesh } = await grpcLive(t, { api: { maxBodyBytes: 1024 } });
   const call = stream(client).resume();
   call.write({ channel: 'c', data: Buffer.alloc(2000) });
   const [error] = await once(call, 'error');
   t.match(error, { code: grpc.status.RESOURCE_EXHAUSTED, details: /api\.maxBodyBytes/ });
-  t.same(mesh.published, []);
+  t.strictSame(mesh.published, []);
 });
 
-t.test('a long stream arrives whole and in order while the client reads slowly', async (t) => {
+t.test('gRPC PublishStream: delivers all replies in order to a slow reader', async (t) => {
   const { client, mesh } = await grpcLive(t);
   mesh.result = { success: 2, fail: 0, unconfirmed: [] };
   const call = stream(client);
@@ -204,7 +204,7 @@ t.test('a long stream arrives whole and in order while the client reads slowly',
   t.equal(expected, total);
 });
 
-t.test('a stream that is not read stops being read by the server', async (t) => {
+t.test('gRPC PublishStream: stops reading while too many requests are in flight', async (t) => {
   const { client, mesh } = await grpcLive(t);
   mesh.held = [];
   const call = stream(client);
@@ -216,7 +216,7 @@ t.test('a stream that is not read stops being read by the server', async (t) => 
   pump();
   while (mesh.held.length < 8192) await new Promise(setImmediate);
   for (let turn = 0; turn < 50; turn++) await new Promise(setImmediate);
-  t.ok(mesh.held.length < 12_000, `${mesh.held.length} under way`);
+  t.ok(mesh.held.length < 12_000, `${mesh.held.length} requests are in flight`);
   let answered = 0;
   call.on('data', () => answered++);
   while (answered < 13_000) {
@@ -228,7 +228,7 @@ t.test('a stream that is not read stops being read by the server', async (t) => 
   call.on('error', () => {});
 });
 
-t.test('a subscribed back end gets messages after its metadata arrived, and leaves when it cancels', async (t) => {
+t.test('gRPC Subscribe: delivers messages after the initial metadata and unsubscribes on cancel', async (t) => {
   const { client, mesh } = await grpcLive(t);
   const call = subscribe(client, ['a', 'b']);
   call.on('error', () => {});
@@ -243,7 +243,7 @@ t.test('a subscribed back end gets messages after its metadata arrived, and leav
   t.equal(mesh.subscribers.get('b')?.size, 0);
 });
 
-t.test('a back end subscribes to channels and patterns at once, and learns by which a message came', async (t) => {
+t.test('gRPC Subscribe: accepts channels and patterns together and reports the matching pattern', async (t) => {
   const { client, mesh } = await grpcLive(t);
   const known: (() => void)[] = [];
   const { subscribe: now } = mesh;
@@ -259,7 +259,7 @@ t.test('a back end subscribes to channels and patterns at once, and learns by wh
   known.pop()!();
   known.pop()!();
   await unary(client, 'publish', { channel: 'elsewhere', data: Buffer.from('x') });
-  t.notOk(told, 'the mesh does not know of all');
+  t.notOk(told, 'withholds the metadata until every subscription is confirmed');
   known.pop()!();
   await metadata;
   const messages: unknown[] = [];
@@ -270,7 +270,7 @@ t.test('a back end subscribes to channels and patterns at once, and learns by wh
   });
   t.match(await unary(client, 'publish', { channel: 'room.1', data: Buffer.from('x') }), { success: '3' });
   await three;
-  t.same(messages.sort(), [
+  t.strictSame(messages.sort(), [
     ['room.1', ''],
     ['room.1', '*.1'],
     ['room.1', 'room.*'],
@@ -280,7 +280,7 @@ t.test('a back end subscribes to channels and patterns at once, and learns by wh
   while (subscribed() > 0) await new Promise(setImmediate);
 });
 
-t.test('the request of a subscription is whole, and no room is made for others at its cost', async (t) => {
+t.test('gRPC Subscribe: a complete request no longer counts as a partial request', async (t) => {
   const unfinished = new InboundBudget(100_000);
   const { client, mesh } = await grpcLive(t, { unfinished });
   const channels = Array.from({ length: 1000 }, (_, i) => `${'x'.repeat(50)}-${i}`);
@@ -293,7 +293,7 @@ t.test('the request of a subscription is whole, and no room is made for others a
   call.cancel();
 });
 
-t.test('a subscribed back end that does not read is ended and counted', async (t) => {
+t.test('gRPC Subscribe: ends and counts a slow consumer', async (t) => {
   const { client, mesh, api } = await grpcLive(t, { api: { maxBackpressureBytes: 1_000_000 } });
   const session = connectHttp2(`http://127.0.0.1:${api.grpcPort}`);
   t.teardown(() => session.destroy());
@@ -312,7 +312,7 @@ t.test('a subscribed back end that does not read is ended and counted', async (t
   t.equal(Number(trailers['grpc-status']), grpc.status.RESOURCE_EXHAUSTED);
 });
 
-t.test('a call that is under way when the node closes is answered', async (t) => {
+t.test('gRPC: completes an in-flight call during shutdown', async (t) => {
   const { client, mesh, api } = await grpcLive(t);
   mesh.held = [];
   const called = mesh.awaitPublishes(1);
@@ -326,7 +326,7 @@ t.test('a call that is under way when the node closes is answered', async (t) =>
   await closed;
 });
 
-t.test('a subscribed back end has all its messages, and why it was ended, from a node that closes', async (t) => {
+t.test('gRPC Subscribe: sends the queued messages and then the status during shutdown', async (t) => {
   const { client, mesh, api } = await grpcLive(t);
   const call = subscribe(client, ['a']);
   const got: number[] = [];
@@ -341,7 +341,7 @@ t.test('a subscribed back end has all its messages, and why it was ended, from a
   await closed;
 });
 
-t.test('what a subscribed back end has not taken when the node ends is counted', async (t) => {
+t.test('gRPC Subscribe: counts a drop if messages are still unsent at shutdown', async (t) => {
   const { mesh, api } = await grpcLive(t);
   const session = connectHttp2(`http://127.0.0.1:${api.grpcPort}`);
   t.teardown(() => session.destroy());
@@ -354,7 +354,7 @@ t.test('what a subscribed back end has not taken when the node ends is counted',
   t.equal(mesh.counted.get('drops_total/slow_back_end'), 1);
 });
 
-t.test('a subscription without channels, or one the mesh does not confirm, ends with its status', async (t) => {
+t.test('gRPC Subscribe: returns an error status for an invalid or unconfirmed subscription', async (t) => {
   const { client, mesh } = await grpcLive(t);
   const ended = (channels: string[], patterns: string[] = []) =>
     new Promise<grpc.ServiceError>((resolve) => {
@@ -371,7 +371,7 @@ t.test('a subscription without channels, or one the mesh does not confirm, ends 
   while ([...mesh.subscribers.values()].some(({ size }) => size > 0)) await new Promise(setImmediate);
 });
 
-t.test('a deadline ends a call that the mesh does not answer in time', async (t) => {
+t.test('gRPC: a deadline ends a unary call that does not complete in time', async (t) => {
   const { client, mesh } = await grpcLive(t);
   mesh.held = [];
   const call = unary(client, 'publish', { channel: 'c' }, new grpc.Metadata(), { deadline: Date.now() + 50 });
@@ -381,7 +381,7 @@ t.test('a deadline ends a call that the mesh does not answer in time', async (t)
   t.match(await unary(client, 'publish', { channel: 'c' }), { success: '0' });
 });
 
-t.test('a deadline ends a subscription on the server, whatever the client does; one of months does not', async (t) => {
+t.test('gRPC Subscribe: the server enforces short deadlines and ignores very long ones', async (t) => {
   const { api, client, mesh } = await grpcLive(t);
   const session = connectHttp2(`http://127.0.0.1:${api.grpcPort}`);
   t.teardown(() => session.destroy());
@@ -405,26 +405,26 @@ t.test('a deadline ends a subscription on the server, whatever the client does; 
   for (const one of patient) one.close();
 });
 
-t.test('health follows readiness', async (t) => {
+t.test("gRPC health: reflects the node's readiness", async (t) => {
   const { health, mesh } = await grpcLive(t);
   const service = { service: 'lumesh.v1.Lumesh' };
   const status = async () => (await unary(health, 'check', service)) as unknown;
-  t.same(await status(), { status: 'SERVING' });
+  t.strictSame(await status(), { status: 'SERVING' });
   const watch = (health as unknown as { watch(request: object): grpc.ClientReadableStream<object> }).watch(service);
   watch.on('error', () => undefined);
   const watched = watch.iterator();
   const heard = async () => (await watched.next()).value;
-  t.same(await heard(), { status: 'SERVING' });
+  t.strictSame(await heard(), { status: 'SERVING' });
   for (let i = 0; i < 5; i++) await status();
   mesh.reasons = ['joining'];
-  t.same(await status(), { status: 'NOT_SERVING' });
-  t.same(await heard(), { status: 'NOT_SERVING' }, 'who watches hears of changes only');
+  t.strictSame(await status(), { status: 'NOT_SERVING' });
+  t.strictSame(await heard(), { status: 'NOT_SERVING' }, 'notifies a watcher only of changes');
   mesh.reasons = [];
-  t.same(await status(), { status: 'SERVING' });
+  t.strictSame(await status(), { status: 'SERVING' });
   watch.cancel();
 });
 
-t.test('reflection lists the services and describes them in the names of the proto file', async (t) => {
+t.test('gRPC reflection: lists the services and uses the names from the .proto file', async (t) => {
   const { address } = await grpcLive(t);
   const path = '/grpc.reflection.v1.ServerReflection/ServerReflectionInfo';
   const client = new grpc.Client(address, grpc.credentials.createInsecure());
@@ -432,7 +432,7 @@ t.test('reflection lists the services and describes them in the names of the pro
   const asIs = (bytes: Buffer) => bytes;
   const call = client.makeBidiStreamRequest(path, asIs, asIs);
   call.on('error', () => {});
-  /** Asks with one text field of ServerReflectionRequest. */
+  /** Sends a ServerReflectionRequest with one string field. */
   const ask = async (field: number, text: string): Promise<string> => {
     call.write(Buffer.concat([Buffer.from([field * 8 + 2, text.length]), Buffer.from(text)]));
     return (await once(call, 'data'))[0].toString('latin1');
@@ -445,12 +445,12 @@ t.test('reflection lists the services and describes them in the names of the pro
   t.match(lumesh, /client_id/);
   t.match(lumesh, /retry_after_ms/);
   t.match(health, /SERVICE_UNKNOWN/);
-  // Generic clients refuse a whole file for one map whose entries have another name.
+  // Generic clients reject the entire file if a map entry type is misnamed.
   t.match(lumesh, /SinceEntry/);
   t.match(health, /StatusesEntry/);
 });
 
-t.test('bytes that are no message, and bytes that are no gRPC, are refused and harm nobody', async (t) => {
+t.test('gRPC: rejects malformed messages and non-gRPC traffic and keeps serving', async (t) => {
   const { address, client, api } = await grpcLive(t);
   const rough = new grpc.Client(address, grpc.credentials.createInsecure());
   t.teardown(() => rough.close());
@@ -469,7 +469,7 @@ t.test('bytes that are no message, and bytes that are no gRPC, are refused and h
   socket.on('error', () => {});
   socket.write(Buffer.from(Array.from({ length: 4096 }, (_, i) => (i * 7919) & 255)));
   await new Promise((resolve) => socket.once('close', resolve).resume());
-  // With another scheme than http a path may be anything, also what every object has.
+  // With a scheme other than http, the path can be any string, including a property of Object.prototype.
   const session = connectHttp2(`http://${address}`);
   t.teardown(() => session.destroy());
   for (const path of ['__proto__', 'constructor', 'toString']) {
@@ -480,7 +480,7 @@ t.test('bytes that are no message, and bytes that are no gRPC, are refused and h
   t.match(await unary(client, 'publish', { channel: 'c' }), { success: '0' });
 });
 
-t.test('a login is needed where there are users, and the read role may not publish', async (t) => {
+t.test('gRPC: requires authentication if users are configured, and the write role to publish', async (t) => {
   const users = [
     { username: 'writer', password: 'w' },
     { username: 'reader', password: 'r', roles: ['read'] },
@@ -504,12 +504,12 @@ t.test('a login is needed where there are users, and the read role may not publi
   call.write({ channel: 'c', id: '7' });
   call.end();
   for await (const reply of call) t.match(reply, { id: '7', error: null });
-  t.same(await unary(health, 'check', { service: '' }), { status: 'SERVING' });
+  t.strictSame(await unary(health, 'check', { service: '' }), { status: 'SERVING' });
   const denied = stream(client, as('Bearer reader:r'));
   await t.rejects(once(denied, 'end'), { code: grpc.status.PERMISSION_DENIED });
 });
 
-t.test('a subscribed back end whose user is removed is ended', async (t) => {
+t.test('gRPC Subscribe: ends the stream when its user is removed', async (t) => {
   const { client, api, mesh } = await grpcLive(t, { users: [{ username: 'reader', password: 'r' }] });
   const login = new grpc.Metadata();
   login.set('authorization', 'Bearer reader:r');
@@ -523,7 +523,7 @@ t.test('a subscribed back end whose user is removed is ended', async (t) => {
   while (mesh.subscribers.get('a')?.size) await new Promise(setImmediate);
 });
 
-t.test('a subscriber behind a relay that goes silent is gone when it does not answer a ping', async (t) => {
+t.test('gRPC Subscribe: removes a subscriber that does not answer keepalive pings', async (t) => {
   const { api, mesh } = await live(t, { api: { grpcKeepAliveSeconds: 1, grpcKeepAliveTimeoutSeconds: 1 } });
   let silent = false;
   const relay = createServer((socket) => {
@@ -546,7 +546,7 @@ t.test('a subscriber behind a relay that goes silent is gone when it does not an
   const gone = once(relay, 'given up');
   silent = true;
   await gone;
-  // The stream ends with its connection.
+  // The stream closes shortly after its connection.
   while (mesh.subscribers.get('c')?.size !== 0) await new Promise(setImmediate);
   t.equal(api.connections().get('grpc'), 0);
 });

@@ -4,10 +4,10 @@ import { live, raw } from '../live.js';
 
 const CLIENT = '6442450944000000001';
 
-t.test('a publish is answered with exactly the envelope that existing clients expect', async (t) => {
+t.test('HTTP publish: returns the exact envelope that CONNMIX clients expect', async (t) => {
   const { mesh, answer } = await live(t);
   mesh.result = { success: 3, fail: 0, unconfirmed: [] };
-  t.same(await answer('/v1/mesh/publish', '{"c":"user:1001","d":"Hello,World!"}'), [
+  t.strictSame(await answer('/v1/mesh/publish', '{"c":"user:1001","d":"Hello,World!"}'), [
     200,
     '{"E":null,"r":{"s":3,"f":0}}',
   ]);
@@ -16,26 +16,26 @@ t.test('a publish is answered with exactly the envelope that existing clients ex
   t.equal(mesh.published[0].binary, false);
 });
 
-t.test('binary data comes as base64, is published as bytes, and nodes that did not confirm are named', async (t) => {
+t.test('HTTP publish: decodes base64 data and lists unconfirmed nodes', async (t) => {
   const { mesh, answer } = await live(t);
   mesh.result = { success: 1, fail: 1, unconfirmed: ['node-2'] };
   const body = { c: 'c', d: Buffer.from([0, 255, 128]).toString('base64'), t: 'binary' };
-  t.same(await answer('/v1/mesh/publish', body), [200, '{"E":null,"r":{"s":1,"f":1,"u":["node-2"]}}']);
-  t.same([...mesh.published[0].data], [0, 255, 128]);
+  t.strictSame(await answer('/v1/mesh/publish', body), [200, '{"E":null,"r":{"s":1,"f":1,"u":["node-2"]}}']);
+  t.strictSame([...mesh.published[0].data], [0, 255, 128]);
   t.equal(mesh.published[0].binary, true);
 });
 
-t.test('a publish with "a":false does not wait for the counts', async (t) => {
+t.test('HTTP publish: does not wait for delivery counts with "a":false', async (t) => {
   const { mesh, answer } = await live(t);
   mesh.held = [];
-  t.same(await answer('/v1/mesh/publish', { c: 'c', d: 'x', a: false }), [
+  t.strictSame(await answer('/v1/mesh/publish', { c: 'c', d: 'x', a: false }), [
     200,
     '{"E":null,"r":{"s":0,"f":0,"a":false}}',
   ]);
   t.equal(mesh.published[0].waited, false);
 });
 
-t.test('a broadcast sums the counts of its channels and names each node once', async (t) => {
+t.test('HTTP broadcast: sums the counts and lists each unconfirmed node once', async (t) => {
   const { mesh, answer } = await live(t);
   mesh.result = { success: 2, fail: 1, unconfirmed: ['node-3'] };
   const [status, body] = await answer('/v1/mesh/broadcast', { c: ['a', 'b', 'a'], d: 'x' });
@@ -43,28 +43,34 @@ t.test('a broadcast sums the counts of its channels and names each node once', a
   t.equal(body, '{"E":null,"r":{"s":4,"f":2,"u":["node-3"]}}');
 });
 
-t.test('a client id may be a string or a number, and no digit is lost beyond 2^53', async (t) => {
+t.test('HTTP API: accepts a client ID as a string or number without losing digits', async (t) => {
   const { mesh, answer } = await live(t);
   for (const c of [`"${CLIENT}"`, CLIENT]) {
-    t.same(await answer('/v1/mesh/send', `{"d":"say \\"${CLIENT}\\"","c":${c}}`), [200, '{"E":null,"r":{"s":true}}']);
+    t.strictSame(await answer('/v1/mesh/send', `{"d":"say \\"${CLIENT}\\"","c":${c}}`), [
+      200,
+      '{"E":null,"r":{"s":true}}',
+    ]);
   }
-  t.same(mesh.sent, [
+  t.strictSame(mesh.sent, [
     { clientId: CLIENT, text: `say "${CLIENT}"`, binary: false },
     { clientId: CLIENT, text: `say "${CLIENT}"`, binary: false },
   ]);
   await answer('/v1/conn/call', `{"c":${CLIENT},"f":"set_context_value","a":["pi",3.141592653589793115997963]}`);
-  t.same(mesh.calls, [{ clientId: CLIENT, call: 'set_context_value', args: ['pi', Math.PI] }]);
+  t.strictSame(mesh.calls, [{ clientId: CLIENT, call: 'set_context_value', args: ['pi', Math.PI] }]);
 });
 
-t.test('a send or call whose connection is gone says so with 401 or 301', async (t) => {
+t.test('HTTP API: send and call return error 401 or 301 for an unknown connection', async (t) => {
   const { mesh, answer } = await live(t);
   mesh.outcome = { ok: false, reason: 'no_connection', text: 'the connection is gone' };
-  t.same(await answer('/v1/mesh/send', { c: CLIENT, d: 'x' }), [404, '{"E":{"c":401,"m":"the connection is gone"}}']);
-  t.same(await answer('/v1/conn/call', { c: CLIENT, f: 'close', a: [] }), [
+  t.strictSame(await answer('/v1/mesh/send', { c: CLIENT, d: 'x' }), [
+    404,
+    '{"E":{"c":401,"m":"the connection is gone"}}',
+  ]);
+  t.strictSame(await answer('/v1/conn/call', { c: CLIENT, f: 'close', a: [] }), [
     404,
     '{"E":{"c":301,"m":"the connection is gone"}}',
   ]);
-  t.same(await answer('/v1/mesh/send', { c: '7', d: 'x' }), [
+  t.strictSame(await answer('/v1/mesh/send', { c: '7', d: 'x' }), [
     404,
     '{"E":{"c":401,"m":"no connection has the client id 7"}}',
   ]);
@@ -80,14 +86,14 @@ const BAD: readonly (readonly [string, string, string, RegExp])[] = [
   ['a channel with white space', '/v1/mesh/publish', '{"c":"a b","d":"x"}', /white space/],
   ['a long channel', '/v1/mesh/publish', `{"c":"${'é'.repeat(513)}","d":"x"}`, /at most 1024 bytes/],
   ['no data', '/v1/mesh/publish', '{"c":"a"}', /d is missing: the data, a string/],
-  ['data that is no string', '/v1/mesh/publish', '{"c":"a","d":1}', /d must be a string, not number/],
+  ['non-string data', '/v1/mesh/publish', '{"c":"a","d":1}', /d must be a string, not number/],
   ['half a surrogate pair', '/v1/mesh/publish', '{"c":"a","d":"\\ud800"}', /surrogate/],
   ['an unknown type', '/v1/mesh/publish', '{"c":"a","d":"x","t":"blob"}', /t must be/],
   ['bad base64', '/v1/mesh/publish', '{"c":"a","d":"a$b","t":"binary"}', /base64/],
   ['a client id of letters', '/v1/mesh/send', '{"c":"abc","d":"x"}', /a client id must be a decimal number/],
   ['a fractional client id', '/v1/mesh/send', '{"c":1.5,"d":"x"}', /a client id must be a decimal number/],
   ['an unknown function', '/v1/conn/call', `{"c":"${CLIENT}","f":"exec"}`, /f must be one of/],
-  ['a key that is no string', '/v1/conn/call', `{"c":"${CLIENT}","f":"set_context_value","a":[1,2]}`, /a key/],
+  ['a non-string key', '/v1/conn/call', `{"c":"${CLIENT}","f":"set_context_value","a":[1,2]}`, /a key/],
   [
     'a user id that would be rounded',
     '/v1/conn/call',
@@ -96,17 +102,22 @@ const BAD: readonly (readonly [string, string, string, RegExp])[] = [
   ],
   ['a bad close code', '/v1/conn/call', `{"c":"${CLIENT}","f":"close","a":[1005]}`, /close code/],
   [
-    'half a character in a context',
+    'an unpaired surrogate in a context',
     '/v1/conn/call',
     `{"c":"${CLIENT}","f":"set_context","a":[{"\\ud800":1}]}`,
-    /half of a surrogate pair/,
+    /unpaired surrogate/,
   ],
-  ['bottomless arguments', '/v1/conn/call', `{"c":1,"f":"set_context","a":[{"x":${DEEP}}]}`, /nested 64 deep/],
-  ['a bottomless function', '/v1/conn/call', `{"c":1,"f":${DEEP}}`, /not a list/],
-  ['a bottomless type', '/v1/mesh/publish', `{"c":"a","d":"x","t":${DEEP}}`, /not a list/],
+  [
+    'deeply nested arguments',
+    '/v1/conn/call',
+    `{"c":1,"f":"set_context","a":[{"x":${DEEP}}]}`,
+    /nested more than 64 levels deep/,
+  ],
+  ['a deeply nested function', '/v1/conn/call', `{"c":1,"f":${DEEP}}`, /not a list/],
+  ['a deeply nested type', '/v1/mesh/publish', `{"c":"a","d":"x","t":${DEEP}}`, /not a list/],
   ['JSON over the depth limit', '/v1/conn/call', `{"c":1,"f":${nested(100_000)}}`, /more than 1000 levels/],
   ['a long type', '/v1/mesh/publish', `{"c":"a","d":"x","t":"${'x'.repeat(9999)}"}`, /^.{100,200}$/],
-  ['waiting neither way', '/v1/mesh/publish', '{"c":"a","d":"x","a":"no"}', /a must be true/],
+  ['a non-boolean wait flag', '/v1/mesh/publish', '{"c":"a","d":"x","a":"no"}', /a must be true/],
   [
     'more channels than one call may have',
     '/v1/mesh/broadcast',
@@ -117,7 +128,7 @@ const BAD: readonly (readonly [string, string, string, RegExp])[] = [
   ['a wrong one among the channels', '/v1/mesh/broadcast', '{"c":["a","b c"],"d":"x"}', /white space/],
 ];
 
-t.test('bad input is answered with 101, and nothing is published', async (t) => {
+t.test('HTTP API: rejects invalid input with error 101 and publishes nothing', async (t) => {
   const { mesh, answer } = await live(t);
   for (const [name, path, body, expected] of BAD) {
     const [status, text] = await answer(path, body);
@@ -126,10 +137,10 @@ t.test('bad input is answered with 101, and nothing is published', async (t) => 
     t.equal(E.c, 101, name);
     t.match(E.m, expected, name);
   }
-  t.same([mesh.published.length, mesh.sent.length, mesh.calls.length], [0, 0, 0]);
+  t.strictSame([mesh.published.length, mesh.sent.length, mesh.calls.length], [0, 0, 0]);
 });
 
-t.test('a body over the limit is refused with 413 whether its length is declared or not', async (t) => {
+t.test('HTTP API: rejects an oversized body with 413, with or without Content-Length', async (t) => {
   const { api, answer, mesh } = await live(t, { api: { maxBodyBytes: 1024 } });
   const [status, text] = await answer('/v1/mesh/publish', { c: 'c', d: 'x'.repeat(2000) });
   t.equal(status, 413);
@@ -141,7 +152,7 @@ t.test('a body over the limit is refused with 413 whether its length is declared
   t.equal(mesh.published.length, 0);
 });
 
-t.test('a body that is not UTF-8 is refused', async (t) => {
+t.test('HTTP API: rejects a body with invalid UTF-8', async (t) => {
   const { url } = await live(t);
   const body = Buffer.concat([Buffer.from('{"c":"a","d":"'), Buffer.from([0xff]), Buffer.from('"}')]);
   const response = await fetch(`${url}/v1/mesh/publish`, { method: 'POST', body });
@@ -149,19 +160,19 @@ t.test('a body that is not UTF-8 is refused', async (t) => {
   t.match(await response.text(), /UTF-8/);
 });
 
-t.test('unknown paths and wrong methods are answered with envelopes', async (t) => {
+t.test('HTTP API: returns error envelopes for unknown paths and unsupported methods', async (t) => {
   const { url, answer } = await live(t);
-  t.same(await answer('/v1/mesh/shout', {}), [404, '{"E":{"c":105,"m":"no such path: /v1/mesh/shout"}}']);
+  t.strictSame(await answer('/v1/mesh/shout', {}), [404, '{"E":{"c":105,"m":"no such path: /v1/mesh/shout"}}']);
   const wrong = await fetch(`${url}/v1/mesh/publish`);
   t.equal(wrong.status, 405);
   t.equal(wrong.headers.get('allow'), 'POST, OPTIONS');
   t.equal(JSON.parse(await wrong.text()).E.c, 105);
   for (const page of ['/healthz', '/readyz', '/metrics', '/openapi.json']) {
-    t.same((await answer(page, {}))[0], 405, page);
+    t.strictSame((await answer(page, {}))[0], 405, page);
   }
 });
 
-t.test('a page answers HEAD with the headers of GET', async (t) => {
+t.test('HTTP API: HEAD returns the same headers as GET', async (t) => {
   const { api } = await live(t);
   const head = await raw(
     api.httpPort,
@@ -172,7 +183,7 @@ t.test('a page answers HEAD with the headers of GET', async (t) => {
   t.match(head, /content-length: 14\r\n/);
 });
 
-t.test('requests on one connection are answered in order, and a request that is given up harms nobody', async (t) => {
+t.test('HTTP API: answers pipelined requests and tolerates an aborted request', async (t) => {
   const { api, mesh } = await live(t);
   const one = (data: string) =>
     `POST /v1/mesh/publish HTTP/1.1\r\nHost: localhost\r\nContent-Length: ${20 + data.length}\r\n\r\n{"c":"chan_","d":"${data}"}`;
@@ -189,7 +200,7 @@ t.test('requests on one connection are answered in order, and a request that is 
   t.match(await patient, /"s":0/);
 });
 
-t.test('a mesh that cannot take a publish now is named: 503 before it is ready, 429 when it is loaded', async (t) => {
+t.test('HTTP publish: returns 503 if the node is not ready and 429 if it is overloaded', async (t) => {
   const { mesh, post } = await live(t);
   mesh.refusal = 'the queue to node-2 is full';
   const loaded = await post('/v1/mesh/publish', { c: 'c', d: 'x' });
@@ -200,32 +211,32 @@ t.test('a mesh that cannot take a publish now is named: 503 before it is ready, 
   t.equal((await post('/v1/mesh/publish', { c: 'c', d: 'x' })).status, 503);
 });
 
-t.test('nodes, version and a channel whose name needs encoding can be looked at', async (t) => {
+t.test('HTTP API: serves nodes, version and channels with URL-encoded names', async (t) => {
   const { url } = await live(t);
   const get = async (path: string) => (await fetch(url + path)).json();
   t.match(await get('/v1/nodes'), { E: null, r: [{ nodeId: 'node-1', self: true }] });
-  t.same(await get('/v1/version'), { E: null, r: { version: '1.2.3', node: 'node-1' } });
+  t.strictSame(await get('/v1/version'), { E: null, r: { version: '1.2.3', node: 'node-1' } });
   t.match(await get('/v1/channels/user%3A1%2Fä'), { E: null, r: { channel: 'user:1/ä', owners: ['node-1'] } });
   t.match(await get('/v1/channels/%ff'), { E: { c: 101 } });
 });
 
-t.test('health, readiness and metrics are served', async (t) => {
+t.test('HTTP API: serves health, readiness and metrics', async (t) => {
   const { url, mesh, api } = await live(t);
   t.equal((await fetch(`${url}/healthz`)).status, 200);
-  t.same(await (await fetch(`${url}/readyz`)).json(), { ready: true, reasons: [] });
+  t.strictSame(await (await fetch(`${url}/readyz`)).json(), { ready: true, reasons: [] });
   mesh.reasons = ['joining'];
   const unready = await fetch(`${url}/readyz`);
   t.equal(unready.status, 503);
-  t.same(await unready.json(), { ready: false, reasons: ['joining'] });
+  t.strictSame(await unready.json(), { ready: false, reasons: ['joining'] });
   const metrics = await fetch(`${url}/metrics`);
   t.match(metrics.headers.get('content-type'), /^text\/plain; version=0\.0\.4/);
   t.match(await metrics.text(), /lumesh_up 1/);
   mesh.reasons = [];
   api.drain();
-  t.same(await (await fetch(`${url}/readyz`)).json(), { ready: false, reasons: ['draining'] });
+  t.strictSame(await (await fetch(`${url}/readyz`)).json(), { ready: false, reasons: ['draining'] });
 });
 
-t.test('the console is served where it has a file', async (t) => {
+t.test("HTTP API: serves the console's files", async (t) => {
   const asset = (path: string) => (path === '/' ? { type: 'text/html', body: '<p>console' } : null);
   const { url } = await live(t, { asset });
   const page = await fetch(url);
@@ -235,7 +246,7 @@ t.test('the console is served where it has a file', async (t) => {
   t.equal((await fetch(`${url}/none.js`)).status, 404);
 });
 
-t.test('pages of other sites may not call, unless their origin is listed', async (t) => {
+t.test('HTTP API: rejects cross-origin requests unless the origin is listed', async (t) => {
   const { url, answer } = await live(t, { api: { origins: ['https://console.example.com'] } });
   const body = { c: 'c', d: 'x' };
   t.equal((await answer('/v1/mesh/publish', body, { origin: 'https://evil.example.com' }))[0], 403);
@@ -246,13 +257,17 @@ t.test('pages of other sites may not call, unless their origin is listed', async
   t.equal(listed.headers.get('access-control-allow-origin'), origin);
 });
 
-t.test('a node without users answers only to names that no site can give itself', async (t) => {
+t.test('HTTP API: without users, accepts only IP addresses, localhost and listed hosts', async (t) => {
   const get = (host: string, origin = '') => `GET /v1/nodes HTTP/1.1\r\nHost: ${host}\r\n${origin}\r\n`;
   const open = await live(t, { api: { insecure: true, hosts: ['mesh.internal'] } });
   for (const host of ['127.0.0.1:6789', '[::1]:6789', '10.0.0.7', 'localhost:6789', 'LOCALHOST', 'mesh.internal:6789'])
     t.match(await raw(open.api.httpPort, get(host), /\}$/), /^HTTP\/1\.1 200/, host);
   for (const host of ['evil.example.com:6789', 'evil.example.com', '127.0.0.1.evil.example.com', 'x.mesh.internal']) {
-    t.match(await raw(open.api.httpPort, get(host), /\}$/), /^HTTP\/1\.1 421 .*api\.hosts lists, not to /s, host);
+    t.match(
+      await raw(open.api.httpPort, get(host), /\}$/),
+      /^HTTP\/1\.1 421 .*is not allowed; add it to api\.hosts /s,
+      host,
+    );
     const same = `Origin: http://${host}\r\n`;
     t.match(await raw(open.api.httpPort, get(host, same), /\}$/), /^HTTP\/1\.1 421/, host);
   }
@@ -262,7 +277,7 @@ t.test('a node without users answers only to names that no site can give itself'
   t.match(await raw(closed.api.httpPort, get('some.name'), /\}$/), /^HTTP\/1\.1 401/);
 });
 
-t.test('the same host is the same site whatever its port; others stay out, but for a bearer', async (t) => {
+t.test('HTTP API: the origin check ignores ports and exempts Bearer tokens', async (t) => {
   const login = { authorization: 'Bearer u:p' };
   const basic = { authorization: `Basic ${Buffer.from('u:p').toString('base64')}` };
   const body = { c: 'c', d: 'x' };
@@ -281,7 +296,7 @@ t.test('the same host is the same site whatever its port; others stay out, but f
   t.equal(await listed.ask('ping'), 'pong');
 });
 
-t.test('two APIs on one port: the second is told which setting to change', async (t) => {
+t.test('HTTP API: names the setting if the port is already in use', async (t) => {
   const { api } = await live(t);
   await t.rejects(live(t, { api: { port: api.httpPort } }), {
     message: /api\.port: port \d+ on 127\.0\.0\.1 is taken/,

@@ -9,7 +9,7 @@ const POST = 'POST /v1/mesh/publish';
 const BODY = '{"c":"c","d":"x"}';
 const CHUNK = `${BODY.length.toString(16)}\r\n${BODY}\r\n`;
 
-t.test('a publish with a trailer or with chunk extensions is answered, and so is the request after it', async (t) => {
+t.test('HTTP server: accepts chunk extensions and trailers and keeps the connection usable', async (t) => {
   const { api, mesh } = await live(t);
   const client = await RawHttp.open(api.httpPort);
   t.teardown(() => client.close());
@@ -24,7 +24,7 @@ t.test('a publish with a trailer or with chunk extensions is answered, and so is
   t.equal(mesh.published.length, 4);
 });
 
-t.test('pipelined publishes are answered in order, whatever waits, and take effect one after the other', async (t) => {
+t.test('HTTP server: runs and answers pipelined requests one at a time, in order', async (t) => {
   const { api, mesh } = await live(t);
   const client = await RawHttp.open(api.httpPort);
   t.teardown(() => client.close());
@@ -34,7 +34,7 @@ t.test('pipelined publishes are answered in order, whatever waits, and take effe
   mesh.result = { success: 1, fail: 0, unconfirmed: [] };
   client.write(publish('1') + publish('2') + request('GET /v1/version') + publish('3'));
   await called;
-  t.equal(mesh.published.length, 1, 'the second waits for the answer of the first');
+  t.equal(mesh.published.length, 1, 'the second request waits for the first response');
   for (let i = 1; i <= 3; i++) {
     mesh.result = { success: i + 1, fail: 0, unconfirmed: [] };
     const next = i < 3 ? mesh.awaitPublishes(i + 1) : null;
@@ -43,13 +43,13 @@ t.test('pipelined publishes are answered in order, whatever waits, and take effe
     if (i === 2) t.match(await client.answer(), { body: /"version"/ });
     await next;
   }
-  t.same(
+  t.strictSame(
     mesh.published.map(({ data }) => Buffer.from(data).toString()),
     ['1', '2', '3'],
   );
 });
 
-t.test('requests of a client that closes without a look at the answers are all carried out', async (t) => {
+t.test('HTTP server: runs all received requests if the client disconnects without reading', async (t) => {
   const { api, mesh } = await live(t);
   const COUNT = 500;
   for (const leave of ['end', 'destroy', 'resetAndDestroy'] as const) {
@@ -68,7 +68,7 @@ t.test('requests of a client that closes without a look at the answers are all c
   t.equal(mesh.published.length, 3 * COUNT);
 });
 
-t.test('HEAD is answered everywhere as GET is, without the body, and keeps the connection', async (t) => {
+t.test('HTTP server: HEAD matches GET on every path and keeps the connection usable', async (t) => {
   const { api } = await live(t, { asset: (path) => (path === '/' ? { type: 'text/html', body: 'ü' } : null) });
   const client = await RawHttp.open(api.httpPort);
   t.teardown(() => client.close());
@@ -82,7 +82,7 @@ t.test('HEAD is answered everywhere as GET is, without the body, and keeps the c
   t.match(await client.ask(publish('x')), { status: 200, body: OK });
 });
 
-t.test('a client that sends far too much hears 413 before the connection ends', async (t) => {
+t.test('HTTP server: the client receives 413 for an oversized body before the connection closes', async (t) => {
   const { api, url, mesh } = await live(t, { api: { maxBodyBytes: 1024 } });
   const body = 'x'.repeat(5_000_000);
   const answer = await fetch(`${url}/v1/mesh/publish`, { method: 'POST', body });
@@ -99,7 +99,7 @@ t.test('a client that sends far too much hears 413 before the connection ends', 
   t.equal(mesh.published.length, 0);
 });
 
-t.test('a refusal before the body leaves the connection usable where the rest is worth reading', async (t) => {
+t.test('HTTP server: discards the body of a rejected request and keeps the connection usable', async (t) => {
   const { api, mesh } = await live(t, { users: [{ username: 'u', password: 'p' }] });
   const client = await RawHttp.open(api.httpPort);
   t.teardown(() => client.close());
@@ -111,7 +111,7 @@ t.test('a refusal before the body leaves the connection usable where the rest is
   t.equal(mesh.published.length, 1);
 });
 
-t.test('who asks before it sends its body is told to, or refused and never misunderstood', async (t) => {
+t.test('HTTP server: answers Expect: 100-continue with 100, or rejects and closes', async (t) => {
   const { api } = await live(t, { api: { maxBodyBytes: 1024 } });
   const client = await RawHttp.open(api.httpPort);
   const expect = 'Expect: 100-continue';
@@ -123,7 +123,7 @@ t.test('who asks before it sends its body is told to, or refused and never misun
   await client.closed;
 });
 
-t.test('HTTP/1.0 is answered, and its connection kept only when it asks', async (t) => {
+t.test('HTTP server: keeps an HTTP/1.0 connection open only on request', async (t) => {
   const { api } = await live(t);
   const once = await RawHttp.open(api.httpPort);
   t.match(await once.ask('GET /healthz HTTP/1.0\r\n\r\n'), { status: 200, headers: { connection: 'close' } });
@@ -135,24 +135,21 @@ t.test('HTTP/1.0 is answered, and its connection kept only when it asks', async 
     t.match(await kept.ask(ask), { status: 200, headers: { connection: 'keep-alive' }, body: '{"alive":true}' });
 });
 
-t.test(
-  'whole URLs, OPTIONS *, empty lines before a request, white space around a value and a BOM are understood',
-  async (t) => {
-    const { api } = await live(t, { asset: () => ({ type: 'text/html', body: '' }) });
-    const client = await RawHttp.open(api.httpPort);
-    t.teardown(() => client.close());
-    t.match(await client.ask(request('GET http://127.0.0.1:6789/healthz?x=1')), { status: 200 });
-    t.match(await client.ask(request('GET http://evil.example.com/healthz')), { status: 421 });
-    t.match(await client.ask(request('OPTIONS *')), { status: 204, headers: { allow: 'GET, POST, HEAD, OPTIONS' } });
-    t.match(await client.ask(request('OPTIONS /')), { status: 204 }, "HAProxy's check, where it is told nothing else");
-    t.match(await client.ask(`\r\n\r\n${request('GET /healthz')}`), { status: 200 });
-    t.match(await client.ask('GET /healthz HTTP/1.1\r\nHost:\tlocalhost \t\r\n\r\n'), { status: 200 });
-    const body = `\ufeff${BODY}`;
-    t.match(await client.ask(request(POST, [`Content-Length: ${Buffer.byteLength(body)}`], body)), { status: 200 });
-    const upgrade = ['Connection: Upgrade, HTTP2-Settings', 'Upgrade: h2c', 'HTTP2-Settings: AAMAAABk'];
-    t.match(await client.ask(request(POST, [...upgrade, `Content-Length: ${BODY.length}`], BODY)), { body: OK });
-  },
-);
+t.test('HTTP server: accepts absolute URLs, OPTIONS *, leading blank lines, padded values and a BOM', async (t) => {
+  const { api } = await live(t, { asset: () => ({ type: 'text/html', body: '' }) });
+  const client = await RawHttp.open(api.httpPort);
+  t.teardown(() => client.close());
+  t.match(await client.ask(request('GET http://127.0.0.1:6789/healthz?x=1')), { status: 200 });
+  t.match(await client.ask(request('GET http://evil.example.com/healthz')), { status: 421 });
+  t.match(await client.ask(request('OPTIONS *')), { status: 204, headers: { allow: 'GET, POST, HEAD, OPTIONS' } });
+  t.match(await client.ask(request('OPTIONS /')), { status: 204 }, "answers HAProxy's default health check");
+  t.match(await client.ask(`\r\n\r\n${request('GET /healthz')}`), { status: 200 });
+  t.match(await client.ask('GET /healthz HTTP/1.1\r\nHost:\tlocalhost \t\r\n\r\n'), { status: 200 });
+  const body = `\ufeff${BODY}`;
+  t.match(await client.ask(request(POST, [`Content-Length: ${Buffer.byteLength(body)}`], body)), { status: 200 });
+  const upgrade = ['Connection: Upgrade, HTTP2-Settings', 'Upgrade: h2c', 'HTTP2-Settings: AAMAAABk'];
+  t.match(await client.ask(request(POST, [...upgrade, `Content-Length: ${BODY.length}`], BODY)), { body: OK });
+});
 
 const MALFORMED: readonly (readonly [string, string, number])[] = [
   ['two different lengths', request(POST, ['Content-Length: 17', 'Content-Length: 3'], BODY), 400],
@@ -160,7 +157,7 @@ const MALFORMED: readonly (readonly [string, string, number])[] = [
   ['a length beside chunks', request(POST, ['Content-Length: 17', ...CHUNKED], `${CHUNK}0\r\n\r\n`), 400],
   ['a bare LF in chunks', request(POST, CHUNKED, `11\n${BODY}\n0\n\n`), 400],
   ['a chunk that is longer than it says', request(POST, CHUNKED, `3\r\n${BODY}\r\n0\r\n\r\n`), 400],
-  ['another coding than chunked', request(POST, ['Transfer-Encoding: gzip'], BODY), 400],
+  ['an unsupported transfer coding', request(POST, ['Transfer-Encoding: gzip'], BODY), 400],
   ['chunked that is not last', request(POST, ['Transfer-Encoding: chunked, gzip'], `${CHUNK}0\r\n\r\n`), 400],
   ['chunks in HTTP/1.0', request(POST, CHUNKED, `${CHUNK}0\r\n\r\n`, '1.0'), 400],
   [
@@ -170,25 +167,25 @@ const MALFORMED: readonly (readonly [string, string, number])[] = [
   ],
   ['two Host lines', request('GET /healthz', ['Host: localhost']), 400],
   ['no Host', 'GET /healthz HTTP/1.1\r\n\r\n', 400],
-  ['a Host that is none', 'GET /healthz HTTP/1.1\r\nHost: a/b\r\n\r\n', 400],
+  ['an invalid Host', 'GET /healthz HTTP/1.1\r\nHost: a/b\r\n\r\n', 400],
   ['a bare LF in the head', 'GET /healthz HTTP/1.1\nHost: localhost\n\n', 400],
   ['a folded header', request('GET /healthz', ['X-A: b', ' c']), 400],
   ['white space before a colon', request('GET /healthz', ['X-A : b']), 400],
-  ['a target that is no path', request('GET healthz'), 400],
-  ['* of another method than OPTIONS', request('GET *'), 400],
+  ['an invalid target', request('GET healthz'), 400],
+  ['* with GET', request('GET *'), 400],
   ['CONNECT', request('CONNECT localhost:80'), 400],
   ['an unknown method', request('SHOUT /healthz'), 400],
   ['HTTP/2', 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n', 505],
-  ['a version that is none', request('GET /healthz', [], '', '3.0'), 505],
+  ['an unknown version', request('GET /healthz', [], '', '3.0'), 505],
   ['headers over the limit', request('GET /healthz', [`X-Big: ${'x'.repeat(20_000)}`]), 431],
   ['a target over the limit', request(`GET /${'x'.repeat(20_000)}`), 431],
 ];
 
-t.test('what could be read in two ways is refused, and the connection ends: nothing of it is executed', async (t) => {
+t.test('HTTP server: rejects malformed or ambiguous requests and closes the connection', async (t) => {
   const { api, mesh } = await live(t);
   for (const [what, bytes, status] of MALFORMED) {
     const client = await RawHttp.open(api.httpPort);
-    // Whatever follows must not be taken for a request.
+    // The bytes after the malformed request must not be treated as a request.
     client.write(bytes + publish('smuggled'));
     const answer = await client.answer();
     t.equal(answer.status, status, what);
@@ -199,7 +196,7 @@ t.test('what could be read in two ways is refused, and the connection ends: noth
   t.equal(mesh.published.length, 0);
 });
 
-t.test('every request may come byte by byte', async (t) => {
+t.test('HTTP server: accepts requests that arrive one byte at a time', async (t) => {
   const { api } = await live(t);
   const client = await RawHttp.open(api.httpPort);
   t.teardown(() => client.close());
@@ -212,7 +209,7 @@ t.test('every request may come byte by byte', async (t) => {
   t.match(await client.answer(), { status: 200, body: OK });
 });
 
-t.test('a client that closes its half is answered what it sent', async (t) => {
+t.test('HTTP server: answers pending requests after the client half-closes', async (t) => {
   const { api, mesh } = await live(t);
   mesh.held = [];
   const called = mesh.awaitPublishes(1);
@@ -228,7 +225,7 @@ t.test('a client that closes its half is answered what it sent', async (t) => {
   await client.closed;
 });
 
-t.test('silent connections and requests that do not arrive end, as the settings say', async (t) => {
+t.test('HTTP server: enforces the keep-alive and request timeouts', async (t) => {
   const http = { keepAliveSeconds: 10, requestSeconds: 5, lingerSeconds: 1 };
   let now = 0;
   const { api } = await live(t, { api: { http: { ...http } }, now: () => now });
@@ -236,7 +233,7 @@ t.test('silent connections and requests that do not arrive end, as the settings 
   t.match(await idle.ask(request('GET /healthz')), { status: 200 });
   const slow = await RawHttp.open(api.httpPort);
   slow.write('GET /healthz HT');
-  // Its bytes are there when the next connection is answered.
+  // Once this later request is answered, the server has also read the partial one.
   t.match(await (await RawHttp.open(api.httpPort)).ask(request('GET /healthz')), { status: 200 });
   now = 6000;
   t.match(await slow.answer(), { status: 408, headers: { connection: 'close' } });
@@ -245,7 +242,7 @@ t.test('silent connections and requests that do not arrive end, as the settings 
   await idle.closed;
 });
 
-t.test('more HTTP connections than allowed are closed and counted', async (t) => {
+t.test('HTTP server: closes and counts connections over the limit', async (t) => {
   const { api, mesh } = await live(t, { api: { http: { maxConnections: 1 } } });
   const first = await RawHttp.open(api.httpPort);
   t.match(await first.ask(request('GET /healthz')), { status: 200 });
@@ -256,7 +253,7 @@ t.test('more HTTP connections than allowed are closed and counted', async (t) =>
   await once(first.socket, 'close');
 });
 
-t.test('a node that closes answers what is under way, and takes no more', async (t) => {
+t.test('HTTP server: finishes in-flight requests and closes idle connections at shutdown', async (t) => {
   const { api, mesh } = await live(t);
   const held: (() => void)[] = [];
   mesh.held = held;
@@ -276,7 +273,7 @@ t.test('a node that closes answers what is under way, and takes no more', async 
   await closing;
 });
 
-t.test('a node that closes answers what its clients sent before they could know', async (t) => {
+t.test('HTTP server: answers requests that were in transit when shutdown began', async (t) => {
   const { api } = await live(t);
   const kept = await RawHttp.open(api.httpPort);
   const waiting = Array.from({ length: 20 }, () => RawHttp.open(api.httpPort));
@@ -289,9 +286,9 @@ t.test('a node that closes answers what its clients sent before they could know'
   await closed;
 });
 
-t.test('a long last answer reaches a client that reads it slowly', async (t) => {
+t.test('HTTP server: gives a slow reader time to receive a large final response', async (t) => {
   let now = 0;
-  // More than the kernel takes for a client that does not read.
+  // Larger than the kernel's socket buffers.
   const body = 'x'.repeat(15_000_000);
   const { api } = await live(t, { now: () => now, asset: () => ({ type: 'text/plain', body }) });
   const [slow, late] = [await RawHttp.open(api.httpPort), await RawHttp.open(api.httpPort)];
@@ -302,7 +299,7 @@ t.test('a long last answer reaches a client that reads it slowly', async (t) => 
   late.write('GET / HT');
   t.match(await (await RawHttp.open(api.httpPort)).ask(request('GET /healthz')), { status: 200 });
   now = 31_000;
-  // What is late is ended at the same tick.
+  // The 408 shows that the timeout check has run.
   t.match(await late.answer(), { status: 408 });
   slow.socket.resume();
   t.equal((await slow.answer()).body.length, body.length);

@@ -1,4 +1,4 @@
-/** Drives the running server with what its own OpenAPI document says, and holds its answers against the document. */
+/** Builds requests from the served OpenAPI document and validates the responses against it. */
 import t from 'tap';
 import { z } from 'zod';
 import { live } from '../live.js';
@@ -26,7 +26,7 @@ interface Document {
   readonly components: { schemas: Record<string, Schema> };
 }
 
-/** Values that a schema does not allow, one for each way in which a client may get the type wrong. */
+/** Returns values of various types that the schema rejects. */
 function wrongValues(schema: Schema): unknown[] {
   const allowed = [schema, ...(schema.anyOf ?? [])];
   const fits = (value: unknown) => allowed.some((one) => one !== undefined && validator(one).safeParse(value).success);
@@ -44,28 +44,28 @@ async function documented(t: import('tap').Test) {
   const operations = Object.entries(document.paths).flatMap(([path, verbs]) =>
     Object.entries(verbs).map(([verb, operation]) => ({ path, verb: verb.toUpperCase(), operation })),
   );
-  /** Sends a request and checks status and body against the document. */
+  /** Sends a request and validates the status and body against the document. */
   const ask = async (entry: (typeof operations)[number], body: unknown, what: string): Promise<number> => {
     const path = entry.path.replace('{channel}', encodeURIComponent(entry.operation.parameters?.[0]?.example ?? ''));
     const init = body === undefined ? {} : { body: JSON.stringify(body) };
     const response = await fetch(running.url + path, { method: entry.verb, ...init });
     const said = entry.operation.responses[response.status];
-    t.ok(said, `${what}: status ${response.status} is in the document`);
+    t.ok(said, `${what}: status ${response.status} is documented`);
     const [type, media] = Object.entries(said?.content ?? {})[0] ?? [];
     t.ok(response.headers.get('content-type')?.startsWith(type ?? '?'), `${what}: content type`);
     if (type === 'application/json' && media) {
       const result = validator(media.schema, document).safeParse(await response.json());
-      t.ok(result.success, `${what}: body fits${result.success ? '' : ` not: ${result.error.message}`}`);
+      t.ok(result.success, `${what}: body matches the schema${result.success ? '' : `: ${result.error.message}`}`);
     }
     return response.status;
   };
   return { ...running, document, operations, ask };
 }
 
-t.test('the document is OpenAPI 3.1 and describes every path once, with a summary', async (t) => {
+t.test('OpenAPI: the document is version 3.1 and describes every path once, with a summary', async (t) => {
   const { document, operations } = await documented(t);
   t.equal(document.openapi, '3.1.0');
-  t.same(
+  t.strictSame(
     operations.map(({ verb, path }) => `${verb} ${path}`),
     [
       'POST /v1/publish',
@@ -96,7 +96,7 @@ t.test('the document is OpenAPI 3.1 and describes every path once, with a summar
   for (const { operation } of operations) t.match(operation.summary, /\.$/);
 });
 
-t.test('every documented request succeeds with the documented answer', async (t) => {
+t.test('OpenAPI: every example request succeeds with the documented response', async (t) => {
   const { operations, ask } = await documented(t);
   for (const entry of operations) {
     const example = entry.operation.requestBody?.content?.['application/json'].example;
@@ -104,7 +104,7 @@ t.test('every documented request succeeds with the documented answer', async (t)
   }
 });
 
-t.test('a missing required field or a value of a wrong type is refused with a documented error', async (t) => {
+t.test('OpenAPI: missing or mistyped fields produce a documented error', async (t) => {
   const { operations, ask, mesh } = await documented(t);
   let tried = 0;
   for (const entry of operations) {
@@ -125,11 +125,11 @@ t.test('a missing required field or a value of a wrong type is refused with a do
       }
     }
   }
-  t.ok(tried > 40, `${tried} wrong values tried`);
+  t.ok(tried > 40, `tried ${tried} invalid values`);
   t.equal(mesh.published.length, 0);
 });
 
-t.test('a node that is not ready answers as documented', async (t) => {
+t.test('OpenAPI: a node that is not ready responds as documented', async (t) => {
   const { operations, ask, mesh } = await documented(t);
   mesh.reasons = ['joining'];
   mesh.refusal = 'joining';

@@ -4,7 +4,7 @@ import { Queue, type QueueLimits } from '../../../src/api/queue/queue.js';
 import fc from '../../property.js';
 import { live } from '../live.js';
 
-/** A queue on a clock of its own; `turn` is the end of an event-loop turn. */
+/** Creates a queue with a fake clock. `turn` runs the deferred work. */
 function local(limits: Partial<QueueLimits> = {}) {
   const due: (() => void)[] = [];
   const clock = { time: 0, now: () => clock.time, defer: (fn: () => void) => void due.push(fn) };
@@ -21,10 +21,10 @@ function local(limits: Partial<QueueLimits> = {}) {
   return { queue, turn, clock, drops };
 }
 
-/** A back end whose connection takes `room` bytes at once; the rest stays in its buffer until `drain`. */
+/** A consumer whose socket accepts `room` bytes. The rest stays buffered until `drain`. */
 class FakeConsumer implements Consumer {
   readonly got: number[] = [];
-  /** What it may acknowledge, as value and number. */
+  /** Acknowledgment numbers, keyed by value. */
   readonly numbers = new Map<number, number>();
   readonly again: number[] = [];
   private waiting = 0;
@@ -53,29 +53,29 @@ const push = (queue: Queue, topic: string, ...values: number[]) => {
   for (const value of values) queue.push(topic, '77', String(value));
 };
 
-t.test('values are handed over as the events that existing clients expect', async (t) => {
+t.test('Queue: delivers values in the event format that CONNMIX clients expect', async (t) => {
   const { queue, socket } = await live(t);
   const client = await socket();
   t.equal(await client.ask({ m: 'queue.pop', p: { t: ['login'] }, i: 1 }), '{"E":null,"r":{"s":true},"i":1}');
-  t.same(queue.push('login', '6442450944000000001', '{"user":"ann"}'), { ok: true, length: 1 });
+  t.strictSame(queue.push('login', '6442450944000000001', '{"user":"ann"}'), { ok: true, length: 1 });
   t.equal(
     await client.next(),
     '{"e":"queue.pop","p":{"n":"node-1","c":"6442450944000000001","t":"login","d":{"user":"ann"}},"id":null}',
   );
 });
 
-t.test('what was pushed before anybody consumed goes to the first consumer, in order', async (t) => {
+t.test('Queue: delivers earlier values to the first consumer, in order', async (t) => {
   const { queue, turn } = local();
   push(queue, 'a', 1, 2, 3);
   turn();
   const first = new FakeConsumer();
   queue.consume(first, ['a']);
   turn();
-  t.same(first.got, [1, 2, 3]);
+  t.strictSame(first.got, [1, 2, 3]);
   t.equal(queue.depths().get('a'), 0);
 });
 
-t.test('several consumers share a topic: each value goes to one, in turn', async (t) => {
+t.test('Queue: distributes a topic among its consumers in round-robin order', async (t) => {
   const { queue, turn } = local();
   const both = [new FakeConsumer(), new FakeConsumer()];
   for (const consumer of both) queue.consume(consumer, ['a']);
@@ -83,7 +83,7 @@ t.test('several consumers share a topic: each value goes to one, in turn', async
     push(queue, 'a', value);
     turn();
   }
-  t.same(
+  t.strictSame(
     both.map((consumer) => consumer.got),
     [
       [0, 2, 4],
@@ -92,7 +92,7 @@ t.test('several consumers share a topic: each value goes to one, in turn', async
   );
 });
 
-t.test('one consumer may have several topics', async (t) => {
+t.test('Queue: a consumer can consume several topics', async (t) => {
   const { queue, turn } = local();
   const one = new FakeConsumer();
   queue.consume(one, ['a', 'b']);
@@ -100,49 +100,46 @@ t.test('one consumer may have several topics', async (t) => {
   push(queue, 'b', 2);
   push(queue, 'c', 3);
   turn();
-  t.same(one.got, [1, 2]);
+  t.strictSame(one.got, [1, 2]);
 });
 
-t.test(
-  'a consumer that goes away in the middle leaves its unsent values to the others, in order and once',
-  async (t) => {
-    const { queue, turn } = local();
-    const slow = new FakeConsumer(150);
-    queue.consume(slow, ['a']);
-    push(queue, 'a', 1, 2, 3, 4, 5);
-    turn();
-    t.same(slow.got, [1, 2, 3, 4, 5], 'written, but only two fit');
-    push(queue, 'a', 6);
-    turn();
-    t.equal(queue.depths().get('a'), 1, 'nothing more while its buffer is not empty');
-    const other = new FakeConsumer();
-    queue.consume(other, ['a']);
-    turn();
-    t.same(other.got, [6]);
-    queue.gone(slow);
-    turn();
-    t.same(other.got, [6, 3, 4, 5]);
-  },
-);
+t.test('Queue: requeues unsent values once and in order when a consumer disconnects', async (t) => {
+  const { queue, turn } = local();
+  const slow = new FakeConsumer(150);
+  queue.consume(slow, ['a']);
+  push(queue, 'a', 1, 2, 3, 4, 5);
+  turn();
+  t.strictSame(slow.got, [1, 2, 3, 4, 5], 'all values are written, although only two leave the buffer');
+  push(queue, 'a', 6);
+  turn();
+  t.equal(queue.depths().get('a'), 1, 'stops delivering while the buffer is not empty');
+  const other = new FakeConsumer();
+  queue.consume(other, ['a']);
+  turn();
+  t.strictSame(other.got, [6]);
+  queue.gone(slow);
+  turn();
+  t.strictSame(other.got, [6, 3, 4, 5]);
+});
 
-t.test('a consumer that stopped and then goes away leaves its unsent values to the others, too', async (t) => {
+t.test('Queue: requeues unsent values when a consumer cancels and then disconnects', async (t) => {
   const { queue, turn } = local();
   const slow = new FakeConsumer(150);
   queue.consume(slow, ['a']);
   push(queue, 'a', 1, 2, 3, 4, 5);
   turn();
   t.ok(queue.cancel(slow));
-  t.notOk(queue.cancel(slow), 'it has stopped already');
-  t.equal(queue.consume(slow, ['b']), null, 'and may begin again');
+  t.notOk(queue.cancel(slow), 'a second cancel fails');
+  t.equal(queue.consume(slow, ['b']), null, 'the consumer can start again');
   t.ok(queue.cancel(slow));
   queue.gone(slow);
   const other = new FakeConsumer();
   queue.consume(other, ['a']);
   turn();
-  t.same(other.got, [3, 4, 5]);
+  t.strictSame(other.got, [3, 4, 5]);
 });
 
-t.test('a consumer whose buffer went down gets the next values', async (t) => {
+t.test('Queue: resumes delivery when the send buffer is empty', async (t) => {
   const { queue, turn } = local();
   const slow = new FakeConsumer(10);
   queue.consume(slow, ['a']);
@@ -150,61 +147,58 @@ t.test('a consumer whose buffer went down gets the next values', async (t) => {
   turn();
   push(queue, 'a', 2);
   turn();
-  t.same(slow.got, [1]);
+  t.strictSame(slow.got, [1]);
   slow.drain(5);
   queue.drained(slow);
   turn();
-  t.same(slow.got, [1], 'a part is still there');
+  t.strictSame(slow.got, [1], 'does not resume while bytes remain buffered');
   slow.drain(1000);
   queue.drained(slow);
   turn();
-  t.same(slow.got, [1, 2]);
+  t.strictSame(slow.got, [1, 2]);
 });
 
-t.test(
-  'a consumer that acknowledges has at most its window, and what it did not acknowledge goes to the others',
-  async (t) => {
-    const { queue, turn } = local();
-    const [one, other] = [new FakeConsumer(), new FakeConsumer()];
-    t.equal(queue.consume(one, ['a'], 2), null);
-    push(queue, 'a', 1, 2, 3, 4, 5);
-    turn();
-    t.same(one.got, [1, 2]);
-    t.equal(queue.acknowledge(one, one.numbers.get(1)), null);
-    turn();
-    t.same(one.got, [1, 2, 3]);
-    t.same([...queue.unacknowledged()], [['a', 2]]);
-    queue.gone(one);
-    queue.consume(other, ['a'], 10);
-    turn();
-    t.same(
-      [other.got, other.again],
-      [
-        [2, 3, 4, 5],
-        [2, 3],
-      ],
-      'in order, and those that somebody had are marked',
-    );
-    t.equal(queue.acknowledge(other, [...other.numbers.values()]), null);
-    queue.gone(other);
-    t.same([...queue.depths().values(), ...queue.unacknowledged().values()], []);
-  },
-);
+t.test('Queue: limits unacknowledged values to the window and redelivers them after a disconnect', async (t) => {
+  const { queue, turn } = local();
+  const [one, other] = [new FakeConsumer(), new FakeConsumer()];
+  t.equal(queue.consume(one, ['a'], 2), null);
+  push(queue, 'a', 1, 2, 3, 4, 5);
+  turn();
+  t.strictSame(one.got, [1, 2]);
+  t.equal(queue.acknowledge(one, one.numbers.get(1)), null);
+  turn();
+  t.strictSame(one.got, [1, 2, 3]);
+  t.strictSame([...queue.unacknowledged()], [['a', 2]]);
+  queue.gone(one);
+  queue.consume(other, ['a'], 10);
+  turn();
+  t.strictSame(
+    [other.got, other.again],
+    [
+      [2, 3, 4, 5],
+      [2, 3],
+    ],
+    'redelivers in order and marks the redelivered values',
+  );
+  t.equal(queue.acknowledge(other, [...other.numbers.values()]), null);
+  queue.gone(other);
+  t.strictSame([...queue.depths().values(), ...queue.unacknowledged().values()], []);
+});
 
-t.test('who shares a topic is passed over while the window is full', async (t) => {
+t.test('Queue: skips a consumer whose window is full', async (t) => {
   const { queue, turn } = local();
   const [narrow, wide, plain] = [new FakeConsumer(), new FakeConsumer(), new FakeConsumer()];
   queue.consume(narrow, ['a'], 1);
   queue.consume(wide, ['a'], 3);
   push(queue, 'a', 1, 2, 3, 4, 5, 6);
   turn();
-  t.same([narrow.got, wide.got, queue.depths().get('a')], [[1], [2, 3, 4], 2]);
+  t.strictSame([narrow.got, wide.got, queue.depths().get('a')], [[1], [2, 3, 4], 2]);
   queue.consume(plain, ['a']);
   turn();
-  t.same([plain.got, plain.numbers.size], [[5, 6], 0]);
+  t.strictSame([plain.got, plain.numbers.size], [[5, 6], 0]);
 });
 
-t.test('after it has stopped it may still acknowledge what it has', async (t) => {
+t.test('Queue: a consumer can acknowledge values after it cancels', async (t) => {
   const { queue, turn } = local();
   const one = new FakeConsumer();
   queue.consume(one, ['a', 'b'], 10);
@@ -220,10 +214,10 @@ t.test('after it has stopped it may still acknowledge what it has', async (t) =>
     null,
   );
   queue.gone(one);
-  t.same([...queue.depths()], [['a', 1]]);
+  t.strictSame([...queue.depths()], [['a', 1]]);
 });
 
-t.test('a wrong number is named, and the right ones beside it count', async (t) => {
+t.test('Queue: reports an unknown acknowledgment number and applies the valid ones', async (t) => {
   const { queue, turn } = local();
   const one = new FakeConsumer();
   t.match(queue.acknowledge(one, 1), { code: 101, message: 'q: this connection has no value 1 to acknowledge' });
@@ -235,7 +229,7 @@ t.test('a wrong number is named, and the right ones beside it count', async (t) 
     t.match(queue.acknowledge(one, wrong), { code: 101, message: /^q must be the number of a value/ });
   }
   t.match(queue.acknowledge(one, [one.numbers.get(1), one.numbers.get(1)]), { code: 101 }, 'twice');
-  t.same([...queue.unacknowledged()], [['a', 1]]);
+  t.strictSame([...queue.unacknowledged()], [['a', 1]]);
   for (const window of [0, -1, 1.5, 10_001, '5', true]) {
     t.match(queue.consume(new FakeConsumer(), ['a'], window), {
       code: 101,
@@ -244,7 +238,7 @@ t.test('a wrong number is named, and the right ones beside it count', async (t) 
   }
 });
 
-t.test('whatever consumers do, each value is acknowledged once or still there', async () => {
+t.test('Queue: every value is acknowledged once or remains queued, for any sequence of operations', async (t) => {
   const consumer = fc.nat(2);
   const step = fc.oneof(
     fc.record({ do: fc.constant('push' as const), topic: fc.constantFrom('a', 'b') }),
@@ -285,9 +279,10 @@ t.test('whatever consumers do, each value is acknowledged once or still there', 
     }),
     { numRuns: 2000 },
   );
+  t.pass('the property holds');
 });
 
-t.test('values are acknowledged over a connection, and come back when it ends', async (t) => {
+t.test('Queue: supports acknowledgment and redelivery over WebSocket', async (t) => {
   const { queue, socket } = await live(t);
   const first = await socket();
   await first.ask({ m: 'queue.pop', p: { t: ['login'], k: 10 } });
@@ -306,25 +301,28 @@ t.test('values are acknowledged over a connection, and come back when it ends', 
   );
 });
 
-t.test('bounds hold: a full topic, one topic too many, nonsense', async (t) => {
+t.test('Queue: enforces the topic size and count limits and rejects invalid topics', async (t) => {
   const { queue, drops } = local({ topicSize: 2, maxTopics: 2 });
   push(queue, 'a', 1, 2);
-  t.same(queue.push('a', '1', '3'), { ok: false, error: 'topic a is full: 2 values wait (lua.queue.topicSize)' });
+  t.strictSame(queue.push('a', '1', '3'), {
+    ok: false,
+    error: 'topic a is full: 2 values are queued (lua.queue.topicSize)',
+  });
   push(queue, 'b', 1);
   t.match(queue.push('c', '1', '1'), { ok: false, error: /2 topics already/ });
   t.match(queue.push('', '1', '1'), { ok: false });
-  t.same(drops, ['queue_full', 'queue_topics']);
+  t.strictSame(drops, ['queue_full', 'queue_topics']);
   t.match(queue.consume(new FakeConsumer(), ['c']), { code: 201 });
   t.match(queue.consume(new FakeConsumer(), 'a'), { code: 101 });
   t.match(queue.consume(new FakeConsumer(), [1]), { code: 101 });
 });
 
-t.test('all topics together hold so many bytes, until their consumers are done with them', async (t) => {
+t.test('Queue: counts values against the byte limit until they are complete', async (t) => {
   const value = JSON.stringify('ä'.repeat(100));
   const probe = local().queue;
   probe.push('a', '1', value);
   const size = probe.heldBytes;
-  t.ok(size > Buffer.byteLength(value), 'a value is held as its event');
+  t.ok(size > Buffer.byteLength(value), 'counts the size of the encoded event');
   const { queue, drops, turn } = local({ maxBytes: 2 * size });
   t.match([queue.push('a', '1', value), queue.push('b', '1', value)], [{ ok: true }, { ok: true }]);
   t.equal(queue.heldBytes, 2 * size);
@@ -332,27 +330,27 @@ t.test('all topics together hold so many bytes, until their consumers are done w
     ok: false,
     error: `the queue has no room for ${size} bytes: ${2 * size} of ${2 * size} bytes are held (lua.queue.maxBytes)`,
   };
-  t.same([queue.push('a', '1', value), queue.push('c', '1', value)], [full, full]);
-  t.same(drops, ['queue_bytes', 'queue_bytes']);
-  t.notOk(queue.depths().has('c'), 'a refused push makes no topic');
+  t.strictSame([queue.push('a', '1', value), queue.push('c', '1', value)], [full, full]);
+  t.strictSame(drops, ['queue_bytes', 'queue_bytes']);
+  t.notOk(queue.depths().has('c'), 'a rejected push creates no topic');
 
   const careful = new FakeConsumer();
   queue.consume(careful, ['a'], 5);
   turn();
-  t.match(queue.push('a', '1', value), full, 'what is not acknowledged is held');
+  t.match(queue.push('a', '1', value), full, 'counts unacknowledged values');
   queue.acknowledge(careful, [1, 1]);
-  t.equal(queue.heldBytes, size, 'and given back once');
+  t.equal(queue.heldBytes, size, 'releases the bytes only once');
   const slow = new FakeConsumer(10);
   queue.consume(slow, ['b']);
   turn();
-  t.equal(queue.heldBytes, size, 'what is still in a connection is held, too');
+  t.equal(queue.heldBytes, size, 'counts values in a send buffer');
   slow.drain(size);
   queue.drained(slow);
   t.equal(queue.heldBytes, 0);
   t.match(queue.push('a', '1', value), { ok: true });
 });
 
-t.test('an emptied topic without consumers makes room for another', async (t) => {
+t.test('Queue: an empty topic without consumers does not count against the limit', async (t) => {
   const { queue, turn } = local({ topicSize: 2, maxTopics: 1 });
   const one = new FakeConsumer();
   push(queue, 'a', 1);
@@ -362,16 +360,16 @@ t.test('an emptied topic without consumers makes room for another', async (t) =>
   t.match(queue.push('b', '1', '1'), { ok: true });
 });
 
-t.test('depth and age of each topic can be read', async (t) => {
+t.test('Queue: reports the depth and age of each topic', async (t) => {
   const { queue, clock } = local();
   push(queue, 'a', 1);
   clock.time = 1500;
   push(queue, 'a', 2);
-  t.same([...queue.depths()], [['a', 2]]);
-  t.same([...queue.ages()], [['a', 1.5]]);
+  t.strictSame([...queue.depths()], [['a', 2]]);
+  t.strictSame([...queue.ages()], [['a', 1.5]]);
 });
 
-t.test('consuming twice is error 202, stopping what was not started 203', async (t) => {
+t.test('Queue: returns error 202 for a second pop and 203 for an unpop without a pop', async (t) => {
   const { socket, queue } = await live(t);
   const client = await socket();
   t.match(JSON.parse(await client.ask({ m: 'queue.unpop', i: 1 })), { E: { c: 203 }, i: 1 });
@@ -384,7 +382,7 @@ t.test('consuming twice is error 202, stopping what was not started 203', async 
   for (const p of [{}, { t: ['\ud800'] }]) t.match(await client.ask({ m: 'queue.pop', p }), '{"E":{"c":101');
 });
 
-t.test('a real connection that stops reading and is cut leaves what it did not get to the next', async (t) => {
+t.test('Queue: redelivers unsent values after a stalled WebSocket connection is reset', async (t) => {
   const { socket, queue } = await live(t, { queue: { topicSize: 500, maxTopics: 10 } });
   const stuck = await socket();
   await stuck.ask({ m: 'queue.pop', p: { t: ['a'] } });
@@ -401,5 +399,5 @@ t.test('a real connection that stops reading and is cut leaves what it did not g
   while (!got.has('399')) got.add(JSON.parse(await next.next()).p.c);
   t.ok(got.size >= waiting, `${got.size} arrived`);
   const first = Math.min(...[...got].map(Number));
-  t.equal(got.size, 400 - first, 'without a hole');
+  t.equal(got.size, 400 - first, 'no value is skipped');
 });

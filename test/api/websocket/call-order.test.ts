@@ -3,7 +3,7 @@ import { CallOrder, type Effect } from '../../../src/api/websocket/call-order.js
 import { live } from '../live.js';
 import { publish, RawHttp, request } from '../live-raw.js';
 
-/** Begins calls in order; `done` ends one by its name. `begun` are those that have begun. */
+/** Submits calls in order. `begun` lists those that have started, and `done` finishes one by name. */
 function calls(...names: string[]) {
   const order = new CallOrder();
   const begun: string[] = [];
@@ -16,40 +16,40 @@ function calls(...names: string[]) {
   return { begun, order, done: (name: string) => order.done(effectOf(name)) };
 }
 
-t.test('calls of one kind are under way together', async (t) => {
+t.test('CallOrder: calls of the same kind run concurrently', async (t) => {
   for (const names of ['p1 p2 p3', 's1 s2 s3', 'c1 c2 c3']) {
     const kind = names.split(' ');
-    t.same(calls(...kind).begun, kind);
+    t.strictSame(calls(...kind).begun, kind);
   }
 });
 
-t.test('a publish begins when all changes before it are done, a change when all publishes before it are', async (t) => {
+t.test('CallOrder: publishes and changes wait for each other', async (t) => {
   const { begun, done, order } = calls('c1', 'c2', 'p1', 'p2', 'c3', 'p3');
-  t.same(begun, ['c1', 'c2']);
+  t.strictSame(begun, ['c1', 'c2']);
   done('c1');
-  t.same(begun, ['c1', 'c2']);
+  t.strictSame(begun, ['c1', 'c2']);
   done('c2');
-  t.same(begun, ['c1', 'c2', 'p1', 'p2']);
+  t.strictSame(begun, ['c1', 'c2', 'p1', 'p2']);
   done('p1');
   done('p2');
-  t.same(begun, ['c1', 'c2', 'p1', 'p2', 'c3']);
+  t.strictSame(begun, ['c1', 'c2', 'p1', 'p2', 'c3']);
   done('c3');
-  t.same(begun, ['c1', 'c2', 'p1', 'p2', 'c3', 'p3']);
+  t.strictSame(begun, ['c1', 'c2', 'p1', 'p2', 'c3', 'p3']);
   t.equal(order.length, 0);
 });
 
-t.test('a send begins when all changes and publishes before it are done, a change waits for no send', async (t) => {
+t.test('CallOrder: a send waits for changes and publishes, but a change does not wait for sends', async (t) => {
   const { begun, done } = calls('c1', 's1', 'p1', 's2', 'c2');
-  t.same(begun, ['c1']);
+  t.strictSame(begun, ['c1']);
   done('c1');
-  t.same(begun, ['c1', 's1']);
+  t.strictSame(begun, ['c1', 's1']);
   done('s1');
-  t.same(begun, ['c1', 's1', 'p1']);
+  t.strictSame(begun, ['c1', 's1', 'p1']);
   done('p1');
-  t.same(begun, ['c1', 's1', 'p1', 's2', 'c2']);
+  t.strictSame(begun, ['c1', 's1', 'p1', 's2', 'c2']);
 });
 
-t.test('calls that are answered at once do not begin each other within themselves', async (t) => {
+t.test('CallOrder: synchronous completions do not recurse', async (t) => {
   const order = new CallOrder();
   t.ok(order.begin('change'));
   let begun = 0;
@@ -70,14 +70,14 @@ const send = { m: 'mesh.send', p: { c: CONNECTION, d: 'x' }, i: 'send' };
 const quick = { m: 'mesh.publish', p: { c: 'c', d: 'x' }, i: 1 };
 const wordy = { i: 'wordy', p: { d: 'y', c: 'c' }, m: 'mesh.publish' };
 
-t.test('over the WebSocket API a publish waits for the calls before it, and look-ups for nobody', async (t) => {
+t.test('WebSocket API: a publish waits for earlier calls, but a query does not', async (t) => {
   const { socket, mesh } = await live(t);
   const client = await socket();
   const changes: (() => void)[] = [];
   mesh.heldChanges = changes;
   for (const message of [call, send, quick, wordy]) client.send(message);
   t.match(JSON.parse(await client.ask({ m: 'version', i: 'looks' })), { i: 'looks' });
-  t.equal(changes.length, 1, 'a send waits for the changes before it');
+  t.equal(changes.length, 1, 'a send waits for earlier changes');
   t.equal(mesh.published.length, 0);
   changes[0]();
   t.match(JSON.parse(await client.next()), { i: 'call' });
@@ -85,8 +85,8 @@ t.test('over the WebSocket API a publish waits for the calls before it, and look
   t.equal(mesh.published.length, 0);
   changes[1]();
   const answers = [await client.next(), await client.next(), await client.next()];
-  t.same(answers.map((text) => JSON.parse(text).i).sort(), [1, 'send', 'wordy']);
-  t.same(
+  t.strictSame(answers.map((text) => JSON.parse(text).i).sort(), [1, 'send', 'wordy']);
+  t.strictSame(
     mesh.published.map(({ data }) => Buffer.from(data).toString()),
     ['x', 'y'],
   );
@@ -94,14 +94,14 @@ t.test('over the WebSocket API a publish waits for the calls before it, and look
   mesh.heldChanges = null;
   for (const message of [quick, send]) client.send(message);
   t.match(JSON.parse(await client.ask({ m: 'version', i: 'looks' })), { i: 'looks' });
-  t.equal(mesh.sent.length, 1, 'a send waits for the publishes before it');
+  t.equal(mesh.sent.length, 1, 'a send waits for earlier publishes');
   mesh.held[0]();
   const both = [await client.next(), await client.next()];
-  t.same(both.map((text) => JSON.parse(text).i).sort(), [1, 'send']);
+  t.strictSame(both.map((text) => JSON.parse(text).i).sort(), [1, 'send']);
   t.equal(mesh.sent.length, 2);
 });
 
-t.test('many publishes that wait stop the reading of their connection, and all of them are answered', async (t) => {
+t.test('WebSocket API: completes a large backlog of queued publishes', async (t) => {
   const { socket, mesh } = await live(t);
   const client = await socket();
   const changes: (() => void)[] = [];
@@ -121,11 +121,11 @@ t.test('many publishes that wait stop the reading of their connection, and all o
   t.equal(order.length, count);
   t.ok(
     order.every((number, i) => number === i + 1),
-    'in the order in which they were sent',
+    'publishes in the order sent',
   );
 });
 
-t.test('over HTTP the requests of one connection take effect one after the other', async (t) => {
+t.test('HTTP API: the requests of one connection take effect sequentially', async (t) => {
   const { api, mesh } = await live(t);
   const client = await RawHttp.open(api.httpPort);
   t.teardown(() => client.close());

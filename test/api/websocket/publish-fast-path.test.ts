@@ -1,9 +1,8 @@
 import t from 'tap';
-import { encodePublishResponse } from '../../../src/api/websocket/counts-answer.js';
-import { readQuickPublish } from '../../../src/api/websocket/publish-fast-path.js';
+import { encodePublishResponse, readQuickPublish } from '../../../src/api/websocket/publish-fast-path.js';
 import fc from '../../property.js';
 
-/** What the general reader makes of the same text. */
+/** Parses the request with JSON.parse, for comparison. */
 function general(text: string) {
   const { m, p, i } = JSON.parse(text);
   t.equal(m, 'mesh.publish');
@@ -15,13 +14,13 @@ const quick = (text: string) => {
   return read === null ? null : { ...read, data: Buffer.from(read.data).toString() };
 };
 
-t.test('the common form is read without JSON.parse', async (t) => {
+t.test('Publish fast path: parses the common request form', async (t) => {
   const text = '{"m":"mesh.publish","p":{"c":"user:1001","d":"Hello,Wörld!"},"i":12345}';
-  t.same(quick(text), { channel: 'user:1001', data: 'Hello,Wörld!', id: 12345 });
-  t.same(quick('{"m":"mesh.publish","p":{"c":"c","d":""}}'), { channel: 'c', data: '', id: null });
+  t.strictSame(quick(text), { channel: 'user:1001', data: 'Hello,Wörld!', id: 12345 });
+  t.strictSame(quick('{"m":"mesh.publish","p":{"c":"c","d":""}}'), { channel: 'c', data: '', id: null });
 });
 
-t.test('whatever it reads, the general reader reads alike', async (t) => {
+t.test('Publish fast path: agrees with JSON.parse on every request that it accepts', async (t) => {
   const word = fc.oneof(fc.string({ unit: 'grapheme' }), fc.string({ unit: 'grapheme-ascii' }));
   const id = fc.oneof(fc.constant(undefined), fc.nat(), fc.maxSafeInteger(), fc.string(), fc.constant(0));
   let common = 0;
@@ -35,10 +34,10 @@ t.test('whatever it reads, the general reader reads alike', async (t) => {
     }),
     { numRuns: 2000 },
   );
-  t.ok(common > 200, `${common} of 2000 were of the common form`);
+  t.ok(common > 200, `${common} of 2000 requests took the fast path`);
 });
 
-t.test('answers written as bytes are those that JSON would write', async (t) => {
+t.test('Publish fast path: encodes responses exactly as JSON.stringify does', async (t) => {
   const number = fc.oneof(fc.nat(20), fc.maxSafeInteger().map(Math.abs));
   fc.assert(
     fc.property(fc.array(fc.tuple(number, number, number), { minLength: 1 }), (answers) =>
@@ -48,10 +47,10 @@ t.test('answers written as bytes are those that JSON would write', async (t) => 
       ),
     ),
   );
-  t.pass('all of them');
+  t.pass('the property holds');
 });
 
-t.test('anything that is not exactly that form is left to the general reader', async (t) => {
+t.test('Publish fast path: declines requests in any other form', async (t) => {
   const text = '{"m":"mesh.publish","p":{"c":"user","d":"data"},"i":12}';
   t.ok(quick(text));
   fc.assert(
@@ -59,7 +58,7 @@ t.test('anything that is not exactly that form is left to the general reader', a
       const changed = text.slice(0, at) + put + text.slice(at + 1);
       const read = quick(changed);
       if (read === null) return true;
-      // Still of the form: then it must be JSON, and say the same.
+      // If the fast path accepts the text, JSON.parse must give the same result.
       return JSON.stringify(read) === JSON.stringify(general(changed));
     }),
     { numRuns: 2000 },

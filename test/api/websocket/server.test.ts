@@ -6,7 +6,7 @@ import { frame, upgrade } from '../../raw-web-socket.js';
 import { type Client, live } from '../live.js';
 import { RawHttp, request } from '../live-raw.js';
 
-t.test('a call is answered with its id, given as i or id, as number or string', async (t) => {
+t.test('WebSocket API: echoes a numeric or string request ID given as i or id', async (t) => {
   const { mesh, socket } = await live(t);
   mesh.result = { success: 9, fail: 0, unconfirmed: [] };
   const client = await socket();
@@ -19,12 +19,12 @@ t.test('a call is answered with its id, given as i or id, as number or string', 
   t.equal(mesh.sent[0].clientId, '6442450944000000001');
 });
 
-t.test('the text ping is answered pong', async (t) => {
+t.test('WebSocket API: answers the text ping with pong', async (t) => {
   const client = await (await live(t)).socket();
   t.equal(await client.ask('ping'), 'pong');
 });
 
-t.test('unknown fields are ignored, unknown methods and bad messages refused', async (t) => {
+t.test('WebSocket API: ignores unknown fields and rejects unknown methods and invalid messages', async (t) => {
   const client = await (await live(t)).socket();
   t.match(await client.ask({ m: 'version', v: 2, i: 1, x: {} }), /"version":"1\.2\.3"/);
   t.match(JSON.parse(await client.ask({ m: 'mesh.shout', i: 2 })), { E: { c: 105 }, i: 2 });
@@ -39,16 +39,16 @@ t.test('unknown fields are ignored, unknown methods and bad messages refused', a
   t.equal(await client.ask('ping'), 'pong');
 });
 
-t.test('empty objects may be written as empty lists, as PHP does', async (t) => {
+t.test('WebSocket API: accepts an empty array for an empty object, as PHP sends it', async (t) => {
   const { mesh, socket } = await live(t);
   const client = await socket();
   t.match(JSON.parse(await client.ask({ m: 'version', p: [] })), { E: null });
   const p = { c: '6442450944000000001', f: 'set_context', a: [[]] };
   t.match(JSON.parse(await client.ask({ m: 'conn.call', p })), { E: null });
-  t.same(mesh.calls[0].args, [{}]);
+  t.strictSame(mesh.calls[0].args, [{}]);
 });
 
-t.test('answers that come later are matched by id, in whatever order they come', async (t) => {
+t.test('WebSocket API: sends responses in completion order with their IDs', async (t) => {
   const { mesh, socket } = await live(t);
   mesh.held = [];
   const client = await socket();
@@ -57,10 +57,10 @@ t.test('answers that come later are matched by id, in whatever order they come',
   for (const answer of mesh.held.reverse()) answer();
   const ids = [];
   for (let n = 0; n < 3; n++) ids.push(JSON.parse(await client.next()).i);
-  t.same(ids, [3, 2, 1]);
+  t.strictSame(ids, [3, 2, 1]);
 });
 
-t.test('a connection that closes while calls wait harms nobody', async (t) => {
+t.test('WebSocket API: keeps serving after a client disconnects with calls in flight', async (t) => {
   const { mesh, socket } = await live(t);
   mesh.held = [];
   const client = await socket();
@@ -74,14 +74,14 @@ t.test('a connection that closes while calls wait harms nobody', async (t) => {
 });
 
 t.test(
-  'a follow of a presence that ends before its list has come is answered, and holds up no other call',
+  'WebSocket API: a presence.follow that is canceled while pending gets an error and blocks no other call',
   async (t) => {
     const { mesh, socket } = await live(t);
     const client = await socket();
     const follow = { m: 'presence.follow', p: { c: 'room.1' } };
     client.send({ ...follow, i: 1 });
     client.send({ ...follow, i: 2 });
-    t.match(JSON.parse(await client.next()), { i: 1, E: { c: 104 } }, 'the later one counts');
+    t.match(JSON.parse(await client.next()), { i: 1, E: { c: 104 } }, 'the second follow replaces the first');
     client.send({ m: 'presence.unfollow', p: { c: 'room.1' }, i: 3 });
     t.match(JSON.parse(await client.next()), { i: 2, E: { c: 104 } });
     t.match(JSON.parse(await client.next()), { i: 3, E: null });
@@ -95,7 +95,7 @@ t.test(
   },
 );
 
-t.test('who has gone is not subscribed by a call that waited', async (t) => {
+t.test('WebSocket API: a queued subscribe is skipped after the client disconnects', async (t) => {
   const { mesh, socket } = await live(t);
   mesh.held = [];
   const client = await socket();
@@ -112,7 +112,7 @@ t.test('who has gone is not subscribed by a call that waited', async (t) => {
   t.equal(mesh.subscribers.get('ghost')?.size ?? 0, 0);
 });
 
-t.test('who sends its calls and goes without a look at the answers has made them all', async (t) => {
+t.test('WebSocket API: runs all received calls if the client disconnects without reading', async (t) => {
   const { api, mesh } = await live(t);
   const COUNT = 300;
   const call = frame(0x81, '{"m":"mesh.publish","p":{"c":"c","d":"x"}}');
@@ -127,7 +127,7 @@ t.test('who sends its calls and goes without a look at the answers has made them
   t.equal(mesh.published.length, 3 * COUNT);
 });
 
-t.test('a message in crumbs ends the connection: each takes more than its bytes', async (t) => {
+t.test('WebSocket API: closes the connection if a message has too many fragments', async (t) => {
   const { api } = await live(t);
   const socket = connect(api.httpPort, '127.0.0.1');
   t.teardown(() => socket.destroy());
@@ -139,30 +139,30 @@ t.test('a message in crumbs ends the connection: each takes more than its bytes'
     got += bytes;
     if (got.includes('\x03\xf0')) break;
   }
-  t.ok(got.includes('\x03\xf0'), 'closed with 1008');
+  t.ok(got.includes('\x03\xf0'), 'closes with code 1008');
 });
 
-t.test('a message over the limit gets error 103 and the connection lives', async (t) => {
+t.test('WebSocket API: an oversized message gets error 103 and the connection stays open', async (t) => {
   const { socket } = await live(t, { api: { maxBodyBytes: 1024 } });
   const client = await socket();
   t.match(JSON.parse(await client.ask('x'.repeat(1500))), { E: { c: 103 } });
   const publish = { m: 'mesh.publish', p: { c: 'a', d: 'x'.repeat(1500) }, i: 'mine' };
-  t.match(JSON.parse(await client.ask(publish)), { E: { c: 103 }, i: 'mine' }, 'whoever waits for that id hears it');
+  t.match(JSON.parse(await client.ask(publish)), { E: { c: 103 }, i: 'mine' }, 'the error carries the request ID');
   t.equal(await client.ask('ping'), 'pong');
 });
 
-t.test('a back end subscribes to channels and gets their messages as events', async (t) => {
+t.test('WebSocket API: delivers messages of subscribed channels as events', async (t) => {
   const { socket, mesh } = await live(t);
   const client = await socket();
   t.equal(await client.ask({ m: 'mesh.subscribe', p: { c: ['a', 'b'] }, i: 1 }), '{"E":null,"r":{"s":true},"i":1}');
   const publisher = await socket();
   t.equal(await publisher.ask({ m: 'mesh.publish', p: { c: 'a', d: 'hi "you"' } }), '{"E":null,"r":{"s":1,"f":0}}');
-  t.same(JSON.parse(await client.next()), { e: 'mesh.subscribe', p: { c: 'a', t: 'text', d: 'hi "you"' } });
+  t.strictSame(JSON.parse(await client.next()), { e: 'mesh.subscribe', p: { c: 'a', t: 'text', d: 'hi "you"' } });
   await publisher.ask({ m: 'mesh.publish', p: { c: 'b', d: 'AP8=', t: 'binary' } });
-  t.same(JSON.parse(await client.next()), { e: 'mesh.subscribe', p: { c: 'b', t: 'binary', d: 'AP8=' } });
+  t.strictSame(JSON.parse(await client.next()), { e: 'mesh.subscribe', p: { c: 'b', t: 'binary', d: 'AP8=' } });
   t.match(JSON.parse(await client.ask({ m: 'mesh.unsubscribe', p: { c: 'a' } })), { E: { c: 101, m: /list/ } });
   t.equal(await client.ask({ m: 'mesh.unsubscribe', p: { c: ['a'] }, i: 2 }), '{"E":null,"r":{"s":true},"i":2}');
-  t.same(
+  t.strictSame(
     [...mesh.subscribers.values()].map(({ size }) => size),
     [0, 1],
   );
@@ -172,21 +172,18 @@ t.test('a back end subscribes to channels and gets their messages as events', as
   t.match(JSON.parse(await client.ask({ m: 'mesh.subscribe', p: { c: ['z'] } })), { E: { c: 104, m: /timeout/ } });
 });
 
-t.test(
-  'messages come in the order in which they were published, also when the subscriber publishes in the same turn',
-  async (t) => {
-    const { socket } = await live(t);
-    const [client, other] = [await socket(), await socket()];
-    await client.ask({ m: 'mesh.subscribe', p: { c: ['c'] } });
-    // Both are there when the node looks next.
-    other.send({ m: 'mesh.publish', p: { c: 'c', d: 'first' } });
-    client.send({ m: 'mesh.publish', p: { c: 'c', d: 'second' } });
-    t.match(JSON.parse(await client.next()), { p: { d: 'first' } });
-    t.match(JSON.parse(await client.next()), { p: { d: 'second' } });
-  },
-);
+t.test('WebSocket API: preserves publish order if the subscriber publishes in the same tick', async (t) => {
+  const { socket } = await live(t);
+  const [client, other] = [await socket(), await socket()];
+  await client.ask({ m: 'mesh.subscribe', p: { c: ['c'] } });
+  // The server reads both messages in the same event-loop iteration.
+  other.send({ m: 'mesh.publish', p: { c: 'c', d: 'first' } });
+  client.send({ m: 'mesh.publish', p: { c: 'c', d: 'second' } });
+  t.match(JSON.parse(await client.next()), { p: { d: 'first' } });
+  t.match(JSON.parse(await client.next()), { p: { d: 'second' } });
+});
 
-t.test('a back end subscribes to patterns, and each event says by which one it came', async (t) => {
+t.test('WebSocket API: pattern events name the matching pattern', async (t) => {
   const { socket, mesh } = await live(t);
   const [client, publisher] = [await socket(), await socket()];
   const said = async () => JSON.parse(await client.next());
@@ -197,14 +194,14 @@ t.test('a back end subscribes to patterns, and each event says by which one it c
   await client.ask({ m: 'mesh.subscribe', p: { c: ['room."1'] } });
   t.match(JSON.parse(await publisher.ask({ m: 'mesh.publish', p: { c: 'room."1', d: 'hi' } })), { r: { s: 3, f: 0 } });
   const message = { c: 'room."1', t: 'text', d: 'hi' };
-  t.same(await said(), { e: 'mesh.psubscribe', p: { p: 'room.*', ...message } });
-  t.same(await said(), { e: 'mesh.psubscribe', p: { p: '*"1', ...message } });
-  t.same(await said(), { e: 'mesh.subscribe', p: message });
+  t.strictSame(await said(), { e: 'mesh.psubscribe', p: { p: 'room.*', ...message } });
+  t.strictSame(await said(), { e: 'mesh.psubscribe', p: { p: '*"1', ...message } });
+  t.strictSame(await said(), { e: 'mesh.subscribe', p: message });
   await client.ask({ m: 'mesh.unsubscribe' });
   await publisher.ask({ m: 'mesh.publish', p: { c: 'room.2', d: 'AP8=', t: 'binary' } });
-  t.same(await said(), { e: 'mesh.psubscribe', p: { p: 'room.*', c: 'room.2', t: 'binary', d: 'AP8=' } });
+  t.strictSame(await said(), { e: 'mesh.psubscribe', p: { p: 'room.*', c: 'room.2', t: 'binary', d: 'AP8=' } });
   await client.ask({ m: 'mesh.punsubscribe' });
-  t.same(new Set([...mesh.subscribers.values()].map(({ size }) => size)), new Set([0]));
+  t.strictSame(new Set([...mesh.subscribers.values()].map(({ size }) => size)), new Set([0]));
   t.match(JSON.parse(await client.ask({ m: 'mesh.psubscribe', p: { c: ['room.*'] } })), {
     E: { c: 101, m: 'patterns must be a list of strings' },
   });
@@ -214,7 +211,7 @@ t.test('a back end subscribes to patterns, and each event says by which one it c
   });
 });
 
-t.test('a back end that does not read is closed and counted, and others go on', async (t) => {
+t.test('WebSocket API: disconnects and counts a slow consumer without affecting others', async (t) => {
   const { socket, mesh } = await live(t, { api: { maxBackpressureBytes: 1_000_000 } });
   const stuck = await socket();
   await stuck.ask({ m: 'mesh.subscribe', p: { c: ['a'] } });
@@ -231,7 +228,7 @@ t.test('a back end that does not read is closed and counted, and others go on', 
   t.equal(await publisher.ask({ m: 'mesh.publish', p: { c: 'a', d: 'x' } }), '{"E":null,"r":{"s":0,"f":0}}');
 });
 
-t.test('what calls that still wait ask for counts towards the bounds of a connection', async (t) => {
+t.test("WebSocket API: pending subscriptions count against the connection's limits", async (t) => {
   const { socket, mesh } = await live(t);
   mesh.subscribe = () => {};
   const client = await socket();
@@ -244,7 +241,7 @@ t.test('what calls that still wait ask for counts towards the bounds of a connec
   t.match(JSON.parse(await other.next()), { E: { c: 104, m: /at most 1000/ }, i: 1000 });
 });
 
-t.test('a back end that goes away is taken off its channels and patterns', async (t) => {
+t.test('WebSocket API: removes channel and pattern subscriptions on disconnect', async (t) => {
   const { socket, mesh } = await live(t);
   const client = await socket();
   await client.ask({ m: 'mesh.subscribe', p: { c: ['a'] } });
@@ -256,25 +253,22 @@ t.test('a back end that goes away is taken off its channels and patterns', async
   t.pass('unsubscribed');
 });
 
-t.test(
-  'who has said goodbye is no subscriber and no consumer any more, though its connection is still there',
-  async (t) => {
-    const { socket, queue } = await live(t);
-    const [leaving, other] = [await socket(), await socket()];
-    await leaving.ask({ m: 'mesh.subscribe', p: { c: ['a'] } });
-    await leaving.ask({ m: 'queue.pop', p: ['a'] });
-    leaving.ws.pause();
-    leaving.ws.close();
-    t.equal(await other.ask({ m: 'mesh.publish', p: { c: 'a', d: 'x' } }), '{"E":null,"r":{"s":0,"f":0}}');
-    queue.push('a', '5', '"kept"');
-    t.match(await other.ask('ping'), 'pong');
-    await other.ask({ m: 'queue.pop', p: ['a'] });
-    t.match(JSON.parse(await other.next()), { p: { d: 'kept' } });
-    leaving.ws.resume();
-  },
-);
+t.test('WebSocket API: stops delivering as soon as the client sends a close frame', async (t) => {
+  const { socket, queue } = await live(t);
+  const [leaving, other] = [await socket(), await socket()];
+  await leaving.ask({ m: 'mesh.subscribe', p: { c: ['a'] } });
+  await leaving.ask({ m: 'queue.pop', p: ['a'] });
+  leaving.ws.pause();
+  leaving.ws.close();
+  t.equal(await other.ask({ m: 'mesh.publish', p: { c: 'a', d: 'x' } }), '{"E":null,"r":{"s":0,"f":0}}');
+  queue.push('a', '5', '"kept"');
+  t.match(await other.ask('ping'), 'pong');
+  await other.ask({ m: 'queue.pop', p: ['a'] });
+  t.match(JSON.parse(await other.next()), { p: { d: 'kept' } });
+  leaving.ws.resume();
+});
 
-t.test('draining closes connections with 1012 and refuses new ones', async (t) => {
+t.test('WebSocket API: draining closes connections with 1012 and rejects new ones', async (t) => {
   const { socket, api, url } = await live(t);
   const client = await socket();
   api.drain();
@@ -284,7 +278,7 @@ t.test('draining closes connections with 1012 and refuses new ones', async (t) =
   t.equal(response.statusCode, 503);
 });
 
-t.test('more connections than allowed, and pages of other sites, are refused at the upgrade', async (t) => {
+t.test('WebSocket API: rejects upgrades over the connection limit or from other origins', async (t) => {
   const { socket, url } = await live(t, { api: { maxConnections: 1 } });
   const first: Client = await socket();
   const address = `${url.replace('http', 'ws')}/ws/v1`;
@@ -295,47 +289,41 @@ t.test('more connections than allowed, and pages of other sites, are refused at 
   t.equal(await first.ask('ping'), 'pong');
 });
 
-t.test(
-  'an upgrade at another path, and another request than an upgrade at this one, are told where and how',
-  async (t) => {
-    const { url } = await live(t, { asset: () => ({ type: 'text/html', body: 'the console' }) });
-    for (const path of ['/', '/ws']) {
-      const [, response] = await once(new WebSocket(url.replace('http', 'ws') + path), 'unexpected-response');
-      t.equal(response.statusCode, 404, path);
-      t.match(JSON.parse(String(await response.toArray())), {
-        E: { c: 105, m: `no WebSocket at ${path}; the WebSocket API is at /ws/v1` },
-      });
-    }
-    for (const method of ['GET', 'POST']) {
-      const response = await fetch(`${url}/ws/v1`, { method });
-      t.equal(response.status, 426, method);
-      t.equal(response.headers.get('upgrade'), 'websocket');
-      t.match(await response.json(), { E: { c: 105, m: /^\/ws\/v1 .* wants an upgrade/ } });
-    }
-    t.equal(await (await fetch(url)).text(), 'the console');
-  },
-);
+t.test('WebSocket API: explains an upgrade on the wrong path and a plain request on the right one', async (t) => {
+  const { url } = await live(t, { asset: () => ({ type: 'text/html', body: 'the console' }) });
+  for (const path of ['/', '/ws']) {
+    const [, response] = await once(new WebSocket(url.replace('http', 'ws') + path), 'unexpected-response');
+    t.equal(response.statusCode, 404, path);
+    t.match(JSON.parse(String(await response.toArray())), {
+      E: { c: 105, m: `no WebSocket at ${path}; the WebSocket API is at /ws/v1` },
+    });
+  }
+  for (const method of ['GET', 'POST']) {
+    const response = await fetch(`${url}/ws/v1`, { method });
+    t.equal(response.status, 426, method);
+    t.equal(response.headers.get('upgrade'), 'websocket');
+    t.match(await response.json(), { E: { c: 105, m: /^\/ws\/v1 requires a WebSocket upgrade/ } });
+  }
+  t.equal(await (await fetch(url)).text(), 'the console');
+});
 
-t.test(
-  'a node that drains answers what is under way before it ends a connection, and takes no more calls',
-  async (t) => {
-    const { api, mesh, socket } = await live(t);
-    const busy = await socket();
-    const idle = await socket();
-    const held: (() => void)[] = [];
-    mesh.heldChanges = held;
-    busy.send({ m: 'mesh.send', p: { c: '6442450944000000001', d: 'x' }, i: 1 });
-    while (held.length === 0) await new Promise(setImmediate);
-    api.drain();
-    t.equal(await idle.closed, 1012);
-    t.match(JSON.parse(await busy.ask({ m: 'version', i: 2 })), { E: { c: 104, m: 'this node is draining' }, i: 2 });
-    held[0]();
-    t.equal(await busy.next(), '{"E":null,"r":{"s":true},"i":1}');
-    t.equal(await busy.closed, 1012);
-  },
-);
+t.test('WebSocket API: draining finishes in-flight calls and rejects new ones', async (t) => {
+  const { api, mesh, socket } = await live(t);
+  const busy = await socket();
+  const idle = await socket();
+  const held: (() => void)[] = [];
+  mesh.heldChanges = held;
+  busy.send({ m: 'mesh.send', p: { c: '6442450944000000001', d: 'x' }, i: 1 });
+  while (held.length === 0) await new Promise(setImmediate);
+  api.drain();
+  t.equal(await idle.closed, 1012);
+  t.match(JSON.parse(await busy.ask({ m: 'version', i: 2 })), { E: { c: 104, m: 'this node is draining' }, i: 2 });
+  held[0]();
+  t.equal(await busy.next(), '{"E":null,"r":{"s":true},"i":1}');
+  t.equal(await busy.closed, 1012);
+});
 
-t.test('a node that closes has a consumer of its queue still answered', async (t) => {
+t.test("WebSocket API: finishes a queue consumer's in-flight call at shutdown", async (t) => {
   const { api, mesh, socket } = await live(t);
   const client = await socket();
   await client.ask({ m: 'queue.pop', p: ['a'] });
@@ -352,27 +340,27 @@ t.test('a node that closes has a consumer of its queue still answered', async (t
   await closed;
 });
 
-t.test('a back end that reads slowly has all its events, and why it was closed, from a node that drains', async (t) => {
+t.test('WebSocket API: a slow reader receives all events and the close code while the node drains', async (t) => {
   let now = 0;
   const { api, socket } = await live(t, { now: () => now });
   const [slow, publisher, late] = [await socket(), await socket(), await RawHttp.open(api.httpPort)];
   await slow.ask({ m: 'mesh.subscribe', p: { c: ['a'] } });
   slow.ws.pause();
-  // More than the kernel takes for a client that does not read.
+  // More data than the kernel's socket buffers hold.
   const events = 15;
   for (let i = 0; i < events; i++) await publisher.ask({ m: 'mesh.publish', p: { c: 'a', d: 'x'.repeat(1_000_000) } });
   late.write('GET / HT');
   t.match(await (await RawHttp.open(api.httpPort)).ask(request('GET /healthz')), { status: 200 });
   api.drain();
   now = 31_000;
-  // What is late is ended at the same tick.
+  // The 408 shows that the timeout check has run.
   t.match(await late.answer(), { status: 408 });
   slow.ws.resume();
   for (let i = 0; i < events; i++) t.ok(String(await Promise.race([slow.next(), slow.closed])).length > 1_000_000);
   t.equal(await slow.closed, 1012);
 });
 
-t.test('what a back end has not taken when the node ends is counted', async (t) => {
+t.test('WebSocket API: counts a drop if events are still unsent at shutdown', async (t) => {
   const { api, mesh, socket } = await live(t);
   const [stuck, publisher] = [await socket(), await socket()];
   await stuck.ask({ m: 'mesh.subscribe', p: { c: ['a'] } });

@@ -8,7 +8,7 @@ import { FairScheduler } from '../../../src/flow-control/fair-scheduler.js';
 import { frame, upgrade } from '../../raw-web-socket.js';
 import { live, raw } from '../live.js';
 
-/** A connection on that stream, before its first byte, and a clock that the test moves. */
+/** Creates an unstarted connection on a stream, with a clock that the test controls. */
 function webSocketOn(stream: Duplex, events: Partial<WebSocketEvents> = {}, idleMs = 1_000_000) {
   const clock = { now: 0 };
   const shares = new FairScheduler(() => clock.now);
@@ -40,7 +40,7 @@ t.test('ServerWebSocket: closes a connection whose client disconnected during au
   t.strictSame(events, ['closing', 'closed']);
 });
 
-t.test('who does not answer a ping is told so when the idle timeout is over, and not later', async (t) => {
+t.test('ServerWebSocket: closes exactly at the idle timeout if the ping is not answered', async (t) => {
   const written: Buffer[] = [];
   const socket = new Duplex({ read() {}, write: (bytes, _encoding, done) => done(void written.push(bytes)) });
   Object.defineProperty(socket, 'bytesWritten', { get: () => Buffer.concat(written).length });
@@ -49,14 +49,14 @@ t.test('who does not answer a ping is told so when the idle timeout is over, and
   const { webSocket, start } = webSocketOn(socket, { silent: () => void silentAt.push(tick) }, 10_000);
   start();
   for (tick = 0; tick <= 10_000; tick += 1000) webSocket.tick(tick);
-  t.same(silentAt, [10_000]);
+  t.strictSame(silentAt, [10_000]);
   t.match(String(Buffer.concat(written)), /api\.idleTimeoutSeconds/);
   const closed = once(socket, 'close');
   for (; tick <= 20_000; tick += 1000) webSocket.tick(tick);
   await closed;
 });
 
-t.test('nothing more is read from a connection whose turn has not come', async (t) => {
+t.test('ServerWebSocket: pauses the socket while it waits for the scheduler', async (t) => {
   const socket = nullSocket();
   const got: string[] = [];
   const { start, clock, shares } = webSocketOn(socket, { message: (bytes) => void got.push(bytes.toString()) });
@@ -68,13 +68,13 @@ t.test('nothing more is read from a connection whose turn has not come', async (
   start();
   socket.emit('data', frame(0x81, 'x'));
   t.ok(socket.isPaused());
-  t.same(got, [], 'this turn has no time left');
+  t.strictSame(got, [], 'handles nothing while the time slice is used up');
   await nextTurn();
-  t.same(got, ['x']);
+  t.strictSame(got, ['x']);
   t.notOk(socket.isPaused());
 });
 
-t.test('of many small messages few are handled at a time, so that others can come in between', async (t) => {
+t.test('ServerWebSocket: handles a burst of small messages in bounded slices', async (t) => {
   let messages = 0;
   const { start, clock } = webSocketOn(nullSocket(), {
     message() {
@@ -83,11 +83,11 @@ t.test('of many small messages few are handled at a time, so that others can com
     },
   });
   start(Buffer.concat(Array<Buffer>(1000).fill(frame(0x81, 'x'))));
-  t.ok(messages <= 18, `${messages} at first`);
+  t.ok(messages <= 18, `handled ${messages} messages in the first slice`);
   while (messages < 1000) {
     const before = messages;
     await nextTurn();
-    if (messages - before > 17) t.fail(`${messages - before} at a time`);
+    if (messages - before > 17) t.fail(`handled ${messages - before} messages in one slice`);
   }
 });
 
@@ -102,14 +102,14 @@ const BREACHES: readonly (readonly [what: string, bytes: Uint8Array, code: numbe
   ['a close without a code', frame(0x88), 1000],
 ];
 
-t.test('breaches of the protocol end the connection with the code that names them', async (t) => {
+t.test('ServerWebSocket: closes with the matching code after a protocol error or close frame', async (t) => {
   const { api } = await live(t, { api: { maxBodyBytes: 1024 } });
   const hello = Buffer.from(upgrade('/ws/v1'));
-  // All at once: each waits for a close that its client never answers.
+  // Run the cases concurrently, because the clients never answer the close frame.
   const ended = BREACHES.map(async ([what, bytes, code]) => {
     const answer = await raw(api.httpPort, Buffer.concat([hello, bytes]), /never/);
     const last = Buffer.from(answer.slice(answer.indexOf('\r\n\r\n') + 4), 'latin1');
-    t.same([last[0], last.readUInt16BE(2)], [0x88, code], what);
+    t.strictSame([last[0], last.readUInt16BE(2)], [0x88, code], what);
   });
   await Promise.all(ended);
   for (const [right, wrong, status] of [
