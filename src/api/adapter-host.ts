@@ -46,8 +46,8 @@ export interface AdapterListener {
 }
 
 /** Creates the host for one transport. Requests are counted under the transport's name. */
-export function entranceOf(
-  gate: RequestGuard,
+export function createAdapterHost(
+  guard: RequestGuard,
   certificate: TlsContext,
   shares: FairScheduler,
   outbound: SharedBudget,
@@ -56,13 +56,13 @@ export function entranceOf(
   return {
     shares,
     outbound,
-    accept: (raw, taken) => gate.clients.accept(raw, (client) => taken(certificate.secured(raw), client)),
+    accept: (raw, taken) => guard.clients.accept(raw, (client) => taken(certificate.secured(raw), client)),
     get open() {
-      return gate.access.open;
+      return guard.access.open;
     },
-    login: (name, password, address, done) => gate.access.loginAs({ name, password }, address, done),
-    refusal: (caller, address, role) => gate.refusal(transport, caller, address, role),
-    isValid: (caller, role) => gate.access.isValid(caller, role),
-    failed: (error) => gate.failed(error),
+    login: (name, password, address, done) => guard.access.loginAs({ name, password }, address, done),
+    refusal: (caller, address, role) => guard.refusal(transport, caller, address, role),
+    isValid: (caller, role) => guard.access.isValid(caller, role),
+    failed: (error) => guard.failed(error),
   };
 }

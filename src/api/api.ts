@@ -8,16 +8,16 @@ import type { OutputThrottle } from '../core/ports.js';
 import { FairScheduler } from '../flow-control/fair-scheduler.js';
 import type { InboundBudget } from '../flow-control/inbound-budget.js';
 import type { SharedBudget } from '../flow-control/outbound-budget.js';
-import { type AdapterHost, type AdapterListener, entranceOf } from './adapter-host.js';
+import { type AdapterHost, type AdapterListener, createAdapterHost } from './adapter-host.js';
 import { ClientAddressResolver } from './auth/client-address.js';
 import { RequestGuard, type Transport } from './auth/request-guard.js';
 import type { Backplane } from './backplane.js';
-import type { TakeConnection } from './grpc/listener.js';
+import type { ConnectionHandler } from './grpc/listener.js';
 import { GrpcApi } from './grpc/server.js';
 import { type HttpAdapter, routeAdapter } from './http/adapter.js';
 import type { ConnectionLimits } from './http/connection.js';
 import { type Discovery, serveDiscovery } from './http/discovery.js';
-import { parseErrorResponse, routeCalls, serveBy } from './http/handlers.js';
+import { protocolErrorReply, routeCalls, serveBy } from './http/handlers.js';
 import { HttpListener } from './http/listener.js';
 import { createRoutes } from './http/routes.js';
 import { type Asset, routePages, serveOther } from './http/system-routes.js';
@@ -89,20 +89,21 @@ export async function createApi(options: ApiOptions): Promise<Api> {
   const clients = new ClientAddressResolver(options.trustedProxies ?? [], ({ ip }, header) =>
     recordDrop(backplane, 'proxy_header', { address: ip, header }),
   );
-  const gate = new RequestGuard(api, access, backplane, now, clients);
+  const guard = new RequestGuard(api, access, backplane, now, clients);
   const operations = new Operations(backplane);
   const shares = new FairScheduler(now, options.outflow, options.unfinished);
   const outbound = options.outbound ?? UNLIMITED;
-  const parts = { outbound, gate, operations, backplane, limits: api, shares, now };
+  const parts = { outbound, gate: guard, operations, backplane, limits: api, shares, now };
   const sockets = new WebSocketApi({ ...parts, queue });
   const certificate = new TlsContext(api.tls);
-  const listener = createListener(options, { gate, certificate, operations, sockets, shares, now });
-  const discover = serveDiscovery(gate, options.discovery ?? new Map());
-  const http1: TakeConnection = (socket, client) => listener.adopt(socket, client, discover);
+  const listener = createListener(options, { guard, certificate, operations, sockets, shares, now });
+  const discover = serveDiscovery(guard, options.discovery ?? new Map());
+  const http1: ConnectionHandler = (socket, client) => listener.adopt(socket, client, discover);
   const grpcAdapters = (options.httpAdapters ?? []).flatMap((adapter) => adapter.grpc ?? []);
   const rpc = new GrpcApi({ ...parts, certificate, http1, adapters: grpcAdapters });
   listener.ticking.add(sockets);
-  const adapters = options.adapters?.((transport) => entranceOf(gate, certificate, shares, outbound, transport)) ?? [];
+  const adapters =
+    options.adapters?.((transport) => createAdapterHost(guard, certificate, shares, outbound, transport)) ?? [];
   return {
     queue,
     async listen(open = (_setting, listen) => listen()) {
@@ -125,7 +126,7 @@ export async function createApi(options: ApiOptions): Promise<Api> {
         ...adapters.map(({ transport, connections }) => [transport, connections] as const),
       ]),
     reloadAccess(changed) {
-      gate.access.reload(changed);
+      guard.access.reload(changed);
       for (const part of [sockets, rpc, ...adapters]) part.recheck();
     },
     reloadTls() {
@@ -143,20 +144,20 @@ export async function createApi(options: ApiOptions): Promise<Api> {
       }
     },
     drain() {
-      gate.draining = true;
+      guard.draining = true;
       sockets.drain(false);
       rpc.drain();
     },
     stopAdapters: () => adapters.flatMap((adapter) => adapter.stopListening()),
     async close() {
-      gate.draining = true;
+      guard.draining = true;
       await Promise.all([sockets, listener, rpc, ...adapters].map((part) => part.close(CLOSE_MS)));
     },
   };
 }
 
-interface ListenerParts {
-  readonly gate: RequestGuard;
+interface ListenerDeps {
+  readonly guard: RequestGuard;
   readonly certificate: TlsContext;
   readonly operations: Operations;
   readonly sockets: WebSocketApi;
@@ -167,9 +168,9 @@ interface ListenerParts {
 /** Creates the API port's listener with all its routes. */
 function createListener(
   { api, backplane, asset, sharePort, httpAdapters }: ApiOptions,
-  parts: ListenerParts,
+  parts: ListenerDeps,
 ): HttpListener {
-  const { gate, certificate, operations, sockets, shares, now } = parts;
+  const { guard: gate, certificate, operations, sockets, shares, now } = parts;
   const routes = createRoutes();
   sockets.route(routes);
   routeCalls(routes, { gate, operations, maxBodyBytes: api.maxBodyBytes });
@@ -187,7 +188,7 @@ function createListener(
     shares,
     now,
     serve: serveBy(routes, gate, serveOther(asset ?? (() => null))),
-    errorReply: (error) => parseErrorResponse(gate, error),
+    errorReply: (error) => protocolErrorReply(gate, error),
     draining: () => gate.draining,
     refused: (address) => recordDrop(backplane, 'connection_limit', { address, limit: 'api.http.maxConnections' }),
   });

@@ -62,8 +62,8 @@ export function presenceJson(outcome: Extract<PresenceOutcome, { ok: true }>): s
 /** Encodes a presence change event. */
 export function changeJson(channel: string, change: PresenceChangeEntry): string {
   const { event, clients, users } = change;
-  const said = `"event":"${event}",${memberJson(change)},"clients":${clients},"users":${users}`;
-  return `{"e":"presence.follow","p":{"c":${JSON.stringify(channel)},${said}}}`;
+  const fields = `"event":"${event}",${memberJson(change)},"clients":${clients},"users":${users}`;
+  return `{"e":"presence.follow","p":{"c":${JSON.stringify(channel)},${fields}}}`;
 }
 
 function memberJson({ client, user, info }: PresenceMember): string {

@@ -22,7 +22,7 @@ export interface Request {
 }
 
 /** Receives the result as JSON text. `json` is meaningless if there is an error. */
-export type Answer = (error: MeshError | null, json: string) => void;
+export type JsonCallback = (error: MeshError | null, json: string) => void;
 
 type Outcome = (error: MeshError | null, outcome: unknown) => void;
 /** The query parameters of a GET route and their types. */
@@ -39,7 +39,7 @@ export interface Call {
     readonly path: string;
     readonly query?: Query;
   } | null;
-  run(operations: Operations, request: Request, answer: Answer): void;
+  run(operations: Operations, request: Request, respond: JsonCallback): void;
 }
 
 /** The default payload of a trace. */
@@ -49,13 +49,13 @@ const ACCEPTED = '{"s":0,"f":0,"a":false}';
 
 /** Creates the handler for publish or broadcast, which differ only in whether `c` is a list. */
 function publishing(operation: 'publish' | 'broadcast'): Call['run'] {
-  return (operations, { params }, answer) => {
+  return (operations, { params }, respond) => {
     const data = payload(params);
     const wait = params.a ?? true;
-    if (typeof data === 'string') return answer(invalid(data), '');
-    if (typeof wait !== 'boolean') return answer(invalid('a must be true (wait for the counts) or false'), '');
+    if (typeof data === 'string') return respond(invalid(data), '');
+    if (typeof wait !== 'boolean') return respond(invalid('a must be true (wait for the counts) or false'), '');
     const done = (error: MeshError | null, result: PublishResult): void =>
-      answer(error, wait ? countsJson(result) : ACCEPTED);
+      respond(error, wait ? countsJson(result) : ACCEPTED);
     const binary = params.t === 'binary';
     if (operation === 'broadcast') operations.broadcast(params.c, data, binary, wait, done);
     else operations.publish(params.c, data, binary, wait, done, params.k);
@@ -68,14 +68,14 @@ const LIMIT = { limit: 'integer' } as const;
 function report(
   method: string,
   path: string,
-  ask: (operations: Operations, request: Request, done: Outcome) => void,
+  execute: (operations: Operations, request: Request, done: Outcome) => void,
   query?: Query,
 ): Call {
   return {
     method,
     role: 'read',
     http: { verb: 'GET', path, query },
-    run: (operations, request, answer) => ask(operations, request, asJson(answer)),
+    run: (operations, request, respond) => execute(operations, request, asJson(respond)),
   };
 }
 
@@ -92,10 +92,10 @@ export const API_METHODS: readonly Call[] = [
     role: 'write',
     effect: 'send',
     http: { verb: 'POST', path: '/v1/mesh/send' },
-    run(operations, request, answer) {
+    run(operations, request, respond) {
       const data = payload(request.params);
-      if (typeof data === 'string') return answer(invalid(data), '');
-      operations.send(clientId(request), data, request.params.t === 'binary', (error) => answer(error, SUCCESS));
+      if (typeof data === 'string') return respond(invalid(data), '');
+      operations.send(clientId(request), data, request.params.t === 'binary', (error) => respond(error, SUCCESS));
     },
   },
   {
@@ -103,9 +103,9 @@ export const API_METHODS: readonly Call[] = [
     role: 'write',
     effect: 'change',
     http: { verb: 'POST', path: '/v1/conn/call' },
-    run(operations, request, answer) {
+    run(operations, request, respond) {
       const { f, a } = request.params;
-      operations.call(clientId(request), f, a, (error) => answer(error, SUCCESS));
+      operations.call(clientId(request), f, a, (error) => respond(error, SUCCESS));
     },
   },
   {
@@ -120,11 +120,11 @@ export const API_METHODS: readonly Call[] = [
     role: 'write',
     effect: 'publish',
     http: { verb: 'POST', path: '/v1/mesh/trace' },
-    run(operations, { params }, answer) {
+    run(operations, { params }, respond) {
       const data = payload({ ...params, d: params.d ?? TRACED, t: 'text' });
-      if (typeof data === 'string') return answer(invalid(data), '');
+      if (typeof data === 'string') return respond(invalid(data), '');
       operations.trace(params.c, data, (error, { result, steps }) =>
-        answer(error, `${countsJson(result).slice(0, -1)},"way":${JSON.stringify(steps)}}`),
+        respond(error, `${countsJson(result).slice(0, -1)},"way":${JSON.stringify(steps)}}`),
       );
     },
   },
@@ -138,16 +138,20 @@ export const API_METHODS: readonly Call[] = [
       path: '/v1/channels/*/history',
       query: { limit: 'integer', since: 'string', reverse: 'boolean' },
     },
-    run(operations, { params }, answer) {
-      operations.history(params.c, params, (error, kept) => answer(error, kept === null ? '' : historyJson(kept)));
+    run(operations, { params }, respond) {
+      operations.history(params.c, params, (error, history) =>
+        respond(error, history === null ? '' : historyJson(history)),
+      );
     },
   },
   {
     method: 'presence',
     role: 'read',
     http: { verb: 'GET', path: '/v1/channels/*/presence', query: { limit: 'integer' } },
-    run(operations, { params }, answer) {
-      operations.presence(params.c, params, (error, there) => answer(error, there === null ? '' : presenceJson(there)));
+    run(operations, { params }, respond) {
+      operations.presence(params.c, params, (error, presence) =>
+        respond(error, presence === null ? '' : presenceJson(presence)),
+      );
     },
   },
   report('links', '/v1/links', (operations, _, done) => operations.links(done)),
@@ -180,16 +184,16 @@ export const API_METHODS: readonly Call[] = [
     role: 'write',
     effect: 'change',
     http: { verb: 'POST', path: '/v1/connections/close' },
-    run(operations, request, answer) {
-      operations.closeConnections(request.exact(), asJson(answer));
+    run(operations, request, respond) {
+      operations.closeConnections(request.exact(), asJson(respond));
     },
   },
   report('version', '/v1/version', (operations, _, done) => done(null, operations.version())),
 ];
 
 /** Returns a callback that responds with the result as JSON. */
-function asJson(answer: Answer): Outcome {
-  return (error, outcome) => answer(error, JSON.stringify(outcome));
+function asJson(respond: JsonCallback): Outcome {
+  return (error, outcome) => respond(error, JSON.stringify(outcome));
 }
 
 /** Decodes the payload from `d` and `t`, or returns a validation error message. */

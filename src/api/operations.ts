@@ -28,13 +28,13 @@ import {
 import { excerpt, type Params } from './envelope.js';
 import { channelQuery, connectionFilter, connectionQuery, limitOf } from './list-query.js';
 
-type Kept = Extract<HistoryOutcome, { ok: true }>;
-type There = Extract<PresenceOutcome, { ok: true }>;
+type HistoryResult = Extract<HistoryOutcome, { ok: true }>;
+type PresenceResult = Extract<PresenceOutcome, { ok: true }>;
 /** Receives an operation's outcome. `result` is meaningful only if `error` is null. */
 export type Done<T> = (error: MeshError | null, result: T) => void;
 
 /** Maximum number of channels or patterns in one call. */
-export const MAX_AT_ONCE = 1000;
+export const MAX_NAMES_PER_CALL = 1000;
 /** Maximum nesting of `conn.call` arguments, which are converted to Lua tables. */
 const MAX_DEPTH = 64;
 /** The WebSocket close code for a normal closure. */
@@ -76,9 +76,9 @@ export class Operations {
     done: Done<PublishResult>,
     key?: unknown,
   ): void {
-    const problem = problemOf(channel) ?? validateKey(key, 'k');
+    const problem = validateChannel(channel) ?? validateKey(key, 'k');
     if (problem !== null) return done(invalid(problem), EMPTY);
-    const counted = (result: PublishResult): void => done(notKept(result), result);
+    const counted = (result: PublishResult): void => done(storageError(result), result);
     const options = typeof key === 'string' ? { key } : undefined;
     const refused = this.backplane.publish(channel as string, data, binary, wait ? counted : null, options);
     if (refused !== null) done(this.notAccepted(refused), EMPTY);
@@ -92,9 +92,9 @@ export class Operations {
     done: Done<{ readonly result: PublishResult; readonly steps: TraceStep[] }>,
   ): void {
     const steps: TraceStep[] = [];
-    const problem = problemOf(channel);
+    const problem = validateChannel(channel);
     if (problem !== null) return done(invalid(problem), { result: EMPTY, steps });
-    const traced = (result: PublishResult): void => done(notKept(result), { result, steps });
+    const traced = (result: PublishResult): void => done(storageError(result), { result, steps });
     const refused = this.backplane.publish(channel as string, data, false, traced, { steps });
     if (refused !== null) done(this.notAccepted(refused), { result: EMPTY, steps });
   }
@@ -169,17 +169,17 @@ export class Operations {
   }
 
   channel(channel: unknown, done: Done<ChannelReport | null>): void {
-    const problem = problemOf(channel);
+    const problem = validateChannel(channel);
     if (problem !== null) return done(invalid(problem), null);
     this.backplane.channel(channel as string, (report) => done(null, report));
   }
 
   /** Reads the newest messages of a channel, or the messages after a position. */
-  history(channel: unknown, asked: Parameters<typeof parseHistoryQuery>[0], done: Done<Kept | null>): void {
-    const problem = problemOf(channel);
-    const question = parseHistoryQuery(asked);
-    if (problem !== null || typeof question === 'string') return done(invalid(problem ?? (question as string)), null);
-    this.backplane.history(channel as string, question, (outcome) => {
+  history(channel: unknown, params: Parameters<typeof parseHistoryQuery>[0], done: Done<HistoryResult | null>): void {
+    const problem = validateChannel(channel);
+    const query = parseHistoryQuery(params);
+    if (problem !== null || typeof query === 'string') return done(invalid(problem ?? (query as string)), null);
+    this.backplane.history(channel as string, query, (outcome) => {
       if (outcome.ok) return done(null, outcome);
       if (outcome.reason === 'no_history')
         return done(invalid('the channel has no history; enable it with the history setting'), null);
@@ -189,8 +189,8 @@ export class Operations {
   }
 
   /** Lists up to `limit` members of a presence channel. A limit of 0 returns only the counts. */
-  presence(channel: unknown, { limit }: Params, done: Done<There | null>): void {
-    const problem = problemOf(channel) ?? validateLimit(limit);
+  presence(channel: unknown, { limit }: Params, done: Done<PresenceResult | null>): void {
+    const problem = validateChannel(channel) ?? validateLimit(limit);
     if (problem !== null) return done(invalid(problem), null);
     const most = (limit as number | null) ?? undefined;
     this.backplane.presence(channel as string, { limit: most }, (outcome) => {
@@ -244,7 +244,7 @@ export class Operations {
 }
 
 /** Returns an error if the message is not known to be stored, because the publisher cannot rely on it. */
-function notKept({ problem }: PublishResult): MeshError | null {
+function storageError({ problem }: PublishResult): MeshError | null {
   return problem === undefined ? null : new MeshError('overloaded', problem, 1);
 }
 
@@ -263,7 +263,7 @@ export function invalid(text: string): MeshError {
 export function validateList({ kind, problem }: SubscriptionKind, list: unknown): string | null {
   if (!Array.isArray(list)) return `${kind}s must be a list of strings`;
   if (list.length === 0) return `the list of ${kind}s must not be empty`;
-  if (list.length > MAX_AT_ONCE) return `at most ${MAX_AT_ONCE} ${kind}s at once, not ${list.length}`;
+  if (list.length > MAX_NAMES_PER_CALL) return `at most ${MAX_NAMES_PER_CALL} ${kind}s at once, not ${list.length}`;
   for (const text of list) {
     const wrong = problem(text);
     if (wrong !== null) return wrong;
@@ -326,7 +326,7 @@ function validateClose(list: readonly unknown[]): string | null {
 }
 
 /** Validates the channel parameter `c`. Returns an error message, or null. */
-const problemOf = (c: unknown): string | null =>
+const validateChannel = (c: unknown): string | null =>
   c === undefined ? 'c is missing: the channel, a string' : validateChannelName(c);
 
 const isServerCloseCode = (code: unknown): boolean =>

@@ -44,18 +44,18 @@ export class SubscriberSession {
   /** Number of pattern subscriptions. */
   private patterns = 0;
   /** The subscriber for all channels. Each pattern has its own subscriber so that messages can name the pattern. */
-  private readonly ofChannels: Subscriber;
+  private readonly channelSubscriber: Subscriber;
 
   constructor(
     private readonly backplane: Backplane,
-    private readonly outlet: MessageSink,
+    private readonly sink: MessageSink,
     private readonly maxPatterns: number,
   ) {
-    this.ofChannels = this.subscriber(null);
+    this.channelSubscriber = this.subscriber(null);
   }
 
   private subscriber(pattern: string | null): ReplaySubscriber {
-    const { outlet } = this;
+    const { sink: outlet } = this;
     return {
       id: this.backplane.newClientId(),
       onMessage: (message) => outlet.take(message, pattern, false),
@@ -77,33 +77,33 @@ export class SubscriberSession {
     done: (error: MeshError | null, began: Beginnings) => void,
     since?: unknown,
   ): void {
-    const problem = validateList(what, texts) ?? sinceProblem(since, texts as string[]);
+    const problem = validateList(what, texts) ?? validateSince(since, texts as string[]);
     if (problem !== null) return done(invalid(problem), NONE);
     const named = [...new Set(texts as string[])];
     const added = named.filter((text) => !this.subscriptions.has(what.name(text)));
-    const full = this.whyFull(what, added.length);
+    const full = this.checkLimits(what, added.length);
     if (full !== null) return done(new MeshError('overloaded', full), NONE);
     // Count the subscriptions before they are confirmed, so that concurrent calls cannot exceed the limit.
-    const wanted = named.map((text) => this.want(what, text));
-    this.ask(wanted, (since ?? {}) as Record<string, string>, (failed, began) => {
+    const wanted = named.map((text) => this.retain(what, text));
+    this.subscribeAll(wanted, (since ?? {}) as Record<string, string>, (failed, began) => {
       if (failed !== null) for (const subscription of wanted) this.release(subscription);
       done(failed, failed === null ? began : NONE);
     });
   }
 
   /** Returns an error message if `more` additional subscriptions would exceed a limit, or null. */
-  private whyFull({ kind }: SubscriptionKind, more: number): string | null {
+  private checkLimits({ kind }: SubscriptionKind, more: number): string | null {
     if (this.subscriptions.size + more > MAX_SUBSCRIPTIONS)
       return `at most ${MAX_SUBSCRIPTIONS} channels and patterns on one connection`;
     if (kind === 'channel' || this.patterns + more <= this.maxPatterns) return null;
     return `at most ${this.maxPatterns} patterns on one connection (api.maxPatterns)`;
   }
 
-  private want(what: SubscriptionKind, text: string): SharedSubscription {
+  private retain(what: SubscriptionKind, text: string): SharedSubscription {
     const name = what.name(text);
     let subscription = this.subscriptions.get(name);
     if (subscription === undefined) {
-      const subscriber = what.kind === 'channel' ? this.ofChannels : this.subscriber(text);
+      const subscriber = what.kind === 'channel' ? this.channelSubscriber : this.subscriber(text);
       subscription = { what, text, name, subscriber, calls: 0 };
       this.subscriptions.set(name, subscription);
       if (what.kind === 'pattern') this.patterns++;
@@ -113,7 +113,7 @@ export class SubscriberSession {
   }
 
   /** Subscribes in the mesh. Calls `done` when all subscriptions are confirmed, or on the first failure. */
-  private ask(
+  private subscribeAll(
     wanted: readonly SharedSubscription[],
     since: Readonly<Record<string, string>>,
     done: (failed: MeshError | null, began: Beginnings) => void,
@@ -129,8 +129,8 @@ export class SubscriberSession {
         failed = !outcome.ok;
         if (!outcome.ok) return done(notSubscribed(text, outcome.reason), NONE);
         if (outcome.history !== undefined) began.set(text, outcome.history);
-        for (const message of outcome.history?.replay ?? []) this.outlet.take(message, null, true);
-        if (waiting === 0) done(null, this.upToNow(began));
+        for (const message of outcome.history?.replay ?? []) this.sink.take(message, null, true);
+        if (waiting === 0) done(null, this.withCurrentPositions(began));
       };
       const from = Object.hasOwn(since, text) ? parsePosition(since[text]) : null;
       this.backplane.subscribe(subscriber, name, ended, from === null ? undefined : { since: from });
@@ -138,7 +138,7 @@ export class SubscriberSession {
   }
 
   /** Refreshes the positions, because live messages may have arrived while other channels were pending. */
-  private upToNow(began: ReadonlyMap<string, RecoveryResult>): Beginnings {
+  private withCurrentPositions(began: ReadonlyMap<string, RecoveryResult>): Beginnings {
     return new Map(
       [...began].map(([channel, { position, recovered, reason }]) => [
         channel,
@@ -184,7 +184,7 @@ export class SubscriberSession {
 }
 
 /** Validates the optional `since` parameter. Returns an error message, or null. */
-function sinceProblem(since: unknown, channels: readonly string[]): string | null {
+function validateSince(since: unknown, channels: readonly string[]): string | null {
   if (since === undefined || since === null) return null;
   // PHP encodes an empty object as an empty array.
   if (typeof since !== 'object' || (Array.isArray(since) && since.length > 0))

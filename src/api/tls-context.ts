@@ -4,7 +4,7 @@ import { type PortCertificate, readCertificate, type TlsFiles, wrapTls } from '.
 
 /** Holds the API's certificate and wraps accepted connections in TLS, if it is configured. */
 export class TlsContext {
-  private present: PortCertificate | null = null;
+  private certificate: PortCertificate | null = null;
 
   /** Throws a MeshError that names the setting and the file if the certificate is invalid. */
   constructor(private readonly files: TlsFiles) {
@@ -17,11 +17,11 @@ export class TlsContext {
 
   /** Reloads the certificate for new connections. If the files are invalid, throws and keeps the current one. */
   reload(): void {
-    this.present = readCertificate(this.files);
+    this.certificate = readCertificate(this.files);
   }
 
   /** Returns a TLS socket, or `raw` if TLS is off. `protocols` lists the ALPN protocols to offer. */
   secured(raw: Socket, protocols?: readonly string[]): Socket {
-    return this.present === null ? raw : wrapTls(raw, this.present.context, protocols);
+    return this.certificate === null ? raw : wrapTls(raw, this.certificate.context, protocols);
   }
 }

@@ -27,15 +27,15 @@ export interface Principal {
 export type LoginDone = (error: MeshError | null, caller: Principal) => void;
 
 /** Runs `fn` after `ms` milliseconds. */
-export type Later = (ms: number, fn: () => void) => void;
+export type Scheduler = (ms: number, fn: () => void) => void;
 
 interface Credentials {
   readonly name: string;
   readonly password: string;
 }
 
-type Outcome = 'right' | 'wrong' | 'busy';
-type CheckDone = (outcome: Outcome) => void;
+type CheckOutcome = 'right' | 'wrong' | 'busy';
+type CheckDone = (outcome: CheckOutcome) => void;
 
 interface User extends Principal {
   readonly roles: readonly Role[];
@@ -47,7 +47,7 @@ interface User extends Principal {
 }
 
 export const ANONYMOUS: Principal = { name: '', credentials: '' };
-const MAX_REMEMBERED = 10_000;
+const MAX_CACHED_LOGINS = 10_000;
 /** Names are truncated to this length for throttling and logging. Configured names are never longer. */
 const MAX_NAME = 128;
 /** Maximum concurrent scrypt checks. More would starve other users of the thread pool. */
@@ -56,38 +56,38 @@ const MAX_CHECKS = 64;
  * Maximum concurrent checks per address. Throttling is per name, so one address could otherwise use all checks by
  * trying many names.
  */
-const MAX_CHECKS_OF_ADDRESS = 16;
+const MAX_CHECKS_PER_ADDRESS = 16;
 
 export class Authenticator {
   private users = new Map<string, User>();
   private metricsNeedLogin = false;
   /** Successful logins, keyed by address, name and password hash. */
-  private readonly remembered = new Map<string, User>();
+  private readonly cachedLogins = new Map<string, User>();
   /**
    * Keyed hashes of logins that failed. Repeating one is not a new guess, so it is refused without a delay. Otherwise a client
    * that retries a wrong password would time out instead of seeing the error.
    */
   private rejected = new Map<string, true>();
   private readonly key = randomBytes(32);
-  private readonly brake: LoginThrottle;
+  private readonly throttle: LoginThrottle;
   /** Callbacks of each running check. A backend often opens many connections at once, and they share one check. */
   private readonly checks = new Map<string, CheckDone[]>();
 
   constructor(
     config: AccessConfig,
     now: () => number,
-    private readonly later: Later = (ms, fn) => void setTimeout(fn, ms).unref(),
+    private readonly later: Scheduler = (ms, fn) => void setTimeout(fn, ms).unref(),
     /** Called for each login with a wrong name or password. */
-    private readonly wrong: (name: string, address: string) => void = () => undefined,
+    private readonly onFailure: (name: string, address: string) => void = () => undefined,
   ) {
-    this.brake = new LoginThrottle(now);
+    this.throttle = new LoginThrottle(now);
     this.reload(config);
   }
 
   /** Applies new user settings. Open connections are affected from their next request. */
   reload(config: AccessConfig): void {
     this.metricsNeedLogin = config.metrics === 'users';
-    this.remembered.clear();
+    this.cachedLogins.clear();
     this.rejected = new Map();
     this.users = new Map();
     for (const { username: name, roles, host, password, passwordHash } of config.users) {
@@ -166,33 +166,33 @@ export class Authenticator {
     const named = this.users.get(name);
     const user = named === undefined || named.host === null || named.host.test(address) ? named : undefined;
     const digest = this.digest(password);
-    const place = `${rateLimitKey(address)} ${counted.slice(0, MAX_NAME)}`;
-    const login = `${place} ${digest.toString('base64')}`;
-    if (user !== undefined && this.remembered.get(login) === user) return done(null, user);
+    const throttleKey = `${rateLimitKey(address)} ${counted.slice(0, MAX_NAME)}`;
+    const login = `${throttleKey} ${digest.toString('base64')}`;
+    if (user !== undefined && this.cachedLogins.get(login) === user) return done(null, user);
     // A reload replaces the map, so a check that is still running cannot record an outdated result.
     const rejected = this.rejected;
     const attempt = this.digest(JSON.stringify([address, name, password])).toString('base64');
-    const told = (outcome: Outcome): void => {
+    const onOutcome = (outcome: CheckOutcome): void => {
       if (outcome === 'busy')
         return done(new MeshError('overloaded', 'too many logins are in progress; retry later', 1), ANONYMOUS);
       if (outcome === 'right' && user !== undefined && this.users.get(name) === user) {
-        this.brake.succeeded(place);
-        this.remember(login, user);
+        this.throttle.succeeded(throttleKey);
+        this.cacheLogin(login, user);
         return done(null, user);
       }
-      setBounded(rejected, attempt, true, MAX_REMEMBERED);
-      this.wrong(name.slice(0, MAX_NAME), address);
+      setBounded(rejected, attempt, true, MAX_CACHED_LOGINS);
+      this.onFailure(name.slice(0, MAX_NAME), address);
       done(new MeshError('not_authorised', `wrong name or password, or not allowed from ${address}`), ANONYMOUS);
     };
-    if (rejected.has(attempt)) return told('wrong');
-    const delay = this.brake.delayMs(place);
+    if (rejected.has(attempt)) return onOutcome('wrong');
+    const delay = this.throttle.delayMs(throttleKey);
     if (delay === null) {
       const text = `too many failed logins for ${name.slice(0, MAX_NAME)} from this address`;
       return done(new MeshError('overloaded', text, 10), ANONYMOUS);
     }
-    const look = (): void => this.check(user, { name, password }, digest, place, told);
-    if (delay === 0) look();
-    else this.later(delay, look);
+    const verify = (): void => this.check(user, { name, password }, digest, throttleKey, onOutcome);
+    if (delay === 0) verify();
+    else this.later(delay, verify);
   }
 
   /**
@@ -203,33 +203,33 @@ export class Authenticator {
     user: User | undefined,
     { name, password }: Credentials,
     digest: Buffer,
-    place: string,
+    throttleKey: string,
     done: CheckDone,
   ): void {
     if (user !== undefined && user.digest !== null) {
       const right = timingSafeEqual(user.digest, digest);
-      if (!right) this.brake.failed(place);
+      if (!right) this.throttle.failed(throttleKey);
       return done(right ? 'right' : 'wrong');
     }
     const hash = (user ?? this.anyHashedUser())?.passwordHash ?? '';
-    const key = `${place} ${name} ${digest.toString('base64')} ${hash}`;
+    const key = `${throttleKey} ${name} ${digest.toString('base64')} ${hash}`;
     const others = this.checks.get(key);
     if (others !== undefined) return void others.push(done);
-    if (this.checks.size >= MAX_CHECKS || this.checksOf(place) >= MAX_CHECKS_OF_ADDRESS) return done('busy');
+    if (this.checks.size >= MAX_CHECKS || this.checksOf(throttleKey) >= MAX_CHECKS_PER_ADDRESS) return done('busy');
     // Count the attempt as failed in advance. Otherwise concurrent guesses would all run before the throttle applies.
-    this.brake.failed(place);
+    this.throttle.failed(throttleKey);
     if (hash === '') return done('wrong');
     const waiting = [done];
     this.checks.set(key, waiting);
     verifyScrypt(password, hash).then((right) => {
       this.checks.delete(key);
-      for (const tell of waiting) tell(right ? 'right' : 'wrong');
+      for (const notify of waiting) notify(right ? 'right' : 'wrong');
     });
   }
 
   /** Returns the number of running checks from the address in a throttle key. */
-  private checksOf(place: string): number {
-    const address = place.slice(0, place.indexOf(' ') + 1);
+  private checksOf(throttleKey: string): number {
+    const address = throttleKey.slice(0, throttleKey.indexOf(' ') + 1);
     return [...this.checks.keys()].filter((key) => key.startsWith(address)).length;
   }
 
@@ -238,9 +238,9 @@ export class Authenticator {
     return undefined;
   }
 
-  private remember(login: string, user: User): void {
-    if (this.remembered.size >= MAX_REMEMBERED) this.remembered.clear();
-    this.remembered.set(login, user);
+  private cacheLogin(login: string, user: User): void {
+    if (this.cachedLogins.size >= MAX_CACHED_LOGINS) this.cachedLogins.clear();
+    this.cachedLogins.set(login, user);
   }
 
   private digest(password: string): Buffer {

@@ -9,11 +9,11 @@ const FREE_FAILURES = 5;
 const FIRST_WAIT_MS = 1_000;
 const LONGEST_WAIT_MS = 10_000;
 const FORGET_AFTER_MS = 600_000;
-const MAX_PLACES = 10_000;
+const MAX_KEYS = 10_000;
 /** Maximum number of queued attempts per key. */
 const MAX_WAITING = 8;
 
-interface Record {
+interface FailureRecord {
   failures: number;
   /** The earliest time at which the next attempt may be checked. */
   next: number;
@@ -21,14 +21,14 @@ interface Record {
 }
 
 export class LoginThrottle {
-  private readonly places = new Map<string, Record>();
+  private readonly records = new Map<string, FailureRecord>();
 
   constructor(private readonly now: () => number) {}
 
   /** Returns how long to delay the next attempt for a key, or null if too many are already queued. */
-  delayMs(place: string): number | null {
+  delayMs(key: string): number | null {
     const now = this.now();
-    const record = this.places.get(place);
+    const record = this.records.get(key);
     if (record === undefined || record.next <= now) return 0;
     const pause = pauseMs(record.failures);
     const delay = record.next - now;
@@ -37,18 +37,18 @@ export class LoginThrottle {
     return delay;
   }
 
-  failed(place: string): void {
+  failed(key: string): void {
     const now = this.now();
-    let record = this.places.get(place);
+    let record = this.records.get(key);
     if (record === undefined || now - record.last > FORGET_AFTER_MS) record = { failures: 0, next: 0, last: now };
     record.failures++;
     record.last = now;
     record.next = Math.max(record.next, now + pauseMs(record.failures));
-    setBounded(this.places, place, record, MAX_PLACES);
+    setBounded(this.records, key, record, MAX_KEYS);
   }
 
-  succeeded(place: string): void {
-    this.places.delete(place);
+  succeeded(key: string): void {
+    this.records.delete(key);
   }
 }
 

@@ -24,7 +24,7 @@ const WRONG_LOGINS_MS = 1000;
 export type Transport = string;
 
 /** Returns the error for requests and connections that are rejected while the node drains. */
-export const leaving = (): MeshError => new MeshError('not_ready', 'this node is draining', 1);
+export const drainingError = (): MeshError => new MeshError('not_ready', 'this node is draining', 1);
 
 export class RequestGuard {
   readonly access: Authenticator;
@@ -37,10 +37,10 @@ export class RequestGuard {
   private readonly rate: RateLimit;
   /** Requests per transport in this event-loop iteration. Updating the metric for each request would be too slow. */
   private readonly calls: Record<Transport, number> = {};
-  private callsWait = false;
+  private flushScheduled = false;
   /** Failed logins since the last log line, and the time of that line. */
-  private wrongLogins = 0;
-  private wrongToldAt = Number.NEGATIVE_INFINITY;
+  private failedLogins = 0;
+  private lastFailureLogAt = Number.NEGATIVE_INFINITY;
 
   constructor(
     readonly limits: ApiConfig,
@@ -49,7 +49,7 @@ export class RequestGuard {
     private readonly now: () => number,
     readonly clients: ClientAddressResolver,
   ) {
-    this.access = new Authenticator(access, now, undefined, (user, address) => this.wrongLogin(user, address));
+    this.access = new Authenticator(access, now, undefined, (user, address) => this.logFailedLogin(user, address));
     this.rate = new RateLimit(limits.requestsPerSecond, now);
     this.allowedOrigins = limits.origins;
     this.hosts = new Set(limits.hosts.map((name) => name.toLowerCase()));
@@ -98,20 +98,20 @@ export class RequestGuard {
     caller: Principal,
     address: string,
     role: Role,
-    own: TokenBucket | null = null,
+    connectionBucket: TokenBucket | null = null,
   ): MeshError | null {
     this.calls[transport] = (this.calls[transport] ?? 0) + 1;
-    if (!this.callsWait) this.countLater();
+    if (!this.flushScheduled) this.countLater();
     const forbidden = this.access.refusal(caller, role);
-    if (forbidden?.kind === 'forbidden') this.wrongLogin(caller.name, address, forbidden.message);
+    if (forbidden?.kind === 'forbidden') this.logFailedLogin(caller.name, address, forbidden.message);
     if (forbidden !== null) return forbidden;
     const seconds = this.rate.take(caller.name === '' ? rateLimitKey(address) : caller.name);
-    if (seconds > 0) return this.tooFast(caller, address, 'requestsPerSecond', seconds);
-    const ownSeconds = own?.take(this.now()) ?? 0;
-    return ownSeconds === 0 ? null : this.tooFast(caller, address, 'connectionRequestsPerSecond', ownSeconds);
+    if (seconds > 0) return this.rateLimitError(caller, address, 'requestsPerSecond', seconds);
+    const ownSeconds = connectionBucket?.take(this.now()) ?? 0;
+    return ownSeconds === 0 ? null : this.rateLimitError(caller, address, 'connectionRequestsPerSecond', ownSeconds);
   }
 
-  private tooFast(
+  private rateLimitError(
     { name }: Principal,
     address: string,
     setting: 'requestsPerSecond' | 'connectionRequestsPerSecond',
@@ -126,9 +126,9 @@ export class RequestGuard {
   }
 
   private countLater(): void {
-    this.callsWait = true;
+    this.flushScheduled = true;
     setImmediate(() => {
-      this.callsWait = false;
+      this.flushScheduled = false;
       for (const transport of Object.keys(this.calls)) {
         const calls = this.calls[transport];
         if (calls > 0) this.backplane.meter.count('api_requests_total', calls, transport);
@@ -138,14 +138,14 @@ export class RequestGuard {
   }
 
   /** Logs failed logins, at most once per WRONG_LOGINS_MS. */
-  private wrongLogin(user: string, address: string, why?: string): void {
-    this.wrongLogins++;
-    if (this.now() - this.wrongToldAt < WRONG_LOGINS_MS) return;
-    const fields = { event: 'wrong_login', user, address, logins: this.wrongLogins } as const;
+  private logFailedLogin(user: string, address: string, why?: string): void {
+    this.failedLogins++;
+    if (this.now() - this.lastFailureLogAt < WRONG_LOGINS_MS) return;
+    const fields = { event: 'wrong_login', user, address, logins: this.failedLogins } as const;
     if (why === undefined) this.backplane.log.warn('wrong login', fields);
     else this.backplane.log.warn('request denied: the user lacks the required role', { ...fields, why });
-    this.wrongToldAt = this.now();
-    this.wrongLogins = 0;
+    this.lastFailureLogAt = this.now();
+    this.failedLogins = 0;
   }
 
   /** Counts an error that was returned to a client. */

@@ -12,7 +12,7 @@ export interface GrpcAdapter {
   call(
     method: string,
     request: object,
-    may: (role: Role) => MeshError | null,
-    answer: (response: object) => void,
+    authorize: (role: Role) => MeshError | null,
+    respond: (response: object) => void,
   ): void;
 }

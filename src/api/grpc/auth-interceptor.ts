@@ -5,46 +5,46 @@ import { remoteEndpoint } from '../../net/address.js';
 import { ANONYMOUS, type Principal } from '../auth/authenticator.js';
 import type { RequestGuard } from '../auth/request-guard.js';
 
-export interface Known {
+export interface CallerInfo {
   readonly caller: Principal;
   readonly address: string;
 }
 
 /** The caller of each call, keyed by the call's metadata object. */
-export type Callers = WeakMap<Metadata, Known>;
+export type Callers = WeakMap<Metadata, CallerInfo>;
 
 export const HEALTH_PATH = '/grpc.health.v1.Health/';
 const REFLECTION_PATH = '/grpc.reflection.';
-const NOBODY: Known = { caller: ANONYMOUS, address: '' };
+const UNKNOWN_CALLER: CallerInfo = { caller: ANONYMOUS, address: '' };
 
-export function callerOf(callers: Callers, metadata: Metadata): Known {
-  return callers.get(metadata) ?? NOBODY;
+export function callerOf(callers: Callers, metadata: Metadata): CallerInfo {
+  return callers.get(metadata) ?? UNKNOWN_CALLER;
 }
 
 /** Creates the authentication interceptor. `beforeHealth` runs before each health check to refresh the status. */
-export function loginInterceptor(gate: RequestGuard, callers: Callers, beforeHealth: () => void): ServerInterceptor {
+export function loginInterceptor(guard: RequestGuard, callers: Callers, beforeHealth: () => void): ServerInterceptor {
   return (method, call) => {
     const isHealth = method.path.startsWith(HEALTH_PATH);
     if (isHealth) beforeHealth();
     return new grpc.ServerInterceptingCall(call, {
       start(next) {
         next({
-          onReceiveMetadata(metadata, go) {
-            const address = gate.clients.of(remoteEndpoint(call.getConnectionInfo()), () => ({
+          onReceiveMetadata(metadata, proceed) {
+            const address = guard.clients.of(remoteEndpoint(call.getConnectionInfo()), () => ({
               xForwardedFor: metadata.get('x-forwarded-for').join(', '),
               forwarded: metadata.get('forwarded').join(', '),
             }));
-            if (isHealth && gate.access.metricsOpen) return go(metadata);
+            if (isHealth && guard.access.metricsOpen) return proceed(metadata);
             const authorization = String(metadata.get('authorization')[0] ?? '');
-            gate.access.login(authorization, address, (error, caller) => {
+            guard.access.login(authorization, address, (error, caller) => {
               const reads = isHealth || method.path.startsWith(REFLECTION_PATH);
-              const refused = error ?? (reads ? gate.access.refusal(caller, 'read') : null);
+              const refused = error ?? (reads ? guard.access.refusal(caller, 'read') : null);
               if (refused !== null) {
-                gate.failed(refused);
+                guard.failed(refused);
                 return call.sendStatus(statusOf(refused));
               }
               callers.set(metadata, { caller, address });
-              go(metadata);
+              proceed(metadata);
             });
           },
         });

@@ -8,7 +8,7 @@ import { ByteReader } from '../../wire/protobuf.js';
 import { invalid } from '../operations.js';
 
 const HEADER_BYTES = 5;
-const NOTHING = Buffer.alloc(0);
+const EMPTY = Buffer.alloc(0);
 const INFLATE: ReadonlyMap<string, typeof inflateSync> = new Map([
   ['gzip', gunzipSync],
   ['deflate', inflateSync],
@@ -18,9 +18,9 @@ const INFLATE: ReadonlyMap<string, typeof inflateSync> = new Map([
 export const ENCODINGS = ['identity', ...INFLATE.keys()].join(',');
 
 export class GrpcFrameDecoder {
-  private bytes: Buffer = NOTHING;
+  private bytes: Buffer = EMPTY;
   private at = 0;
-  private reader = new ByteReader(NOTHING);
+  private reader = new ByteReader(EMPTY);
   /** Chunks received after `bytes`. They are concatenated only when enough data has arrived. */
   private chunks: Buffer[] = [];
   private chunkBytes = 0;
@@ -43,7 +43,7 @@ export class GrpcFrameDecoder {
   }
 
   /** Estimated memory use, including the overhead per chunk. */
-  get keptBytes(): number {
+  get memoryBytes(): number {
     return this.length + this.chunks.length * PIECE_BYTES;
   }
 

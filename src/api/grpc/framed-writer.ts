@@ -34,7 +34,7 @@ export class Batch {
   }
 
   /** Returns the framed messages as one buffer. */
-  whole(): Buffer {
+  toBuffer(): Buffer {
     const bytes = Buffer.allocUnsafe(this.byteLength);
     this.copy(bytes);
     return bytes;
@@ -62,7 +62,7 @@ export class FramedWriter {
   ) {}
 
   /** Number of queued bytes. */
-  get waiting(): number {
+  get queuedBytes(): number {
     return this.bytes;
   }
 

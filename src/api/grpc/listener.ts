@@ -10,7 +10,7 @@ import type { ClientAddressResolver } from '../auth/client-address.js';
 import type { TlsContext } from '../tls-context.js';
 
 /** Takes over a connection. The socket may be paused with buffered bytes. */
-export type TakeConnection = (socket: Socket, client: Endpoint) => void;
+export type ConnectionHandler = (socket: Socket, client: Endpoint) => void;
 
 export interface GrpcPortOptions {
   readonly bind: string;
@@ -20,14 +20,14 @@ export interface GrpcPortOptions {
   /** Connections beyond this limit are closed and reported to `refused`. */
   readonly maxConnections: number;
   refused(address: string): void;
-  readonly http2: TakeConnection;
-  readonly http1: TakeConnection;
+  readonly http2: ConnectionHandler;
+  readonly http1: ConnectionHandler;
 }
 
 /** The start of the HTTP/2 preface. No HTTP/1.1 method begins with these bytes. */
 const PREFACE = Buffer.from('PRI');
 /** Time allowed for a client to send its first bytes. */
-const SILENCE_MS = 10_000;
+const DETECT_TIMEOUT_MS = 10_000;
 const HTTP2 = 'h2';
 
 export class GrpcPort {
@@ -40,12 +40,12 @@ export class GrpcPort {
     this.server = createServer((raw) =>
       options.clients.accept(raw, (client) => {
         const socket = options.certificate.secured(raw, [HTTP2, 'http/1.1']);
-        this.keep(socket);
-        if (!(socket instanceof TLSSocket)) return this.look(socket, client);
+        this.track(socket);
+        if (!(socket instanceof TLSSocket)) return this.detectProtocol(socket, client);
         socket.once('secure', () => {
           // The value is null or false if the client did not use ALPN, as with some proxies.
           if (socket.alpnProtocol) this.handOver(socket, client, socket.alpnProtocol === HTTP2);
-          else this.look(socket, client);
+          else this.detectProtocol(socket, client);
         });
       }),
     );
@@ -64,19 +64,19 @@ export class GrpcPort {
   }
 
   /** Reads enough bytes to identify the protocol, and then puts them back. */
-  private look(socket: Socket, client: Endpoint): void {
+  private detectProtocol(socket: Socket, client: Endpoint): void {
     let seen = Buffer.alloc(0);
     const read = (part: Buffer): void => {
       seen = Buffer.concat([seen, part]);
       const isPreface = PREFACE.subarray(0, seen.length).equals(seen.subarray(0, PREFACE.length));
       if (isPreface && seen.length < PREFACE.length) return;
-      socket.pause().off('data', read).off('timeout', silent).setTimeout(0);
+      socket.pause().off('data', read).off('timeout', onTimeout).setTimeout(0);
       // Unshift only once. With a 'readable' listener, each unshift fires the event again and would loop forever.
       socket.unshift(seen);
       this.handOver(socket, client, isPreface);
     };
-    const silent = (): void => void socket.destroy();
-    socket.on('data', read).on('timeout', silent).setTimeout(SILENCE_MS).resume();
+    const onTimeout = (): void => void socket.destroy();
+    socket.on('data', read).on('timeout', onTimeout).setTimeout(DETECT_TIMEOUT_MS).resume();
   }
 
   private handOver(socket: Socket, client: Endpoint, isHttp2: boolean): void {
@@ -87,7 +87,7 @@ export class GrpcPort {
     else this.options.http1(socket, client);
   }
 
-  private keep(socket: Socket): void {
+  private track(socket: Socket): void {
     this.sockets.add(socket);
     socket.on('error', () => undefined);
     socket.once('close', () => this.sockets.delete(socket));

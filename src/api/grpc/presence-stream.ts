@@ -12,12 +12,12 @@ export interface FollowPresenceRequest {
   readonly channel: string;
 }
 
-export interface GrpcPresenceShell extends StreamContext {
+export interface GrpcPresenceDeps extends StreamContext {
   /** Encodes a PresenceEvent. */
   encode(event: object): Buffer;
 }
 
-export class GrpcPresence extends StreamSession<GrpcPresenceShell> {
+export class GrpcPresence extends StreamSession<GrpcPresenceDeps> {
   private cancel: Cancel = () => {};
 
   protected cancelled(): void {

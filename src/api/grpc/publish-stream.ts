@@ -17,12 +17,12 @@ import { type Framed, FramedWriter } from './framed-writer.js';
 import type { GrpcCall } from './raw-call.js';
 
 /** Reading pauses at this many in-flight requests, or this many bytes of unsent replies. */
-const MAX_UNDER_WAY = 8192;
-const MAX_WAITING_BYTES = 1024 * 1024;
+const MAX_IN_FLIGHT = 8192;
+const MAX_QUEUED_BYTES = 1024 * 1024;
 /** Requests handled per scheduler slice. */
-const AT_ONCE = 16;
+const REQUESTS_PER_SLICE = 16;
 
-export interface PublishStreamShell {
+export interface PublishStreamDeps {
   readonly operations: Operations;
   readonly shares: FairScheduler;
   /** Applies the role and rate limits to the next request. Returns an error, or null if it is allowed. */
@@ -34,48 +34,48 @@ export interface PublishStreamShell {
 /** An in-flight request and its place in the reply order. */
 interface Slot {
   readonly id: RequestId;
-  answer: Framed | null;
+  reply: Framed | null;
 }
 
-const NOTHING: PublishResult = { success: 0, fail: 0, unconfirmed: [] };
+const EMPTY_RESULT: PublishResult = { success: 0, fail: 0, unconfirmed: [] };
 
 export class PublishStream implements Schedulable, InboundSource {
   private readonly slots = new Fifo<Slot>();
   private readonly writer: FramedWriter;
   private ended = false;
   /** The status to end the stream with. Once it is set, no more requests are read. */
-  private why: MeshError | null = null;
+  private closeReason: MeshError | null = null;
 
   constructor(
     private readonly call: GrpcCall,
     private readonly messages: GrpcFrameDecoder,
-    private readonly shell: PublishStreamShell,
+    private readonly deps: PublishStreamDeps,
   ) {
     this.writer = new FramedWriter(call, () => {
-      this.goOn();
+      this.schedule();
       this.endWhenAnswered();
     });
     call.stream.on('data', (bytes: Buffer) => {
       messages.push(bytes);
-      this.goOn();
+      this.schedule();
       this.endSlice();
     });
     call.stream.on('end', () => {
       this.ended = true;
       this.endWhenAnswered();
     });
-    call.stream.on('close', () => shell.shares.forget(this));
+    call.stream.on('close', () => deps.shares.forget(this));
   }
 
   runSlice(): boolean {
-    for (let taken = 0; taken < AT_ONCE && this.mayTake(); taken++) this.takeNext();
-    return this.mayTake();
+    for (let taken = 0; taken < REQUESTS_PER_SLICE && this.canRead(); taken++) this.readNext();
+    return this.canRead();
   }
 
   endSlice(): void {
     if (this.messages.isReady && !this.call.isOver) this.call.stream.pause();
     else this.call.stream.resume();
-    this.shell.shares.keeps(this, this.messages.isReady || this.call.isOver ? 0 : this.messages.keptBytes);
+    this.deps.shares.keeps(this, this.messages.isReady || this.call.isOver ? 0 : this.messages.memoryBytes);
     this.endWhenAnswered();
   }
 
@@ -83,35 +83,35 @@ export class PublishStream implements Schedulable, InboundSource {
     return this.call.stream.session?.socket.remoteAddress;
   }
 
-  refuseUnfinished(why: string): void {
-    this.fail(new MeshError('overloaded', why, 1));
+  refuseUnfinished(closeReason: string): void {
+    this.fail(new MeshError('overloaded', closeReason, 1));
   }
 
   /** Replies to the in-flight requests, ignores the rest, and then ends the stream with the given error. */
-  close(why: MeshError): void {
-    this.why = why;
+  close(closeReason: MeshError): void {
+    this.closeReason = closeReason;
     this.endWhenAnswered();
   }
 
   /** Returns true if a request is available and there is room for its reply. */
-  private mayTake(): boolean {
+  private canRead(): boolean {
     return (
-      this.why === null &&
+      this.closeReason === null &&
       this.messages.isReady &&
-      this.slots.length < MAX_UNDER_WAY &&
-      this.writer.waiting < MAX_WAITING_BYTES &&
+      this.slots.length < MAX_IN_FLIGHT &&
+      this.writer.queuedBytes < MAX_QUEUED_BYTES &&
       !this.call.isOver
     );
   }
 
-  private goOn(): void {
-    if (this.mayTake()) this.shell.shares.wake(this);
+  private schedule(): void {
+    if (this.canRead()) this.deps.shares.wake(this);
   }
 
-  private takeNext(): void {
+  private readNext(): void {
     try {
       const message = this.messages.next();
-      if (message !== null) this.take(message);
+      if (message !== null) this.handleRequest(message);
     } catch (error) {
       if (!(error instanceof MeshError)) throw error;
       this.fail(error);
@@ -119,40 +119,40 @@ export class PublishStream implements Schedulable, InboundSource {
   }
 
   private fail(error: MeshError): void {
-    this.shell.failed(error);
+    this.deps.failed(error);
     this.call.end(statusOf(error));
   }
 
-  private take(message: ByteReader): void {
+  private handleRequest(message: ByteReader): void {
     const request = requestOf(message);
-    const slot: Slot = { id: request?.id ?? 0, answer: null };
+    const slot: Slot = { id: request?.id ?? 0, reply: null };
     this.slots.push(slot);
     const done: Done<PublishResult> = (error, result) => this.settle(slot, error, result);
     const problem = request === null ? invalid('the message is not a valid PublishRequest') : validatePayload(request);
-    const refused = this.shell.refusal() ?? problem;
-    if (refused !== null || request === null) return done(refused, NOTHING);
+    const refused = this.deps.refusal() ?? problem;
+    if (refused !== null || request === null) return done(refused, EMPTY_RESULT);
     const { channel, data, binary, key, traceparent } = request;
     this.operationsOf(traceparent).publish(channel, data, binary, true, done, key);
   }
 
   private operationsOf(traceparent: string | undefined): Operations {
-    const { operations } = this.shell;
+    const { operations } = this.deps;
     return traceparent === undefined ? operations : operations.of(() => traceparent);
   }
 
   /** Stores a reply and writes all completed replies at the front of the queue. */
   private settle(slot: Slot, error: MeshError | null, result: PublishResult): void {
-    if (error !== null) this.shell.failed(error);
-    slot.answer = encodeReply(slot.id, error, result);
-    for (let first = this.slots.first(); first?.answer; first = this.slots.first()) {
+    if (error !== null) this.deps.failed(error);
+    slot.reply = encodeReply(slot.id, error, result);
+    for (let first = this.slots.first(); first?.reply; first = this.slots.first()) {
       this.slots.shift();
-      this.writer.add(first.answer);
+      this.writer.add(first.reply);
     }
   }
 
   private endWhenAnswered(): void {
     if (this.slots.length > 0 || !this.writer.isIdle || this.call.isOver) return;
-    if (this.why !== null) this.fail(this.why);
+    if (this.closeReason !== null) this.fail(this.closeReason);
     else if (this.ended && !this.messages.isReady) this.call.end();
   }
 }

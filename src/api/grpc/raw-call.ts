@@ -7,10 +7,10 @@ import type { Batch } from './framed-writer.js';
 const OK: StatusObject = { code: grpc.status.OK, details: '', metadata: new grpc.Metadata() };
 const UNIT_MS: Readonly<Record<string, number>> = { H: 3_600_000, M: 60_000, S: 1000, m: 1, u: 1e-3, n: 1e-6 };
 /** The longest delay that setTimeout supports. */
-const LONGEST_MS = 2 ** 31 - 1;
+const MAX_TIMER_MS = 2 ** 31 - 1;
 
 /** Returns the call's grpc-timeout in milliseconds, or undefined if it is missing or invalid. */
-function patienceOf(headers: IncomingHttpHeaders): number | undefined {
+function timeoutOf(headers: IncomingHttpHeaders): number | undefined {
   const [, amount, unit] = /^(\d{1,8})([HMSmun])$/.exec(String(headers['grpc-timeout'])) ?? [];
   return unit === undefined ? undefined : Number(amount) * UNIT_MS[unit];
 }
@@ -19,8 +19,8 @@ function patienceOf(headers: IncomingHttpHeaders): number | undefined {
  * Removes a timeout of more than 24 days, which overflows in grpc-js and ends the call immediately. The client still
  * enforces it.
  */
-export function forgetLongDeadline(headers: IncomingHttpHeaders): void {
-  if ((patienceOf(headers) ?? 0) > LONGEST_MS) delete headers['grpc-timeout'];
+export function dropLongDeadline(headers: IncomingHttpHeaders): void {
+  if ((timeoutOf(headers) ?? 0) > MAX_TIMER_MS) delete headers['grpc-timeout'];
 }
 
 export class GrpcCall {
@@ -39,10 +39,10 @@ export class GrpcCall {
       },
       { waitForTrailers: true },
     );
-    const patience = patienceOf(headers);
-    if (patience === undefined) return;
+    const timeoutMs = timeoutOf(headers);
+    if (timeoutMs === undefined) return;
     const late = { code: grpc.status.DEADLINE_EXCEEDED, details: 'Deadline exceeded', metadata: new grpc.Metadata() };
-    const timer = setTimeout(() => this.end(late), patience);
+    const timer = setTimeout(() => this.end(late), timeoutMs);
     stream.once('close', () => clearTimeout(timer));
   }
 
@@ -53,7 +53,7 @@ export class GrpcCall {
 
   /** Writes a batch and calls `written` when the stream can accept more. */
   write(batch: Batch, written: () => void): void {
-    if (!this.isOver) this.stream.write(batch.whole(), written);
+    if (!this.isOver) this.stream.write(batch.toBuffer(), written);
   }
 
   end(status: StatusObject = OK): void {

@@ -15,10 +15,10 @@ export function reflectionOf(
   definition: PackageDefinition,
   services: string[],
 ): (path: string) => void {
-  let isThere = false;
+  let added = false;
   return (path) => {
-    if (isThere || !path.startsWith('/grpc.reflection.')) return;
-    isThere = true;
+    if (added || !path.startsWith('/grpc.reflection.')) return;
+    added = true;
     addReflection(server, definition, services);
   };
 }

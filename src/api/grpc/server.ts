@@ -23,7 +23,7 @@ import { setSharedInterval } from '../../runtime/timers.js';
 import { withTimeout } from '../../runtime/with-timeout.js';
 import { readStrictly } from '../../wire/text-encoding.js';
 import type { Principal } from '../auth/authenticator.js';
-import { leaving, type RequestGuard } from '../auth/request-guard.js';
+import { drainingError, type RequestGuard } from '../auth/request-guard.js';
 import type { Backplane } from '../backplane.js';
 import { tooLarge } from '../http/exchange.js';
 import { invalid, type Operations } from '../operations.js';
@@ -33,7 +33,7 @@ import { type Callers, callerOf, HEALTH_PATH, loginInterceptor, statusOf } from 
 import { type PublishRequest, validatePayload } from './codec.js';
 import { GrpcFrameDecoder } from './frame-decoder.js';
 import { type StreamHandler, serializeBatch } from './grpc-js-internals.js';
-import { GrpcPort, type TakeConnection } from './listener.js';
+import { type ConnectionHandler, GrpcPort } from './listener.js';
 import { type FollowPresenceRequest, GrpcPresence } from './presence-stream.js';
 import { PublishStream } from './publish-stream.js';
 import { GrpcCall } from './raw-call.js';
@@ -42,7 +42,7 @@ import { StreamBuffers } from './stream-buffers.js';
 import { interceptStreams } from './stream-dispatcher.js';
 import { GrpcSubscription, type SubscribeRequest } from './subscribe-stream.js';
 
-export interface GrpcShell {
+export interface GrpcDeps {
   readonly gate: RequestGuard;
   readonly operations: Operations;
   readonly backplane: Backplane;
@@ -51,7 +51,7 @@ export interface GrpcShell {
   readonly outbound: SharedBudget;
   readonly certificate: TlsContext;
   /** Takes over connections that use HTTP/1.1. */
-  readonly http1: TakeConnection;
+  readonly http1: ConnectionHandler;
   readonly adapters: readonly GrpcAdapter[];
 }
 
@@ -61,7 +61,7 @@ type Unary = (call: ServerUnaryCall<Read<unknown>, unknown>, answer: sendUnaryDa
 type Done = (error: MeshError | null, response: object | null) => void;
 
 /** The session of a server-streaming call. */
-interface Follower<Q> extends Session {
+interface ServerStream<Q> extends Session {
   begin(request: Q): void;
   close(error: MeshError): void;
 }
@@ -91,19 +91,19 @@ const DEFINITION = loadSync([packagePath('proto/lumesh.proto'), healthProto], {
   keepCase: true,
 });
 const SERVICE = 'lumesh.v1.Lumesh';
-const FOLLOWING_PATHS: readonly string[] = [`/${SERVICE}/Subscribe`, `/${SERVICE}/FollowPresence`];
-const HEALTH_LOOK_MS = 500;
+const STREAMING_PATHS: readonly string[] = [`/${SERVICE}/Subscribe`, `/${SERVICE}/FollowPresence`];
+const HEALTH_INTERVAL_MS = 500;
 const MAX_STREAMS_PER_CONNECTION = 1000;
 
 export class GrpcApi {
   private readonly server: grpc.Server;
-  private readonly entrance: GrpcPort;
+  private readonly listener: GrpcPort;
   /** Open HTTP/2 connections. */
   private readonly sessions: ReadonlySet<Http2Session>;
   private readonly callers: Callers = new WeakMap();
   private readonly health = new HealthImplementation({ '': 'NOT_SERVING', [SERVICE]: 'NOT_SERVING' });
   private isServing = false;
-  private readonly restHealth: () => void;
+  private readonly stopHealthTimer: () => void;
   private open = 0;
   private encodePresence: (event: object) => Buffer = () => Buffer.alloc(0);
   /** Open server-streaming calls, each with a function that ends it. */
@@ -111,43 +111,43 @@ export class GrpcApi {
   private readonly publishing = new Set<PublishStream>();
   private readonly buffers: StreamBuffers;
 
-  constructor(private readonly shell: GrpcShell) {
-    const { limits, gate } = shell;
+  constructor(private readonly deps: GrpcDeps) {
+    const { limits, gate } = deps;
     this.server = new grpc.Server({
       // A message of up to twice the limit gets the API's error. grpc-js rejects a larger one with the same status code.
       'grpc.max_receive_message_length': limits.maxBodyBytes * 2,
       'grpc.max_concurrent_streams': MAX_STREAMS_PER_CONNECTION,
       'grpc.keepalive_time_ms': limits.grpcKeepAliveSeconds * 1000,
       'grpc.keepalive_timeout_ms': limits.grpcKeepAliveTimeoutSeconds * 1000,
-      interceptors: [loginInterceptor(gate, this.callers, () => this.showHealth())],
+      interceptors: [loginInterceptor(gate, this.callers, () => this.updateHealth())],
     });
-    this.buffers = new StreamBuffers(shell.outbound);
+    this.buffers = new StreamBuffers(deps.outbound);
     const notePath = this.addServices();
     const beforeCall: StreamHandler = (stream, headers) => {
       const path = headers[':path'] ?? '';
       notePath(path);
-      if (FOLLOWING_PATHS.includes(path)) this.buffers.opened(stream, headers);
+      if (STREAMING_PATHS.includes(path)) this.buffers.opened(stream, headers);
     };
     // The listener terminates TLS, so grpc-js needs no credentials.
     const connections = this.server.createConnectionInjector(grpc.ServerCredentials.createInsecure());
     const publishStream: StreamHandler = (stream, headers) => this.publishStream(stream, headers);
     this.sessions = interceptStreams(
       this.server,
-      shell.shares,
+      deps.shares,
       new Map([[`/${SERVICE}/PublishStream`, publishStream]]),
       beforeCall,
     );
-    this.entrance = new GrpcPort({
+    this.listener = new GrpcPort({
       bind: limits.bind,
       port: limits.grpcPort,
-      certificate: shell.certificate,
+      certificate: deps.certificate,
       clients: gate.clients,
       maxConnections: limits.maxConnections,
-      refused: (address) => recordDrop(shell.backplane, 'connection_limit', { address, limit: 'api.maxConnections' }),
-      http1: shell.http1,
+      refused: (address) => recordDrop(deps.backplane, 'connection_limit', { address, limit: 'api.maxConnections' }),
+      http1: deps.http1,
       http2: (socket) => connections.injectConnection(socket),
     });
-    this.restHealth = setSharedInterval(HEALTH_LOOK_MS, () => this.showHealth());
+    this.stopHealthTimer = setSharedInterval(HEALTH_INTERVAL_MS, () => this.updateHealth());
   }
 
   /** Number of open streaming calls. */
@@ -157,24 +157,24 @@ export class GrpcApi {
 
   /** The bound port. It is 0 before `listen`, and if another worker serves gRPC. */
   get port(): number {
-    return this.entrance.port;
+    return this.listener.port;
   }
 
   /** Opens the port. With `shared` (`--workers`), it is not an error if another worker already holds the port. */
   async listen(shared: boolean): Promise<void> {
     try {
-      await this.entrance.listen();
+      await this.listener.listen();
     } catch (error) {
       const text = `api.grpcPort: ${(error as Error).message}`;
       if (!shared) throw new MeshError('invalid_argument', text);
-      this.shell.backplane.log.info('another process serves gRPC', { reason: text });
+      this.deps.backplane.log.info('another process serves gRPC', { reason: text });
     }
   }
 
   /** Ends the streams of users that have lost read access. */
   recheck(): void {
     for (const [call, close] of this.subscribed) {
-      const refused = this.shell.gate.access.refusal(callerOf(this.callers, call.metadata).caller, 'read');
+      const refused = this.deps.gate.access.refusal(callerOf(this.callers, call.metadata).caller, 'read');
       if (refused !== null) close(refused);
     }
   }
@@ -184,9 +184,9 @@ export class GrpcApi {
    * `close`.
    */
   drain(): void {
-    this.showHealth();
-    for (const end of [...this.subscribed.values()]) end(leaving());
-    for (const stream of this.publishing) stream.close(leaving());
+    this.updateHealth();
+    for (const end of [...this.subscribed.values()]) end(drainingError());
+    for (const stream of this.publishing) stream.close(drainingError());
     // Close the sessions directly. grpc-js's own drain would abort them after a timeout and not wait for them at
     // shutdown.
     for (const session of this.sessions) session.close();
@@ -195,8 +195,8 @@ export class GrpcApi {
   /** Waits up to `graceMs` for in-flight calls and aborts the rest. */
   async close(graceMs: number): Promise<void> {
     this.drain();
-    this.restHealth();
-    this.entrance.close();
+    this.stopHealthTimer();
+    this.listener.close();
     const ends = [...this.sessions].map((session) => new Promise<void>((ended) => session.once('close', ended)));
     await withTimeout(graceMs, (done) => void Promise.all(ends).then(done));
     this.server.forceShutdown();
@@ -205,8 +205,8 @@ export class GrpcApi {
   /**
    * Updates the health status only if it changed, because every `setStatus` writes to watchers that may not be reading.
    */
-  private showHealth(): void {
-    const ready = this.shell.gate.notReadyReasons().length === 0;
+  private updateHealth(): void {
+    const ready = this.deps.gate.notReadyReasons().length === 0;
     if (ready === this.isServing) return;
     this.isServing = ready;
     const status = ready ? 'SERVING' : 'NOT_SERVING';
@@ -229,7 +229,7 @@ export class GrpcApi {
       presence: this.unary<PresenceRequest>('read', this.presence.bind(this)),
       followPresence: (call: ServerWritableStream<Read<FollowPresenceRequest>, unknown>) => this.followPresence(call),
     });
-    for (const adapter of this.shell.adapters) this.addAdapter(adapter);
+    for (const adapter of this.deps.adapters) this.addAdapter(adapter);
     this.health.addToServer(this.server);
     return reflectionOf(this.server, DEFINITION, [SERVICE, HEALTH_PATH.split('/')[1]]);
   }
@@ -239,10 +239,10 @@ export class GrpcApi {
       const serve: Unary = (call, answer) => {
         if (call.request instanceof MeshError) return this.refuse(answer, call.request);
         try {
-          const may = (role: 'read' | 'write') => this.refusal(call, role);
-          adapter.call(name, call.request as object, may, (response) => answer(null, response));
+          const authorize = (role: 'read' | 'write') => this.refusal(call, role);
+          adapter.call(name, call.request as object, authorize, (response) => answer(null, response));
         } catch (error) {
-          this.refuse(answer, this.shell.gate.bug(error));
+          this.refuse(answer, this.deps.gate.bug(error));
         }
       };
       return [name, serve] as const;
@@ -255,7 +255,7 @@ export class GrpcApi {
 
   /** Makes the deserializer return an error for a bad message. If it threw, grpc-js would respond with INTERNAL. */
   private withCheckedRequest(method: grpc.MethodDefinition<unknown, unknown>): grpc.MethodDefinition<unknown, unknown> {
-    const { maxBodyBytes } = this.shell.limits;
+    const { maxBodyBytes } = this.deps.limits;
     const requestDeserialize = (bytes: Buffer): Read<unknown> => {
       if (bytes.length > maxBodyBytes) return tooLarge(maxBodyBytes);
       try {
@@ -286,7 +286,7 @@ export class GrpcApi {
     const problem = validatePayload(request);
     if (problem !== null) return done(problem, null);
     const { channel, data, binary, key, traceparent } = request;
-    const operations = this.shell.operations.of(() => traceparent || metadata.get('traceparent')[0]);
+    const operations = this.deps.operations.of(() => traceparent || metadata.get('traceparent')[0]);
     const counted = (error: MeshError | null, result: PublishResult): void => done(error, withText(result));
     operations.publish(channel, data, binary, true, counted, key || undefined);
   }
@@ -295,11 +295,11 @@ export class GrpcApi {
     const problem = validatePayload(request);
     if (problem !== null) return done(problem, null);
     const { client_id, data, binary } = request;
-    this.shell.operations.send(client_id, data, binary, (error) => done(error, {}));
+    this.deps.operations.send(client_id, data, binary, (error) => done(error, {}));
   }
 
   private publishStream(stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {
-    const { gate } = this.shell;
+    const { gate } = this.deps;
     this.open++;
     stream.once('close', () => this.open--);
     const call = new GrpcCall(stream, headers);
@@ -308,7 +308,7 @@ export class GrpcApi {
       forwarded: String(headers.forwarded ?? ''),
     }));
     gate.access.login(headers.authorization ?? '', address, (error, caller) => {
-      const denied = error ?? gate.access.refusal(caller, 'write') ?? (gate.draining ? leaving() : null);
+      const denied = error ?? gate.access.refusal(caller, 'write') ?? (gate.draining ? drainingError() : null);
       if (denied === null) return this.readPublishes(call, headers, caller, address);
       gate.failed(denied);
       call.end(statusOf(denied));
@@ -316,7 +316,7 @@ export class GrpcApi {
   }
 
   private readPublishes(call: GrpcCall, headers: IncomingHttpHeaders, caller: Principal, address: string): void {
-    const { limits, operations, gate, shares } = this.shell;
+    const { limits, operations, gate, shares } = this.deps;
     const rate = gate.connectionRate();
     const messages = new GrpcFrameDecoder(limits.maxBodyBytes, String(headers['grpc-encoding'] ?? 'identity'));
     const publishes = new PublishStream(call, messages, {
@@ -332,12 +332,12 @@ export class GrpcApi {
   /** Starts a server-streaming call. The call ends if its user loses access or the node drains. */
   private follow<Q>(
     call: ServerWritableStream<Read<Q>, unknown>,
-    open: (ended: (error: MeshError | null) => void, whose: LogFields) => Follower<Q>,
+    open: (ended: (error: MeshError | null) => void, logFields: LogFields) => ServerStream<Q>,
   ): void {
     const { request } = call;
-    const { gate } = this.shell;
+    const { gate } = this.deps;
     const unread = request instanceof MeshError ? request : null;
-    const refused = unread ?? this.refusal(call, 'read') ?? (gate.draining ? leaving() : null);
+    const refused = unread ?? this.refusal(call, 'read') ?? (gate.draining ? drainingError() : null);
     const end = (error: MeshError): void => {
       gate.failed(error);
       call.emit('error', statusOf(error));
@@ -349,32 +349,32 @@ export class GrpcApi {
       this.subscribed.delete(call);
       if (error !== null) end(error);
     };
-    const follower = open(ended, { client: address, user: caller.name, transport: 'grpc' });
-    this.subscribed.set(call, (error) => follower.close(error));
-    this.buffers.attach(call.metadata, follower);
-    follower.begin(request as Q);
+    const stream = open(ended, { client: address, user: caller.name, transport: 'grpc' });
+    this.subscribed.set(call, (error) => stream.close(error));
+    this.buffers.attach(call.metadata, stream);
+    stream.begin(request as Q);
   }
 
   private subscribe(call: ServerWritableStream<Read<SubscribeRequest>, unknown>): void {
-    this.follow(call, (ended, whose) => new GrpcSubscription(call, this.shell, ended, whose));
+    this.follow(call, (ended, logFields) => new GrpcSubscription(call, this.deps, ended, logFields));
   }
 
   private followPresence(call: ServerWritableStream<Read<FollowPresenceRequest>, unknown>): void {
-    const { backplane, limits, outbound } = this.shell;
+    const { backplane, limits, outbound } = this.deps;
     const shell = { backplane, limits, outbound, encode: this.encodePresence };
-    this.follow(call, (ended, whose) => new GrpcPresence(call, shell, ended, whose));
+    this.follow(call, (ended, logFields) => new GrpcPresence(call, shell, ended, logFields));
   }
 
   private history({ channel, limit, since, reverse }: HistoryRequest, done: Done): void {
-    const asked = { limit: limit || undefined, since: since || undefined, reverse };
-    this.shell.operations.history(channel, asked, (error, kept) =>
-      done(error, kept && { ...withText(kept), messages: kept.messages.map(withText) }),
+    const query = { limit: limit || undefined, since: since || undefined, reverse };
+    this.deps.operations.history(channel, query, (error, history) =>
+      done(error, history && { ...withText(history), messages: history.messages.map(withText) }),
     );
   }
 
   private presence({ channel, limit, counts_only }: PresenceRequest, done: Done): void {
-    const asked = { limit: counts_only ? 0 : limit || undefined };
-    this.shell.operations.presence(channel, asked, (error, there) => done(error, there && withText(there)));
+    const query = { limit: counts_only ? 0 : limit || undefined };
+    this.deps.operations.presence(channel, query, (error, presence) => done(error, presence && withText(presence)));
   }
 
   /** Applies the role and rate limits to one request. */
@@ -383,11 +383,11 @@ export class GrpcApi {
     role: 'read' | 'write',
   ) {
     const { caller, address } = callerOf(this.callers, call.metadata);
-    return this.shell.gate.refusal('grpc', caller, address, role);
+    return this.deps.gate.refusal('grpc', caller, address, role);
   }
 
   private refuse(answer: sendUnaryData<unknown>, error: MeshError): void {
-    this.shell.gate.failed(error);
+    this.deps.gate.failed(error);
     answer(statusOf(error));
   }
 

@@ -8,7 +8,7 @@ import { Fifo } from '../../core/util/fifo.js';
 import type { FairScheduler, Schedulable } from '../../flow-control/fair-scheduler.js';
 import { type InboundSource, PIECE_BYTES } from '../../flow-control/inbound-budget.js';
 import { detachStreamHandler, type StreamHandler } from './grpc-js-internals.js';
-import { forgetLongDeadline } from './raw-call.js';
+import { dropLongDeadline } from './raw-call.js';
 
 /** The calls of one connection that have not started yet. */
 class Calls implements Schedulable {
@@ -69,7 +69,7 @@ export function interceptStreams(
       session.once('close', () => shares.forget(calls as Calls));
     }
     const isGrpc = headers['content-type']?.startsWith('application/grpc') && headers[':method'] === 'POST';
-    forgetLongDeadline(headers);
+    dropLongDeadline(headers);
     const begin = isGrpc ? own.get(headers[':path'] ?? '') : undefined;
     calls.waiting.push(() => {
       // A stream that closed without an error stays in memory until it is read or destroyed.

@@ -38,7 +38,7 @@ export abstract class StreamSession<Context extends StreamContext = StreamContex
   protected written(): void {}
 
   get bufferedBytes(): number {
-    return this.writer.waiting;
+    return this.writer.queuedBytes;
   }
 
   recordDrop(reason: string): void {

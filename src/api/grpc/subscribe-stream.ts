@@ -15,19 +15,19 @@ export interface SubscribeRequest {
 }
 
 export class GrpcSubscription extends StreamSession implements MessageSink {
-  private readonly backEnd: SubscriberSession = new SubscriberSession(
+  private readonly subscriptions: SubscriberSession = new SubscriberSession(
     this.context.backplane,
     this,
     this.context.limits.maxPatterns,
   );
   /** The status to end the stream with, once the queued messages are written. */
-  private why: MeshError | null = null;
+  private closeReason: MeshError | null = null;
 
   protected cancelled(): void {
     this.over = true;
-    this.backEnd.unsubscribeAll();
-    if (this.why !== null) this.markSlow();
-    this.why = null;
+    this.subscriptions.unsubscribeAll();
+    if (this.closeReason !== null) this.markSlow();
+    this.closeReason = null;
     this.ended(null);
   }
 
@@ -37,30 +37,30 @@ export class GrpcSubscription extends StreamSession implements MessageSink {
     // A request with no channels and no patterns is rejected as an empty channel list.
     if (channels.length > 0 || lists.length === 0) lists.push([CHANNELS, channels, since]);
     let waiting = lists.length;
-    const known = (error: MeshError | null, began: Beginnings): void => {
+    const onConfirmed = (error: MeshError | null, began: Beginnings): void => {
       if (this.over) return;
       if (error !== null) return this.close(error);
       for (const [channel, beginning] of began)
         if (beginning.recovered !== null) this.writer.add(encodeBeginning(channel, beginning));
       if (--waiting === 0) this.call.sendMetadata(new grpc.Metadata());
     };
-    for (const [what, texts, from] of lists) this.backEnd.subscribe(what, texts, known, from);
+    for (const [kind, texts, from] of lists) this.subscriptions.subscribe(kind, texts, onConfirmed, from);
   }
 
   /** Ends the stream with an error after the queued messages are written. */
-  close(why: MeshError): void {
+  close(closeReason: MeshError): void {
     if (this.over) return;
     this.over = true;
-    this.why = why;
+    this.closeReason = closeReason;
     // Deferred, because this can run during a delivery that is iterating over the subscribers.
-    setImmediate(() => this.backEnd.unsubscribeAll());
+    setImmediate(() => this.subscriptions.unsubscribeAll());
     this.written();
   }
 
   protected override written(): void {
-    const { why } = this;
+    const { closeReason: why } = this;
     if (why === null || !this.writer.isIdle) return;
-    this.why = null;
+    this.closeReason = null;
     this.ended(why);
   }
 

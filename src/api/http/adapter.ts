@@ -18,28 +18,29 @@ export interface HttpAdapter {
   serve(
     path: string,
     body: string,
-    may: (role: Role) => MeshError | null,
-    answer: (json: string, status?: number) => void,
+    authorize: (role: Role) => MeshError | null,
+    respond: (json: string, status?: number) => void,
   ): void;
   /** The gRPC version of the same API. */
   readonly grpc?: GrpcAdapter;
 }
 
-export function routeAdapter(routes: Routes, gate: RequestGuard, maxBodyBytes: number, adapter: HttpAdapter): void {
-  for (const path of adapter.paths) routes.add(path, 'POST', (exchange) => post(gate, maxBodyBytes, adapter, exchange));
+export function routeAdapter(routes: Routes, guard: RequestGuard, maxBodyBytes: number, adapter: HttpAdapter): void {
+  for (const path of adapter.paths)
+    routes.add(path, 'POST', (exchange) => post(guard, maxBodyBytes, adapter, exchange));
 }
 
-function post(gate: RequestGuard, maxBodyBytes: number, adapter: HttpAdapter, exchange: Exchange): void {
+function post(guard: RequestGuard, maxBodyBytes: number, adapter: HttpAdapter, exchange: Exchange): void {
   const key = adapter.keyOf((name) => exchange.request.header(name));
   const identify = (known: (caller: Principal) => void): void => exchange.login(known, key);
   exchange.receive(maxBodyBytes, identify, (caller, body) => {
-    const may = (role: Role): MeshError | null => gate.refusal('http', caller, exchange.address, role);
+    const authorize = (role: Role): MeshError | null => guard.refusal('http', caller, exchange.address, role);
     try {
-      adapter.serve(exchange.request.path, body, may, (json, status = 200) =>
-        exchange.answer({ status, type: 'application/json', body: json }),
+      adapter.serve(exchange.request.path, body, authorize, (json, status = 200) =>
+        exchange.respond({ status, type: 'application/json', body: json }),
       );
     } catch (error) {
-      exchange.refuse(gate.bug(error));
+      exchange.refuse(guard.bug(error));
     }
   });
 }

@@ -20,20 +20,20 @@ export class Exchange {
 
   /** Rejects the request immediately if its Host or Origin is not allowed; `isOver` is then true. */
   constructor(
-    private readonly gate: RequestGuard,
+    private readonly guard: RequestGuard,
     readonly request: Request,
   ) {
-    this.address = gate.clients.of(request.peer, () => ({
+    this.address = guard.clients.of(request.peer, () => ({
       xForwardedFor: request.header('x-forwarded-for'),
       forwarded: request.header('forwarded'),
     }));
-    this.authorization = gate.access.open ? '' : request.header('authorization');
+    this.authorization = guard.access.open ? '' : request.header('authorization');
     const origin = request.header('origin');
-    this.origin = origin !== '' && matchesOrigin(gate.allowedOrigins, origin) ? origin : '';
-    const misled = gate.hostRefusal(request.host);
-    const foreign = misled === null ? gate.originRefusal(origin, request.host, this.authorization) : null;
-    if (misled !== null) this.refuse(misled, MISDIRECTED);
-    else if (foreign !== null) this.refuse(foreign);
+    this.origin = origin !== '' && matchesOrigin(guard.allowedOrigins, origin) ? origin : '';
+    const hostError = guard.hostRefusal(request.host);
+    const originError = hostError === null ? guard.originRefusal(origin, request.host, this.authorization) : null;
+    if (hostError !== null) this.refuse(hostError, MISDIRECTED);
+    else if (originError !== null) this.refuse(originError);
   }
 
   /** True once the response has been sent or the client has disconnected. */
@@ -41,38 +41,38 @@ export class Exchange {
     return this.request.over;
   }
 
-  answer(reply: Reply): void {
-    const tooMuch = reply.status === 413;
-    if (this.origin === '') return this.request.respond(reply, tooMuch);
+  respond(reply: Reply): void {
+    const close = reply.status === 413;
+    if (this.origin === '') return this.request.respond(reply, close);
     const headers = { ...reply.headers, 'access-control-allow-origin': this.origin, vary: 'origin' };
-    this.request.respond({ ...reply, headers }, tooMuch);
+    this.request.respond({ ...reply, headers }, close);
   }
 
   json(body: string): void {
-    this.answer({ status: 200, type: JSON_TYPE, body });
+    this.respond({ status: 200, type: JSON_TYPE, body });
   }
 
   /** Sends an error. Pass `status` if HTTP has a more specific code than the error's own, such as 405, 421 or 426. */
   refuse(error: MeshError, status: number = error.status, headers: Record<string, string> = {}): void {
     if (this.isOver) return;
-    this.gate.failed(error);
-    this.answer(errorReply(error, status, headers));
+    this.guard.failed(error);
+    this.respond(errorReply(error, status, headers));
   }
 
   /** Authenticates the request, by API key if one is given. Sends the error response on failure. */
-  login(known: (caller: Principal) => void, key = ''): void {
-    const told: LoginDone = (error, caller) => {
+  login(onAuthenticated: (caller: Principal) => void, key = ''): void {
+    const onLogin: LoginDone = (error, caller) => {
       if (error !== null) this.refuse(error);
-      else if (!this.isOver) known(caller);
+      else if (!this.isOver) onAuthenticated(caller);
     };
-    if (key === '') this.gate.access.login(this.authorization, this.address, told);
-    else this.gate.access.loginByKey(textOfHead(key), this.address, told);
+    if (key === '') this.guard.access.login(this.authorization, this.address, onLogin);
+    else this.guard.access.loginByKey(textOfHead(key), this.address, onLogin);
   }
 
   /** Authenticates the request and applies the role and rate limits. Sends the error response on failure. */
   admit(role: Role, admitted: (caller: Principal) => void): void {
     this.login((caller) => {
-      const refused = this.gate.refusal('http', caller, this.address, role);
+      const refused = this.guard.refusal('http', caller, this.address, role);
       if (refused !== null) this.refuse(refused);
       else admitted(caller);
     });
@@ -81,21 +81,21 @@ export class Exchange {
   /** Authenticates and reads the body concurrently, and calls `done` when both have finished. */
   receive(
     max: number,
-    identify: (known: (caller: Principal) => void) => void,
+    identify: (onAuthenticated: (caller: Principal) => void) => void,
     done: (caller: Principal, body: string) => void,
   ): void {
     let caller: Principal | null = null;
     let body: string | null = null;
-    const look = (): void => {
+    const finishIfReady = (): void => {
       if (caller !== null && body !== null) done(caller, body);
     };
-    identify((who) => {
-      caller = who;
-      look();
+    identify((principal) => {
+      caller = principal;
+      finishIfReady();
     });
     this.readText(max, (text) => {
       body = text;
-      look();
+      finishIfReady();
     });
   }
 

@@ -12,18 +12,18 @@ import { PUBLISH_PATH, publishBody } from './publish-route.js';
 import type { Request as HttpRequest, Reply } from './request.js';
 import type { Routes, Serve } from './routes.js';
 
-export interface HttpShell {
+export interface HttpDeps {
   readonly gate: RequestGuard;
   readonly operations: Operations;
   readonly maxBodyBytes: number;
 }
 
-export function routeCalls(routes: Routes, shell: HttpShell): void {
-  routes.add(PUBLISH_PATH, 'POST', (exchange) => publish(shell, exchange));
+export function routeCalls(routes: Routes, deps: HttpDeps): void {
+  routes.add(PUBLISH_PATH, 'POST', (exchange) => publish(deps, exchange));
   for (const call of API_METHODS) {
     if (call.http === null) continue;
     const { verb, path } = call.http;
-    const serve: Serve = verb === 'POST' ? (exchange) => post(shell, call, exchange) : get(shell, call, path);
+    const serve: Serve = verb === 'POST' ? (exchange) => post(deps, call, exchange) : get(deps, call, path);
     routes.add(path, verb, serve);
   }
 }
@@ -44,43 +44,43 @@ export function serveBy(routes: Routes, gate: RequestGuard, other: Serve): (requ
 /** Responds to OPTIONS, or to an unsupported method, with the methods that the path allows. */
 export function sendAllowedMethods(exchange: Exchange, methods: readonly string[]): void {
   const { method, path } = exchange.request;
-  if (method === 'OPTIONS') return exchange.answer(options(methods));
+  if (method === 'OPTIONS') return exchange.respond(options(methods));
   const text = `method ${method} is not allowed for ${path.slice(0, 200)}; use ${methods.join(' or ')}`;
   exchange.refuse(new MeshError('no_such_method', text), 405, { allow: allowed(methods) });
 }
 
 /** Builds the response for a malformed, oversized or timed-out request. */
-export function parseErrorResponse(gate: RequestGuard, { status, text }: ProtocolError): Reply {
+export function protocolErrorReply(gate: RequestGuard, { status, text }: ProtocolError): Reply {
   const kind = status === 429 ? 'overloaded' : status === 431 ? 'too_large' : 'invalid_argument';
   const error = new MeshError(kind, text, status === 429 ? 1 : undefined);
   gate.failed(error);
   return errorReply(error, status);
 }
 
-function post(shell: HttpShell, call: Call, exchange: Exchange): void {
+function post(deps: HttpDeps, call: Call, exchange: Exchange): void {
   const identify = (known: (caller: Principal) => void): void => exchange.admit(call.role, known);
-  exchange.receive(shell.maxBodyBytes, identify, (_, text) => runText(shell, call, exchange, text));
+  exchange.receive(deps.maxBodyBytes, identify, (_, text) => runText(deps, call, exchange, text));
 }
 
-function publish(shell: HttpShell, exchange: Exchange): void {
+function publish(deps: HttpDeps, exchange: Exchange): void {
   const identify = (known: (caller: Principal) => void): void => exchange.admit('write', known);
-  exchange.receive(shell.maxBodyBytes, identify, (_, body) => {
+  exchange.receive(deps.maxBodyBytes, identify, (_, body) => {
     try {
-      const operations = shell.operations.of(() => exchange.request.header('traceparent'));
+      const operations = deps.operations.of(() => exchange.request.header('traceparent'));
       publishBody(operations, body, (error, json) => (error === null ? exchange.json(json) : exchange.refuse(error)));
     } catch (error) {
-      exchange.refuse(shell.gate.bug(error));
+      exchange.refuse(deps.gate.bug(error));
     }
   });
 }
 
-function runText(shell: HttpShell, call: Call, exchange: Exchange, text: string): void {
+function runText(deps: HttpDeps, call: Call, exchange: Exchange, text: string): void {
   const request = requestOfText(text);
   if (request === null) exchange.refuse(invalid(depthProblem(text) ?? 'the body must be a JSON object'));
-  else run(shell, call, exchange, request);
+  else run(deps, call, exchange, request);
 }
 
-function get(shell: HttpShell, call: Call, path: string): Serve {
+function get(deps: HttpDeps, call: Call, path: string): Serve {
   const [before, after] = path.split('*');
   const query = Object.entries(call.http?.query ?? {});
   return (exchange) =>
@@ -92,19 +92,19 @@ function get(shell: HttpShell, call: Call, path: string): Serve {
       const params: Record<string, unknown> = { c: named };
       for (const [name, type] of query) params[name] = typed(sent.get(name), type);
       if (named === null) exchange.refuse(invalid('the path is not URL-encoded UTF-8'));
-      else run(shell, call, exchange, { params, exact: () => params });
+      else run(deps, call, exchange, { params, exact: () => params });
     });
 }
 
-function run(shell: HttpShell, call: Call, exchange: Exchange, request: Request): void {
+function run(deps: HttpDeps, call: Call, exchange: Exchange, request: Request): void {
   try {
-    const operations = shell.operations.of(() => exchange.request.header('traceparent'));
+    const operations = deps.operations.of(() => exchange.request.header('traceparent'));
     call.run(operations, request, (error, json) => {
       if (error !== null) exchange.refuse(error);
       else exchange.json(resultEnvelope(json, null));
     });
   } catch (error) {
-    exchange.refuse(shell.gate.bug(error));
+    exchange.refuse(deps.gate.bug(error));
   }
 }
 

@@ -33,8 +33,8 @@ export const API_CONNECTION = 'lumesh: a connection of the API port';
 
 const TICK_MS = 1000;
 /** At shutdown, idle connections stay open this long in case a request is already in transit. */
-const ON_ITS_WAY_MS = 50;
-const LAST_TURNS = 30;
+const IN_TRANSIT_MS = 50;
+const ACCEPT_ITERATIONS = 30;
 
 export class HttpListener {
   port = 0;
@@ -43,14 +43,14 @@ export class HttpListener {
   private readonly server: Server;
   private readonly connections = new Set<HttpConnection>();
   /** Connections that are still reading requests or have a response pending. */
-  private readonly speaking = new Set<HttpConnection>();
-  private readonly shell: HttpConnectionDeps;
-  private rest: () => void = () => {};
+  private readonly active = new Set<HttpConnection>();
+  private readonly deps: HttpConnectionDeps;
+  private stopTimer: () => void = () => {};
   /** Called when the last active connection has finished. */
-  private silent = (): void => {};
+  private onIdle = (): void => {};
 
   constructor(private readonly options: ListenerOptions) {
-    this.shell = {
+    this.deps = {
       ...options,
       server: createHttpServer(options.maxHeaderBytes),
       onFinished: (connection) => this.finished(connection),
@@ -65,7 +65,7 @@ export class HttpListener {
   /** Opens the port, or throws a MeshError. */
   async listen(): Promise<void> {
     const { bind, port, shared } = this.options;
-    this.rest = setSharedInterval(TICK_MS, () => this.tick());
+    this.stopTimer = setSharedInterval(TICK_MS, () => this.tick());
     this.port = port;
     if (shared) return void process.on('message', this.onHandedOver);
     try {
@@ -86,7 +86,7 @@ export class HttpListener {
     if (this.isFull(raw)) return;
     raw.setKeepAlive(true, KEEP_ALIVE_MS);
     this.options.clients.accept(raw, (peer) =>
-      this.begin(this.options.certificate.secured(raw, ['http/1.1']), peer, this.shell),
+      this.begin(this.options.certificate.secured(raw, ['http/1.1']), peer, this.deps),
     );
   }
 
@@ -94,7 +94,7 @@ export class HttpListener {
   adopt(socket: Socket, peer: Endpoint, serve: HttpConnectionDeps['serve']): void {
     if (this.isFull(socket)) return;
     socket.allowHalfOpen = true;
-    this.begin(socket.setNoDelay(true), peer, { ...this.shell, serve });
+    this.begin(socket.setNoDelay(true), peer, { ...this.deps, serve });
   }
 
   private isFull(socket: Socket): boolean {
@@ -104,11 +104,11 @@ export class HttpListener {
     return true;
   }
 
-  private begin(socket: Socket, peer: Endpoint, shell: HttpConnectionDeps): void {
-    const connection = new HttpConnection(socket, peer, shell);
+  private begin(socket: Socket, peer: Endpoint, deps: HttpConnectionDeps): void {
+    const connection = new HttpConnection(socket, peer, deps);
     socket.resume();
     this.connections.add(connection);
-    this.speaking.add(connection);
+    this.active.add(connection);
   }
 
   private tick(): void {
@@ -118,27 +118,27 @@ export class HttpListener {
   }
 
   private finished(connection: HttpConnection): void {
-    this.speaking.delete(connection);
-    if (this.speaking.size === 0) this.silent();
+    this.active.delete(connection);
+    if (this.active.size === 0) this.onIdle();
   }
 
   /** Stops accepting connections, waits up to `graceMs` for in-flight requests, and aborts the rest. */
   async close(graceMs: number): Promise<void> {
     // Closing the port resets connections in the accept queue, and each event-loop iteration accepts one of them.
-    for (let turn = 0; turn < LAST_TURNS; turn++) await new Promise(setImmediate);
+    for (let turn = 0; turn < ACCEPT_ITERATIONS; turn++) await new Promise(setImmediate);
     this.server.close();
-    await this.allFinished(ON_ITS_WAY_MS);
+    await this.allFinished(IN_TRANSIT_MS);
     process.off('message', this.onHandedOver);
     for (const connection of this.connections) connection.closeIfIdle();
     await this.allFinished(graceMs);
     for (const connection of this.connections) connection.abort();
-    this.rest();
+    this.stopTimer();
   }
 
-  private async allFinished(patienceMs: number): Promise<void> {
-    if (this.speaking.size === 0) return;
-    await withTimeout(patienceMs, (done) => {
-      this.silent = done;
+  private async allFinished(timeoutMs: number): Promise<void> {
+    if (this.active.size === 0) return;
+    await withTimeout(timeoutMs, (done) => {
+      this.onIdle = done;
     });
   }
 }

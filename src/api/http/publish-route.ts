@@ -4,14 +4,14 @@ import { validateKey } from '../../core/history/client/query.js';
 import { formatPosition } from '../../core/history/position.js';
 import type { PublishResult } from '../../core/message.js';
 import { excerpt, type Params } from '../envelope.js';
-import { type Answer, requestOfText } from '../methods.js';
+import { type JsonCallback, requestOfText } from '../methods.js';
 import { invalid, type Operations } from '../operations.js';
 
 export const PUBLISH_PATH = '/v1/publish';
 const FIELDS: readonly string[] = ['channel', 'data', 'idempotencyKey'];
 
 /** Validates the request body and publishes it. `answer` receives the complete response body. */
-export function publishBody(operations: Operations, body: string, answer: Answer): void {
+export function publishBody(operations: Operations, body: string, answer: JsonCallback): void {
   const params = requestOfText(body)?.params;
   if (params === undefined) return answer(invalid('the body must be a JSON object'), '');
   const problem = requestProblem(params);

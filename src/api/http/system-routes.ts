@@ -25,11 +25,11 @@ export function routePages(routes: Routes, gate: RequestGuard, backplane: Backpl
     const reasons = gate.notReadyReasons();
     const ready = reasons.length === 0;
     const body = JSON.stringify({ ready, reasons });
-    exchange.answer({ status: ready ? 200 : 503, type: 'application/json', body });
+    exchange.respond({ status: ready ? 200 : 503, type: 'application/json', body });
   });
   open('/metrics', (exchange) => {
     backplane.metrics().then(
-      (body) => exchange.answer({ status: 200, type: METRICS_TYPE, body }),
+      (body) => exchange.respond({ status: 200, type: METRICS_TYPE, body }),
       (error) => exchange.refuse(gate.bug(error)),
     );
   });
@@ -58,6 +58,6 @@ function servePage(exchange: Exchange, page: NonNullable<ReturnType<Asset>>): vo
   exchange.admit('read', () => {
     // The console can publish, so forbid framing to prevent clickjacking.
     const headers = { 'x-content-type-options': 'nosniff', 'x-frame-options': 'DENY', 'cache-control': 'no-cache' };
-    exchange.answer({ status: 200, type: page.type, body: page.body, headers });
+    exchange.respond({ status: 200, type: page.type, body: page.body, headers });
   });
 }

@@ -2,7 +2,7 @@
 
 import { CONNECTION_CALLS } from '../backplane.js';
 import { LARGEST_PAGE, PAGE } from '../list-query.js';
-import { MAX_AT_ONCE } from '../operations.js';
+import { MAX_NAMES_PER_CALL } from '../operations.js';
 import { CHANNEL, count, object, type Schema, text } from './json-schema.js';
 import { REPORTS } from './report-schemas.js';
 
@@ -111,7 +111,7 @@ export const PUBLISH_RESPONSE: Schema = object({
 export const REQUESTS: Readonly<Record<string, Schema>> = {
   'mesh.publish': object({ c: CHANNEL, ...payload, a: wait, k: key }, ['c', 'd']),
   'mesh.broadcast': object(
-    { c: { type: 'array', items: CHANNEL, minItems: 1, maxItems: MAX_AT_ONCE }, ...payload, a: wait },
+    { c: { type: 'array', items: CHANNEL, minItems: 1, maxItems: MAX_NAMES_PER_CALL }, ...payload, a: wait },
     ['c', 'd'],
   ),
   'mesh.send': object({ c: clientId, ...payload }, ['c', 'd']),
@@ -165,7 +165,7 @@ const counts = object(
 const success = object({ s: { type: 'boolean', enum: [true] } });
 
 const position = text('An opaque position that can be passed as `since`.');
-const kept = object(
+const historyResult = object(
   {
     position: text('The latest position of the channel.'),
     recovered: {
@@ -185,7 +185,7 @@ const kept = object(
   ['position', 'recovered', 'messages'],
 );
 
-const there = object({
+const presenceResult = object({
   position: text('The position of this snapshot. Presence events after it are later changes.'),
   clients: count('Number of clients on the channel.'),
   users: count('Number of distinct users. All anonymous clients count as one.'),
@@ -205,8 +205,8 @@ export const RESULTS: Readonly<Record<string, Schema>> = {
   'mesh.broadcast': counts,
   'mesh.send': success,
   'conn.call': success,
-  history: kept,
-  presence: there,
+  history: historyResult,
+  presence: presenceResult,
   ...REPORTS,
   version: object(
     {

@@ -57,10 +57,10 @@ export interface NumberedItem {
   readonly number: number | null;
 }
 
-export function write({ consumer }: ConsumerState, given: readonly NumberedItem[]): void {
-  if (consumer.borrow === undefined) consumer.writeEvents(given.map(eventOf));
+export function write({ consumer }: ConsumerState, items: readonly NumberedItem[]): void {
+  if (consumer.borrow === undefined) consumer.writeEvents(items.map(eventOf));
   else
-    consumer.borrow(given.map(({ item, number }) => ({ number: number ?? 0, event: item.event, again: item.again })));
+    consumer.borrow(items.map(({ item, number }) => ({ number: number ?? 0, event: item.event, again: item.again })));
 }
 
 function eventOf({ item, number }: NumberedItem): string {

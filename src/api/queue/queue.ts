@@ -52,7 +52,7 @@ const MAX_TOPIC_BYTES = 255;
 export class Queue {
   private readonly topics = new Map<string, Topic>();
   private readonly states = new Map<Consumer, ConsumerState>();
-  private readonly awake = new Set<string>();
+  private readonly scheduledTopics = new Set<string>();
   private lastNumber = 0;
   private bytes = 0;
   /** Called when a local consumer starts or stops. */
@@ -62,21 +62,21 @@ export class Queue {
     private readonly nodeId: string,
     private readonly limits: QueueLimits,
     private readonly clock: Pick<Clock, 'now' | 'defer'>,
-    private readonly tell: { readonly log: Log; readonly meter: Meter },
+    private readonly context: { readonly log: Log; readonly meter: Meter },
   ) {}
 
   /** Appends a value, given as JSON text. */
   push(topic: string, clientId: string, json: string): PushOutcome {
     const problem = validateTopic(topic);
     if (problem !== null) return { ok: false, error: problem };
-    const whose = { topic, client: clientId };
+    const logFields = { topic, client: clientId };
     const { maxTopics, topicSize, maxBytes } = this.limits;
     if (!this.topics.has(topic) && this.topics.size >= maxTopics)
-      return this.refused('queue_topics', whose, `the queue has ${maxTopics} topics already (lua.queue.maxTopics)`);
+      return this.refused('queue_topics', logFields, `the queue has ${maxTopics} topics already (lua.queue.maxTopics)`);
     if ((this.topics.get(topic)?.items.length ?? 0) >= topicSize)
       return this.refused(
         'queue_full',
-        whose,
+        logFields,
         `topic ${topic} is full: ${topicSize} values are queued (lua.queue.topicSize)`,
       );
     const head = `{"e":"queue.pop","p":{"n":${JSON.stringify(this.nodeId)},"c":${JSON.stringify(clientId)}`;
@@ -84,7 +84,7 @@ export class Queue {
     const bytes = Buffer.byteLength(event);
     if (this.bytes + bytes > maxBytes) {
       const held = `${this.bytes} of ${maxBytes} bytes are held (lua.queue.maxBytes)`;
-      return this.refused('queue_bytes', whose, `the queue has no room for ${bytes} bytes: ${held}`);
+      return this.refused('queue_bytes', logFields, `the queue has no room for ${bytes} bytes: ${held}`);
     }
     this.bytes += bytes;
     const done = (): void => {
@@ -154,8 +154,8 @@ export class Queue {
       item.again ||= again;
       back.push(item);
     }
-    this.putBack(back);
-    this.goOn(state);
+    this.requeue(back);
+    this.resume(state);
   }
 
   /** Returns the total window of the local consumers per topic, which limits how many values other workers may lend. */
@@ -204,7 +204,7 @@ export class Queue {
       return new MeshError('invalid_argument', 'q must be the number of a value, or a list of numbers');
     }
     const unknown = list.filter((number) => !acknowledged(state, number));
-    if (state !== undefined) this.goOn(state);
+    if (state !== undefined) this.resume(state);
     if (unknown.length === 0) return null;
     return new MeshError('invalid_argument', `q: this connection has no value ${excerpt(unknown[0])} to acknowledge`);
   }
@@ -222,7 +222,7 @@ export class Queue {
     const state = this.states.get(consumer);
     if (state === undefined || state.topics.length === 0) return false;
     this.leave(state);
-    this.goOn(state);
+    this.resume(state);
     return true;
   }
 
@@ -231,13 +231,13 @@ export class Queue {
     const state = this.states.get(consumer);
     if (state === undefined) return;
     for (const item of state.unacknowledged.values()) item.again = true;
-    this.putBack([...state.unacknowledged.values(), ...state.unsent]);
+    this.requeue([...state.unacknowledged.values(), ...state.unsent]);
     this.leave(state);
     this.states.delete(consumer);
   }
 
   /** Returns values, given oldest first, to the front of their topics. */
-  private putBack(items: readonly Item[]): void {
+  private requeue(items: readonly Item[]): void {
     for (const item of [...items].reverse()) {
       const topic = this.topic(item.topic);
       (item.lender === undefined ? topic.items : topic.borrowed).unshift(item);
@@ -250,13 +250,13 @@ export class Queue {
     const state = this.states.get(consumer);
     if (state === undefined) return;
     trimUnsent(state);
-    this.goOn(state);
+    this.resume(state);
   }
 
   /**
    * Schedules delivery if the consumer is ready, and removes its state if it has stopped and has nothing outstanding.
    */
-  private goOn(state: ConsumerState): void {
+  private resume(state: ConsumerState): void {
     const done = state.unacknowledged.size === 0 && state.unsent.length === 0;
     if (done && state.topics.length === 0) this.states.delete(state.consumer);
     if (isReady(state)) for (const name of state.topics) this.wake(name);
@@ -292,8 +292,8 @@ export class Queue {
     return counts;
   }
 
-  private refused(reason: string, whose: LogFields, error: string): PushOutcome {
-    recordDrop(this.tell, reason, whose);
+  private refused(reason: string, logFields: LogFields, error: string): PushOutcome {
+    recordDrop(this.context, reason, logFields);
     return { ok: false, error };
   }
 
@@ -313,13 +313,13 @@ export class Queue {
       const topic = this.topics.get(name);
       if (topic === undefined) continue;
       topic.consumers.splice(topic.consumers.indexOf(state), 1);
-      this.tidy(name, topic);
+      this.cleanUp(name, topic);
     }
     if (isLocal(state)) this.demandChanged?.();
   }
 
   /** Returns borrowed values if no local consumer remains, and deletes the topic if it is unused. */
-  private tidy(name: string, topic: Topic): void {
+  private cleanUp(name: string, topic: Topic): void {
     if (!topic.consumers.some(isLocal)) {
       for (let item = topic.borrowed.shift(); item !== undefined; item = topic.borrowed.shift()) {
         item.lender?.back(item.again);
@@ -332,41 +332,41 @@ export class Queue {
    * Schedules delivery for the end of the event-loop iteration, so that values pushed together are written together.
    */
   private wake(topic: string): void {
-    if (this.awake.size === 0) this.clock.defer(() => this.handOut());
-    this.awake.add(topic);
+    if (this.scheduledTopics.size === 0) this.clock.defer(() => this.deliver());
+    this.scheduledTopics.add(topic);
   }
 
-  private handOut(): void {
-    const names = [...this.awake];
-    this.awake.clear();
+  private deliver(): void {
+    const names = [...this.scheduledTopics];
+    this.scheduledTopics.clear();
     for (const name of names) {
       const topic = this.topics.get(name);
-      while (topic !== undefined && this.handRound(topic));
-      if (topic !== undefined) this.tidy(name, topic);
+      while (topic !== undefined && this.deliverRound(topic));
+      if (topic !== undefined) this.cleanUp(name, topic);
     }
   }
 
   /** Distributes one batch among the topic's ready consumers. Returns true if another round may be needed. */
-  private handRound(topic: Topic): boolean {
+  private deliverRound(topic: Topic): boolean {
     const ready = topic.consumers.filter(isReady);
-    const takers = [...ready];
+    const candidates = [...ready];
     const batches = new Map<ConsumerState, NumberedItem[]>(ready.map((state) => [state, []]));
     let bytes = 0;
     for (
-      let state = takers.shift();
+      let state = candidates.shift();
       state !== undefined && bytes < BATCH_BYTES * ready.length;
-      state = takers.shift()
+      state = candidates.shift()
     ) {
       const item = (isLocal(state) ? topic.borrowed.shift() : undefined) ?? topic.items.shift();
       // Only borrowed values remain, and they must not be lent on.
       if (item === undefined) continue;
-      batches.get(state)?.push(this.give(state, item));
+      batches.get(state)?.push(this.assign(state, item));
       bytes += item.event.length;
-      if (hasRoom(state)) takers.push(state);
+      if (hasRoom(state)) candidates.push(state);
     }
-    for (const [state, given] of batches) {
-      if (given.length === 0) continue;
-      write(state, given);
+    for (const [state, items] of batches) {
+      if (items.length === 0) continue;
+      write(state, items);
       trimUnsent(state);
       topic.consumers.push(...topic.consumers.splice(topic.consumers.indexOf(state), 1));
     }
@@ -374,7 +374,7 @@ export class Queue {
   }
 
   /** Records that the consumer holds the value until it is complete. */
-  private give(state: ConsumerState, item: Item): NumberedItem {
+  private assign(state: ConsumerState, item: Item): NumberedItem {
     if (state.window === 0) {
       state.unsent.push(item);
       return { item, number: null };

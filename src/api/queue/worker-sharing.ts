@@ -40,22 +40,22 @@ type Borrowers = ReadonlyMap<string, ReadonlyMap<string, Consumer>>;
 
 /** Starts sharing the queue. Returns the live map of borrowers. */
 export function shareQueue(queue: Queue, siblings: QueueSiblings, defer: (fn: () => void) => void): Borrowers {
-  tellDemand(siblings, queue, defer);
+  announceDemand(siblings, queue, defer);
   borrowFrom(siblings, queue, defer);
   return lendTo(siblings, queue);
 }
 
 /** Sends the local demand per topic to the other workers whenever it changes. */
-function tellDemand(siblings: QueueSiblings, queue: Queue, defer: (fn: () => void) => void): void {
+function announceDemand(siblings: QueueSiblings, queue: Queue, defer: (fn: () => void) => void): void {
   /** The demand last sent to each worker. */
-  let told = new Map<string, ReadonlyMap<string, number>>();
+  let announced = new Map<string, ReadonlyMap<string, number>>();
   let comparing = false;
   const compare = () => {
     comparing = false;
     const wanted = queue.demand(UNLIMITED);
-    const before = told;
-    told = new Map(siblings.others().map(({ key }) => [key, wanted]));
-    for (const key of told.keys()) {
+    const before = announced;
+    announced = new Map(siblings.others().map(({ key }) => [key, wanted]));
+    for (const key of announced.keys()) {
       const last = before.get(key) ?? new Map<string, number>();
       for (const topic of new Set([...last.keys(), ...wanted.keys()])) {
         const window = wanted.get(topic) ?? 0;

@@ -15,7 +15,7 @@ interface Waiting {
 }
 
 export class CallOrder {
-  private readonly underWay = { publish: 0, send: 0, change: 0 };
+  private readonly inFlight = { publish: 0, send: 0, change: 0 };
   private readonly waiting = new Fifo<Waiting>();
   private running = false;
 
@@ -27,24 +27,24 @@ export class CallOrder {
   /** Starts a call and returns true if it does not have to wait. The caller must then call `done`. */
   begin(effect: Effect): boolean {
     if (this.waiting.length > 0 || this.mustWait(effect)) return false;
-    this.underWay[effect]++;
+    this.inFlight[effect]++;
     return true;
   }
 
   /** Queues a call. `run` is invoked when the call may start. */
-  later(effect: Effect, run: () => void): void {
+  enqueue(effect: Effect, run: () => void): void {
     this.waiting.push({ effect, run });
   }
 
   /** Marks a call as finished and starts the queued calls that it was blocking. */
   done(effect: Effect): void {
-    this.underWay[effect]--;
+    this.inFlight[effect]--;
     // Avoid unbounded recursion when calls complete synchronously.
     if (this.running) return;
     this.running = true;
     for (let first = this.waiting.first(); first !== undefined; first = this.waiting.first()) {
       if (this.mustWait(first.effect)) break;
-      this.underWay[first.effect]++;
+      this.inFlight[first.effect]++;
       this.waiting.shift();
       first.run();
     }
@@ -52,7 +52,7 @@ export class CallOrder {
   }
 
   private mustWait(effect: Effect): boolean {
-    const { publish, send, change } = this.underWay;
+    const { publish, send, change } = this.inFlight;
     if (effect === 'publish') return change + send > 0;
     return publish > 0 || (effect === 'send' && change > 0);
   }

@@ -15,12 +15,12 @@ import type { FairScheduler } from '../../flow-control/fair-scheduler.js';
 import type { SharedBudget } from '../../flow-control/outbound-budget.js';
 import { apiSendLimit, Session } from '../../flow-control/session.js';
 import type { Principal, Role } from '../auth/authenticator.js';
-import { leaving, type RequestGuard } from '../auth/request-guard.js';
+import { drainingError, type RequestGuard } from '../auth/request-guard.js';
 import type { Backplane } from '../backplane.js';
 import { errorEnvelope, excerpt, type Params, parseObject, resultEnvelope, SUCCESS } from '../envelope.js';
 import { tooLarge } from '../http/exchange.js';
 import { eventJson, gapJson, subscribedJson } from '../message-json.js';
-import { type Answer, API_METHODS, countsJson, type Request } from '../methods.js';
+import { API_METHODS, countsJson, type JsonCallback, type Request } from '../methods.js';
 import { invalid, type Operations } from '../operations.js';
 import type { Consumer } from '../queue/consumer.js';
 import type { Queue } from '../queue/queue.js';
@@ -32,7 +32,7 @@ import { exactParams, idOfRefused, paramsOf, requestId } from './request-envelop
 import type { ServerWebSocket } from './socket.js';
 
 /** The dependencies that all WebSocket API connections share. */
-export interface WebSocketShell {
+export interface WebSocketDeps {
   readonly gate: RequestGuard;
   readonly operations: Operations;
   readonly backplane: Backplane;
@@ -44,14 +44,14 @@ export interface WebSocketShell {
 }
 
 /** Maximum number of in-flight requests per connection. */
-const MAX_UNDER_WAY = 65_536;
+const MAX_IN_FLIGHT = 65_536;
 /** Reading pauses when this many calls are queued behind earlier ones, and resumes at half that number. */
-const MAX_OUT_OF_TURN = 1024;
+const MAX_QUEUED_CALLS = 1024;
 const DRAINING = 1012;
 const SLOW = 1013;
 const NOT_ALLOWED = 1008;
 
-type Run = (connection: ApiConnection, request: Request, answer: Answer) => void;
+type Run = (connection: ApiConnection, request: Request, answer: JsonCallback) => void;
 
 interface Method {
   readonly role: Role;
@@ -65,7 +65,7 @@ for (const call of API_METHODS) {
   METHODS.set(call.method, {
     role: call.role,
     effect: call.effect,
-    run: ({ shell }, request, answer) => call.run(shell.operations.of(request.traceparent), request, answer),
+    run: ({ deps: shell }, request, answer) => call.run(shell.operations.of(request.traceparent), request, answer),
   });
 }
 const reads = (method: string, run: Run) => METHODS.set(method, { role: 'read', run });
@@ -85,33 +85,33 @@ changes('mesh.punsubscribe', (connection, { params }, answer) => connection.unsu
 export class ApiConnection extends Session implements Consumer, MessageSink {
   private socket: ServerWebSocket | null = null;
   private readonly bucket: TokenBucket | null;
-  private readonly late: string[] = [];
-  private lateBytes = 0;
+  private readonly deferred: string[] = [];
+  private deferredBytes = 0;
   private isCutOff = false;
-  private readonly writeLate = (): void => {
-    for (const text of this.late) this.socket?.send(text, false);
-    this.late.length = 0;
-    this.lateBytes = 0;
+  private readonly writeDeferred = (): void => {
+    for (const text of this.deferred) this.socket?.send(text, false);
+    this.deferred.length = 0;
+    this.deferredBytes = 0;
   };
   /** True while a message is being handled. The socket is corked then, so immediate writes are batched. */
   private corked = false;
   private readonly order = new CallOrder();
   private held = false;
   private leaving = false;
-  private underWay = 0;
-  private backEnd: SubscriberSession | null = null;
+  private inFlight = 0;
+  private subscriptions: SubscriberSession | null = null;
   private follows: PresenceWatches | null = null;
   /** True once the client has requested queue, channel or presence events. */
   private receives = false;
 
   constructor(
-    readonly shell: WebSocketShell,
+    readonly deps: WebSocketDeps,
     private readonly caller: Principal,
     private readonly address: string,
     private readonly flushLater: (connection: ApiConnection) => void,
   ) {
-    super(apiSendLimit(shell.limits));
-    this.bucket = shell.gate.connectionRate();
+    super(apiSendLimit(deps.limits));
+    this.bucket = deps.gate.connectionRate();
   }
 
   opened(socket: ServerWebSocket): void {
@@ -120,15 +120,15 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
 
   received(bytes: Buffer, isBinary: boolean): void {
     // Write deferred output first, because it is older than the response to this message.
-    if (this.late.length > 0) this.writeLate();
+    if (this.deferred.length > 0) this.writeDeferred();
     this.corked = true;
     try {
-      const max = this.shell.limits.maxBodyBytes;
+      const max = this.deps.limits.maxBodyBytes;
       if (bytes.length > max) this.refuse(tooLarge(max), idOfRefused(bytes.toString()));
       else if (isBinary && !isUtf8(bytes)) this.refuse(invalid('a message must be UTF-8 encoded JSON'), null);
       else this.handle(bytes);
     } catch (error) {
-      this.refuse(this.shell.gate.bug(error), null);
+      this.refuse(this.deps.gate.bug(error), null);
     } finally {
       this.corked = false;
     }
@@ -140,38 +140,38 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
     const { channel, data, id } = publish;
     const refused = this.refusal('write');
     if (refused !== null) return this.refuse(refused, jsonOf(id));
-    this.underWay++;
+    this.inFlight++;
     if (this.order.begin('publish')) this.publish(channel, data, id);
-    else this.inTurn('publish', () => this.publish(channel, data, id));
+    else this.enqueue('publish', () => this.publish(channel, data, id));
   }
 
   private publish(channel: string, data: Uint8Array, id: number | null): void {
-    this.shell.operations.publish(channel, data, false, true, (error, result) => {
-      this.underWay--;
+    this.deps.operations.publish(channel, data, false, true, (error, result) => {
+      this.inFlight--;
       if (error !== null) this.refuse(error, jsonOf(id));
       else if (id !== null && this.corked && this.socket !== null && isPlain(result)) {
         this.socket.send(encodePublishResponse(result.success, result.fail, id), false);
       } else this.write(resultEnvelope(countsJson(result), jsonOf(id)));
       this.order.done('publish');
-      this.answered();
+      this.afterCall();
     });
   }
 
   /** Queues a call behind earlier ones, and pauses reading if too many are queued. */
-  private inTurn(effect: Effect, run: () => void): void {
-    this.order.later(effect, run);
-    if (this.order.length < MAX_OUT_OF_TURN || this.held) return;
+  private enqueue(effect: Effect, run: () => void): void {
+    this.order.enqueue(effect, run);
+    if (this.order.length < MAX_QUEUED_CALLS || this.held) return;
     this.held = true;
     this.socket?.hold(true);
   }
 
   /** Runs after each call completes, to resume reading or finish draining. */
-  private answered(): void {
-    if (this.held && this.order.length < MAX_OUT_OF_TURN / 2) {
+  private afterCall(): void {
+    if (this.held && this.order.length < MAX_QUEUED_CALLS / 2) {
       this.held = false;
       this.socket?.hold(false);
     }
-    if (this.leaving && this.underWay === 0) this.end(DRAINING, 'draining');
+    if (this.leaving && this.inFlight === 0) this.end(DRAINING, 'draining');
   }
 
   private handleText(text: string): void {
@@ -191,41 +191,41 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
     if (typeof params !== 'object' || Array.isArray(params)) return this.refuse(invalid('p must be an object'), id);
     const refused = this.refusal(method.role);
     if (refused !== null) return this.refuse(refused, id);
-    this.underWay++;
+    this.inFlight++;
     const traceparent = () => envelope.traceparent;
     const run = () => this.run(method, { params: params as Params, exact: () => exactParams(text), traceparent }, id);
     if (method.effect === undefined || this.order.begin(method.effect)) run();
-    else this.inTurn(method.effect, run);
+    else this.enqueue(method.effect, run);
   }
 
   private run({ effect, role, run }: Method, request: Request, id: string | null): void {
-    const answer: Answer = (error, json) => {
-      this.underWay--;
+    const answer: JsonCallback = (error, json) => {
+      this.inFlight--;
       if (error !== null) this.refuse(error, id);
       else this.write(resultEnvelope(json, id));
       if (effect !== undefined) this.order.done(effect);
-      this.answered();
+      this.afterCall();
     };
     // Skip read calls after a disconnect, so that a closed connection is never subscribed.
     if (this.socket === null && role === 'read') return answer(null, '');
     try {
       run(this, request, answer);
     } catch (error) {
-      answer(this.shell.gate.bug(error), '');
+      answer(this.deps.gate.bug(error), '');
     }
   }
 
   private refusal(role: Role): MeshError | null {
-    const refused = this.shell.gate.refusal('websocket', this.caller, this.address, role, this.bucket);
+    const refused = this.deps.gate.refusal('websocket', this.caller, this.address, role, this.bucket);
     if (refused !== null) return refused;
-    if (this.leaving) return leaving();
-    if (this.underWay >= MAX_UNDER_WAY)
-      return new MeshError('overloaded', `too many calls in flight on this connection (limit ${MAX_UNDER_WAY})`, 1);
+    if (this.leaving) return drainingError();
+    if (this.inFlight >= MAX_IN_FLIGHT)
+      return new MeshError('overloaded', `too many calls in flight on this connection (limit ${MAX_IN_FLIGHT})`, 1);
     return null;
   }
 
   private refuse(error: MeshError, id: string | null): void {
-    this.shell.gate.failed(error);
+    this.deps.gate.failed(error);
     this.write(errorEnvelope(error, id));
   }
 
@@ -233,22 +233,22 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
   private write(text: string): void {
     if (this.socket === null) return;
     if (this.corked) return this.socket.send(text, false);
-    this.lateBytes += text.length;
-    if (this.late.push(text) === 1) this.flushLater(this);
+    this.deferredBytes += text.length;
+    if (this.deferred.push(text) === 1) this.flushLater(this);
   }
 
   /** Writes the deferred output. */
   flush(): void {
-    this.socket?.cork(this.writeLate);
+    this.socket?.cork(this.writeDeferred);
   }
 
   /**
    * Closes the connection if its credentials are no longer valid, or if it receives events and has lost the read role.
    */
   recheck(): void {
-    const refused = this.shell.gate.access.refusal(this.caller, 'read');
+    const refused = this.deps.gate.access.refusal(this.caller, 'read');
     if (refused === null || (refused.kind === 'forbidden' && !this.receives)) return;
-    this.shell.gate.failed(refused);
+    this.deps.gate.failed(refused);
     this.end(NOT_ALLOWED, refused.message);
   }
 
@@ -256,9 +256,9 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
    * Closes the connection once its in-flight calls finish. A queue consumer stays until `clientsGone`, because the
    * queue exists only on this node.
    */
-  drain(areGone: boolean): void {
-    this.leaving = areGone || !this.shell.queue.consumes(this);
-    if (this.leaving && this.underWay === 0) this.end(DRAINING, 'draining');
+  drain(clientsGone: boolean): void {
+    this.leaving = clientsGone || !this.deps.queue.consumes(this);
+    if (this.leaving && this.inFlight === 0) this.end(DRAINING, 'draining');
   }
 
   end(code: number, reason: string): void {
@@ -268,33 +268,33 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
 
   /** Stops queue, channel and presence delivery as soon as nothing more can be sent. */
   closing(): void {
-    this.shell.queue.cancel(this);
-    this.backEnd?.unsubscribeAll();
+    this.deps.queue.cancel(this);
+    this.subscriptions?.unsubscribeAll();
     this.follows?.close();
   }
 
   closed(): void {
     this.socket = null;
-    this.late.length = 0;
+    this.deferred.length = 0;
     this.closing();
-    this.shell.queue.gone(this);
+    this.deps.queue.gone(this);
   }
 
   drained(): void {
-    this.shell.queue.drained(this);
+    this.deps.queue.drained(this);
   }
 
-  pop({ t, k }: Params, answer: Answer): void {
+  pop({ t, k }: Params, answer: JsonCallback): void {
     this.receives = true;
-    answer(this.shell.queue.consume(this, t, k), SUCCESS);
+    answer(this.deps.queue.consume(this, t, k), SUCCESS);
   }
 
-  acknowledge(numbers: unknown, answer: Answer): void {
-    answer(this.shell.queue.acknowledge(this, numbers), SUCCESS);
+  acknowledge(numbers: unknown, answer: JsonCallback): void {
+    answer(this.deps.queue.acknowledge(this, numbers), SUCCESS);
   }
 
-  unpop(answer: Answer): void {
-    const done = this.shell.queue.cancel(this);
+  unpop(answer: JsonCallback): void {
+    const done = this.deps.queue.cancel(this);
     answer(done ? null : new MeshError('cancel_failed', 'this connection is not consuming'), SUCCESS);
   }
 
@@ -309,33 +309,33 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
     });
   }
 
-  subscribe(what: SubscriptionKind, texts: unknown, answer: Answer, since?: unknown): void {
+  subscribe(what: SubscriptionKind, texts: unknown, answer: JsonCallback, since?: unknown): void {
     this.receives = true;
     this.subscriber().subscribe(what, texts, (error, began) => answer(error, subscribedJson(began)), since);
   }
 
-  unsubscribe(what: SubscriptionKind, texts: unknown, answer: Answer): void {
+  unsubscribe(what: SubscriptionKind, texts: unknown, answer: JsonCallback): void {
     answer(this.subscriber().unsubscribe(what, texts), SUCCESS);
   }
 
   private subscriber(): SubscriberSession {
-    this.backEnd ??= new SubscriberSession(this.shell.backplane, this, this.shell.limits.maxPatterns);
-    return this.backEnd;
+    this.subscriptions ??= new SubscriberSession(this.deps.backplane, this, this.deps.limits.maxPatterns);
+    return this.subscriptions;
   }
 
   presence(): PresenceWatches {
     this.receives = true;
-    this.follows ??= new PresenceWatches(this.shell.backplane, (event) => this.tell(event));
+    this.follows ??= new PresenceWatches(this.deps.backplane, (event) => this.writeEvent(event));
     return this.follows;
   }
 
   /** Writes a presence or gap event, subject to the send buffer limit. */
-  private tell(event: string): void {
+  private writeEvent(event: string): void {
     if (this.admit(0) === 'sent') this.write(event);
   }
 
   recordDrop(reason: string): void {
-    const { caller, address, shell } = this;
+    const { caller, address, deps: shell } = this;
     recordDrop(shell.backplane, reason, { client: address, user: caller.name, transport: 'websocket' });
   }
 
@@ -346,8 +346,8 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
 
   protected abort(): void {
     this.isCutOff = true;
-    this.late.length = 0;
-    this.socket?.cut();
+    this.deferred.length = 0;
+    this.socket?.abort();
   }
 
   protected disconnectSlow(): void {
@@ -363,11 +363,11 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
   }
 
   gap(channel: string | null, pattern: string | null): void {
-    this.tell(gapJson(channel, pattern));
+    this.writeEvent(gapJson(channel, pattern));
   }
 
   get bufferedBytes(): number {
-    return this.buffered() + this.lateBytes;
+    return this.buffered() + this.deferredBytes;
   }
 }
 

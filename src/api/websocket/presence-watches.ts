@@ -7,15 +7,15 @@ import { MeshError } from '../../errors.js';
 import type { Backplane } from '../backplane.js';
 import { SUCCESS } from '../envelope.js';
 import { changeJson, presenceJson } from '../message-json.js';
-import type { Answer } from '../methods.js';
+import type { JsonCallback } from '../methods.js';
 import { invalid, notThere } from '../operations.js';
 
-const MOST = 1000;
+const MAX_WATCHES = 1000;
 
 interface Follow {
   cancel: Cancel;
   /** Null once the response has been sent. */
-  answer: Answer | null;
+  respond: JsonCallback | null;
 }
 
 export class PresenceWatches {
@@ -26,36 +26,36 @@ export class PresenceWatches {
     private readonly write: (event: string) => void,
   ) {}
 
-  follow(channel: unknown, answer: Answer): void {
+  follow(channel: unknown, respond: JsonCallback): void {
     const problem = validateChannelName(channel);
-    if (problem !== null) return answer(invalid(problem), '');
+    if (problem !== null) return respond(invalid(problem), '');
     const name = channel as string;
-    if (this.follows.size >= MOST && !this.follows.has(name))
-      return answer(
-        new MeshError('overloaded', `a connection can follow the presence of at most ${MOST} channels`),
+    if (this.follows.size >= MAX_WATCHES && !this.follows.has(name))
+      return respond(
+        new MeshError('overloaded', `a connection can follow the presence of at most ${MAX_WATCHES} channels`),
         '',
       );
     this.end(name);
-    const follow: Follow = { cancel: () => {}, answer };
+    const follow: Follow = { cancel: () => {}, respond };
     this.follows.set(name, follow);
     follow.cancel = this.backplane.followPresence(
       name,
       (change) => this.write(changeJson(name, change)),
       (outcome) => {
-        follow.answer = null;
-        if (outcome.ok) return answer(null, presenceJson(outcome));
+        follow.respond = null;
+        if (outcome.ok) return respond(null, presenceJson(outcome));
         this.follows.delete(name);
-        answer(notThere(name, outcome.reason), '');
+        respond(notThere(name, outcome.reason), '');
       },
     );
   }
 
   /** Stops watching a channel. Succeeds even if the channel is not being watched. */
-  unfollow(channel: unknown, answer: Answer): void {
+  unfollow(channel: unknown, respond: JsonCallback): void {
     const problem = validateChannelName(channel);
-    if (problem !== null) return answer(invalid(problem), '');
+    if (problem !== null) return respond(invalid(problem), '');
     this.end(channel as string);
-    answer(null, SUCCESS);
+    respond(null, SUCCESS);
   }
 
   /** Ends a watch. A pending watch gets an error response, because later calls on the connection wait for it. */
@@ -64,7 +64,7 @@ export class PresenceWatches {
     if (follow === undefined) return;
     this.follows.delete(name);
     follow.cancel();
-    follow.answer?.(new MeshError('not_ready', `presence.follow for ${name} was canceled`), '');
+    follow.respond?.(new MeshError('not_ready', `presence.follow for ${name} was canceled`), '');
   }
 
   close(): void {

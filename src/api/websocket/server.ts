@@ -8,11 +8,11 @@ import { recordDrop } from '../../core/drop-reasons.js';
 import { MeshError } from '../../errors.js';
 import { withTimeout } from '../../runtime/with-timeout.js';
 import type { Principal } from '../auth/authenticator.js';
-import { leaving } from '../auth/request-guard.js';
+import { drainingError } from '../auth/request-guard.js';
 import type { Exchange } from '../http/exchange.js';
 import type { Routes } from '../http/routes.js';
 import { invalid } from '../operations.js';
-import { ApiConnection, type WebSocketShell } from './connection.js';
+import { ApiConnection, type WebSocketDeps } from './connection.js';
 import { createWebSocketServer, ServerWebSocket, type WebSocketLimits } from './socket.js';
 
 export const WEBSOCKET_PATH = '/ws/v1';
@@ -26,13 +26,13 @@ export class WebSocketApi {
   private waiting: ApiConnection[] = [];
 
   /** Called when the last connection closes. */
-  private emptied = (): void => {};
+  private onEmpty = (): void => {};
 
   private readonly socketLimits: WebSocketLimits;
   private readonly server: WebSocketServer;
 
-  constructor(private readonly shell: WebSocketShell) {
-    const { limits } = shell;
+  constructor(private readonly deps: WebSocketDeps) {
+    const { limits } = deps;
     // A message of up to twice the limit gets an error response. A larger one closes the connection.
     this.server = createWebSocketServer(limits.maxBodyBytes * 2);
     this.socketLimits = {
@@ -40,7 +40,7 @@ export class WebSocketApi {
       maxBackpressureBytes: limits.maxBackpressureBytes * 2,
       idleMs: limits.idleTimeoutSeconds * 1000,
     };
-    shell.outbound.track(() => this.open.keys());
+    deps.outbound.track(() => this.open.keys());
   }
 
   get connections(): number {
@@ -62,8 +62,8 @@ export class WebSocketApi {
   }
 
   /** Closes each connection once its in-flight calls finish. Queue consumers stay until `clientsGone`. */
-  drain(areGone: boolean): void {
-    for (const connection of [...this.open.keys()]) connection.drain(areGone);
+  drain(clientsGone: boolean): void {
+    for (const connection of [...this.open.keys()]) connection.drain(clientsGone);
   }
 
   /** Closes all connections, waiting up to `graceMs` for in-flight calls. */
@@ -71,10 +71,10 @@ export class WebSocketApi {
     this.drain(true);
     if (this.open.size > 0) {
       await withTimeout(graceMs, (done) => {
-        this.emptied = done;
+        this.onEmpty = done;
       });
     }
-    for (const webSocket of this.open.values()) webSocket.cut();
+    for (const webSocket of this.open.values()) webSocket.abort();
   }
 
   private handshake(exchange: Exchange): void {
@@ -95,8 +95,8 @@ export class WebSocketApi {
   }
 
   private accept(exchange: Exchange, caller: Principal): void {
-    const { gate, limits, shares, now, backplane } = this.shell;
-    if (gate.draining) return exchange.refuse(leaving());
+    const { gate, limits, shares, now, backplane } = this.deps;
+    if (gate.draining) return exchange.refuse(drainingError());
     if (this.open.size >= limits.maxConnections) {
       recordDrop(backplane, 'connection_limit', { address: exchange.address, limit: 'api.maxConnections' });
       const text = `this node has reached its limit of ${limits.maxConnections} connections (api.maxConnections)`;
@@ -106,18 +106,18 @@ export class WebSocketApi {
     const taken = request.detachSocket();
     if (taken === null) return;
     const { socket, unread } = taken;
-    const connection = new ApiConnection(this.shell, caller, exchange.address, (late) => this.flushLater(late));
+    const connection = new ApiConnection(this.deps, caller, exchange.address, (late) => this.flushLater(late));
     const webSocket = new ServerWebSocket(socket, this.socketLimits, shares, now, {
       message: (bytes, isBinary) => connection.received(bytes, isBinary),
       drained: () => connection.drained(),
-      buffered: (bytes) => this.shell.outbound.gave(bytes),
+      buffered: (bytes) => this.deps.outbound.gave(bytes),
       tooSlow: () => connection.markSlow(),
-      silent: () => connection.recordDrop('silent_back_end'),
+      timedOut: () => connection.recordDrop('silent_back_end'),
       closing: () => connection.closing(),
       closed: () => {
         this.open.delete(connection);
         connection.closed();
-        if (this.open.size === 0) this.emptied();
+        if (this.open.size === 0) this.onEmpty();
       },
     });
     this.open.set(connection, webSocket);

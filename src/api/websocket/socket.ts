@@ -29,7 +29,7 @@ export interface WebSocketEvents {
   /** The connection is being aborted with unsent data. */
   tooSlow(): void;
   /** The client did not answer a ping, and the connection is being closed. */
-  silent(): void;
+  timedOut(): void;
   /** No more messages can be sent. Precedes `closed`, possibly by seconds, unless the connection broke. */
   closing(): void;
   closed(): void;
@@ -180,8 +180,8 @@ export class ServerWebSocket implements Schedulable, InboundSource {
     // The close timeout starts only when the close frame has left the send buffer.
     const closeSent = this.closing && this.socket.writableLength === 0;
     if (idleMs >= (closeSent ? CLOSE_TIMEOUT_MS : this.limits.idleMs)) {
-      if (this.closing) return this.cut();
-      this.events.silent();
+      if (this.closing) return this.abort();
+      this.events.timedOut();
       return this.end(GOING_AWAY, 'ping timed out (api.idleTimeoutSeconds)');
     }
     if (!this.closing && !this.pinged && idleMs >= this.limits.idleMs / 2) {
@@ -324,7 +324,7 @@ export class ServerWebSocket implements Schedulable, InboundSource {
   }
 
   /** Aborts the connection without a close frame. */
-  cut(): void {
+  abort(): void {
     if (this.socket.writableLength > 0) this.events.tooSlow();
     this.socket.destroy();
   }
@@ -363,7 +363,7 @@ export class ServerWebSocket implements Schedulable, InboundSource {
   private write(bytes: Buffer): void {
     if (this.socketClosed || this.socket.writableEnded) return;
     this.socket.write(bytes, this.onWritten);
-    if (this.socket.writableLength > this.limits.maxBackpressureBytes) this.cut();
+    if (this.socket.writableLength > this.limits.maxBackpressureBytes) this.abort();
     else if (this.socket.writableLength > 0) this.events.buffered(bytes.length);
   }
 }

@@ -181,5 +181,5 @@ t.test('FramedWriter: frames each message and splits large batches', async (t) =
   t.strictSame(written[1], Buffer.from('\0\0\0\0\x04last'));
   done[1]();
   t.ok(writer.isIdle);
-  t.equal(writer.waiting, 0);
+  t.equal(writer.queuedBytes, 0);
 });

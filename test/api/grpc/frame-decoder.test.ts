@@ -20,7 +20,7 @@ function all(messages: GrpcFrameDecoder): string[] {
 t.test('GrpcFrameDecoder: counts the memory overhead of small chunks', async (t) => {
   const messages = new GrpcFrameDecoder(1000, 'identity');
   for (let i = 0; i < 100; i++) messages.push(Buffer.alloc(1));
-  t.ok(messages.keptBytes > 10_000);
+  t.ok(messages.memoryBytes > 10_000);
 });
 
 t.test('GrpcFrameDecoder: decodes the same messages for any chunk size', async (t) => {

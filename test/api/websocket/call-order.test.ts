@@ -11,7 +11,7 @@ function calls(...names: string[]) {
   const effectOf = (name: string) => effects[name[0]];
   for (const name of names) {
     if (order.begin(effectOf(name))) begun.push(name);
-    else order.later(effectOf(name), () => begun.push(name));
+    else order.enqueue(effectOf(name), () => begun.push(name));
   }
   return { begun, order, done: (name: string) => order.done(effectOf(name)) };
 }
@@ -55,7 +55,7 @@ t.test('CallOrder: synchronous completions do not recurse', async (t) => {
   let begun = 0;
   for (let i = 0; i < 100_000; i++) {
     const effect = i % 2 === 0 ? 'publish' : 'change';
-    order.later(effect, () => {
+    order.enqueue(effect, () => {
       begun++;
       order.done(effect);
     });

@@ -13,7 +13,7 @@ function webSocketOn(stream: Duplex, events: Partial<WebSocketEvents> = {}, idle
   const clock = { now: 0 };
   const shares = new FairScheduler(() => clock.now);
   const limits = { maxBackpressureBytes: 1000, idleMs };
-  const ignored = { message() {}, drained() {}, buffered() {}, tooSlow() {}, silent() {}, closing() {}, closed() {} };
+  const ignored = { message() {}, drained() {}, buffered() {}, tooSlow() {}, timedOut() {}, closing() {}, closed() {} };
   const webSocket = new ServerWebSocket(stream as Socket, limits, shares, () => clock.now, { ...ignored, ...events });
   const request = new IncomingMessage(stream as Socket);
   request.method = 'GET';
@@ -46,7 +46,7 @@ t.test('ServerWebSocket: closes exactly at the idle timeout if the ping is not a
   Object.defineProperty(socket, 'bytesWritten', { get: () => Buffer.concat(written).length });
   const silentAt: number[] = [];
   let tick = 0;
-  const { webSocket, start } = webSocketOn(socket, { silent: () => void silentAt.push(tick) }, 10_000);
+  const { webSocket, start } = webSocketOn(socket, { timedOut: () => void silentAt.push(tick) }, 10_000);
   start();
   for (tick = 0; tick <= 10_000; tick += 1000) webSocket.tick(tick);
   t.strictSame(silentAt, [10_000]);
