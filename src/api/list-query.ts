@@ -43,14 +43,12 @@ const CLOSING = ['c', 'node', 'user', 'channel', 'address', 'code', 'reason'];
  */
 export function connectionFilter(params: Params): Read<ConnectionFilter> {
   const unknown = Object.keys(params).find((name) => !CLOSING.includes(name));
-  if (unknown !== undefined) return `unknown parameter ${excerpt(unknown)}; expected one of ${CLOSING.join(', ')}`;
+  if (unknown !== undefined) return `${excerpt(unknown)} is unknown; known: ${CLOSING.join(', ')}`;
   const read = new Reader(params);
   const filter = filterOf(read);
   if (read.problem !== null) return read.problem;
   const { id, user, channel, address } = filter;
-  return id + user + channel + address === ''
-    ? 'specify the connections to close with c, user, channel or address'
-    : filter;
+  return id + user + channel + address === '' ? 'say whom to close: c, user, channel or address' : filter;
 }
 
 function filterOf(read: Reader): ConnectionFilter {

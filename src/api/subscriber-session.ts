@@ -191,7 +191,7 @@ function validateSince(since: unknown, channels: readonly string[]): string | nu
     return 'since must be an object of positions by channel';
   const named = new Set(channels);
   for (const [channel, position] of Object.entries(since)) {
-    if (!named.has(channel)) return `since names ${excerpt(channel)}, which is not a channel of this call`;
+    if (!named.has(channel)) return `since names ${excerpt(channel)}, which is no channel of this call`;
     const wrong = validatePosition(position);
     if (wrong !== null) return `since of ${excerpt(channel)}: ${wrong}`;
   }
