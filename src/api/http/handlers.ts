@@ -45,7 +45,7 @@ export function serveBy(routes: Routes, gate: RequestGuard, other: Serve): (requ
 export function sendAllowedMethods(exchange: Exchange, methods: readonly string[]): void {
   const { method, path } = exchange.request;
   if (method === 'OPTIONS') return exchange.respond(options(methods));
-  const text = `${method} is not a method of ${path.slice(0, 200)}; use ${methods.join(' or ')}`;
+  const text = `method ${method} is not allowed for ${path.slice(0, 200)}; use ${methods.join(' or ')}`;
   exchange.refuse(new MeshError('no_such_method', text), 405, { allow: allowed(methods) });
 }
 

@@ -59,7 +59,7 @@ t.test('CONNMIX discovery: rejects unknown paths and methods, and names the corr
   t.match(await get('/metrics'), { status: 404, body: { E: { c: 105, m: /no such path: \/metrics; .*api\.port/ } } });
   t.match(await get('/constructor'), { status: 404 });
   const posted = await get('/version', { method: 'POST', body: 'x'.repeat(100_000) });
-  t.match(posted, { status: 405, body: { E: { c: 105, m: 'POST is not a method of /version; use GET' } } });
+  t.match(posted, { status: 405, body: { E: { c: 105, m: 'method POST is not allowed for /version; use GET' } } });
   t.equal(posted.headers.get('allow'), 'GET, HEAD, OPTIONS');
   const { api } = await open(t);
   t.match(await raw(api.grpcPort, 'no HTTP at all\r\n\r\n', /400/), /^HTTP\/1\.1 400/);
