@@ -1,19 +1,22 @@
-/** Under which address others reach what this node has bound. */
+/** Determines the address that this node advertises to others. */
 import { isIPv4, isIPv6 } from 'node:net';
 import { isLoopback } from '../config/cross-validation.js';
 import { ownAddresses } from '../net/listen.js';
 
-/** host:port that peers dial: as configured, else the bound address, else this machine's first address of the bound family. */
+/**
+ * Returns the host:port that peers dial: `cluster.advertise` if it is set, otherwise a reachable form of the bind
+ * address.
+ */
 export function advertised(cluster: { readonly advertise: string; readonly bind: string }, port: number): string {
   if (cluster.advertise === '') return `${reachable(cluster.bind)}:${port}`;
   const at = cluster.advertise.lastIndexOf(':');
-  // A manifest brackets whatever its pod has: an IPv4 address stays one.
+  // A deployment manifest may put brackets around any pod IP, so they are removed from IPv4 addresses.
   return `${bracketed(hostOf(cluster.advertise))}:${cluster.advertise.slice(at + 1)}`;
 }
 
 /**
- * A host that others can use for an address that is bound: for 0.0.0.0 and :: this machine's first address of that family that is
- * neither loopback nor of one link only. :: takes IPv4 as well, so where there is no such IPv6 address, it is the IPv4 one.
+ * Returns a host at which others can reach a bind address. For 0.0.0.0 and :: this is the machine's first address of
+ * that family that is neither loopback nor link-local. Because :: also accepts IPv4, it falls back to the IPv4 address.
  */
 export function reachable(bind: string): string {
   if (bind === '0.0.0.0') return firstOwn('IPv4') ?? '127.0.0.1';
@@ -21,7 +24,10 @@ export function reachable(bind: string): string {
   return bracketed(bind);
 }
 
-/** Whether a node that is meant for other machines, by its `bind` or its seeds, tells them an address that only its own one reaches. */
+/**
+ * Returns true if the node advertises a loopback address although its bind address or seeds imply peers on other
+ * machines.
+ */
 export function isHidden(
   { bind, seeds }: { readonly bind: string; readonly seeds: readonly string[] },
   address: string,
@@ -29,7 +35,10 @@ export function isHidden(
   return isLoopback(hostOf(address)) && [bind, ...seeds.map(hostOf)].some((host) => !isLoopback(host));
 }
 
-/** Whether the address that a node found for itself at its start, and goes on telling, is none of this machine's any more. */
+/**
+ * Returns true if the address that the node detected at startup, and still advertises, no longer belongs to this
+ * machine.
+ */
 export function hasMoved(
   { advertise, bind }: { readonly advertise: string; readonly bind: string },
   address: string,
@@ -39,12 +48,12 @@ export function hasMoved(
   return isFound && !own.some((one) => one.address === hostOf(address));
 }
 
-/** Whether ports of this host are bound to 0.0.0.0 while others reach it over IPv6 only. */
+/** Returns true if a port is bound to 0.0.0.0 although the host is reachable only over IPv6. */
 export function lacksIPv6(binds: readonly string[], reach = reachable): boolean {
   return binds.includes('0.0.0.0') && reach('0.0.0.0') === '127.0.0.1' && reach('::') !== '[::1]';
 }
 
-/** Without port and brackets. */
+/** Returns the host of an address, without port and brackets. */
 export function hostOf(address: string): string {
   return address.slice(0, address.lastIndexOf(':')).replace(/^\[|\]$/g, '');
 }
@@ -54,7 +63,7 @@ function firstOwn(family: 'IPv4' | 'IPv6'): string | undefined {
   return ownAddresses().find((one) => one.family === family && !one.internal && isFar(one.address))?.address;
 }
 
-/** IPv6 in brackets and in its shortest form, so that the same address is the same text. */
+/** Puts an IPv6 address in brackets and in canonical form, so that equal addresses compare equal as strings. */
 function bracketed(host: string): string {
   if (isIPv4(host) || !isIPv6(host.split('%')[0])) return host;
   return host.includes('%') ? `[${host}]` : new URL(`http://[${host}]`).hostname;

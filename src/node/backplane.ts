@@ -1,9 +1,9 @@
-/** What the API may do: the Backplane role, made of the mesh and of what is asked of all nodes (reports.ts). */
+/** Implements the API's Backplane interface with the mesh and the admin queries (admin/reports.ts). */
 import type { Backplane, Reports } from '../api/backplane.js';
 import type { Mesh } from '../core/mesh/mesh.js';
 import type { ClientRouter } from './client-router.js';
 
-/** What others offer as it is. */
+/** Members of the backplane that are passed through unchanged. */
 type Given = Reports & Pick<Backplane, 'log' | 'meter' | 'version' | 'notReadyReasons' | 'metrics'>;
 
 export function createBackplane(mesh: Mesh, reach: ClientRouter, given: Given): Backplane {

@@ -1,4 +1,4 @@
-/** The certificates that clients, back ends and peers are shown: which of their files have changed, and when they end, so that the log can say so. */
+/** Monitors the TLS certificates of the client, API and cluster ports for changes and expiry. */
 import { createHash, X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import type { Config } from '../config/schema.js';
@@ -6,11 +6,14 @@ import type { Log } from '../core/ports.js';
 
 interface Seen {
   readonly hash: string;
-  /** Milliseconds since 1970. */
+  /** Expiry as Unix time in milliseconds. */
   readonly endsAt: number;
 }
 
-/** A warning comes so long before a certificate ends: enough to renew it by hand, and later than programs renew theirs. */
+/**
+ * The expiry warning starts this long in advance. That leaves time for a manual renewal, and automatic renewals happen
+ * earlier.
+ */
 const SOON_MS = 7 * 86_400_000;
 
 export class CertificateMonitor {
@@ -20,7 +23,10 @@ export class CertificateMonitor {
     this.seen = this.read();
   }
 
-  /** Files whose certificate has changed since the last call, without that for peers, of which the links tell. */
+  /**
+   * Returns the certificate files that changed since the last call. The cluster certificate is excluded, because the
+   * peer transport logs its changes.
+   */
   changed(): string[] {
     const before = this.seen;
     this.seen = this.read();
@@ -30,12 +36,15 @@ export class CertificateMonitor {
     );
   }
 
-  /** Seconds until each of those in use ends, by file; below 0 when it has. */
+  /** Returns the seconds until each certificate expires, by file. The value is negative after expiry. */
   ends(): ReadonlyMap<string, number> {
     return new Map([...this.seen].map(([file, { endsAt }]) => [file, Math.round((endsAt - Date.now()) / 1000)]));
   }
 
-  /** A certificate that has ended refuses everybody, and the node itself notices nothing. */
+  /**
+   * Logs certificates that have expired or expire soon. Clients reject an expired certificate without any error on the
+   * node.
+   */
   tellEnds(log: Pick<Log, 'warn' | 'error'>): void {
     for (const [cert, { endsAt }] of this.seen) {
       const fields = {
@@ -43,8 +52,8 @@ export class CertificateMonitor {
         cert,
         at: new Date(endsAt).toISOString(),
       };
-      if (endsAt <= Date.now()) log.error('a certificate has ended', fields);
-      else if (endsAt - Date.now() < SOON_MS) log.warn('a certificate ends soon', fields);
+      if (endsAt <= Date.now()) log.error('TLS certificate has expired', fields);
+      else if (endsAt - Date.now() < SOON_MS) log.warn('TLS certificate expires soon', fields);
     }
   }
 
@@ -55,7 +64,9 @@ export class CertificateMonitor {
   }
 }
 
-/** Nothing for a file that is not there or no certificate: whoever needs it says so. */
+/**
+ * Reads a certificate's hash and expiry. Returns no entry for a missing or invalid file, which the listener reports.
+ */
 function seenOf(file: string): [string, Seen][] {
   try {
     const text = readFileSync(file);

@@ -1,4 +1,4 @@
-/** Looks at a script before there is a node: whether it loads, and which names of the function library it uses that are not there. */
+/** Checks a script without starting a node: whether it loads, and whether it uses Lua API names that do not exist. */
 import { dirname } from 'node:path';
 import { clientProtocol } from '../adapters/index.js';
 import type { ClientsConfig } from '../config/clients-schema.js';
@@ -15,16 +15,16 @@ import { ScriptFiles } from '../scripting/script-files.js';
 import { entryFile } from './scripts.js';
 
 export interface ScriptCheck {
-  /** Why it does not load, with file and line; null when it does. */
+  /** The load error with file and line, or null if the script loads. */
   readonly problem: string | null;
-  /** "entry.lua:12: mix.redis.push", for each name that is not there. */
+  /** One entry per unknown name, such as "entry.lua:12: mix.redis.push". */
   readonly missing: readonly string[];
 }
 
-/** Scripts may add to these tables, so a name below them that we do not know is no mistake. */
+/** Scripts may add entries to these tables, so unknown names in them are not errors. */
 const OPEN_ENDED = /^package\.(loaded|preload)\./;
 
-/** `entry`: the path of the script. Its top level runs, on a node that does nothing. */
+/** Checks the script at the path `entry`. Its top-level code runs against a no-op host. */
 export async function checkScript(lua: LuaConfig, server: ServerConfig, entry: string): Promise<ScriptCheck> {
   return { problem: await problemOf(lua, server, entry), missing: await missingIn(lua, server, entry) };
 }
@@ -70,7 +70,7 @@ async function problemOf(
 }
 
 async function missingIn(lua: LuaConfig, server: ServerConfig, entry: string): Promise<string[]> {
-  // Any script finds the same names: one that is known to load tells which.
+  // All scripts see the same API, so names are resolved in the default script, which is known to load.
   const known = packagePath(`lua/entry.${server.protocol}.lua`);
   const script = await createScript({ ...lua, ...server, options: [], reloadSeconds: 0, entry: known }, NOWHERE);
   try {
@@ -85,7 +85,7 @@ async function missingIn(lua: LuaConfig, server: ServerConfig, entry: string): P
   }
 }
 
-/** The entry, and the script's own modules that it requires; those that ship find all that they use. */
+/** Returns the source of the entry script and of the user modules that it requires. Bundled modules are skipped. */
 function textsOf(entry: string): { readonly name: string; readonly text: string }[] {
   const files = new ScriptFiles(entry);
   const texts = new Map<string, { name: string; text: string }>();
@@ -106,7 +106,7 @@ function textsOf(entry: string): { readonly name: string; readonly text: string 
 
 const nothing = (): void => undefined;
 
-/** Takes everything and does nothing with it. */
+/** A script host whose operations do nothing or fail. */
 const NOWHERE: ScriptHost = {
   log: { debug: nothing, info: nothing, warn: nothing, error: nothing },
   meter: { count: nothing, observe: nothing },
@@ -115,10 +115,10 @@ const NOWHERE: ScriptHost = {
   history: (_channel, _question, done) => done({ ok: false, reason: 'not_ready' }),
   unsubscribe: nothing,
   unsubscribeAll: nothing,
-  publish: () => 'no node runs',
-  send: (_client, _payload, _binary, done) => done('no node runs'),
+  publish: () => 'no node is running',
+  send: (_client, _payload, _binary, done) => done('no node is running'),
   presence: (_channel, _limit, done) => done({ ok: false, reason: 'not_ready' }),
   shown: () => {},
   connection: () => undefined,
-  queuePush: () => ({ ok: false, error: 'no node runs' }),
+  queuePush: () => ({ ok: false, error: 'no node is running' }),
 };

@@ -1,24 +1,24 @@
 /**
- * Reaching one connection by its client id, on whichever node it is: here directly, elsewhere by asking the process that the
- * id names (client-id.ts). Asking all nodes is scatter-gather.ts, publishing router.ts.
+ * Routes a send or call to a connection by client ID. The ID identifies the node process that holds the connection
+ * (core/client-id.ts).
  */
 import { bootOfClientId } from '../core/client-id.js';
 import type { Mesh } from '../core/mesh/mesh.js';
 import { readAnswer } from '../core/mesh/scatter-gather.js';
 import type { CallOutcome, RpcOutcome } from '../core/message.js';
 
-/** The connections of this node. */
+/** Operations on this node's own connections. */
 export interface LocalConnections {
-  /** Hands bytes over; null when this node has no such connection. */
+  /** Sends a payload. Returns null if this node has no such connection. */
   send(clientId: string, payload: Uint8Array, binary: boolean): CallOutcome | null;
-  /** Carries out a call of the API on a connection; `done` is called once. False when this node has no such connection. */
+  /** Runs an API call on a connection and calls `done` once. Returns false if this node has no such connection. */
   call(clientId: string, name: string, args: readonly unknown[], done: (outcome: CallOutcome) => void): boolean;
 }
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
-/** Bytes before the payload of a `send` question: flags, length of the id. */
+/** Header size of a `send` request: one byte of flags and one byte for the length of the ID. */
 const SEND_HEAD = 2;
 
 export class ClientRouter {
@@ -41,7 +41,7 @@ export class ClientRouter {
     });
   }
 
-  /** Sends to one client of any node; `done` is called once, perhaps at once. */
+  /** Sends a payload to a client on any node. Calls `done` once, possibly synchronously. */
   send(clientId: string, payload: Uint8Array, binary: boolean, done: (outcome: CallOutcome) => void): void {
     const boot = bootOfClientId(clientId);
     if (boot === null) return done(notAnId(clientId));
@@ -55,7 +55,7 @@ export class ClientRouter {
     this.mesh.request(boot, 'send', body, (answer) => done(outcomeOf(answer, clientId)));
   }
 
-  /** Carries out a call on a connection of any node; `args` are JSON values. */
+  /** Runs a call on a connection on any node. `args` must be JSON values. */
   call(clientId: string, name: string, args: readonly unknown[], done: (outcome: CallOutcome) => void): void {
     const boot = bootOfClientId(clientId);
     if (boot === null) return done(notAnId(clientId));
@@ -83,20 +83,20 @@ function outcomeOf(answer: RpcOutcome, clientId: string): CallOutcome {
   const outcome = readAnswer(answer) as CallOutcome | null;
   if (outcome !== null) return outcome;
   if (!answer.ok && answer.reason === 'no_such_node')
-    return { ok: false, reason: 'no_connection', text: `the node of connection ${clientId} is gone` };
-  const why = answer.ok ? 'what it said is no JSON' : answer.text;
-  return { ok: false, reason: 'unreachable', text: `the node of connection ${clientId} did not answer: ${why}` };
+    return { ok: false, reason: 'no_connection', text: `the node of connection ${clientId} is no longer in the cluster` };
+  const why = answer.ok ? 'the response is not valid JSON' : answer.text;
+  return { ok: false, reason: 'unreachable', text: `request to the node of connection ${clientId} failed: ${why}` };
 }
 
 function gone(clientId: string): CallOutcome {
-  return { ok: false, reason: 'no_connection', text: `there is no connection ${clientId}` };
+  return { ok: false, reason: 'no_connection', text: `connection ${clientId} does not exist` };
 }
 
 function notAnId(clientId: string): CallOutcome {
   return {
     ok: false,
     reason: 'no_connection',
-    text: `${JSON.stringify(clientId.slice(0, 40))} is no client id: expected the digits that the connection was given`,
+    text: `invalid client ID ${JSON.stringify(clientId.slice(0, 40))}: expected the decimal ID assigned to the connection`,
   };
 }
 

@@ -1,14 +1,17 @@
-/** What a node does about file descriptors: says at the start when there may be too few, and lives on when they run out. */
+/**
+ * Warns at startup if the open-file limit is too low, and pauses the client listeners while file descriptors are
+ * exhausted.
+ */
 import { DescriptorWatch, descriptorLimit } from '../runtime/file-descriptors.js';
 import type { NodeParts } from './build.js';
 
-/** Returns how to end it. */
+/** Starts monitoring and returns a function that stops it. */
 export function guardDescriptors({ config, log, metrics, gateway }: NodeParts): () => void {
   const limit = descriptorLimit();
   const maxConnections = config.servers.reduce((sum, server) => sum + server.maxConnections, 0);
   if (limit !== null && maxConnections >= limit) {
     log.warn(
-      'fewer files may be open than connections are allowed: raise the limit (ulimit -n), or lower maxConnections',
+      'the open-file limit is too low for maxConnections; raise it with ulimit -n or lower maxConnections',
       {
         openFiles: limit,
         maxConnections,
@@ -18,7 +21,7 @@ export function guardDescriptors({ config, log, metrics, gateway }: NodeParts): 
   const watch = new DescriptorWatch({
     ranOut() {
       metrics.count('drops_total', 1, 'no_descriptors');
-      log.error('no file descriptors are left: the ports for clients are closed until there are some', {
+      log.error('out of file descriptors; client listeners are paused until descriptors are available', {
         openFiles: limit,
         connections: gateway.count(),
       });
@@ -26,7 +29,7 @@ export function guardDescriptors({ config, log, metrics, gateway }: NodeParts): 
     },
     recovered() {
       gateway.resume();
-      log.info('there are file descriptors again, the ports for clients are open', { connections: gateway.count() });
+      log.info('file descriptors are available again; client listeners resumed', { connections: gateway.count() });
     },
   });
   return () => watch.stop();

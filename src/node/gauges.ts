@@ -1,4 +1,4 @@
-/** Connects the gauges of /metrics to the parts that know their values. */
+/** Connects the gauges of /metrics to the components that provide their values. */
 import type { NodeParts } from './build.js';
 
 export function registerGauges({ metrics, mesh, gateway, scripts, api }: NodeParts): void {
@@ -38,7 +38,7 @@ export function registerGauges({ metrics, mesh, gateway, scripts, api }: NodePar
   metrics.gauge('presence_clients', () => mesh.presenceCounts()?.clients ?? 0);
   metrics.gauge('presence_channels', () => mesh.presenceCounts()?.recorded ?? 0);
   metrics.gauge('subscribes_waiting', () => mesh.counts().subscribesWaiting);
-  // A server is named by its place in the configuration's list.
+  // The label is the listener's index in `servers`.
   metrics.gauge('lua_waiting', () => new Map(scripts.map((script, i) => [String(i), script.stats().waiting])));
   metrics.gauge('lua_memory_bytes', () => new Map(scripts.map((script, i) => [String(i), script.stats().memoryBytes])));
   metrics.gauge('api_connections', () => api.connections());

@@ -1,6 +1,6 @@
 /**
- * One node: built from a configuration (node/build.ts), run until it is closed (node/run.ts), and taken down in the reverse order of
- * building. Nothing else in src/ knows all parts; each of them knows only the roles that it asks for.
+ * Creates a node: builds its components from the configuration (build.ts), runs them (run.ts) and closes them in
+ * reverse order. This folder is the only place that wires all components together.
  */
 import { logVerbosity, setLogVerbosity } from '@grpc/grpc-js';
 import type { Loaded } from '../config/load.js';
@@ -10,10 +10,10 @@ import { CleanupStack } from './cleanup-stack.js';
 import { run } from './run.js';
 import { type NodeOptions, type RunningNode, StartError } from './running-node.js';
 
-// grpc-js writes lines of its own to standard error; what they tell is in our log, with names.
+// grpc-js writes to standard error. The node logs the same errors with more context.
 setLogVerbosity(logVerbosity.NONE);
 
-/** Builds a node and begins to join. Throws StartError, with everything taken down again, when a part cannot start. */
+/** Builds a node and starts joining the cluster. If a component cannot start, cleans up and throws a StartError. */
 export async function createNodeFrom(loaded: Loaded, options: NodeOptions = {}): Promise<RunningNode> {
   const takedown = new CleanupStack();
   try {

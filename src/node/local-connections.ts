@@ -1,4 +1,4 @@
-/** The connections of this node as other nodes and the API reach them: send to one, or call something on one. */
+/** Implements sends and calls on this node's connections, for the API and for other nodes. */
 import type { ConnectionCall } from '../api/backplane.js';
 import type { Connection, SendOutcome } from '../core/connection.js';
 import type { CallOutcome } from '../core/message.js';
@@ -7,10 +7,10 @@ import type { LocalConnections } from './client-router.js';
 import type { SubscriptionDispatch } from './subscription-dispatch.js';
 
 const WHY_NOT: Readonly<Record<Exclude<SendOutcome, 'sent'>, string>> = {
-  dropped: 'it is over its outbound bound and the message was dropped',
-  slow_consumer: 'it is over its outbound bound and is being closed',
-  closed: 'it is being closed',
-  refused: 'protocol_encode of its script failed',
+  dropped: 'the send buffer is full and the message was dropped',
+  slow_consumer: 'the send buffer is full and the connection is closing',
+  closed: 'the connection is closing',
+  refused: 'the script\'s protocol_encode failed',
 };
 
 const OK: CallOutcome = { ok: true };
@@ -52,7 +52,7 @@ function subscribe(what: SubscriptionKind): Call {
     if (problem) return done({ ok: false, reason: 'invalid', text: problem });
     let open = texts.length;
     let failed: string | null = null;
-    if (open === 0) return done({ ok: false, reason: 'invalid', text: `no ${what.kind} was named` });
+    if (open === 0) return done({ ok: false, reason: 'invalid', text: `at least one ${what.kind} is required` });
     for (const text of texts as readonly string[]) {
       mesh.subscribe(connection, what.name(text), (outcome) => {
         if (!outcome.ok) failed ??= `${text}: ${SUBSCRIBE_ERRORS[outcome.reason]}`;
@@ -76,7 +76,7 @@ const tell =
   (problem: string | null): void =>
     done(problem === null ? OK : { ok: false, reason: 'refused', text: problem });
 
-/** What `conn.call` can do; the API has checked names and types before (api/operations.ts). */
+/** The functions of `conn.call`. The API has already validated their names and arguments (api/operations.ts). */
 const CALLS: Readonly<Record<ConnectionCall, Call>> = {
   set_context_value(connection, [key, value], _parts, done) {
     connection.contexts.setContextValue(connection, String(key), value, tell(done));

@@ -1,4 +1,4 @@
-/** Bounds that follow from how much memory there is, where the configuration leaves them to the node. */
+/** Derives memory limits from the available memory when the configuration does not set them. */
 import { totalmem } from 'node:os';
 import { getHeapStatistics } from 'node:v8';
 import type { Config } from '../config/schema.js';
@@ -10,7 +10,7 @@ export interface MemoryLimits {
   readonly waitingBytes: number;
 }
 
-/** `memory`: what the process may use. A quarter each for what the mesh keeps and for what its clients do not take. */
+/** Defaults the history and send buffer limits to a quarter each of `memory`, the bytes available to the process. */
 export function memoryBounds(config: Config, memory: number): MemoryLimits {
   const quarter = Math.floor(memory / 4);
   return {
@@ -19,10 +19,13 @@ export function memoryBounds(config: Config, memory: number): MemoryLimits {
   };
 }
 
-/** For channels and subscriptions, which are in V8's memory: the process ends when that is full. */
+/**
+ * Returns the memory limit for channels and subscriptions. They live in the V8 heap, and the process crashes if that is
+ * full.
+ */
 export const subscriptionBytes = (): number => Math.floor(getHeapStatistics().heap_size_limit / 4);
 
-/** Memory of the container, else of the machine, for each of so many processes that share it. */
+/** Returns one process's share of the container's memory, or of the machine's memory outside a container. */
 export function memoryFor(processes: number): number {
   return Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY) / processes;
 }

@@ -1,4 +1,7 @@
-/** The settings of the mesh, by the core's names. Both say their defaults, and test/config/hot-reload.test.ts compares them. */
+/**
+ * Maps the configuration to the core's options. Both define defaults, and test/config/hot-reload.test.ts checks that
+ * they agree.
+ */
 import type { Config } from '../config/schema.js';
 import type { MeshOptions } from '../core/mesh-options.js';
 import { type MemoryLimits, subscriptionBytes } from './memory-limits.js';

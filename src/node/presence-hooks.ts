@@ -1,4 +1,4 @@
-/** Who hears outside the mesh that somebody came to a channel or went: the first script that has `on_presence`, and all webhooks. */
+/** Delivers presence events to all webhooks and to the first script that defines `on_presence`. */
 
 import { infoOf, type PresenceEvent } from '../core/presence/entry-codec.js';
 import type { PresenceSink } from '../core/presence/notifier.js';

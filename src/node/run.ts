@@ -1,6 +1,6 @@
 /**
- * A node's life after it was built: joins the mesh, opens the clients' ports once it is ready, and closes when it is told to or when
- * its name was taken.
+ * Runs a built node: joins the cluster, opens the client listeners once it is ready, and shuts down on request or when
+ * another node takes its ID.
  */
 
 import { clientProtocol } from '../adapters/index.js';
@@ -17,7 +17,7 @@ import { applyConfig } from './reload.js';
 import { type Addresses, type RunningNode, StartError } from './running-node.js';
 import { leave } from './shutdown.js';
 
-/** Begins to join, and gives the node's owner what to hold it by. */
+/** Starts joining the cluster and returns the node's handle. */
 export function run(parts: NodeParts, takedown: CleanupStack): RunningNode {
   const { config, log, mesh, gateway, scripts, reach } = parts;
   registerGauges(parts);
@@ -25,9 +25,10 @@ export function run(parts: NodeParts, takedown: CleanupStack): RunningNode {
   takedown.add(() => gateway.close());
   mesh.onPresence(createPresenceSink(parts, takedown));
   mesh.onGap((channel, peer) => {
-    // Who follows the presence of a channel sees to that itself.
+    // Presence watchers recover from gaps on their own.
     if (channel !== null && channelOfPresenceStream(channel) !== null) return;
-    // Without a peer it is the history that does not reach back far enough; other gaps in a history are filled.
+    // A gap without a peer means that the history no longer has the messages. Other gaps on channels with history are
+    // backfilled.
     const inHistory = channel !== null && peer === '';
     const isFinal = inHistory || (channel !== null && !mesh.hasHistory(channel));
     for (const script of scripts) script.gap(channel, isFinal);
@@ -42,7 +43,7 @@ export function run(parts: NodeParts, takedown: CleanupStack): RunningNode {
   const end = async (): Promise<void> => {
     await leave(parts);
     await takedown.run();
-    log.info('left the mesh');
+    log.info('left the cluster');
     ended?.();
     closedEarly?.(new MeshError('not_ready', 'the node was closed before it was ready'));
   };
@@ -63,7 +64,7 @@ export function run(parts: NodeParts, takedown: CleanupStack): RunningNode {
       await close();
       throw error;
     });
-  // Whoever waits for `ready` sees its failure; nobody need wait.
+  // Callers need not await `ready`, so prevent an unhandled rejection.
   ready.catch(() => undefined);
 
   const reload: RunningNode['reload'] = (changed) => applyConfig(parts, changed.config);
@@ -82,7 +83,7 @@ function addressesOf({ config, mesh, api }: NodeParts, clients: readonly string[
   };
 }
 
-/** Opens the clients' ports, now that the mesh takes their publishes. */
+/** Opens the client listeners. The node must be ready to accept publishes. */
 async function openClients(parts: NodeParts, clients: string[]) {
   const { config, scripts, log, mesh, api, state } = parts;
   const listeners: OpenListener[] = [];

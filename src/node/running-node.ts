@@ -1,4 +1,4 @@
-/** What a node's owner holds it by: its addresses, whether it is ready, and how to reload and close it. */
+/** The handle, options and errors of a running node. */
 import type { Loaded } from '../config/load.js';
 import type { EventName } from '../core/events.js';
 import type { Mesh } from '../core/mesh/mesh.js';
@@ -7,18 +7,18 @@ import type { NodeLog } from '../observability/log.js';
 import type { ClientRouter } from './client-router.js';
 import type { WorkerGroup } from './workers/worker-group.js';
 
-/** Without an API, its addresses are empty. */
+/** A node's ID and its listening addresses as host:port. The API addresses are empty if the API is disabled. */
 export interface Addresses {
   readonly id: string;
   readonly peers: string;
   readonly api: string;
   readonly grpc: string;
   readonly redis: string;
-  /** One per configured server, once the node is ready. */
+  /** One address per client listener, available once the node is ready. */
   readonly clients: readonly string[];
 }
 
-/** Something that happened, with what the log says of it (who, why). */
+/** An operational event, such as a member joining, with the text and fields of its log line. */
 export interface NodeEvent {
   readonly event: EventName;
   readonly level: 'info' | 'warn' | 'error';
@@ -32,36 +32,36 @@ export interface RunningNode {
   readonly reach: ClientRouter;
   readonly addresses: Addresses;
   /**
-   * Fulfilled when the node is ready and its clients' ports are open. Rejected with StartError, and the node closed, when they cannot
-   * be opened; with MeshError `not_ready` when the node was closed before.
+   * Resolves when the node is ready and its client listeners are open. If a listener cannot be opened, the node closes
+   * and this rejects with a StartError. If the node is closed first, it rejects with a `not_ready` MeshError.
    */
   readonly ready: Promise<void>;
-  /** Fulfilled when the node has been closed. */
+  /** Resolves when the node has closed. */
   readonly closed: Promise<void>;
-  /** Takes over the live settings; the log names those that changed and need a restart. */
+  /** Applies the reloadable settings and logs changes that need a restart. */
   reload(loaded: Loaded): void;
-  /** Leaves the mesh politely, closing clients over drainSeconds. Safe to call twice. */
+  /** Leaves the cluster gracefully, closing clients over `drainSeconds`. It is safe to call more than once. */
   close(): Promise<void>;
 }
 
-/** A node that cannot start where it is: a port that is taken, a script that is missing or does not parse. */
+/** The node could not start, for example because a port is in use or a script is missing or invalid. */
 export class StartError extends Error {
   override readonly name = 'StartError';
 }
 
 export interface NodeOptions {
-  /** Share the client and API ports with other nodes on this machine (SO_REUSEPORT). */
+  /** Shares the client and API ports with other nodes on this machine (SO_REUSEPORT). */
   readonly share?: boolean;
-  /** How many processes share the memory of this machine or container. */
+  /** Number of processes that share the memory of this machine or container. */
   readonly processes?: number;
-  /** The other nodes that share the ports: an answer of the shared API port is for all of them. */
+  /** The other workers that share the ports. Responses on the shared API port cover all of them. */
   readonly siblings?: WorkerGroup;
-  /** Where log lines go; the configuration's `logging` when left out. */
+  /** The logger. Defaults to one created from the `logging` settings. */
   readonly log?: NodeLog;
-  /** Told of what happens to the node and its mesh, as `/v1/events` has it. */
+  /** Called for each event that `/v1/events` reports. */
   readonly onEvent?: (event: NodeEvent) => void;
-  /** False: no port for back ends is opened. */
+  /** If false, no API ports are opened. */
   readonly api?: boolean;
-  /** What seeds' names stand for; the operating system says when left out. */
+  /** Resolves the host names of seeds. Defaults to the operating system's resolver. */
   readonly names?: Resolver;
 }

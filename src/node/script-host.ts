@@ -1,11 +1,11 @@
-/** What scripts may do to the world outside their VM: the ScriptHost role, made of the mesh, the gateway and the queue. */
+/** Implements the ScriptHost interface with the mesh, the gateway and the queue. */
 import type { Mesh } from '../core/mesh/mesh.js';
 import type { ClientSubscribeOptions, SubscribeOutcome } from '../core/message.js';
 import type { ScriptConnection, ScriptHost } from '../scripting/host.js';
 import type { ClientRouter } from './client-router.js';
 import type { SubscriptionDispatch } from './subscription-dispatch.js';
 
-/** What others offer as it is. */
+/** Members of the host that are passed through unchanged. */
 type Given = Pick<ScriptHost, 'log' | 'meter' | 'unfinished' | 'publish' | 'connection' | 'queuePush'>;
 
 export function createScriptHost(
@@ -28,7 +28,7 @@ export function createScriptHost(
   };
 }
 
-/** What it missed is given to it before `done` is called. */
+/** Subscribes a connection and replays its missed messages before calling `done`. */
 export function subscribeClient(
   mesh: SubscriptionDispatch,
   connection: ScriptConnection,
@@ -37,8 +37,8 @@ export function subscribeClient(
   { since, positions = false }: ClientSubscribeOptions = {},
 ): void {
   if (!connection.isOpen) return done({ ok: false, reason: 'closed' });
-  // How it gets messages is settled when a subscription begins, so one of the other kind ends first: its sockets are found by that. The
-  // mesh does not notice: interest outlives it.
+  // Whether a subscription uses `on_publish` is fixed when it starts, because sockets are grouped by that. To change
+  // it, unsubscribe first. Other nodes do not notice, because the node's interest lingers.
   const changes = connection.usesPublishHook(channel) !== positions;
   if (changes) mesh.unsubscribe(connection, channel);
   connection.setPublishHook(channel, positions);

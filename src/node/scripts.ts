@@ -1,4 +1,4 @@
-/** The scripts of a node: one VM per configured server. */
+/** Loads a node's scripts, with one Lua VM per client listener. */
 import { existsSync } from 'node:fs';
 import { isAbsolute, resolve } from 'node:path';
 import type { Config, ServerConfig } from '../config/schema.js';
@@ -7,7 +7,7 @@ import type { ScriptHost } from '../scripting/host.js';
 import { createScript, type Script } from '../scripting/script.js';
 import type { CleanupStack } from './cleanup-stack.js';
 
-/** In the order of `servers`. A script that is missing or does not parse ends the start with a MeshError. */
+/** Returns the scripts in the order of `servers`. Throws a MeshError if a script is missing or invalid. */
 export async function loadScripts(
   { lua, servers, clients }: Config,
   folder: string,
@@ -23,7 +23,10 @@ export async function loadScripts(
   return scripts;
 }
 
-/** A script's path: from the configuration's folder, or, for a default script that is not there, the one that ships with lumesh. */
+/**
+ * Resolves a script's path relative to the configuration's folder. A missing script under `lua/` falls back to the
+ * bundled one.
+ */
 export function entryFile(server: ServerConfig, folder: string): string {
   const entry = server.entry || `lua/entry.${server.protocol}.lua`;
   const own = isAbsolute(entry) ? entry : resolve(folder, entry);

@@ -1,7 +1,7 @@
 /**
- * How a node goes: readiness turns to 503 at once; for a while everything still works, new clients included, because load balancers
- * take their time to hear of it; then the mesh leaves, closing the clients on the way (docs/routing.md rule 18) and letting their scripts
- * say goodbye. What is left can be taken down at once.
+ * Graceful shutdown. The readiness check fails immediately, but the node continues to accept clients for a while,
+ * because load balancers react with a delay. The node then leaves the cluster (rule 18 in docs/internals/routing.md),
+ * closes its clients and waits for their `on_close` callbacks.
  */
 import type { NodeParts } from './build.js';
 
@@ -11,13 +11,14 @@ export async function leave(parts: NodeParts): Promise<void> {
   const { config, log, mesh, api, gateway, state } = parts;
   state.leaving = true;
   const { drainSeconds, acceptWhileDrainingSeconds } = config;
-  log.info('leaving the mesh', {
+  log.info('leaving the cluster', {
     event: 'leaving',
     drainSeconds,
     acceptWhileDrainingSeconds,
     connections: gateway.count(),
   });
-  // Its name was taken: its clients hear nothing any more, and the mesh needs no goodbye.
+  // If another node took this node's ID, it is already out of the cluster and its clients receive nothing, so skip the
+  // drain.
   const isOver = mesh.phase === 'left';
   if (state.open && !isOver) await waitUntil(() => config.acceptWhileDrainingSeconds);
   api.drain();
@@ -32,7 +33,7 @@ export async function leave(parts: NodeParts): Promise<void> {
     );
 }
 
-/** The clients are gone; what their scripts still have to say about it, to Redis, a back end or the mesh, takes its time. */
+/** Waits for the callbacks of closed connections, which may still be calling Redis, a backend or the mesh. */
 async function waitForCloseCallbacks({ config, log, scripts }: NodeParts): Promise<void> {
   const left = () => scripts.reduce((sum, script) => sum + script.stats().connections, 0);
   await waitUntil(
@@ -40,10 +41,13 @@ async function waitForCloseCallbacks({ config, log, scripts }: NodeParts): Promi
     () => left() === 0,
   );
   const clients = left();
-  if (clients > 0) log.warn('callbacks of clients that are gone still waited and were given up', { clients });
+  if (clients > 0) log.warn('shutdown abandoned pending Lua callbacks of disconnected clients after lua.shutdownGraceSeconds', { clients });
 }
 
-/** Until so many seconds are over, as they are set meanwhile, or there is nothing more to wait for. */
+/**
+ * Waits until the condition holds or the timeout expires. The timeout is reread on each poll, because a reload can
+ * change it.
+ */
 function waitUntil(seconds: () => number, isOver = () => false): Promise<void> {
   const begun = performance.now();
   return new Promise((resolve) => {

@@ -1,4 +1,4 @@
-/** A node's own numbers, as the others and people are told them: sums since it started, so that whoever reads twice has rates. */
+/** Collects a node's statistics. Counters are totals since startup, so clients compute rates from two readings. */
 import type { NodeStats } from '../api/backplane.js';
 import type { CounterName } from '../core/metrics.js';
 import type { Log } from '../core/ports.js';
@@ -6,10 +6,10 @@ import type { Delay } from '../observability/event-loop-lag.js';
 import type { Metrics } from '../observability/prometheus.js';
 import { setSharedInterval } from '../runtime/timers.js';
 
-/** How often the event loop's worst delay is looked at. */
+/** Interval at which the maximum event-loop delay is sampled. */
 const LOOP_WATCH_MS = 1000;
 
-/** An event loop that stood still for so long is reported: clients and peers may notice. */
+/** An event-loop delay of at least this length is logged as a stall. */
 const STALLED_MS = 1000;
 
 export interface OwnFigures {
@@ -17,7 +17,7 @@ export interface OwnFigures {
   stop(): void;
 }
 
-/** `late` is told how late the event loop was, every second. */
+/** Starts collecting. The callback receives the maximum event-loop delay once per second. */
 export function collectStats(metrics: Metrics, bounds: NodeStats['bounds'], late: (worst: Delay) => void): OwnFigures {
   const began = performance.now();
   let loopDelayMs = 0;
@@ -46,15 +46,15 @@ export function collectStats(metrics: Metrics, bounds: NodeStats['bounds'], late
   };
 }
 
-/** The others can only say that this node did not answer. Why it did not, nobody else knows. */
+/** Logs a stall with its likely cause. Peers only see a timeout, so only this node can report the cause. */
 export function logStall({ lateMs, cpuMs }: Delay, log: Pick<Log, 'warn'>): void {
   if (lateMs < STALLED_MS) return;
   const why =
     cpuMs > lateMs / 2
-      ? 'it was busy: a script, or more work than one core does'
-      : 'it did not get to run: the machine lacks CPU or memory (swap), a CPU limit, or it was suspended';
+      ? 'the process was busy: a slow script, or more load than one core can handle'
+      : 'the process was not scheduled: CPU contention, swapping, a CPU limit or suspension';
   const seconds = (ms: number): number => Math.round(ms / 100) / 10;
-  log.warn('this process stood still', {
+  log.warn('event loop stalled', {
     event: 'stalled',
     seconds: seconds(lateMs),
     cpuSeconds: seconds(cpuMs),

@@ -1,4 +1,7 @@
-/** Takes connections on channels and off them, for scripts and the API: as the mesh does it, but that clients of an adapter are told. */
+/**
+ * Dispatches subscribes and unsubscribes from scripts and the API. A protocol adapter's connection goes through its
+ * adapter, which notifies the client. Other connections go directly to the mesh.
+ */
 
 import type { Connection } from '../core/connection.js';
 import type { Mesh } from '../core/mesh/mesh.js';

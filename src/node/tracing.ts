@@ -1,4 +1,4 @@
-/** Writes down what is published for callers that are traced (`api.tracing`): back ends over the API, and whom scripts publish for. */
+/** Records spans for publishes from the API and from scripts that carry a trace context (`api.tracing`). */
 import type { Context } from '@opentelemetry/api';
 import type { Backplane } from '../api/backplane.js';
 import { callerOf, PublishSpan } from '../observability/tracing.js';
@@ -16,7 +16,7 @@ export function traced(backplane: Backplane): Backplane {
   };
 }
 
-/** Scripts say of each publish whose it is. */
+/** Wraps `publish` for scripts, which pass a `traceparent` with each call. */
 export function tracedScripts(publish: Publish): ScriptHost['publish'] {
   return (channel, data, binary, done, options) => {
     const caller = options?.traceparent === undefined ? null : callerOf(options.traceparent);

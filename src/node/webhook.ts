@@ -1,6 +1,6 @@
 /**
- * One webhook of presence: events are posted in the order in which they came, one request at a time, signed, and tried again ever more
- * slowly. What a node that ends has not delivered is told by the next sequencer of the channel, under the same ids
+ * Posts presence events to one webhook, in order and one signed request at a time. Failed requests are retried with
+ * exponential backoff. Events that are undelivered at shutdown are sent by the channel's next leader with the same IDs
  * (core/presence/notifier.ts).
  */
 import { createHmac, randomUUID } from 'node:crypto';
@@ -19,7 +19,7 @@ interface DeliveryFailure {
   readonly status?: number;
 }
 
-/** Events of one request. */
+/** Maximum number of events that are combined into one request. */
 const AT_ONCE = 500;
 const FIRST_PAUSE_MS = 250;
 const LONGEST_PAUSE_MS = 30_000;
@@ -30,7 +30,10 @@ export class Webhook {
   private readonly waiting: Waiting[] = [];
   private posting = false;
   private readonly ended = new AbortController();
-  /** The request under way; each has its own, since in Node.js `AbortSignal.any` leaves something behind in a signal that lives on. */
+  /**
+   * Aborts the request in flight. Each request has its own controller, because `AbortSignal.any` leaks memory in a
+   * long-lived signal.
+   */
   private underWay = new AbortController();
   private readonly connections = new HttpConnections(1);
   /** The earliest time for the next request, from the endpoint's last `Retry-After`. It also applies to later batches. */
@@ -45,7 +48,10 @@ export class Webhook {
     private readonly meter: Meter,
   ) {}
 
-  /** `done` is called when they are delivered, or given up. What waits is bounded by the herald: one batch of each channel. */
+  /**
+   * Queues events and calls `done` when they are delivered or dropped. The presence notifier limits the queue to one
+   * batch per channel.
+   */
   tell(events: readonly object[], done: () => void): void {
     this.waiting.push({ events, done });
     if (!this.posting) void this.post();
@@ -73,7 +79,10 @@ export class Webhook {
     this.posting = false;
   }
 
-  /** False: this node ends, and somebody else is to tell it. */
+  /**
+   * Posts a body with retries. Returns false if this node is shutting down, in which case the next leader sends the
+   * events.
+   */
   private async deliver(body: string): Promise<boolean> {
     const deadline = performance.now() + this.config.giveUpSeconds * 1000;
     if (this.disabled || this.notBefore > deadline) {
@@ -137,7 +146,7 @@ export class Webhook {
       this.notBefore = performance.now() + delayMs;
       return { status, problem: `status ${status}; no requests for ${Math.ceil(delayMs / 1000)} s (Retry-After)` };
     } catch (error) {
-      return { problem: signal.aborted ? `no answer in ${timeoutSeconds} s` : connectionErrorText(error as Error) };
+      return { problem: signal.aborted ? `timed out after ${timeoutSeconds} s` : connectionErrorText(error as Error) };
     } finally {
       clearTimeout(late);
     }

@@ -1,4 +1,6 @@
-/** A node inside this process as a program has it, closed when the test ends; and the error of a call that must fail. */
+/**
+ * Helpers that start an embedded node, which is closed when the test ends, and capture the error of a rejected call.
+ */
 import type { Test } from 'tap';
 import { createNode, type LumeshNode } from '../../src/index.js';
 

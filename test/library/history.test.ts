@@ -1,4 +1,4 @@
-/** Channels with history over real nodes: a subscriber that comes back to another node has everything, once and in order. */
+/** Tests history and presence through the library, on real nodes. */
 import { createHmac } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
@@ -18,7 +18,7 @@ interface Told {
   readonly events: readonly { event: string; user: string; id: string }[];
 }
 
-/** What a webhook was told; the first request is refused. */
+/** Requests that the webhook received. The first request is answered with status 503. */
 const told: Told[] = [];
 const outside = createServer(async (request, response) => {
   const body = await text(request);
@@ -43,7 +43,7 @@ const node = (seeds: string[]): Promise<LumeshNode> =>
     presence: { webhooks: [{ url: webhook, secret: SECRET }] },
   });
 
-/** Who is there, once so many are: a client is shown a moment after it has subscribed. */
+/** Polls until the channel has the given number of members. A client is listed shortly after it subscribes. */
 async function there(asked: LumeshNode, channel: string, clients: number): Promise<PresenceAnswer> {
   for (;;) {
     const answer = await asked.presence(channel);
@@ -51,16 +51,16 @@ async function there(asked: LumeshNode, channel: string, clients: number): Promi
   }
 }
 
-t.test('three nodes keep a channel', async (t) => {
+t.test('Library: history and presence work across three nodes', async (t) => {
   const one = await node([]);
   const two = await node([one.addresses.peers]);
   const three = await node([one.addresses.peers]);
 
   const first: Received[] = [];
   const began = await one.subscribe('room.1', (message) => first.push(message));
-  t.match(began.position, /^[0-9a-z]+-[0-9a-z]+:0$/, 'a subscribe says where the channel stands');
+  t.match(began.position, /^[0-9a-z]+-[0-9a-z]+:0$/, 'subscribe returns the current position');
   const { position, success } = await two.publish('room.1', 'a');
-  t.equal(success, 1, 'counts are as ever');
+  t.equal(success, 1, 'the publish counts the subscriber');
   t.equal(first[0].position, position);
   const [epoch, offset] = position?.split(':') ?? [];
   t.equal(offset, '1');
@@ -69,12 +69,12 @@ t.test('three nodes keep a channel', async (t) => {
   await two.publish('room.1', 'b');
   await three.publish('room.1', 'c', { key: 'once' });
   const again = await one.publish('room.1', 'c', { key: 'once' });
-  t.match(again, { success: 0, known: true, position: `${epoch}:3` }, 'a key counts once');
+  t.match(again, { success: 0, known: true, position: `${epoch}:3` }, 'a repeated idempotency key is not delivered again');
 
   const got: string[] = [];
   const back = await three.subscribe('room.1', (message) => got.push(message.text()), { since: first[0].position });
   t.match(back, { recovered: true, position: `${epoch}:3` });
-  t.strictSame(got, ['b', 'c'], 'what was missed came before the subscribe was answered');
+  t.strictSame(got, ['b', 'c'], 'missed messages arrive before subscribe resolves');
   await two.publish('room.1', 'd');
   t.strictSame(got, ['b', 'c', 'd']);
 
@@ -101,7 +101,7 @@ t.test('three nodes keep a channel', async (t) => {
   t.match(await refused.json(), { E: { c: 101, m: /k must have 1 to 255 bytes/ } });
 
   const elsewhere = await two.subscribe('room.2', () => {}, { since: first[0].position });
-  t.match(elsewhere, { recovered: false, reason: 'unknown_epoch' }, 'a position of another channel');
+  t.match(elsewhere, { recovered: false, reason: 'unknown_epoch' }, 'a position from another channel is not recovered');
   const future = await two.subscribe('room.1', () => {}, { since: `${epoch}:99` });
   t.match(future, { recovered: false, reason: 'future' });
   const none = await two.subscribe('plain', () => {}, { since: first[0].position });
@@ -136,7 +136,7 @@ t.test('three nodes keep a channel', async (t) => {
   ann.close();
   t.match(await there(two, 'hall.1', 1), { members: [{ user: 'ben' }] });
   const heard = (): readonly { id: string }[] => told.slice(1).flatMap(({ events }) => events);
-  // A change goes to who follows and to who asks on ways of their own.
+  // Watchers are notified independently of presence queries, so the change may arrive later.
   await until(() => changes.length === 3);
   t.strictSame(changes, ['join ann 1', 'join ben 2', 'leave ann 1']);
   followed.close();
@@ -152,7 +152,7 @@ t.test('three nodes keep a channel', async (t) => {
   backEnd.close();
   while (heard().length < 3) await once(outside, 'told');
   t.ok(told.every(({ signed }) => signed));
-  t.strictSame(told[1].events, told[0].events, 'what was refused is told again');
+  t.strictSame(told[1].events, told[0].events, 'the rejected batch is retried');
   t.match(heard(), [
     { event: 'join', user: 'ann' },
     { event: 'join', user: 'ben' },

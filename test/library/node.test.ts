@@ -1,4 +1,4 @@
-/** A node inside somebody's own program. packed.test.ts has the package around it. */
+/** Tests the embedded node. packed.test.ts tests the npm package. */
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import t from 'tap';
@@ -7,7 +7,7 @@ import { claimPort } from '../ports.js';
 import { until } from '../until.js';
 import { embeddedNode, failure } from './embedded.js';
 
-t.test('bytes are the program’s own again after the call, and text keeps every character', async (t) => {
+t.test('Library: publish copies the payload and preserves a byte order mark', async (t) => {
   const running = await embeddedNode(t);
   const got: Uint8Array[] = [];
   await running.subscribe('c', ({ data }) => got.push(data));
@@ -23,7 +23,7 @@ t.test('bytes are the program’s own again after the call, and text keeps every
   t.equal(text, '\ufeffé');
 });
 
-t.test('what no node would take is refused with the error of the table', async (t) => {
+t.test('Library: rejects invalid arguments and calls on a closed node with a MeshError', async (t) => {
   const running = await embeddedNode(t);
   for (const [refused, kind] of [
     [running.publish('a b', 'x'), 'invalid_argument'],
@@ -54,7 +54,7 @@ t.test('what no node would take is refused with the error of the table', async (
     t.type(await failure(late), MeshError);
 });
 
-t.test('a program subscribes to a pattern, and is told the channel of each message', async (t) => {
+t.test('Library: a pattern subscriber receives the channel of each message', async (t) => {
   const running = await embeddedNode(t);
   const got: string[] = [];
   const subscription = await running.psubscribe('room.*', (message) =>
@@ -69,7 +69,7 @@ t.test('a program subscribes to a pattern, and is told the channel of each messa
   t.match(await failure(running.psubscribe('a *', () => {})), { kind: 'invalid_argument' });
 });
 
-t.test('a quiet node without ports for back ends, which tells its program who comes and goes', async (t) => {
+t.test('Library: a node without API ports reports membership events to onEvent and the custom logger', async (t) => {
   const events: string[] = [];
   const lines: string[] = [];
   const log = (level: string) => (message: string) => void lines.push(`${level} ${message}`);
@@ -92,7 +92,7 @@ t.test('a quiet node without ports for back ends, which tells its program who co
   t.ok(lines.includes('info ready'));
 });
 
-/** What a program's own function throws: its error all the same, where Node.js shows such errors. */
+/** Runs a function and returns the messages of the uncaught exceptions that it causes. */
 async function uncaught(meanwhile: () => Promise<void>): Promise<unknown[]> {
   const before = process.rawListeners('uncaughtException') as NodeJS.UncaughtExceptionListener[];
   process.removeAllListeners('uncaughtException');
@@ -105,7 +105,7 @@ async function uncaught(meanwhile: () => Promise<void>): Promise<unknown[]> {
   return all;
 }
 
-t.test('a subscriber that throws does not keep a message from the others', async (t) => {
+t.test('Library: a subscriber that throws does not prevent delivery to other subscribers', async (t) => {
   const running = await embeddedNode(t);
   const got: string[] = [];
   await running.subscribe('c', () => {
@@ -119,7 +119,7 @@ t.test('a subscriber that throws does not keep a message from the others', async
   t.same(got, ['x']);
 });
 
-t.test('what a program does with events and lines of the log does not disturb its node', async (t) => {
+t.test('Library: a logger or event listener that throws does not affect the node', async (t) => {
   const settings = { cluster: { port: 0, profile: 'local' as const }, servers: [], drainSeconds: 0 };
   const fail = (message: string) => {
     throw new Error(message);
@@ -141,7 +141,7 @@ t.test('what a program does with events and lines of the log does not disturb it
   for (const said of ['ready', 'joined', 'left', 'leaving', 'left the mesh']) t.ok(thrown.includes(said), said);
 });
 
-t.test('nodes of one host whose ports are chosen have names of their own, and meet', async (t) => {
+t.test('Library: nodes on one host with port 0 get distinct IDs and form a cluster', async (t) => {
   const first = await embeddedNode(t);
   const settings = {
     cluster: { port: 0, profile: 'local', seeds: [first.addresses.peers] },
@@ -157,9 +157,9 @@ t.test('nodes of one host whose ports are chosen have names of their own, and me
 });
 
 t.test(
-  'a node that cannot become ready is given up with the reasons, and by a signal, and leaves nothing behind',
+  'createNode: rejects on timeout or abort and releases its ports',
   async (t) => {
-    // A seed that takes connections and says nothing.
+    // This seed accepts connections but never responds.
     const seed = createServer(() => undefined).listen(0, '127.0.0.1');
     await once(seed, 'listening');
     const port = await claimPort();
@@ -182,7 +182,7 @@ t.test(
     t.match(await pending, { message: 'no longer wanted' });
     t.match(await failure(createNode(settings(), { signal: AbortSignal.abort() })), { name: 'AbortError' });
 
-    // Its port is free.
+    // The cluster port is free again.
     const again = createServer().listen(port, '127.0.0.1');
     await once(again, 'listening');
     again.close();

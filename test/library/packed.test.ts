@@ -1,4 +1,4 @@
-/** The package as somebody else gets it: packed, unpacked into an empty project, type-checked and run there. */
+/** Packs the npm package, unpacks it into an empty project, and type-checks and runs a program there. */
 import { execFileSync, spawnSync } from 'node:child_process';
 import {
   cpSync,
@@ -21,7 +21,7 @@ const root = fileURLToPath(new URL('../..', import.meta.url));
 const project = mkdtempSync(join(tmpdir(), 'lumesh-packed-'));
 t.teardown(() => rmSync(project, { recursive: true }));
 
-/** What a TypeScript program for Node.js has beside its dependencies. */
+/** Type packages that every TypeScript project for Node.js installs. */
 const TYPES = ['@types/node', 'undici-types'];
 
 const PROGRAM = `
@@ -42,7 +42,7 @@ if (!(wrong instanceof ConfigError)) throw new Error('a bad setting was accepted
 console.log('fine');
 `;
 
-/** What TypeScript 7 says, of other packages' declarations, too; nothing if all is well. */
+/** Returns the diagnostics of TypeScript 7, including those for the declarations of dependencies. */
 function problems(): string {
   const strictest = ['--strict', '--exactOptionalPropertyTypes', '--noUncheckedIndexedAccess'];
   const bundled = ['--module', 'esnext', '--moduleResolution', 'bundler', '--noEmit'];
@@ -53,8 +53,8 @@ function problems(): string {
 }
 
 /**
- * What TypeScript 5 says of the program and of our declarations, as Node.js resolves them. It writes the program's JavaScript. Other
- * packages' declarations are read but not judged: that would take ten seconds.
+ * Compiles the program with TypeScript 5 and Node.js module resolution, and returns the diagnostics for the program and
+ * lumesh's declarations. The declarations of dependencies are not checked, because that is slow.
  */
 function olderProblems(): string[] {
   const file = join(project, 'program.mts');
@@ -74,21 +74,21 @@ function olderProblems(): string[] {
   const found = [...program.getOptionsDiagnostics(), ...program.getGlobalDiagnostics()];
   for (const source of ours)
     found.push(...program.getSyntacticDiagnostics(source), ...program.getSemanticDiagnostics(source));
-  // Of this file alone: to write all, the compiler would judge all.
+  // Emit only this file. Emitting all files would type-check all of them.
   program.emit(program.getSourceFile(file));
   return found.map((one) => ts.formatDiagnostic(one, { ...host, getNewLine: () => '\n' }));
 }
 
-t.test('a packed lumesh has its types and exports right and runs in an empty project', async (t) => {
+t.test('Package: type-checks and runs in an empty project', async (t) => {
   execFileSync('npm', ['pack', '--ignore-scripts', '--silent', '--pack-destination', project], { cwd: root });
   const modules = join(project, 'node_modules');
   mkdirSync(modules);
-  // What an install of the package would bring, and nothing else: our own tools would hide a dependency that is not declared.
+  // Link only production dependencies. A development dependency could hide an undeclared one.
   const { packages } = JSON.parse(readFileSync(join(root, 'package-lock.json'), 'utf8'));
   for (const [path, { dev, optional }] of Object.entries<{ dev?: true; optional?: true }>(packages)) {
     const name = /^node_modules\/((@[^/]+\/)?[^/]+)$/.exec(path)?.[1];
     if (name === undefined || (dev && !TYPES.includes(name))) continue;
-    if (optional && !existsSync(join(root, path))) continue; // another platform's binary
+    if (optional && !existsSync(join(root, path))) continue; // A binary for another platform.
     mkdirSync(dirname(join(modules, name)), { recursive: true });
     symlinkSync(join(root, path), join(modules, name));
   }
@@ -109,7 +109,7 @@ t.test('a packed lumesh has its types and exports right and runs in an empty pro
   t.match(
     execFileSync(process.execPath, command, { encoding: 'utf8' }),
     /^node:\n {2}# Name of the node/,
-    'its command runs',
+    'the command-line tool runs',
   );
 
   const pages = ['README.md', ...readdirSync(join(installed, 'docs')).map((name) => `docs/${name}`)];
@@ -120,7 +120,7 @@ t.test('a packed lumesh has its types and exports right and runs in an empty pro
         join(dirname(page), to),
       ),
     )
-    // For those who work on lumesh itself.
+    // Files for contributors are not shipped.
     .filter((path) => !/^(test\/|RELEASING)/.test(path) && !existsSync(join(installed, path)));
-  t.same(dead, [], 'what its documents link to is in it');
+  t.same(dead, [], 'all links in the shipped documents resolve');
 });

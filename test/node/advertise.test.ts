@@ -3,14 +3,14 @@ import t from 'tap';
 import { ownAddresses } from '../../src/net/listen.js';
 import { advertised, hasMoved, isHidden, lacksIPv6, reachable } from '../../src/node/advertise.js';
 
-t.test('what is configured is told, IPv6 in its shortest form; brackets around IPv4 go', async (t) => {
+t.test('advertised: normalizes a configured IPv6 address and removes brackets around IPv4', async (t) => {
   const told = (advertise: string) => advertised({ advertise, bind: '::' }, 1);
   t.equal(told('[10.0.0.7]:6788'), '10.0.0.7:6788');
   t.equal(told('[fd00:0:0:0::11]:6788'), '[fd00::11]:6788');
   t.equal(told('node-1.example:6788'), 'node-1.example:6788');
 });
 
-t.test('a wildcard stands for the first address of its family that others reach', async (t) => {
+t.test('reachable: resolves a wildcard to the first external address of its family', async (t) => {
   const own = Object.values(networkInterfaces()).flatMap((list) => list ?? []);
   const far = own.filter(({ internal, address }) => !internal && !/^fe[89ab]|^169\.254\./i.test(address));
   const v4 = far.find(({ family }) => family === 'IPv4')?.address;
@@ -21,15 +21,15 @@ t.test('a wildcard stands for the first address of its family that others reach'
   t.equal(reachable('10.0.0.7'), '10.0.0.7');
 });
 
-t.test('a loopback address is no good where seeds are on other machines', async (t) => {
+t.test('Advertised address: detects a loopback address when peers are on other machines', async (t) => {
   const bind = '127.0.0.1';
   t.notOk(isHidden({ bind, seeds: ['localhost:6788', '[::1]:6789'] }, '127.0.0.1:6788'));
   t.ok(isHidden({ bind, seeds: ['127.0.0.1:6788', '10.0.0.2:6788'] }, '127.0.0.1:6788'));
-  t.notOk(isHidden({ bind, seeds: ['10.0.0.2:6788'] }, '10.0.0.1:6788'), 'something passes connections on');
+  t.notOk(isHidden({ bind, seeds: ['10.0.0.2:6788'] }, '10.0.0.1:6788'), 'a forwarded external address is accepted');
   t.ok(isHidden({ bind: '0.0.0.0', seeds: [] }, '127.0.0.1:6788'));
 });
 
-t.test('a node has moved when its machine has lost the address that it found there', async (t) => {
+t.test('hasMoved: is true when the machine has lost the detected address', async (t) => {
   const own = [{ address: '127.0.0.1' }, { address: '10.0.0.2' }, { address: 'fd00::2' }];
   const moved = (address: string, bind = '::', advertise = '') => hasMoved({ advertise, bind }, address, own);
   t.same(
@@ -40,20 +40,20 @@ t.test('a node has moved when its machine has lost the address that it found the
     ['10.0.0.1:6788', '[fd00::1]:6788'].map((address) => moved(address)),
     [true, true],
   );
-  t.notOk(moved('127.0.0.2:6788', '127.0.0.2'), 'it was told where to listen');
-  t.notOk(moved('10.0.0.1:6788', '0.0.0.0', '10.0.0.1:6788'), 'something passes connections on');
-  t.notOk(moved('[::1]:6788'), 'it found none');
+  t.notOk(moved('127.0.0.2:6788', '127.0.0.2'), 'an explicit bind address is ignored');
+  t.notOk(moved('10.0.0.1:6788', '0.0.0.0', '10.0.0.1:6788'), 'a configured advertise address is ignored');
+  t.notOk(moved('[::1]:6788'), 'the loopback fallback is ignored');
 });
 
-t.test('a host with IPv6 only needs ports that are bound to it', async (t) => {
+t.test('lacksIPv6: detects an IPv4 bind address on an IPv6-only host', async (t) => {
   const host = (v4: string, v6: string) => (bind: string) => (bind === '::' ? v6 : v4);
   t.ok(lacksIPv6(['::', '0.0.0.0'], host('127.0.0.1', '[fd00::1]')));
   t.notOk(lacksIPv6(['::', '127.0.0.1'], host('127.0.0.1', '[fd00::1]')));
   t.notOk(lacksIPv6(['0.0.0.0'], host('10.0.0.1', '[fd00::1]')));
-  t.notOk(lacksIPv6(['0.0.0.0'], host('127.0.0.1', '[::1]')), 'no network at all');
+  t.notOk(lacksIPv6(['0.0.0.0'], host('127.0.0.1', '[::1]')), 'a host without a network is not reported');
 });
 
-t.test('a sandbox that does not let the node ask for its addresses keeps it from nothing else', async (t) => {
+t.test('ownAddresses: returns an empty list if a sandbox denies access to the network interfaces', async (t) => {
   t.equal(ownAddresses().length, Object.values(networkInterfaces()).flat().length);
   const refused = (): never => {
     throw new Error('uv_interface_addresses returned Unknown system error 97');

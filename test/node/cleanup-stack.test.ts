@@ -1,7 +1,7 @@
 import t from 'tap';
 import { CleanupStack } from '../../src/node/cleanup-stack.js';
 
-t.test('all steps are done, the last one first, also when some of them fail', async (t) => {
+t.test('CleanupStack: runs all steps in reverse order even if some fail', async (t) => {
   const takedown = new CleanupStack();
   const done: number[] = [];
   for (const step of [1, 2, 3, 4]) {

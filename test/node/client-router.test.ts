@@ -5,7 +5,10 @@ import { ClientRouter, type LocalConnections } from '../../src/node/client-route
 
 type Answer = (body: Uint8Array, reply: (ok: boolean, body: Uint8Array) => void) => void;
 
-/** Nodes of these boots that ask each other; each has the connection number 1, and `said` is what came to one. */
+/**
+ * Creates connected routers with the given instance IDs. Each has one connection, number 1, whose sends and calls are
+ * recorded.
+ */
 function nodes(...boots: number[]) {
   const answers = new Map<string, Answer>();
   const said: unknown[] = [];
@@ -34,7 +37,7 @@ function nodes(...boots: number[]) {
   return { reaches, said };
 }
 
-t.test('a client is sent to and called on its own node, whichever is asked, as text or binary', async (t) => {
+t.test('ClientRouter: routes text, binary and calls to the client\'s node from any node', async (t) => {
   const { reaches, said } = nodes(7, 8);
   for (const reach of reaches) {
     const outcomes: CallOutcome[] = [];
@@ -51,7 +54,7 @@ t.test('a client is sent to and called on its own node, whichever is asked, as t
   }
 });
 
-t.test('who is not there is named, with the reason', async (t) => {
+t.test('ClientRouter: reports an unknown connection, a departed node and an invalid ID', async (t) => {
   const { reaches } = nodes(7, 8);
   const texts: string[] = [];
   const done = (outcome: CallOutcome) => void texts.push(outcome.ok ? 'ok' : `${outcome.reason}: ${outcome.text}`);
@@ -68,7 +71,7 @@ t.test('who is not there is named, with the reason', async (t) => {
   );
 });
 
-t.test('an answer that is no JSON is none', async (t) => {
+t.test('ClientRouter: reports a response that is not JSON as unreachable', async (t) => {
   const ask = (_to: number, _op: string, _body: Uint8Array, done: (outcome: RpcOutcome) => void): void =>
     done({ ok: true, body: Buffer.from('{') });
   const reach = new ClientRouter({ boot: 7, request: ask, handle() {} }, { send: () => null, call: () => false });

@@ -1,4 +1,4 @@
-/** Real nodes in this process, on free ports, and real clients for them. Everything is closed when the test ends. */
+/** Helpers that start real nodes in this process on free ports and connect real clients to them. */
 import { fileURLToPath } from 'node:url';
 import { type ClientOptions, WebSocket } from 'ws';
 import { type DeepPartial, loadConfig } from '../../src/config/load.js';
@@ -11,7 +11,7 @@ import { Arrivals } from '../arrivals.js';
 
 export const luaFolder = fileURLToPath(new URL('../../lua/', import.meta.url));
 
-/** Keeps lines for tests that look at them; prints nothing. */
+/** Returns a logger that appends to `lines` and prints nothing. */
 export function quietLog(lines: { level: string; message: string; fields?: unknown }[] = []): NodeLog {
   const write = (level: string) => (message: string, fields?: unknown) => void lines.push({ level, message, fields });
   return {
@@ -23,7 +23,7 @@ export function quietLog(lines: { level: string; message: string; fields?: unkno
   };
 }
 
-/** One ready node on free ports; `settings` are laid over those. */
+/** Starts a node on free ports and waits until it is ready. `settings` override the test defaults. */
 export async function startNode(
   id: string,
   settings: DeepPartial<Config> = {},
@@ -34,7 +34,7 @@ export async function startNode(
   return node;
 }
 
-/** The same, without waiting until it is ready. */
+/** Starts a node without waiting until it is ready. */
 export function joiningNode(
   id: string,
   settings: DeepPartial<Config> = {},
@@ -54,7 +54,7 @@ export function joiningNode(
   return createNodeFrom(loaded, { log, names });
 }
 
-/** A mesh of `count` ready nodes, node-1 … node-n. */
+/** Starts a cluster of `count` ready nodes, named node-1 to node-n. */
 export async function startMesh(
   count: number,
   settings: DeepPartial<Config> = {},
@@ -68,7 +68,7 @@ export async function startMesh(
   return [first, ...others];
 }
 
-/** A WebSocket client that keeps what arrives until somebody asks for it. */
+/** A WebSocket client that buffers incoming messages until the test reads them. */
 export class Client {
   private readonly arrivals = new Arrivals<{ data: Buffer; binary: boolean }>();
   readonly closed: Promise<{ code: number; reason: string }>;
@@ -102,13 +102,13 @@ export class Client {
     return (await this.next()).data.toString();
   }
 
-  /** Sends one request of the default script and returns its answer. */
+  /** Sends a request to the default script and returns the response. */
   async ask(request: unknown): Promise<Record<string, unknown>> {
     this.send(request);
     return JSON.parse(await this.text());
   }
 
-  /** Everything that arrived and was not asked for. */
+  /** Returns all unread messages. */
   rest(): Buffer[] {
     return this.arrivals.rest().map(({ data }) => data);
   }
@@ -118,7 +118,7 @@ export class Client {
   }
 }
 
-/** Calls the HTTP API; returns the body as text. */
+/** Posts to the HTTP API and returns the response body as text. */
 export async function post(node: RunningNode, path: string, body: unknown): Promise<string> {
   const response = await fetch(`http://${node.addresses.api}${path}`, {
     method: 'POST',

@@ -1,11 +1,11 @@
-/** What scripts still have to say when their node leaves: an on_close that waits is let go on. */
+/** Tests that `on_close` callbacks can finish asynchronous work during shutdown. */
 import { createServer, type ServerResponse } from 'node:http';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { Arrivals } from '../arrivals.js';
 import { Client, quietLog, startMesh, startNode } from './cluster.js';
 
-/** A back end that answers when the test wants it to. */
+/** Starts a backend whose responses the test controls. */
 async function backEnd(t: Test) {
   const asked = new Arrivals<ServerResponse>();
   const server = createServer((_, response) => asked.push(response));
@@ -22,7 +22,7 @@ async function backEnd(t: Test) {
   return { asked, servers: [{ port: 0, bind: '127.0.0.1', entry: join(folder, 'entry.lua') }] };
 }
 
-t.test('an on_close that asks a back end goes on while its node leaves, and its publish arrives', async (t) => {
+t.test('Shutdown: waits for an on_close that calls a backend, and delivers its publish', async (t) => {
   const { asked, servers } = await backEnd(t);
   const [one, two] = await startMesh(2, { servers });
   t.teardown(() => one.close());
@@ -38,13 +38,13 @@ t.test('an on_close that asks a back end goes on while its node leaves, and its 
   response.end('yes');
   t.match(await stays.text(), / has left$/);
   await closed;
-  // The back end hears of the other client, too; else its node would wait for the answer.
+  // The other client's on_close also calls the backend. Respond, or its node would keep waiting.
   const left = one.close();
   (await asked.next()).end();
   await left;
 });
 
-t.test('one that waits for too long is given up, and the log says so', async (t) => {
+t.test('Shutdown: abandons an on_close after the grace period and logs a warning', async (t) => {
   const { asked, servers } = await backEnd(t);
   const lines: { level: string; message: string; fields?: unknown }[] = [];
   const one = await startNode('node-1', { servers, lua: { farewellSeconds: 0.05 } }, quietLog(lines));

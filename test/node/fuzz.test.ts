@@ -1,4 +1,4 @@
-/** Random bytes and random messages on every port of a running node, while another node publishes to one of its clients. */
+/** Sends random bytes and messages to every port of a node while another node publishes to one of its clients. */
 import { once } from 'node:events';
 import { connect as connectHttp2 } from 'node:http2';
 import { connect } from 'node:net';
@@ -22,7 +22,7 @@ const HEADS = [
 
 const portOf = (address: string) => Number(address.slice(address.lastIndexOf(':') + 1));
 
-/** Writes bytes to a port and goes away in the middle of whatever the other side makes of them. */
+/** Writes bytes to a port and disconnects while the server is still processing them. */
 async function throwAt(port: number, head: string, rest: Uint8Array): Promise<void> {
   const socket = connect(port, '127.0.0.1');
   socket.on('error', () => {});
@@ -33,7 +33,7 @@ async function throwAt(port: number, head: string, rest: Uint8Array): Promise<vo
   socket.destroy();
 }
 
-/** Sends messages over a proper WebSocket and goes away without a word. */
+/** Sends messages over a valid WebSocket connection and disconnects without a close frame. */
 async function sendTo(url: string, messages: readonly (string | Uint8Array)[]): Promise<void> {
   const socket = new WebSocket(url);
   socket.on('error', () => {});
@@ -43,7 +43,7 @@ async function sendTo(url: string, messages: readonly (string | Uint8Array)[]): 
   socket.terminate();
 }
 
-t.test('a node under random input still delivers every message, and keeps nothing of what is gone', async (t) => {
+t.test('Fuzzing: a node delivers every message under random input and retains no state of closed connections', async (t) => {
   const websocket = { port: 0, bind: '127.0.0.1', entry: `${luaFolder}entry.websocket.lua` };
   const socket = { port: 0, bind: '127.0.0.1', protocol: 'socket' as const, entry: `${luaFolder}entry.socket.lua` };
   const centrifuge = { port: 0, bind: '127.0.0.1', protocol: 'centrifuge' as const };
@@ -130,7 +130,7 @@ const HALF = Buffer.alloc(60_000, 'x');
 const MASKED = Buffer.from([0x82, 0xff, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0]);
 const HTTP2 = 'HTTP/2';
 
-/** Ways in, each with how a request of more than 60,000 bytes begins there. */
+/** For each protocol, the port and the first bytes of a request larger than 60,000 bytes. */
 const BEGINNINGS: readonly (readonly [port: string, ...bytes: (string | Uint8Array)[]])[] = [
   ['api', 'POST /v1/mesh/publish HTTP/1.1\r\nHost: localhost\r\nContent-Length: 65000\r\n\r\n'],
   ['api', HEADS[3], MASKED],
@@ -141,7 +141,7 @@ const BEGINNINGS: readonly (readonly [port: string, ...bytes: (string | Uint8Arr
   ['grpc', HTTP2, 'PublishStream'],
 ];
 
-t.test('who stops half way is refused when others need the memory, through whichever door it came', async (t) => {
+t.test('Inbound budget: evicts a partial request on any protocol when other requests need the memory', async (t) => {
   const client = { port: 0, bind: '127.0.0.1' };
   const socket = { ...client, protocol: 'socket' as const, entry: `${luaFolder}entry.socket.lua` };
   const servers = [socket, { ...client, protocol: 'centrifuge' as const }];
@@ -149,7 +149,7 @@ t.test('who stops half way is refused when others need the memory, through which
   t.teardown(() => node.close());
   const { clients, ...others } = node.addresses;
   const ports: Record<string, string> = { ...others, socket: clients[0], centrifuge: clients[1] };
-  /** Resolves when it was sent; its `refused` when the node has said no. */
+  /** Sends a partial request. The returned `refused` promise resolves when the node rejects it. */
   const begin = async ([port, first, second]: (typeof BEGINNINGS)[number]): Promise<{ refused: Promise<unknown> }> => {
     if (first === HTTP2) {
       const session = connectHttp2(`http://${ports[port]}`).on('error', () => {});
@@ -175,7 +175,7 @@ t.test('who stops half way is refused when others need the memory, through which
     await last.refused;
     last = next;
   }
-  t.match(await post(node, '/v1/mesh/publish', { c: 'c', d: String(HALF) }), '"E":null', 'who sends all is served');
+  t.match(await post(node, '/v1/mesh/publish', { c: 'c', d: String(HALF) }), '"E":null', 'a complete request is served');
   const metrics = await (await fetch(`http://${node.addresses.api}/metrics`)).text();
   t.match(metrics, `drops_total{reason="unfinished"} ${BEGINNINGS.length}\n`);
 });

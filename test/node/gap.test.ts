@@ -1,4 +1,7 @@
-/** Messages that a subscriber may have missed are told to its node's script: `on_gap` (docs/lua.md). */
+/**
+ * Tests that scripts, backends and library subscribers are notified of possibly missed messages
+ * (docs/reference/lua.md).
+ */
 import { EventEmitter, once } from 'node:events';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
@@ -35,7 +38,7 @@ end`,
 });
 const entry = join(folder, 'entry.lua');
 
-/** Two nodes with a breaker before each, and a client of the second one. */
+/** Starts two nodes, each behind a fault-injecting proxy, and connects a client to the second node. */
 async function twoNodes(t: Test, entry: string, history: DeepPartial<Config['history']> = []) {
   const [front, otherFront, ...ports] = await claimPorts(4);
   const breakers = [new Breaker(front, ports[0]), new Breaker(otherFront, ports[1])];
@@ -57,7 +60,7 @@ async function twoNodes(t: Test, entry: string, history: DeepPartial<Config['his
   return { breakers, nodes, client };
 }
 
-/** The client has subscribed to `room`. */
+/** Starts two nodes with a client that is subscribed to `room`. */
 async function setUp(t: Test) {
   const parts = await twoNodes(t, entry);
   parts.client.send('room');
@@ -65,7 +68,10 @@ async function setUp(t: Test) {
   return parts;
 }
 
-/** Back ends of the node that follow `room`, that of the WebSocket also by a pattern. Returns what each is told of a gap. */
+/**
+ * Subscribes a WebSocket backend to `room` and a matching pattern, and a gRPC backend to `room`. Returns readers for
+ * their next events.
+ */
 async function backEnds(t: Test, node: RunningNode) {
   const webSocket = await Client.open(node.addresses.api, '/ws/v1');
   await webSocket.ask({ m: 'mesh.subscribe', p: { c: ['room'] }, i: 1 });
@@ -85,7 +91,7 @@ async function backEnds(t: Test, node: RunningNode) {
   };
 }
 
-/** A program's own node behind a breaker of its own, which follows `room`. Returns what it is told of a gap. */
+/** Starts an embedded node behind its own proxy and subscribes it to `room`. Returns a promise of its first gap. */
 async function ownNode(t: Test, breakers: Breaker[], history: DeepPartial<Config['history']>) {
   const [front, port] = await claimPorts(2);
   const breaker = new Breaker(front, port);
@@ -107,7 +113,7 @@ function publish(node: RunningNode, text: string): Promise<PublishResult> {
 }
 
 t.test(
-  'messages that found a full queue: the script is told of their channel, where they would have come',
+  'Gaps: on_gap receives the channel, in delivery order, when the peer queue overflows',
   async (t) => {
     const { nodes, client } = await setUp(t);
     const results = await Promise.all(Array.from({ length: 300 }, (_, i) => publish(nodes[0], String(i))));
@@ -123,13 +129,13 @@ t.test(
 );
 
 t.test(
-  'a partition that heals: the script and back ends are told that messages of any channel may have been missed',
+  'Gaps: scripts and backends are notified without a channel when a partition heals',
   async (t) => {
     const { breakers, nodes, client } = await setUp(t);
     const told = await backEnds(t, nodes[1]);
     for (const breaker of breakers) breaker.cut();
     await until(() => nodes.every(({ mesh }) => mesh.members().length === 0));
-    t.same(await publish(nodes[0], 'missed'), { success: 0, fail: 0, unconfirmed: [] }, 'complete: the other is dead');
+    t.same(await publish(nodes[0], 'missed'), { success: 0, fail: 0, unconfirmed: [] }, 'the result is complete because the peer was declared dead');
     for (const breaker of breakers) breaker.heal();
     t.equal(await client.text(), 'gap: nil');
     t.same(
@@ -147,7 +153,7 @@ t.test(
 );
 
 t.test(
-  'a history that does not reach back to what was missed: clients of the default script and back ends are told',
+  'Gaps: clients and backends are notified when missed messages are no longer in the history',
   async (t) => {
     const history = [{ channels: ['room'], size: 1 }];
     const { breakers, nodes, client } = await twoNodes(t, '', history);
@@ -157,7 +163,7 @@ t.test(
     const own = await ownNode(t, breakers, history);
     for (const breaker of breakers) breaker.cut();
     await until(() => nodes.every(({ mesh }) => mesh.members().length === 0));
-    // The last hundred stay for a while.
+    // The last 100 messages are retained briefly regardless of the history size.
     for (let left = 101; left > 0; left--) await publish(nodes[0], 'missed');
     await publish(nodes[0], 'kept');
     for (const breaker of breakers) breaker.heal();
@@ -166,7 +172,7 @@ t.test(
     t.equal(await own.told, 'room');
     const gaps = [await told.webSocket()];
     while (gaps.at(-1).p.p === undefined || gaps.at(-1).p.c === undefined) gaps.push(await told.webSocket());
-    // Beside these it hears of the partition itself, by the pattern alone: that may meet channels without a history.
+    // The pattern also gets a gap for the partition itself, because it may match channels without history.
     const ofAny = { e: 'gap', p: { p: 'ro*' } };
     t.same(
       gaps.filter((gap) => !isDeepStrictEqual(gap, ofAny)),

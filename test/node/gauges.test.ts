@@ -1,4 +1,4 @@
-/** Every number of /metrics, on a mesh in which a little of everything happens. */
+/** Tests that every metric is exported and changes under a mixed workload. */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -9,7 +9,7 @@ import type { RunningNode } from '../../src/node/running-node.js';
 import { until } from '../until.js';
 import { Client, post, startMesh } from './cluster.js';
 
-/** These count trouble, and what waits for somebody slow: the core's tests make it. */
+/** Metrics of failures and backlogs, which the core's tests cover. */
 const OF_TROUBLE = [
   'tokens_rejected_total',
   'jwks_fetch_errors_total',
@@ -33,7 +33,7 @@ const OF_TROUBLE = [
   'presence_untold_total',
 ];
 
-/** Of both kinds, with owners on both nodes, and one that is none. */
+/** Channels with and without history, with owners on both nodes, and one invalid name. */
 const CHANNELS = ['kept.a', 'plain', 'p1', 'p2', 'p3', 'a b'];
 
 const ENTRY = `
@@ -48,7 +48,7 @@ function on_message(msg)
 end
 function on_close() error("on purpose") end`;
 
-/** The sum of each metric over these nodes; those that none of them shows are missing. */
+/** Sums each metric over the nodes. Metrics that no node exports are absent. */
 async function sums(nodes: readonly RunningNode[]): Promise<Map<string, number>> {
   const found = new Map<string, number>();
   for (const { addresses } of nodes) {
@@ -59,14 +59,14 @@ async function sums(nodes: readonly RunningNode[]): Promise<Map<string, number>>
   return found;
 }
 
-t.test('each is there, and rises when what it counts happens', async (t) => {
+t.test('Metrics: every metric is exported and increases with the activity that it measures', async (t) => {
   const webhook = createServer((request, response) => request.resume().on('end', () => response.end()));
   await once(webhook.listen(0, '127.0.0.1'), 'listening');
   t.teardown(() => webhook.close().closeAllConnections());
   const entry = `${t.testdir({ 'entry.lua': ENTRY })}/entry.lua`;
   const pem = (name: string) => fileURLToPath(new URL(`../api/fixtures/first.${name}.pem`, import.meta.url));
   const nodes = await startMesh(2, {
-    // Each channel has one owner, which the other node has to ask.
+    // Each channel has one owner, so the other node must send lookups.
     cluster: { ring: { replicateAllUpTo: 1, replicas: 1 } },
     servers: [
       { port: 0, bind: '127.0.0.1', entry },
@@ -97,7 +97,7 @@ t.test('each is there, and rises when what it counts happens', async (t) => {
     missing = Object.keys(METRICS).filter((name) => !(Number(found.get(name)) > 0) && !OF_TROUBLE.includes(name));
     return missing.length === 0;
   };
-  // What never comes is named below.
+  // After a timeout, the assertion below lists the missing metrics.
   await until(isWhole).catch(() => undefined);
   t.same(missing, []);
 });

@@ -1,4 +1,4 @@
-/** Channels with history, over every door of one running mesh of three nodes: positions out, and back in on another node. */
+/** Tests history and recovery through every protocol on a cluster of three nodes. */
 import t from 'tap';
 import { channel, history } from '../../src/cli/api-commands.js';
 import { subscribe } from '../../src/cli/subscribe.js';
@@ -9,7 +9,7 @@ import { Client, post, startMesh } from './cluster.js';
 const nodes = await startMesh(3, { history: [{ channels: ['room.*'], size: 50 }] });
 t.teardown(() => Promise.all(nodes.map((node) => node.close())));
 
-t.test('a client of the default script comes back to another node and misses nothing', async (t) => {
+t.test('History: a client of the default script reconnects to another node and recovers all messages', async (t) => {
   const first = await Client.open(nodes[0].addresses.clients[0]);
   const talker = await Client.open(nodes[2].addresses.clients[0]);
   const say = (data: string, key?: string) => talker.ask({ op: 'publish', channel: 'room.1', data, key });
@@ -21,18 +21,18 @@ t.test('a client of the default script comes back to another node and misses not
   first.close();
   await say('two');
   const three = await say('three', 'k');
-  t.same(await say('three', 'k'), { op: 'publish', success: 0, fail: 0, position: three.position }, 'once for its key');
+  t.same(await say('three', 'k'), { op: 'publish', success: 0, fail: 0, position: three.position }, 'a repeated key is not delivered again');
 
   const second = await Client.open(nodes[1].addresses.clients[0]);
   second.send({ op: 'subscribe', channel: 'room.1', since: position });
-  t.same([await second.text(), await second.text()], ['two', 'three'], 'exact bytes without positions');
+  t.same([await second.text(), await second.text()], ['two', 'three'], 'payloads are unchanged when positions are not requested');
   t.match(JSON.parse(await second.text()), { success: true, recovered: true, position: three.position });
   await say('four');
   t.equal(await second.text(), 'four');
   const again = await second.ask({ op: 'subscribe', channel: 'room.1', since: position });
   t.match(again, { recovered: false, reason: 'subscribed' });
   second.send({ op: 'subscribe', channel: 'room.1', since: three.position, positions: true });
-  t.match(JSON.parse(await second.text()), { op: 'message', data: 'four' }, 'another way to get messages begins anew');
+  t.match(JSON.parse(await second.text()), { op: 'message', data: 'four' }, 'changing the message format restarts the subscription');
   t.match(JSON.parse(await second.text()), { recovered: true });
 
   const old = await publishTexts('room.old', 'forgotten');
@@ -50,7 +50,7 @@ t.test('a client of the default script comes back to another node and misses not
   }
 });
 
-t.test('who asks for the positions of a wide channel, or no more, gets each message once', async (t) => {
+t.test('History: switching positions on and off on a high fan-out channel delivers each message once', async (t) => {
   const open = () => Client.open(nodes[0].addresses.clients[0]);
   const talker = await open();
   const clients = await Promise.all(Array.from({ length: 9 }, open));
@@ -66,10 +66,10 @@ t.test('who asks for the positions of a wide channel, or no more, gets each mess
   t.equal(await one.text(), 'b');
   await one.ask({ op: 'unsubscribe', channel: 'wide' });
   t.match(await say('c'), { success: 8, fail: 0 });
-  t.same(await one.ask({ op: 'ping' }), { op: 'pong' }, 'it has left');
+  t.same(await one.ask({ op: 'ping' }), { op: 'pong' }, 'nothing arrives after unsubscribing');
 });
 
-t.test('who has no position yet begins with the last messages, as many as are kept', async (t) => {
+t.test('History: a negative since replays the most recent retained messages', async (t) => {
   const last = await publishTexts('room.long', ...Array.from({ length: 60 }, (_, i) => `${i + 1}`));
   const begin = async (channel: string, since: string) => {
     const client = await Client.open(nodes[1].addresses.clients[0]);
@@ -85,7 +85,7 @@ t.test('who has no position yet begins with the last messages, as many as are ke
   t.same(few.got, ['58', '59', '60']);
   t.match(few.answer, { success: true, recovered: true, position: last });
   await publishTexts('room.long', '61');
-  t.equal(await few.client.text(), '61', 'then live ones');
+  t.equal(await few.client.text(), '61', 'live messages follow the replay');
   const most = await begin('room.long', '-1000');
   t.same([most.got.length, most.got[0], most.answer.recovered], [50, '12', true]);
   const none = await begin('room.new', '-3');
@@ -94,7 +94,7 @@ t.test('who has no position yet begins with the last messages, as many as are ke
   t.match(await answer.json(), { r: { recovered: true, messages: [{ d: '60' }, { d: '61' }] } });
 });
 
-/** Publishes texts over HTTP; the position of the last one. */
+/** Publishes texts over HTTP and returns the position of the last one. */
 async function publishTexts(channel: string, ...texts: string[]): Promise<string> {
   let position = '';
   for (const d of texts) {
@@ -104,7 +104,7 @@ async function publishTexts(channel: string, ...texts: string[]): Promise<string
   return position;
 }
 
-t.test('a back end of the WebSocket API gets what it missed, by channel, before the answer', async (t) => {
+t.test('History: the WebSocket API replays missed messages per channel before the subscribe response', async (t) => {
   const first = await publishTexts('room.a', 'a1');
   const last = await publishTexts('room.a', 'a2', 'a3');
   await publishTexts('room.b', 'b1');
@@ -126,7 +126,7 @@ t.test('a back end of the WebSocket API gets what it missed, by channel, before 
       plain: { position: null, recovered: false, reason: 'no_history' },
     },
   });
-  t.notOk('recovered' in r.history['room.b'], 'only of who asked');
+  t.notOk('recovered' in r.history['room.b'], 'recovered is present only for channels in since');
   for (const [since, problem] of [
     [{ 'room.a': 'x' }, /since of "room.a": a position must be/],
     [{ other: first }, /since names "other", which is no channel of this call/],
@@ -140,9 +140,9 @@ t.test('a back end of the WebSocket API gets what it missed, by channel, before 
   client.close();
 });
 
-t.test('HTTP reads what is kept of a channel', async (t) => {
+t.test('History: the HTTP API reads retained messages', async (t) => {
   const first = await publishTexts('room/c', 'plain');
-  t.equal(first, 'undefined:undefined', 'no history there');
+  t.equal(first, 'undefined:undefined', 'a channel without history has no position');
   const position = await publishTexts('room.c', 'c1', 'c2', 'c3');
   const read = async (channel: string, query = '') => {
     const response = await fetch(
@@ -160,7 +160,7 @@ t.test('HTTP reads what is kept of a channel', async (t) => {
   t.match(await read('room/c'), [400, { E: { c: 101, m: /no history/ } }]);
 });
 
-t.test('gRPC takes keys and positions, and tells them', async (t) => {
+t.test('History: the gRPC API accepts idempotency keys and positions and returns positions', async (t) => {
   const client = lumeshClient(nodes[1].addresses.grpc);
   t.teardown(() => client.close());
   type Unary = (request: object, done: (error: Error | null, reply: Record<string, unknown>) => void) => void;
@@ -193,7 +193,7 @@ t.test('gRPC takes keys and positions, and tells them', async (t) => {
   });
 });
 
-t.test('server-sent events go on after a break, on another node', async (t) => {
+t.test('History: server-sent events resume on another node', async (t) => {
   const read = async (node: number, query: string, until: string, last = ''): Promise<string> => {
     const headers: Record<string, string> = last === '' ? {} : { 'last-event-id': last };
     const response = await fetch(`http://${nodes[node].addresses.clients[0]}/sse?${query}`, { headers });
@@ -218,7 +218,7 @@ t.test('server-sent events go on after a break, on another node', async (t) => {
   );
 });
 
-t.test('operators see what is kept, by whom, and follow a channel from a position on', async (t) => {
+t.test('History: the command-line tool shows messages and replicas and subscribes from a position', async (t) => {
   const first = await publishTexts('room.o', 'o1');
   const last = await publishTexts('room.o', 'o2', 'o3\u001b[2J');
   const options = { api: `http://${nodes[2].addresses.api}`, limit: 2 };

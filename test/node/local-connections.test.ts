@@ -1,4 +1,4 @@
-/** What other nodes and back ends may do to a connection of this node. */
+/** Tests the calls that other nodes and backends can make on a local connection. */
 import t from 'tap';
 import type { Connection, ContextStore } from '../../src/core/connection.js';
 import type { CallOutcome } from '../../src/core/message.js';
@@ -6,7 +6,7 @@ import { patternName } from '../../src/core/pattern.js';
 import { createLocalConnections, type LocalParts } from '../../src/node/local-connections.js';
 
 t.test(
-  'where a connection cannot be subscribed to one of the channels, the others stay and the answer says why',
+  'Local connections: if one subscription fails, the others remain and the result gives the reason',
   (t) => {
     const joined = new Set<string>();
     const mesh: LocalParts['mesh'] = {
@@ -40,7 +40,7 @@ t.test(
   },
 );
 
-t.test('why a context cannot take a value is told', async (t) => {
+t.test('Local connections: returns the error when a context value cannot be set', async (t) => {
   const contexts: ContextStore = {
     setContextValue: (_, key, __, done) => done(key === 'full' ? 'no room' : null),
     setContext: (_, __, done) => done('no room for all'),

@@ -1,4 +1,4 @@
-/** A node is never ready alone by mistake: what it says while it cannot know whether there is a mesh. Names are the test's own. */
+/** Tests readiness during seed discovery, with a fake resolver. A node must never start a new cluster by mistake. */
 import { type AddressInfo, createServer } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import t from 'tap';
@@ -8,10 +8,10 @@ import { raw } from '../api/live.js';
 import { until } from '../until.js';
 import { Client, joiningNode, luaFolder, post, quietLog, startNode } from './cluster.js';
 
-/** A name service that answers when, and what, a test says. */
+/** A resolver whose results and timing the test controls. */
 class TestNames implements Resolver {
   readonly asked: { readonly seed: string; readonly answer: (resolution: Resolution) => void }[] = [];
-  /** What every question is answered with at once; null: it waits. */
+  /** The immediate result of every lookup. If null, lookups stay pending. */
   always: Resolution | null = null;
 
   resolve(seed: string, done: (resolution: Resolution) => void): void {
@@ -40,7 +40,7 @@ async function roles(node: RunningNode): Promise<string[]> {
   return (await members(node)).map(({ role }) => role);
 }
 
-t.test('a seed that cannot be resolved: not ready, everybody is told why, a publish is refused', async (t) => {
+t.test('Discovery: a node with an unresolvable seed is not ready, reports why and rejects publishes', async (t) => {
   const lines: { level: string; message: string; fields?: unknown }[] = [];
   const names = new TestNames();
   names.always = { ok: false, why: 'ENOTFOUND' };
@@ -51,20 +51,20 @@ t.test('a seed that cannot be resolved: not ready, everybody is told why, a publ
   const { status, reasons } = await readiness(node);
   t.equal(status, 503);
   t.match(reasons, expected);
-  t.match(await ownReasons(node), expected, 'members say the same');
+  t.match(await ownReasons(node), expected, '/v1/nodes reports the same reason');
   const said = lines.find(({ message }) => message === 'not ready') as { fields: { reasons: string[] } };
-  t.match(said.fields.reasons.join(), expected, 'and so does the log');
+  t.match(said.fields.reasons.join(), expected, 'the log reports the same reason');
   t.match(
     await post(node, '/v1/mesh/publish', { c: 'news', d: 'x' }),
     /not ready: seed nosuch\.test cannot be resolved/,
   );
-  t.same(node.addresses.clients, [], 'no client gets in');
+  t.same(node.addresses.clients, [], 'client listeners are closed');
   const redis = Number(node.addresses.redis.split(':')[1]);
-  t.match(await raw(redis, 'INFO persistence\r\n', /async_/), /\nloading:1\r/, 'clients of Redis wait');
-  t.equal(await raw(redis, 'SENTINEL get-master-addr-by-name any\r\n', /\r\n/), '$-1\r\n', 'or ask the next node');
+  t.match(await raw(redis, 'INFO persistence\r\n', /async_/), /\nloading:1\r/, 'Redis clients see the loading state');
+  t.equal(await raw(redis, 'SENTINEL get-master-addr-by-name any\r\n', /\r\n/), '$-1\r\n', 'Sentinel clients get no address');
 });
 
-t.test('a peer dials in while the seeds are looked up: not ready, and then all of it at once', async (t) => {
+t.test('Discovery: two joining nodes become ready only after the seed lookup completes', async (t) => {
   const names = new TestNames();
   const node = await joiningNode('node-1', { cluster: { seeds: ['mesh.test:6788'] } }, quietLog(), names);
   t.teardown(() => node.close());
@@ -72,18 +72,18 @@ t.test('a peer dials in while the seeds are looked up: not ready, and then all o
   t.teardown(() => peer.close());
   await until(() => node.mesh.members().some(({ connected }) => connected) && node.mesh.isViewAcked());
   t.same(await readiness(node), { status: 503, reasons: 'seed mesh.test is being looked up' });
-  t.equal(names.asked.length, 1, 'nobody is asked twice at once');
+  t.equal(names.asked.length, 1, 'only one lookup is in flight');
   t.same(await roles(node), ['joining', 'joining']);
   names.asked[0].answer({ ok: true, addresses: [peer.addresses.peers] });
   await Promise.all([node.ready, peer.ready]);
   t.same(await readiness(node), { status: 200, reasons: '' });
   t.same(await roles(node), ['full', 'full']);
   const client = await Client.open(node.addresses.clients[0]);
-  t.same(await client.ask({ op: 'ping' }), { op: 'pong' }, 'what is ready has its ports open');
+  t.same(await client.ask({ op: 'ping' }), { op: 'pong' }, 'a ready node accepts clients');
   client.close();
 });
 
-t.test('a ready mesh dials in while the seeds are looked up: the node is ready, with its ports open', async (t) => {
+t.test('Discovery: a node becomes ready during the seed lookup if a ready cluster connects to it', async (t) => {
   const first = await startNode('node-1');
   t.teardown(() => first.close());
   const node = await joiningNode('node-2', { cluster: { seeds: ['mesh.test:6788'] } }, quietLog(), new TestNames());
@@ -96,7 +96,7 @@ t.test('a ready mesh dials in while the seeds are looked up: the node is ready, 
   (await Client.open(node.addresses.clients[0])).close();
 });
 
-t.test('the first node of a cold start may be told that it is, and no other may be alone', async (t) => {
+t.test('Discovery: a node with cluster.bootstrap set to never waits for another node', async (t) => {
   const names = new TestNames();
   names.always = { ok: false, why: 'ENOTFOUND' };
   const never = await joiningNode('never', { cluster: { beginAlone: 'never' } }, quietLog(), names);
@@ -110,7 +110,7 @@ t.test('the first node of a cold start may be told that it is, and no other may 
   t.equal(never.mesh.members().length, 1);
 });
 
-/** A port that takes connections and never says a word, as a firewall that drops packets does. */
+/** Opens a port that accepts connections and never responds, like a firewall that drops packets. */
 async function blackHole(): Promise<{ port: number; close: () => void }> {
   const sockets: { destroy(): void }[] = [];
   const server = createServer((socket) => void sockets.push(socket.on('error', () => {})));
@@ -126,7 +126,7 @@ for (const [id, title] of [
   ['a-first', 'sorts first'],
   ['z-last', 'sorts last'],
 ] as const) {
-  t.test(`a node whose address nobody reaches, and whose name ${title}, is in the mesh all the same`, async (t) => {
+  t.test(`Discovery: a node with an unreachable address joins the cluster if its ID ${title}`, async (t) => {
     const hole = await blackHole();
     t.teardown(hole.close);
     const first = await startNode('middle');
@@ -144,7 +144,7 @@ for (const [id, title] of [
 const hasIPv6 = Object.values(networkInterfaces()).some((list) => list?.some(({ address }) => address === '::1'));
 const without = hasIPv6 ? false : 'SKIPPED: this host has no ::1, no mesh over IPv6 was tried';
 
-t.test('a mesh over [::1]', { skip: without }, async (t) => {
+t.test('Discovery: nodes form a cluster over [::1]', { skip: without }, async (t) => {
   const entry = `${luaFolder}entry.websocket.lua`;
   const settings = (seeds: string[]) => ({
     cluster: { bind: '::1', seeds },
@@ -162,7 +162,7 @@ t.test('a mesh over [::1]', { skip: without }, async (t) => {
   client.close();
 });
 
-t.test('bound to ::, a node takes peers and clients of both families', { skip: without }, async (t) => {
+t.test('Discovery: a node bound to :: accepts IPv4 and IPv6 peers and clients', { skip: without }, async (t) => {
   const entry = `${luaFolder}entry.websocket.lua`;
   const first = await startNode('node-1', {
     cluster: { bind: '::', secret: 'for a test' },
@@ -173,7 +173,7 @@ t.test('bound to ::, a node takes peers and clients of both families', { skip: w
   for (const host of ['127.0.0.1', '[::1]']) {
     const seeds = [`${host}:${portOf(first.addresses.peers)}`];
     const second = await startNode('node-2', { cluster: { secret: 'for a test', seeds } });
-    t.equal(second.mesh.members().length, 1, `a peer through ${host}`);
+    t.equal(second.mesh.members().length, 1, `a peer connects through ${host}`);
     (await Client.open(`${host}:${portOf(first.addresses.clients[0])}`)).close();
     await second.close();
   }

@@ -1,4 +1,7 @@
-/** Odd texts into every door of one node, and out at every door of another one: the same, or refused in words. */
+/**
+ * Sends unusual strings through every protocol of one node and reads them on another. Each must arrive unchanged or be
+ * rejected with an error.
+ */
 import { deepStrictEqual } from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
@@ -17,7 +20,7 @@ import fc from '../property.js';
 import { until } from '../until.js';
 import { Client, post, quietLog, startMesh } from './cluster.js';
 
-/** Clients name a function here, and what it is called with. */
+/** A script that calls the function named in each client message with the given arguments. */
 const LUA = `
 function on_message(msg)
   local conn, asked = mix.websocket(), mix.json_decode(msg.data)
@@ -38,7 +41,7 @@ function on_connect()
   return { user = 9007199254740993, info = { id = 9007199254740993 }, channels = { long = { data = { id = 9007199254740993 } } } }
 end`;
 
-/** What the webhook was told, as text. */
+/** The concatenated request bodies that the webhook received. */
 let told = '';
 const outside = createServer(async (request, response) => {
   told += await bodyOf(request);
@@ -78,20 +81,20 @@ const PIECES = [
   .concat(['__proto__', 'constructor', 'toString', 'null', '-0', '1e400', '9007199254740993'])
   .concat([...'%*"\'\\{}[]+&#?/,:'], ['%20', '%-']);
 const short = fc.array(fc.constantFrom(...PIECES), { maxLength: 3 }).map((pieces) => pieces.join(''));
-/** Right at a limit, or one over it. */
+/** Strings that are exactly at a length limit or one byte over it. */
 const long = fc
   .tuple(short, fc.constantFrom(123, 124, 255, 256, 1024, 1025))
   .map(([end, bytes]) => 'x'.repeat(Math.max(0, bytes - Buffer.byteLength(end))) + end);
 const odd = fc.oneof({ weight: 6, arbitrary: short }, long);
 const latin1 = (text: string): string => Buffer.from(text).toString('latin1');
 
-t.test('what is published at any door comes out the same, or the publisher hears why not', async (t) => {
+t.test('Unusual strings: a publish through any protocol arrives unchanged or is rejected with an error', async (t) => {
   const [api, lua] = [await Client.open(one.addresses.api, '/ws/v1'), await Client.open(one.addresses.clients[0])];
   const [rpc, farRpc] = [lumeshClient(one.addresses.grpc), lumeshClient(two.addresses.grpc)];
   const [redis, farRedis] = await Promise.all([one, two].map(({ addresses }) => Raw.open(t, addresses.redis)));
   const publish = rpc as unknown as Record<'publish', (request: object, done: (error: Error | null) => void) => void>;
 
-  /** Each gives null, or why it is refused. A key is only given to those that take one. */
+  /** One publisher per protocol. Each returns null or the error message. Redis does not support keys. */
   const ins: Record<string, (c: string, d: string, k?: string) => Promise<string | null>> = {
     http: async (c, d, k) => JSON.parse(await post(one, '/v1/mesh/publish', { c, d, k })).E?.m ?? null,
     websocket: async (c, d, k) => {
@@ -124,7 +127,7 @@ t.test('what is published at any door comes out the same, or the publisher hears
   const used = new Set<string>();
   await fc.assert(
     fc.asyncProperty(fc.constantFrom(...Object.keys(ins)), odd, odd, fc.option(odd), async (way, ...given) => {
-      // These have no way to say half a character, or make U+FFFD of it at once.
+      // These protocols cannot carry a lone surrogate, or replace it with U+FFFD.
       const asBytes = way !== 'http' && way !== 'websocket';
       const [c, d, k] = asBytes ? given.map((text) => text?.toWellFormed()) : given;
       const key = way === 'redis' || (way === 'grpc' && k === '') ? undefined : (k ?? undefined);
@@ -139,7 +142,8 @@ t.test('what is published at any door comes out the same, or the publisher hears
       count++;
       for (const arrivals of Object.values(heard)) deepStrictEqual((await arrivals.first(count))[count - 1], [name, d]);
       const message = words('pmessage', '*', way === 'redis' ? latin1(c!) : '', latin1(d!));
-      // Redis' patterns never match the empty name; other names may be escapes there (channel-escaping.test.ts).
+      // Redis patterns never match the empty name, and other protocols' names may be escaped in Redis
+      // (channel-escaping.test.ts).
       if (way === 'redis' && c !== '') await until(() => farRedis.text.endsWith(message));
       return true;
     }),
@@ -150,7 +154,7 @@ t.test('what is published at any door comes out the same, or the publisher hears
   for (const client of [rpc, farRpc]) client.close();
 });
 
-t.test('so do users, what they are shown with, contexts, values of the queue and reasons', async (t) => {
+t.test('Unusual strings: users, presence info, contexts, queue values and close reasons are unchanged or rejected', async (t) => {
   const api = await Client.open(two.addresses.api, '/ws/v1');
   t.teardown(() => api.close());
   const ask = async (m: string, p: object) => (await api.ask({ m, p })) as { E: unknown; r: Record<string, never[]> };
@@ -159,7 +163,7 @@ t.test('so do users, what they are shown with, contexts, values of the queue and
     fc.dictionary(odd, fc.oneof(odd, fc.constantFrom(0.1, 1e21, true)), { noNullPrototype: true }),
     fc.array(odd),
   );
-  /** As Lua reads it. */
+  /** Returns the value as Lua sees it, with lone surrogates replaced. */
   const whole = (value: unknown) => JSON.parse(JSON.stringify(value).replace(/\\ud[89a-f]../g, '\ufffd'));
   let rooms = 0;
   await fc.assert(
@@ -198,7 +202,7 @@ t.test('so do users, what they are shown with, contexts, values of the queue and
   );
 });
 
-t.test('what is nested deeply arrives whole, or is refused in words', async (t) => {
+t.test('Unusual strings: deeply nested values arrive intact or are rejected', async (t) => {
   const client = await Client.open(one.addresses.clients[0]);
   const api = await Client.open(two.addresses.api, '/ws/v1');
   t.teardown(() => [client, api].forEach((one) => one.close()));
@@ -218,7 +222,7 @@ t.test('what is nested deeply arrives whole, or is refused in words', async (t) 
   }
 });
 
-t.test('integers beyond 2^53 keep their digits', async (t) => {
+t.test('Unusual strings: integers above 2^53 retain their precision', async (t) => {
   const client = await Client.open(one.addresses.clients[1], '/connection/websocket');
   t.teardown(() => client.close());
   client.send({ id: 1, connect: {} });
@@ -233,11 +237,11 @@ t.test('integers beyond 2^53 keep their digits', async (t) => {
   t.match(await lua.text(), '{"id":9007199254740993}');
 });
 
-t.test('the nodes had nothing to say about it', async (t) => {
+t.test('Unusual strings: the nodes log no warnings or errors', async (t) => {
   const problems = lines.filter(({ level, message }) => /warn|error/.test(level) && !/fewer files/.test(message));
   t.same(problems, []);
   for (const { addresses } of [one, two]) {
     const metrics = await (await fetch(`http://${addresses.api}/metrics`)).text();
-    t.notMatch(metrics, /malformed_batch"\} [1-9]/, 'the link between them was never lost');
+    t.notMatch(metrics, /malformed_batch"\} [1-9]/, 'the peer link saw no malformed batch');
   }
 });

@@ -1,11 +1,11 @@
-/** Patterns from a client's Lua to a back end's publish, over three real nodes. */
+/** Tests pattern subscriptions end to end on three real nodes. */
 import { join } from 'node:path';
 import grpc from '@grpc/grpc-js';
 import t from 'tap';
 import { lumeshClient, subscribe } from '../api/grpc/lumesh-client.js';
 import { Client, post, startMesh } from './cluster.js';
 
-/** The script does what its client says. */
+/** The script calls the connection method that the client names. */
 const folder = t.testdir({
   'entry.lua': `
     function on_message(msg)
@@ -32,7 +32,7 @@ const publish = (node: number, channel: string, text: string): Promise<string> =
 
 const counts = (success: number): string => `{"E":null,"r":{"s":${success},"f":0}}`;
 
-t.test('one subscribe to a pattern gets what is published on every channel that matches, from any node', async (t) => {
+t.test('Patterns: a subscriber receives publishes to all matching channels from any node', async (t) => {
   const client = await open(1);
   await did(client, 'psubscribe', 'room.*.chat');
   for (const node of [0, 1, 2]) {
@@ -49,7 +49,7 @@ t.test('one subscribe to a pattern gets what is published on every channel that 
   client.close();
 });
 
-t.test('a wide pattern and a wide channel of the same clients: each gets and counts both, in order', async (t) => {
+t.test('Patterns: clients on both a high fan-out pattern and a matching channel receive both copies in order', async (t) => {
   const clients = await Promise.all(Array.from({ length: 12 }, () => open(2)));
   for (const client of clients) await did(client, 'psubscribe', 'wide.*');
   for (const client of clients.slice(0, 10)) await did(client, 'subscribe', 'wide.1', 'wide.*');
@@ -61,7 +61,7 @@ t.test('a wide pattern and a wide channel of the same clients: each gets and cou
     for (let text = await client.text(); text !== 'end'; text = await client.text()) texts.push(text);
     t.equal(texts.length, 20 * copies);
     const each = [...new Set(texts)];
-    t.same(each, [...Array(20).keys()].map(String), 'in order');
+    t.same(each, [...Array(20).keys()].map(String), 'messages arrive in order');
   }
   t.equal(await publish(1, 'wide.*', 'the channel of that name'), counts(22));
   for (const client of clients) {
@@ -72,7 +72,7 @@ t.test('a wide pattern and a wide channel of the same clients: each gets and cou
 
 for (const count of [1, 10]) {
   t.test(
-    `a pattern brings messages as they were published, also to ${count} on the channel with positions`,
+    `Patterns: messages are not transformed for ${count} client(s) also subscribed to the channel with positions`,
     async (t) => {
       const clients = await Promise.all(Array.from({ length: count }, () => open(0)));
       for (const client of clients) {
@@ -89,7 +89,7 @@ for (const count of [1, 10]) {
   );
 }
 
-t.test('unsubscribing from all ends channels, and its sister patterns; each leaves the other alone', async (t) => {
+t.test('Patterns: unsubscribe without arguments removes only channels, and punsubscribe only patterns', async (t) => {
   const client = await open(0);
   await did(client, 'subscribe', 'a.1');
   await did(client, 'psubscribe', 'a.*', '*.1');
@@ -106,7 +106,7 @@ async function drained(client: Client, count: number): Promise<Client> {
   return client;
 }
 
-t.test('too many subscriptions of a client, and too many patterns of a node, are refused in words', async (t) => {
+t.test('Patterns: exceeding maxSubscriptions or cluster.maxPatterns returns an error that names the setting', async (t) => {
   const client = await open(0);
   await did(client, 'psubscribe', 'a*', 'b*', 'c*');
   t.match(await client.ask({ op: 'psubscribe', names: ['d*'] }), { err: /cluster\.maxPatterns/ });
@@ -120,7 +120,7 @@ t.test('too many subscriptions of a client, and too many patterns of a node, are
   await client.closed;
 });
 
-t.test('a back end subscribes to patterns at one node, and gets what is published at another', async (t) => {
+t.test('Patterns: a backend subscribed on one node receives publishes from another', async (t) => {
   const backEnd = await Client.open(nodes[1].addresses.api, '/ws/v1');
   const done = { E: null, r: { s: true } };
   t.same(await backEnd.ask({ m: 'mesh.psubscribe', p: { p: ['order.*'] } }), done);
@@ -130,13 +130,13 @@ t.test('a back end subscribes to patterns at one node, and gets what is publishe
   t.match(await backEnd.ask({ m: 'mesh.psubscribe', p: { p: ['a*', 'b*', 'c*'] } }), {
     E: { c: 104, m: /cluster\.maxPatterns/ },
   });
-  t.equal(nodes[1].mesh.counts().patterns, 1, 'all of a call or none');
+  t.equal(nodes[1].mesh.counts().patterns, 1, 'a failed call adds no patterns');
   t.same(await backEnd.ask({ m: 'mesh.punsubscribe' }), done);
   t.equal(await publish(0, 'order.7', 'too late'), counts(0));
   backEnd.close();
 });
 
-t.test('a gRPC stream of patterns ends with its cancellation', async (t) => {
+t.test('Patterns: cancelling a gRPC stream removes its subscriptions', async (t) => {
   const client = lumeshClient(nodes[2].addresses.grpc);
   const stream = subscribe(client, ['order.7'], new grpc.Metadata(), ['order.*']);
   const ended = new Promise((resolve) => stream.on('error', resolve));
@@ -158,7 +158,7 @@ t.test('a gRPC stream of patterns ends with its cancellation', async (t) => {
   while ((await publish(0, 'order.7', 'too late')) !== counts(0));
 });
 
-t.test('a back end subscribes a connection of another node to patterns, and ends that', async (t) => {
+t.test('Patterns: conn.call subscribes and unsubscribes a connection on another node', async (t) => {
   const client = await open(1);
   const { clientId: c } = await client.ask({ op: 'client_id', names: [] });
   const call = (f: string, ...a: string[]) => post(nodes[0], '/v1/conn/call', { c, f, a });
@@ -174,7 +174,7 @@ t.test('a back end subscribes a connection of another node to patterns, and ends
   await client.closed;
 });
 
-t.test('a client that goes takes its patterns with it', async (t) => {
+t.test('Patterns: a client\'s patterns are removed when it disconnects', async (t) => {
   const client = await open(1);
   await did(client, 'psubscribe', 'gone.*');
   client.close();

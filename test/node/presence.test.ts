@@ -1,4 +1,4 @@
-/** Channels with presence on a running node, and who is told of it. */
+/** Tests presence cleanup and webhook requests on a running node. */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -8,7 +8,7 @@ import { Webhook } from '../../src/node/webhook.js';
 import { until } from '../until.js';
 import { Client, startNode } from './cluster.js';
 
-t.test('a channel that everybody has left takes no memory, nor does one that was only asked about', async (t) => {
+t.test('Presence: retains no state for a channel that is empty or was only queried', async (t) => {
   const node = await startNode('one', { history: [{ channels: ['*'], size: 0, presence: true }] });
   t.teardown(() => node.close());
   const { mesh } = node;
@@ -25,13 +25,13 @@ t.test('a channel that everybody has left takes no memory, nor does one that was
   client.close();
   for (const channel of ['a', 'b', 'c']) await until(async () => (await there(channel)) === 0);
   t.equal(await there('nobody'), 0);
-  // What was written is told outside at the end of a turn.
+  // Hooks are notified at the end of the event-loop iteration.
   await until(() => mesh.presenceCounts()?.telling === 0);
   await new Promise(setImmediate);
   t.equal(mesh.presenceCounts()?.recorded, 0);
 });
 
-t.test('a webhook keeps nothing of the requests that it has made, and says which one had no answer', async (t) => {
+t.test('Webhook: leaks no abort listeners and logs a request timeout', async (t) => {
   let answers = true;
   const outside = createServer((request, response) => void (answers && request.resume() && response.end()));
   outside.listen(0, '127.0.0.1');
@@ -48,7 +48,7 @@ t.test('a webhook keeps nothing of the requests that it has made, and says which
   };
   const { webhook, tell } = telling(300);
   for (let i = 0; i < 20; i++) await tell();
-  // Node.js keeps what belongs to a signal under symbols.
+  // Node.js stores a signal's listeners and dependent signals under symbols.
   const { signal } = (webhook as unknown as { ended: AbortController }).ended;
   const kept = signal as unknown as Record<symbol, { size?: number } | undefined>;
   const full = Object.getOwnPropertySymbols(signal).filter((name) => (kept[name]?.size ?? 0) > 0);

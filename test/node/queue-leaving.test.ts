@@ -1,4 +1,4 @@
-/** What scripts push while their node leaves still reaches a back end; what nobody takes is told. */
+/** Tests that values queued during shutdown reach a backend, or are logged as lost. */
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { Client, quietLog, startNode } from './cluster.js';
@@ -15,7 +15,7 @@ async function node(t: Test) {
   return { one, lost };
 }
 
-t.test('a back end that consumes the queue hears of the last clients, and goes after them', async (t) => {
+t.test('Shutdown: a queue consumer receives the values pushed by on_close before it is disconnected', async (t) => {
   const { one, lost } = await node(t);
   const backEnd = await Client.open(one.addresses.api, '/ws/v1');
   backEnd.send('{"m":"queue.pop","p":{"t":["logout"]},"i":1}');
@@ -27,7 +27,7 @@ t.test('a back end that consumes the queue hears of the last clients, and goes a
   t.same(lost(), []);
 });
 
-t.test('without one the log says what is lost', async (t) => {
+t.test('Shutdown: logs the queued values that are lost when there is no consumer', async (t) => {
   const { one, lost } = await node(t);
   await one.close();
   t.match(lost(), [{ level: 'warn', fields: { topics: { logout: 1 } } }]);

@@ -1,4 +1,4 @@
-/** What a running node takes over from a changed configuration. */
+/** Tests configuration reloads on a running node. */
 import { X509Certificate } from 'node:crypto';
 import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
@@ -14,7 +14,9 @@ const MESSAGE = { c: 'c', d: 'x' };
 const users = [{ username: 'a', password: 'b' }];
 const peerFile = (name: string) => fileURLToPath(new URL(`../peer-transport/tls/${name}`, import.meta.url));
 
-/** A running node without clients' ports, what it logs, and how to change its configuration. */
+/**
+ * Starts a node without client listeners. Returns it with its log lines and a function that reloads its configuration.
+ */
 async function running(t: import('tap').Test, settings: DeepPartial<Config>) {
   const lines: { level: string; message: string; fields?: unknown }[] = [];
   const node = await startNode('one', { servers: [], ...settings }, quietLog(lines));
@@ -35,7 +37,7 @@ async function running(t: import('tap').Test, settings: DeepPartial<Config>) {
   return { node, lines, reload };
 }
 
-t.test('users are taken over; the log names what needs a restart for as long as it does', async (t) => {
+t.test('Reload: applies user changes and logs settings that need a restart until they are reverted', async (t) => {
   const { node, lines, reload } = await running(t, {});
   t.equal(await post(node, '/v1/mesh/publish', MESSAGE), '{"E":null,"r":{"s":0,"f":0}}');
   const changed = ['access.users'];
@@ -50,7 +52,7 @@ t.test('users are taken over; the log names what needs a restart for as long as 
   t.equal(await post(node, '/v1/mesh/publish', MESSAGE), '{"E":null,"r":{"s":0,"f":0}}');
 });
 
-t.test('who is subscribed over Redis is closed when its user may no longer read', async (t) => {
+t.test('Reload: disconnects a Redis subscriber whose user loses the read role', async (t) => {
   const { node, reload } = await running(t, { access: { users } });
   const [host, port] = node.addresses.redis.split(':');
   const client = connect(Number(port), host);
@@ -61,14 +63,14 @@ t.test('who is subscribed over Redis is closed when its user may no longer read'
   t.ok((await answers.next()).done);
 });
 
-t.test('users cannot be taken away while the API listens to everybody', async (t) => {
+t.test('Reload: refuses to remove all users while the API listens on all interfaces', async (t) => {
   const { node, lines, reload } = await running(t, { api: { bind: '0.0.0.0' }, access: { users } });
   reload({ api: { bind: '127.0.0.1' } });
   t.match(lines.at(-2), { level: 'error', message: /not taken over/, fields: { reason: /access\.users/ } });
   t.match(await post(node, '/v1/mesh/publish', MESSAGE), /"c":102/);
 });
 
-t.test('the certificates of peers are read again, too', async (t) => {
+t.test('Reload: rereads the cluster certificate', async (t) => {
   const folder = t.testdir({});
   for (const name of ['node-a.crt', 'node-a.key', 'ca.crt']) copyFileSync(peerFile(name), join(folder, name));
   const tls = { cert: join(folder, 'node-a.crt'), key: join(folder, 'node-a.key'), ca: join(folder, 'ca.crt') };
@@ -78,7 +80,7 @@ t.test('the certificates of peers are read again, too', async (t) => {
   t.ok(lines.some(({ level, fields }) => level === 'error' && /cluster\.tls/.test(JSON.stringify(fields))));
 });
 
-t.test('a new certificate of the API is told of once, and one that cannot be used, too', async (t) => {
+t.test('Reload: logs a replaced, invalid or expiring API certificate', async (t) => {
   const folder = t.testdir({});
   const tls = { cert: join(folder, 'cert.pem'), key: join(folder, 'key.pem') };
   const use = (name: string, kinds: readonly ('cert' | 'key')[] = ['cert', 'key']): void => {
@@ -114,7 +116,7 @@ t.test('a new certificate of the API is told of once, and one that cannot be use
   t.equal(replaced(), 1);
   use('first', ['cert']);
   reload({ api: { tls } });
-  t.equal(replaced(), 1, 'its key is not there yet');
+  t.equal(replaced(), 1, 'a certificate without its key is not reported as replaced');
   use('first', ['key']);
   reload({ api: { tls } });
   t.equal(replaced(), 2);

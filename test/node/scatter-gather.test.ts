@@ -4,7 +4,7 @@ import type { RpcOutcome } from '../../src/core/message.js';
 
 type Answerer = (body: Uint8Array, reply: (ok: boolean, body: Uint8Array) => void) => void;
 
-/** A mesh of three, of which the last one never answers. Answers come when `answer` is called, the last question first. */
+/** A fake mesh of three nodes whose last node times out. `finish` delivers the responses in reverse order. */
 function mesh() {
   const asked: string[] = [];
   const late: (() => void)[] = [];
@@ -29,7 +29,7 @@ function mesh() {
   };
 }
 
-t.test('a survey asks every node, or the one that is named, and says who did not answer', async (t) => {
+t.test('ScatterGather: queries all nodes or a named node and returns null for a timeout', async (t) => {
   const house = mesh();
   const survey = new ScatterGather<number, number>(house, 'double', (question, told) => told(question * 2));
   const heard: unknown[] = [];
@@ -50,7 +50,7 @@ t.test('a survey asks every node, or the one that is named, and says who did not
   t.same(heard, [[['n2', 10]]]);
 });
 
-t.test('who answers in no JSON has not answered', async (t) => {
+t.test('ScatterGather: returns null for a response that is not JSON', async (t) => {
   const house = mesh();
   const survey = new ScatterGather<number, number>(house, 'double', (question, told) => told(question * 2));
   house.handle('double', (_body, reply) => reply(true, Buffer.from('{')));

@@ -1,4 +1,4 @@
-/** Changing the cluster's secret by two rolling restarts: one mesh all the time, whoever dials whom. */
+/** Tests rotating the cluster secret with two rolling restarts. */
 import t from 'tap';
 import type { RunningNode } from '../../src/node/running-node.js';
 import { until } from '../until.js';
@@ -7,7 +7,7 @@ import { joiningNode, startNode } from './cluster.js';
 const OLD = 'the old secret of this cluster';
 const NEW = 'the new secret of this cluster';
 
-t.test('a secret is changed by restarting one node after the other, twice, and they stay one mesh', async (t) => {
+t.test('Cluster secret: the cluster stays connected while two rolling restarts rotate the secret', async (t) => {
   const nodes: RunningNode[] = [];
   t.teardown(() => Promise.all(nodes.map((node) => node.close())));
   const start = (i: number, secrets: object) => {

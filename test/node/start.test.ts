@@ -10,7 +10,7 @@ import { StartError } from '../../src/node/running-node.js';
 import { until } from '../until.js';
 import { Client, joiningNode, luaFolder, startNode } from './cluster.js';
 
-/** The text with which a node of these settings refuses to start. */
+/** Returns the message of the StartError that these settings cause. */
 async function refusal(settings: Parameters<typeof startNode>[1]): Promise<string> {
   try {
     const node = await startNode('refused', settings);
@@ -22,10 +22,10 @@ async function refusal(settings: Parameters<typeof startNode>[1]): Promise<strin
   }
 }
 
-/** A port as the kernel writes it. */
+/** Formats a port as in /proc/net/tcp. */
 const hex = (port: number): string => port.toString(16).toUpperCase().padStart(4, '0');
 
-t.test('a port that is taken is named, and nothing stays behind', async (t) => {
+t.test('Startup: names a port that is in use and leaves no timers running', async (t) => {
   const begun = t.capture(globalThis, 'setInterval', setInterval);
   const ended = t.capture(globalThis, 'clearInterval', clearInterval);
   const taken = createServer();
@@ -41,7 +41,7 @@ t.test('a port that is taken is named, and nothing stays behind', async (t) => {
 });
 
 t.test(
-  'silent connections are asked for every half minute, before firewalls forget them',
+  'Startup: client and API connections use TCP keepalive with a delay of at most 30 seconds',
   { skip: !existsSync('/proc/net/tcp') && 'only Linux tells' },
   async (t) => {
     const entry = `${luaFolder}entry.socket.lua`;
@@ -56,7 +56,7 @@ t.test(
       t.teardown(() => client.destroy());
       await once(client, 'connect');
       const there = `${hex(port)} 0100007F:${hex(client.localPort ?? 0)} 01`;
-      // proc(5): "tr" 2 is the keepalive timer, "tm->when" its rest in hundredths of a second.
+      // In proc(5), "tr" is 2 for the keepalive timer, and "tm->when" is its remaining time in hundredths of a second.
       const timer = () =>
         readFileSync('/proc/net/tcp', 'latin1')
           .split(there)[1]
@@ -68,7 +68,7 @@ t.test(
 );
 
 t.test(
-  'a key for tokens under the name that Centrifugo has for it is named, and the server does not open without it',
+  'Startup: rejects Centrifugo\'s name for the token secret and suggests the correct option',
   async (t) => {
     const options = [{ name: 'hmac_secret_key', value: 'x' }];
     const server = { port: 0, bind: '127.0.0.1', protocol: 'centrifuge', entry: '', options };
@@ -79,7 +79,7 @@ t.test(
   },
 );
 
-t.test('a script that is missing, does not parse or fails at its top level is named with file and line', async (t) => {
+t.test('Startup: reports a missing, invalid or failing script with its file and line', async (t) => {
   const folder = t.testdir();
   const script = (name: string, text: string) => {
     writeFileSync(join(folder, name), text);
@@ -92,7 +92,7 @@ t.test('a script that is missing, does not parse or fails at its top level is na
 });
 
 t.test(
-  'a node whose ports for clients are closed is not ready, also when the mesh has nothing left to wait for',
+  'Readiness: a node is not ready until its client listeners are open',
   (t) => {
     const reasons = (open: boolean) =>
       notReadyReasons({ mesh: { notReadyReasons: () => [] }, state: { open, leaving: false } });
@@ -102,7 +102,7 @@ t.test(
   },
 );
 
-t.test('a node that has nothing left to wait for does not take part yet, and says so', async (t) => {
+t.test('Readiness: a node without seeds rejects publishes until it is ready', async (t) => {
   const { mesh, ready, close } = await joiningNode('a');
   t.teardown(close);
   t.equal(mesh.publish('c', new Uint8Array(1), false, null), 'not ready: it takes part in a moment');
@@ -110,19 +110,19 @@ t.test('a node that has nothing left to wait for does not take part yet, and say
   t.equal(mesh.publish('c', new Uint8Array(1), false, null), null);
 });
 
-t.test('a node that leaves says so once, though its mesh says it, too', (t) => {
+t.test('Readiness: the leaving reason is reported only once', (t) => {
   const state = { open: true, leaving: true };
   for (const said of [[], ['this node is leaving']])
     t.same(notReadyReasons({ mesh: { notReadyReasons: () => [...said] }, state }), ['this node is leaving']);
   t.end();
 });
 
-t.test('a node takes the longest times that may be set, and no timer fires for them at once', async (t) => {
+t.test('Startup: the maximum value of every duration setting causes no timer overflow', async (t) => {
   const warnings: string[] = [];
   const note = ({ name }: Error): void => void warnings.push(name);
   process.on('warning', note);
   t.teardown(() => process.off('warning', note));
-  /** The longest times of a group of settings, by their names. */
+  /** Returns the maximum value of each duration setting in a group, by name. */
   const longest = (group: string): object => {
     const times = settings().filter(({ path, unit }) => unit === 's' && path.startsWith(group));
     const own = times.filter(({ path }) => !path.slice(group.length).includes('.'));

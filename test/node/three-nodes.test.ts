@@ -11,7 +11,7 @@ async function subscribed(node: number, channel: string): Promise<Client> {
 }
 
 t.test(
-  'the phone, the PC and the tablet on three nodes all get a publish over HTTP, and the counts say so',
+  'Cluster: an HTTP publish reaches and counts subscribers on three nodes',
   async (t) => {
     const devices = await Promise.all([0, 1, 2].map((node) => subscribed(node, 'user:1001')));
     const answer = await post(nodes[0], '/v1/mesh/publish', '{"c":"user:1001","d":"Hello,World!"}');
@@ -20,13 +20,13 @@ t.test(
       const { data, binary } = await device.next();
       t.equal(data.toString(), 'Hello,World!');
       t.equal(binary, false);
-      t.same(device.rest(), [], 'one copy each');
+      t.same(device.rest(), [], 'each client receives one copy');
       device.close();
     }
   },
 );
 
-t.test('a publish from Lua on any node reaches the others and returns the counts', async (t) => {
+t.test('Cluster: a publish from Lua reaches all nodes and returns the counts', async (t) => {
   const subscribers = await Promise.all([0, 1, 2].map((node) => subscribed(node, 'from-lua')));
   const publisher = await Client.open(nodes[1].addresses.clients[0]);
   t.same(await publisher.ask({ op: 'publish', channel: 'from-lua', data: 'ünïcödé' }), {
@@ -41,7 +41,7 @@ t.test('a publish from Lua on any node reaches the others and returns the counts
   publisher.close();
 });
 
-t.test('binary arrives byte for byte', async (t) => {
+t.test('Cluster: binary payloads arrive unchanged', async (t) => {
   const subscriber = await subscribed(2, 'bytes');
   const bytes = Buffer.from(Array.from({ length: 256 }, (_, i) => i));
   const answer = await post(nodes[0], '/v1/mesh/publish', { c: 'bytes', d: bytes.toString('base64'), t: 'binary' });
@@ -52,7 +52,7 @@ t.test('binary arrives byte for byte', async (t) => {
   subscriber.close();
 });
 
-t.test('messages of one publisher arrive in order, each once', async (t) => {
+t.test('Cluster: one publisher\'s messages arrive once and in order', async (t) => {
   const subscriber = await subscribed(1, 'ordered');
   const publisher = await Client.open(nodes[0].addresses.clients[0]);
   const count = 1000;
@@ -70,7 +70,7 @@ t.test('messages of one publisher arrive in order, each once', async (t) => {
 });
 
 t.test(
-  'a subscribe is a promise: what is published on another node right after its answer arrives, time after time',
+  'Cluster: a publish on another node immediately after an acknowledged subscribe is always delivered',
   async (t) => {
     const rounds = 150;
     const subscriber = await Client.open(nodes[0].addresses.clients[0]);
@@ -89,7 +89,7 @@ t.test(
   },
 );
 
-t.test('after an unsubscribe nothing arrives any more', async (t) => {
+t.test('Cluster: nothing is delivered after an unsubscribe', async (t) => {
   const client = await subscribed(1, 'left');
   t.same(await client.ask({ op: 'unsubscribe', channel: 'left' }), {
     op: 'unsubscribe',
@@ -101,18 +101,18 @@ t.test('after an unsubscribe nothing arrives any more', async (t) => {
   client.close();
 });
 
-t.test('a client that has gone counts no more, neither as reached nor as failed', async (t) => {
+t.test('Cluster: a disconnected client counts as neither a success nor a failure', async (t) => {
   const client = await subscribed(1, 'gone');
   const other = await subscribed(2, 'gone');
   client.close();
   await client.closed;
-  // Its node hears of the close on its own way; what it answers to a request that follows shows that it has.
+  // The node processes the close asynchronously, so poll until its connection count is zero.
   for (let open = 1; open > 0; ) open = await connections(1);
   t.equal(await post(nodes[0], '/v1/mesh/publish', { c: 'gone', d: 'x' }), '{"E":null,"r":{"s":1,"f":0}}');
   other.close();
 });
 
-t.test('a delivery is counted once', async (t) => {
+t.test('Cluster: deliveries_total counts each delivery once', async (t) => {
   const client = await subscribed(1, 'counted');
   const before = await deliveries(1);
   for (let i = 0; i < 5; i++) await post(nodes[0], '/v1/mesh/publish', { c: 'counted', d: 'x' });

@@ -1,4 +1,4 @@
-/** What OpenTelemetry's own SDK gets to see of publishes whose callers are traced, over each way in. */
+/** Tests the spans that the OpenTelemetry SDK receives for traced publishes through each protocol. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
@@ -22,9 +22,9 @@ const TRACE = '4bf92f3577b34da6a3ce929d0e0e4736';
 const CALLER = '00f067aa0ba902b7';
 const parent = (flags: string, traceId = TRACE) => `00-${traceId}-${CALLER}-${flags}`;
 
-// One owner for each channel, so that the other node has to ask it.
+// Each channel has one owner, so the other node must send lookups.
 const ring = { replicateAllUpTo: 0, replicas: 1 };
-// Publishes what a client sends: the trace it belongs to, how, and the data.
+// The script publishes each client message, which contains the function name, the traceparent and the data.
 const entry = join(t.testdir(), 'entry.lua');
 writeFileSync(
   entry,
@@ -48,14 +48,14 @@ async function post(traceparent: string, channel: string): Promise<void> {
   );
 }
 
-/** All spans since the last look. */
+/** Returns the spans finished since the last call. */
 function seen(): ReadableSpan[] {
   const found = spans.getFinishedSpans();
   spans.reset();
   return found;
 }
 
-t.test('a publish is a span of its caller, with one for each node that it went to', async (t) => {
+t.test('Tracing: a publish is a child span of the caller, with one span per destination node', async (t) => {
   const client = await Client.open(second.addresses.clients[0]);
   await client.ask({ op: 'subscribe', channel: 'news' });
   const webSocket = await Client.open(first.addresses.api, '/ws/v1');
@@ -79,7 +79,7 @@ t.test('a publish is a span of its caller, with one for each node that it went t
     'a stream over gRPC': async () => {
       const stream = publishStream(rpc);
       stream.write({ channel: 'news', data: Buffer.from('hello'), traceparent: parent('01') });
-      // Each request says whose it is.
+      // The trace context applies per request, so this one is not traced.
       stream.end({ channel: 'news', data: Buffer.from('nobody') });
       const replies = await stream.toArray();
       t.match(replies, [{ success: '1' }, { success: '1' }]);
@@ -113,7 +113,7 @@ t.test('a publish is a span of its caller, with one for each node that it went t
   for (const socket of [client, webSocket, scripted]) socket.close();
 });
 
-t.test('spans have the time of day, also where that was set since the node began', async (t) => {
+t.test('Tracing: spans use the wall clock even if it changed after startup', async (t) => {
   t.intercept(Date, 'now', { value: () => 4_000_000_000_000 });
   await post(parent('01'), 'news');
   const [{ startTime, endTime }] = seen().filter(({ name }) => name === 'publish');
@@ -121,13 +121,13 @@ t.test('spans have the time of day, also where that was set since the node began
   t.ok(endTime[0] >= 4_000_000_000 && endTime[0] < 4_000_001_000);
 });
 
-t.test('who has to ask an owner first says so', async (t) => {
+t.test('Tracing: a publish that needs a lookup has a lookup span', async (t) => {
   for (let i = 0; i < 8; i++) await post(parent('01'), `cold:${i}`);
   t.ok(seen().some((span) => span.name === 'look up'));
 });
 
 t.test(
-  'callers that are not traced, or say it wrong, leave nothing behind; so does a node without the setting',
+  'Tracing: records no spans for unsampled or invalid contexts, or when api.tracing is off',
   async (t) => {
     const others = [
       '',
@@ -140,7 +140,7 @@ t.test(
     for (const traceparent of [...others, `${parent('01')}-more`]) await post(traceparent, 'news');
     t.same(seen(), []);
     await post(`01${parent('01').slice(2)}-more`, 'news');
-    t.ok(seen().length > 0, 'of a later version what is known counts');
+    t.ok(seen().length > 0, 'a later traceparent version is accepted');
     const plain = await startNode('plain');
     t.teardown(() => plain.close());
     const headers = { 'content-type': 'application/json', traceparent: parent('01') };

@@ -1,4 +1,4 @@
-/** Presence webhooks against a real HTTP server. */
+/** Tests presence webhooks against a real HTTP server. */
 import { once } from 'node:events';
 import { createServer, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';

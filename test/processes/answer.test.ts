@@ -1,6 +1,6 @@
 /**
- * A page follows a long answer, part by part, as pages of language models do: a real Chromium with its own EventSource, behind a real
- * nginx, while the node that serves it is killed again and again. The text must be the same to the letter.
+ * Streams a long response to a page in parts, as a language model does. Chromium reads it with EventSource through
+ * nginx while the serving node is killed repeatedly. The text must arrive unchanged.
  */
 import type { Page } from 'playwright-core';
 import t, { type Test } from 'tap';
@@ -11,7 +11,7 @@ import { until } from '../until.js';
 import { Cluster } from './cluster.js';
 import type { NodeProcess } from './process.js';
 
-/** The claim is ten (`KILLS=10 npx tap --timeout=800 test/processes/answer.test.ts`); two tell as much about a change, in less time. */
+/** Two kills keep the test short. Set the environment variable `KILLS=10` for the full scenario. */
 const KILLS = Number(process.env.KILLS ?? 2);
 const PARTS_PER_KILL = 100;
 const PARTS = KILLS * PARTS_PER_KILL;
@@ -19,7 +19,7 @@ const HISTORY = ['history=[{channels: ["ai.*"], size: 2000}]'];
 
 const skip = browserPath === null ? 'no chromium here' : missing('nginx', '-v');
 
-t.test(`a page reads ${PARTS} parts while its node is killed ${KILLS} times`, { skip, timeout: 600_000 }, async (t) => {
+t.test(`Server-sent events: a page receives all ${PARTS} parts while its node is killed ${KILLS} times`, { skip, timeout: 600_000 }, async (t) => {
   const cluster = await Cluster.start(4, HISTORY);
   t.teardown(() => cluster.stop());
   const page = await openPage(t, cluster);
@@ -40,7 +40,7 @@ t.test(`a page reads ${PARTS} parts while its node is killed ${KILLS} times`, { 
   const { text, resets, opened } = await read(page);
   t.equal(text, whole);
   t.same(resets, []);
-  t.equal(opened, KILLS + 1, 'it came back each time');
+  t.equal(opened, KILLS + 1, 'the page reconnects after each kill');
 });
 
 interface Shown {
@@ -74,7 +74,7 @@ async function openPage(t: Test, cluster: Cluster): Promise<Page> {
 
 const read = (page: Page): Promise<Shown> => page.evaluate(() => (globalThis as unknown as { shown: Shown }).shown);
 
-/** The node that the page's stream comes from, as soon as there is one. */
+/** Waits for a node to serve the page's stream and returns it. */
 async function serving(cluster: Cluster): Promise<NodeProcess> {
   let found: NodeProcess | undefined;
   await until(async () => {
@@ -87,7 +87,7 @@ async function serving(cluster: Cluster): Promise<NodeProcess> {
   return found as NodeProcess;
 }
 
-/** Through whatever node answers; with a key, so that to try again is safe. */
+/** Publishes through any available node, with an idempotency key so that retries are safe. */
 async function publish(cluster: Cluster, d: string, k: string): Promise<void> {
   let turn = 0;
   await until(async () => {

@@ -1,28 +1,31 @@
 /**
- * The books of a run: what was published when, where and with which result, what each subscription got and when. Whether that
- * keeps docs/routing.md's guarantee is for findings.ts to say. Messages are "publisher:number"; numbers of one publisher start at 1
- * and have no holes. Times are the machine's clock in milliseconds, as in the nodes' logs; ticks are the order of what happened here.
+ * Records the publishes, results and deliveries of a test run. findings.ts checks the record against the guarantees in
+ * docs/internals/routing.md. A message is "publisher:number", numbered consecutively from 1. Times are Unix
+ * milliseconds, as in the nodes' logs, and ticks give the order of events in this process.
  */
 
 export interface Counts {
   readonly success: number;
   readonly fail: number;
-  /** Nodes that did not confirm. With none, the counts are exact. */
+  /** Nodes that did not confirm. If there are none, the counts are exact. */
   readonly unconfirmed: readonly string[];
 }
 
-/** `refused`: nobody need get it. `lost`: the node was killed before it gave a result, and may have sent it to some. */
+/**
+ * `refused`: the publish was rejected. `lost`: the node was killed before it responded, and some subscribers may have
+ * the message.
+ */
 export type Outcome = Counts | 'refused' | 'lost';
 
 export interface Entry {
   readonly startedAt: number;
   readonly tick: number;
-  /** The node at which it entered. */
+  /** The node that accepted the publish. */
   readonly node: string;
   readonly channel: string;
-  /** Undefined while it has none, for which only a publish that is under way has an excuse. */
+  /** Undefined while the publish is in flight. */
   outcome: Outcome | undefined;
-  /** When it had its outcome. */
+  /** The tick at which the outcome arrived. */
   endTick: number;
   endedAt: number;
 }
@@ -33,13 +36,15 @@ export interface Subscription {
   readonly node: string;
   readonly channel: string;
   readonly since: number;
-  /** Null while it goes on. */
+  /** Null while the subscription is active. */
   until: number | null;
-  /** It ended with its node, which was killed: what was written to its socket last may not have come. */
+  /** True if the node was killed, so the last messages written to the socket may be lost. */
   torn: boolean;
-  /** It was there at this tick: what it was asked then, its node has answered. */
+  /**
+   * The last tick at which the subscription is known to have been alive, because its node answered a request sent then.
+   */
   livedAt: number;
-  /** Per publisher what came, in the order in which it came. */
+  /** Received messages by publisher, in arrival order. */
   readonly got: Map<string, Arrival[]>;
 }
 
@@ -49,16 +54,16 @@ export interface Arrival {
 }
 
 export class Audit {
-  /** The tick of what happened last. */
+  /** The tick of the latest event. */
   tick = 0;
   readonly published = new Map<string, Entry[]>();
   readonly subscriptions: Subscription[] = [];
-  /** What should not have happened at all, in words. */
+  /** Descriptions of unexpected events. */
   readonly oddities: string[] = [];
 
   constructor(private readonly now: () => number = Date.now) {}
 
-  /** The text of the next message of that publisher, whose publish starts now at that node. */
+  /** Records the start of a publish and returns the message's text and number. */
   publish(publisher: string, node: string, channel: string): { readonly text: string; readonly number: number } {
     let entries = this.published.get(publisher);
     if (entries === undefined) {
@@ -86,7 +91,7 @@ export class Audit {
     entry.endedAt = this.now();
   }
 
-  /** The subscription was acknowledged now. */
+  /** Records that a subscription was acknowledged. */
   subscribed(name: string, node: string, channel: string): Subscription {
     const since = ++this.tick;
     const subscription = { name, node, channel, since, until: null, torn: false, livedAt: since, got: new Map() };
@@ -96,7 +101,7 @@ export class Audit {
 
   received(subscription: Subscription, text: string): void {
     const [publisher, number] = text.split(':');
-    // Not one of ours: a test looked whether it gets through.
+    // Ignore probe messages that tests send outside the audit.
     if (!this.published.has(publisher)) return;
     const arrival = { number: Number(number), at: this.now() };
     const arrivals = subscription.got.get(publisher);
@@ -104,7 +109,7 @@ export class Audit {
     else subscription.got.set(publisher, [arrival]);
   }
 
-  /** Its node answered what it was asked at that tick. */
+  /** Records that the subscription's node answered a request sent at `tick`. */
   lived(subscription: Subscription, tick: number): void {
     subscription.livedAt = tick;
   }
@@ -115,8 +120,8 @@ export class Audit {
   }
 
   /**
-   * Publishes whose result was not complete, or that counted a failure. `patienceMs`: without those that waited so long for a node
-   * to confirm, which says that the machine was busy.
+   * Lists publishes that were incomplete or counted a failure. Publishes that took at least the given time are ignored,
+   * because they indicate an overloaded machine.
    */
   incomplete(patienceMs = Number.POSITIVE_INFINITY): string[] {
     const found: string[] = [];
@@ -133,7 +138,7 @@ export class Audit {
     return found;
   }
 
-  /** Messages received, by all subscriptions. */
+  /** Total number of messages received by all subscriptions. */
   get deliveries(): number {
     let count = 0;
     for (const { got } of this.subscriptions) for (const arrivals of got.values()) count += arrivals.length;

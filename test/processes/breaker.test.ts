@@ -4,7 +4,7 @@ import t, { type Test } from 'tap';
 import { claimPort } from '../ports.js';
 import { Breaker } from './breaker.js';
 
-/** An echo server behind a breaker, and a client in front of it. */
+/** Starts an echo server behind a proxy. */
 async function setUp(t: Test): Promise<{ breaker: Breaker; dial: () => Promise<Socket>; received: () => string }> {
   let received = '';
   const echo = createServer((socket) => {
@@ -34,7 +34,7 @@ async function setUp(t: Test): Promise<{ breaker: Breaker; dial: () => Promise<S
   return { breaker, dial, received: () => received };
 }
 
-/** Not `once`, which a reset would make fail. */
+/** Resolves when the socket closes. `once` would reject on a reset. */
 function closed(socket: Socket): Promise<void> {
   return new Promise((resolve) => socket.once('close', () => resolve()));
 }
@@ -45,14 +45,14 @@ async function ask(socket: Socket, text: string): Promise<string> {
   return answer.toString();
 }
 
-t.test('bytes pass both ways', async (t) => {
+t.test('Fault proxy: forwards bytes in both directions', async (t) => {
   const { breaker, dial } = await setUp(t);
   const socket = await dial();
   t.equal(await ask(socket, 'one'), 'one');
   t.equal(breaker.size, 1);
 });
 
-t.test('a cut resets what is open and what comes, until it heals', async (t) => {
+t.test('Fault proxy: cut resets open and new connections until it is healed', async (t) => {
   const { breaker, dial } = await setUp(t);
   const socket = await dial();
   await ask(socket, 'one');
@@ -65,7 +65,7 @@ t.test('a cut resets what is open and what comes, until it heals', async (t) => 
   t.equal(await ask(await dial(), 'two'), 'two');
 });
 
-t.test('a reset ends connections but lets new ones in', async (t) => {
+t.test('Fault proxy: reset closes open connections and accepts new ones', async (t) => {
   const { breaker, dial } = await setUp(t);
   const socket = await dial();
   await ask(socket, 'one');
@@ -75,7 +75,7 @@ t.test('a reset ends connections but lets new ones in', async (t) => {
   t.equal(await ask(await dial(), 'two'), 'two');
 });
 
-t.test('closed, it ends connections and leaves nobody on its port, until it is opened again', async (t) => {
+t.test('Fault proxy: close frees the port until the proxy is reopened', async (t) => {
   const { breaker, dial } = await setUp(t);
   const socket = await dial();
   await ask(socket, 'one');
@@ -86,7 +86,7 @@ t.test('closed, it ends connections and leaves nobody on its port, until it is o
   t.equal(await ask(await dial(), 'two'), 'two');
 });
 
-t.test('a block outwards lets bytes in, and what was held back comes when it heals', async (t) => {
+t.test('Fault proxy: an outbound block passes inbound bytes and releases held bytes when healed', async (t) => {
   const { breaker, dial, received } = await setUp(t);
   const socket = await dial();
   await ask(socket, 'one');
@@ -96,7 +96,7 @@ t.test('a block outwards lets bytes in, and what was held back comes when it hea
     answered = true;
   });
   socket.write('two');
-  // A second connection's way in shows that the first one's bytes had their time.
+  // Once a second connection's bytes have arrived, the first connection's response would have arrived too.
   const other = await dial();
   other.write('three');
   while (!received().includes('two') || !received().includes('three')) await new Promise((r) => setImmediate(r));
@@ -106,7 +106,7 @@ t.test('a block outwards lets bytes in, and what was held back comes when it hea
   t.equal(String((await late)[0]), 'two');
 });
 
-t.test('a block inwards holds bytes back, also of new connections', async (t) => {
+t.test('Fault proxy: an inbound block holds the bytes of open and new connections', async (t) => {
   const { breaker, dial, received } = await setUp(t);
   const socket = await dial();
   await ask(socket, 'one');

@@ -1,13 +1,13 @@
 /**
- * A TCP proxy that stands before one node's port for peers and breaks what passes through it: cuts, resets, blocks one way, for
- * everybody or for one dialer. Since either side of a pair dials, a way between two nodes leads through the breakers of both
- * (cluster.ts). Blocking is done as a network does it: bytes are no longer read, so the sender's window fills and nothing comes back.
+ * A fault-injecting TCP proxy in front of one node's cluster port. It can cut, reset or block one direction of all
+ * connections or those of one dialer. Either node of a pair may dial, so a fault between two nodes involves both
+ * proxies (cluster.ts). Blocking stops reading, so the sender's TCP window fills as it would on a real network.
  */
 import { createConnection, createServer, type Server, type Socket } from 'node:net';
 
 export type Direction = 'in' | 'out';
 
-/** Who dialed, by the port of loopback that the connection comes from; null for a stranger. */
+/** Maps a connection's source port to the ID of the dialing node, or to null if it is unknown. */
 export type Dialers = (port: number) => string | null;
 
 interface Pair {
@@ -16,12 +16,12 @@ interface Pair {
   readonly target: Socket;
 }
 
-/** Dialers that something is done to. */
+/** The set of dialers that a fault applies to. */
 class Some {
   private readonly names = new Set<string>();
   private all = false;
 
-  /** Without a name: everybody, strangers included. */
+  /** Adds one dialer, or all dialers (including unknown ones) if no name is given. */
   add(name?: string): void {
     if (name === undefined) this.all = true;
     else this.names.add(name);
@@ -45,18 +45,18 @@ export class Breaker {
     private readonly port: number,
     private readonly targetPort: number,
     private readonly dialers: Dialers = () => null,
-    /** Peers are told to dial the node itself: nothing can be broken. */
+    /** If true, peers dial the node directly and no faults can be injected. */
     private readonly aside = false,
   ) {
     this.server = createServer({ pauseOnConnect: true }, (client) => this.connected(client));
   }
 
-  /** host:port for the node to advertise. */
+  /** The host:port that the node advertises. */
   get address(): string {
     return `127.0.0.1:${this.aside ? this.targetPort : this.port}`;
   }
 
-  /** Connections are taken from here on, until it is closed; it may be opened again. */
+  /** Starts listening. A closed proxy can be opened again. */
   open(): Promise<void> {
     return new Promise((resolve, reject) => {
       this.server.once('error', reject);
@@ -67,35 +67,35 @@ export class Breaker {
     });
   }
 
-  /** Connections that pass through now. */
+  /** Number of open connections. */
   get size(): number {
     return this.pairs.size;
   }
 
-  /** Nothing passes in that direction any more: `in` towards the node, `out` from it. Also for new connections. */
+  /** Blocks one direction of current and new connections: `in` is towards the node and `out` is from it. */
   block(direction: Direction, dialer?: string): void {
     this.blocked[direction].add(dialer);
     for (const pair of this.pairs) this.flow(pair);
   }
 
-  /** Ends connections with a reset and refuses new ones at once. */
+  /** Resets current connections and refuses new ones. */
   cut(dialer?: string): void {
     this.refused.add(dialer);
     for (const pair of this.pairs) if (this.refused.has(pair.dialer)) this.end(pair);
   }
 
-  /** Ends all connections with a reset; new ones may come. */
+  /** Resets current connections but accepts new ones. */
   reset(): void {
     for (const pair of this.pairs) this.end(pair);
   }
 
-  /** Everything passes again. What was blocked goes on where it stopped. */
+  /** Removes all faults. Blocked connections resume without losing data. */
   heal(): void {
     for (const some of [this.refused, this.blocked.in, this.blocked.out]) some.clear();
     for (const pair of this.pairs) this.flow(pair);
   }
 
-  /** Ends all connections; new ones are refused by the system, as for a port where nobody listens. */
+  /** Resets all connections and stops listening. */
   async close(): Promise<void> {
     this.reset();
     await new Promise<void>((resolve) => this.server.close(() => resolve()));
@@ -142,7 +142,10 @@ export class Breaker {
   }
 }
 
-/** With a reset where that is possible. Resetting a socket that is ending leaves its handle open, and Node.js then spins at its exit. */
+/**
+ * Resets the socket if possible. Resetting a socket that is already ending leaks its handle, and Node.js then hangs at
+ * exit.
+ */
 function abort(socket: Socket): void {
   if (socket.destroyed) return;
   if (socket.writableEnded || socket.connecting) socket.destroy();

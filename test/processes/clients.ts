@@ -1,21 +1,24 @@
-/** Clients of real nodes that keep the books of audit.ts: subscribers on the clients' port, publishers on the WebSocket API. */
+/** Subscribers (on the client port) and publishers (on the WebSocket API) that record their activity in an Audit. */
 import { WebSocket } from 'ws';
 import type { Audit, Subscription } from './audit.js';
 import type { NodeProcess } from './process.js';
 
-/** Publishes of one publisher: enough that each fault meets some under way, and few enough for a machine that has other tests to run. */
+/**
+ * Publish rate of one publisher: high enough that every fault hits publishes in flight, and low enough for a shared
+ * machine.
+ */
 const PER_SECOND = 100;
 const PONG = '{"op":"pong"}';
 const PING_MS = 50;
-/** With this a node that leaves closes its clients; everything it had for them came before. */
+/** The close code of a graceful shutdown. The node sends all pending messages before it. */
 const RESTART = 1012;
 
 /**
- * Subscribes through the default Lua script and notes every message. One subscription; open a new one after its end. It asks its
- * node again and again whether the connection lives, so that the books know until when it was owed its messages.
+ * Holds one subscription through the default script and records every message. It pings its node regularly, so that the
+ * audit knows until when messages were due to it.
  */
 export class Listener {
-  /** Close code, once the connection has ended. */
+  /** Resolves with the close code. */
   readonly closed: Promise<number>;
 
   private constructor(
@@ -64,7 +67,7 @@ export class Listener {
     return new Listener(audit, socket, subscription as unknown as Subscription, pongs);
   }
 
-  /** Fulfilled when everything is here that its node had for it when this was asked, or when it is closed. */
+  /** Resolves when all messages that the node had sent before this call have arrived, or when the connection closes. */
   async caughtUp(): Promise<void> {
     await Promise.race([new Promise<void>((resolve) => this.ping(resolve)), this.closed]);
   }
@@ -90,7 +93,7 @@ interface Reply {
   readonly r?: { readonly s: number; readonly f: number; readonly u?: readonly string[] };
 }
 
-/** Publishes numbered messages at a steady rate, each with its counts. */
+/** Publishes numbered messages at a steady rate and records their results. */
 export class Publisher {
   private socket: WebSocket | null = null;
   private connectedTo: NodeProcess | null = null;
@@ -120,12 +123,12 @@ export class Publisher {
     this.connectedTo = node;
   }
 
-  /** The node it publishes at. */
+  /** The node that this publisher is connected to. */
   get node(): NodeProcess | null {
     return this.connectedTo;
   }
 
-  /** A back end that heard of a restart goes to another node first, and goes on there. */
+  /** Waits for pending results and continues on another node, as a backend would before a planned restart. */
   async moveTo(node: NodeProcess): Promise<void> {
     await this.stop();
     this.close();
@@ -139,7 +142,7 @@ export class Publisher {
     this.socket?.send(JSON.stringify({ m: 'mesh.publish', i: number, p: { c: this.channel, d: text } }));
   }
 
-  /** Publishes at a steady rate until `stop`. */
+  /** Publishes at a steady rate until `stop` is called. */
   begin(): void {
     this.lastAt = Date.now();
     this.timer = setInterval(() => {
@@ -147,12 +150,12 @@ export class Publisher {
       this.due += ((now - this.lastAt) * PER_SECOND) / 1000;
       this.lastAt = now;
       const node = this.connectedTo;
-      // A node that was told to end takes nothing more: that would be no publish.
+      // Do not publish to a node that has been signaled to exit.
       for (; this.due >= 1; this.due--) if (node?.isRunning) this.publish(node);
     }, 5);
   }
 
-  /** Stops publishing; fulfilled when every publish has its result. */
+  /** Stops publishing and waits for all pending results. */
   async stop(): Promise<void> {
     if (this.timer !== null) clearInterval(this.timer);
     this.timer = null;
@@ -163,7 +166,7 @@ export class Publisher {
     this.socket?.close();
   }
 
-  /** What has no result yet will have none: that is to be expected only of a node that was killed. */
+  /** Handles a disconnect. Pending publishes count as lost only if the node was killed. */
   private lost(node: NodeProcess): void {
     if (this.timer !== null) clearInterval(this.timer);
     this.timer = null;

@@ -1,4 +1,4 @@
-/** A mesh of real processes on one machine, and the network between them, which a test breaks for all, for one or for a pair. */
+/** A cluster of real processes on one machine, with network faults that a test can inject. */
 import { claimPorts } from '../ports.js';
 import { MAIN } from '../program.js';
 import { until } from '../until.js';
@@ -6,7 +6,7 @@ import { Breaker } from './breaker.js';
 import { processOf } from './connections.js';
 import { NodeProcess } from './process.js';
 
-/** Silent members are gone within three seconds; on a busy machine some that live are, too. */
+/** A profile that detects a silent member within three seconds. On a busy machine it can cause false positives. */
 export const IMPATIENT = 'cluster.profile=local';
 
 export class Cluster {
@@ -18,9 +18,10 @@ export class Cluster {
   ) {}
 
   /**
-   * Ready processes that know each other, node-1 … node-n, each behind a breaker. `settings` hold for all. Who is killed is gone at
-   * once in any profile; a test that waits until others are, who stand still or are cut off, sets the impatient one, `IMPATIENT`. With `direct`
-   * nodes dial each other past the breakers: what they say does not wait for a test that has much to do itself.
+   * Starts `count` processes named node-1 to node-n, each behind a fault proxy, and waits until they agree on the
+   * membership. Killed nodes are detected immediately in any profile. Tests that pause or partition nodes should use
+   * the fast profile. With `direct`, nodes bypass the proxies, so that a busy test process does not delay their
+   * traffic.
    */
   static async start(
     count: number,
@@ -42,7 +43,7 @@ export class Cluster {
     return cluster;
   }
 
-  /** One more process, which is still to be started. */
+  /** Adds a node without starting it. */
   async add(id: string): Promise<NodeProcess> {
     const [front, peers, api, grpc, redis, clients] = await claimPorts(6);
     const breaker = new Breaker(front, peers, (port) => this.dialer(port, front), this.direct);
@@ -63,31 +64,31 @@ export class Cluster {
     return node;
   }
 
-  /** Waits until each of these nodes (all, unless told otherwise) has exactly these members in its view. */
+  /** Waits until each of the given nodes, by default all, has exactly those nodes in its view. */
   async agrees(nodes: readonly NodeProcess[] = this.nodes): Promise<void> {
     const expected = nodes.map(({ id }) => id).sort();
     const sees = async (node: NodeProcess) => String(await node.members()) === String(expected);
     await Promise.all(nodes.map((node) => until(() => sees(node), `${node.id} sees ${expected}`)));
   }
 
-  /** Ends the connections between two nodes, whoever dialed, and lets neither dial the other any more. */
+  /** Resets the connections between two nodes and refuses new ones in both directions. */
   cut(one: NodeProcess, other: NodeProcess): void {
     one.breaker.cut(other.id);
     other.breaker.cut(one.id);
   }
 
-  /** Nothing that one node sends reaches the other any more, whoever dialed; the way back stays open. */
+  /** Blocks traffic from one node to another. The opposite direction stays open. */
   block(from: NodeProcess, to: NodeProcess): void {
     to.breaker.block('in', from.id);
     from.breaker.block('out', to.id);
   }
 
-  /** All ways between all nodes are open again. */
+  /** Removes all network faults. */
   heal(): void {
     for (const { breaker } of this.nodes) breaker.heal();
   }
 
-  /** Who was held for dead and was not, and by whom: it happens where a machine has more to do than it can. */
+  /** Lists nodes that were declared dead while they were running, which happens on an overloaded machine. */
   falseDeaths(): { member: string; by: string }[] {
     return this.nodes.flatMap((node) =>
       node
@@ -97,7 +98,7 @@ export class Cluster {
     );
   }
 
-  /** Ends everything, however it is. */
+  /** Kills all nodes. */
   async stop(): Promise<void> {
     await Promise.all(this.nodes.map((node) => node.end('SIGKILL')));
   }

@@ -1,13 +1,15 @@
-/** Whose a connection is, as the kernel knows it: peers say who they are only inside of it, and a breaker has to know before. */
+/**
+ * Finds the process that owns a TCP connection, so that a fault proxy can identify a dialer before the peer handshake.
+ */
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 
-/** The one of these processes that has the connection from one port of loopback to another; undefined when none has, or no longer. */
+/** Returns the PID that owns the loopback connection between two ports, or undefined if none of `pids` does. */
 export function processOf(from: number, to: number, pids: readonly number[]): number | undefined {
   const inode = inodeOf(from, to);
   return inode === undefined ? undefined : pids.find((pid) => has(pid, `socket:[${inode}]`));
 }
 
-/** Columns of /proc/net/tcp: 1 and 2 are the two ends, address and port in hexadecimal, 9 is the inode. */
+/** In /proc/net/tcp, columns 1 and 2 are the local and remote address in hexadecimal, and column 9 is the inode. */
 function inodeOf(from: number, to: number): string | undefined {
   const [local, remote] = [from, to].map((port) => `0100007F:${port.toString(16).toUpperCase().padStart(4, '0')}`);
   for (const line of readFileSync('/proc/net/tcp', 'latin1').split('\n')) {
@@ -22,7 +24,7 @@ function has(pid: number, socket: string): boolean {
   try {
     return readdirSync(folder).some((fd) => target(`${folder}/${fd}`) === socket);
   } catch {
-    return false; // It has ended.
+    return false; // The process has exited.
   }
 }
 
@@ -30,6 +32,6 @@ function target(link: string): string | null {
   try {
     return readlinkSync(link);
   } catch {
-    return null; // Closed since it was listed.
+    return null; // The descriptor was closed after it was listed.
   }
 }

@@ -5,7 +5,9 @@ import { findingsOf, type Gap, type Miss } from './findings.js';
 const COMPLETE = { success: 1, fail: 0, unconfirmed: [] };
 const CHANNEL = 'c';
 
-/** The books of one publisher on `n1` and one subscriber on `n2`, by a clock that counts publishes and arrivals. */
+/**
+ * Creates an audit with a publisher on `n1` and a subscriber on `n2`. The clock advances with each publish and arrival.
+ */
 function books() {
   let now = 0;
   const audit = new Audit(() => now);
@@ -34,7 +36,7 @@ function books() {
   };
 }
 
-t.test('everything that was published after the acknowledgement must come', async (t) => {
+t.test('Audit: reports a missing message that was published after the subscribe was acknowledged', async (t) => {
   const audit = new Audit();
   audit.publish('p', 'n1', CHANNEL);
   const subscription = audit.subscribed('s', 'n2', CHANNEL);
@@ -51,7 +53,7 @@ t.test('everything that was published after the acknowledgement must come', asyn
 });
 
 t.test(
-  'a miss is on record when the result names its node; another node, a count of failures or no result will not do',
+  'Audit: a result explains a miss only if it lists the subscriber\'s node as unconfirmed',
   async (t) => {
     const { audit, publish, records } = books();
     publish({ success: 0, fail: 1, unconfirmed: ['n2'] });
@@ -67,14 +69,14 @@ t.test(
         [3, null],
         [5, null],
       ],
-      'a refused publish reaches nobody, and that is no miss',
+      'a refused publish is not a miss',
     );
     t.equal(audit.incomplete().length, 5);
     t.same(findingsOf(audit).oddities, ['p:5 has no result']);
   },
 );
 
-t.test('a node that was killed takes with it what it had not sent yet, and nothing before what it sent', async (t) => {
+t.test('Audit: a killed node explains only misses after its last delivered message', async (t) => {
   const { publish, arrives, gap, records } = books();
   publish('lost');
   arrives(publish('lost'));
@@ -91,11 +93,11 @@ t.test('a node that was killed takes with it what it had not sent yet, and nothi
   t.same(
     records(gap({ at: 1 }), gap()),
     recorded,
-    'also when a gap tells of the killed node, as its successor raises one',
+    'lost takes precedence over a gap about the killed node',
   );
 });
 
-t.test('a gap stands for what was missed between two messages', async (t) => {
+t.test('Audit: a gap explains the misses between two messages', async (t) => {
   const { publish, arrives, gap, records } = books();
   arrives(publish());
   publish();
@@ -107,10 +109,10 @@ t.test('a gap stands for what was missed between two messages', async (t) => {
     [3, 'gap'],
   ];
   t.same(records(raised), recorded);
-  t.same(records({ ...raised, channel: CHANNEL }), recorded, 'also one for this channel alone');
+  t.same(records({ ...raised, channel: CHANNEL }), recorded, 'a gap for this channel also explains them');
 });
 
-t.test('a gap of another node, about another peer or another channel stands for nothing', async (t) => {
+t.test('Audit: ignores a gap for another node, peer or channel', async (t) => {
   const { publish, gap, records } = books();
   publish();
   for (const other of [{ node: 'n3' }, { peer: 'n3' }, { channel: 'another channel' }])
@@ -118,7 +120,7 @@ t.test('a gap of another node, about another peer or another channel stands for 
   t.same(records(gap()), [[1, 'gap']]);
 });
 
-t.test('a gap stands for nothing that was published later', async (t) => {
+t.test('Audit: a gap does not explain later publishes', async (t) => {
   const { publish, gap, records } = books();
   publish();
   const raised = gap();
@@ -129,7 +131,7 @@ t.test('a gap stands for nothing that was published later', async (t) => {
   ]);
 });
 
-t.test('a gap that is raised after the next message came is too late', async (t) => {
+t.test('Audit: ignores a gap that is raised after the next message arrived', async (t) => {
   const { publish, arrives, gap, records } = books();
   publish();
   arrives(publish());
@@ -140,7 +142,7 @@ t.test('a gap that is raised after the next message came is too late', async (t)
   ]);
 });
 
-t.test('a message that entered at another node does not make a gap late', async (t) => {
+t.test('Audit: a message published on another node does not make a gap too late', async (t) => {
   const { audit, subscription, publish, arrives, gap, records } = books();
   publish();
   arrives(audit.publish('p', 'n3', CHANNEL).text);
@@ -148,7 +150,7 @@ t.test('a message that entered at another node does not make a gap late', async 
   t.same(records(gap()), [[1, 'gap']]);
 });
 
-t.test('a subscription that ended must have everything up to what it got last', async (t) => {
+t.test('Audit: an ended subscription must have all messages up to the last one that it received', async (t) => {
   const { audit, subscription, publish, arrives, records } = books();
   const texts = [1, 2, 3, 4].map(() => publish());
   arrives(texts[0], texts[2]);
@@ -157,7 +159,7 @@ t.test('a subscription that ended must have everything up to what it got last', 
 });
 
 t.test(
-  'a subscription that ended must have what had its result before the last question that its node answered',
+  'Audit: an ended subscription must have all publishes that completed before its last answered ping',
   async (t) => {
     const { audit, subscription, publish, records } = books();
     publish();
@@ -170,7 +172,7 @@ t.test(
   },
 );
 
-t.test('a complete result counts exactly those that got the message', async (t) => {
+t.test('Audit: a complete result must count exactly the subscribers that received the message', async (t) => {
   const { audit, publish, arrives } = books();
   const counts = (success: number, ...unconfirmed: string[]) => ({ success, fail: 0, unconfirmed });
   arrives(publish(counts(1)), publish(counts(0)), publish(counts(0, 'n3')), publish('lost'));
@@ -183,7 +185,7 @@ t.test('a complete result counts exactly those that got the message', async (t) 
 });
 
 t.test(
-  'what a subscription was counted for may be lost with its killed node, but not while it ends politely',
+  'Audit: a counted message may be lost when its node is killed, but not in a graceful shutdown',
   async (t) => {
     for (const torn of [true, false]) {
       const { audit, subscription, publish } = books();
@@ -196,7 +198,7 @@ t.test(
   },
 );
 
-t.test('a message that was never published, or on another channel, is found', async (t) => {
+t.test('Audit: reports a message that was never published or belongs to another channel', async (t) => {
   const { audit, subscription, publish, arrives } = books();
   arrives(publish(), 'p:2');
   t.same(findingsOf(audit).oddities, ['s got p:2, which is not on its channel']);
@@ -208,7 +210,7 @@ t.test('a message that was never published, or on another channel, is found', as
   ]);
 });
 
-t.test('doubles and disorder are found', async (t) => {
+t.test('Audit: reports duplicates and reordering', async (t) => {
   const { audit, publish, arrives } = books();
   const texts = [1, 2, 3].map(() => publish());
   arrives(texts[0], texts[2], texts[1], texts[1]);

@@ -1,7 +1,7 @@
-/** What is wrong in the books of a run: whether it kept docs/routing.md's guarantee. */
+/** Checks an audit against the delivery guarantees in docs/internals/routing.md. */
 import type { Audit, Entry, Subscription } from './audit.js';
 
-/** A node said that messages from a peer may have been missed: of a channel, or of any (null). */
+/** A node's report that messages from a peer may have been missed, on one channel or on any (null). */
 export interface Gap {
   readonly node: string;
   readonly peer: string;
@@ -15,8 +15,8 @@ export interface Miss {
   readonly publisher: string;
   readonly number: number;
   /**
-   * Who knows of it, the most certain one: its result names the subscription's node as unconfirmed, the node where it entered was
-   * killed over it, or only the subscription's node knows, which raised a gap in time. Null: it is silent.
+   * The strongest evidence of the miss. `unconfirmed`: the publish result names the subscriber's node. `lost`: the
+   * publishing node was killed. `gap`: the subscriber's node raised a gap in time. Null: the miss is unreported.
    */
   readonly record: 'unconfirmed' | 'lost' | 'gap' | null;
 }
@@ -25,9 +25,9 @@ export interface Findings {
   readonly duplicates: readonly string[];
   readonly disorders: readonly string[];
   readonly misses: readonly Miss[];
-  /** Results that say another number than that of the subscriptions that got the message. */
+  /** Results whose success count differs from the number of actual deliveries. */
   readonly miscounts: readonly string[];
-  /** Publishes without any result, messages that were never published, or on another channel, connections closed for no reason. */
+  /** Publishes without a result, unknown or misrouted messages, and unexpected disconnects. */
   readonly oddities: readonly string[];
 }
 
@@ -60,7 +60,7 @@ export function findingsOf(audit: Audit, gaps: readonly Gap[] = []): Findings {
   return findings;
 }
 
-/** Each message that a subscription is owed must have come. */
+/** Lists the messages that were due to a subscription but did not arrive. */
 function missesOf(
   subscription: Subscription,
   publisher: string,
@@ -71,7 +71,7 @@ function missesOf(
   const arrivals = subscription.got.get(publisher) ?? [];
   const arrivedAt = new Map(arrivals.map(({ number, at }) => [number, at]));
   const misses: Miss[] = [];
-  // From the end, so that it is known when the next message from the same node came: by then the two were connected again.
+  // Iterate backwards to know when the next message from the same node arrived. By then the two nodes had reconnected.
   const next = new Map<string, number>();
   for (let number = entries.length; number >= 1; number--) {
     const entry = entries[number - 1];
@@ -84,8 +84,9 @@ function missesOf(
 }
 
 /**
- * Owed is what was published on the channel after the acknowledgement. A subscription that ended was still there when a later
- * message of the same publisher came to it, and when it was asked what it answered; what had no result by then was under way.
+ * A message is due if it was published on the channel after the subscribe was acknowledged. If the subscription has
+ * ended, the message is due only if a later one from the same publisher arrived, or if the publish completed before the
+ * last answered ping.
  */
 function isOwed(entry: Entry, { channel, since, until, livedAt }: Subscription, cameLater: boolean): boolean {
   if (entry.channel !== channel || entry.tick < since || entry.outcome === 'refused') return false;
@@ -93,9 +94,9 @@ function isOwed(entry: Entry, { channel, since, until, livedAt }: Subscription, 
 }
 
 /**
- * A gap stands for a message only when it was raised after the publish had started, about its node and channel, and before the
- * next message from that node came: "at the latest when the two nodes are connected again". And a killed node may take with it
- * what it had not sent yet, not what was before something that it has sent.
+ * Finds the evidence for a miss. A gap counts only if it matches the node and channel and was raised between the start
+ * of the publish and the next message from that node. A killed node explains only the messages after the last one that
+ * it delivered.
  */
 function recordOf(
   { outcome, node: peer, channel, startedAt }: Entry,
@@ -116,8 +117,8 @@ function recordOf(
 }
 
 /**
- * A result without unconfirmed nodes counts exactly the subscriptions that got the message, one with some at most those. Where
- * a node was killed, its subscriptions may have been counted for what was still on its way to them.
+ * Checks success counts. A complete result must equal the number of deliveries, and one with unconfirmed nodes must not
+ * exceed it. Subscribers of a killed node may be counted for messages that were still in flight.
  */
 function miscountsOf(subscriptions: readonly Subscription[], publisher: string, entries: readonly Entry[]): string[] {
   const came = entries.map(() => 0);

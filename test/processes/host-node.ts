@@ -1,4 +1,4 @@
-/** A real node on a host of the test's own, with the usual ports, as others see it. */
+/** A node process that runs with the default ports in a network namespace. */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import type { Test } from 'tap';
@@ -12,7 +12,7 @@ export class HostNode {
     readonly process: Running,
   ) {}
 
-  /** node-i on host i. */
+  /** Starts node-i on host i. */
   static start(t: Test, hosts: Hosts, i: number, settings: readonly string[] = []): HostNode {
     const host = hosts.address(i);
     const all = [
@@ -28,7 +28,7 @@ export class HostNode {
     return new HostNode(host, run(t, all, { under: hosts.on(i) }));
   }
 
-  /** Null while nothing listens there. */
+  /** Returns the response of /readyz, or null if the port is not open. */
   async readiness(): Promise<{ status: number; reasons: string[] } | null> {
     try {
       const answer = await fetch(`${this.api}/readyz`);
@@ -47,7 +47,10 @@ export class HostNode {
     return ((await answer.json()) as { r: { nodeId: string }[] }).r.map(({ nodeId }) => nodeId).sort();
   }
 
-  /** What `lumesh members` prints. Not waited for with a blocked event loop: the name server is in this process. */
+  /**
+   * Returns the output of `lumesh members`. The command runs asynchronously, because the name server is in this
+   * process.
+   */
   async told(): Promise<string> {
     const { stdout } = await promisify(execFile)(process.execPath, [MAIN, 'members', '--api', this.api]);
     return stdout;

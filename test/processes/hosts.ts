@@ -1,9 +1,9 @@
-/** Hosts of a test's own: a network namespace each, with all its ports and an address, on one bridge, and a name server for them. */
+/** Simulated hosts: one network namespace and address per host, connected by a bridge, with a name server. */
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { NameServer } from './name-server.js';
 
-/** Why there can be none here; null when there can. */
+/** Returns the reason why network namespaces are unavailable, or null if they work. */
 export function noHosts(): string | null {
   if (process.platform !== 'linux') return 'network namespaces are Linux';
   if (process.getuid?.() !== 0) return 'network namespaces need root';
@@ -13,7 +13,7 @@ export function noHosts(): string | null {
   } catch (error) {
     return refusal(error);
   }
-  // Root of a container may make one and not enter it.
+  // In a container, root may be able to create a namespace but not to enter it.
   try {
     inside(name, 'link set lo up');
     return null;
@@ -31,12 +31,12 @@ function refusal(error: unknown): string {
 
 export class Hosts {
   readonly names = new NameServer();
-  /** Names of namespaces and devices are the machine's: two tests may run at once. */
+  /** Namespace and device names are global, so they include the PID to allow concurrent tests. */
   private readonly tag = `lumesh${process.pid}`;
   private readonly net = `10.213.${process.pid % 250}`;
   private readonly made = new Set<string>();
 
-  /** The bridge stands in a namespace of its own, where no firewall of the machine looks at what passes. */
+  /** Creates the bridge in its own namespace, where the machine's firewall does not apply. */
   async open(): Promise<void> {
     const hub = this.tag;
     ip(`netns add ${hub}`);
@@ -50,24 +50,24 @@ export class Hosts {
     await this.names.listen(this.nameServer);
   }
 
-  /** Of host 2 to 254. */
+  /** Returns the address of host `i`. Hosts are numbered from 2 to 254. */
   address(i: number): string {
     return `${this.net}.${i}`;
   }
 
-  /** This process, as the hosts see it. */
+  /** The address of this process as seen from the hosts. */
   get nameServer(): string {
     return this.address(1);
   }
 
-  /** What to put before a command line that is to run on that host. */
+  /** Returns the command prefix that runs a program on host `i`. */
   on(i: number): readonly string[] {
     const host = `${this.tag}-${i}`;
     if (!this.made.has(host)) this.make(host, i);
     return ['ip', 'netns', 'exec', host];
   }
 
-  /** Processes there must have ended. */
+  /** Deletes the namespaces. Their processes must have exited. */
   close(): void {
     this.names.close();
     for (const name of this.made) {

@@ -1,6 +1,6 @@
 /**
- * Real processes under load whose links are reset, blocked one way and cut: everything is delivered or on record, and it heals. Each
- * test finds the mesh whole.
+ * Resets, blocks and cuts the links between real processes under load. Every message must be delivered or reported as
+ * missed. Each test starts with a healthy cluster.
  */
 import t from 'tap';
 import { until } from '../until.js';
@@ -11,7 +11,7 @@ const cluster = await Cluster.start(3, [IMPATIENT]);
 t.teardown(() => cluster.stop());
 const [first, second, third] = cluster.nodes;
 
-t.test('links are reset, and a node is cut off one way: all is delivered or on record, and it heals', async (t) => {
+t.test('Link failure: after resets and one-way partitions, every message is delivered or reported as missed', async (t) => {
   const load = await underLoad(cluster);
   for (let round = 0; round < 3; round++) {
     for (const { breaker } of cluster.nodes) breaker.reset();
@@ -23,15 +23,15 @@ t.test('links are reset, and a node is cut off one way: all is delivered or on r
       else cluster.block(third, other);
     }
     const ms = await timeToAgree(cluster, [first, second]);
-    t.comment(`${third.id} is ${deaf ? 'deaf' : 'mute'}: gone after ${ms} ms`);
+    t.comment(`${third.id} cannot ${deaf ? 'receive' : 'send'}: removed after ${ms} ms`);
     cluster.heal();
-    t.comment(`healed: all agree after ${await timeToAgree(cluster)} ms`);
+    t.comment(`healed: views agree after ${await timeToAgree(cluster)} ms`);
     await reaches(first, 3);
   }
   await load.settleUp(t, cluster);
 });
 
-t.test('two nodes that cannot reach each other while a third reaches both stay members', async (t) => {
+t.test('Link failure: two nodes without a direct link remain members through a relay', async (t) => {
   const load = await underLoad(cluster);
   cluster.cut(first, second);
   await until(async () => (await first.stateOf(second.id)) === 'alive, not connected', 'the link is gone');

@@ -1,4 +1,4 @@
-/** A mesh of real processes under load, and the look at the books afterwards: nothing may be lost without a record of it. */
+/** A publish and subscribe workload on real processes. It verifies that no message is lost without being reported. */
 import type { Test } from 'tap';
 import { until } from '../until.js';
 import { Audit } from './audit.js';
@@ -14,14 +14,14 @@ export class Load {
   private readonly listeners: Listener[] = [];
   private readonly publishers: Publisher[] = [];
 
-  /** A subscriber on that node. */
+  /** Adds a subscriber on a node. */
   async listen(node: NodeProcess, name = `on ${node.id}`): Promise<Listener> {
     const listener = await Listener.open(this.audit, node, CHANNEL, name);
     this.listeners.push(listener);
     return listener;
   }
 
-  /** A steady stream of publishes that enter at that node. */
+  /** Adds a publisher on a node. */
   async publish(node: NodeProcess): Promise<Publisher> {
     const publisher = new Publisher(this.audit, `p${this.publishers.length}`, CHANNEL);
     this.publishers.push(publisher);
@@ -30,7 +30,10 @@ export class Load {
     return publisher;
   }
 
-  /** Stops it and looks at the books: all is delivered, once and in order, or on record, and counted as it was. Returns the misses. */
+  /**
+   * Stops the workload and asserts that each message was delivered once and in order or reported as missed, and that
+   * the counts are correct. Returns the misses.
+   */
   async settleUp(t: Test, cluster: Cluster): Promise<readonly Miss[]> {
     const { audit } = this;
     await Promise.all(this.publishers.map((publisher) => publisher.stop()));
@@ -38,31 +41,31 @@ export class Load {
     const gaps = () => cluster.nodes.flatMap((node) => node.gaps());
     const look = () => findingsOf(audit, gaps());
     const silent = () => look().misses.filter(({ record }) => record === null);
-    // The logs, which tell of the gaps, come another way than the messages.
+    // Gaps are read from the logs, which may lag behind the messages.
     await until(() => silent().length === 0, 'every miss has a record').catch(() => undefined);
     const { misses, duplicates, disorders, miscounts, oddities } = look();
     const incomplete = audit.incomplete();
     const refused = incomplete.filter((text) => text.endsWith('refused')).length;
-    t.comment(`${audit.count} publishes, ${incomplete.length} of them not complete, ${refused} refused`);
+    t.comment(`${audit.count} publishes, ${incomplete.length} incomplete, ${refused} refused`);
     t.comment(`${audit.deliveries} deliveries to ${this.listeners.length} subscriptions`);
     for (const record of ['unconfirmed', 'gap', 'lost'])
-      t.comment(`${misses.filter((miss) => miss.record === record).length} misses on record: ${record}`);
-    // Who is held for dead by mistake joins again, and is not ready meanwhile.
+      t.comment(`${misses.filter((miss) => miss.record === record).length} misses reported as ${record}`);
+    // A node that was wrongly declared dead is not ready until it has rejoined.
     const joinedAgain = new Set(cluster.falseDeaths().map(({ member }) => member));
     if (!this.publishers.some(({ node }) => joinedAgain.has(node?.id ?? '')))
-      t.equal(refused, 0, 'all taken: the nodes that are published at are ready');
-    t.same(silent().slice(0, 5), [], 'no miss without a record of it');
-    t.same(duplicates.slice(0, 5), [], 'nothing twice');
-    t.same(disorders.slice(0, 5), [], 'all in order');
-    t.same(miscounts.slice(0, 5), [], 'all counted as it came');
-    t.same(oddities.slice(0, 5), [], 'nothing without a result, nothing that was not meant for its subscriber');
+      t.equal(refused, 0, 'no publish to a ready node is refused');
+    t.same(silent().slice(0, 5), [], 'every miss is reported');
+    t.same(duplicates.slice(0, 5), [], 'no message is duplicated');
+    t.same(disorders.slice(0, 5), [], 'messages arrive in order');
+    t.same(miscounts.slice(0, 5), [], 'counts match the deliveries');
+    t.same(oddities.slice(0, 5), [], 'every publish has a result and no message is misrouted');
     for (const publisher of this.publishers) publisher.close();
     await Promise.all(this.listeners.map((listener) => listener.close()));
     return misses;
   }
 }
 
-/** One subscriber per node, and publishes that enter at the first. */
+/** Starts one subscriber per node and a publisher on the first node. */
 export async function underLoad(cluster: Cluster): Promise<Load> {
   const load = new Load();
   await Promise.all(cluster.nodes.map((node) => load.listen(node)));
@@ -80,7 +83,7 @@ export async function probe(node: NodeProcess): Promise<{ s: number; f: number }
   return ((await answer.json()) as { r: { s: number; f: number } }).r;
 }
 
-/** Waits until a publish at that node reaches so many subscribers, and misses none that it knows of. */
+/** Waits until a publish on the node reaches `count` subscribers without failures. */
 export function reaches(node: NodeProcess, count: number): Promise<void> {
   const does = async () => {
     const { s, f } = await probe(node);
@@ -89,7 +92,7 @@ export function reaches(node: NodeProcess, count: number): Promise<void> {
   return until(does, `a publish at ${node.id} reaches ${count} subscribers`);
 }
 
-/** Milliseconds until that node says that so many clients are there: the channel is one with presence. */
+/** Returns the milliseconds until the node reports the given presence count for the workload's channel. */
 export async function timeToCount(node: NodeProcess, clients: number): Promise<number> {
   const began = performance.now();
   const counts = async () => {
@@ -100,7 +103,7 @@ export async function timeToCount(node: NodeProcess, clients: number): Promise<n
   return Math.round(performance.now() - began);
 }
 
-/** Milliseconds until these nodes (all, unless told otherwise), and only these, are each other's members. */
+/** Returns the milliseconds until the given nodes, by default all, agree on the membership. */
 export async function timeToAgree(cluster: Cluster, nodes?: readonly NodeProcess[]): Promise<number> {
   const began = performance.now();
   await cluster.agrees(nodes);

@@ -1,15 +1,15 @@
-/** A name server whose answers are a test's: none, other ones in a while, or silence. */
+/** A DNS server whose responses the test controls. */
 import { createSocket, type Socket } from 'node:dgram';
 
 const PORT = 53;
 const TYPE_A = 1;
 const NO_SUCH_NAME = 3;
 
-/** What a question is answered with: IPv4 addresses (none: no such name), or nothing at all. */
+/** A list of IPv4 addresses (empty for NXDOMAIN), or no response at all. */
 export type Answer = readonly string[] | 'silence';
 
 export class NameServer {
-  /** By name, in lower case. Other names do not exist. */
+  /** Responses by lowercase name. Other names get NXDOMAIN. */
   readonly answers = new Map<string, Answer>();
   private readonly socket: Socket = createSocket('udp4');
 
@@ -28,7 +28,7 @@ export class NameServer {
     this.socket.close();
   }
 
-  /** RFC 1035: the header and the question come back, with one record per address. */
+  /** Builds a response (RFC 1035): the header and question, followed by one record per address. */
   private answer(question: Buffer): Buffer | null {
     const labels: string[] = [];
     let at = 12;

@@ -1,4 +1,4 @@
-/** Real processes that look their seeds up at a name server which has no answer, is silent, or changes its mind. */
+/** Tests seed resolution by real processes against a failing or unresponsive DNS server. */
 import t from 'tap';
 import { until } from '../until.js';
 import { HostNode } from './host-node.js';
@@ -6,7 +6,7 @@ import { Hosts, noHosts } from './hosts.js';
 
 const why = noHosts();
 if (why !== null) {
-  t.comment(`SKIPPED: no process asks a name server in this run: ${why}`);
+  t.comment(`SKIPPED: DNS tests need network namespaces: ${why}`);
   t.plan(0, `network namespaces are missing: ${why}`);
 } else {
   const hosts = new Hosts();
@@ -15,7 +15,7 @@ if (why !== null) {
   const { answers } = hosts.names;
   const seeds = (name: string) => [`cluster.seeds=${name}:6788`];
 
-  t.test('a seed that cannot be resolved: never ready alone, and says why; the name comes, and it joins', async (t) => {
+  t.test('Seed resolution: a node reports an unresolvable seed and joins once the name exists', async (t) => {
     const first = HostNode.start(t, hosts, 2);
     const node = HostNode.start(t, hosts, 3, seeds('nosuch.test'));
     const expected = /^seed nosuch\.test cannot be resolved \(ENOTFOUND\), tried \d+ times?$/;
@@ -30,7 +30,7 @@ if (why !== null) {
     t.same(await Promise.all([first.process.ended, node.process.ended]), [0, 0]);
   });
 
-  t.test('a name server that is silent: not ready, and it ends when asked to', async (t) => {
+  t.test('Seed resolution: a node with an unresponsive DNS server is not ready and exits on SIGTERM', async (t) => {
     answers.set('silent.test', 'silence');
     const node = HostNode.start(t, hosts, 4, seeds('silent.test'));
     await until(async () => (await node.readiness()) !== null, 'its API answers');

@@ -1,6 +1,6 @@
 /**
- * Who is on a channel, on real processes of which one is killed: its clients are gone from every list, and whoever wrote down what the
- * webhook said knows the same, although other nodes went on telling it.
+ * Tests presence on real processes when one is killed. Its clients must leave every member list, and the webhook events
+ * must yield the same lists across the leader change.
  */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
@@ -22,7 +22,7 @@ interface Change {
   readonly id: string;
 }
 
-/** What was told, and who is there by that. */
+/** Reconstructs the member lists from webhook events. */
 class Book {
   readonly problems: string[] = [];
   private readonly told = new Map<string, string>();
@@ -32,7 +32,7 @@ class Book {
     const { event, channel, client, clients, id } = change;
     const name = `${channel} ${id}`;
     const text = JSON.stringify(change);
-    // What was being told when its node died may come once more, with the same id.
+    // An event that was in flight when its node died may be repeated with the same ID.
     if (this.told.get(name) === text) return;
     if (this.told.has(name)) this.problems.push(`${name} is both ${this.told.get(name)} and ${text}`);
     this.told.set(name, text);
@@ -63,7 +63,7 @@ async function join(t: Test, node: NodeProcess): Promise<void> {
   t.match(String(await once(client, 'message')), '"success":true');
 }
 
-t.test('a node is killed: its clients leave every list, and the webhook hears of each once', async (t) => {
+t.test('Presence: the clients of a killed node leave every list, and the webhook reports each leave once', async (t) => {
   const book = new Book();
   const outside = createServer(async (request, response) => {
     const { events } = (await json(request)) as { events: Change[] };
@@ -79,7 +79,7 @@ t.test('a node is killed: its clients leave every list, and the webhook hears of
   ]);
   t.teardown(() => cluster.stop());
   const { nodes } = cluster;
-  /** Every node and the book know of so many clients on each channel, and of the same. */
+  /** Waits until all nodes and the webhook agree on the same `clients` members for each channel. */
   const agree = (clients: number) =>
     until(async () => {
       const alive = nodes.filter(({ isUp }) => isUp);
@@ -93,13 +93,13 @@ t.test('a node is killed: its clients leave every list, and the webhook hears of
 
   await Promise.all([...nodes, ...nodes].map((node) => join(t, node)));
   await agree(6);
-  // Of eight channels it is likely to have been the sequencer of some.
+  // With eight channels, this node is likely to be the leader of some.
   await nodes[0].end('SIGKILL');
   await agree(4);
   await join(t, nodes[1]);
   await nodes[0].start();
   await agree(5);
   const torn = cluster.falseDeaths();
-  if (torn.length > 0) t.comment('not judged: nodes were held for dead that were not', torn);
+  if (torn.length > 0) t.comment('events are not checked because running nodes were declared dead', torn);
   else t.same(book.problems, []);
 });

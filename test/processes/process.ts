@@ -1,11 +1,11 @@
-/** Real nodes as processes of their own: `lumesh start`, as an operator runs it. */
+/** Runs nodes as child processes with `lumesh start`. */
 import { type ChildProcess, fork } from 'node:child_process';
 import { resolve as resolvePath } from 'node:path';
 import { MAIN } from '../program.js';
 import type { Breaker } from './breaker.js';
 import type { Gap } from './findings.js';
 
-/** What a node's log says of a gap. */
+/** The log message of a gap. */
 const GAP = 'messages may have been missed';
 
 export interface Addresses {
@@ -22,34 +22,34 @@ export interface MemberState {
   readonly state: string;
 }
 
-/** One node; it can be started, killed and started again under the same name and ports. */
+/** A node process that can be started, killed and restarted with the same ID and ports. */
 export class NodeProcess {
   /** The entry point that the next `start` runs. Upgrade tests set it to another build. */
   program = MAIN;
   private child: ChildProcess | null = null;
-  /** How its last life ended: fulfilled when all that it said is here. */
+  /** Resolves with the exit code or signal of the last run, after all its output has been read. */
   private over: Promise<number | string> = Promise.resolve('not running');
   private current: Addresses | null = null;
-  /** Log lines of all its lives, as the process wrote them. */
+  /** Log lines of all runs. */
   readonly lines: string[] = [];
-  /** When each of its lives began, and when it was told to end. */
+  /** The time at which each run started and the time at which it was signaled to exit. */
   private readonly lives: { readonly from: number; to: number }[] = [];
 
   constructor(
     readonly id: string,
     private readonly flags: readonly string[],
-    /** Its seeds where a start names none. */
+    /** Returns the default seeds. */
     private readonly others: () => readonly string[],
-    /** Stands before its port for peers, for as long as it runs; nobody dials it directly. */
+    /** The fault proxy in front of the cluster port. It is open while the process runs. */
     readonly breaker: Breaker,
   ) {}
 
-  /** False from the moment that it is told to end. */
+  /** False as soon as the process is signaled to exit. */
   get isRunning(): boolean {
     return this.child !== null;
   }
 
-  /** It was ready, and nobody has told it to end. */
+  /** True if the node became ready and has not been signaled to exit. */
   get isUp(): boolean {
     return this.current !== null;
   }
@@ -59,16 +59,16 @@ export class NodeProcess {
     return this.current;
   }
 
-  /** Undefined while it does not run. */
+  /** Undefined if the process is not running. */
   get pid(): number | undefined {
     return this.child?.pid;
   }
 
-  /** Fulfilled when the node says that it is ready. */
+  /** Starts the process and waits until the node is ready. */
   async start(seeds = this.others()): Promise<void> {
     await this.breaker.open();
     const flags = [...this.flags, `cluster.seeds=${seeds.join(',')}`];
-    // As an operator's shell would: without the loaders and variables of the test runner.
+    // Run without the test runner's loaders and environment variables.
     const options = { silent: true, execArgv: [], env: { PATH: process.env.PATH } };
     // A node prefers the scripts in its working directory, so each build runs in its own root.
     const cwd = resolvePath(this.program, '../..');
@@ -97,7 +97,7 @@ export class NodeProcess {
     this.child?.kill(name);
   }
 
-  /** Ends it and waits until the process is gone; the exit code, or the signal's name. */
+  /** Sends a signal and waits for the process to exit. Returns the exit code or the signal's name. */
   async end(signal: NodeJS.Signals): Promise<number | string> {
     const { child } = this;
     const life = this.lives.at(-1);
@@ -106,37 +106,37 @@ export class NodeProcess {
     this.current = null;
     child?.kill(signal);
     const how = await this.over;
-    // From here on its peers find nobody, as they would without the breaker.
+    // Close the proxy too, so that peers see refused connections.
     await this.breaker.close();
     return how;
   }
 
-  /** It ran at that time, on the machine's clock. */
+  /** Returns true if the process was running at the given Unix time in milliseconds. */
   livedAt(time: number): boolean {
     return this.lives.some(({ from, to }) => from <= time && time <= to);
   }
 
-  /** Lines of its log that have that text, in all its lives. */
+  /** Returns the parsed log lines of all runs that contain `text`. */
   said(text: string): Record<string, string>[] {
     return this.lines.filter((line) => line.includes(text)).map((line) => JSON.parse(line) as Record<string, string>);
   }
 
-  /** Waits until it has ended by itself; its exit code, or the signal's name. */
+  /** Waits for the process to exit and returns the exit code or the signal's name. */
   exited(): Promise<number | string> {
     return this.over;
   }
 
-  /** Gaps that it raised, in all its lives. */
+  /** Returns the gaps logged in all runs. */
   gaps(): Gap[] {
     return this.said(GAP).map(({ peer, channel, time }) => ({ node: this.id, peer, channel, at: Date.parse(time) }));
   }
 
-  /** The members in its view, itself included. */
+  /** Returns the IDs in the node's view, including its own. */
   async members(): Promise<string[]> {
     return (await this.view()).map(({ nodeId }) => nodeId).sort();
   }
 
-  /** The state of a member in its view; undefined when it is none. */
+  /** Returns a member's state in the node's view, or undefined if it is not a member. */
   async stateOf(nodeId: string): Promise<string | undefined> {
     return (await this.view()).find((member) => member.nodeId === nodeId)?.state;
   }

@@ -1,6 +1,6 @@
 /**
- * The long form of recovery.test.ts, `npm run soak:history`: many clients, a node killed every so often, and a rolling restart at the end.
- * Sizes are variables of the environment, for larger machines and longer nights.
+ * The soak version of recovery.test.ts (`npm run soak:history`): many clients, periodic kills and a final rolling
+ * restart. `SOAK_*` environment variables set the scale.
  */
 import t from 'tap';
 import { Cluster } from './cluster.js';
@@ -21,7 +21,7 @@ const CROWD = {
 
 const pause = (seconds: number) => new Promise((resolve) => setTimeout(resolve, seconds * 1000));
 
-t.test(`${CROWD.followers} clients follow ${CROWD.channels} channels while nodes are killed`, async (t) => {
+t.test(`Recovery soak: ${CROWD.followers} clients on ${CROWD.channels} channels recover while nodes are killed`, async (t) => {
   const cluster = await Cluster.start(NODES, withHistory(MESSAGES), { direct: true });
   t.teardown(() => cluster.stop());
   const { nodes } = cluster;
@@ -42,7 +42,7 @@ t.test(`${CROWD.followers} clients follow ${CROWD.channels} channels while nodes
   }
   const killed = crowd.unrecovered.length;
   const returns = crowd.recovered + killed;
-  t.ok(killed <= returns / 1000, `${killed} of ${returns} returns were not recovered`);
+  t.ok(killed <= returns / 1000, `${killed} of ${returns} recoveries failed`);
 
   for (const node of nodes) {
     t.equal(await node.end('SIGTERM'), 0);
@@ -50,6 +50,6 @@ t.test(`${CROWD.followers} clients follow ${CROWD.channels} channels while nodes
     await cluster.agrees();
     state(`restart of ${node.id}`);
   }
-  t.same(crowd.unrecovered.slice(killed), [], 'a rolling restart recovers all');
+  t.same(crowd.unrecovered.slice(killed), [], 'every recovery succeeds during a rolling restart');
   await crowd.settleUp(t);
 });

@@ -1,4 +1,4 @@
-/** Channels with history on real processes that are killed: clients come back to other nodes with their position, and have everything. */
+/** Kills real processes while clients reconnect to other nodes and recover from their positions. */
 import t from 'tap';
 import { until } from '../until.js';
 import { Cluster } from './cluster.js';
@@ -6,7 +6,7 @@ import { Crowd, withHistory } from './history/crowd.js';
 
 const KEPT = 1000;
 
-t.test('nodes are killed, sequencers among them: followers go on elsewhere without a hole or a double', async (t) => {
+t.test('Recovery: subscribers continue on other nodes without gaps or duplicates when leaders are killed', async (t) => {
   const cluster = await Cluster.start(4, withHistory(KEPT));
   t.teardown(() => cluster.stop());
   const [first, second, ...rest] = cluster.nodes;
@@ -24,5 +24,5 @@ t.test('nodes are killed, sequencers among them: followers go on elsewhere witho
   await second.end('SIGKILL');
   await goOn();
   await crowd.settleUp(t);
-  t.ok(crowd.recovered > 0 && crowd.book.successions > 0, 'followers came back, and sequencers were among the dead');
+  t.ok(crowd.recovered > 0 && crowd.book.successions > 0, 'subscribers recovered and leaders changed');
 });

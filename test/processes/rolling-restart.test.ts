@@ -1,4 +1,4 @@
-/** Three processes are restarted one after the other, politely and under load: every subscriber gets everything. */
+/** Restarts three processes gracefully, one at a time, under load. */
 import t from 'tap';
 import { DEFAULTS } from '../../src/core/mesh-options.js';
 import { until } from '../until.js';
@@ -7,7 +7,7 @@ import { Load } from './load.js';
 
 const NODES = 3;
 
-t.test('a rolling restart of three nodes under load loses nothing', async (t) => {
+t.test('Rolling restart: no message is lost on three nodes under load', async (t) => {
   const cluster = await Cluster.start(NODES);
   t.teardown(() => cluster.stop());
   const { nodes } = cluster;
@@ -17,11 +17,11 @@ t.test('a rolling restart of three nodes under load loses nothing', async (t) =>
   const publishers = await Promise.all([1, 2].map((i) => load.publish(nodes[i])));
 
   for (const [i, node] of nodes.entries()) {
-    // A back end at that node goes elsewhere first; the other one goes on meanwhile.
+    // Move this node's publisher away first. The other publisher continues.
     for (const [k, publisher] of publishers.entries())
       if (publisher.node === node) await publisher.moveTo(nodes[(i + k + 1) % NODES]);
-    t.equal(await node.end('SIGTERM'), 0, `${node.id} ends with 0`);
-    t.equal(await listeners[i].closed, 1012, 'its client was told that the service restarts');
+    t.equal(await node.end('SIGTERM'), 0, `${node.id} exits with code 0`);
+    t.equal(await listeners[i].closed, 1012, 'the client receives the service restart close code');
     const next = nodes[(i + 1) % NODES];
     const moved = load.listen(next, `from ${node.id} on ${next.id}`);
     await node.start();
@@ -34,5 +34,5 @@ t.test('a rolling restart of three nodes under load loses nothing', async (t) =>
   const misses = await load.settleUp(t, cluster);
   t.same(misses.slice(0, 5), [], `${misses.length} missing`);
   const incomplete = audit.incomplete(DEFAULTS.publishTimeoutMs);
-  t.same(incomplete.slice(0, 5), [], `${incomplete.length} publishes were not complete`);
+  t.same(incomplete.slice(0, 5), [], `${incomplete.length} publishes were incomplete`);
 });

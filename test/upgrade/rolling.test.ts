@@ -20,7 +20,7 @@ async function call<Result>(node: NodeProcess, path: string, body?: object): Pro
   return ((await response.json()) as { r?: Result }).r;
 }
 
-/** A client that subscribes to the presence channels and to a channel without history. */
+/** Connects a client to the presence channels and to a channel without history. */
 async function connect(t: Test, node: NodeProcess): Promise<string[]> {
   const socket = new WebSocket(`ws://${node.addresses.clients[0]}/`).on('error', () => {});
   t.teardown(() => socket.terminate());

@@ -1,11 +1,10 @@
 /**
- * Asks every node of the mesh one question, this one included, and gathers the answers: what people ask of the whole mesh
- * (channels, connections, members) goes this way. What question and answer hold is up to who asks. Reaching one connection is
- * client-router.ts.
+ * Sends one request to every node, including this one, and gathers the responses. The admin API uses this for
+ * cluster-wide queries.
  */
 import type { RpcOutcome } from '../message.js';
 
-/** The part of the mesh that this needs. */
+/** The subset of the mesh that scatter-gather needs. */
 export interface Surveyed {
   readonly nodeId: string;
   members(): readonly { readonly nodeId: string }[];
@@ -13,10 +12,13 @@ export interface Surveyed {
   handle(op: string, fn: (body: Uint8Array, reply: (ok: boolean, body: Uint8Array) => void) => void): void;
 }
 
-/** What each node said, by its id; null where it did not answer in time, or does not know the question. */
+/** Responses by node ID. The value is null if the node timed out or does not support the request. */
 export type Answers<Answer> = ReadonlyMap<string, Answer | null>;
 
-/** Asks `nodes` (all, when left out); `done` is called once, later, when each has answered or cannot be expected to, in their order. */
+/**
+ * Sends a request to `nodes`, by default all of them. Calls `done` once, asynchronously, with the outcomes in the order
+ * of `nodes`.
+ */
 export function requestAll(
   mesh: Surveyed,
   op: string,
@@ -33,7 +35,7 @@ export function requestAll(
   }
 }
 
-/** Returns what gathers the rows of all nodes; also makes this node answer with its `own`. */
+/** Registers a handler that returns this node's rows, and returns a function that gathers the rows of all nodes. */
 export function gatherRows<Row>(
   mesh: Surveyed,
   op: string,
@@ -46,7 +48,7 @@ export function gatherRows<Row>(
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
-/** What an answer says in JSON; null where there is none, or a node says it as this version does not. */
+/** Parses a JSON response. Returns null if the request failed or the response is not valid JSON. */
 export function readAnswer(outcome: RpcOutcome): unknown {
   if (!outcome.ok) return null;
   try {
@@ -56,9 +58,9 @@ export function readAnswer(outcome: RpcOutcome): unknown {
   }
 }
 
-/** A question in JSON that every node can answer about itself. */
+/** A cluster-wide JSON request that each node handles for itself. */
 export class ScatterGather<Question, Answer> {
-  /** `answer` says what this node has to say, through `told`, once, at once or later. */
+  /** Registers the local handler, which must respond exactly once, synchronously or later. */
   constructor(
     private readonly mesh: Surveyed,
     private readonly op: string,
@@ -69,7 +71,7 @@ export class ScatterGather<Question, Answer> {
     );
   }
 
-  /** `node`: asks only that one. */
+  /** Sends the request to all nodes, or only to `node` if it is given. */
   ask(question: Question, done: (answers: Answers<Answer>) => void, node?: string): void {
     const body = encoder.encode(JSON.stringify(question));
     const told = (outcomes: ReadonlyMap<string, RpcOutcome>): void =>

@@ -1,4 +1,6 @@
-/** The channels of the whole mesh, a page at a time: every node gives the first of its own, which together have the first of all. */
+/**
+ * Lists the channels of the cluster with pagination. Each node returns its own first page, and the pages are merged.
+ */
 import type { ChannelList, ChannelQuery } from '../../api/backplane.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 import { ScatterGather } from '../../core/mesh/scatter-gather.js';
@@ -10,14 +12,14 @@ type Row = readonly [channel: string, subscribers: number];
 
 interface Answer {
   readonly rows: readonly Row[];
-  /** Channels here that the query asks for, on all pages. */
+  /** Number of channels on this node that match the query, across all pages. */
   readonly matching: number;
   readonly more: boolean;
 }
 
 const byName = ([a]: Row, [b]: Row): number => (a < b ? -1 : a > b ? 1 : 0);
 
-/** Returns what asks all nodes; also makes this node answer. */
+/** Registers this node's request handler and returns a function that queries all nodes. */
 export function listChannels(mesh: Mesh): (query: ChannelQuery, done: (list: ChannelList) => void) => void {
   const survey = new ScatterGather<ChannelQuery, Answer>(mesh, 'channels', (query, told) =>
     own(mesh.subscriberCounts(), query, told),
@@ -46,7 +48,7 @@ export function listChannels(mesh: Mesh): (query: ChannelQuery, done: (list: Cha
     });
 }
 
-/** The first channels of one node after the query's place, of those that it asks for. */
+/** Computes one node's page of matching channels after the query's cursor. */
 export function own(
   subscriberCounts: Iterable<Row>,
   { prefix, match, after, limit }: ChannelQuery,

@@ -1,4 +1,4 @@
-/** One channel: where its subscribers are, and where a publish at this node would go now. The list of all is channel-list.ts. */
+/** Reports where a channel's subscribers are and how this node would route a publish to it. */
 import type { ChannelReport, Reports } from '../../api/backplane.js';
 import type { StreamReport } from '../../core/history/history.js';
 import { formatPosition } from '../../core/history/position.js';
@@ -7,10 +7,10 @@ import { type Answers, ScatterGather } from '../../core/mesh/scatter-gather.js';
 import type { ChannelExplanation } from '../../core/mesh-status.js';
 import { explainLookup } from '../../core/routing/explain.js';
 
-/** What one node says of a channel, with its copy of the history; of an older version without that. */
+/** One node's report on a channel. Older versions omit `history`. */
 type Said = ChannelExplanation & { readonly history?: StreamReport | null };
 
-/** Returns what asks all nodes; also makes this node answer. */
+/** Registers this node's request handler and returns a function that queries all nodes. */
 export function reportChannel(mesh: Mesh): Reports['channel'] {
   const survey = new ScatterGather<string, Said>(mesh, 'channel', (name, told) =>
     told({ ...mesh.explain(name), history: mesh.explainHistory(name) }),
@@ -18,7 +18,10 @@ export function reportChannel(mesh: Mesh): Reports['channel'] {
   return (channel, done) => survey.ask(channel, (answers) => done(channelReport(mesh, channel, answers)));
 }
 
-/** Where a publish would go now, and how many subscribers each node has. Every node is asked anyway, so an owner among them, too. */
+/**
+ * Combines the responses into the route and the subscriber counts. The responses include the owners', so no separate
+ * lookup is needed.
+ */
 function channelReport(mesh: Mesh, channel: string, answers: Answers<Said>): ChannelReport {
   const here = mesh.explain(channel);
   const subscribers = [...answers].map(([nodeId, said]) => [nodeId, said?.subscribers ?? null] as const);
@@ -39,7 +42,7 @@ function channelReport(mesh: Mesh, channel: string, answers: Answers<Said>): Cha
   };
 }
 
-/** Who keeps it, and how much; the sequencer knows where it stands. */
+/** Lists the replicas and their message counts. The position and size come from the leader. */
 function historyReport(mesh: Mesh, channel: string, answers: Answers<Said>): ChannelReport['history'] {
   const copyOf = (nodeId: string): StreamReport | null => answers.get(nodeId)?.history ?? null;
   const keepers = mesh.explainHistory(channel)?.keepers ?? [];

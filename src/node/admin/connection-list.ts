@@ -1,6 +1,6 @@
 /**
- * The clients of the whole mesh: who is connected where, a page at a time, and closing those that a filter finds. Every node looks
- * through its own. One connection by its id is local-connections.ts.
+ * Lists and closes client connections across the cluster. Each node filters its own connections. For calls on a single
+ * connection, see local-connections.ts.
  */
 import type {
   ConnectionFilter,
@@ -19,7 +19,7 @@ import { hostOf } from '../advertise.js';
 import { TopK } from './top-k.js';
 
 export interface Clients {
-  /** All connections of this node. */
+  /** Returns all connections of this node. */
   connections(): Iterable<Connection>;
   connection(clientId: string): Connection | undefined;
 }
@@ -41,14 +41,14 @@ interface Closing {
   readonly reason: string;
 }
 
-/** Channels that are named of each connection; `subscriptions` counts all. */
+/** Maximum number of channel names reported per connection. `subscriptions` has the full count. */
 const NAMED = 5;
 
-/** Client ids are numbers as text: by length, then digit by digit. */
+/** Orders client IDs numerically. They are decimal strings, so length is compared first. */
 const byId = (a: { readonly id: string }, b: { readonly id: string }): number =>
   a.id.length - b.id.length || (a.id < b.id ? -1 : a.id > b.id ? 1 : 0);
 
-/** Also makes this node answer. */
+/** Registers this node's request handlers and returns the cluster-wide operations. */
 export function connectionCalls(mesh: Mesh, clients: Clients): ConnectionCalls {
   const lists = new ScatterGather<ConnectionQuery, Answer>(mesh, 'connections', (query, told) => {
     const page = new TopK<Connection>(query.limit, byId);
@@ -95,7 +95,7 @@ function listOf(answers: ReadonlyMap<string, Answer | null>, limit: number): Con
   };
 }
 
-/** Calls `found` for each connection here that the filter means. By id or channel nobody else need be looked at. */
+/** Visits each local connection that matches the filter. A filter by ID or channel avoids a full scan. */
 function find(
   mesh: Mesh,
   clients: Clients,
@@ -129,7 +129,7 @@ function reportOf(mesh: Mesh, connection: Connection): ConnectionReport {
     seconds: ageSeconds,
     waitingBytes: waiting,
     subscriptions: names.length,
-    // A pattern goes by its name, which begins with a space (core/pattern.ts).
+    // The internal name of a pattern starts with a space (core/pattern.ts).
     channels: names.slice(0, NAMED).map((name) => name.trimStart()),
   };
 }

@@ -1,20 +1,20 @@
 /**
- * What the log says of things that were given up. The first ones have a line each, with whose they were; of the others it says once a
- * minute how many there were, because strangers can cause thousands.
+ * Rate-limits log lines about drops, because remote clients can cause thousands of them. The first drops are logged
+ * individually with their source. The rest are summarized once a minute.
  */
 import { DROPS } from '../../core/drop-reasons.js';
 import type { Log } from '../../core/ports.js';
 import { TokenBucket } from '../../core/util/token-bucket.js';
 
-/** Lines of one reason that are written at once, and then per second. */
+/** Burst size and refill rate of individual log lines, per drop reason. */
 const NAMED_AT_ONCE = 10;
 const NAMED_PER_SECOND = 1 / 30;
 const SUM_AGAIN_MS = 60_000;
-/** Who was named within so long is a number when it goes on, and leaves the lines to others. */
+/** A source is logged individually at most once in this period, so that other sources get a line too. */
 const NAMES_KEPT_MS = 3_600_000;
 
 interface Told {
-  /** Of the sum, those that the log has spoken of. */
+  /** Number of drops already logged, individually or in a summary. */
   count: number;
   summedAt: number;
   readonly lines: TokenBucket;
@@ -25,7 +25,7 @@ interface Told {
 export class DropLogLimiter {
   private readonly reasons = new Map<string, Told>();
 
-  /** Whether one more line may name somebody. */
+  /** Returns true if this drop may be logged individually. */
   mayName(reason: string, whose: string): boolean {
     const told = this.toldOf(reason);
     const now = performance.now();
@@ -39,11 +39,11 @@ export class DropLogLimiter {
     return true;
   }
 
-  /** Looks at the sums by reason, and tells what no line has named. */
+  /** Logs a summary of the drops that have not been logged yet, given the totals by reason. */
   lookAt(sums: ReadonlyMap<string, number>, log: Log): void {
     const now = performance.now();
     for (const [reason, sum] of sums) {
-      const { what = 'something was given up', cure, routine = false } = DROPS[reason] ?? {};
+      const { what = 'data was dropped', cure, routine = false } = DROPS[reason] ?? {};
       const told = this.toldOf(reason);
       const count = sum - told.count;
       if (count <= 0 || routine || now - told.summedAt < SUM_AGAIN_MS) continue;

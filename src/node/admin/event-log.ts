@@ -1,6 +1,6 @@
 /**
- * What happened lately: lines of the log that carry an event (core/events.ts) are kept here besides, whatever the log's level, and
- * every node tells the others its own. What several saw, such as a member's death, is one event of the mesh.
+ * Stores recent events for the admin API. Log lines with an `event` field (core/events.ts) are recorded regardless of
+ * the log level. An event that several nodes observe, such as a member's failure, is merged into one.
  */
 import type { EventReport } from '../../api/backplane.js';
 import type { EventName } from '../../core/events.js';
@@ -12,17 +12,20 @@ import type { NodeEvent } from '../running-node.js';
 import { DropLogLimiter } from './drop-log-limiter.js';
 
 type Level = EventReport['level'];
-/** One event as one node tells it; `at` in milliseconds since 1970. */
+/** An event as recorded by one node. `at` is Unix time in milliseconds. */
 type Told = Omit<EventReport, 'nodes' | 'at'> & { readonly at: number };
 
-/** What several nodes see of one member lies within so long of each other. */
+/** Events about the same member from different nodes are merged within this window. */
 const TOGETHER_MS = 15_000;
-/** The same line again within so long is counted with the first. */
+/** Repeats of an event within this window increment the first event's count. */
 const AGAIN_MS = 1000;
-/** What is told for as long as its cause is there: one event a minute, with the times, so that it does not push the others out. */
+/**
+ * Events that recur while their cause persists, mapped to the field that identifies the cause. They are recorded once a
+ * minute with a count, so that they do not evict other events.
+ */
 const GOES_ON: Readonly<Record<string, string>> = { script_failed: 'error', webhook_failed: 'url', stalled: 'why' };
 const GOES_ON_MS = 60_000;
-/** An event has the first line of a field's text, cut to this; the log has all of it. */
+/** Maximum length of a string field in an event. Only its first line is stored; the log has the full text. */
 const FIELD_CHARACTERS = 300;
 
 export class EventLog {
@@ -30,13 +33,13 @@ export class EventLog {
   private readonly drops = new DropLogLimiter();
   private ready = false;
 
-  /** Keeps so many, the latest. */
+  /** Creates a log that retains a limited number of recent events. */
   constructor(
     private readonly most: number,
     private readonly tell: (event: NodeEvent) => void = () => undefined,
   ) {}
 
-  /** The same log, whose events are kept; of those that name whose something was that was given up, it writes a few. */
+  /** Wraps a logger so that its events are recorded and its lines about individual drops are rate-limited. */
   keepOf(log: NodeLog): NodeLog {
     const keep = (level: Level) => (message: string, fields?: LogFields) => {
       const names = fields?.event === 'limit' && fields.count === undefined;
@@ -55,7 +58,7 @@ export class EventLog {
 
   private add(level: Level, text: string, { event, ...all }: LogFields): void {
     this.tell({ event: event as EventName, level, text, fields: all });
-    // Who starts finds the others there: it is the one that joined, and they say so.
+    // A starting node discovers the existing members. They did not just join, so these events are not recorded.
     if (event === 'joined' && !this.ready) return;
     this.ready ||= event === 'ready';
     const fields = Object.fromEntries(Object.entries(all).map(([name, value]) => [name, firstLine(value)]));
@@ -80,20 +83,20 @@ export class EventLog {
     return this.kept.slice(-limit);
   }
 
-  /** Looks at the sums of what was given up, by reason. */
+  /** Logs summaries of unreported drops, given the totals by reason. */
   lookAtDrops(sums: ReadonlyMap<string, number>, log: NodeLog): void {
     this.drops.lookAt(sums, log);
   }
 }
 
-/** Whom, or what, an event is about. */
+/** Returns a key that identifies the subject of an event. */
 const whose = ({ member, client, peer, address, transport, limit, why }: Readonly<Record<string, unknown>>): string =>
   [member, client || peer || address, transport, limit, why].join(' ');
 
 const firstLine = (value: unknown): unknown =>
   typeof value === 'string' ? value.split('\n', 1)[0].slice(0, FIELD_CHARACTERS) : value;
 
-/** Returns what asks all nodes for their latest; also makes this node answer. */
+/** Registers this node's request handler and returns a function that collects recent events from all nodes. */
 export function listEvents(
   mesh: Mesh,
   events: EventLog,
@@ -112,7 +115,10 @@ export function listEvents(
     });
 }
 
-/** `all` in the order of time. A clock may be off by some seconds, so the first one to tell gives the time. */
+/**
+ * Merges events that several nodes reported about the same member. The input must be sorted by time. Clocks may differ
+ * by a few seconds, so the earliest report provides the timestamp.
+ */
 export function mergeEvents(all: readonly { readonly node: string; readonly one: Told }[]): EventReport[] {
   const found: (Omit<EventReport, 'at'> & { at: number; readonly nodes: string[] })[] = [];
   const open = new Map<string, (typeof found)[number]>();

@@ -1,18 +1,18 @@
-/** The members of the mesh with what each says of itself, and the links between them. */
+/** Lists the cluster's members with their status, and the links between them. */
 import type { LinkReport, NodeReport, Reports } from '../../api/backplane.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 import { type Answers, gatherRows, ScatterGather } from '../../core/mesh/scatter-gather.js';
 import type { DepartedMember, PeerReport } from '../../core/mesh-status.js';
 
-/** What a node says of itself to the others. */
+/** The status that a node reports about itself. */
 export type SelfReport = {
   readonly [K in 'connections' | 'channels' | 'subscriptions' | 'reasons' | 'figures']: NonNullable<NodeReport[K]>;
 } & {
-  /** It owns nothing because it has only begun to join. */
+  /** True if the node owns no channels because it is still joining. */
   readonly joining: boolean;
 };
 
-/** Returns what asks all nodes; also makes this node answer. */
+/** Registers this node's request handler and returns a function that queries all nodes. */
 export function listNodes(mesh: Mesh, self: () => SelfReport): Reports['nodes'] {
   const survey = new ScatterGather<null, SelfReport>(mesh, 'self', (_, told) => told(self()));
   return (gone, done) => {
@@ -29,7 +29,7 @@ export function listLinks(mesh: Mesh): Reports['links'] {
   return gatherRows(mesh, 'links', () => linkReports(mesh));
 }
 
-/** Every member with what it says of itself. */
+/** Combines the member list with each member's own status. */
 function nodeReports(mesh: Mesh, members: readonly PeerReport[], answers: Answers<SelfReport>): NodeReport[] {
   const me = mesh.self();
   const told = answers.get(me.nodeId) ?? null;
@@ -85,7 +85,7 @@ function stateOf({ state, connected, relayedBy }: PeerReport): string {
   return relayedBy === null ? state : `${state}, through ${relayedBy}`;
 }
 
-/** The links of this node to all others. */
+/** Reports this node's links to all other members. */
 function linkReports(mesh: Mesh): LinkReport[] {
   return mesh.members().map((peer) => ({
     from: mesh.nodeId,

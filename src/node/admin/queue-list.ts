@@ -1,11 +1,11 @@
-/** The queues of the whole mesh: what waits in each topic of each node, and whether somebody takes it. */
+/** Lists the queue topics of every node with their depth and consumers. */
 
 import type { QueueReport } from '../../api/backplane.js';
 import type { Queue } from '../../api/queue/queue.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 import { gatherRows } from '../../core/mesh/scatter-gather.js';
 
-/** Returns what asks all nodes; also makes this node answer. */
+/** Registers this node's request handler and returns a function that queries all nodes. */
 export function listQueues(mesh: Mesh, queue: Queue): (done: (queues: readonly QueueReport[]) => void) => void {
   const own = (): QueueReport[] => {
     const ages = queue.ages();

@@ -1,4 +1,4 @@
-/** What people and tools ask of the whole mesh: one question to all nodes for each, and this node's own answers. */
+/** Assembles the cluster-wide queries of the admin API. */
 
 import type { Reports, TrafficReport } from '../../api/backplane.js';
 import type { Queue } from '../../api/queue/queue.js';
@@ -15,7 +15,7 @@ import { listLinks, listNodes, type SelfReport } from './node-list.js';
 import { listQueues } from './queue-list.js';
 import { listScripts } from './script-list.js';
 
-/** What the API answers, for the commands that ask it. */
+/** Response types, re-exported for the command-line tool. */
 export type {
   ChannelList,
   ChannelReport,
@@ -57,7 +57,7 @@ function listTraffic(mesh: Mesh): Reports['traffic'] {
   return (limit, done) => gather((rows) => done(busiest(rows, limit)));
 }
 
-/** Rates of the same channel on several nodes add up. */
+/** Sums each channel's rates over all nodes and returns the busiest channels. */
 function busiest(rows: readonly ChannelTraffic[], limit: number): TrafficReport[] {
   const sums = new Map<string, ChannelTraffic>();
   for (const one of rows) {

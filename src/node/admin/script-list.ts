@@ -1,11 +1,14 @@
-/** The scripts of the whole mesh: which version each node runs, how it does, and what went wrong in it. */
+/** Lists the scripts of every node with their version, statistics and recent errors. */
 import type { ScriptReport } from '../../api/backplane.js';
 import type { Config } from '../../config/schema.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 import { gatherRows } from '../../core/mesh/scatter-gather.js';
 import type { Script } from '../../scripting/script.js';
 
-/** Returns what asks all nodes; also makes this node answer. `scripts` in the order of `servers`. */
+/**
+ * Registers this node's request handler and returns a function that queries all nodes. `scripts` must be in the order
+ * of `servers`.
+ */
 export function listScripts(
   mesh: Mesh,
   { servers, lua }: Pick<Config, 'servers' | 'lua'>,

@@ -1,11 +1,11 @@
-/** A page of a long list, without sorting it: the lowest items after a place, from items in any order. */
+/** Selects one page of a long, unordered list without sorting the whole list. */
 
-/** Keeps the lowest `most` of what it is offered. */
+/** Retains the k smallest items that it is offered. */
 export class TopK<Item> {
   private kept: Item[] = [];
-  /** The highest of a full page: what is above it need not be kept. */
+  /** The largest item of a full page. Larger items are discarded immediately. */
   private bound: Item | null = null;
-  /** More was offered than is kept. */
+  /** True if at least one item was discarded. */
   cut = false;
 
   constructor(
@@ -18,7 +18,7 @@ export class TopK<Item> {
     else if (this.kept.push(item) >= 2 * this.most) this.trim();
   }
 
-  /** In order. */
+  /** Returns the retained items in ascending order. */
   items(): readonly Item[] {
     this.trim();
     return this.kept;

@@ -1,12 +1,13 @@
 /**
- * What the API answers where several nodes of this machine share its port (`--workers`): whoever is asked, the answer is the
- * machine's. Figures of all nodes in one scrape; members and routes as one and the same node sees them; not ready while one is not.
+ * Makes the API respond for the whole machine when several workers share its port (`--workers`). One scrape has the
+ * metrics of all workers, member lists and routes come from the primary worker, and the machine is ready only if every
+ * worker is.
  */
 import type { Backplane, ChannelReport, NodeReport } from '../../api/backplane.js';
 import { mergeMetrics } from '../../observability/merge-metrics.js';
 import type { Sibling, WorkerGroup } from './worker-group.js';
 
-/** A backplane of the machine, made of this node's own. */
+/** Wraps this worker's backplane so that it responds for all workers. */
 export function aggregateWorkers(own: Backplane, siblings: WorkerGroup): Backplane {
   const nodes = (gone: boolean) => new Promise<readonly NodeReport[]>((resolve) => own.nodes(gone, resolve));
   const channel = (name: string) => new Promise<ChannelReport>((resolve) => own.channel(name, resolve));
@@ -14,7 +15,10 @@ export function aggregateWorkers(own: Backplane, siblings: WorkerGroup): Backpla
   siblings.onAsked('nodes', (gone) => nodes(gone as boolean));
   siblings.onAsked('channel', (name) => channel(name as string));
 
-  /** Asks the one that speaks for the machine; this node answers for itself where that one does not. */
+  /**
+   * Forwards a request to the primary worker. Handles it locally if this is the primary or the primary does not
+   * respond.
+   */
   const spoken = async <T>(op: string, body: unknown, answer: () => Promise<T>): Promise<T> => {
     const speaker = siblings.primary();
     return ((speaker && (await siblings.ask(speaker.key, op, body))) as T | null) ?? answer();

@@ -1,8 +1,7 @@
 /**
- * The API port of several nodes on one machine (`--workers`): opened once, by the process that forked them, which hands each
- * connection to one of them. So the port belongs to none of them, and any may die; and it needs nothing of the operating system or
- * of Node.js (whose net shares ports only from 22.12 on). Source: Node.js' documentation, child_process, "Example: sending a
- * socket object".
+ * The API port shared by workers (`--workers`). The supervisor opens it and passes each connection to a worker, so the
+ * port survives the exit of any worker. This does not need SO_REUSEPORT, which Node.js supports only from 22.12. See
+ * "Example: sending a socket object" in the Node.js child_process documentation.
  */
 import type { ChildProcess } from 'node:child_process';
 import { createServer, type Socket } from 'node:net';
@@ -15,28 +14,28 @@ export interface SharedPort {
   close(): void;
 }
 
-/** A process may die with a connection on its way to it; then another one is asked for, so often. */
+/** Maximum number of workers tried for one connection. A worker may exit while a connection is being passed to it. */
 const TRIES = 3;
 
 /**
- * Opens the port, any free one for 0; a MeshError says why it could not. `next`: the process that the next connection is for; without
- * one the connection is closed.
+ * Opens the port, or a free one for 0, and throws a MeshError on failure. `next` selects the worker for each
+ * connection. If it returns null, the connection is closed.
  */
 export async function openSharedPort(bind: string, port: number, next: () => ChildProcess | null): Promise<SharedPort> {
   const hand = (socket: Socket, tries: number): void => {
     const child = tries > 0 ? next() : null;
     if (child === null) return void socket.destroy();
     const again = (): void => hand(socket, tries - 1);
-    // Node.js forgets those that wait behind one which a frozen process has not taken yet, callbacks included.
+    // If a stalled worker exits, Node.js drops the handles queued for it without calling their callbacks.
     child.setMaxListeners(0).once('exit', again);
-    // It would not close that first one either: so it is closed here when it is on its way.
+    // Node.js would also leak the handle in flight, so the socket is closed here once it has been sent.
     child.send(API_CONNECTION, socket, { keepOpen: true }, (error) => {
       child.off('exit', again);
       if (error === null) socket.destroy();
       else again();
     });
   };
-  // Nothing is read here: the node that gets the connection reads it.
+  // The supervisor reads nothing, so that the worker receives all the data.
   const server = createServer({ pauseOnConnect: true, allowHalfOpen: true }, (socket) => {
     socket.on('error', () => {});
     hand(socket, TRIES);

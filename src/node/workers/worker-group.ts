@@ -1,42 +1,42 @@
 /**
- * The other nodes of this machine that share its client and API ports (`--workers`), as a node sees them: a role, filled by the
- * command line (cli/supervisor/worker-ipc.ts). They are ordinary members of the mesh besides; what goes this way is only what a client of the
- * shared port must not notice: that it reached one of several.
+ * A node's view of the other workers that share its client and API ports (`--workers`). It is implemented in
+ * cli/supervisor/worker-ipc.ts. Workers are ordinary cluster members. This interface only makes them appear as one node
+ * to clients of the shared port.
  */
 
-/** One of the others. `key` names its process: a node that was replaced comes back under another one. */
+/** Another worker. `key` identifies its process, so a restarted worker has a new key. */
 export interface Sibling {
   readonly key: string;
   readonly nodeId: string;
 }
 
-/** How a node is, for the others. */
+/** The state that a worker reports to the others. */
 export interface SiblingState {
-  /** Why it is not ready, in words; empty when it is. */
+  /** Reasons why the worker is not ready. Empty if it is ready. */
   readonly reasons: readonly string[];
-  /** Others are a better choice for new connections. */
+  /** True if new connections should go to other workers. */
   readonly leaving: boolean;
 }
 
 export interface WorkerGroup {
   /** The machine's name. */
   readonly machine: string;
-  /** Ids of the machine's nodes that are up, this one included. */
+  /** Returns the node IDs of all running workers, including this one. */
   nodeIds(): readonly string[];
-  /** Those that are up, without this one. */
+  /** Returns the other running workers. */
   others(): readonly Sibling[];
-  /** The one that speaks for the machine where answers depend on who gives them; null when that is this node. */
+  /** Returns the worker that handles queries whose result depends on the node, or null if that is this worker. */
   primary(): Sibling | null;
-  /** Why the others are not ready, in words; empty when all are. */
+  /** Returns the reasons why other workers are not ready. */
   reasons(): readonly string[];
-  /** Called whenever one of the others came or went. */
+  /** Registers a listener that is called when another worker starts or exits. */
   onChange(fn: () => void): void;
-  /** Sends to one of the others, in order; lost when that one is gone. `body` is JSON. */
+  /** Sends a JSON message to another worker, preserving order. The message is lost if that worker has exited. */
   tell(key: string, op: string, body: unknown): void;
   onTold(op: string, fn: (from: string, body: unknown) => void): void;
-  /** Asks one of the others; null when it did not answer within a few seconds. */
+  /** Sends a request to another worker. Resolves to null if it times out after a few seconds. */
   ask(key: string, op: string, body: unknown): Promise<unknown>;
   onAsked(op: string, fn: (body: unknown) => unknown): void;
-  /** From now on connections of the shared API port are taken, and the others are told how this node is. */
+  /** Starts accepting connections from the shared API port and reporting this worker's state. */
   report(state: () => SiblingState): void;
 }

@@ -1,4 +1,4 @@
-/** `GET /v1/channels/{c}` must be the truth from any node, also where the node that is asked owns nothing of the channel. */
+/** `GET /v1/channels/{c}` must be accurate on every node, including nodes that do not own the channel. */
 import t from 'tap';
 import type { ChannelReport, Reports } from '../../../src/api/backplane.js';
 import type { RouteReason } from '../../../src/core/mesh-status.js';
@@ -10,7 +10,7 @@ import { Client, startMesh } from '../cluster.js';
 
 const ASK_TIMEOUT_MS = 50;
 
-/** Twelve nodes with three owners of channel `c`, some others, and what each of them reports of it. */
+/** Creates a simulated cluster of twelve nodes, three of which own channel `c`. */
 function twelve() {
   const stage = new Stage({ nodes: 12, tuning: { lingerMs: 1000, askTimeoutMs: ASK_TIMEOUT_MS } }).ready();
   const reports = stage.sim.cluster.nodes.map(({ mesh }: SimNode): Reports['channel'] => reportChannel(mesh));
@@ -32,7 +32,7 @@ function twelve() {
 
 const names = ({ route }: ChannelReport): string[] => route.map(({ nodeId }) => nodeId).sort();
 
-t.test('every node of twelve names the same subscribers, owners and route', (t) => {
+t.test('Channel report: all twelve nodes report the same subscribers, owners and route', (t) => {
   const { stage, owners, others, report, nameOf } = twelve();
   stage.subscribed(others[0], 'c', 0);
   stage.subscribed(others[0], 'c', 1);
@@ -43,7 +43,7 @@ t.test('every node of twelve names the same subscribers, owners and route', (t) 
     const told = report(node);
     t.same(told.subscribers, subscribers, nameOf(node));
     t.same(told.owners, owners.map(nameOf));
-    t.same(names(told), Object.keys(subscribers).sort(), `a publish at ${nameOf(node)}`);
+    t.same(names(told), Object.keys(subscribers).sort(), `route from ${nameOf(node)}`);
     for (const { nodeId, why } of told.route)
       t.equal(why, nodeId === nameOf(node) ? 'subscribers here' : 'interest', `${nodeId} at ${nameOf(node)}`);
     t.same(told.lookup, owners.includes(node) ? null : { answeredBy: nameOf(owners[0]) });
@@ -51,7 +51,7 @@ t.test('every node of twelve names the same subscribers, owners and route', (t) 
   t.end();
 });
 
-t.test('a node with nothing to do with a channel says that nobody is sent to, and who said so', (t) => {
+t.test('Channel report: a channel without subscribers has an empty route and names the owner that responded', (t) => {
   const { owners, others, report, nameOf } = twelve();
   t.same(report(others[0]), {
     channel: 'c',
@@ -66,7 +66,7 @@ t.test('a node with nothing to do with a channel says that nobody is sent to, an
   t.end();
 });
 
-t.test('interest that outlives the last subscriber is in the route, whether a member or an owner has it', (t) => {
+t.test('Channel report: the route includes lingering interest of a member or an owner', (t) => {
   const { stage, owners, others, report, nameOf } = twelve();
   const [asked, other] = others;
   for (const node of [owners[0], other]) {
@@ -80,7 +80,7 @@ t.test('interest that outlives the last subscriber is in the route, whether a me
   t.end();
 });
 
-t.test('with a lease nobody is asked', (t) => {
+t.test('Channel report: a node that holds a lease needs no lookup', (t) => {
   const { stage, report, nameOf } = twelve();
   const [publisher, other] = stage.leased('c');
   stage.subscribed(other, 'c');
@@ -88,7 +88,7 @@ t.test('with a lease nobody is asked', (t) => {
   t.end();
 });
 
-t.test('an owner that does not answer is passed over; without any, a publish goes to every member', (t) => {
+t.test('Channel report: skips unresponsive owners and routes to every member if no owner responds', (t) => {
   const { stage, owners, others, report, nameOf } = twelve();
   const [asked, other] = others;
   stage.subscribed(other, 'c');
@@ -104,7 +104,7 @@ t.test('an owner that does not answer is passed over; without any, a publish goe
   t.end();
 });
 
-t.test('a member that was never met is not sent to, whether an owner answers or not', (t) => {
+t.test('Channel report: omits a member that was never seen ready, whether or not an owner responds', (t) => {
   const { stage, owners, others, report, nameOf } = twelve();
   const [asked, other] = others;
   stage.subscribed(other, 'c');
@@ -120,14 +120,14 @@ t.test('a member that was never met is not sent to, whether an owner answers or 
       .mesh.members()
       .some(({ nodeId }) => nodeId === late.nodeId),
   );
-  t.same(stage.owners('c'), owners, 'it took nothing over');
+  t.same(stage.owners('c'), owners, 'the owners are unchanged');
   t.same(names(report(asked)), [nameOf(other)]);
   for (const owner of owners) stage.hold(owner, asked);
   t.same(names(report(asked, ASK_TIMEOUT_MS + 1)), met.sort());
   t.end();
 });
 
-t.test('an owner with another view does not decide, and a member that announced another view is sent to', (t) => {
+t.test('explainLookup: ignores an owner with a different view and routes to members that announced a different view', (t) => {
   const row = (nodeId: string, why: RouteReason) => ({ nodeId, why });
   const nothing = { subscribers: 0, patterns: [], interested: false };
   const here = { channel: 'c', digest: 'new', ...nothing, owners: ['o1', 'o2'], lookup: true };
@@ -153,11 +153,11 @@ t.test('an owner with another view does not decide, and a member that announced 
   t.end();
 });
 
-t.test('over HTTP: three nodes, one owner of each channel, the same answer from each', async (t) => {
+t.test('Channel report: three nodes return the same report over HTTP when each channel has one owner', async (t) => {
   const nodes = await startMesh(3, { cluster: { ring: { replicateAllUpTo: 0, replicas: 1 } } });
   t.teardown(() => Promise.all(nodes.map((node) => node.close())));
   const client = await Client.open(nodes[1].addresses.clients[0]);
-  // Each has one owner among the three, so two of the answers are always of a look-up.
+  // Each channel has one owner, so two of the three reports always involve a lookup.
   for (const channel of ['a', 'b', 'c', 'd', 'e', 'f']) {
     t.ok((await client.ask({ op: 'subscribe', channel })).success);
     for (const node of nodes) {

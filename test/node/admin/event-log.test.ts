@@ -1,11 +1,11 @@
-/** What operators are shown of the last events: each once, and as much as they need. */
+/** Tests the recording, deduplication and merging of recent events. */
 import t from 'tap';
 import { DROPS, recordDrop } from '../../../src/core/drop-reasons.js';
 import { EventLog, mergeEvents } from '../../../src/node/admin/event-log.js';
 import { logStall } from '../../../src/node/stats.js';
 import { quietLog } from '../cluster.js';
 
-t.test('events tell an operator who it was and what goes on, and no more than that', async (t) => {
+t.test('EventLog: groups recurring events by cause and omits joins seen before the node is ready', async (t) => {
   const events = new EventLog(10);
   const lines: { message: string }[] = [];
   const log = events.keepOf(quietLog(lines as never));
@@ -31,7 +31,7 @@ t.test('events tell an operator who it was and what goes on, and no more than th
   t.equal(events.newest(10).length, 6);
 });
 
-t.test('the first clients that meet a bound are named, and the others are a number', async (t) => {
+t.test('EventLog: logs the first clients that exceed a limit individually and summarizes the rest', async (t) => {
   const lines: { fields?: { client?: string; count?: number } }[] = [];
   const log = quietLog(lines as never);
   const events = new EventLog(100);
@@ -46,11 +46,11 @@ t.test('the first clients that meet a bound are named, and the others are a numb
   const told = lines.map(({ fields }) => fields?.client ?? fields?.count);
   t.same(told, [...clients, 15]);
   events.lookAtDrops(new Map([['too_large', 25]]), kept);
-  t.equal(events.newest(100).length, 11, 'each is told once');
+  t.equal(events.newest(100).length, 11, 'each drop is reported once');
 });
 
 t.test(
-  'what several nodes saw of a member is one event, and what is given up is told once a minute for each reason',
+  'EventLog: summarizes drops once a minute per reason and merges events about the same member',
   async (t) => {
     const lines: { level: string; message: string; fields?: unknown }[] = [];
     const events = new EventLog(3);
@@ -84,7 +84,7 @@ t.test(
     const dayBefore = t.intercept(Date, 'now', { value: () => 0 });
     log.info('again', { event: 'gap' });
     dayBefore.restore();
-    t.match(events.newest(2), [{ times: 3 }, { times: 1 }], 'a clock that is set back makes a new event no old one');
+    t.match(events.newest(2), [{ times: 3 }, { times: 1 }], 'an event is not counted as a repeat after the clock is set back');
 
     const dead = (at: number, member: string) => ({ ...gap, event: 'dead', times: 1, at, fields: { member } });
     const all = [

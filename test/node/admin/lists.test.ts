@@ -1,4 +1,4 @@
-/** The lists of channels and clients: of the whole mesh, from any node, a page at a time. */
+/** Tests the paginated, cluster-wide lists of the admin API. */
 import t from 'tap';
 import type { ChannelList, ConnectionList, ConnectionReport, ScriptReport } from '../../../src/api/backplane.js';
 import { own } from '../../../src/node/admin/channel-list.js';
@@ -18,7 +18,7 @@ const entry = t.testdir({
 const nodes = await startMesh(3, { servers: [{ port: 0, bind: '127.0.0.1', entry: `${entry}/entry.lua` }] as never });
 t.teardown(() => Promise.all(nodes.map((node) => node.close())));
 
-/** A client of one node; its id. */
+/** Connects a client to a node and returns it with its client ID. */
 async function join(node: number, user: string | null, channels: readonly string[]): Promise<Client & { id: string }> {
   const client = await Client.open(nodes[node].addresses.clients[0]);
   client.send({ user, channels });
@@ -37,7 +37,7 @@ const tablet = await join(1, 'ann', ['user:ann', ...rooms.slice(15)]);
 const other = await join(1, null, ['user:bob']);
 
 t.test(
-  'pages of channels have every channel of the mesh once, in order, with its subscribers on all nodes',
+  'Channel list: pages contain every channel once, in order, with cluster-wide subscriber counts',
   async (t) => {
     const found: ChannelList['channels'][number][] = [];
     let after: string | null = '';
@@ -61,7 +61,7 @@ t.test(
   },
 );
 
-t.test('clients are found by node, user, channel and address', async (t) => {
+t.test('Connection list: filters by node, user, channel and address', async (t) => {
   const idsOf = async (query: string) => {
     const { connections } = await get<ConnectionList>(`/v1/connections?${query}`);
     return connections.map(({ id }) => id).sort();
@@ -84,7 +84,7 @@ t.test('clients are found by node, user, channel and address', async (t) => {
   t.same(row.channels, ['user:ann', ...rooms.slice(15, 19)]);
 });
 
-t.test('who is there keeps its id when a node has given out all of them and begins anew', async (t) => {
+t.test('Client IDs: an ID in use is not reassigned when the counter wraps around', async (t) => {
   const [first, silent] = [await join(2, null, ['x']), await Client.open(nodes[2].addresses.clients[0])];
   const { clientIds } = nodes[2].mesh as unknown as { clientIds: { last: number } };
   const given = clientIds.last;
@@ -98,7 +98,7 @@ t.test('who is there keeps its id when a node has given out all of them and begi
   await Promise.all(closed);
 });
 
-t.test('all connections of a user are closed at once, on all nodes, and nobody else', async (t) => {
+t.test('Connection list: closes all connections of a user on all nodes, and no others', async (t) => {
   const answer = await post(nodes[2], '/v1/connections/close', { user: 'ann', code: 4001, reason: 'logged out' });
   t.equal(answer, '{"E":null,"r":{"closed":2,"unconfirmed":[]}}');
   for (const client of [phone, tablet]) t.same(await client.closed, { code: 4001, reason: 'logged out' });
@@ -113,13 +113,13 @@ t.test('all connections of a user are closed at once, on all nodes, and nobody e
 });
 
 t.test(
-  'the scripts of every node are listed with their version and last errors, and what waits in their queues',
+  'Script and queue lists: report each node\'s script version, recent errors and queue depth',
   async (t) => {
     for (const fail of ['first', 'second', 'second']) other.send({ push: { a: 1 }, fail });
     let scripts: readonly ScriptReport[] = [];
     while (!scripts.some(({ errors }) => errors === 3)) scripts = await get('/v1/scripts');
     t.same(scripts.map(({ node }) => node).sort(), ['node-1', 'node-2', 'node-3']);
-    t.equal(new Set(scripts.map(({ version }) => version)).size, 1, 'all run the same files');
+    t.equal(new Set(scripts.map(({ version }) => version)).size, 1, 'all nodes run the same script version');
     const at = scripts.find(({ node }) => node === 'node-2')!;
     t.match(at, { errors: 3, refused: null, latest: [{ callback: 'on_message', times: 2 }, { times: 1 }] });
     t.match(at.latest[0].error, /^entry\.lua:5: second\nstack traceback:/);
@@ -128,7 +128,7 @@ t.test(
   },
 );
 
-t.test('a million channels are listed in steps, and patterns are none of them', async (t) => {
+t.test('Channel list: scans a million channels in batches and excludes patterns', async (t) => {
   function* many(): Iterable<readonly [string, number]> {
     yield [' pattern.*', 4];
     for (let i = 999_999; i >= 0; i--) yield [`c${String(i).padStart(6, '0')}`, 1];
@@ -149,10 +149,10 @@ t.test('a million channels are listed in steps, and patterns are none of them', 
     ['c000007', 1],
   ]);
   t.same([matching, more], [1_000_000, true]);
-  t.ok(turns >= 50, 'others had their turn meanwhile');
+  t.ok(turns >= 50, 'the scan yields to the event loop');
 });
 
-t.test('a question that this version does not ask is refused, and the node that was asked goes on', async (t) => {
+t.test('ScatterGather: refuses a request that it does not understand', async (t) => {
   const ask = (op: string, body: string) =>
     new Promise((resolve) => nodes[1].mesh.request(nodes[0].mesh.nodeId, op, Buffer.from(body), resolve));
   const { id } = await join(0, null, []);

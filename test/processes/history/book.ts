@@ -1,6 +1,7 @@
 /**
- * What is true of channels with history, as far as writers and followers know it: each message has one position, each position one
- * message. Whoever moves from offset to offset without a hole, and is at the newest in the end, has everything once and in order.
+ * A model of channels with history, built from what writers and subscribers observe. Messages and positions must map
+ * one to one. A subscriber that sees consecutive offsets up to the last one therefore has every message once and in
+ * order.
  */
 
 export interface Position {
@@ -13,18 +14,18 @@ export function positionOf(text: string): Position {
   return { epoch: text.slice(0, at), offset: Number(text.slice(at + 1)) };
 }
 
-/** What breaks a promise, in words. */
+/** A violation of a history guarantee. */
 export interface Problem {
   readonly channel: string;
   readonly text: string;
 }
 
 interface Stream {
-  /** The message at each offset. */
+  /** Messages by offset. */
   readonly messages: string[];
   readonly offsets: Map<string, number>;
   readonly epochs: Set<string>;
-  /** Offset of the newest message that was accepted. */
+  /** Offset of the last accepted message. */
   top: number;
 }
 
@@ -33,7 +34,7 @@ export class HistoryBook {
   accepted = 0;
   private readonly streams = new Map<string, Stream>();
 
-  /** A writer was told that the message is kept there. */
+  /** Records that a writer's publish was acknowledged at a position. */
   accept(channel: string, message: string, position: Position): void {
     this.accepted++;
     this.see(channel, message, position);
@@ -41,7 +42,7 @@ export class HistoryBook {
     stream.top = Math.max(stream.top, position.offset);
   }
 
-  /** Somebody found that message there. */
+  /** Records that a message was observed at a position. */
   see(channel: string, message: string, { epoch, offset }: Position): void {
     const { messages, offsets, epochs } = this.stream(channel);
     epochs.add(epoch);
@@ -59,7 +60,7 @@ export class HistoryBook {
     return this.stream(channel).top;
   }
 
-  /** How often another sequencer went on with a channel. */
+  /** Number of leader changes over all channels. */
   get successions(): number {
     let count = 0;
     for (const { epochs } of this.streams.values()) count += Math.max(0, epochs.size - 1);

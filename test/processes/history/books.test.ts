@@ -1,4 +1,4 @@
-/** The books of writers and followers notice what they are there for. */
+/** Tests that the history model and its subscribers detect violations. */
 import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
 import t, { type Test } from 'tap';
@@ -7,7 +7,7 @@ import type { NodeProcess } from '../process.js';
 import { HistoryBook, positionOf } from './book.js';
 import { Follower, script } from './follower.js';
 
-t.test('two messages at one position, and one message at two, are found', async (t) => {
+t.test('History model: reports two messages at one position and one message at two positions', async (t) => {
   const book = new HistoryBook();
   book.accept('c', 'a', positionOf('e-1:1'));
   book.see('c', 'a', positionOf('e-1:1'));
@@ -23,7 +23,10 @@ t.test('two messages at one position, and one message at two, are found', async 
 const message = (offset: number) => ({ op: 'message', data: `m${offset}`, position: `e:${offset}` });
 const began = (offset: number, more = {}) => ({ op: 'subscribe', success: true, position: `e:${offset}`, ...more });
 
-/** A follower of a server that says these things, one list for each connection; closed after each but the last. */
+/**
+ * Connects a subscriber to a server that sends one list of frames per connection and closes all connections but the
+ * last.
+ */
 async function follow(t: Test, ...lives: readonly object[][]): Promise<{ book: HistoryBook; follower: Follower }> {
   const server = new WebSocketServer({ port: 0, host: '127.0.0.1' });
   await once(server, 'listening');
@@ -54,7 +57,7 @@ async function follow(t: Test, ...lives: readonly object[][]): Promise<{ book: H
   return { book, follower };
 }
 
-t.test('a follower that gets everything, over two connections, has nothing to complain of', async (t) => {
+t.test('History model: accepts a complete stream over two connections', async (t) => {
   const { book, follower } = await follow(
     t,
     [began(3), message(4)],
@@ -66,7 +69,7 @@ t.test('a follower that gets everything, over two connections, has nothing to co
   t.notOk(follower.isUpToDate);
 });
 
-t.test('a hole, a double, and a promise to have recovered that is not kept, are found', async (t) => {
+t.test('History model: reports a gap, a duplicate and a false claim of recovery', async (t) => {
   for (const said of [
     [[began(3), message(5)]],
     [[began(3), message(4), message(4)]],
@@ -84,7 +87,7 @@ t.test('a hole, a double, and a promise to have recovered that is not kept, are 
   }
 });
 
-t.test('who is told that something is missing goes on from there', async (t) => {
+t.test('History model: a subscriber continues from the new position after a failed recovery', async (t) => {
   const { book, follower } = await follow(
     t,
     [began(3)],

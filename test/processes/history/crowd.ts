@@ -1,6 +1,6 @@
 /**
- * Writers and followers of channels with history on a mesh of real processes, and the look at their books: every message that was
- * accepted has come to every follower, once and in order, whatever happened to the nodes.
+ * A history workload of writers and subscribers on real processes. It verifies that every accepted message reaches
+ * every subscriber once and in order.
  */
 import type { Test } from 'tap';
 import { until } from '../../until.js';
@@ -10,16 +10,16 @@ import { HistoryBook } from './book.js';
 import { api, Follower, script, type Unrecovered } from './follower.js';
 import { Writer } from './writer.js';
 
-/** Settings of nodes whose channels h1, h2 … have a history of so many messages. */
+/** Returns settings that give the channels h1, h2 and so on a history of `size` messages. */
 export const withHistory = (size: number): readonly string[] => ['history.0.channels=h*', `history.0.size=${size}`];
 
 export interface CrowdSize {
-  /** Messages that are kept of a channel. */
+  /** Number of messages retained per channel. */
   readonly kept: number;
   readonly channels: number;
   readonly followers: number;
   readonly writers: number;
-  /** Publishes of all writers. */
+  /** Total publish rate of all writers. */
   readonly perSecond: number;
 }
 
@@ -36,14 +36,14 @@ export class Crowd {
     const names = Array.from({ length: channels }, (_, i) => `h${i + 1}`);
     const pick = () => this.anyNode();
     this.followers = Array.from({ length: followers }, (_, i) => {
-      // Half of the followers of each channel speak with the script, half with the API.
+      // Half of each channel's subscribers use the default script, and half use the WebSocket API.
       const port = Math.floor(i / channels) % 2 === 0 ? script : api;
       return new Follower(`follower ${i + 1}`, names[i % channels], port, this.book, pick);
     });
     this.writers = Array.from({ length: writers }, (_, i) => new Writer(`w${i + 1}`, names, this.book, pick));
   }
 
-  /** All follow before the first message is published. */
+  /** Starts the workload. All subscriptions are established before the first publish. */
   static async begin(t: Test, cluster: Cluster, size: CrowdSize): Promise<Crowd> {
     const crowd = new Crowd(cluster, size);
     t.teardown(() => crowd.end());
@@ -59,7 +59,7 @@ export class Crowd {
     return this.followers.flatMap(({ unrecovered }) => unrecovered);
   }
 
-  /** The writers stop, everything comes to rest, and the books are looked at. */
+  /** Stops the writers, waits for the subscribers to catch up and asserts the guarantees. */
   async settleUp(t: Test): Promise<void> {
     const { book, followers, writers } = this;
     for (const writer of writers) writer.stop();
@@ -68,16 +68,16 @@ export class Crowd {
     await until(() => late().length === 0, 'every follower has the newest message').catch(() => undefined);
     const torn = this.torn();
     const repeated = writers.reduce((sum, writer) => sum + writer.repeated, 0);
-    t.comment(`${book.accepted} messages, ${repeated} publishes repeated; ${book.successions} times another sequencer`);
-    t.comment(`${this.recovered} times recovered, ${this.unrecovered.length} times not`);
-    if (torn.size > 0) t.comment(`${torn.size} channels are not judged: nodes were held for dead that were not`);
+    t.comment(`${book.accepted} messages, ${repeated} publishes retried, ${book.successions} leader changes`);
+    t.comment(`${this.recovered} recoveries succeeded, ${this.unrecovered.length} failed`);
+    if (torn.size > 0) t.comment(`${torn.size} channels are not checked because running nodes were declared dead`);
     const judged = <T extends { readonly channel: string }>(all: readonly T[]) =>
       all.filter(({ channel }) => !torn.has(channel)).slice(0, 5);
     const behind = late().map(({ name, channel, offset }) => ({ name, channel, offset, top: book.topOf(channel) }));
-    t.same(judged(behind), [], 'nothing is missing');
-    t.same(judged(book.problems), [], 'nothing is doubled, out of order or at two positions');
+    t.same(judged(behind), [], 'no message is missing');
+    t.same(judged(book.problems), [], 'no message is duplicated, reordered or at two positions');
     const unexplained = this.unrecovered.filter((one) => !this.isBound(one));
-    t.same(judged(unexplained), [], 'who was not recovered had met a bound');
+    t.same(judged(unexplained), [], 'every failed recovery is explained by a limit');
     this.end();
   }
 
@@ -85,12 +85,15 @@ export class Crowd {
     for (const one of [...this.followers, ...this.writers]) one.end();
   }
 
-  /** A bound was reached that docs/history.md "Positions" names: what is kept, what is held meanwhile, how long a sequencer is waited for. */
+  /**
+   * Returns true if a documented limit explains a failed recovery: the history size, the recovery buffer or the leader
+   * timeout.
+   */
   private isBound({ reason, missed }: Unrecovered): boolean {
     return (reason === 'too_old' && missed > this.size.kept) || ['held_too_much', 'unavailable'].includes(reason);
   }
 
-  /** Channels that two sides of the mesh wrote to, after one node had held a living one for dead: of those nothing is promised. */
+  /** Returns the channels that diverged after a running node was declared dead. No guarantee applies to them. */
   private torn(): ReadonlySet<string> {
     if (this.cluster.falseDeaths().length === 0) return new Set();
     const roots = this.cluster.nodes.flatMap((node) => node.said('"reason":"diverged"'));

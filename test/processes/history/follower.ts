@@ -1,26 +1,26 @@
 /**
- * A client that follows one channel and comes back with its position, on another node, whenever it loses its connection. It speaks with
- * the default script on the clients' port, or with the WebSocket API.
+ * A subscriber to one channel that reconnects to a random node and recovers from its position. It uses either the
+ * default script or the WebSocket API.
  */
 import { WebSocket } from 'ws';
 import type { NodeProcess } from '../process.js';
 import { type HistoryBook, type Position, type Problem, positionOf } from './book.js';
 
-/** How a subscription began. */
+/** The response to a subscribe. */
 interface Beginning {
   readonly position: string;
   readonly recovered?: boolean;
   readonly reason?: string;
 }
 
-/** What comes from a node, in the words of either port. */
+/** A frame from either protocol, in a common form. */
 interface Heard {
   readonly message?: { readonly text: string; readonly position: string };
   readonly began?: Beginning;
   readonly error?: string;
 }
 
-/** A position as it came, and what it says. */
+/** A position as text and in parsed form. */
 interface Place {
   readonly text: string;
   readonly at: Position;
@@ -56,12 +56,12 @@ export const api: Port = {
   },
 };
 
-/** It came back, and was told that not everything is there any more. */
+/** A failed recovery. */
 export interface Unrecovered {
   readonly follower: string;
   readonly channel: string;
   readonly reason: string;
-  /** Messages that had come since its position. */
+  /** Number of messages published since the subscriber's position. */
   readonly missed: number;
 }
 
@@ -79,16 +79,16 @@ export class Follower {
     readonly channel: string,
     private readonly port: Port,
     private readonly book: HistoryBook,
-    /** A node that runs. */
+    /** Returns a running node. */
     private readonly pick: () => NodeProcess,
   ) {}
 
-  /** Fulfilled when it has subscribed for the first time. */
+  /** Connects and resolves after the first successful subscribe. */
   follow(): Promise<void> {
     return new Promise((resolve) => this.connect(resolve));
   }
 
-  /** It has the newest message that was accepted. */
+  /** True if the subscriber has the last accepted message. */
   get isUpToDate(): boolean {
     return this.offset >= this.book.topOf(this.channel);
   }
@@ -104,7 +104,7 @@ export class Follower {
 
   private connect(subscribed: () => void): void {
     const asked = this.position;
-    /** Holes that were seen before it is known whether there may be one. */
+    /** Offset gaps seen before the subscribe response. They are violations only if the response claims recovery. */
     let holes: Problem[] | null = [];
     const socket = new WebSocket(this.port.address(this.pick()));
     this.socket = socket;
@@ -112,7 +112,7 @@ export class Follower {
     socket.on('message', (bytes: Buffer) => {
       const { message, began, error } = this.port.read(bytes.toString(), this.channel);
       if (message !== undefined) this.take(message.text, message.position, holes ?? this.book.problems);
-      // A node that leaves or has lost the others refuses: so to the next one.
+      // A node that is leaving or isolated rejects the subscribe, so try another node.
       if (error !== undefined) socket.terminate();
       if (began === undefined) return;
       this.begin(began, asked, holes ?? []);
@@ -133,7 +133,7 @@ export class Follower {
     this.position = { text: position, at };
   }
 
-  /** Live messages may have come before this answer, never before what was missed. */
+  /** Handles the subscribe response. Live messages may precede it, but never the replayed ones. */
   private begin({ position, recovered, reason }: Beginning, asked: Place | null, holes: readonly Problem[]): void {
     const at = positionOf(position);
     if (asked !== null && recovered) {

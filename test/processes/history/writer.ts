@@ -1,4 +1,7 @@
-/** A back end that publishes on channels with history, each message with a key, and again on another node until it is accepted. */
+/**
+ * A backend that publishes to channels with history. Each message has an idempotency key and is retried, on another
+ * node if necessary, until it is accepted.
+ */
 import { WebSocket } from 'ws';
 import type { NodeProcess } from '../process.js';
 import type { HistoryBook } from './book.js';
@@ -13,7 +16,7 @@ const AGAIN_MS = 50;
 const TICK_MS = 10;
 
 export class Writer {
-  /** How often a publish had to be repeated. */
+  /** Number of retried publishes. */
   repeated = 0;
   private readonly waiting = new Map<number, string>();
   private socket: WebSocket | null = null;
@@ -25,13 +28,13 @@ export class Writer {
     private readonly name: string,
     private readonly channels: readonly string[],
     private readonly book: HistoryBook,
-    /** A node that runs. */
+    /** Returns a running node. */
     private readonly pick: () => NodeProcess,
   ) {
     this.connect();
   }
 
-  /** Publishes on one channel after the other until `stop`. */
+  /** Publishes to the channels in turn until `stop` is called. */
   begin(perSecond: number): void {
     let due = 0;
     let lastAt = performance.now();
@@ -51,7 +54,7 @@ export class Writer {
     if (this.timer !== null) clearInterval(this.timer);
   }
 
-  /** Publishes that are not accepted yet. */
+  /** Number of publishes that have not been accepted yet. */
   get pending(): number {
     return this.waiting.size;
   }
