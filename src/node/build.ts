@@ -1,6 +1,6 @@
 /**
- * Makes every part of a node and connects it to the roles that it asks for, from the inside out: links, mesh, scripts, API. Nothing is
- * joined yet, and no client is let in. Other protocols are registered in src/adapters/index.ts.
+ * Creates and connects a node's components in dependency order: peer transport, mesh, scripts and API. The node does
+ * not join the cluster or accept clients yet. Protocol adapters are registered in src/adapters/index.ts.
  */
 import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
@@ -47,7 +47,7 @@ import { createSubscribing } from './subscription-dispatch.js';
 import { traced, tracedScripts } from './tracing.js';
 import { aggregateWorkers } from './workers/backplane.js';
 
-/** The mesh and what carries it. */
+/** The mesh and the components that it depends on. */
 interface MeshParts {
   readonly config: Config;
   readonly log: NodeLog;
@@ -63,7 +63,7 @@ interface MeshParts {
 
 export interface NodeParts extends MeshParts {
   readonly reach: ClientRouter;
-  /** In the order of `servers` in the configuration. */
+  /** One script per entry of `servers`, in the same order. */
   readonly scripts: readonly Script[];
   /** Why the implicit Centrifugo listener must stay closed, or null. The answer changes when a script is reloaded. */
   readonly implicitBypass: (index: number) => string | null;
@@ -78,9 +78,9 @@ export interface NodeParts extends MeshParts {
 const A_DAY_MS = 86_400_000;
 const ADDRESS_WATCH_MS = 30_000;
 
-/** What the mesh does not know of the process around it. */
+/** Process state that affects readiness but is unknown to the mesh. */
 export interface NodeState {
-  /** The clients' ports are open. Readiness includes it: a node of which the mesh says that it is ready, but that nobody can reach, is not. */
+  /** True once the client listeners are open. A node is not ready before that, even if the mesh is. */
   open: boolean;
   leaving: boolean;
 }
@@ -136,11 +136,11 @@ export async function build(loaded: Loaded, options: NodeOptions, takedown: Clea
   return { ...parts, api, adapterContext, openPort };
 }
 
-/** Warns of values of the queue that nobody has acknowledged: they go with the process. */
+/** Logs the unacknowledged queue values that are lost when the process exits. */
 function tellLeft(queue: Queue, log: NodeLog): void {
   const topics = Object.fromEntries([...queue.depths()].filter(([, values]) => values > 0));
   if (Object.keys(topics).length > 0)
-    log.warn('values of the queue are lost with this node: nobody took them', { topics });
+    log.warn('shutdown discarded queued values that no backend consumed', { topics });
 }
 
 async function buildMesh(config: Config, options: NodeOptions, takedown: CleanupStack): Promise<MeshParts> {
@@ -180,12 +180,12 @@ async function buildMesh(config: Config, options: NodeOptions, takedown: Cleanup
   const bound = links.address();
   const address = advertised(cluster, Number(bound.slice(bound.lastIndexOf(':') + 1)));
   if (isHidden(cluster, address))
-    log.warn('no other machine reaches this node at its loopback address: set cluster.bind or cluster.advertise', {
+    log.warn('the advertised loopback address is unreachable from other machines; set cluster.bind or cluster.advertise', {
       address,
     });
   takedown.add(tellMove(cluster, address, log));
   if (lacksIPv6([config.api.bind, ...config.servers.map(({ bind }) => bind)]))
-    log.warn('this host has IPv6 only, and nobody reaches ports that are bound to 0.0.0.0: set servers.0.bind to ::');
+    log.warn('ports bound to 0.0.0.0 are unreachable on this IPv6-only host; set servers.0.bind to ::');
   const names = options.names ?? createResolver();
   const mesh: Mesh = new Mesh(
     { node: { nodeId, address, api: '', version }, ...meshSettings(config, bounds) },
@@ -196,13 +196,13 @@ async function buildMesh(config: Config, options: NodeOptions, takedown: Cleanup
   return { config, log, events, metrics, clock, unfinished, bounds, links, gateway, mesh };
 }
 
-/** Once, until the machine has that address again. Returns how to end it. */
+/** Logs one warning each time the machine loses the advertised address. Returns a function that stops the check. */
 function tellMove(cluster: Config['cluster'], address: string, log: NodeLog): () => void {
   let isTold = false;
   return setSharedInterval(ADDRESS_WATCH_MS, () => {
     const isMoved = hasMoved(cluster, address);
     if (isMoved && !isTold)
-      log.warn('this machine has another address now, and others are told the one before: restart this node', {
+      log.warn('the advertised address no longer belongs to this machine; restart this node', {
         event: 'moved',
         address,
       });
@@ -210,7 +210,10 @@ function tellMove(cluster: Config['cluster'], address: string, log: NodeLog): ()
   });
 }
 
-/** Host name and port; where any port will do, a random part, because the name is needed before there is a port. */
+/**
+ * Returns the default node ID: the host name and port. For port 0 the suffix is random, because the ID is needed before
+ * the port is bound.
+ */
 function defaultName(port: number): string {
   return `${hostname()}:${port === 0 ? randomBytes(6).toString('hex') : port}`;
 }
@@ -272,7 +275,7 @@ function buildApi(
 
 const LEAVING = 'this node is leaving';
 
-/** Why the node is not ready, in words; empty when it is. */
+/** Returns the reasons why the node is not ready, or an empty list if it is. */
 export function notReadyReasons({
   mesh,
   state,
@@ -281,9 +284,10 @@ export function notReadyReasons({
   readonly state: NodeState;
 }): string[] {
   const reasons = mesh.notReadyReasons();
-  // Once the mesh leaves it gives this reason itself.
+  // The mesh reports this reason itself once it starts leaving.
   if (state.leaving && !reasons.includes(LEAVING)) reasons.push(LEAVING);
-  // Not "when the mesh is ready": one that begins alone has nothing left to wait for a moment before that.
-  else if (!state.open && reasons.length === 0) reasons.push('the ports for clients are not open yet');
+  // Test the reasons rather than the mesh's phase, because a bootstrapping mesh has no reasons shortly before it is
+  // ready.
+  else if (!state.open && reasons.length === 0) reasons.push('client listeners are not open yet');
   return reasons;
 }

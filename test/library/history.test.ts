@@ -5,7 +5,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import t from 'tap';
-import type { LumeshNode, PresenceAnswer, Received } from '../../src/index.js';
+import type { LumeshNode, PresenceResult, Message } from '../../src/index.js';
 import { followPresence, lumeshClient } from '../api/grpc/lumesh-client.js';
 import { Arrivals } from '../arrivals.js';
 import { until } from '../until.js';
@@ -44,7 +44,7 @@ const node = (seeds: string[]): Promise<LumeshNode> =>
   });
 
 /** Polls until the channel has the given number of members. A client is listed shortly after it subscribes. */
-async function there(asked: LumeshNode, channel: string, clients: number): Promise<PresenceAnswer> {
+async function there(asked: LumeshNode, channel: string, clients: number): Promise<PresenceResult> {
   for (;;) {
     const answer = await asked.presence(channel);
     if (answer.clients === clients) return answer;
@@ -56,7 +56,7 @@ t.test('Library: history and presence work across three nodes', async (t) => {
   const two = await node([one.addresses.peers]);
   const three = await node([one.addresses.peers]);
 
-  const first: Received[] = [];
+  const first: Message[] = [];
   const began = await one.subscribe('room.1', (message) => first.push(message));
   t.match(began.position, /^[0-9a-z]+-[0-9a-z]+:0$/, 'subscribe returns the current position');
   const { position, success } = await two.publish('room.1', 'a');
@@ -69,7 +69,7 @@ t.test('Library: history and presence work across three nodes', async (t) => {
   await two.publish('room.1', 'b');
   await three.publish('room.1', 'c', { key: 'once' });
   const again = await one.publish('room.1', 'c', { key: 'once' });
-  t.match(again, { success: 0, known: true, position: `${epoch}:3` }, 'a repeated idempotency key is not delivered again');
+  t.match(again, { success: 0, duplicate: true, position: `${epoch}:3` }, 'a repeated idempotency key is not delivered again');
 
   const got: string[] = [];
   const back = await three.subscribe('room.1', (message) => got.push(message.text()), { since: first[0].position });
@@ -108,13 +108,13 @@ t.test('Library: history and presence work across three nodes', async (t) => {
   t.match(none, { recovered: false, reason: 'no_history' });
   t.match(await failure(two.subscribe('room.1', () => {}, { since: 'nonsense' })), { kind: 'invalid_argument' });
   const forgotten = await failure(two.subscribe('room.1', undefined as never));
-  t.match(forgotten, { kind: 'invalid_argument', message: 'received must be a function, not undefined' });
-  const unheard = await failure(two.followPresence('hall.1', undefined as never));
-  t.match(unheard, { kind: 'invalid_argument', message: 'changed must be a function, not undefined' });
+  t.match(forgotten, { kind: 'invalid_argument', message: 'onMessage must be a function, not undefined' });
+  const unheard = await failure(two.watchPresence('hall.1', undefined as never));
+  t.match(unheard, { kind: 'invalid_argument', message: 'onChange must be a function, not undefined' });
   t.match(await failure(two.history('plain')), { kind: 'invalid_argument', message: /has no history/ });
 
   const changes: string[] = [];
-  const followed = await three.followPresence('hall.1', ({ event, user, clients }) => {
+  const followed = await three.watchPresence('hall.1', ({ event, user, clients }) => {
     changes.push(`${event} ${user} ${clients}`);
   });
   t.match(followed, { clients: 0, members: [] });
@@ -122,8 +122,8 @@ t.test('Library: history and presence work across three nodes', async (t) => {
   const events = new Arrivals<unknown>();
   const following = followPresence(backEnd, 'hall.1').on('data', (event) => events.push(event));
   t.match(await events.next(), { list: { clients: '0', members: [] }, event: '' });
-  const ann = await one.subscribe('hall.1', () => {}, { as: { user: 'ann', info: { name: 'Ann' } } });
-  await two.subscribe('hall.1', () => {}, { as: { user: 'ben' } });
+  const ann = await one.subscribe('hall.1', () => {}, { presence: { user: 'ann', info: { name: 'Ann' } } });
+  await two.subscribe('hall.1', () => {}, { presence: { user: 'ben' } });
   await two.subscribe('hall.1', () => {});
   const both = await there(three, 'hall.1', 2);
   t.match(both, { users: 2, complete: true });
@@ -159,6 +159,6 @@ t.test('Library: history and presence work across three nodes', async (t) => {
     { event: 'leave', user: 'ann' },
   ]);
   t.match(await failure(two.presence('room.1')), { kind: 'invalid_argument', message: /has no presence/ });
-  const long = two.subscribe('hall.1', () => {}, { as: { info: 'x'.repeat(2000) } });
+  const long = two.subscribe('hall.1', () => {}, { presence: { info: 'x'.repeat(2000) } });
   t.match(await failure(long), { kind: 'invalid_argument', message: /info may have at most 1024 bytes/ });
 });

@@ -14,7 +14,7 @@ t.test('Library: publish copies the payload and preserves a byte order mark', as
   const bytes = Buffer.from([1, 2]);
   await running.publish('c', bytes);
   bytes.fill(0);
-  t.same([...got[0]], [1, 2]);
+  t.strictSame([...got[0]], [1, 2]);
   let text = '';
   await running.subscribe('d', (message) => {
     text = message.text();
@@ -48,7 +48,7 @@ t.test('Library: rejects invalid arguments and calls on a closed node with a Mes
   for (const late of [
     running.history('a'),
     running.presence('a'),
-    running.followPresence('a', () => {}),
+    running.watchPresence('a', () => {}),
     running.send('6442450944000000001', 'x'),
   ])
     t.type(await failure(late), MeshError);
@@ -65,7 +65,7 @@ t.test('Library: a pattern subscriber receives the channel of each message', asy
   t.match(await running.publish('hall.1', 'y'), { success: 0, fail: 0 });
   subscription.close();
   t.match(await running.publish('room.1', 'z'), { success: 0, fail: 0 });
-  t.same(got, ['room.1 x']);
+  t.strictSame(got, ['room.1 x']);
   t.match(await failure(running.psubscribe('a *', () => {})), { kind: 'invalid_argument' });
 });
 
@@ -81,14 +81,14 @@ t.test('Library: a node without API ports reports membership events to onEvent a
   });
   t.teardown(() => watching.close());
   t.match(watching.addresses, { api: '', grpc: '', redis: '' });
-  t.same(watching.members(), []);
+  t.strictSame(watching.members(), []);
   const cluster = { ...settings.cluster, seeds: [watching.addresses.peers] };
   const other = await createNode({ ...settings, cluster }, { api: false, log: false });
   const { id } = other.addresses;
   t.match(watching.members(), [{ id, state: 'alive', connected: true }]);
   await other.close();
   await until(() => events.includes(`left ${id}`));
-  t.same(events, ['ready ', `joined ${id}`, `left ${id}`]);
+  t.strictSame(events, ['ready ', `joined ${id}`, `left ${id}`]);
   t.ok(lines.includes('info ready'));
 });
 
@@ -113,10 +113,10 @@ t.test('Library: a subscriber that throws does not prevent delivery to other sub
   });
   await running.subscribe('c', (message) => got.push(message.text()));
   const thrown = await uncaught(async () => {
-    t.same(await running.publish('c', 'x'), { success: 2, fail: 0, unconfirmed: [] });
+    t.strictSame(await running.publish('c', 'x'), { success: 2, fail: 0, unconfirmed: [] });
   });
-  t.same(thrown, ['mine']);
-  t.same(got, ['x']);
+  t.strictSame(thrown, ['mine']);
+  t.strictSame(got, ['x']);
 });
 
 t.test('Library: a logger or event listener that throws does not affect the node', async (t) => {
@@ -138,7 +138,7 @@ t.test('Library: a logger or event listener that throws does not affect the node
     await until(() => first.members().length === 0);
     await first.close();
   });
-  for (const said of ['ready', 'joined', 'left', 'leaving', 'left the mesh']) t.ok(thrown.includes(said), said);
+  for (const said of ['ready', 'joined', 'left', 'leaving', 'left the cluster']) t.ok(thrown.includes(said), said);
 });
 
 t.test('Library: nodes on one host with port 0 get distinct IDs and form a cluster', async (t) => {
@@ -188,3 +188,23 @@ t.test(
     again.close();
   },
 );
+
+t.test('Library: the deprecated followPresence, as and known work like their replacements', async (t) => {
+  const node = await embeddedNode(t, { history: [{ channels: ['room'], presence: true }] });
+  const watched: string[] = [];
+  const followed: string[] = [];
+  await node.watchPresence('room', ({ event, user }) => watched.push(`${event} ${user}`));
+  await node.followPresence('room', ({ event, user }) => followed.push(`${event} ${user}`));
+  await node.subscribe('room', () => {}, { as: { user: 'old' } });
+  await node.subscribe('room', () => {}, { presence: { user: 'new' } });
+  await until(() => watched.length === 2 && followed.length === 2);
+  t.strictSame(watched.sort(), ['join new', 'join old']);
+  t.strictSame(followed.sort(), watched);
+
+  const both = node.subscribe('room', () => {}, { as: { user: 'a' }, presence: { user: 'b' } });
+  t.match(await failure(both), { kind: 'invalid_argument', message: /presence and as cannot be combined/ });
+
+  const first = await node.publish('room', 'x', { key: 'k' });
+  t.notOk(first.known || first.duplicate);
+  t.match(await node.publish('room', 'x', { key: 'k' }), { known: true, duplicate: true, position: first.position });
+});

@@ -25,6 +25,7 @@ t.teardown(() => rmSync(project, { recursive: true }));
 const TYPES = ['@types/node', 'undici-types'];
 
 const PROGRAM = `
+import type * as L from 'lumesh';
 import { createNode, ConfigError, MeshError, type LumeshNode, type PublishResult } from 'lumesh';
 
 const node: LumeshNode = await createNode({ cluster: { port: 0, secret: process.env.NOBODY_SETS_THIS }, api: { port: 0, grpcPort: 0, redisPort: 0 }, servers: [{ port: 0 }], logging: { level: 'error' } });
@@ -39,6 +40,10 @@ if (!(refused instanceof MeshError) || refused.code !== 101) throw new Error('a 
 await node.close();
 const wrong = await createNode({ cluster: { port: -1 } }).then(() => null, (error: unknown) => error);
 if (!(wrong instanceof ConfigError)) throw new Error('a bad setting was accepted');
+// Each deprecated type is interchangeable with its replacement.
+type Deprecated = [L.Who, L.Received, L.SubscribeFrom, L.Problem, L.HistoryQuestion, L.HistoryAnswer, L.PresenceAnswer, L.FollowedPresence];
+type Current = [L.PresenceIdentity, L.Message, L.SinceOption, L.ConfigIssue, L.HistoryQuery, L.HistoryResult, L.PresenceResult, L.PresenceWatch];
+export const convert = (old: Deprecated, current: Current): [Current, Deprecated] => [old, current];
 console.log('fine');
 `;
 
@@ -100,7 +105,7 @@ t.test('Package: type-checks and runs in an empty project', async (t) => {
   const [, documented] = /^```ts\n([\s\S]*?)^```/m.exec(readFileSync(join(root, 'docs/library.md'), 'utf8')) ?? [];
   writeFileSync(join(project, 'documented.mts'), documented ?? '');
   t.equal(problems(), '');
-  t.same(olderProblems(), []);
+  t.strictSame(olderProblems(), []);
   const out = execFileSync(process.execPath, ['program.mjs'], { cwd: project, encoding: 'utf8' });
   t.equal(out.trim(), 'fine');
 
@@ -122,5 +127,5 @@ t.test('Package: type-checks and runs in an empty project', async (t) => {
     )
     // Files for contributors are not shipped.
     .filter((path) => !/^(test\/|RELEASING)/.test(path) && !existsSync(join(installed, path)));
-  t.same(dead, [], 'all links in the shipped documents resolve');
+  t.strictSame(dead, [], 'all links in the shipped documents resolve');
 });

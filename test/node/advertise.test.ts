@@ -32,11 +32,11 @@ t.test('Advertised address: detects a loopback address when peers are on other m
 t.test('hasMoved: is true when the machine has lost the detected address', async (t) => {
   const own = [{ address: '127.0.0.1' }, { address: '10.0.0.2' }, { address: 'fd00::2' }];
   const moved = (address: string, bind = '::', advertise = '') => hasMoved({ advertise, bind }, address, own);
-  t.same(
+  t.strictSame(
     ['10.0.0.2:6788', '[fd00::2]:6788'].map((address) => moved(address)),
     [false, false],
   );
-  t.same(
+  t.strictSame(
     ['10.0.0.1:6788', '[fd00::1]:6788'].map((address) => moved(address)),
     [true, true],
   );
@@ -58,5 +58,5 @@ t.test('ownAddresses: returns an empty list if a sandbox denies access to the ne
   const refused = (): never => {
     throw new Error('uv_interface_addresses returned Unknown system error 97');
   };
-  t.same(ownAddresses(refused), []);
+  t.strictSame(ownAddresses(refused), []);
 });

@@ -11,6 +11,6 @@ t.test('CleanupStack: runs all steps in reverse order even if some fail', async 
     });
   }
   await t.rejects(takedown.run(), { message: 'step 2' });
-  t.same(done, [4, 3, 2, 1]);
+  t.strictSame(done, [4, 3, 2, 1]);
   await takedown.run();
 });

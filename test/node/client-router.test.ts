@@ -45,8 +45,8 @@ t.test('ClientRouter: routes text, binary and calls to the client\'s node from a
     reach.send(formatClientId(7, 1), Buffer.from('grüße'), false, done);
     reach.send(formatClientId(7, 1), Buffer.from(''), true, done);
     reach.call(formatClientId(7, 1), 'close', [1000, 'x'], done);
-    t.same(outcomes, [{ ok: true }, { ok: true }, { ok: false, reason: 'refused', text: 'not today' }]);
-    t.same(said.splice(0), [
+    t.strictSame(outcomes, [{ ok: true }, { ok: true }, { ok: false, reason: 'refused', text: 'not today' }]);
+    t.strictSame(said.splice(0), [
       [7, 'grüße', false],
       [7, '', true],
       [7, 'close', [1000, 'x']],
@@ -62,10 +62,10 @@ t.test('ClientRouter: reports an unknown connection, a departed node and an inva
     reaches[0].send(id, Buffer.from('x'), false, done);
     reaches[0].call(id, 'close', [], done);
   }
-  const gone = [7, 8].map((boot) => `no_connection: there is no connection ${formatClientId(boot, 2)}`);
-  const left = `no_connection: the node of connection ${formatClientId(9, 1)} is gone`;
-  const wrong = 'no_connection: "somebody" is no client id: expected the digits that the connection was given';
-  t.same(
+  const gone = [7, 8].map((boot) => `no_connection: connection ${formatClientId(boot, 2)} does not exist`);
+  const left = `no_connection: the node of connection ${formatClientId(9, 1)} is no longer in the cluster`;
+  const wrong = 'no_connection: invalid client ID "somebody": expected the decimal ID assigned to the connection';
+  t.strictSame(
     texts,
     [...gone, left, wrong].flatMap((text) => [text, text]),
   );
@@ -77,5 +77,5 @@ t.test('ClientRouter: reports a response that is not JSON as unreachable', async
   const reach = new ClientRouter({ boot: 7, request: ask, handle() {} }, { send: () => null, call: () => false });
   const outcomes: CallOutcome[] = [];
   reach.call(formatClientId(8, 1), 'close', [], (outcome) => void outcomes.push(outcome));
-  t.match(outcomes, [{ ok: false, reason: 'unreachable', text: /did not answer: what it said is no JSON/ }]);
+  t.match(outcomes, [{ ok: false, reason: 'unreachable', text: /failed: the response is not valid JSON/ }]);
 });

@@ -121,10 +121,10 @@ t.test(
     t.equal(confirmed.length, 256);
     const texts: string[] = [];
     while (texts.length < 257) texts.push(await client.text());
-    t.same(texts, [...confirmed, 'gap: room']);
+    t.strictSame(texts, [...confirmed, 'gap: room']);
     await publish(nodes[0], 'after');
     t.equal(await client.text(), 'after');
-    t.same(client.rest(), []);
+    t.strictSame(client.rest(), []);
   },
 );
 
@@ -135,10 +135,10 @@ t.test(
     const told = await backEnds(t, nodes[1]);
     for (const breaker of breakers) breaker.cut();
     await until(() => nodes.every(({ mesh }) => mesh.members().length === 0));
-    t.same(await publish(nodes[0], 'missed'), { success: 0, fail: 0, unconfirmed: [] }, 'the result is complete because the peer was declared dead');
+    t.strictSame(await publish(nodes[0], 'missed'), { success: 0, fail: 0, unconfirmed: [] }, 'the result is complete because the peer was declared dead');
     for (const breaker of breakers) breaker.heal();
     t.equal(await client.text(), 'gap: nil');
-    t.same(
+    t.strictSame(
       [await told.webSocket(), await told.webSocket()],
       [
         { e: 'gap', p: {} },
@@ -148,7 +148,7 @@ t.test(
     t.match(await told.gRPC(), { channel: '', pattern: '', gap: true });
     while ((await publish(nodes[0], 'after')).success === 0);
     t.equal(await client.text(), 'after');
-    t.same(client.rest(), []);
+    t.strictSame(client.rest(), []);
   },
 );
 
@@ -167,14 +167,14 @@ t.test(
     for (let left = 101; left > 0; left--) await publish(nodes[0], 'missed');
     await publish(nodes[0], 'kept');
     for (const breaker of breakers) breaker.heal();
-    t.same(JSON.parse(await client.text()), { op: 'gap', channel: 'room' });
+    t.strictSame(JSON.parse(await client.text()), { op: 'gap', channel: 'room' });
     t.match(await told.gRPC(), { channel: 'room', pattern: '', gap: true, began: null });
     t.equal(await own.told, 'room');
     const gaps = [await told.webSocket()];
     while (gaps.at(-1).p.p === undefined || gaps.at(-1).p.c === undefined) gaps.push(await told.webSocket());
     // The pattern also gets a gap for the partition itself, because it may match channels without history.
     const ofAny = { e: 'gap', p: { p: 'ro*' } };
-    t.same(
+    t.strictSame(
       gaps.filter((gap) => !isDeepStrictEqual(gap, ofAny)),
       [
         { e: 'gap', p: { c: 'room' } },

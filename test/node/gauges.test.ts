@@ -99,5 +99,5 @@ t.test('Metrics: every metric is exported and increases with the activity that i
   };
   // After a timeout, the assertion below lists the missing metrics.
   await until(isWhole).catch(() => undefined);
-  t.same(missing, []);
+  t.strictSame(missing, []);
 });

@@ -17,15 +17,15 @@ t.test('History: a client of the default script reconnects to another node and r
   const began = await first.ask({ op: 'subscribe', channel: 'room.1', positions: true, id: 1 });
   t.match(began, { op: 'subscribe', success: true, position: /:0$/, id: 1 });
   const { position } = await say('one');
-  t.same(JSON.parse(await first.text()), { op: 'message', channel: 'room.1', data: 'one', position });
+  t.strictSame(JSON.parse(await first.text()), { op: 'message', channel: 'room.1', data: 'one', position });
   first.close();
   await say('two');
   const three = await say('three', 'k');
-  t.same(await say('three', 'k'), { op: 'publish', success: 0, fail: 0, position: three.position }, 'a repeated key is not delivered again');
+  t.strictSame(await say('three', 'k'), { op: 'publish', success: 0, fail: 0, position: three.position }, 'a repeated key is not delivered again');
 
   const second = await Client.open(nodes[1].addresses.clients[0]);
   second.send({ op: 'subscribe', channel: 'room.1', since: position });
-  t.same([await second.text(), await second.text()], ['two', 'three'], 'payloads are unchanged when positions are not requested');
+  t.strictSame([await second.text(), await second.text()], ['two', 'three'], 'payloads are unchanged when positions are not requested');
   t.match(JSON.parse(await second.text()), { success: true, recovered: true, position: three.position });
   await say('four');
   t.equal(await second.text(), 'four');
@@ -60,13 +60,13 @@ t.test('History: switching positions on and off on a high fan-out channel delive
   const [one] = clients;
   await one.ask({ op: 'subscribe', channel: 'wide', positions: true });
   t.match(await say('a'), { success: 9, fail: 0 });
-  t.same(JSON.parse(await one.text()), { op: 'message', channel: 'wide', data: 'a' });
+  t.strictSame(JSON.parse(await one.text()), { op: 'message', channel: 'wide', data: 'a' });
   await one.ask({ op: 'subscribe', channel: 'wide' });
   t.match(await say('b'), { success: 9, fail: 0 });
   t.equal(await one.text(), 'b');
   await one.ask({ op: 'unsubscribe', channel: 'wide' });
   t.match(await say('c'), { success: 8, fail: 0 });
-  t.same(await one.ask({ op: 'ping' }), { op: 'pong' }, 'nothing arrives after unsubscribing');
+  t.strictSame(await one.ask({ op: 'ping' }), { op: 'pong' }, 'nothing arrives after unsubscribing');
 });
 
 t.test('History: a negative since replays the most recent retained messages', async (t) => {
@@ -82,12 +82,12 @@ t.test('History: a negative since replays the most recent retained messages', as
     }
   };
   const few = await begin('room.long', '-3');
-  t.same(few.got, ['58', '59', '60']);
+  t.strictSame(few.got, ['58', '59', '60']);
   t.match(few.answer, { success: true, recovered: true, position: last });
   await publishTexts('room.long', '61');
   t.equal(await few.client.text(), '61', 'live messages follow the replay');
   const most = await begin('room.long', '-1000');
-  t.same([most.got.length, most.got[0], most.answer.recovered], [50, '12', true]);
+  t.strictSame([most.got.length, most.got[0], most.answer.recovered], [50, '12', true]);
   const none = await begin('room.new', '-3');
   t.match([none.got, none.answer], [[], { recovered: true, position: /:0$/ }]);
   const answer = await fetch(`http://${nodes[2].addresses.api}/v1/channels/room.long/history?since=-2`);

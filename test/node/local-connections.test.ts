@@ -28,14 +28,14 @@ t.test(
       t.equal(outcomes.length, 1);
       return outcomes[0];
     };
-    t.same(call('subscribe', ['a', 'b']), { ok: true });
+    t.strictSame(call('subscribe', ['a', 'b']), { ok: true });
     const text = 'd: too many subscriptions on this connection (maxSubscriptions)';
-    t.same(call('subscribe', ['c', 'd']), { ok: false, reason: 'refused', text });
-    t.same([...joined], ['a', 'b', 'c']);
+    t.strictSame(call('subscribe', ['c', 'd']), { ok: false, reason: 'refused', text });
+    t.strictSame([...joined], ['a', 'b', 'c']);
     joined.delete('c');
     t.match(call('psubscribe', ['a *']), { ok: false, reason: 'invalid' });
-    t.same(call('psubscribe', ['a.*']), { ok: true });
-    t.same([...joined], ['a', 'b', patternName('a.*')]);
+    t.strictSame(call('psubscribe', ['a.*']), { ok: true });
+    t.strictSame([...joined], ['a', 'b', patternName('a.*')]);
     t.end();
   },
 );
@@ -52,7 +52,7 @@ t.test('Local connections: returns the error when a context value cannot be set'
   const outcomes: CallOutcome[] = [];
   for (const key of ['full', 'k']) local.call('1', 'set_context_value', [key, 1], (outcome) => outcomes.push(outcome));
   local.call('1', 'set_context', [{}], (outcome) => outcomes.push(outcome));
-  t.same(outcomes, [
+  t.strictSame(outcomes, [
     { ok: false, reason: 'refused', text: 'no room' },
     { ok: true },
     { ok: false, reason: 'refused', text: 'no room for all' },

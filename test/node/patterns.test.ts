@@ -45,7 +45,7 @@ t.test('Patterns: a subscriber receives publishes to all matching channels from 
   t.match(await report.json(), { r: { patterns: ['room.*.chat'], subscribers: { 'node-2': 1 }, route } });
   await did(client, 'punsubscribe', 'room.*.chat');
   t.equal(await publish(0, 'room.1.chat', 'too late'), counts(0));
-  t.same(client.rest(), []);
+  t.strictSame(client.rest(), []);
   client.close();
 });
 
@@ -61,7 +61,7 @@ t.test('Patterns: clients on both a high fan-out pattern and a matching channel 
     for (let text = await client.text(); text !== 'end'; text = await client.text()) texts.push(text);
     t.equal(texts.length, 20 * copies);
     const each = [...new Set(texts)];
-    t.same(each, [...Array(20).keys()].map(String), 'messages arrive in order');
+    t.strictSame(each, [...Array(20).keys()].map(String), 'messages arrive in order');
   }
   t.equal(await publish(1, 'wide.*', 'the channel of that name'), counts(22));
   for (const client of clients) {
@@ -81,7 +81,7 @@ for (const count of [1, 10]) {
       }
       t.equal(await publish(0, 'as.1', 'it'), counts(2 * count));
       for (const client of clients) {
-        t.same([await client.text(), await client.text()].sort(), ['<it>', 'it']);
+        t.strictSame([await client.text(), await client.text()].sort(), ['<it>', 'it']);
         client.close();
         await client.closed;
       }
@@ -123,15 +123,15 @@ t.test('Patterns: exceeding maxSubscriptions or cluster.maxPatterns returns an e
 t.test('Patterns: a backend subscribed on one node receives publishes from another', async (t) => {
   const backEnd = await Client.open(nodes[1].addresses.api, '/ws/v1');
   const done = { E: null, r: { s: true } };
-  t.same(await backEnd.ask({ m: 'mesh.psubscribe', p: { p: ['order.*'] } }), done);
+  t.strictSame(await backEnd.ask({ m: 'mesh.psubscribe', p: { p: ['order.*'] } }), done);
   t.equal(await publish(0, 'order.7', 'paid'), counts(1));
   const event = { e: 'mesh.psubscribe', p: { p: 'order.*', c: 'order.7', t: 'text', d: 'paid' } };
-  t.same(JSON.parse(await backEnd.text()), event);
+  t.strictSame(JSON.parse(await backEnd.text()), event);
   t.match(await backEnd.ask({ m: 'mesh.psubscribe', p: { p: ['a*', 'b*', 'c*'] } }), {
     E: { c: 104, m: /cluster\.maxPatterns/ },
   });
   t.equal(nodes[1].mesh.counts().patterns, 1, 'a failed call adds no patterns');
-  t.same(await backEnd.ask({ m: 'mesh.punsubscribe' }), done);
+  t.strictSame(await backEnd.ask({ m: 'mesh.punsubscribe' }), done);
   t.equal(await publish(0, 'order.7', 'too late'), counts(0));
   backEnd.close();
 });
@@ -164,7 +164,7 @@ t.test('Patterns: conn.call subscribes and unsubscribes a connection on another 
   const call = (f: string, ...a: string[]) => post(nodes[0], '/v1/conn/call', { c, f, a });
   t.equal(await call('psubscribe', 'order.*', '*.7'), '{"E":null,"r":{"s":true}}');
   t.equal(await publish(2, 'order.7', 'paid'), counts(2));
-  t.same([await client.text(), await client.text()], ['paid', 'paid']);
+  t.strictSame([await client.text(), await client.text()], ['paid', 'paid']);
   t.match(await call('psubscribe', 'a *'), /a pattern must not contain white space/);
   t.equal(await call('punsubscribe', 'order.*'), '{"E":null,"r":{"s":true}}');
   t.equal(await publish(2, 'order.7', 'sent'), counts(1));

@@ -52,8 +52,8 @@ t.test('Webhook: leaks no abort listeners and logs a request timeout', async (t)
   const { signal } = (webhook as unknown as { ended: AbortController }).ended;
   const kept = signal as unknown as Record<symbol, { size?: number } | undefined>;
   const full = Object.getOwnPropertySymbols(signal).filter((name) => (kept[name]?.size ?? 0) > 0);
-  t.same([problems, full], [[], []]);
+  t.strictSame([problems, full], [[], []]);
   answers = false;
   await telling(0.1).tell();
-  t.same(problems, [{ event: 'webhook_failed', url: url.slice(0, -1), problem: 'no answer in 0.1 s' }]);
+  t.strictSame(problems, [{ event: 'webhook_failed', url: url.slice(0, -1), problem: 'timed out after 0.1 s' }]);
 });

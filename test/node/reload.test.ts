@@ -44,11 +44,11 @@ t.test('Reload: applies user changes and logs settings that need a restart until
   for (const taken of [{ changed }, {}]) {
     reload({ access: { users }, lua: { cpuLimitMs: 500 } });
     const fields = { event: 'settings_changed', ...taken, restartNeededFor: ['lua.cpuLimitMs'] };
-    t.same(lines.at(-1), { level: 'warn', message: 'configuration taken over', fields });
+    t.strictSame(lines.at(-1), { level: 'warn', message: 'configuration reloaded', fields });
   }
   t.match(await post(node, '/v1/mesh/publish', MESSAGE), /"c":102/);
   reload({});
-  t.same(lines.at(-1)?.fields, { event: 'settings_changed', changed });
+  t.strictSame(lines.at(-1)?.fields, { event: 'settings_changed', changed });
   t.equal(await post(node, '/v1/mesh/publish', MESSAGE), '{"E":null,"r":{"s":0,"f":0}}');
 });
 
@@ -66,7 +66,7 @@ t.test('Reload: disconnects a Redis subscriber whose user loses the read role', 
 t.test('Reload: refuses to remove all users while the API listens on all interfaces', async (t) => {
   const { node, lines, reload } = await running(t, { api: { bind: '0.0.0.0' }, access: { users } });
   reload({ api: { bind: '127.0.0.1' } });
-  t.match(lines.at(-2), { level: 'error', message: /not taken over/, fields: { reason: /access\.users/ } });
+  t.match(lines.at(-2), { level: 'error', message: /cannot apply/, fields: { reason: /access\.users/ } });
   t.match(await post(node, '/v1/mesh/publish', MESSAGE), /"c":102/);
 });
 
@@ -98,17 +98,17 @@ t.test('Reload: logs a replaced, invalid or expiring API certificate', async (t)
     clock.restore();
     return told;
   });
-  t.same(said, [[], ['a certificate ends soon'], ['a certificate has ended']]);
+  t.strictSame(said, [[], ['TLS certificate expires soon'], ['TLS certificate has expired']]);
   const events = () =>
     lines
       .map(({ fields }) => (fields as { event?: string } | undefined)?.event)
       .filter((name) => /^certif/.test(name ?? ''));
   reload({ api: { tls } });
-  t.same(events(), []);
+  t.strictSame(events(), []);
   use('second');
   reload({ api: { tls } });
   reload({ api: { tls } });
-  t.same(events(), ['certificate_replaced']);
+  t.strictSame(events(), ['certificate_replaced']);
   writeFileSync(tls.cert, 'no certificate');
   reload({ api: { tls } });
   t.ok(events().includes('certificate_refused'));

@@ -34,10 +34,10 @@ t.test('ScatterGather: queries all nodes or a named node and returns null for a 
   const survey = new ScatterGather<number, number>(house, 'double', (question, told) => told(question * 2));
   const heard: unknown[] = [];
   survey.ask(4, (answers) => heard.push([...answers]));
-  t.same(house.asked.splice(0), ['n1', 'n2', 'n3']);
-  t.same(heard, []);
+  t.strictSame(house.asked.splice(0), ['n1', 'n2', 'n3']);
+  t.strictSame(heard, []);
   house.finish();
-  t.same(heard.splice(0), [
+  t.strictSame(heard.splice(0), [
     [
       ['n1', 8],
       ['n2', 8],
@@ -45,9 +45,9 @@ t.test('ScatterGather: queries all nodes or a named node and returns null for a 
     ],
   ]);
   survey.ask(5, (answers) => heard.push([...answers]), 'n2');
-  t.same(house.asked, ['n2']);
+  t.strictSame(house.asked, ['n2']);
   house.finish();
-  t.same(heard, [[['n2', 10]]]);
+  t.strictSame(heard, [[['n2', 10]]]);
 });
 
 t.test('ScatterGather: returns null for a response that is not JSON', async (t) => {
@@ -57,5 +57,5 @@ t.test('ScatterGather: returns null for a response that is not JSON', async (t) 
   const heard: unknown[] = [];
   survey.ask(4, (answers) => heard.push([...answers.values()]));
   house.finish();
-  t.same(heard, [[null, null, null]]);
+  t.strictSame(heard, [[null, null, null]]);
 });

@@ -96,8 +96,8 @@ t.test(
   (t) => {
     const reasons = (open: boolean) =>
       notReadyReasons({ mesh: { notReadyReasons: () => [] }, state: { open, leaving: false } });
-    t.same(reasons(false), ['the ports for clients are not open yet']);
-    t.same(reasons(true), []);
+    t.strictSame(reasons(false), ['client listeners are not open yet']);
+    t.strictSame(reasons(true), []);
     t.end();
   },
 );
@@ -113,7 +113,7 @@ t.test('Readiness: a node without seeds rejects publishes until it is ready', as
 t.test('Readiness: the leaving reason is reported only once', (t) => {
   const state = { open: true, leaving: true };
   for (const said of [[], ['this node is leaving']])
-    t.same(notReadyReasons({ mesh: { notReadyReasons: () => [...said] }, state }), ['this node is leaving']);
+    t.strictSame(notReadyReasons({ mesh: { notReadyReasons: () => [...said] }, state }), ['this node is leaving']);
   t.end();
 });
 
@@ -150,5 +150,5 @@ t.test('Startup: the maximum value of every duration setting causes no timer ove
   t.match(await client.ask({ op: 'publish', channel: 'other', data: 'x' }), { success: 0 });
   client.close();
   await node.close();
-  t.same(warnings, []);
+  t.strictSame(warnings, []);
 });

@@ -6,7 +6,7 @@ t.teardown(() => Promise.all(nodes.map((node) => node.close())));
 
 async function subscribed(node: number, channel: string): Promise<Client> {
   const client = await Client.open(nodes[node].addresses.clients[0]);
-  t.same(await client.ask({ op: 'subscribe', channel }), { op: 'subscribe', channel, success: true });
+  t.strictSame(await client.ask({ op: 'subscribe', channel }), { op: 'subscribe', channel, success: true });
   return client;
 }
 
@@ -20,7 +20,7 @@ t.test(
       const { data, binary } = await device.next();
       t.equal(data.toString(), 'Hello,World!');
       t.equal(binary, false);
-      t.same(device.rest(), [], 'each client receives one copy');
+      t.strictSame(device.rest(), [], 'each client receives one copy');
       device.close();
     }
   },
@@ -29,7 +29,7 @@ t.test(
 t.test('Cluster: a publish from Lua reaches all nodes and returns the counts', async (t) => {
   const subscribers = await Promise.all([0, 1, 2].map((node) => subscribed(node, 'from-lua')));
   const publisher = await Client.open(nodes[1].addresses.clients[0]);
-  t.same(await publisher.ask({ op: 'publish', channel: 'from-lua', data: 'ünïcödé' }), {
+  t.strictSame(await publisher.ask({ op: 'publish', channel: 'from-lua', data: 'ünïcödé' }), {
     op: 'publish',
     success: 3,
     fail: 0,
@@ -48,7 +48,7 @@ t.test('Cluster: binary payloads arrive unchanged', async (t) => {
   t.equal(answer, '{"E":null,"r":{"s":1,"f":0}}');
   const { data, binary } = await subscriber.next();
   t.equal(binary, true);
-  t.same(data, bytes);
+  t.strictSame(data, bytes);
   subscriber.close();
 });
 
@@ -63,8 +63,8 @@ t.test('Cluster: one publisher\'s messages arrive once and in order', async (t) 
   }
   const counts = new Set<string>();
   for (let i = 0; i < count; i++) counts.add(await publisher.text());
-  t.same([...counts], ['{"op":"publish","success":1,"fail":0}']);
-  t.same(subscriber.rest(), []);
+  t.strictSame([...counts], ['{"op":"publish","success":1,"fail":0}']);
+  t.strictSame(subscriber.rest(), []);
   subscriber.close();
   publisher.close();
 });
@@ -91,13 +91,13 @@ t.test(
 
 t.test('Cluster: nothing is delivered after an unsubscribe', async (t) => {
   const client = await subscribed(1, 'left');
-  t.same(await client.ask({ op: 'unsubscribe', channel: 'left' }), {
+  t.strictSame(await client.ask({ op: 'unsubscribe', channel: 'left' }), {
     op: 'unsubscribe',
     channel: 'left',
     success: true,
   });
   t.equal(await post(nodes[0], '/v1/mesh/publish', { c: 'left', d: 'x' }), '{"E":null,"r":{"s":0,"f":0}}');
-  t.same(client.rest(), []);
+  t.strictSame(client.rest(), []);
   client.close();
 });
 

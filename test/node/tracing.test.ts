@@ -102,7 +102,7 @@ t.test('Tracing: a publish is a child span of the caller, with one span per dest
       name,
     );
     const parts = found.filter((span) => span.parentSpanContext?.spanId === own?.spanContext().spanId);
-    t.same(
+    t.strictSame(
       new Set(parts.filter((span) => span.name === 'deliver').map(({ attributes }) => attributes['lumesh.node'])),
       new Set(['node-1', 'node-2']),
     );
@@ -138,7 +138,7 @@ t.test(
       `ff${parent('01').slice(2)}`,
     ];
     for (const traceparent of [...others, `${parent('01')}-more`]) await post(traceparent, 'news');
-    t.same(seen(), []);
+    t.strictSame(seen(), []);
     await post(`01${parent('01').slice(2)}-more`, 'news');
     t.ok(seen().length > 0, 'a later traceparent version is accepted');
     const plain = await startNode('plain');
@@ -149,7 +149,7 @@ t.test(
       headers,
       body: '{"c":"news","d":""}',
     });
-    t.same(seen(), []);
+    t.strictSame(seen(), []);
   },
 );
 

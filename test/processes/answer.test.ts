@@ -39,7 +39,7 @@ t.test(`Server-sent events: a page receives all ${PARTS} parts while its node is
   await until(async () => (await read(page)).text.length >= whole.length, 'the page has it all');
   const { text, resets, opened } = await read(page);
   t.equal(text, whole);
-  t.same(resets, []);
+  t.strictSame(resets, []);
   t.equal(opened, KILLS + 1, 'the page reconnects after each kill');
 });
 

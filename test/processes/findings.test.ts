@@ -47,8 +47,8 @@ t.test('Audit: reports a missing message that was published after the subscribe 
     if (i !== 1) audit.received(subscription, text);
   }
   const { misses, duplicates, disorders } = findingsOf(audit);
-  t.same(misses, [{ subscription: 's', node: 'n2', publisher: 'p', number: 4, record: null }]);
-  t.same([...duplicates, ...disorders], []);
+  t.strictSame(misses, [{ subscription: 's', node: 'n2', publisher: 'p', number: 4, record: null }]);
+  t.strictSame([...duplicates, ...disorders], []);
   t.equal(audit.count, 5);
 });
 
@@ -61,7 +61,7 @@ t.test(
     publish({ success: 0, fail: 1, unconfirmed: [] });
     publish('refused');
     audit.publish('p', 'n1', CHANNEL);
-    t.same(
+    t.strictSame(
       records(),
       [
         [1, 'unconfirmed'],
@@ -72,7 +72,7 @@ t.test(
       'a refused publish is not a miss',
     );
     t.equal(audit.incomplete().length, 5);
-    t.same(findingsOf(audit).oddities, ['p:5 has no result']);
+    t.strictSame(findingsOf(audit).oddities, ['p:5 has no result']);
   },
 );
 
@@ -81,7 +81,7 @@ t.test('Audit: a killed node explains only misses after its last delivered messa
   publish('lost');
   arrives(publish('lost'));
   publish('lost');
-  t.same(records(), [
+  t.strictSame(records(), [
     [1, null],
     [3, 'lost'],
   ]);
@@ -89,8 +89,8 @@ t.test('Audit: a killed node explains only misses after its last delivered messa
     [1, 'gap'],
     [3, 'lost'],
   ];
-  t.same(records(gap({ at: 1 })), recorded);
-  t.same(
+  t.strictSame(records(gap({ at: 1 })), recorded);
+  t.strictSame(
     records(gap({ at: 1 }), gap()),
     recorded,
     'lost takes precedence over a gap about the killed node',
@@ -108,16 +108,16 @@ t.test('Audit: a gap explains the misses between two messages', async (t) => {
     [2, 'gap'],
     [3, 'gap'],
   ];
-  t.same(records(raised), recorded);
-  t.same(records({ ...raised, channel: CHANNEL }), recorded, 'a gap for this channel also explains them');
+  t.strictSame(records(raised), recorded);
+  t.strictSame(records({ ...raised, channel: CHANNEL }), recorded, 'a gap for this channel also explains them');
 });
 
 t.test('Audit: ignores a gap for another node, peer or channel', async (t) => {
   const { publish, gap, records } = books();
   publish();
   for (const other of [{ node: 'n3' }, { peer: 'n3' }, { channel: 'another channel' }])
-    t.same(records(gap(other)), [[1, null]]);
-  t.same(records(gap()), [[1, 'gap']]);
+    t.strictSame(records(gap(other)), [[1, null]]);
+  t.strictSame(records(gap()), [[1, 'gap']]);
 });
 
 t.test('Audit: a gap does not explain later publishes', async (t) => {
@@ -125,7 +125,7 @@ t.test('Audit: a gap does not explain later publishes', async (t) => {
   publish();
   const raised = gap();
   publish();
-  t.same(records(raised), [
+  t.strictSame(records(raised), [
     [1, 'gap'],
     [2, null],
   ]);
@@ -136,7 +136,7 @@ t.test('Audit: ignores a gap that is raised after the next message arrived', asy
   publish();
   arrives(publish());
   publish();
-  t.same(records(gap()), [
+  t.strictSame(records(gap()), [
     [1, null],
     [3, 'gap'],
   ]);
@@ -147,7 +147,7 @@ t.test('Audit: a message published on another node does not make a gap too late'
   publish();
   arrives(audit.publish('p', 'n3', CHANNEL).text);
   t.equal(subscription.got.size, 1);
-  t.same(records(gap()), [[1, 'gap']]);
+  t.strictSame(records(gap()), [[1, 'gap']]);
 });
 
 t.test('Audit: an ended subscription must have all messages up to the last one that it received', async (t) => {
@@ -155,7 +155,7 @@ t.test('Audit: an ended subscription must have all messages up to the last one t
   const texts = [1, 2, 3, 4].map(() => publish());
   arrives(texts[0], texts[2]);
   audit.ended(subscription, false);
-  t.same(records(), [[2, null]]);
+  t.strictSame(records(), [[2, null]]);
 });
 
 t.test(
@@ -168,7 +168,7 @@ t.test(
     audit.finished('p', number, COMPLETE);
     publish();
     audit.ended(subscription, false);
-    t.same(records(), [[1, null]]);
+    t.strictSame(records(), [[1, null]]);
   },
 );
 
@@ -177,7 +177,7 @@ t.test('Audit: a complete result must count exactly the subscribers that receive
   const counts = (success: number, ...unconfirmed: string[]) => ({ success, fail: 0, unconfirmed });
   arrives(publish(counts(1)), publish(counts(0)), publish(counts(0, 'n3')), publish('lost'));
   for (const count of [counts(0), counts(1), counts(1, 'n2')]) publish(count);
-  t.same(findingsOf(audit).miscounts, [
+  t.strictSame(findingsOf(audit).miscounts, [
     'p:2 counted 0, came to 1',
     'p:6 counted 1, came to 0',
     'p:7 counted 1, came to 0',
@@ -193,7 +193,7 @@ t.test(
       audit.ended(subscription, torn);
       publish();
       const late = 'p:2 counted 1, came to 0';
-      t.same(findingsOf(audit).miscounts, torn ? [late] : ['p:1 counted 1, came to 0', late]);
+      t.strictSame(findingsOf(audit).miscounts, torn ? [late] : ['p:1 counted 1, came to 0', late]);
     }
   },
 );
@@ -201,10 +201,10 @@ t.test(
 t.test('Audit: reports a message that was never published or belongs to another channel', async (t) => {
   const { audit, subscription, publish, arrives } = books();
   arrives(publish(), 'p:2');
-  t.same(findingsOf(audit).oddities, ['s got p:2, which is not on its channel']);
+  t.strictSame(findingsOf(audit).oddities, ['s got p:2, which is not on its channel']);
   audit.received(subscription, audit.publish('q', 'n1', 'another channel').text);
   audit.finished('q', 1, COMPLETE);
-  t.same(findingsOf(audit).oddities, [
+  t.strictSame(findingsOf(audit).oddities, [
     's got p:2, which is not on its channel',
     's got q:1, which is not on its channel',
   ]);
@@ -215,6 +215,6 @@ t.test('Audit: reports duplicates and reordering', async (t) => {
   const texts = [1, 2, 3].map(() => publish());
   arrives(texts[0], texts[2], texts[1], texts[1]);
   const { duplicates, disorders } = findingsOf(audit);
-  t.same(duplicates, ['s got 2 of p twice']);
-  t.same(disorders, ['s got p:2 after p:3']);
+  t.strictSame(duplicates, ['s got 2 of p twice']);
+  t.strictSame(disorders, ['s got p:2 after p:3']);
 });

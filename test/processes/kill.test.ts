@@ -31,7 +31,7 @@ t.test('Node failure: a killed node is removed and rejoins after a restart', asy
   const mistaken = cluster.falseDeaths();
   if (mistaken.length > 0) t.comment(`running nodes declared dead: ${JSON.stringify(mistaken)}`);
   const onlyGap = mistaken.length > 0 ? [] : misses.filter(({ record }) => record === 'gap');
-  t.same(onlyGap.slice(0, 5), [], 'every miss is reported as unconfirmed or lost, without relying on a gap');
+  t.strictSame(onlyGap.slice(0, 5), [], 'every miss is reported as unconfirmed or lost, without relying on a gap');
 });
 
 t.test('Node failure: a paused node is removed and rejoins when it resumes', async (t) => {

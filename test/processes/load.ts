@@ -54,11 +54,11 @@ export class Load {
     const joinedAgain = new Set(cluster.falseDeaths().map(({ member }) => member));
     if (!this.publishers.some(({ node }) => joinedAgain.has(node?.id ?? '')))
       t.equal(refused, 0, 'no publish to a ready node is refused');
-    t.same(silent().slice(0, 5), [], 'every miss is reported');
-    t.same(duplicates.slice(0, 5), [], 'no message is duplicated');
-    t.same(disorders.slice(0, 5), [], 'messages arrive in order');
-    t.same(miscounts.slice(0, 5), [], 'counts match the deliveries');
-    t.same(oddities.slice(0, 5), [], 'every publish has a result and no message is misrouted');
+    t.strictSame(silent().slice(0, 5), [], 'every miss is reported');
+    t.strictSame(duplicates.slice(0, 5), [], 'no message is duplicated');
+    t.strictSame(disorders.slice(0, 5), [], 'messages arrive in order');
+    t.strictSame(miscounts.slice(0, 5), [], 'counts match the deliveries');
+    t.strictSame(oddities.slice(0, 5), [], 'every publish has a result and no message is misrouted');
     for (const publisher of this.publishers) publisher.close();
     await Promise.all(this.listeners.map((listener) => listener.close()));
     return misses;

@@ -25,9 +25,9 @@ if (why !== null) {
     await until(() => first.isReady(), 'the mesh is there');
     answers.set('nosuch.test', [hosts.address(2)]);
     await until(() => node.isReady(), 'it is ready');
-    t.same(await node.members(), ['node-2', 'node-3']);
+    t.strictSame(await node.members(), ['node-2', 'node-3']);
     for (const one of [first, node]) one.process.signal('SIGTERM');
-    t.same(await Promise.all([first.process.ended, node.process.ended]), [0, 0]);
+    t.strictSame(await Promise.all([first.process.ended, node.process.ended]), [0, 0]);
   });
 
   t.test('Seed resolution: a node with an unresponsive DNS server is not ready and exits on SIGTERM', async (t) => {

@@ -101,5 +101,5 @@ t.test('Presence: the clients of a killed node leave every list, and the webhook
   await agree(5);
   const torn = cluster.falseDeaths();
   if (torn.length > 0) t.comment('events are not checked because running nodes were declared dead', torn);
-  else t.same(book.problems, []);
+  else t.strictSame(book.problems, []);
 });

@@ -50,6 +50,6 @@ t.test(`Recovery soak: ${CROWD.followers} clients on ${CROWD.channels} channels 
     await cluster.agrees();
     state(`restart of ${node.id}`);
   }
-  t.same(crowd.unrecovered.slice(killed), [], 'every recovery succeeds during a rolling restart');
+  t.strictSame(crowd.unrecovered.slice(killed), [], 'every recovery succeeds during a rolling restart');
   await crowd.settleUp(t);
 });

@@ -32,7 +32,7 @@ t.test('Rolling restart: no message is lost on three nodes under load', async (t
   }
 
   const misses = await load.settleUp(t, cluster);
-  t.same(misses.slice(0, 5), [], `${misses.length} missing`);
+  t.strictSame(misses.slice(0, 5), [], `${misses.length} missing`);
   const incomplete = audit.incomplete(DEFAULTS.publishTimeoutMs);
-  t.same(incomplete.slice(0, 5), [], `${incomplete.length} publishes were incomplete`);
+  t.strictSame(incomplete.slice(0, 5), [], `${incomplete.length} publishes were incomplete`);
 });

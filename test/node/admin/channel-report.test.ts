@@ -41,19 +41,19 @@ t.test('Channel report: all twelve nodes report the same subscribers, owners and
   const subscribers = { [nameOf(others[0])]: 2, [nameOf(others[5])]: 1, [nameOf(owners[1])]: 1 };
   for (let node = 0; node < 12; node++) {
     const told = report(node);
-    t.same(told.subscribers, subscribers, nameOf(node));
-    t.same(told.owners, owners.map(nameOf));
-    t.same(names(told), Object.keys(subscribers).sort(), `route from ${nameOf(node)}`);
+    t.strictSame(told.subscribers, subscribers, nameOf(node));
+    t.strictSame(told.owners, owners.map(nameOf));
+    t.strictSame(names(told), Object.keys(subscribers).sort(), `route from ${nameOf(node)}`);
     for (const { nodeId, why } of told.route)
       t.equal(why, nodeId === nameOf(node) ? 'subscribers here' : 'interest', `${nodeId} at ${nameOf(node)}`);
-    t.same(told.lookup, owners.includes(node) ? null : { answeredBy: nameOf(owners[0]) });
+    t.strictSame(told.lookup, owners.includes(node) ? null : { answeredBy: nameOf(owners[0]) });
   }
   t.end();
 });
 
 t.test('Channel report: a channel without subscribers has an empty route and names the owner that responded', (t) => {
   const { owners, others, report, nameOf } = twelve();
-  t.same(report(others[0]), {
+  t.strictSame(report(others[0]), {
     channel: 'c',
     subscribers: {},
     patterns: [],
@@ -73,9 +73,9 @@ t.test('Channel report: the route includes lingering interest of a member or an 
     stage.subscribed(node, 'c');
     stage.unsubscribe(node, 'c');
     const told = report(asked);
-    t.same([told.subscribers, told.route], [{}, [{ nodeId: nameOf(node), why: 'interest' }]]);
+    t.strictSame([told.subscribers, told.route], [{}, [{ nodeId: nameOf(node), why: 'interest' }]]);
     stage.run(1500);
-    t.same(report(asked).route, []);
+    t.strictSame(report(asked).route, []);
   }
   t.end();
 });
@@ -97,8 +97,8 @@ t.test('Channel report: skips unresponsive owners and routes to every member if 
     stage.hold(owner, asked);
     const told = report(asked, ASK_TIMEOUT_MS + 1);
     t.equal(told.subscribers[nameOf(owner)], null);
-    t.same(told.lookup, { answeredBy: i + 1 < owners.length ? nameOf(owners[i + 1]) : null });
-    t.same(names(told), i + 1 < owners.length ? [nameOf(other)] : everybody.sort());
+    t.strictSame(told.lookup, { answeredBy: i + 1 < owners.length ? nameOf(owners[i + 1]) : null });
+    t.strictSame(names(told), i + 1 < owners.length ? [nameOf(other)] : everybody.sort());
   }
   t.match(report(asked, ASK_TIMEOUT_MS + 1).route[0], { why: 'no owner answered' });
   t.end();
@@ -120,10 +120,10 @@ t.test('Channel report: omits a member that was never seen ready, whether or not
       .mesh.members()
       .some(({ nodeId }) => nodeId === late.nodeId),
   );
-  t.same(stage.owners('c'), owners, 'the owners are unchanged');
-  t.same(names(report(asked)), [nameOf(other)]);
+  t.strictSame(stage.owners('c'), owners, 'the owners are unchanged');
+  t.strictSame(names(report(asked)), [nameOf(other)]);
   for (const owner of owners) stage.hold(owner, asked);
-  t.same(names(report(asked, ASK_TIMEOUT_MS + 1)), met.sort());
+  t.strictSame(names(report(asked, ASK_TIMEOUT_MS + 1)), met.sort());
   t.end();
 });
 
@@ -146,7 +146,7 @@ t.test('explainLookup: ignores an owner with a different view and routes to memb
       ['o2', owner],
     ]),
   );
-  t.same(told, {
+  t.strictSame(told, {
     route: [row('s', 'interest'), row('u', 'no sync mark'), row('m', 'other view')],
     answeredBy: 'o2',
   });
@@ -165,7 +165,7 @@ t.test('Channel report: three nodes return the same report over HTTP when each c
       const { r } = (await answer.json()) as { r: ChannelReport };
       const { nodeId } = node.mesh;
       const [owner] = r.owners;
-      t.same(r, {
+      t.strictSame(r, {
         channel,
         subscribers: { 'node-2': 1 },
         patterns: [],

@@ -25,8 +25,8 @@ t.test('EventLog: groups recurring events by cause and omits joins seen before t
     { event: 'script_failed', times: 2, fields: { error: 'entry.lua:8: out of tea' } },
     { event: 'script_failed', times: 1, fields: { error: 'entry.lua:9: out of milk' } },
     { event: 'limit', fields: { user: 'zoe' } },
-    { event: 'stalled', fields: { seconds: 15, cpuSeconds: 0.1, why: /^it did not get to run/ } },
-    { event: 'stalled', fields: { seconds: 2, why: /^it was busy/ } },
+    { event: 'stalled', fields: { seconds: 15, cpuSeconds: 0.1, why: /^the process was not scheduled/ } },
+    { event: 'stalled', fields: { seconds: 2, why: /^the process was busy/ } },
   ]);
   t.equal(events.newest(10).length, 6);
 });
@@ -44,7 +44,7 @@ t.test('EventLog: logs the first clients that exceed a limit individually and su
   events.lookAtDrops(new Map([['too_large', 25]]), kept);
   const clients = ['c0', 'c1', ...Array.from({ length: 8 }, (_, i) => `c${i + 6}`)];
   const told = lines.map(({ fields }) => fields?.client ?? fields?.count);
-  t.same(told, [...clients, 15]);
+  t.strictSame(told, [...clients, 15]);
   events.lookAtDrops(new Map([['too_large', 25]]), kept);
   t.equal(events.newest(100).length, 11, 'each drop is reported once');
 });
@@ -70,7 +70,7 @@ t.test(
     }
     const { what, cure } = DROPS.slow_consumer;
     const given = { event: 'limit', reason: 'slow_consumer', count: 3, cure };
-    t.same(lines.slice(1), [{ level: 'warn', message: what, fields: given }]);
+    t.strictSame(lines.slice(1), [{ level: 'warn', message: what, fields: given }]);
     for (let i = 0; i < 3; i++) log.info('again', { event: 'gap' });
     const [limit, gap] = events.newest(10);
     t.match(

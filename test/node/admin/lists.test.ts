@@ -43,20 +43,20 @@ t.test(
     let after: string | null = '';
     while (after !== null) {
       const list: ChannelList = await get(`/v1/channels?prefix=room:&limit=7&after=${encodeURIComponent(after)}`);
-      t.same(list.matching, { 'node-1': 25, 'node-2': 25, 'node-3': 0 });
+      t.strictSame(list.matching, { 'node-1': 25, 'node-2': 25, 'node-3': 0 });
       found.push(...list.channels);
       after = list.next;
     }
-    t.same(
+    t.strictSame(
       found.map(({ channel }) => channel),
       [...rooms].sort(),
     );
     for (const { channel, subscribers, nodes } of found) {
       const shared = rooms.indexOf(channel) >= 15 && rooms.indexOf(channel) < 25;
-      t.same([subscribers, nodes], shared ? [2, 2] : [1, 1], channel);
+      t.strictSame([subscribers, nodes], shared ? [2, 2] : [1, 1], channel);
     }
     const matched = await get<ChannelList>('/v1/channels?match=*:a*');
-    t.same(matched.channels, [{ channel: 'user:ann', subscribers: 2, nodes: 2 }]);
+    t.strictSame(matched.channels, [{ channel: 'user:ann', subscribers: 2, nodes: 2 }]);
     t.equal(matched.next, null);
   },
 );
@@ -67,21 +67,21 @@ t.test('Connection list: filters by node, user, channel and address', async (t) 
     return connections.map(({ id }) => id).sort();
   };
   const all = [phone.id, tablet.id, other.id].sort();
-  t.same(await idsOf(''), all);
-  t.same(await idsOf('user=ann'), [phone.id, tablet.id].sort());
-  t.same(await idsOf('user=ann&node=node-2'), [tablet.id]);
-  t.same(await idsOf('channel=room:3'), [phone.id]);
-  t.same(await idsOf('address=127.0.*'), all);
-  t.same(await idsOf('address=10.*'), []);
-  t.same(await idsOf(`c=${other.id}`), [other.id]);
-  t.same(await idsOf(`c=${other.id}&channel=room:3`), []);
+  t.strictSame(await idsOf(''), all);
+  t.strictSame(await idsOf('user=ann'), [phone.id, tablet.id].sort());
+  t.strictSame(await idsOf('user=ann&node=node-2'), [tablet.id]);
+  t.strictSame(await idsOf('channel=room:3'), [phone.id]);
+  t.strictSame(await idsOf('address=127.0.*'), all);
+  t.strictSame(await idsOf('address=10.*'), []);
+  t.strictSame(await idsOf(`c=${other.id}`), [other.id]);
+  t.strictSame(await idsOf(`c=${other.id}&channel=room:3`), []);
   const first = await get<ConnectionList>('/v1/connections?limit=2');
   const rest = await get<ConnectionList>(`/v1/connections?limit=2&after=${first.next}`);
-  t.same([...first.connections, ...rest.connections].map(({ id }) => id).sort(), all);
+  t.strictSame([...first.connections, ...rest.connections].map(({ id }) => id).sort(), all);
   t.equal(rest.next, null);
   const [row] = (await get<ConnectionList>(`/v1/connections?c=${tablet.id}`)).connections as [ConnectionReport];
   t.match(row, { node: 'node-2', user: 'ann', protocol: 'websocket', address: /^127/, subscriptions: 26 });
-  t.same(row.channels, ['user:ann', ...rooms.slice(15, 19)]);
+  t.strictSame(row.channels, ['user:ann', ...rooms.slice(15, 19)]);
 });
 
 t.test('Client IDs: an ID in use is not reassigned when the counter wraps around', async (t) => {
@@ -101,9 +101,9 @@ t.test('Client IDs: an ID in use is not reassigned when the counter wraps around
 t.test('Connection list: closes all connections of a user on all nodes, and no others', async (t) => {
   const answer = await post(nodes[2], '/v1/connections/close', { user: 'ann', code: 4001, reason: 'logged out' });
   t.equal(answer, '{"E":null,"r":{"closed":2,"unconfirmed":[]}}');
-  for (const client of [phone, tablet]) t.same(await client.closed, { code: 4001, reason: 'logged out' });
+  for (const client of [phone, tablet]) t.strictSame(await client.closed, { code: 4001, reason: 'logged out' });
   const { connections } = await get<ConnectionList>('/v1/connections');
-  t.same(
+  t.strictSame(
     connections.map(({ id }) => id),
     [other.id],
   );
@@ -118,7 +118,7 @@ t.test(
     for (const fail of ['first', 'second', 'second']) other.send({ push: { a: 1 }, fail });
     let scripts: readonly ScriptReport[] = [];
     while (!scripts.some(({ errors }) => errors === 3)) scripts = await get('/v1/scripts');
-    t.same(scripts.map(({ node }) => node).sort(), ['node-1', 'node-2', 'node-3']);
+    t.strictSame(scripts.map(({ node }) => node).sort(), ['node-1', 'node-2', 'node-3']);
     t.equal(new Set(scripts.map(({ version }) => version)).size, 1, 'all nodes run the same script version');
     const at = scripts.find(({ node }) => node === 'node-2')!;
     t.match(at, { errors: 3, refused: null, latest: [{ callback: 'on_message', times: 2 }, { times: 1 }] });
@@ -143,12 +143,12 @@ t.test('Channel list: scans a million channels in batches and excludes patterns'
     own(many(), { prefix: '', match: '', after: 'c000004', limit: 3 }, resolve),
   );
   clearImmediate(turn);
-  t.same(rows, [
+  t.strictSame(rows, [
     ['c000005', 1],
     ['c000006', 1],
     ['c000007', 1],
   ]);
-  t.same([matching, more], [1_000_000, true]);
+  t.strictSame([matching, more], [1_000_000, true]);
   t.ok(turns >= 50, 'the scan yields to the event loop');
 });
 

@@ -12,7 +12,7 @@ t.test('History model: reports two messages at one position and one message at t
   book.accept('c', 'a', positionOf('e-1:1'));
   book.see('c', 'a', positionOf('e-1:1'));
   book.see('d', 'b', positionOf('e-1:1'));
-  t.same(book.problems, []);
+  t.strictSame(book.problems, []);
   book.see('c', 'b', positionOf('e-1:1'));
   book.see('c', 'a', positionOf('e-2:2'));
   t.equal(book.problems.length, 2);
@@ -63,8 +63,8 @@ t.test('History model: accepts a complete stream over two connections', async (t
     [began(3), message(4)],
     [message(5), message(6), began(6, { recovered: true }), message(7)],
   );
-  t.same(book.problems, []);
-  t.same([follower.recovered, follower.unrecovered, follower.offset], [1, [], 7]);
+  t.strictSame(book.problems, []);
+  t.strictSame([follower.recovered, follower.unrecovered, follower.offset], [1, [], 7]);
   book.accept('c', 'm8', positionOf('e:8'));
   t.notOk(follower.isUpToDate);
 });
@@ -93,6 +93,6 @@ t.test('History model: a subscriber continues from the new position after a fail
     [began(3)],
     [began(9, { recovered: false, reason: 'too_old' }), message(10)],
   );
-  t.same(book.problems, []);
-  t.same(follower.unrecovered, [{ follower: 'f', channel: 'c', reason: 'too_old', missed: 6 }]);
+  t.strictSame(book.problems, []);
+  t.strictSame(follower.unrecovered, [{ follower: 'f', channel: 'c', reason: 'too_old', missed: 6 }]);
 });

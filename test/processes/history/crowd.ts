@@ -74,10 +74,10 @@ export class Crowd {
     const judged = <T extends { readonly channel: string }>(all: readonly T[]) =>
       all.filter(({ channel }) => !torn.has(channel)).slice(0, 5);
     const behind = late().map(({ name, channel, offset }) => ({ name, channel, offset, top: book.topOf(channel) }));
-    t.same(judged(behind), [], 'no message is missing');
-    t.same(judged(book.problems), [], 'no message is duplicated, reordered or at two positions');
+    t.strictSame(judged(behind), [], 'no message is missing');
+    t.strictSame(judged(book.problems), [], 'no message is duplicated, reordered or at two positions');
     const unexplained = this.unrecovered.filter((one) => !this.isBound(one));
-    t.same(judged(unexplained), [], 'every failed recovery is explained by a limit');
+    t.strictSame(judged(unexplained), [], 'every failed recovery is explained by a limit');
     this.end();
   }
 

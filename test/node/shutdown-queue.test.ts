@@ -11,7 +11,7 @@ async function node(t: Test) {
   const one = await startNode('node-1', { servers: [{ port: 0, bind: '127.0.0.1', entry }] }, quietLog(lines));
   t.teardown(() => one.close());
   await Client.open(one.addresses.clients[0]);
-  const lost = () => lines.filter(({ message }) => message.startsWith('values of the queue are lost'));
+  const lost = () => lines.filter(({ message }) => message.startsWith('shutdown discarded queued values'));
   return { one, lost };
 }
 
@@ -24,7 +24,7 @@ t.test('Shutdown: a queue consumer receives the values pushed by on_close before
   t.match(JSON.parse(await backEnd.text()), { e: 'queue.pop', p: { t: 'logout' } });
   t.match(await backEnd.closed, { code: 1012 });
   await closed;
-  t.same(lost(), []);
+  t.strictSame(lost(), []);
 });
 
 t.test('Shutdown: logs the queued values that are lost when there is no consumer', async (t) => {

@@ -213,12 +213,12 @@ t.test('Unusual strings: deeply nested values arrive intact or are rejected', as
     there = (await client.ask(['presence', 'deep']))[0];
     return (there as unknown[]).length === 1;
   });
-  t.same(there, [{ client: id, user: 'ann', info: nested(100) }]);
+  t.strictSame(there, [{ client: id, user: 'ann', info: nested(100) }]);
   for (const depth of [31, 32, 33, 64]) {
     const p = { c: id, f: 'set_context_value', a: [`${depth}`, nested(depth)] };
     const { E } = await api.ask({ m: 'conn.call', p });
     const [context] = (await client.ask(['context'])) as unknown as Record<string, unknown>[];
-    t.same(context[depth], E === null ? nested(depth) : undefined, `${depth} levels`);
+    t.strictSame(context[depth], E === null ? nested(depth) : undefined, `${depth} levels`);
   }
 });
 
@@ -238,8 +238,8 @@ t.test('Unusual strings: integers above 2^53 retain their precision', async (t) 
 });
 
 t.test('Unusual strings: the nodes log no warnings or errors', async (t) => {
-  const problems = lines.filter(({ level, message }) => /warn|error/.test(level) && !/fewer files/.test(message));
-  t.same(problems, []);
+  const problems = lines.filter(({ level, message }) => /warn|error/.test(level) && !/open-file limit/.test(message));
+  t.strictSame(problems, []);
   for (const { addresses } of [one, two]) {
     const metrics = await (await fetch(`http://${addresses.api}/metrics`)).text();
     t.notMatch(metrics, /malformed_batch"\} [1-9]/, 'the peer link saw no malformed batch');

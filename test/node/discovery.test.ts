@@ -58,7 +58,7 @@ t.test('Discovery: a node with an unresolvable seed is not ready, reports why an
     await post(node, '/v1/mesh/publish', { c: 'news', d: 'x' }),
     /not ready: seed nosuch\.test cannot be resolved/,
   );
-  t.same(node.addresses.clients, [], 'client listeners are closed');
+  t.strictSame(node.addresses.clients, [], 'client listeners are closed');
   const redis = Number(node.addresses.redis.split(':')[1]);
   t.match(await raw(redis, 'INFO persistence\r\n', /async_/), /\nloading:1\r/, 'Redis clients see the loading state');
   t.equal(await raw(redis, 'SENTINEL get-master-addr-by-name any\r\n', /\r\n/), '$-1\r\n', 'Sentinel clients get no address');
@@ -71,15 +71,15 @@ t.test('Discovery: two joining nodes become ready only after the seed lookup com
   const peer = await joiningNode('node-2', { cluster: { seeds: [node.addresses.peers] } });
   t.teardown(() => peer.close());
   await until(() => node.mesh.members().some(({ connected }) => connected) && node.mesh.isViewAcked());
-  t.same(await readiness(node), { status: 503, reasons: 'seed mesh.test is being looked up' });
+  t.strictSame(await readiness(node), { status: 503, reasons: 'seed mesh.test is being looked up' });
   t.equal(names.asked.length, 1, 'only one lookup is in flight');
-  t.same(await roles(node), ['joining', 'joining']);
+  t.strictSame(await roles(node), ['joining', 'joining']);
   names.asked[0].answer({ ok: true, addresses: [peer.addresses.peers] });
   await Promise.all([node.ready, peer.ready]);
-  t.same(await readiness(node), { status: 200, reasons: '' });
-  t.same(await roles(node), ['full', 'full']);
+  t.strictSame(await readiness(node), { status: 200, reasons: '' });
+  t.strictSame(await roles(node), ['full', 'full']);
   const client = await Client.open(node.addresses.clients[0]);
-  t.same(await client.ask({ op: 'ping' }), { op: 'pong' }, 'a ready node accepts clients');
+  t.strictSame(await client.ask({ op: 'ping' }), { op: 'pong' }, 'a ready node accepts clients');
   client.close();
 });
 
@@ -91,7 +91,7 @@ t.test('Discovery: a node becomes ready during the seed lookup if a ready cluste
   const third = await startNode('node-3', { cluster: { seeds: [first.addresses.peers, node.addresses.peers] } });
   t.teardown(() => third.close());
   await node.ready;
-  t.same(await readiness(node), { status: 200, reasons: '' });
+  t.strictSame(await readiness(node), { status: 200, reasons: '' });
   t.equal(node.mesh.members().length, 2);
   (await Client.open(node.addresses.clients[0])).close();
 });

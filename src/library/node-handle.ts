@@ -1,0 +1,207 @@
+/** Implements the promise-based LumeshNode interface on top of the mesh's callbacks. */
+import { notThere } from '../api/operations.js';
+import { validateChannelName } from '../core/channel-name.js';
+import { parseHistoryQuery, validateKey } from '../core/history/client/query.js';
+import { formatPosition, parsePosition, validatePosition } from '../core/history/position.js';
+import type { Message as MeshMessage, PublishResult as MeshPublishResult, PresenceOutcome, RecoveryResult, SubscribeOutcome } from '../core/message.js';
+import { infoOf } from '../core/presence/entry-codec.js';
+import { validateIdentity, validateLimit } from '../core/presence/local-presence.js';
+import { CHANNELS, PATTERNS, type SubscriptionKind } from '../core/subscription-kind.js';
+import { MeshError } from '../errors.js';
+import type { RunningNode } from '../node/running-node.js';
+import type { HistoryQuery, HistoryResult, LumeshNode, Message, PresenceChange, PresenceResult, PresenceWatch, SubscribeOptions, Subscription } from './types.js';
+
+/** Wraps a running node. `maxBytes` is the largest payload that it accepts. */
+export function createHandle(running: RunningNode, maxBytes: number): LumeshNode {
+  const { mesh, reach } = running;
+  return {
+    addresses: running.addresses,
+    publish: (channel, payload, options) =>
+      new Promise((resolve, reject) => {
+        const { bytes, binary } = encodePayload(payload, maxBytes);
+        const invalid = validateChannelName(channel) ?? validateKey(options?.key);
+        if (invalid) return reject(new MeshError('invalid_argument', invalid));
+        const done = ({ problem, position, ...counts }: MeshPublishResult): void => {
+          if (problem !== undefined) return reject(new MeshError('overloaded', problem, 1));
+ resolve({ ...counts, ...(counts.known === undefined ? {} : { duplicate: counts.known }), ...(position === undefined ? {} : { position: formatPosition(position) }) });
+        };
+        const problem = mesh.publish(channel, bytes, binary, done, { key: options?.key });
+        if (problem) reject(new MeshError(mesh.notReadyReasons().length > 0 ? 'not_ready' : 'overloaded', problem));
+      }),
+    send: (clientId, payload) =>
+      new Promise((resolve, reject) => {
+        const { bytes, binary } = encodePayload(payload, maxBytes);
+        if (typeof clientId !== 'string')
+          throw new MeshError(
+            'invalid_argument',
+            `a client ID must be a string, not ${typeof clientId}; a number cannot hold its 19 digits`,
+          );
+        reach.send(clientId, bytes, binary, (outcome) => {
+          if (outcome.ok) resolve();
+          else reject(new MeshError('send_failed', outcome.text));
+        });
+      }),
+    subscribe: (channel, onMessage, options) => subscribe(running, CHANNELS, channel, onMessage, options),
+    history: (channel, options) => history(running, channel, options),
+    presence: (channel, options) => presence(running, channel, options),
+    watchPresence: (channel, onChange) => watchPresence(running, channel, onChange),
+    followPresence: (channel, onChange) => watchPresence(running, channel, onChange),
+    psubscribe: (pattern, onMessage, { onGap } = {}) => subscribe(running, PATTERNS, pattern, onMessage, { onGap }),
+    members: () =>
+      mesh.members().map(({ nodeId: id, state, address, connected }) => ({ id, state, address, connected })),
+    close: () => running.close(),
+  };
+}
+
+function subscribe(
+  { mesh }: RunningNode,
+  kind: SubscriptionKind,
+  text: string,
+  onMessage: (message: Message) => void,
+  { since, as, presence: listed = as, onGap }: SubscribeOptions = {},
+): Promise<Subscription> {
+  return new Promise((resolve, reject) => {
+    if (as !== undefined && listed !== as)
+ throw new MeshError('invalid_argument', 'the options presence and as cannot be combined; use presence');
+    // JavaScript callers may pass a numeric user ID, or info that has no JSON form.
+    const identity = listed && { user: String(listed.user ?? ''), info: JSON.stringify(listed.info) ?? '' };
+    const problem =
+      validateCallback('onMessage', onMessage) ??
+      (onGap === undefined ? null : validateCallback('onGap', onGap)) ??
+      kind.problem(text) ??
+      (since === undefined ? null : validatePosition(since)) ??
+      (identity ? validateIdentity(identity) : null);
+    if (problem !== null) return reject(new MeshError('invalid_argument', problem));
+    const name = kind.name(text);
+    const subscriber = {
+      id: mesh.newClientId(),
+      presence: identity,
+      onMessage(message: MeshMessage): boolean {
+        invokeUserCallback(() => onMessage(toMessage(message)));
+        return true;
+      },
+      replay(messages: readonly MeshMessage[]): void {
+        for (const message of messages) subscriber.onMessage(message);
+      },
+      gap: (channel: string | null) => invokeUserCallback(() => onGap?.(channel)),
+    };
+    const done = (outcome: SubscribeOutcome): void => {
+      if (outcome.ok) {
+        subscriber.replay(outcome.history?.replay ?? []);
+        const close = (): void => void mesh.unsubscribe(subscriber, name);
+        return resolve({ channel: text, ...recoveryFields(outcome.history), close });
+      }
+      mesh.unsubscribe(subscriber, name);
+      reject(new MeshError('not_ready', `subscribe was not acknowledged by the cluster: ${outcome.reason}`));
+    };
+    mesh.subscribe(subscriber, name, done, since === undefined ? {} : { since: parsePosition(since)! });
+  });
+}
+
+function toMessage({ channel, data, binary, position }: MeshMessage): Message {
+  const message = { channel, data, binary, text: () => decoder.decode(data) };
+  return position === undefined ? message : { ...message, position: formatPosition(position) };
+}
+
+function recoveryFields(history: RecoveryResult | undefined): Pick<Subscription, 'position' | 'recovered' | 'reason'> {
+  if (history === undefined) return {};
+  const { position, recovered, reason } = history;
+  return {
+    ...(position === null ? {} : { position: formatPosition(position) }),
+    ...(recovered === null ? {} : { recovered }),
+    ...(reason === null ? {} : { reason }),
+  };
+}
+
+function history({ mesh }: RunningNode, channel: string, options: HistoryQuery = {}): Promise<HistoryResult> {
+  return new Promise((resolve, reject) => {
+    const query = parseHistoryQuery(options);
+    const problem = validateChannelName(channel);
+    if (problem !== null) return reject(new MeshError('invalid_argument', problem));
+    if (typeof query === 'string') return reject(new MeshError('invalid_argument', query));
+    mesh.history(channel, query, (outcome) => {
+      if (outcome.ok) {
+        const { position, recovered, reason, messages } = outcome;
+        resolve({ position: formatPosition(position), recovered, reason, messages: messages.map(toMessage) });
+      } else if (outcome.reason === 'no_history')
+        reject(
+          new MeshError('invalid_argument', `channel ${channel} has no history; add it to the history setting`),
+        );
+      else reject(new MeshError('not_ready', `cannot read the history of ${channel}: ${outcome.reason}`));
+    });
+  });
+}
+
+const encoder = new TextEncoder();
+const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
+
+/** Encodes or copies a payload, so the caller can reuse its buffer. Throws a MeshError if the payload is invalid. */
+function encodePayload(payload: unknown, maxBytes: number): { bytes: Uint8Array; binary: boolean } {
+  if (typeof payload !== 'string' && !(payload instanceof Uint8Array)) {
+    throw new MeshError('invalid_argument', `a payload must be a string or a Uint8Array, not ${typeof payload}`);
+  }
+  if (typeof payload === 'string' && !payload.isWellFormed())
+    throw new MeshError('invalid_argument', 'a payload must not contain an unpaired surrogate');
+  // `Buffer.slice` would share the memory instead of copying it.
+  const bytes = typeof payload === 'string' ? encoder.encode(payload) : new Uint8Array(payload);
+  if (bytes.length > maxBytes) {
+    const text = `a payload may have at most ${maxBytes} bytes (cluster.maxFrameBytes), not ${bytes.length}`;
+    throw new MeshError('too_large', text);
+  }
+  return { bytes, binary: typeof payload !== 'string' };
+}
+
+function presence(
+  { mesh }: RunningNode,
+  channel: string,
+  options: { limit?: number } = {},
+): Promise<PresenceResult> {
+  return new Promise((resolve, reject) => {
+    const problem = validateChannelName(channel) ?? validateLimit(options.limit);
+    if (problem !== null) return reject(new MeshError('invalid_argument', problem));
+    mesh.presence(channel, options, (outcome) => {
+      if (outcome.ok) resolve(toPresenceResult(outcome));
+      else reject(notThere(channel, outcome.reason));
+    });
+  });
+}
+
+function watchPresence(
+  { mesh }: RunningNode,
+  channel: string,
+  onChange: (change: PresenceChange) => void,
+): Promise<PresenceWatch> {
+  return new Promise((resolve, reject) => {
+    const problem = validateChannelName(channel) ?? validateCallback('onChange', onChange);
+    if (problem !== null) return reject(new MeshError('invalid_argument', problem));
+    const close = mesh.followPresence(
+      channel,
+      (change) => invokeUserCallback(() => onChange({ ...change, info: infoOf(change.info) })),
+      (outcome) => {
+        if (outcome.ok) resolve({ ...toPresenceResult(outcome), close: () => close() });
+        else reject(notThere(channel, outcome.reason));
+      },
+    );
+  });
+}
+
+/** Calls an application callback without letting its exceptions reach the node. */
+export function invokeUserCallback(callback: () => void): void {
+  try {
+    callback();
+  } catch (error) {
+    // Rethrow as an uncaught exception later, so that delivery to other subscribers completes.
+    queueMicrotask(() => {
+      throw error;
+    });
+  }
+}
+
+/** Rejects a non-function early. Otherwise its first call would crash the application far from the mistake. */
+const validateCallback = (name: string, value: unknown): string | null =>
+  typeof value === 'function' ? null : `${name} must be a function, not ${typeof value}`;
+
+function toPresenceResult({ clients, users, complete, members }: Extract<PresenceOutcome, { ok: true }>): PresenceResult {
+  const list = members.map(({ client, user, info }) => ({ client, user, info: infoOf(info) }));
+  return { clients, users, complete, members: list };
+}

@@ -1,0 +1,221 @@
+/** The public types of the library. */
+import type { ConfigError } from '../config/errors.js';
+import type { Addresses, NodeEvent } from '../node/running-node.js';
+
+/** A running node. Its methods reject with a `MeshError` if an argument is invalid or the operation fails. */
+export interface LumeshNode {
+  /** The node's ID and listening addresses. */
+  readonly addresses: Addresses;
+  /**
+   * Publishes to a channel's subscribers on all nodes and resolves with the delivery counts. A string is sent as a
+   * text message and a `Uint8Array` as a binary message.
+   */
+  publish(channel: string, payload: string | Uint8Array, options?: PublishOptions): Promise<PublishResult>;
+  /** Sends a message to one client on any node. Rejects with `send_failed` if the client has disconnected. */
+  send(clientId: string, payload: string | Uint8Array): Promise<void>;
+  /**
+   * Calls `onMessage` for each message on a channel. Once the promise resolves, the subscription is in effect for
+   * publishes on every node. Rejects with `not_ready` if the cluster does not acknowledge it in time.
+   */
+  subscribe(channel: string, onMessage: (message: Message) => void, options?: SubscribeOptions): Promise<Subscription>;
+  /** Subscribes to all channels that match a pattern such as `room.*`, where `*` matches zero or more characters. */
+  psubscribe(pattern: string, onMessage: (message: Message) => void, options?: GapOption): Promise<Subscription>;
+  /** Reads the most recent messages of a channel with history, or the messages after a position. */
+  history(channel: string, options?: HistoryQuery): Promise<HistoryResult>;
+  /** Lists the members of a channel with presence: up to 10,000, or `limit`. A limit of 0 returns only the counts. */
+  presence(channel: string, options?: { readonly limit?: number }): Promise<PresenceResult>;
+  /** Lists the members of a channel with presence, and then calls `onChange` exactly once for each later change. */
+  watchPresence(channel: string, onChange: (change: PresenceChange) => void): Promise<PresenceWatch>;
+  /** @deprecated Use {@link LumeshNode.watchPresence}. */
+  followPresence(channel: string, onChange: (change: PresenceChange) => void): Promise<PresenceWatch>;
+  /** Returns the other nodes in this node's current view of the cluster. */
+  members(): readonly Member[];
+  /** Drains the node's clients and leaves the cluster gracefully. */
+  close(): Promise<void>;
+}
+
+/** Options of `createNode` that are not part of the configuration. */
+export interface CreateOptions {
+  /** A custom logger, or false for no logging. By default, the node logs to standard output as `logging` specifies. */
+  readonly log?: Logger | false;
+  /** Called for each operational event, such as a member joining. See docs/reference/metrics.md. */
+  readonly onEvent?: (event: NodeEvent) => void;
+  /** If false, the HTTP, gRPC and Redis API ports are not opened. */
+  readonly api?: boolean;
+  /** Startup timeout in milliseconds, or 0 for none. Defaults to 60,000. */
+  readonly readyWithinMs?: number;
+  /** Cancels startup. It has no effect once the node is ready. */
+  readonly signal?: AbortSignal;
+}
+
+/** A logger with one method per level. `fields` contains plain values. */
+export type Logger = Readonly<
+  Record<'debug' | 'info' | 'warn' | 'error', (message: string, fields?: Readonly<Record<string, unknown>>) => void>
+>;
+
+/** One entry of `ConfigError.problems`: the setting's path, the source of its value and the error text. */
+export type ConfigIssue = ConfigError['problems'][number];
+
+/** Another node of the cluster. */
+export interface Member {
+  /** The member's node ID. */
+  readonly id: string;
+  /** Either `alive` or `suspect`. */
+  readonly state: string;
+  /** The host:port of the member's cluster port. */
+  readonly address: string;
+  /** True if this node has a link to the member. */
+  readonly connected: boolean;
+}
+
+/** A message delivered to a subscriber or read from history. */
+export interface Message {
+  /** The channel that the message was published to. */
+  readonly channel: string;
+  /** The payload. Subscribers share this buffer, so copy it before you modify it. */
+  readonly data: Uint8Array;
+  /** True for a binary message and false for text. */
+  readonly binary: boolean;
+  /** The message's position, for use as `since`. Set only on channels with history. */
+  readonly position?: string;
+  /** Decodes the payload as UTF-8. */
+  text(): string;
+}
+
+/** Options of {@link LumeshNode.publish}. */
+export interface PublishOptions {
+  /** An idempotency key. A retry with the same key is not delivered again. */
+  readonly key?: string;
+}
+
+/** The delivery counts of a publish. */
+export interface PublishResult {
+  /** Subscribers that received the message. This is a lower bound unless `unconfirmed` is empty. */
+  readonly success: number;
+  /** Subscribers for which delivery failed or was not confirmed. */
+  readonly fail: number;
+  /** IDs of the nodes that did not confirm delivery in time. */
+  readonly unconfirmed: readonly string[];
+  /** The message's position, for use as `since`. Set only on channels with history. */
+  readonly position?: string;
+  /** True if the idempotency key was already used, so the message was not delivered again. */
+  readonly duplicate?: boolean;
+  /** @deprecated Use {@link PublishResult.duplicate}. */
+  readonly known?: boolean;
+}
+
+/** Selects a starting point in a channel's history. */
+export interface SinceOption {
+  /** The position after which messages are returned or replayed. */
+  readonly since?: string;
+}
+
+/** Reports lost messages to a subscriber. */
+export interface GapOption {
+  /**
+   * Called when messages were missed and cannot be recovered, so that you can reload the channel's state. After a
+   * partition or a node failure, `channel` is null and any channel without history may be affected.
+   */
+  readonly onGap?: (channel: string | null) => void;
+}
+
+/** Options of {@link LumeshNode.subscribe}. */
+export interface SubscribeOptions extends SinceOption, GapOption {
+  /** Lists the subscriber in the channel's presence. Without this option, the subscriber is not listed. */
+  readonly presence?: PresenceIdentity;
+  /** @deprecated Use {@link SubscribeOptions.presence}. */
+  readonly as?: PresenceIdentity;
+}
+
+/** An active subscription to a channel or pattern. */
+export interface Subscription {
+  /** The channel or pattern. */
+  readonly channel: string;
+  /** The position after which messages are live. Set only on channels with history. */
+  readonly position?: string;
+  /** Whether all messages after `since` were replayed. Set only if `since` was given. */
+  readonly recovered?: boolean;
+  /** The reason why recovery failed. See docs/history.md. */
+  readonly reason?: string;
+  /** Unsubscribes. No message is delivered after this call. */
+  close(): void;
+}
+
+/** Options of {@link LumeshNode.history}. */
+export interface HistoryQuery extends SinceOption {
+  /** Maximum number of messages. Defaults to 100. */
+  readonly limit?: number;
+  /** If true, the newest message comes first. */
+  readonly reverse?: boolean;
+}
+
+/** Messages read from a channel's history. */
+export interface HistoryResult {
+  /** The channel's latest position. */
+  readonly position: string;
+  /** False if some messages after `since` are no longer available. */
+  readonly recovered: boolean;
+  /** The reason why `recovered` is false, or null. See docs/history.md. */
+  readonly reason: string | null;
+  /** The messages, oldest first unless `reverse` was set. */
+  readonly messages: readonly Message[];
+}
+
+/** The identity under which a subscriber is listed in a channel's presence. */
+export interface PresenceIdentity {
+  /** The user ID. */
+  readonly user?: string;
+  /** Any JSON value of up to 1,024 bytes. */
+  readonly info?: unknown;
+}
+
+/** The members of a channel with presence. */
+export interface PresenceResult {
+  /** Number of clients. */
+  readonly clients: number;
+  /** Number of distinct users. All clients without a user ID count as one. */
+  readonly users: number;
+  /** True if `members` lists every client. */
+  readonly complete: boolean;
+  /** The clients, each with its client ID and presence identity. */
+  readonly members: readonly { readonly client: string; readonly user: string; readonly info: unknown }[];
+}
+
+/** The members of a channel when {@link LumeshNode.watchPresence} started. */
+export interface PresenceWatch extends PresenceResult {
+  /** Stops watching. */
+  close(): void;
+}
+
+/** A change to the members of a channel. */
+export interface PresenceChange {
+  /** Whether the client joined, changed its presence identity or left. */
+  readonly event: 'join' | 'update' | 'leave';
+  /** The client ID. */
+  readonly client: string;
+  /** The client's user ID. */
+  readonly user: string;
+  /** The client's presence info. */
+  readonly info: unknown;
+  /** Number of clients after the change. */
+  readonly clients: number;
+  /** Number of distinct users after the change. */
+  readonly users: number;
+}
+
+/** @deprecated Use {@link PresenceIdentity}. */
+export type Who = PresenceIdentity;
+/** @deprecated Use {@link Message}. */
+export type Received = Message;
+/** @deprecated Use {@link SinceOption}. */
+export type SubscribeFrom = SinceOption;
+/** @deprecated Use {@link ConfigIssue}. */
+export type Problem = ConfigIssue;
+/** @deprecated Use {@link HistoryQuery}. */
+export type HistoryQuestion = HistoryQuery;
+/** @deprecated Use {@link HistoryResult}. */
+export type HistoryAnswer = HistoryResult;
+/** @deprecated Use {@link PresenceResult}. */
+export type PresenceAnswer = PresenceResult;
+/** @deprecated Use {@link PresenceWatch}. */
+export type FollowedPresence = PresenceWatch;
