@@ -57,7 +57,7 @@ function publishing(operation: 'publish' | 'broadcast'): Call['run'] {
     const done = (error: MeshError | null, result: PublishResult): void =>
       respond(error, wait ? countsJson(result) : ACCEPTED);
     const binary = params.t === 'binary';
-    if (operation === 'broadcast') operations.broadcast(params.c, data, binary, wait, done);
+    if (operation === 'broadcast') operations.broadcast(params.c, data, binary, wait, done, params.k);
     else operations.publish(params.c, data, binary, wait, done, params.k);
   };
 }

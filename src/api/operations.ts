@@ -99,35 +99,45 @@ export class Operations {
     if (refused !== null) done(this.notAccepted(refused), { result: EMPTY, steps });
   }
 
-  /** Publishes the same data to several channels and sums the counts. Publishes nothing if any name is invalid. */
-  broadcast(channels: unknown, data: Uint8Array, binary: boolean, wait: boolean, done: Done<PublishResult>): void {
-    const problem = validateList(CHANNELS, channels);
+  /**
+   * Publishes the same payload to several channels and sums the counts. Nothing is published if an argument is invalid.
+   * The idempotency key applies to each channel separately, so a retry reaches only the channels that were missed.
+   */
+  broadcast(
+    channels: unknown,
+    data: Uint8Array,
+    binary: boolean,
+    wait: boolean,
+    done: Done<PublishResult>,
+    key?: unknown,
+  ): void {
+    const problem = validateList(CHANNELS, channels) ?? validateKey(key, 'k');
     if (problem !== null) return done(invalid(problem), EMPTY);
     const names = [...new Set(channels as string[])];
+    const options = typeof key === 'string' ? { key } : undefined;
     let success = 0;
     let fail = 0;
     const unconfirmed = new Set<string>();
-    let waiting = 1;
-    const arrived = (): void => {
-      if (--waiting === 0) done(null, { success, fail, unconfirmed: [...unconfirmed] });
+    const problems: string[] = [];
+    let pending = names.length;
+    const collect = (result: PublishResult): void => {
+      success += result.success;
+      fail += result.fail;
+      for (const node of result.unconfirmed) unconfirmed.add(node);
+      if (result.problem !== undefined) problems.push(result.problem);
+      if (--pending > 0) return;
+      if (problems.length === 0) return done(null, { success, fail, unconfirmed: [...unconfirmed] });
+      const text = `broadcast failed on ${problems.length} of ${names.length} channels: ${problems[0]}`;
+      done(new MeshError('overloaded', text, 1), EMPTY);
     };
     for (const [index, name] of names.entries()) {
-      waiting++;
-      const refused = this.backplane.publish(name, data, binary, (result) => {
-        success += result.success;
-        fail += result.fail;
-        for (const node of result.unconfirmed) unconfirmed.add(node);
-        if (wait) arrived();
-      });
-      if (refused === null) {
-        if (!wait) arrived();
-        continue;
-      }
+      const refused = this.backplane.publish(name, data, binary, wait ? collect : null, options);
+      if (refused === null) continue;
       const error = this.notAccepted(refused);
-      const text = `${error.message}; published to ${index} of ${names.length} channels`;
+      const text = `${error.message}; ${index} of ${names.length} channels were published to`;
       return done(new MeshError(error.kind, text, error.retryAfter), EMPTY);
     }
-    arrived();
+    if (!wait) done(null, EMPTY);
   }
 
   /** Sends a message to one client on any node. */

@@ -3,7 +3,7 @@
 import { isUtf8 } from 'node:buffer';
 import type { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
-import type { PresenceAnswer } from '../library/presence.js';
+import type { PresenceResult } from '../library/types.js';
 import type { ChannelReport, NodeReport } from '../node/admin/reports.js';
 import { escapeControlChars } from '../observability/escape-control-chars.js';
 import { type ClientOptions, call } from './api-client.js';
@@ -178,7 +178,7 @@ export async function presence(
   print: Print,
 ): Promise<void> {
   const path = `/v1/channels/${encodeURIComponent(name)}/presence?limit=${options.limit ?? 1000}`;
-  const result = await call<PresenceAnswer>(options, path);
+  const result = await call<PresenceResult>(options, path);
   if (options.json) return print(JSON.stringify(result));
   const rows = result.members.map(({ client, user, info }) => [
     client,

@@ -110,11 +110,13 @@ function expand(parts: readonly string[], at: unknown, done: readonly string[]):
   return expand(rest, (at as Record<string, unknown>)?.[part], [...done, part]);
 }
 
-/** Checks the settings and loads the scripts as `start` would. Throws ConfigError with every problem. */
+/** Checks the settings and loads the TLS files and scripts as `start` would. Throws ConfigError with every problem. */
 export async function checkConfig(origins: Origins, print: Print, warn: Print): Promise<void> {
   const loaded = loadConfig(origins);
   const { checkScripts } = await import('../node/check-script.js');
-  const { problems, warnings } = await checkScripts(loaded);
+  const { checkTlsFiles } = await import('../node/check-tls.js');
+  const { problems: scriptProblems, warnings } = await checkScripts(loaded);
+  const problems = [...checkTlsFiles(loaded), ...scriptProblems];
   for (const warning of warnings) warn(`warning: ${warning}`);
   if (problems.length > 0) throw new ConfigError(problems, loaded.files);
   print(`${origins.file} is valid`);

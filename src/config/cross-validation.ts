@@ -85,8 +85,23 @@ function backends({ api, access }: Config, report: Reporter): void {
     names.add(user.username);
     const given = [user.password, user.passwordHash].filter((secret) => secret !== '').length;
     if (given !== 1) report(`access.users.${i}`, `"${user.username}" needs either password or passwordHash`);
+    if (!HOST_PATTERNS.some((pattern) => pattern.test(user.host))) {
+      report(
+        `access.users.${i}.host`,
+        `"${user.host}" can never match; expected an IP address or a pattern such as 10.0.* or 2001:db8:*`,
+      );
+    }
   });
 }
+
+/** Forms of a user's `host` that can match an address: empty, four octets, leading octets with `.*`, and IPv6. */
+const HOST_PATTERNS = [
+  /^$/,
+  /^([\d*]+\.){3}[\d*]+$/,
+  /^([\d*]+\.){1,2}\*$/,
+  /^(?=.*[:*])[\da-f:*]+(%.+)?$/i,
+  /^[\da-f*]*:[\da-f:.*]+$/i,
+];
 
 /** Listener options that set a key for verifying client tokens. */
 const TOKEN_KEYS = ['token_hmac_secret', 'token_rsa_public_key', 'token_ecdsa_public_key'] as const;

@@ -88,4 +88,3 @@ function readyWithin({ ready, mesh }: RunningNode, ms: number, signal: AbortSign
     );
   });
 }
-

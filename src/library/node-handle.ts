@@ -3,13 +3,29 @@ import { notThere } from '../api/operations.js';
 import { validateChannelName } from '../core/channel-name.js';
 import { parseHistoryQuery, validateKey } from '../core/history/client/query.js';
 import { formatPosition, parsePosition, validatePosition } from '../core/history/position.js';
-import type { Message as MeshMessage, PublishResult as MeshPublishResult, PresenceOutcome, RecoveryResult, SubscribeOutcome } from '../core/message.js';
+import type {
+  Message as MeshMessage,
+  PublishResult as MeshPublishResult,
+  PresenceOutcome,
+  RecoveryResult,
+  SubscribeOutcome,
+} from '../core/message.js';
 import { infoOf } from '../core/presence/entry-codec.js';
 import { validateIdentity, validateLimit } from '../core/presence/local-presence.js';
 import { CHANNELS, PATTERNS, type SubscriptionKind } from '../core/subscription-kind.js';
 import { MeshError } from '../errors.js';
 import type { RunningNode } from '../node/running-node.js';
-import type { HistoryQuery, HistoryResult, LumeshNode, Message, PresenceChange, PresenceResult, PresenceWatch, SubscribeOptions, Subscription } from './types.js';
+import type {
+  HistoryQuery,
+  HistoryResult,
+  LumeshNode,
+  Message,
+  PresenceChange,
+  PresenceResult,
+  PresenceWatch,
+  SubscribeOptions,
+  Subscription,
+} from './types.js';
 
 /** Wraps a running node. `maxBytes` is the largest payload that it accepts. */
 export function createHandle(running: RunningNode, maxBytes: number): LumeshNode {
@@ -23,7 +39,11 @@ export function createHandle(running: RunningNode, maxBytes: number): LumeshNode
         if (invalid) return reject(new MeshError('invalid_argument', invalid));
         const done = ({ problem, position, ...counts }: MeshPublishResult): void => {
           if (problem !== undefined) return reject(new MeshError('overloaded', problem, 1));
- resolve({ ...counts, ...(counts.known === undefined ? {} : { duplicate: counts.known }), ...(position === undefined ? {} : { position: formatPosition(position) }) });
+          resolve({
+            ...counts,
+            ...(counts.known === undefined ? {} : { duplicate: counts.known }),
+            ...(position === undefined ? {} : { position: formatPosition(position) }),
+          });
         };
         const problem = mesh.publish(channel, bytes, binary, done, { key: options?.key });
         if (problem) reject(new MeshError(mesh.notReadyReasons().length > 0 ? 'not_ready' : 'overloaded', problem));
@@ -62,7 +82,7 @@ function subscribe(
 ): Promise<Subscription> {
   return new Promise((resolve, reject) => {
     if (as !== undefined && listed !== as)
- throw new MeshError('invalid_argument', 'the options presence and as cannot be combined; use presence');
+      throw new MeshError('invalid_argument', 'the options presence and as cannot be combined; use presence');
     // JavaScript callers may pass a numeric user ID, or info that has no JSON form.
     const identity = listed && { user: String(listed.user ?? ''), info: JSON.stringify(listed.info) ?? '' };
     const problem =
@@ -124,9 +144,7 @@ function history({ mesh }: RunningNode, channel: string, options: HistoryQuery =
         const { position, recovered, reason, messages } = outcome;
         resolve({ position: formatPosition(position), recovered, reason, messages: messages.map(toMessage) });
       } else if (outcome.reason === 'no_history')
-        reject(
-          new MeshError('invalid_argument', `channel ${channel} has no history; add it to the history setting`),
-        );
+        reject(new MeshError('invalid_argument', `channel ${channel} has no history; add it to the history setting`));
       else reject(new MeshError('not_ready', `cannot read the history of ${channel}: ${outcome.reason}`));
     });
   });
@@ -151,11 +169,7 @@ function encodePayload(payload: unknown, maxBytes: number): { bytes: Uint8Array;
   return { bytes, binary: typeof payload !== 'string' };
 }
 
-function presence(
-  { mesh }: RunningNode,
-  channel: string,
-  options: { limit?: number } = {},
-): Promise<PresenceResult> {
+function presence({ mesh }: RunningNode, channel: string, options: { limit?: number } = {}): Promise<PresenceResult> {
   return new Promise((resolve, reject) => {
     const problem = validateChannelName(channel) ?? validateLimit(options.limit);
     if (problem !== null) return reject(new MeshError('invalid_argument', problem));
@@ -201,7 +215,12 @@ export function invokeUserCallback(callback: () => void): void {
 const validateCallback = (name: string, value: unknown): string | null =>
   typeof value === 'function' ? null : `${name} must be a function, not ${typeof value}`;
 
-function toPresenceResult({ clients, users, complete, members }: Extract<PresenceOutcome, { ok: true }>): PresenceResult {
+function toPresenceResult({
+  clients,
+  users,
+  complete,
+  members,
+}: Extract<PresenceOutcome, { ok: true }>): PresenceResult {
   const list = members.map(({ client, user, info }) => ({ client, user, info: infoOf(info) }));
   return { clients, users, complete, members: list };
 }

@@ -139,8 +139,7 @@ export async function build(loaded: Loaded, options: NodeOptions, takedown: Clea
 /** Logs the unacknowledged queue values that are lost when the process exits. */
 function tellLeft(queue: Queue, log: NodeLog): void {
   const topics = Object.fromEntries([...queue.depths()].filter(([, values]) => values > 0));
-  if (Object.keys(topics).length > 0)
-    log.warn('shutdown discarded queued values that no backend consumed', { topics });
+  if (Object.keys(topics).length > 0) log.warn('shutdown discarded queued values that no backend consumed', { topics });
 }
 
 async function buildMesh(config: Config, options: NodeOptions, takedown: CleanupStack): Promise<MeshParts> {
@@ -180,9 +179,12 @@ async function buildMesh(config: Config, options: NodeOptions, takedown: Cleanup
   const bound = links.address();
   const address = advertised(cluster, Number(bound.slice(bound.lastIndexOf(':') + 1)));
   if (isHidden(cluster, address))
-    log.warn('the advertised loopback address is unreachable from other machines; set cluster.bind or cluster.advertise', {
-      address,
-    });
+    log.warn(
+      'the advertised loopback address is unreachable from other machines; set cluster.bind or cluster.advertise',
+      {
+        address,
+      },
+    );
   takedown.add(tellMove(cluster, address, log));
   if (lacksIPv6([config.api.bind, ...config.servers.map(({ bind }) => bind)]))
     log.warn('ports bound to 0.0.0.0 are unreachable on this IPv6-only host; set servers.0.bind to ::');

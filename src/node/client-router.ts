@@ -83,7 +83,11 @@ function outcomeOf(answer: RpcOutcome, clientId: string): CallOutcome {
   const outcome = readAnswer(answer) as CallOutcome | null;
   if (outcome !== null) return outcome;
   if (!answer.ok && answer.reason === 'no_such_node')
-    return { ok: false, reason: 'no_connection', text: `the node of connection ${clientId} is no longer in the cluster` };
+    return {
+      ok: false,
+      reason: 'no_connection',
+      text: `the node of connection ${clientId} is no longer in the cluster`,
+    };
   const why = answer.ok ? 'the response is not valid JSON' : answer.text;
   return { ok: false, reason: 'unreachable', text: `request to the node of connection ${clientId} failed: ${why}` };
 }

@@ -10,13 +10,10 @@ export function guardDescriptors({ config, log, metrics, gateway }: NodeParts): 
   const limit = descriptorLimit();
   const maxConnections = config.servers.reduce((sum, server) => sum + server.maxConnections, 0);
   if (limit !== null && maxConnections >= limit) {
-    log.warn(
-      'the open-file limit is too low for maxConnections; raise it with ulimit -n or lower maxConnections',
-      {
-        openFiles: limit,
-        maxConnections,
-      },
-    );
+    log.warn('the open-file limit is too low for maxConnections; raise it with ulimit -n or lower maxConnections', {
+      openFiles: limit,
+      maxConnections,
+    });
   }
   const watch = new DescriptorWatch({
     ranOut() {

@@ -10,7 +10,7 @@ const WHY_NOT: Readonly<Record<Exclude<SendOutcome, 'sent'>, string>> = {
   dropped: 'the send buffer is full and the message was dropped',
   slow_consumer: 'the send buffer is full and the connection is closing',
   closed: 'the connection is closing',
-  refused: 'the script\'s protocol_encode failed',
+  refused: "the script's protocol_encode failed",
 };
 
 const OK: CallOutcome = { ok: true };

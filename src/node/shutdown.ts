@@ -41,7 +41,10 @@ async function waitForCloseCallbacks({ config, log, scripts }: NodeParts): Promi
     () => left() === 0,
   );
   const clients = left();
-  if (clients > 0) log.warn('shutdown abandoned pending Lua callbacks of disconnected clients after lua.shutdownGraceSeconds', { clients });
+  if (clients > 0)
+    log.warn('shutdown abandoned pending Lua callbacks of disconnected clients after lua.shutdownGraceSeconds', {
+      clients,
+    });
 }
 
 /**

@@ -60,8 +60,8 @@ t.test('start: reloads the log level, log format and users, and ignores an inval
 
   change(`logging: { format: pretty }\naccess: { ${users} }\n`);
   t.match(
-    await line('configuration taken over'),
-    /^\[[0-9:.]+\] .*INFO.*: .*configuration taken over/,
+    await line('configuration reloaded'),
+    /^\[[0-9:.]+\] .*INFO.*: .*configuration reloaded/,
     'the change is detected without a signal',
   );
   t.equal(await status(), 401);
@@ -86,7 +86,7 @@ t.test('start: reloads the log level, log format and users, and ignores an inval
   change('logging: { level: warn }\n');
   child.kill('SIGHUP');
   while ((await status()) === 401) await new Promise(setImmediate);
-  t.notMatch(rest(), 'configuration taken over', 'the info message is suppressed at level warn');
+  t.notMatch(rest(), 'configuration reloaded', 'the info message is suppressed at level warn');
   change('clustr: {}\n');
   child.kill('SIGHUP');
   t.match(JSON.parse(await line('"path":"clustr"')), { level: 50, msg: /keeping the current configuration/ });

@@ -24,7 +24,7 @@ access: { users: [{ username: ann, passwordFile: ../secret/api }] }`,
   t.strictSame([await status('one'), await status('two')], [200, 401]);
 
   secrets.put({ cluster: 'second-secret-of-the-cluster\n', before: 'first-secret-of-the-cluster\n', api: 'two\n' });
-  await first.line(({ msg }) => msg === 'configuration taken over');
+  await first.line(({ msg }) => msg === 'configuration reloaded');
   t.strictSame([await status('one'), await status('two')], [401, 200]);
   t.notOk(
     first.lines().some((line) => line.restartNeededFor),
@@ -51,7 +51,7 @@ access: { users: [{ username: ann, passwordFile: ../secret/api }] }`,
 
   // After the old secret is removed, a node that still uses it is rejected and logged.
   secrets.put({ cluster: 'second-secret-of-the-cluster\n', before: '', api: 'two\n' });
-  await until(() => first.lines().filter(({ msg }) => msg === 'configuration taken over').length === 2);
+  await until(() => first.lines().filter(({ msg }) => msg === 'configuration reloaded').length === 2);
   join2('late', ['cluster.secret=first-secret-of-the-cluster']);
   t.match(await first.line(({ msg }) => msg === 'peer refused'), { why: /does not know the cluster secret/ });
   t.notOk((await nodes()).some(({ nodeId }) => nodeId === 'late'));

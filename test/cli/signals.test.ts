@@ -61,7 +61,7 @@ for (const signal of ['SIGINT', 'SIGTERM'] as const) {
     running.signal(signal);
     t.match(await client.closed, { code: 1012 });
     t.equal(await running.ended, 0);
-    t.ok(running.lines().some(({ msg }) => msg === 'left the mesh'));
+    t.ok(running.lines().some(({ msg }) => msg === 'left the cluster'));
   });
 }
 

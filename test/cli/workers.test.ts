@@ -135,7 +135,7 @@ async function checkSharedApi(t: Test, { running, api, clients }: Machine): Prom
     t.match(text, /^process_cpu_seconds_total\{node="w\.2"\} /m);
   }
   process.kill(running.child.pid as number, 'SIGHUP');
-  await until(() => running.lines().filter(({ msg }) => msg === 'configuration taken over').length === 2);
+  await until(() => running.lines().filter(({ msg }) => msg === 'configuration reloaded').length === 2);
   for (const client of connections) client.close();
   await until(async () => (await nodesOf(api)).every(({ connections }) => connections === 0));
 }
@@ -239,7 +239,7 @@ async function leave(t: Test, { running, api, clients }: Machine): Promise<void>
   for (const client of connections) t.match(await client.closed, { code: 1012 });
   t.equal(await running.ended, 0);
   const left = running.lines().slice(before);
-  t.equal(left.filter(({ msg }) => msg === 'left the mesh').length, 2, 'each worker leaves once');
+  t.equal(left.filter(({ msg }) => msg === 'left the cluster').length, 2, 'each worker leaves once');
 }
 
 t.test('Supervisor: shuts down gracefully while workers are still starting', async (t) => {
@@ -248,7 +248,7 @@ t.test('Supervisor: shuts down gracefully while workers are still starting', asy
   await until(() => childrenOf(running.child).length === 2);
   running.signal('SIGTERM');
   t.equal(await running.ended, 0);
-  t.ok(running.lines().some(({ msg, node }) => msg === 'left the mesh' && node === 'w'));
+  t.ok(running.lines().some(({ msg, node }) => msg === 'left the cluster' && node === 'w'));
 });
 
 t.test('Supervisor: restarts a worker that is killed during startup, and stops after five crashes', async (t) => {
@@ -270,7 +270,7 @@ t.test('Supervisor: restarts a worker that is killed during startup, and stops a
     [250, 500, 1000, 2000].map((ms) => ['w.2', ms]),
   );
   t.ok(
-    running.lines().some(({ msg, node }) => msg === 'left the mesh' && node === 'w'),
+    running.lines().some(({ msg, node }) => msg === 'left the cluster' && node === 'w'),
     'the other worker left gracefully',
   );
 });
@@ -309,7 +309,7 @@ t.test('Supervisor: kills a hung worker during shutdown', async (t) => {
   process.kill(running.child.pid as number, 'SIGTERM');
   t.equal(await running.ended, 1);
   t.match(running.said, /lumesh: w\.2 exited with SIGKILL during shutdown/);
-  t.ok(running.lines().some(({ msg, node }) => msg === 'left the mesh' && node === 'w'));
+  t.ok(running.lines().some(({ msg, node }) => msg === 'left the cluster' && node === 'w'));
 });
 
 t.test('Supervisor: exits with 2 if the first worker cannot start', async (t) => {

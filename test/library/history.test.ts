@@ -5,7 +5,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import t from 'tap';
-import type { LumeshNode, PresenceResult, Message } from '../../src/index.js';
+import type { LumeshNode, Message, PresenceResult } from '../../src/index.js';
 import { followPresence, lumeshClient } from '../api/grpc/lumesh-client.js';
 import { Arrivals } from '../arrivals.js';
 import { until } from '../until.js';
@@ -69,7 +69,11 @@ t.test('Library: history and presence work across three nodes', async (t) => {
   await two.publish('room.1', 'b');
   await three.publish('room.1', 'c', { key: 'once' });
   const again = await one.publish('room.1', 'c', { key: 'once' });
-  t.match(again, { success: 0, duplicate: true, position: `${epoch}:3` }, 'a repeated idempotency key is not delivered again');
+  t.match(
+    again,
+    { success: 0, duplicate: true, position: `${epoch}:3` },
+    'a repeated idempotency key is not delivered again',
+  );
 
   const got: string[] = [];
   const back = await three.subscribe('room.1', (message) => got.push(message.text()), { since: first[0].position });

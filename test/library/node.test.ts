@@ -156,38 +156,35 @@ t.test('Library: nodes on one host with port 0 get distinct IDs and form a clust
   t.match(await second.publish('c', 'x'), { success: 1, fail: 0 });
 });
 
-t.test(
-  'createNode: rejects on timeout or abort and releases its ports',
-  async (t) => {
-    // This seed accepts connections but never responds.
-    const seed = createServer(() => undefined).listen(0, '127.0.0.1');
-    await once(seed, 'listening');
-    const port = await claimPort();
-    t.teardown(() => seed.close());
-    const settings = () => ({
-      cluster: { port, seeds: [`127.0.0.1:${(seed.address() as AddressInfo).port}`] },
-      api: { port: 0, grpcPort: 0, redisPort: 0 },
-      servers: [],
-      logging: { level: 'error' as const },
-    });
-    const late = await failure(createNode(settings(), { readyWithinMs: 200 }));
-    t.type(late, MeshError);
-    t.match(late, { kind: 'not_ready', message: /not ready after 200 ms: .*seed/ });
+t.test('createNode: rejects on timeout or abort and releases its ports', async (t) => {
+  // This seed accepts connections but never responds.
+  const seed = createServer(() => undefined).listen(0, '127.0.0.1');
+  await once(seed, 'listening');
+  const port = await claimPort();
+  t.teardown(() => seed.close());
+  const settings = () => ({
+    cluster: { port, seeds: [`127.0.0.1:${(seed.address() as AddressInfo).port}`] },
+    api: { port: 0, grpcPort: 0, redisPort: 0 },
+    servers: [],
+    logging: { level: 'error' as const },
+  });
+  const late = await failure(createNode(settings(), { readyWithinMs: 200 }));
+  t.type(late, MeshError);
+  t.match(late, { kind: 'not_ready', message: /not ready after 200 ms: .*seed/ });
 
-    const controller = new AbortController();
-    const pending = failure(
-      createNode(settings(), { signal: controller.signal, readyWithinMs: Number.POSITIVE_INFINITY }),
-    );
-    setImmediate(() => controller.abort(new Error('no longer wanted')));
-    t.match(await pending, { message: 'no longer wanted' });
-    t.match(await failure(createNode(settings(), { signal: AbortSignal.abort() })), { name: 'AbortError' });
+  const controller = new AbortController();
+  const pending = failure(
+    createNode(settings(), { signal: controller.signal, readyWithinMs: Number.POSITIVE_INFINITY }),
+  );
+  setImmediate(() => controller.abort(new Error('no longer wanted')));
+  t.match(await pending, { message: 'no longer wanted' });
+  t.match(await failure(createNode(settings(), { signal: AbortSignal.abort() })), { name: 'AbortError' });
 
-    // The cluster port is free again.
-    const again = createServer().listen(port, '127.0.0.1');
-    await once(again, 'listening');
-    again.close();
-  },
-);
+  // The cluster port is free again.
+  const again = createServer().listen(port, '127.0.0.1');
+  await once(again, 'listening');
+  again.close();
+});
 
 t.test('Library: the deprecated followPresence, as and known work like their replacements', async (t) => {
   const node = await embeddedNode(t, { history: [{ channels: ['room'], presence: true }] });

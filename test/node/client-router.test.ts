@@ -37,7 +37,7 @@ function nodes(...boots: number[]) {
   return { reaches, said };
 }
 
-t.test('ClientRouter: routes text, binary and calls to the client\'s node from any node', async (t) => {
+t.test("ClientRouter: routes text, binary and calls to the client's node from any node", async (t) => {
   const { reaches, said } = nodes(7, 8);
   for (const reach of reaches) {
     const outcomes: CallOutcome[] = [];

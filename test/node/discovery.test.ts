@@ -61,7 +61,11 @@ t.test('Discovery: a node with an unresolvable seed is not ready, reports why an
   t.strictSame(node.addresses.clients, [], 'client listeners are closed');
   const redis = Number(node.addresses.redis.split(':')[1]);
   t.match(await raw(redis, 'INFO persistence\r\n', /async_/), /\nloading:1\r/, 'Redis clients see the loading state');
-  t.equal(await raw(redis, 'SENTINEL get-master-addr-by-name any\r\n', /\r\n/), '$-1\r\n', 'Sentinel clients get no address');
+  t.equal(
+    await raw(redis, 'SENTINEL get-master-addr-by-name any\r\n', /\r\n/),
+    '$-1\r\n',
+    'Sentinel clients get no address',
+  );
 });
 
 t.test('Discovery: two joining nodes become ready only after the seed lookup completes', async (t) => {

@@ -43,88 +43,91 @@ async function sendTo(url: string, messages: readonly (string | Uint8Array)[]): 
   socket.terminate();
 }
 
-t.test('Fuzzing: a node delivers every message under random input and retains no state of closed connections', async (t) => {
-  const websocket = { port: 0, bind: '127.0.0.1', entry: `${luaFolder}entry.websocket.lua` };
-  const socket = { port: 0, bind: '127.0.0.1', protocol: 'socket' as const, entry: `${luaFolder}entry.socket.lua` };
-  const centrifuge = { port: 0, bind: '127.0.0.1', protocol: 'centrifuge' as const };
-  const node = await startNode('fuzzed', { servers: [websocket, socket, centrifuge] });
-  t.teardown(() => node.close());
-  const other = await startNode('other', { servers: [], cluster: { seeds: [node.addresses.peers] } });
-  t.teardown(() => other.close());
-  const { clients, api, grpc, redis, peers } = node.addresses;
-  const ports = [...clients, api, grpc, redis, peers].map(portOf);
-  const client = await Client.open(clients[0]);
-  await client.ask({ op: 'subscribe', channel: 'steady' });
+t.test(
+  'Fuzzing: a node delivers every message under random input and retains no state of closed connections',
+  async (t) => {
+    const websocket = { port: 0, bind: '127.0.0.1', entry: `${luaFolder}entry.websocket.lua` };
+    const socket = { port: 0, bind: '127.0.0.1', protocol: 'socket' as const, entry: `${luaFolder}entry.socket.lua` };
+    const centrifuge = { port: 0, bind: '127.0.0.1', protocol: 'centrifuge' as const };
+    const node = await startNode('fuzzed', { servers: [websocket, socket, centrifuge] });
+    t.teardown(() => node.close());
+    const other = await startNode('other', { servers: [], cluster: { seeds: [node.addresses.peers] } });
+    t.teardown(() => other.close());
+    const { clients, api, grpc, redis, peers } = node.addresses;
+    const ports = [...clients, api, grpc, redis, peers].map(portOf);
+    const client = await Client.open(clients[0]);
+    await client.ask({ op: 'subscribe', channel: 'steady' });
 
-  const message = fc.oneof(
-    fc.json({ maxDepth: 3 }),
-    fc.string({ unit: 'binary', maxLength: 60 }),
-    fc.uint8Array({ maxLength: 60 }),
-    fc
-      .record({
-        op: fc.constantFrom('subscribe', 'unsubscribe', 'publish'),
-        channel: fc.jsonValue(),
-        data: fc.jsonValue(),
-      })
-      .map((request) => JSON.stringify(request)),
-    fc
-      .record({
-        of: fc.constantFrom('subscribe', 'publish', 'history', 'rpc'),
-        channel: fc.jsonValue(),
-        data: fc.jsonValue(),
-      })
-      .map(({ of, ...request }) => JSON.stringify({ id: 2, [of]: request })),
-    fc
-      .record({
-        m: fc.constantFrom('mesh.subscribe', 'mesh.psubscribe', 'queue.pop', 'mesh.publish'),
-        p: fc.jsonValue(),
-        i: fc.jsonValue(),
-      })
-      .map((request) => JSON.stringify(request)),
-  );
-  let published = 0;
-  await fc.assert(
-    fc.asyncProperty(
-      fc.constantFrom(...HEADS),
-      fc.uint8Array({ minLength: 1, maxLength: 400 }),
-      fc.array(message, { maxLength: 5 }),
-      async (head, bytes, messages) => {
-        const attack = [
-          ...ports.map((port) => throwAt(port, head, bytes)),
-          sendTo(`ws://${clients[0]}/`, messages),
-          sendTo(`ws://${clients[2]}/connection/websocket`, ['{"id":1,"connect":{}}', ...messages]),
-          sendTo(`ws://${api}/ws/v1`, messages),
-        ];
-        const text = `steady ${published++}`;
-        const result = await new Promise<PublishResult>((resolve) => {
-          other.mesh.publish('steady', new TextEncoder().encode(text), false, resolve);
-        });
-        await Promise.all(attack);
-        return result.success === 1 && result.fail === 0 && (await client.text()) === text;
-      },
-    ),
-    { numRuns: 60 },
-  );
+    const message = fc.oneof(
+      fc.json({ maxDepth: 3 }),
+      fc.string({ unit: 'binary', maxLength: 60 }),
+      fc.uint8Array({ maxLength: 60 }),
+      fc
+        .record({
+          op: fc.constantFrom('subscribe', 'unsubscribe', 'publish'),
+          channel: fc.jsonValue(),
+          data: fc.jsonValue(),
+        })
+        .map((request) => JSON.stringify(request)),
+      fc
+        .record({
+          of: fc.constantFrom('subscribe', 'publish', 'history', 'rpc'),
+          channel: fc.jsonValue(),
+          data: fc.jsonValue(),
+        })
+        .map(({ of, ...request }) => JSON.stringify({ id: 2, [of]: request })),
+      fc
+        .record({
+          m: fc.constantFrom('mesh.subscribe', 'mesh.psubscribe', 'queue.pop', 'mesh.publish'),
+          p: fc.jsonValue(),
+          i: fc.jsonValue(),
+        })
+        .map((request) => JSON.stringify(request)),
+    );
+    let published = 0;
+    await fc.assert(
+      fc.asyncProperty(
+        fc.constantFrom(...HEADS),
+        fc.uint8Array({ minLength: 1, maxLength: 400 }),
+        fc.array(message, { maxLength: 5 }),
+        async (head, bytes, messages) => {
+          const attack = [
+            ...ports.map((port) => throwAt(port, head, bytes)),
+            sendTo(`ws://${clients[0]}/`, messages),
+            sendTo(`ws://${clients[2]}/connection/websocket`, ['{"id":1,"connect":{}}', ...messages]),
+            sendTo(`ws://${api}/ws/v1`, messages),
+          ];
+          const text = `steady ${published++}`;
+          const result = await new Promise<PublishResult>((resolve) => {
+            other.mesh.publish('steady', new TextEncoder().encode(text), false, resolve);
+          });
+          await Promise.all(attack);
+          return result.success === 1 && result.fail === 0 && (await client.text()) === text;
+        },
+      ),
+      { numRuns: 60 },
+    );
 
-  const kept = async () => {
-    const metrics = await (await fetch(`http://${api}/metrics`)).text();
-    const sum = (name: string) =>
-      [...metrics.matchAll(new RegExp(`^${name}(?:\\{.*\\})? (\\d+)$`, 'gm'))].reduce(
-        (all, [, n]) => all + Number(n),
-        0,
-      );
-    return [
-      sum('lumesh_connections'),
-      sum('lumesh_api_connections'),
-      sum('lumesh_subscriptions'),
-      sum('lumesh_publishes_waiting'),
-    ];
-  };
-  await until(async () => (await kept()).join() === '1,0,1,0', 'nothing is kept of them');
-  t.equal(node.mesh.notReadyReasons().length, 0);
-  await until(() => other.mesh.counts().publishesWaiting === 0);
-  client.close();
-});
+    const kept = async () => {
+      const metrics = await (await fetch(`http://${api}/metrics`)).text();
+      const sum = (name: string) =>
+        [...metrics.matchAll(new RegExp(`^${name}(?:\\{.*\\})? (\\d+)$`, 'gm'))].reduce(
+          (all, [, n]) => all + Number(n),
+          0,
+        );
+      return [
+        sum('lumesh_connections'),
+        sum('lumesh_api_connections'),
+        sum('lumesh_subscriptions'),
+        sum('lumesh_publishes_waiting'),
+      ];
+    };
+    await until(async () => (await kept()).join() === '1,0,1,0', 'nothing is kept of them');
+    t.equal(node.mesh.notReadyReasons().length, 0);
+    await until(() => other.mesh.counts().publishesWaiting === 0);
+    client.close();
+  },
+);
 
 const HALF = Buffer.alloc(60_000, 'x');
 const MASKED = Buffer.from([0x82, 0xff, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0]);
@@ -175,7 +178,11 @@ t.test('Inbound budget: evicts a partial request on any protocol when other requ
     await last.refused;
     last = next;
   }
-  t.match(await post(node, '/v1/mesh/publish', { c: 'c', d: String(HALF) }), '"E":null', 'a complete request is served');
+  t.match(
+    await post(node, '/v1/mesh/publish', { c: 'c', d: String(HALF) }),
+    '"E":null',
+    'a complete request is served',
+  );
   const metrics = await (await fetch(`http://${node.addresses.api}/metrics`)).text();
   t.match(metrics, `drops_total{reason="unfinished"} ${BEGINNINGS.length}\n`);
 });

@@ -112,74 +112,69 @@ function publish(node: RunningNode, text: string): Promise<PublishResult> {
   });
 }
 
-t.test(
-  'Gaps: on_gap receives the channel, in delivery order, when the peer queue overflows',
-  async (t) => {
-    const { nodes, client } = await setUp(t);
-    const results = await Promise.all(Array.from({ length: 300 }, (_, i) => publish(nodes[0], String(i))));
-    const confirmed = results.flatMap(({ unconfirmed }, i) => (unconfirmed.includes('node-2') ? [] : [String(i)]));
-    t.equal(confirmed.length, 256);
-    const texts: string[] = [];
-    while (texts.length < 257) texts.push(await client.text());
-    t.strictSame(texts, [...confirmed, 'gap: room']);
-    await publish(nodes[0], 'after');
-    t.equal(await client.text(), 'after');
-    t.strictSame(client.rest(), []);
-  },
-);
+t.test('Gaps: on_gap receives the channel, in delivery order, when the peer queue overflows', async (t) => {
+  const { nodes, client } = await setUp(t);
+  const results = await Promise.all(Array.from({ length: 300 }, (_, i) => publish(nodes[0], String(i))));
+  const confirmed = results.flatMap(({ unconfirmed }, i) => (unconfirmed.includes('node-2') ? [] : [String(i)]));
+  t.equal(confirmed.length, 256);
+  const texts: string[] = [];
+  while (texts.length < 257) texts.push(await client.text());
+  t.strictSame(texts, [...confirmed, 'gap: room']);
+  await publish(nodes[0], 'after');
+  t.equal(await client.text(), 'after');
+  t.strictSame(client.rest(), []);
+});
 
-t.test(
-  'Gaps: scripts and backends are notified without a channel when a partition heals',
-  async (t) => {
-    const { breakers, nodes, client } = await setUp(t);
-    const told = await backEnds(t, nodes[1]);
-    for (const breaker of breakers) breaker.cut();
-    await until(() => nodes.every(({ mesh }) => mesh.members().length === 0));
-    t.strictSame(await publish(nodes[0], 'missed'), { success: 0, fail: 0, unconfirmed: [] }, 'the result is complete because the peer was declared dead');
-    for (const breaker of breakers) breaker.heal();
-    t.equal(await client.text(), 'gap: nil');
-    t.strictSame(
-      [await told.webSocket(), await told.webSocket()],
-      [
-        { e: 'gap', p: {} },
-        { e: 'gap', p: { p: 'ro*' } },
-      ],
-    );
-    t.match(await told.gRPC(), { channel: '', pattern: '', gap: true });
-    while ((await publish(nodes[0], 'after')).success === 0);
-    t.equal(await client.text(), 'after');
-    t.strictSame(client.rest(), []);
-  },
-);
+t.test('Gaps: scripts and backends are notified without a channel when a partition heals', async (t) => {
+  const { breakers, nodes, client } = await setUp(t);
+  const told = await backEnds(t, nodes[1]);
+  for (const breaker of breakers) breaker.cut();
+  await until(() => nodes.every(({ mesh }) => mesh.members().length === 0));
+  t.strictSame(
+    await publish(nodes[0], 'missed'),
+    { success: 0, fail: 0, unconfirmed: [] },
+    'the result is complete because the peer was declared dead',
+  );
+  for (const breaker of breakers) breaker.heal();
+  t.equal(await client.text(), 'gap: nil');
+  t.strictSame(
+    [await told.webSocket(), await told.webSocket()],
+    [
+      { e: 'gap', p: {} },
+      { e: 'gap', p: { p: 'ro*' } },
+    ],
+  );
+  t.match(await told.gRPC(), { channel: '', pattern: '', gap: true });
+  while ((await publish(nodes[0], 'after')).success === 0);
+  t.equal(await client.text(), 'after');
+  t.strictSame(client.rest(), []);
+});
 
-t.test(
-  'Gaps: clients and backends are notified when missed messages are no longer in the history',
-  async (t) => {
-    const history = [{ channels: ['room'], size: 1 }];
-    const { breakers, nodes, client } = await twoNodes(t, '', history);
-    client.send('{"op":"subscribe","channel":"room","positions":true}');
-    t.match(JSON.parse(await client.text()), { success: true });
-    const told = await backEnds(t, nodes[1]);
-    const own = await ownNode(t, breakers, history);
-    for (const breaker of breakers) breaker.cut();
-    await until(() => nodes.every(({ mesh }) => mesh.members().length === 0));
-    // The last 100 messages are retained briefly regardless of the history size.
-    for (let left = 101; left > 0; left--) await publish(nodes[0], 'missed');
-    await publish(nodes[0], 'kept');
-    for (const breaker of breakers) breaker.heal();
-    t.strictSame(JSON.parse(await client.text()), { op: 'gap', channel: 'room' });
-    t.match(await told.gRPC(), { channel: 'room', pattern: '', gap: true, began: null });
-    t.equal(await own.told, 'room');
-    const gaps = [await told.webSocket()];
-    while (gaps.at(-1).p.p === undefined || gaps.at(-1).p.c === undefined) gaps.push(await told.webSocket());
-    // The pattern also gets a gap for the partition itself, because it may match channels without history.
-    const ofAny = { e: 'gap', p: { p: 'ro*' } };
-    t.strictSame(
-      gaps.filter((gap) => !isDeepStrictEqual(gap, ofAny)),
-      [
-        { e: 'gap', p: { c: 'room' } },
-        { e: 'gap', p: { p: 'ro*', c: 'room' } },
-      ],
-    );
-  },
-);
+t.test('Gaps: clients and backends are notified when missed messages are no longer in the history', async (t) => {
+  const history = [{ channels: ['room'], size: 1 }];
+  const { breakers, nodes, client } = await twoNodes(t, '', history);
+  client.send('{"op":"subscribe","channel":"room","positions":true}');
+  t.match(JSON.parse(await client.text()), { success: true });
+  const told = await backEnds(t, nodes[1]);
+  const own = await ownNode(t, breakers, history);
+  for (const breaker of breakers) breaker.cut();
+  await until(() => nodes.every(({ mesh }) => mesh.members().length === 0));
+  // The last 100 messages are retained briefly regardless of the history size.
+  for (let left = 101; left > 0; left--) await publish(nodes[0], 'missed');
+  await publish(nodes[0], 'kept');
+  for (const breaker of breakers) breaker.heal();
+  t.strictSame(JSON.parse(await client.text()), { op: 'gap', channel: 'room' });
+  t.match(await told.gRPC(), { channel: 'room', pattern: '', gap: true, began: null });
+  t.equal(await own.told, 'room');
+  const gaps = [await told.webSocket()];
+  while (gaps.at(-1).p.p === undefined || gaps.at(-1).p.c === undefined) gaps.push(await told.webSocket());
+  // The pattern also gets a gap for the partition itself, because it may match channels without history.
+  const ofAny = { e: 'gap', p: { p: 'ro*' } };
+  t.strictSame(
+    gaps.filter((gap) => !isDeepStrictEqual(gap, ofAny)),
+    [
+      { e: 'gap', p: { c: 'room' } },
+      { e: 'gap', p: { p: 'ro*', c: 'room' } },
+    ],
+  );
+});

@@ -21,18 +21,30 @@ t.test('History: a client of the default script reconnects to another node and r
   first.close();
   await say('two');
   const three = await say('three', 'k');
-  t.strictSame(await say('three', 'k'), { op: 'publish', success: 0, fail: 0, position: three.position }, 'a repeated key is not delivered again');
+  t.strictSame(
+    await say('three', 'k'),
+    { op: 'publish', success: 0, fail: 0, position: three.position },
+    'a repeated key is not delivered again',
+  );
 
   const second = await Client.open(nodes[1].addresses.clients[0]);
   second.send({ op: 'subscribe', channel: 'room.1', since: position });
-  t.strictSame([await second.text(), await second.text()], ['two', 'three'], 'payloads are unchanged when positions are not requested');
+  t.strictSame(
+    [await second.text(), await second.text()],
+    ['two', 'three'],
+    'payloads are unchanged when positions are not requested',
+  );
   t.match(JSON.parse(await second.text()), { success: true, recovered: true, position: three.position });
   await say('four');
   t.equal(await second.text(), 'four');
   const again = await second.ask({ op: 'subscribe', channel: 'room.1', since: position });
   t.match(again, { recovered: false, reason: 'subscribed' });
   second.send({ op: 'subscribe', channel: 'room.1', since: three.position, positions: true });
-  t.match(JSON.parse(await second.text()), { op: 'message', data: 'four' }, 'changing the message format restarts the subscription');
+  t.match(
+    JSON.parse(await second.text()),
+    { op: 'message', data: 'four' },
+    'changing the message format restarts the subscription',
+  );
   t.match(JSON.parse(await second.text()), { recovered: true });
 
   const old = await publishTexts('room.old', 'forgotten');
@@ -247,4 +259,10 @@ t.test('History: the command-line tool shows messages and replicas and subscribe
   await until(() => told.length === 1);
   t.match(told[0], /cannot recover all messages since b-1:3 \(unknown_epoch\); continuing with live messages/);
   await t.rejects(subscribe({ ...options, since: first }, ['a', 'b'], print), { code: 2, message: /name one/ });
+});
+
+t.test('mesh.broadcast: a retry with the same idempotency key is stored once per channel', async (t) => {
+  await post(nodes[0], '/v1/mesh/broadcast', { c: ['room.k1'], d: 'x', k: 'once' });
+  await post(nodes[1], '/v1/mesh/broadcast', { c: ['room.k1', 'room.k2'], d: 'x', k: 'once' });
+  for (const name of ['room.k1', 'room.k2']) t.match(await publishTexts(name, 'next'), /:2$/, name);
 });

@@ -49,26 +49,29 @@ t.test('Patterns: a subscriber receives publishes to all matching channels from 
   client.close();
 });
 
-t.test('Patterns: clients on both a high fan-out pattern and a matching channel receive both copies in order', async (t) => {
-  const clients = await Promise.all(Array.from({ length: 12 }, () => open(2)));
-  for (const client of clients) await did(client, 'psubscribe', 'wide.*');
-  for (const client of clients.slice(0, 10)) await did(client, 'subscribe', 'wide.1', 'wide.*');
-  for (let i = 0; i < 20; i++) t.equal(await publish(0, 'wide.1', String(i)), counts(22));
-  t.equal(await publish(0, 'wide.2', 'end'), counts(12));
-  for (const [at, client] of clients.entries()) {
-    const copies = at < 10 ? 2 : 1;
-    const texts: string[] = [];
-    for (let text = await client.text(); text !== 'end'; text = await client.text()) texts.push(text);
-    t.equal(texts.length, 20 * copies);
-    const each = [...new Set(texts)];
-    t.strictSame(each, [...Array(20).keys()].map(String), 'messages arrive in order');
-  }
-  t.equal(await publish(1, 'wide.*', 'the channel of that name'), counts(22));
-  for (const client of clients) {
-    client.close();
-    await client.closed;
-  }
-});
+t.test(
+  'Patterns: clients on both a high fan-out pattern and a matching channel receive both copies in order',
+  async (t) => {
+    const clients = await Promise.all(Array.from({ length: 12 }, () => open(2)));
+    for (const client of clients) await did(client, 'psubscribe', 'wide.*');
+    for (const client of clients.slice(0, 10)) await did(client, 'subscribe', 'wide.1', 'wide.*');
+    for (let i = 0; i < 20; i++) t.equal(await publish(0, 'wide.1', String(i)), counts(22));
+    t.equal(await publish(0, 'wide.2', 'end'), counts(12));
+    for (const [at, client] of clients.entries()) {
+      const copies = at < 10 ? 2 : 1;
+      const texts: string[] = [];
+      for (let text = await client.text(); text !== 'end'; text = await client.text()) texts.push(text);
+      t.equal(texts.length, 20 * copies);
+      const each = [...new Set(texts)];
+      t.strictSame(each, [...Array(20).keys()].map(String), 'messages arrive in order');
+    }
+    t.equal(await publish(1, 'wide.*', 'the channel of that name'), counts(22));
+    for (const client of clients) {
+      client.close();
+      await client.closed;
+    }
+  },
+);
 
 for (const count of [1, 10]) {
   t.test(
@@ -106,19 +109,22 @@ async function drained(client: Client, count: number): Promise<Client> {
   return client;
 }
 
-t.test('Patterns: exceeding maxSubscriptions or cluster.maxPatterns returns an error that names the setting', async (t) => {
-  const client = await open(0);
-  await did(client, 'psubscribe', 'a*', 'b*', 'c*');
-  t.match(await client.ask({ op: 'psubscribe', names: ['d*'] }), { err: /cluster\.maxPatterns/ });
-  await did(client, 'subscribe', 'a');
-  t.match(await client.ask({ op: 'subscribe', names: ['b'] }), { err: /maxSubscriptions/ });
-  t.match(await client.ask({ op: 'psubscribe', names: ['a b*'] }), { err: /a pattern must not contain white space/ });
-  const metrics = await (await fetch(`http://${nodes[0].addresses.api}/metrics`)).text();
-  t.match(metrics, /^lumesh_patterns 3$/m);
-  t.match(metrics, /^lumesh_drops_total\{reason="too_many_patterns"\} 1$/m);
-  client.close();
-  await client.closed;
-});
+t.test(
+  'Patterns: exceeding maxSubscriptions or cluster.maxPatterns returns an error that names the setting',
+  async (t) => {
+    const client = await open(0);
+    await did(client, 'psubscribe', 'a*', 'b*', 'c*');
+    t.match(await client.ask({ op: 'psubscribe', names: ['d*'] }), { err: /cluster\.maxPatterns/ });
+    await did(client, 'subscribe', 'a');
+    t.match(await client.ask({ op: 'subscribe', names: ['b'] }), { err: /maxSubscriptions/ });
+    t.match(await client.ask({ op: 'psubscribe', names: ['a b*'] }), { err: /a pattern must not contain white space/ });
+    const metrics = await (await fetch(`http://${nodes[0].addresses.api}/metrics`)).text();
+    t.match(metrics, /^lumesh_patterns 3$/m);
+    t.match(metrics, /^lumesh_drops_total\{reason="too_many_patterns"\} 1$/m);
+    client.close();
+    await client.closed;
+  },
+);
 
 t.test('Patterns: a backend subscribed on one node receives publishes from another', async (t) => {
   const backEnd = await Client.open(nodes[1].addresses.api, '/ws/v1');
@@ -174,7 +180,7 @@ t.test('Patterns: conn.call subscribes and unsubscribes a connection on another 
   await client.closed;
 });
 
-t.test('Patterns: a client\'s patterns are removed when it disconnects', async (t) => {
+t.test("Patterns: a client's patterns are removed when it disconnects", async (t) => {
   const client = await open(1);
   await did(client, 'psubscribe', 'gone.*');
   client.close();

@@ -67,17 +67,11 @@ t.test(
   },
 );
 
-t.test(
-  'Startup: rejects Centrifugo\'s name for the token secret and suggests the correct option',
-  async (t) => {
-    const options = [{ name: 'hmac_secret_key', value: 'x' }];
-    const server = { port: 0, bind: '127.0.0.1', protocol: 'centrifuge', entry: '', options };
-    t.match(
-      await refusal({ servers: [server] } as never),
-      /^servers\.0: option hmac_secret_key: .* "token_hmac_secret"/,
-    );
-  },
-);
+t.test("Startup: rejects Centrifugo's name for the token secret and suggests the correct option", async (t) => {
+  const options = [{ name: 'hmac_secret_key', value: 'x' }];
+  const server = { port: 0, bind: '127.0.0.1', protocol: 'centrifuge', entry: '', options };
+  t.match(await refusal({ servers: [server] } as never), /^servers\.0: option hmac_secret_key: .* "token_hmac_secret"/);
+});
 
 t.test('Startup: reports a missing, invalid or failing script with its file and line', async (t) => {
   const folder = t.testdir();
@@ -91,16 +85,13 @@ t.test('Startup: reports a missing, invalid or failing script with its file and 
   t.match(await refusal(script('forever.lua', 'while true do end\n')), /forever\.lua:1:/);
 });
 
-t.test(
-  'Readiness: a node is not ready until its client listeners are open',
-  (t) => {
-    const reasons = (open: boolean) =>
-      notReadyReasons({ mesh: { notReadyReasons: () => [] }, state: { open, leaving: false } });
-    t.strictSame(reasons(false), ['client listeners are not open yet']);
-    t.strictSame(reasons(true), []);
-    t.end();
-  },
-);
+t.test('Readiness: a node is not ready until its client listeners are open', (t) => {
+  const reasons = (open: boolean) =>
+    notReadyReasons({ mesh: { notReadyReasons: () => [] }, state: { open, leaving: false } });
+  t.strictSame(reasons(false), ['client listeners are not open yet']);
+  t.strictSame(reasons(true), []);
+  t.end();
+});
 
 t.test('Readiness: a node without seeds rejects publishes until it is ready', async (t) => {
   const { mesh, ready, close } = await joiningNode('a');

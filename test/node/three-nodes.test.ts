@@ -10,21 +10,18 @@ async function subscribed(node: number, channel: string): Promise<Client> {
   return client;
 }
 
-t.test(
-  'Cluster: an HTTP publish reaches and counts subscribers on three nodes',
-  async (t) => {
-    const devices = await Promise.all([0, 1, 2].map((node) => subscribed(node, 'user:1001')));
-    const answer = await post(nodes[0], '/v1/mesh/publish', '{"c":"user:1001","d":"Hello,World!"}');
-    t.equal(answer, '{"E":null,"r":{"s":3,"f":0}}');
-    for (const device of devices) {
-      const { data, binary } = await device.next();
-      t.equal(data.toString(), 'Hello,World!');
-      t.equal(binary, false);
-      t.strictSame(device.rest(), [], 'each client receives one copy');
-      device.close();
-    }
-  },
-);
+t.test('Cluster: an HTTP publish reaches and counts subscribers on three nodes', async (t) => {
+  const devices = await Promise.all([0, 1, 2].map((node) => subscribed(node, 'user:1001')));
+  const answer = await post(nodes[0], '/v1/mesh/publish', '{"c":"user:1001","d":"Hello,World!"}');
+  t.equal(answer, '{"E":null,"r":{"s":3,"f":0}}');
+  for (const device of devices) {
+    const { data, binary } = await device.next();
+    t.equal(data.toString(), 'Hello,World!');
+    t.equal(binary, false);
+    t.strictSame(device.rest(), [], 'each client receives one copy');
+    device.close();
+  }
+});
 
 t.test('Cluster: a publish from Lua reaches all nodes and returns the counts', async (t) => {
   const subscribers = await Promise.all([0, 1, 2].map((node) => subscribed(node, 'from-lua')));
@@ -52,7 +49,7 @@ t.test('Cluster: binary payloads arrive unchanged', async (t) => {
   subscriber.close();
 });
 
-t.test('Cluster: one publisher\'s messages arrive once and in order', async (t) => {
+t.test("Cluster: one publisher's messages arrive once and in order", async (t) => {
   const subscriber = await subscribed(1, 'ordered');
   const publisher = await Client.open(nodes[0].addresses.clients[0]);
   const count = 1000;

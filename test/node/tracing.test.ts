@@ -126,32 +126,29 @@ t.test('Tracing: a publish that needs a lookup has a lookup span', async (t) => 
   t.ok(seen().some((span) => span.name === 'look up'));
 });
 
-t.test(
-  'Tracing: records no spans for unsampled or invalid contexts, or when api.tracing is off',
-  async (t) => {
-    const others = [
-      '',
-      'x',
-      parent('00'),
-      parent('01', '0'.repeat(32)),
-      parent('01').slice(0, -1),
-      `ff${parent('01').slice(2)}`,
-    ];
-    for (const traceparent of [...others, `${parent('01')}-more`]) await post(traceparent, 'news');
-    t.strictSame(seen(), []);
-    await post(`01${parent('01').slice(2)}-more`, 'news');
-    t.ok(seen().length > 0, 'a later traceparent version is accepted');
-    const plain = await startNode('plain');
-    t.teardown(() => plain.close());
-    const headers = { 'content-type': 'application/json', traceparent: parent('01') };
-    await fetch(`http://${plain.addresses.api}/v1/mesh/publish`, {
-      method: 'POST',
-      headers,
-      body: '{"c":"news","d":""}',
-    });
-    t.strictSame(seen(), []);
-  },
-);
+t.test('Tracing: records no spans for unsampled or invalid contexts, or when api.tracing is off', async (t) => {
+  const others = [
+    '',
+    'x',
+    parent('00'),
+    parent('01', '0'.repeat(32)),
+    parent('01').slice(0, -1),
+    `ff${parent('01').slice(2)}`,
+  ];
+  for (const traceparent of [...others, `${parent('01')}-more`]) await post(traceparent, 'news');
+  t.strictSame(seen(), []);
+  await post(`01${parent('01').slice(2)}-more`, 'news');
+  t.ok(seen().length > 0, 'a later traceparent version is accepted');
+  const plain = await startNode('plain');
+  t.teardown(() => plain.close());
+  const headers = { 'content-type': 'application/json', traceparent: parent('01') };
+  await fetch(`http://${plain.addresses.api}/v1/mesh/publish`, {
+    method: 'POST',
+    headers,
+    body: '{"c":"news","d":""}',
+  });
+  t.strictSame(seen(), []);
+});
 
 t.test('PublishSpan: every failed span has error.type', async (t) => {
   const span = () => new PublishSpan(callerOf(parent('01'))!, { channel: 'news', bytes: 1 });

@@ -154,53 +154,56 @@ t.test('Unusual strings: a publish through any protocol arrives unchanged or is 
   for (const client of [rpc, farRpc]) client.close();
 });
 
-t.test('Unusual strings: users, presence info, contexts, queue values and close reasons are unchanged or rejected', async (t) => {
-  const api = await Client.open(two.addresses.api, '/ws/v1');
-  t.teardown(() => api.close());
-  const ask = async (m: string, p: object) => (await api.ask({ m, p })) as { E: unknown; r: Record<string, never[]> };
-  const value = fc.oneof(
-    odd,
-    fc.dictionary(odd, fc.oneof(odd, fc.constantFrom(0.1, 1e21, true)), { noNullPrototype: true }),
-    fc.array(odd),
-  );
-  /** Returns the value as Lua sees it, with lone surrogates replaced. */
-  const whole = (value: unknown) => JSON.parse(JSON.stringify(value).replace(/\\ud[89a-f]../g, '\ufffd'));
-  let rooms = 0;
-  await fc.assert(
-    fc.asyncProperty(odd, value, odd, value, async (who, info, text, data) => {
-      const c = `room:${rooms++}`;
-      const user = who.toWellFormed();
-      const client = await Client.open(one.addresses.clients[0]);
-      const [id, as] = (await client.ask(['be', c, user, info])) as unknown as string[];
-      if (/at most/.test(id)) return client.close();
-      deepStrictEqual(as, user);
-      let there: Awaited<ReturnType<typeof ask>>;
-      do there = await ask('presence', { c });
-      while (there.r.members.length === 0);
-      deepStrictEqual(there.r.members, [{ client: id, user, info: whole(info) }]);
-      const found = await ask('connections', { user, channel: c });
-      deepStrictEqual(
-        found.r.connections.map((one: { id: string; user: string }) => [one.id, one.user]),
-        [[id, user]],
-      );
-      const isWhole = !/\\ud[89a-f]/.test(JSON.stringify([text, data]));
-      const { E } = await ask('conn.call', { c: id, f: 'set_context_value', a: [text, data] });
-      deepStrictEqual(E === null, isWhole);
-      if (isWhole) deepStrictEqual(await client.ask(['context']), [{ [text]: data }]);
-      const [length] = (await client.ask(['push', text, data])) as unknown as unknown[];
-      const consumer = await Client.open(one.addresses.api, '/ws/v1');
-      const { E: refused } = await consumer.ask({ m: 'queue.pop', p: { t: [text.toWellFormed()] } });
-      deepStrictEqual(refused === null, length === 1);
-      if (length === 1) deepStrictEqual(JSON.parse(await consumer.text()).p.d, whole(data));
-      consumer.close();
-      const closed = await ask('connections.close', { c: id, code: 4000, reason: text });
-      deepStrictEqual(closed.E === null, text.isWellFormed() && Buffer.byteLength(text) <= 123);
-      if (closed.E === null) deepStrictEqual(await client.closed, { code: 4000, reason: text });
-      else client.close();
-    }),
-    { numRuns: 80 },
-  );
-});
+t.test(
+  'Unusual strings: users, presence info, contexts, queue values and close reasons are unchanged or rejected',
+  async (t) => {
+    const api = await Client.open(two.addresses.api, '/ws/v1');
+    t.teardown(() => api.close());
+    const ask = async (m: string, p: object) => (await api.ask({ m, p })) as { E: unknown; r: Record<string, never[]> };
+    const value = fc.oneof(
+      odd,
+      fc.dictionary(odd, fc.oneof(odd, fc.constantFrom(0.1, 1e21, true)), { noNullPrototype: true }),
+      fc.array(odd),
+    );
+    /** Returns the value as Lua sees it, with lone surrogates replaced. */
+    const whole = (value: unknown) => JSON.parse(JSON.stringify(value).replace(/\\ud[89a-f]../g, '\ufffd'));
+    let rooms = 0;
+    await fc.assert(
+      fc.asyncProperty(odd, value, odd, value, async (who, info, text, data) => {
+        const c = `room:${rooms++}`;
+        const user = who.toWellFormed();
+        const client = await Client.open(one.addresses.clients[0]);
+        const [id, as] = (await client.ask(['be', c, user, info])) as unknown as string[];
+        if (/at most/.test(id)) return client.close();
+        deepStrictEqual(as, user);
+        let there: Awaited<ReturnType<typeof ask>>;
+        do there = await ask('presence', { c });
+        while (there.r.members.length === 0);
+        deepStrictEqual(there.r.members, [{ client: id, user, info: whole(info) }]);
+        const found = await ask('connections', { user, channel: c });
+        deepStrictEqual(
+          found.r.connections.map((one: { id: string; user: string }) => [one.id, one.user]),
+          [[id, user]],
+        );
+        const isWhole = !/\\ud[89a-f]/.test(JSON.stringify([text, data]));
+        const { E } = await ask('conn.call', { c: id, f: 'set_context_value', a: [text, data] });
+        deepStrictEqual(E === null, isWhole);
+        if (isWhole) deepStrictEqual(await client.ask(['context']), [{ [text]: data }]);
+        const [length] = (await client.ask(['push', text, data])) as unknown as unknown[];
+        const consumer = await Client.open(one.addresses.api, '/ws/v1');
+        const { E: refused } = await consumer.ask({ m: 'queue.pop', p: { t: [text.toWellFormed()] } });
+        deepStrictEqual(refused === null, length === 1);
+        if (length === 1) deepStrictEqual(JSON.parse(await consumer.text()).p.d, whole(data));
+        consumer.close();
+        const closed = await ask('connections.close', { c: id, code: 4000, reason: text });
+        deepStrictEqual(closed.E === null, text.isWellFormed() && Buffer.byteLength(text) <= 123);
+        if (closed.E === null) deepStrictEqual(await client.closed, { code: 4000, reason: text });
+        else client.close();
+      }),
+      { numRuns: 80 },
+    );
+  },
+);
 
 t.test('Unusual strings: deeply nested values arrive intact or are rejected', async (t) => {
   const client = await Client.open(one.addresses.clients[0]);

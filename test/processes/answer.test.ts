@@ -19,29 +19,33 @@ const HISTORY = ['history=[{channels: ["ai.*"], size: 2000}]'];
 
 const skip = browserPath === null ? 'no chromium here' : missing('nginx', '-v');
 
-t.test(`Server-sent events: a page receives all ${PARTS} parts while its node is killed ${KILLS} times`, { skip, timeout: 600_000 }, async (t) => {
-  const cluster = await Cluster.start(4, HISTORY);
-  t.teardown(() => cluster.stop());
-  const page = await openPage(t, cluster);
-  const parts = Array.from({ length: PARTS }, (_, i) => (i % 50 === 49 ? `${i}.\n` : `wörd ${i} `));
-  let back: Promise<void> = Promise.resolve();
-  for (const [i, part] of parts.entries()) {
-    if (i % PARTS_PER_KILL === PARTS_PER_KILL / 2) {
-      await back;
-      const node = await serving(cluster);
-      await node.end('SIGKILL');
-      back = node.start().then(() => cluster.agrees());
+t.test(
+  `Server-sent events: a page receives all ${PARTS} parts while its node is killed ${KILLS} times`,
+  { skip, timeout: 600_000 },
+  async (t) => {
+    const cluster = await Cluster.start(4, HISTORY);
+    t.teardown(() => cluster.stop());
+    const page = await openPage(t, cluster);
+    const parts = Array.from({ length: PARTS }, (_, i) => (i % 50 === 49 ? `${i}.\n` : `wörd ${i} `));
+    let back: Promise<void> = Promise.resolve();
+    for (const [i, part] of parts.entries()) {
+      if (i % PARTS_PER_KILL === PARTS_PER_KILL / 2) {
+        await back;
+        const node = await serving(cluster);
+        await node.end('SIGKILL');
+        back = node.start().then(() => cluster.agrees());
+      }
+      await publish(cluster, part, `part ${i}`);
     }
-    await publish(cluster, part, `part ${i}`);
-  }
-  await back;
-  const whole = parts.join('');
-  await until(async () => (await read(page)).text.length >= whole.length, 'the page has it all');
-  const { text, resets, opened } = await read(page);
-  t.equal(text, whole);
-  t.strictSame(resets, []);
-  t.equal(opened, KILLS + 1, 'the page reconnects after each kill');
-});
+    await back;
+    const whole = parts.join('');
+    await until(async () => (await read(page)).text.length >= whole.length, 'the page has it all');
+    const { text, resets, opened } = await read(page);
+    t.equal(text, whole);
+    t.strictSame(resets, []);
+    t.equal(opened, KILLS + 1, 'the page reconnects after each kill');
+  },
+);
 
 interface Shown {
   text: string;

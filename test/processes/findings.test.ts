@@ -52,29 +52,26 @@ t.test('Audit: reports a missing message that was published after the subscribe 
   t.equal(audit.count, 5);
 });
 
-t.test(
-  'Audit: a result explains a miss only if it lists the subscriber\'s node as unconfirmed',
-  async (t) => {
-    const { audit, publish, records } = books();
-    publish({ success: 0, fail: 1, unconfirmed: ['n2'] });
-    publish({ success: 0, fail: 1, unconfirmed: ['n3'] });
-    publish({ success: 0, fail: 1, unconfirmed: [] });
-    publish('refused');
-    audit.publish('p', 'n1', CHANNEL);
-    t.strictSame(
-      records(),
-      [
-        [1, 'unconfirmed'],
-        [2, null],
-        [3, null],
-        [5, null],
-      ],
-      'a refused publish is not a miss',
-    );
-    t.equal(audit.incomplete().length, 5);
-    t.strictSame(findingsOf(audit).oddities, ['p:5 has no result']);
-  },
-);
+t.test("Audit: a result explains a miss only if it lists the subscriber's node as unconfirmed", async (t) => {
+  const { audit, publish, records } = books();
+  publish({ success: 0, fail: 1, unconfirmed: ['n2'] });
+  publish({ success: 0, fail: 1, unconfirmed: ['n3'] });
+  publish({ success: 0, fail: 1, unconfirmed: [] });
+  publish('refused');
+  audit.publish('p', 'n1', CHANNEL);
+  t.strictSame(
+    records(),
+    [
+      [1, 'unconfirmed'],
+      [2, null],
+      [3, null],
+      [5, null],
+    ],
+    'a refused publish is not a miss',
+  );
+  t.equal(audit.incomplete().length, 5);
+  t.strictSame(findingsOf(audit).oddities, ['p:5 has no result']);
+});
 
 t.test('Audit: a killed node explains only misses after its last delivered message', async (t) => {
   const { publish, arrives, gap, records } = books();
@@ -90,11 +87,7 @@ t.test('Audit: a killed node explains only misses after its last delivered messa
     [3, 'lost'],
   ];
   t.strictSame(records(gap({ at: 1 })), recorded);
-  t.strictSame(
-    records(gap({ at: 1 }), gap()),
-    recorded,
-    'lost takes precedence over a gap about the killed node',
-  );
+  t.strictSame(records(gap({ at: 1 }), gap()), recorded, 'lost takes precedence over a gap about the killed node');
 });
 
 t.test('Audit: a gap explains the misses between two messages', async (t) => {
@@ -184,19 +177,16 @@ t.test('Audit: a complete result must count exactly the subscribers that receive
   ]);
 });
 
-t.test(
-  'Audit: a counted message may be lost when its node is killed, but not in a graceful shutdown',
-  async (t) => {
-    for (const torn of [true, false]) {
-      const { audit, subscription, publish } = books();
-      publish();
-      audit.ended(subscription, torn);
-      publish();
-      const late = 'p:2 counted 1, came to 0';
-      t.strictSame(findingsOf(audit).miscounts, torn ? [late] : ['p:1 counted 1, came to 0', late]);
-    }
-  },
-);
+t.test('Audit: a counted message may be lost when its node is killed, but not in a graceful shutdown', async (t) => {
+  for (const torn of [true, false]) {
+    const { audit, subscription, publish } = books();
+    publish();
+    audit.ended(subscription, torn);
+    publish();
+    const late = 'p:2 counted 1, came to 0';
+    t.strictSame(findingsOf(audit).miscounts, torn ? [late] : ['p:1 counted 1, came to 0', late]);
+  }
+});
 
 t.test('Audit: reports a message that was never published or belongs to another channel', async (t) => {
   const { audit, subscription, publish, arrives } = books();

@@ -47,20 +47,23 @@ t.test('Node failure: a paused node is removed and rejoins when it resumes', asy
   await load.settleUp(t, cluster);
 });
 
-t.test('Node failure: a paused node that was replaced under its ID closes its clients and exits when it resumes', async (t) => {
-  const listener = await new Load().listen(third);
-  third.signal('SIGSTOP');
-  await cluster.agrees([first, second]);
-  const successor = await cluster.add(third.id);
-  await successor.start([first.breaker.address, second.breaker.address]);
-  // Wait for agreement first. If the other nodes have lost each other on a busy machine, either process could keep the
-  // ID.
-  await cluster.agrees([first, second, successor]);
-  third.signal('SIGCONT');
-  t.equal(await listener.closed, 1012);
-  t.equal(await third.exited(), 4);
-  const { address } = successor.breaker;
-  t.match(third.lines.join('\n'), new RegExp(`the name ${third.id} is taken by another process, at ${address}`));
-  await cluster.agrees([first, second, successor]);
-  t.ok(await successor.isReady(), 'the replacement stays ready');
-});
+t.test(
+  'Node failure: a paused node that was replaced under its ID closes its clients and exits when it resumes',
+  async (t) => {
+    const listener = await new Load().listen(third);
+    third.signal('SIGSTOP');
+    await cluster.agrees([first, second]);
+    const successor = await cluster.add(third.id);
+    await successor.start([first.breaker.address, second.breaker.address]);
+    // Wait for agreement first. If the other nodes have lost each other on a busy machine, either process could keep the
+    // ID.
+    await cluster.agrees([first, second, successor]);
+    third.signal('SIGCONT');
+    t.equal(await listener.closed, 1012);
+    t.equal(await third.exited(), 4);
+    const { address } = successor.breaker;
+    t.match(third.lines.join('\n'), new RegExp(`the name ${third.id} is taken by another process, at ${address}`));
+    await cluster.agrees([first, second, successor]);
+    t.ok(await successor.isReady(), 'the replacement stays ready');
+  },
+);

@@ -63,43 +63,46 @@ async function join(t: Test, node: NodeProcess): Promise<void> {
   t.match(String(await once(client, 'message')), '"success":true');
 }
 
-t.test('Presence: the clients of a killed node leave every list, and the webhook reports each leave once', async (t) => {
-  const book = new Book();
-  const outside = createServer(async (request, response) => {
-    const { events } = (await json(request)) as { events: Change[] };
-    for (const change of events) book.write(change);
-    response.writeHead(204).end();
-  }).listen(0, '127.0.0.1');
-  await once(outside, 'listening');
-  t.teardown(() => outside.close());
-  const url = `http://127.0.0.1:${(outside.address() as AddressInfo).port}/`;
-  const cluster = await Cluster.start(3, [
-    'history=[{channels: ["hall.*"], size: 0, presence: true}]',
-    `presence.webhooks=[{url: "${url}"}]`,
-  ]);
-  t.teardown(() => cluster.stop());
-  const { nodes } = cluster;
-  /** Waits until all nodes and the webhook agree on the same `clients` members for each channel. */
-  const agree = (clients: number) =>
-    until(async () => {
-      const alive = nodes.filter(({ isUp }) => isUp);
-      for (const channel of CHANNELS) {
-        const known = book.on(channel);
-        if (known.split(',').length !== clients) return false;
-        for (const node of alive) if ((await listed(node, channel)) !== known) return false;
-      }
-      return true;
-    }, `${clients} clients are on each channel`);
+t.test(
+  'Presence: the clients of a killed node leave every list, and the webhook reports each leave once',
+  async (t) => {
+    const book = new Book();
+    const outside = createServer(async (request, response) => {
+      const { events } = (await json(request)) as { events: Change[] };
+      for (const change of events) book.write(change);
+      response.writeHead(204).end();
+    }).listen(0, '127.0.0.1');
+    await once(outside, 'listening');
+    t.teardown(() => outside.close());
+    const url = `http://127.0.0.1:${(outside.address() as AddressInfo).port}/`;
+    const cluster = await Cluster.start(3, [
+      'history=[{channels: ["hall.*"], size: 0, presence: true}]',
+      `presence.webhooks=[{url: "${url}"}]`,
+    ]);
+    t.teardown(() => cluster.stop());
+    const { nodes } = cluster;
+    /** Waits until all nodes and the webhook agree on the same `clients` members for each channel. */
+    const agree = (clients: number) =>
+      until(async () => {
+        const alive = nodes.filter(({ isUp }) => isUp);
+        for (const channel of CHANNELS) {
+          const known = book.on(channel);
+          if (known.split(',').length !== clients) return false;
+          for (const node of alive) if ((await listed(node, channel)) !== known) return false;
+        }
+        return true;
+      }, `${clients} clients are on each channel`);
 
-  await Promise.all([...nodes, ...nodes].map((node) => join(t, node)));
-  await agree(6);
-  // With eight channels, this node is likely to be the leader of some.
-  await nodes[0].end('SIGKILL');
-  await agree(4);
-  await join(t, nodes[1]);
-  await nodes[0].start();
-  await agree(5);
-  const torn = cluster.falseDeaths();
-  if (torn.length > 0) t.comment('events are not checked because running nodes were declared dead', torn);
-  else t.strictSame(book.problems, []);
-});
+    await Promise.all([...nodes, ...nodes].map((node) => join(t, node)));
+    await agree(6);
+    // With eight channels, this node is likely to be the leader of some.
+    await nodes[0].end('SIGKILL');
+    await agree(4);
+    await join(t, nodes[1]);
+    await nodes[0].start();
+    await agree(5);
+    const torn = cluster.falseDeaths();
+    if (torn.length > 0) t.comment('events are not checked because running nodes were declared dead', torn);
+    else t.strictSame(book.problems, []);
+  },
+);

@@ -21,35 +21,38 @@ const CROWD = {
 
 const pause = (seconds: number) => new Promise((resolve) => setTimeout(resolve, seconds * 1000));
 
-t.test(`Recovery soak: ${CROWD.followers} clients on ${CROWD.channels} channels recover while nodes are killed`, async (t) => {
-  const cluster = await Cluster.start(NODES, withHistory(MESSAGES), { direct: true });
-  t.teardown(() => cluster.stop());
-  const { nodes } = cluster;
-  const crowd = await Crowd.begin(t, cluster, CROWD);
-  const state = (what: string) =>
-    t.comment(
-      `${what}: ${crowd.book.accepted} messages, ${crowd.recovered} recovered, ${crowd.unrecovered.length} not`,
-    );
+t.test(
+  `Recovery soak: ${CROWD.followers} clients on ${CROWD.channels} channels recover while nodes are killed`,
+  async (t) => {
+    const cluster = await Cluster.start(NODES, withHistory(MESSAGES), { direct: true });
+    t.teardown(() => cluster.stop());
+    const { nodes } = cluster;
+    const crowd = await Crowd.begin(t, cluster, CROWD);
+    const state = (what: string) =>
+      t.comment(
+        `${what}: ${crowd.book.accepted} messages, ${crowd.recovered} recovered, ${crowd.unrecovered.length} not`,
+      );
 
-  for (let second = 0; second < SECONDS; second += KILL_SECONDS) {
-    await pause(KILL_SECONDS);
-    const victim = nodes[Math.floor(Math.random() * NODES)];
-    await victim.end('SIGKILL');
-    await cluster.agrees(nodes.filter((node) => node !== victim));
-    await victim.start();
-    await cluster.agrees();
-    state(`kill -9 of ${victim.id}`);
-  }
-  const killed = crowd.unrecovered.length;
-  const returns = crowd.recovered + killed;
-  t.ok(killed <= returns / 1000, `${killed} of ${returns} recoveries failed`);
+    for (let second = 0; second < SECONDS; second += KILL_SECONDS) {
+      await pause(KILL_SECONDS);
+      const victim = nodes[Math.floor(Math.random() * NODES)];
+      await victim.end('SIGKILL');
+      await cluster.agrees(nodes.filter((node) => node !== victim));
+      await victim.start();
+      await cluster.agrees();
+      state(`kill -9 of ${victim.id}`);
+    }
+    const killed = crowd.unrecovered.length;
+    const returns = crowd.recovered + killed;
+    t.ok(killed <= returns / 1000, `${killed} of ${returns} recoveries failed`);
 
-  for (const node of nodes) {
-    t.equal(await node.end('SIGTERM'), 0);
-    await node.start();
-    await cluster.agrees();
-    state(`restart of ${node.id}`);
-  }
-  t.strictSame(crowd.unrecovered.slice(killed), [], 'every recovery succeeds during a rolling restart');
-  await crowd.settleUp(t);
-});
+    for (const node of nodes) {
+      t.equal(await node.end('SIGTERM'), 0);
+      await node.start();
+      await cluster.agrees();
+      state(`restart of ${node.id}`);
+    }
+    t.strictSame(crowd.unrecovered.slice(killed), [], 'every recovery succeeds during a rolling restart');
+    await crowd.settleUp(t);
+  },
+);

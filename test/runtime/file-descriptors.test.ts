@@ -46,7 +46,7 @@ t.test(
   async (t) => {
     const under = ['sh', '-c', 'ulimit -n 128; exec "$@"', 'sh'];
     const running = run(t, ALONE, { under });
-    const warned = await running.line(({ msg }) => msg.startsWith('fewer files may be open'));
+    const warned = await running.line(({ msg }) => msg.startsWith('the open-file limit is too low'));
     t.match(warned, { level: 40, openFiles: 128, maxConnections: 100000 });
     const ready = await running.line(({ msg }) => msg === 'ready');
     const address = (ready.clients as string[])[0];
@@ -57,7 +57,7 @@ t.test(
     t.teardown(() => {
       for (const socket of crowd) socket.destroy();
     });
-    const OUT = 'no file descriptors are left: the ports for clients are closed until there are some';
+    const OUT = 'out of file descriptors; client listeners are paused until descriptors are available';
     const told = () => running.lines().filter(({ msg }) => msg === OUT).length;
     await until(() => {
       for (let i = 0; i < 20; i++) {
@@ -75,7 +75,7 @@ t.test(
     t.match(await (await fetch(`http://${api}/metrics`)).text(), /^lumesh_drops_total\{reason="no_descriptors"\} 1$/m);
 
     for (const socket of crowd) socket.destroy();
-    await running.line(({ msg }) => msg.startsWith('there are file descriptors again'));
+    await running.line(({ msg }) => msg.startsWith('file descriptors are available again'));
     const late = await Client.open(address);
     t.strictSame(await late.ask({ op: 'ping' }), { op: 'pong' });
     running.signal('SIGTERM');

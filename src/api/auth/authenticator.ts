@@ -261,9 +261,12 @@ function parsePair(pair: string): Credentials | null {
   return colon < 1 ? null : { name: pair.slice(0, colon), password: pair.slice(colon + 1) };
 }
 
-/** Compiles a host pattern, in which `*` matches any characters except ".". Returns null if it allows every address. */
+/**
+ * Compiles a user's `host` pattern, or returns null if it allows every address. `*` matches any characters except ".",
+ * and a trailing `.*` matches all remaining octets.
+ */
 export function hostPattern(pattern: string): RegExp | null {
   if (pattern === '*' || pattern === '') return null;
   const parts = pattern.split('*').map((part) => part.replace(/[\\^$.+?()[\]{}|/]/g, '\\$&'));
-  return new RegExp(`^${parts.join('[^.]*')}$`, 'i');
+  return new RegExp(`^${parts.join('[^.]*')}${pattern.endsWith('.*') ? '.*' : ''}$`, 'i');
 }

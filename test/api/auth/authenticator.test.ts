@@ -105,7 +105,11 @@ t.test('hostPattern: matches the entire address, one component per wildcard', as
   t.ok(matches('172.16.*.*', '172.16.0.9'));
   t.notOk(matches('172.16.*.*', '172.160.0.9'));
   t.notOk(matches('172.16.*.*', '1.172.16.0.9'));
-  t.notOk(matches('172.16.*', '172.16.0.9'), 'a wildcard matches only one component');
+  t.ok(matches('172.16.*', '172.16.0.9'), 'a trailing .* matches the remaining octets');
+  t.ok(matches('127.*', '127.0.0.1'));
+  t.notOk(matches('127.*', '10.127.0.1'));
+  t.notOk(matches('172.16.*', '172.160.0.9'));
+  t.notOk(matches('10.*.1.*', '10.2.3.1'), 'any other * matches one octet');
   t.notOk(matches('1.1.1.1', '1a1.1.1'));
   t.ok(matches('2001:db8:*', '2001:db8::1'));
 });

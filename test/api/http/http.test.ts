@@ -302,3 +302,13 @@ t.test('HTTP API: names the setting if the port is already in use', async (t) =>
     message: /api\.port: port \d+ on 127\.0\.0\.1 is taken/,
   });
 });
+
+t.test('mesh.broadcast: fails if a channel could not store the message, and rejects an invalid key', async (t) => {
+  const { mesh, answer } = await live(t);
+  mesh.result = { success: 0, fail: 0, unconfirmed: [], problem: 'no leader' };
+  const [, failed] = await answer('/v1/mesh/broadcast', { c: ['a', 'b'], d: 'x' });
+  t.match(JSON.parse(failed).E, { c: 104, m: 'broadcast failed on 2 of 2 channels: no leader' });
+  const [, rejected] = await answer('/v1/mesh/broadcast', { c: ['a'], d: 'x', k: 5 });
+  t.match(JSON.parse(rejected).E, { c: 101, m: /^k must/ });
+  t.equal(mesh.published.length, 2);
+});

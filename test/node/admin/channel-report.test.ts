@@ -127,31 +127,34 @@ t.test('Channel report: omits a member that was never seen ready, whether or not
   t.end();
 });
 
-t.test('explainLookup: ignores an owner with a different view and routes to members that announced a different view', (t) => {
-  const row = (nodeId: string, why: RouteReason) => ({ nodeId, why });
-  const nothing = { subscribers: 0, patterns: [], interested: false };
-  const here = { channel: 'c', digest: 'new', ...nothing, owners: ['o1', 'o2'], lookup: true };
-  const owner = {
-    ...here,
-    lookup: false,
-    route: [row('s', 'interest'), row('me', 'interest'), row('u', 'no sync mark'), row('new', 'no sync mark')],
-  };
-  const late = { ...owner, digest: 'old', route: [row('x', 'interest')] };
-  const told = explainLookup(
-    { ...here, route: [row('m', 'other view'), row('u', 'other view')] },
-    'me',
-    ['m', 'o1', 'o2', 's', 'u'],
-    new Map([
-      ['o1', late],
-      ['o2', owner],
-    ]),
-  );
-  t.strictSame(told, {
-    route: [row('s', 'interest'), row('u', 'no sync mark'), row('m', 'other view')],
-    answeredBy: 'o2',
-  });
-  t.end();
-});
+t.test(
+  'explainLookup: ignores an owner with a different view and routes to members that announced a different view',
+  (t) => {
+    const row = (nodeId: string, why: RouteReason) => ({ nodeId, why });
+    const nothing = { subscribers: 0, patterns: [], interested: false };
+    const here = { channel: 'c', digest: 'new', ...nothing, owners: ['o1', 'o2'], lookup: true };
+    const owner = {
+      ...here,
+      lookup: false,
+      route: [row('s', 'interest'), row('me', 'interest'), row('u', 'no sync mark'), row('new', 'no sync mark')],
+    };
+    const late = { ...owner, digest: 'old', route: [row('x', 'interest')] };
+    const told = explainLookup(
+      { ...here, route: [row('m', 'other view'), row('u', 'other view')] },
+      'me',
+      ['m', 'o1', 'o2', 's', 'u'],
+      new Map([
+        ['o1', late],
+        ['o2', owner],
+      ]),
+    );
+    t.strictSame(told, {
+      route: [row('s', 'interest'), row('u', 'no sync mark'), row('m', 'other view')],
+      answeredBy: 'o2',
+    });
+    t.end();
+  },
+);
 
 t.test('Channel report: three nodes return the same report over HTTP when each channel has one owner', async (t) => {
   const nodes = await startMesh(3, { cluster: { ring: { replicateAllUpTo: 0, replicas: 1 } } });

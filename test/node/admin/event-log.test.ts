@@ -49,54 +49,55 @@ t.test('EventLog: logs the first clients that exceed a limit individually and su
   t.equal(events.newest(100).length, 11, 'each drop is reported once');
 });
 
-t.test(
-  'EventLog: summarizes drops once a minute per reason and merges events about the same member',
-  async (t) => {
-    const lines: { level: string; message: string; fields?: unknown }[] = [];
-    const events = new EventLog(3);
-    const log = events.keepOf(quietLog(lines));
-    log.warn('not an event');
-    for (const [slow, idle] of [
-      [3, 9],
-      [5, 9],
-    ]) {
-      events.lookAtDrops(
-        new Map([
-          ['slow_consumer', slow],
-          ['idle_timeout', idle],
-        ]),
-        log,
-      );
-    }
-    const { what, cure } = DROPS.slow_consumer;
-    const given = { event: 'limit', reason: 'slow_consumer', count: 3, cure };
-    t.strictSame(lines.slice(1), [{ level: 'warn', message: what, fields: given }]);
-    for (let i = 0; i < 3; i++) log.info('again', { event: 'gap' });
-    const [limit, gap] = events.newest(10);
-    t.match(
-      [limit, gap],
-      [
-        { event: 'limit', times: 1, fields: { reason: 'slow_consumer' } },
-        { event: 'gap', times: 3 },
-      ],
+t.test('EventLog: summarizes drops once a minute per reason and merges events about the same member', async (t) => {
+  const lines: { level: string; message: string; fields?: unknown }[] = [];
+  const events = new EventLog(3);
+  const log = events.keepOf(quietLog(lines));
+  log.warn('not an event');
+  for (const [slow, idle] of [
+    [3, 9],
+    [5, 9],
+  ]) {
+    events.lookAtDrops(
+      new Map([
+        ['slow_consumer', slow],
+        ['idle_timeout', idle],
+      ]),
+      log,
     );
+  }
+  const { what, cure } = DROPS.slow_consumer;
+  const given = { event: 'limit', reason: 'slow_consumer', count: 3, cure };
+  t.strictSame(lines.slice(1), [{ level: 'warn', message: what, fields: given }]);
+  for (let i = 0; i < 3; i++) log.info('again', { event: 'gap' });
+  const [limit, gap] = events.newest(10);
+  t.match(
+    [limit, gap],
+    [
+      { event: 'limit', times: 1, fields: { reason: 'slow_consumer' } },
+      { event: 'gap', times: 3 },
+    ],
+  );
 
-    const dayBefore = t.intercept(Date, 'now', { value: () => 0 });
-    log.info('again', { event: 'gap' });
-    dayBefore.restore();
-    t.match(events.newest(2), [{ times: 3 }, { times: 1 }], 'an event is not counted as a repeat after the clock is set back');
+  const dayBefore = t.intercept(Date, 'now', { value: () => 0 });
+  log.info('again', { event: 'gap' });
+  dayBefore.restore();
+  t.match(
+    events.newest(2),
+    [{ times: 3 }, { times: 1 }],
+    'an event is not counted as a repeat after the clock is set back',
+  );
 
-    const dead = (at: number, member: string) => ({ ...gap, event: 'dead', times: 1, at, fields: { member } });
-    const all = [
-      { node: 'a', one: dead(1000, 'x') },
-      { node: 'b', one: dead(1400, 'x') },
-      { node: 'a', one: dead(1500, 'y') },
-      { node: 'b', one: dead(60_000, 'x') },
-    ];
-    t.match(mergeEvents(all), [
-      { at: '1970-01-01T00:00:01.000Z', nodes: ['a', 'b'], fields: { member: 'x' } },
-      { nodes: ['a'], fields: { member: 'y' } },
-      { at: '1970-01-01T00:01:00.000Z', nodes: ['b'], fields: { member: 'x' } },
-    ]);
-  },
-);
+  const dead = (at: number, member: string) => ({ ...gap, event: 'dead', times: 1, at, fields: { member } });
+  const all = [
+    { node: 'a', one: dead(1000, 'x') },
+    { node: 'b', one: dead(1400, 'x') },
+    { node: 'a', one: dead(1500, 'y') },
+    { node: 'b', one: dead(60_000, 'x') },
+  ];
+  t.match(mergeEvents(all), [
+    { at: '1970-01-01T00:00:01.000Z', nodes: ['a', 'b'], fields: { member: 'x' } },
+    { nodes: ['a'], fields: { member: 'y' } },
+    { at: '1970-01-01T00:01:00.000Z', nodes: ['b'], fields: { member: 'x' } },
+  ]);
+});

@@ -36,30 +36,27 @@ const phone = await join(0, 'ann', ['user:ann', ...rooms.slice(0, 25)]);
 const tablet = await join(1, 'ann', ['user:ann', ...rooms.slice(15)]);
 const other = await join(1, null, ['user:bob']);
 
-t.test(
-  'Channel list: pages contain every channel once, in order, with cluster-wide subscriber counts',
-  async (t) => {
-    const found: ChannelList['channels'][number][] = [];
-    let after: string | null = '';
-    while (after !== null) {
-      const list: ChannelList = await get(`/v1/channels?prefix=room:&limit=7&after=${encodeURIComponent(after)}`);
-      t.strictSame(list.matching, { 'node-1': 25, 'node-2': 25, 'node-3': 0 });
-      found.push(...list.channels);
-      after = list.next;
-    }
-    t.strictSame(
-      found.map(({ channel }) => channel),
-      [...rooms].sort(),
-    );
-    for (const { channel, subscribers, nodes } of found) {
-      const shared = rooms.indexOf(channel) >= 15 && rooms.indexOf(channel) < 25;
-      t.strictSame([subscribers, nodes], shared ? [2, 2] : [1, 1], channel);
-    }
-    const matched = await get<ChannelList>('/v1/channels?match=*:a*');
-    t.strictSame(matched.channels, [{ channel: 'user:ann', subscribers: 2, nodes: 2 }]);
-    t.equal(matched.next, null);
-  },
-);
+t.test('Channel list: pages contain every channel once, in order, with cluster-wide subscriber counts', async (t) => {
+  const found: ChannelList['channels'][number][] = [];
+  let after: string | null = '';
+  while (after !== null) {
+    const list: ChannelList = await get(`/v1/channels?prefix=room:&limit=7&after=${encodeURIComponent(after)}`);
+    t.strictSame(list.matching, { 'node-1': 25, 'node-2': 25, 'node-3': 0 });
+    found.push(...list.channels);
+    after = list.next;
+  }
+  t.strictSame(
+    found.map(({ channel }) => channel),
+    [...rooms].sort(),
+  );
+  for (const { channel, subscribers, nodes } of found) {
+    const shared = rooms.indexOf(channel) >= 15 && rooms.indexOf(channel) < 25;
+    t.strictSame([subscribers, nodes], shared ? [2, 2] : [1, 1], channel);
+  }
+  const matched = await get<ChannelList>('/v1/channels?match=*:a*');
+  t.strictSame(matched.channels, [{ channel: 'user:ann', subscribers: 2, nodes: 2 }]);
+  t.equal(matched.next, null);
+});
 
 t.test('Connection list: filters by node, user, channel and address', async (t) => {
   const idsOf = async (query: string) => {
@@ -112,21 +109,18 @@ t.test('Connection list: closes all connections of a user on all nodes, and no o
   t.match(mistyped, /chanel.* is unknown; known: c, node, user, channel/);
 });
 
-t.test(
-  'Script and queue lists: report each node\'s script version, recent errors and queue depth',
-  async (t) => {
-    for (const fail of ['first', 'second', 'second']) other.send({ push: { a: 1 }, fail });
-    let scripts: readonly ScriptReport[] = [];
-    while (!scripts.some(({ errors }) => errors === 3)) scripts = await get('/v1/scripts');
-    t.strictSame(scripts.map(({ node }) => node).sort(), ['node-1', 'node-2', 'node-3']);
-    t.equal(new Set(scripts.map(({ version }) => version)).size, 1, 'all nodes run the same script version');
-    const at = scripts.find(({ node }) => node === 'node-2')!;
-    t.match(at, { errors: 3, refused: null, latest: [{ callback: 'on_message', times: 2 }, { times: 1 }] });
-    t.match(at.latest[0].error, /^entry\.lua:5: second\nstack traceback:/);
-    const queues = await get('/v1/queues');
-    t.match(queues, [{ node: 'node-2', topic: 'waiting', waiting: 3, unacknowledged: 0, consumers: 0 }]);
-  },
-);
+t.test("Script and queue lists: report each node's script version, recent errors and queue depth", async (t) => {
+  for (const fail of ['first', 'second', 'second']) other.send({ push: { a: 1 }, fail });
+  let scripts: readonly ScriptReport[] = [];
+  while (!scripts.some(({ errors }) => errors === 3)) scripts = await get('/v1/scripts');
+  t.strictSame(scripts.map(({ node }) => node).sort(), ['node-1', 'node-2', 'node-3']);
+  t.equal(new Set(scripts.map(({ version }) => version)).size, 1, 'all nodes run the same script version');
+  const at = scripts.find(({ node }) => node === 'node-2')!;
+  t.match(at, { errors: 3, refused: null, latest: [{ callback: 'on_message', times: 2 }, { times: 1 }] });
+  t.match(at.latest[0].error, /^entry\.lua:5: second\nstack traceback:/);
+  const queues = await get('/v1/queues');
+  t.match(queues, [{ node: 'node-2', topic: 'waiting', waiting: 3, unacknowledged: 0, consumers: 0 }]);
+});
 
 t.test('Channel list: scans a million channels in batches and excludes patterns', async (t) => {
   function* many(): Iterable<readonly [string, number]> {
