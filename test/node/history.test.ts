@@ -258,7 +258,10 @@ t.test('History: the command-line tool shows messages and replicas and subscribe
   follow('b-1:3');
   await until(() => told.length === 1);
   t.match(told[0], /cannot recover all messages since b-1:3 \(unknown_epoch\); continuing with live messages/);
-  await t.rejects(subscribe({ ...options, since: first }, ['a', 'b'], print), { code: 2, message: /name one/ });
+  await t.rejects(subscribe({ ...options, since: first }, ['a', 'b'], print), {
+    code: 2,
+    message: /requires exactly one channel/,
+  });
 });
 
 t.test('mesh.broadcast: a retry with the same idempotency key is stored once per channel', async (t) => {
