@@ -111,14 +111,16 @@ export class CentrifugeAdapter {
   }
 
   /**
-   * Handles an unrecoverable gap in a channel. Client-side subscribers are told to resubscribe, and clients with a
-   * server-side subscription are told to reconnect.
+   * Handles an unrecoverable gap in a channel. Client-side subscribers must resubscribe, and clients with a
+   * server-side subscription must reconnect.
    */
   missed(channel: string, subscribers: Iterable<object>): void {
     for (const socket of [...subscribers]) {
       const client = 'adapter' in socket ? socket.adapter : null;
       if (!(client instanceof Client)) continue;
-      if (client.subscriptions.get(channel)?.isClientSide === false) client.end(DISCONNECTS.insufficientState);
+      const subscription = client.subscriptions.get(channel);
+      if (subscription?.isPositioned === false) continue;
+      if (subscription?.isClientSide === false) client.end(DISCONNECTS.insufficientState);
       else this.clientDeps.subscriptions.take(client, channel, UNSUBSCRIBES.insufficientState);
     }
   }

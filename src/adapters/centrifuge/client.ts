@@ -61,7 +61,7 @@ export class Client implements Expirable, TimerEntry {
   /** Centrifugo's name for the transport, such as `websocket` or `uni_sse`. */
   transport = '';
   readonly subscriptions = new Map<string, Subscription>();
-  /** Holds messages for the client until its subscribe or connect reply is sent. */
+  /** Buffers messages until the subscribe or connect reply is sent. */
   subscribeBuffer: SubscribeBuffer | null = null;
   /** True once any subscription has had an expiry time. */
   hasExpiring = false;

@@ -19,6 +19,8 @@ export interface Delivery {
   /** The position from which to replay history. */
   readonly since: Since | undefined;
   readonly joinLeave: boolean;
+  /** The client receives its position and must resubscribe after an unrecoverable gap. */
+  readonly isPositioned: boolean;
   /** Null if the subscription receives the same frames as all others in its format. */
   readonly view: ChannelView | null;
   /** Returns the fields of the subscribe result that describe the position and the recovered publications. */
@@ -44,6 +46,7 @@ export function planDelivery(
   const delta = wantsDelta && options.delta(channel) ? new DeltaEncoder(format) : null;
 
   const recovers = override?.force_recovery !== false || request?.recoverable === true;
+  const isPositioned = recovers || override?.force_positioning !== false || request?.positioned === true;
   const automatic = options.auto_cache_recover(channel);
   const cacheMode =
     (automatic || (requested !== undefined && options.cache_recovery(channel))) && mesh.hasHistory(channel);
@@ -51,13 +54,14 @@ export function planDelivery(
   const since = !recovers ? undefined : cacheMode ? newest : requested;
   return {
     since,
+    isPositioned,
     joinLeave: presence === true || (override?.force_push_join_leave ?? options.force_push_join_leave(channel)),
     view: delta ?? (filter === null ? null : filteredView(filter, format)),
     result(history) {
       let selected = history && filter !== null ? { ...history, replay: history.replay.filter(filter) } : history;
       if (selected && since === newest) selected = recoverFromCache(selected, requested);
       const fields = recoveryFields(
-        selected,
+        isPositioned ? selected : undefined,
         since !== undefined,
         delta ? (message) => delta.encode(message) : undefined,
       );

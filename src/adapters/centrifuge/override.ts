@@ -39,6 +39,9 @@ export function overrideProblem(rules: ChannelRules, channel: string, override: 
     if (override[name] === true && !rules.hasHistory(channel))
       return `override.${name} requires a channel with history`;
   }
+  // Recovery depends on positioning, and is on for every channel with history.
+  if (override.force_positioning === false && override.force_recovery !== false && rules.hasHistory(channel))
+    return 'override.force_positioning can be false only if override.force_recovery is also false';
   return null;
 }
 

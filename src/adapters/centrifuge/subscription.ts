@@ -41,6 +41,8 @@ export class Subscription implements Expirable {
   info: Payload | null = null;
   /** The client receives join and leave events. */
   receivesJoinLeave = false;
+  /** False if the subscription continues after an unrecoverable gap. */
+  isPositioned = true;
 
   constructor(
     readonly channel: string,

@@ -61,6 +61,7 @@ export class Subscriptions {
       return confirmed(() => ({ joined, after: NOTHING }), { ok: false, reason: 'closed' });
     }
     client.subscriptions.set(channel, subscription);
+    subscription.isPositioned = delivery.isPositioned;
     subscription.info = grant.info;
     subscription.expireAt = grant.expireAt;
     if (grant.expireAt > 0) client.hasExpiring = true;
@@ -122,7 +123,7 @@ export class Subscriptions {
 
   /**
    * The subscribe reply carries only the first page of a large replay. This sends the rest as publication pushes, as fast as the client
-   * reads them. If the rest is no longer available, the client is told to subscribe or connect again.
+   * reads them. If the rest is no longer available, the client must subscribe or connect again.
    */
   private replayRest(client: Client, subscription: Subscription, since: Position, done: () => void): void {
     const { channel } = subscription;

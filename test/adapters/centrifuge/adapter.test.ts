@@ -214,6 +214,18 @@ t.test('Centrifuge adapter: asks a client to resubscribe or reconnect after an u
   t.strictSame(socket.end, { code: 3010, reason: 'insufficient state' });
 });
 
+t.test('Override: a subscription without positioning continues after an unrecoverable gap', async (t) => {
+  const override = Buffer.from('{"force_recovery":{"value":false},"force_positioning":{"value":false}}');
+  const node = new FakeNode({ on_subscribe: () => [new Map([['override', override]])] });
+  const [plain, positioned] = [node.connected(), node.connected()];
+  node.send(plain, { id: 2, subscribe: { channel: 'a' } });
+  node.send(positioned, { id: 2, subscribe: { channel: 'a', positioned: true } });
+  node.adapter.missed('a', node.on('a'));
+  node.publish('next', 'a');
+  t.strictSame(plain.takeFrames(), [{ push: { channel: 'a', pub: { data: 'next' } } }]);
+  t.match(positioned.takeFrames(), [{ push: { unsubscribe: { code: 2500 } } }], 'the client asked for positioning');
+});
+
 t.test('JSON decoder: extracts the data of 50,000 channels from one connect command', async (t) => {
   const subs = Array.from({ length: 50_000 }, (_, i) => `"${i}":{"data":${i}.0}`);
   const [{ request }] = readJson(

@@ -14,6 +14,7 @@ const options = {
   allow_anonymous_connect_without_token: true,
 };
 const history = [
+  { channels: ['kept.cache.large.*'], size: 100 },
   { channels: ['kept.*'], size: 10 },
   { channels: ['room.*'], size: 0, presence: true },
 ];
@@ -144,6 +145,17 @@ t.test('Cache recovery: returns only the newest publication', async (t) => {
   t.strictSame([current.context.recovered, await current.received(1)], [true, [4]]);
 });
 
+t.test('Cache recovery: returns one filtered publication when the history spans several pages', async (t) => {
+  const channel = 'kept.cache.large.a';
+  const padding = 'x'.repeat(100_000);
+  for (let n = 1; n <= 30; n++) await publish(channel, { n, padding }, { color: n % 4 === 0 ? 'red' : 'blue' });
+  const since = { epoch: '', offset: 0 };
+  const { context, received } = await listen(connect(t, url), channel, { since, tagsFilter: red });
+  await publish(channel, { n: 31 }, { color: 'red' });
+  const numbers = (await received(2)).map((data) => (data as { n: number }).n);
+  t.strictSame([context.recovered, numbers], [true, [28, 31]]);
+});
+
 t.test('Cache recovery: auto_cache_recover needs no request from the client', async (t) => {
   await publish('kept.auto.a', 1);
   await publish('kept.auto.a', 2);
@@ -174,6 +186,26 @@ t.test('Override: server-side subscriptions receive join and leave events', asyn
   }
 });
 
+t.test('Override: force_positioning can be disabled only together with force_recovery', async (t) => {
+  const off = { value: false };
+  const channel = 'kept.positioning';
+  await publish(channel, 0);
+  const subscribe = async (override: object, fields = {}) => {
+    const token = await sign({ channel, override });
+    return (await command(JSON.stringify({ id: 2, subscribe: { channel, token, ...fields } }))) as object;
+  };
+  const refused = { error: { code: 108, message: /force_recovery is also false/ } };
+  t.match(await subscribe({ force_positioning: off }), refused);
+  t.match(await call('subscribe', { user: 'ann', channel, override: { force_positioning: off } }), refused);
+  const override = { force_positioning: off, force_recovery: off };
+  t.strictSame(await subscribe(override), { id: 2, subscribe: {} });
+  const positioned = { subscribe: { positioned: true, offset: 1 } };
+  t.match(await subscribe(override, { positioned: true }), positioned, 'the client can still ask for positioning');
+  t.match(await subscribe({ force_recovery: off }), positioned);
+  const withoutHistory = { user: 'ann', channel: 'live.a', override: { force_positioning: off } };
+  t.strictSame(await call('subscribe', withoutHistory), { result: {} });
+});
+
 t.test('Override: a value that cannot be honored is refused', async (t) => {
   const override = { presence: { value: false } };
   t.match(await call('subscribe', { user: 'ann', channel: 'room.a', override }), { error: { code: 108 } });
@@ -202,12 +234,16 @@ t.test('Server API: unsupported fields get error 108', async (t) => {
     t.match(await call(method, { channel: 'a', user: 'nobody', ...fields }), { error: { code: 108 } }, method);
 });
 
-t.test('Server API: an undecodable body gets status 400 and runs no command', async (t) => {
+t.test('Server API: an empty or undecodable body gets status 400 and runs no command', async (t) => {
   const first = '{"publish":{"channel":"kept.batch","data":1}}';
   for (const [path, body] of [
     ['/api/publish', '{"channel":'],
     ['/api/publish', '{"channel":1}'],
     ['/api', '{'],
+    ['/api', ''],
+    ['/api/info', ''],
+    ['/api/publish', ' \n'],
+    ['/api/batch', ''],
     ['/api/batch', `{"commands":[${first},{"publish":{"channel":1}}]}`],
   ])
     t.match(await post(path, body), { status: 400, body: { error: { code: 107 } } }, body);

@@ -39,9 +39,7 @@ export class ServerApi {
       if (path === '/api') return this.lines(body, authorize, respond);
       if (path === '/api/batch') return this.batch(body, authorize, respond);
       const method = path.slice(pathOf('').length);
-      this.calls.run(callOf(method, body.trim() || '{}'), authorize, (error, result) =>
-        respond(envelope(error, result)),
-      );
+      this.calls.run(callOf(method, body), authorize, (error, result) => respond(envelope(error, result)));
     } catch (error) {
       if (!(error instanceof Malformed)) throw error;
       // A malformed request counts against the rate limit like any other.
@@ -95,6 +93,7 @@ function callOf(method: string, json: string): Call {
 }
 
 function parseObject(json: string): Readonly<Record<string, unknown>> {
+  if (json.trim() === '') throw new Malformed('the body is empty; send {} for a request without fields');
   const tooDeep = depthProblem(json);
   if (tooDeep !== null) throw new Malformed(tooDeep);
   let value: unknown;

@@ -34,7 +34,7 @@ export class Push {
   constructor(readonly items: readonly Reply[]) {}
 }
 
-/** A text report such as INFO: a verbatim string in RESP3 and a bulk string in RESP2. */
+/** A report such as INFO: a verbatim string in RESP3 and a bulk string in RESP2. */
 export class Verbatim {
   constructor(readonly text: string) {}
 }
