@@ -111,7 +111,7 @@ export const PUBLISH_RESPONSE: Schema = object({
 export const REQUESTS: Readonly<Record<string, Schema>> = {
   'mesh.publish': object({ c: CHANNEL, ...payload, a: wait, k: key }, ['c', 'd']),
   'mesh.broadcast': object(
-    { c: { type: 'array', items: CHANNEL, minItems: 1, maxItems: MAX_NAMES_PER_CALL }, ...payload, a: wait },
+    { c: { type: 'array', items: CHANNEL, minItems: 1, maxItems: MAX_NAMES_PER_CALL }, ...payload, a: wait, k: key },
     ['c', 'd'],
   ),
   'mesh.send': object({ c: clientId, ...payload }, ['c', 'd']),
