@@ -17,7 +17,7 @@ import type { OutputBuffer } from './output-buffer.js';
 import { KINDS, type Kind, type PushCache } from './push-cache.js';
 
 /** The destination of a client's messages. */
-export interface Listener {
+interface Listener {
   readonly output: OutputBuffer;
   readonly pushes: PushCache;
   /** Records that the client exceeded a limit, under the drop reason `reason`. */
@@ -32,7 +32,7 @@ const NOTHING = (): boolean => false;
  * One subscription of a Redis client, registered as a subscriber in the mesh. It buffers messages until it is confirmed
  * to the client.
  */
-export class Subscription implements Subscriber {
+class Subscription implements Subscriber {
   isConfirmed = false;
   /** Applies the exact Redis glob, because the mesh pattern may match more channels. */
   wants?: (message: Message) => boolean;

@@ -73,7 +73,7 @@ export function tagsOf(tags: Readonly<Record<string, string>>): string {
 /** Returns the headers as JSON members with a leading comma, to append to a publication object. */
 export const membersOf = (headers = ''): string => (headers === '' ? '' : `,${headers.slice(1, -1)}`);
 
-export function fieldsOf(headers = ''): Fields {
+function fieldsOf(headers = ''): Fields {
   if (headers === '') return {};
   const { info, tags }: PublicationHeaders = JSON.parse(headers);
   if (info === undefined) return { tags };
