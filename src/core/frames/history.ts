@@ -1,15 +1,23 @@
-/** The frames of channels with history, as core/frames/index.ts has all others: who keeps what, on the control lane, and the messages, on the data lane. */
+/**
+ * Peer frames for channel history. Policies and replica state travel on the control lane, and messages on the data
+ * lane. See docs/internals/history.md.
+ */
 
-// ── history (docs/history.md): who keeps what, on the control lane ──
-/** One epoch of a lineage: it wrote the offsets from `from` on, up to where the next one begins. */
+// ── control lane ──
+/** One element of an epoch history. The epoch covers the offsets from `from` up to the start of the next epoch. */
 export interface Epoch {
-  /** The boot of its author and a counter, both in base 36. */
+  /** The instance ID of the leader that created the epoch, and a counter, both in base 36. */
   readonly epoch: string;
   readonly from: number;
-  /** Written while members had different rules, so that others may have published past it: its positions are not recoverable. */
+  /**
+   * True if the epoch was written while members had different history policies. Some publishes may have bypassed the
+   * leader, so its positions are not recoverable.
+   */
   readonly unverified: boolean;
 }
-/** "These are the rules of history that I have", the first frame of a session; a node without rules sends none. */
+/**
+ * The hash of the sender's history policies. This is the first frame of a session. A node without policies omits it.
+ */
 export interface HistoryRulesFrame {
   readonly kind: 'historyRules';
   readonly hash: string;
@@ -17,34 +25,40 @@ export interface HistoryRulesFrame {
 export interface ReplicaStateEntry {
   readonly channel: string;
   readonly epochHistory: readonly Epoch[];
-  /** Last offset, and the oldest that is still there (top + 1 when none is). */
+  /** The newest and oldest stored offsets. `firstOffset` is `lastOffset + 1` if the log is empty. */
   readonly lastOffset: number;
   readonly firstOffset: number;
-  /** First offset that the world outside was not told of, as far as the sender knows; 0: it is told of nothing. */
+  /** The first offset that presence hooks have not received, as far as the sender knows. 0 if there are no hooks. */
   readonly notifyOffset: number;
-  /** Last offset that was removed (Stream.removed). */
+  /** Entries up to this offset were purged (`Stream.purgedOffset`). */
   readonly purgedOffset: number;
 }
-/** To the sequencer in the sender's view, between ANN and SYNC: the copies that the sender holds. */
+/**
+ * Reports the logs that the sender holds to their leader in the sender's view. Sent between the view announcement and
+ * the sync barrier.
+ */
 export interface ReplicaState {
   readonly kind: 'replicaState';
   readonly entries: readonly ReplicaStateEntry[];
 }
 
-// ── history, on the data lane ──
-/** A publish on its way to the channel's sequencer. */
+// ── data lane ──
+/** Forwards a publish to the channel's leader. */
 export interface Append {
   readonly kind: 'append';
   readonly id: number;
   readonly channel: string;
-  /** Idempotency key of the caller; empty: there is none, and the sender's number stands for it. */
+  /** The caller's idempotency key. If it is empty, the leader deduplicates by the sender's instance ID and `seq`. */
   readonly key: string;
   readonly binary: boolean;
   readonly data: Uint8Array;
-  /** Number of this publish among those of its node, and of the one before it on this channel while that has no answer, else 0: they keep their order. */
+  /**
+   * `seq` numbers the sender's publishes. `after` is the `seq` of the previous unfinished publish on this channel, or
+   * 0. The leader uses them to preserve order.
+   */
   readonly seq: number;
   readonly after: number;
-  /** The rule that the publishing node has for the channel. */
+  /** The publishing node's history policy for the channel. */
   readonly size: number;
   readonly ttlMs: number;
   readonly headers: string;
@@ -52,7 +66,7 @@ export interface Append {
 export interface Appended {
   readonly kind: 'appended';
   readonly id: number;
-  /** accepted: all keepers have it; known: its key was there already; refused: nothing happened, try again. */
+  /** `accepted`: all replicas have the entry. `known`: it is a duplicate. `refused`: the sender should retry. */
   readonly outcome: 'accepted' | 'known' | 'refused';
   readonly epoch: string;
   readonly offset: number;
@@ -61,7 +75,10 @@ export interface Appended {
   readonly unconfirmed: readonly string[];
 }
 export interface StoredEntry {
-  /** Who published it: the caller's key, or else the boot of the publishing node (0: its sequencer) and that node's number. */
+  /**
+   * The deduplication key: the caller's idempotency key, or else the publishing node's instance ID (0 for entries that
+   * the leader writes itself) and sequence number.
+   */
   readonly key: string;
   readonly by: number;
   readonly seq: number;
@@ -70,43 +87,46 @@ export interface StoredEntry {
   readonly ageMs: number;
   readonly headers: string;
 }
-/** From the sequencer to another keeper: keep these, behind what you have. */
+/** Sent by the leader to append entries to a replica's log. */
 export interface Replicate {
   readonly kind: 'replicate';
-  /** Number of this frame among those of the session. */
+  /** The sequence number of this frame within the session. */
   readonly id: number;
   readonly channel: string;
-  /** The sequencer's epoch. */
+  /** The leader's epoch. */
   readonly epoch: string;
-  /** Offset of the first of `entries`; without any, of the next one. */
+  /** The offset of the first of `entries`, or the next offset if `entries` is empty. */
   readonly from: number;
   readonly entries: readonly StoredEntry[];
-  /** Not empty: the copy becomes this one, and of its own entries it keeps those up to `base`. */
+  /**
+   * If not empty, starts a full sync: the replica adopts this epoch history and keeps its own entries only up to
+   * `base`.
+   */
   readonly epochHistory: readonly Epoch[];
   readonly base: number;
   readonly size: number;
   readonly ttlMs: number;
-  /** First offset that the world outside was not told of; 0: it is told of nothing. */
+  /** The first offset that presence hooks have not received. 0 if there are no hooks. */
   readonly notifyOffset: number;
-  /** Nothing up to that offset is kept any more. */
+  /** Entries up to this offset were purged. */
   readonly purgedOffset: number;
 }
-/** From the sequencer to another keeper: the world outside was told of all before that offset. */
+/** Tells a replica or a new leader that presence hooks have received all entries before `notifyOffset`. */
 export interface NotifyOffset {
   readonly kind: 'notifyOffset';
   readonly channel: string;
   readonly epoch: string;
   readonly notifyOffset: number;
 }
-/** The answer to the Store frames with these numbers. */
+/** Acknowledges the `Replicate` frames numbered `first` to `last`. */
 export interface ReplicateAck {
   readonly kind: 'replicateAck';
   readonly first: number;
   readonly last: number;
-  /** False: it did not fit what is there; send all of it. */
+  /** False if the replica rejected the frames and needs a full sync. */
   readonly fits: boolean;
 }
-/** From the sequencer to a node that is no keeper: forget the copy. */
+/** Sent by the leader to make a former replica delete its log. */
 export interface DropReplica {
   readonly kind: 'dropReplica';
   readonly channel: string;
@@ -117,7 +137,7 @@ export interface DropReplicaAck {
   readonly channel: string;
   readonly epoch: string;
 }
-/** From a new sequencer to who holds the longest copy: send it. */
+/** Sent by a new leader to request the log from the node that has the longest one. */
 export interface FetchLog {
   readonly kind: 'fetchLog';
   readonly channel: string;
@@ -127,7 +147,7 @@ export interface FetchLogResponse {
   readonly channel: string;
   readonly epochHistory: readonly Epoch[];
   readonly lastOffset: number;
-  /** Offset of the first entry. */
+  /** The offset of the first of `entries`. */
   readonly firstOffset: number;
   readonly entries: readonly StoredEntry[];
   readonly size: number;
@@ -135,36 +155,42 @@ export interface FetchLogResponse {
   readonly notifyOffset: number;
   readonly purgedOffset: number;
 }
-/** "What came after this position?", to the sequencer. */
+/** Requests entries or the current position from the leader. */
 export interface Read {
   readonly kind: 'read';
   readonly id: number;
   readonly channel: string;
   /**
-   * after: what came after (epoch, offset); head: nothing but the position; newest: the last ones; members: who is there, as
-   * one entry; remove: head, once all keepers have removed what there is.
+   * - `after`: the entries after (`epoch`, `offset`).
+   * - `head`: only the current position.
+   * - `newest`: the most recent entries.
+   * - `members`: the presence list, as one entry.
+   * - `remove`: purges the log and returns the position once all replicas have done so.
    */
   readonly what: 'after' | 'head' | 'newest' | 'members' | 'remove';
   readonly epoch: string;
   readonly offset: number;
   readonly limit: number;
-  /** The rule that the asking node has for the channel. */
+  /** The requesting node's history policy for the channel. */
   readonly size: number;
   readonly ttlMs: number;
 }
 export interface ReadAnswer {
   readonly kind: 'readAnswer';
   readonly id: number;
-  /** ok: here it is; refused: the answering node is not the sequencer, ask again; the others say why there is nothing after that position. */
+  /**
+   * `refused` means that the responder is not the leader and the request should be retried. The other failures say why
+   * the position cannot be recovered.
+   */
   readonly outcome: 'ok' | 'refused' | 'unknown_epoch' | 'future' | 'too_old' | 'rules_differ';
   readonly epochHistory: readonly Epoch[];
-  /** Last offset that all keepers have. */
+  /** The last committed offset. */
   readonly lastOffset: number;
-  /** Offset of the first entry; the answer may end before `lastOffset` when it would be too long. */
+  /** The offset of the first of `entries`. A large response ends before `lastOffset`. */
   readonly firstOffset: number;
   readonly entries: readonly StoredEntry[];
 }
-/** From a new sequencer to interested nodes: where the channel stands. */
+/** Sent by a new leader to announce the channel's position to the interested nodes. */
 export interface StreamPosition {
   readonly kind: 'streamPosition';
   readonly channel: string;

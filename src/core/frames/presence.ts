@@ -1,24 +1,24 @@
 /**
- * The frames of presence, as core/frames/index.ts has all others: what a node says of its own clients to the sequencer of a channel's hidden
- * stream. They are best effort, and a Roll tells whether they have all come: sums are compared, never counted on.
+ * Peer frames for presence. Each node reports its own clients to the leader of the channel's presence stream. Updates
+ * are best effort, and the leader detects lost ones by comparing checksums.
  */
 
 export interface PresenceUpdateMember {
-  /** Client id. */
+  /** The client ID. */
   readonly client: string;
   readonly user: string;
   readonly info: string;
 }
 
-/** "These clients of mine are on the channel now, those no more." */
+/** Lists the sender's clients that joined or changed (`rows`) and that left (`gone`). */
 export interface PresenceUpdate {
   readonly kind: 'presenceUpdate';
   readonly channel: string;
   readonly rows: readonly PresenceUpdateMember[];
   readonly gone: readonly string[];
-  /** Of all that the sender has there now (presence/member-set.ts). */
+  /** The checksum of all of the sender's members on the channel (presence/member-set.ts). */
   readonly sum: number;
-  /** These are all of them, not a change; in several frames while there is `more`. */
+  /** True if `rows` is the full list rather than a change. Further frames follow while `more` is true. */
   readonly whole: boolean;
   readonly more: boolean;
 }
@@ -28,7 +28,10 @@ export interface PresenceDigestEntry {
   readonly sum: number;
 }
 
-/** To each member, in a new session and once a view is announced: "of the channels that are yours in it, I have clients on these". */
+/**
+ * Lists the checksums of the channels that the recipient leads and on which the sender has clients. Sent to each member
+ * in every new session and view.
+ */
 export interface PresenceDigest {
   readonly kind: 'presenceDigest';
   readonly digest: string;
@@ -37,7 +40,7 @@ export interface PresenceDigest {
   readonly more: boolean;
 }
 
-/** From the sequencer: "what you say of these differs from what I have; tell me all of it". */
+/** Sent by the leader to request the full member lists of channels whose checksums differ. */
 export interface PresenceResync {
   readonly kind: 'presenceResync';
   readonly channels: readonly string[];

@@ -47,11 +47,11 @@ export interface HistoryCounts {
   readonly recoveriesWaiting: number;
 }
 
-/** One node's copy of a channel, for people, tools and the simulator. */
+/** The state of one channel's history on this node, for the admin API and the simulator. */
 export interface StreamReport {
   readonly channel: string;
   readonly keepers: readonly string[];
-  /** This node is its sequencer, and at work. */
+  /** True if this node is the leader and is ready. */
   readonly leads: boolean;
   readonly position: Position | null;
   readonly entries: number;
@@ -159,7 +159,7 @@ export class History {
     return this.node.subscribers.deliverToChannel(this.node.channels.find(message.channel), message);
   }
 
-  // ── what the node does ──
+  // ── operations ──
 
   /** Whether a history rule matches the channel. The answer does not depend on the state of the cluster. */
   has(channel: string): boolean {
@@ -169,7 +169,7 @@ export class History {
   ruleFor(channel: string): HistoryRule | null {
     return this.policies.of(channel);
   }
-  /** Now or soon: not where all members leave, unless somebody joins meanwhile. */
+  /** True if the ring has a node or will have one soon. False if all members are leaving and none is joining. */
   private get hasKeepers(): boolean {
     const { inView, view } = this.peers;
     return !view.ring.isEmpty || inView.some(({ isJoining }) => isJoining);
@@ -196,16 +196,22 @@ export class History {
     if (!this.hasKeepers) return done({ ok: false, reason: 'leaving' });
     this.recoveries.subscribe(subscriber, channel, since, allowDegraded, done);
   }
-  /** Ends a subscribe that still recovers. False: there is none. */
+  /** Cancels a subscribe that is still recovering. Returns false if there is none. */
   cancel(subscriber: Subscriber, channel: string): boolean {
     return this.recoveries.cancel(subscriber, channel);
   }
-  /** Channels on which it still recovers: no message comes there yet, but they are its own. */
+  /**
+   * Returns the channels on which the subscriber is recovering. They count as its subscriptions, but receive no live
+   * messages yet.
+   */
   recovering(subscriber: Subscriber): ReadonlySet<string> {
     return this.recoveries.channelsOf(subscriber);
   }
 
-  /** A message with a position, from the sequencer. Patterns get it as it comes; the channel's own subscribers in order, without holes. */
+  /**
+   * Delivers a message from the leader. Pattern subscribers receive it immediately, and channel subscribers receive it
+   * in order without gaps.
+   */
   deliver(channel: ChannelState | undefined, message: Message): Delivered {
     const { subscribers } = this.node;
     const receiver = this.receivers.find(message.channel);
@@ -213,7 +219,7 @@ export class History {
     return subscribers.deliverToPatterns(message, receiver.take(message));
   }
 
-  /** The channel has its first local subscriber, or its last one has gone. */
+  /** Called when the channel gets its first local subscriber. `ended` is called when the last one leaves. */
   began(channel: string): void {
     if (this.policies.of(channel) !== null) this.receivers.began(channel);
   }
@@ -221,12 +227,15 @@ export class History {
     this.receivers.ended(channel);
   }
 
-  /** Of the last message that its subscribers here got; null where there are none, or nobody knows. */
+  /**
+   * Returns the position of the last message delivered locally, or null if it is unknown or there are no local
+   * subscribers.
+   */
   positionOf(channel: string): Position | null {
     return this.receivers.find(channel)?.position ?? null;
   }
 
-  /** What is kept of a channel: after a position, or the newest. `done` is called once. */
+  /** Reads the messages after a position, or the newest ones. `done` is called once. */
   read(channel: string, question: HistoryQuery, done: (outcome: HistoryOutcome) => void): void {
     if (!this.hasKeepers) return done({ ok: false, reason: 'unavailable' });
     const deps = {
@@ -237,13 +246,13 @@ export class History {
     new PagedRead(deps, request, question, this.context.tuning.historyHeldBytes, done).start();
   }
 
-  /** Nothing that was published on the channel until now is kept any more. `done(false)`: not all keepers have said so in time. */
+  /** Purges all committed messages of the channel. Calls `done(false)` if the replicas do not all confirm in time. */
   remove(channel: string, done: (isGone: boolean) => void): void {
     if (!this.hasKeepers) return done(false);
     this.reader.read({ ...this.readRequest(channel, null), what: 'remove' }, (answer) => done(answer !== null));
   }
 
-  /** Who is on a channel, as the sequencer of its hidden stream `name` knows. */
+  /** Requests the member list from the leader of the presence stream `name`. */
   members(
     name: string,
     limit: number,
@@ -257,9 +266,9 @@ export class History {
     });
   }
 
-  // ── what the node is told ──
+  // ── cluster events ──
 
-  /** A session has begun; before the view is announced in it. */
+  /** Called when a session starts, before the view is announced in it. */
   sessionBegan(peer: Peer): void {
     if (this.policies.hash !== '') peer.outbox.sendControl({ kind: 'historyRules', hash: this.policies.hash });
     this.producer.retry();
@@ -280,7 +289,7 @@ export class History {
     this.reader.retry(null);
   }
 
-  /** The peer announces a view: what it holds it tells anew. */
+  /** Called when the peer announces a view, after which it reports its replica state again. */
   announced(peer: Peer): void {
     this.leadership.forgetHaves(peer);
   }
@@ -289,16 +298,16 @@ export class History {
     this.replicator.synced(peer.nodeId);
     this.leadership.check();
   }
-  /** At the end of a turn in which something was heard of views and acknowledgements. */
+  /** Called at the end of a tick in which views or acknowledgements were received. */
   check(): void {
     this.leadership.check();
   }
-  /** The turn ends: what was held back so that it leaves together is handed to the outboxes. */
+  /** Passes batched entries and acknowledgements to the outboxes at the end of a tick. */
   gather(): void {
     this.replicator.flush();
     this.replica.flush();
   }
-  /** Messages of that peer may have been missed. */
+  /** Called when messages from the peer may have been lost. */
   missed(channel: string | null, peer: Peer): void {
     this.receivers.check(peer, channel);
   }
@@ -359,9 +368,9 @@ export class History {
     });
   }
 
-  // ── the end ──
+  // ── shutdown ──
 
-  /** A leaving node: others hold everything that it held (rule 18). */
+  /** Returns true once a leaving node has no pending publishes and has transferred all its streams (rule 18). */
   handedOver(): boolean {
     if (this.producer.waiting > 0) return false;
     if (!this.hasKeepers) return true;
@@ -376,7 +385,7 @@ export class History {
     this.streams.stop();
   }
 
-  // ── what is known ──
+  // ── introspection ──
 
   explain(channel: string): StreamReport {
     const stream = this.streams.find(channel);

@@ -1,6 +1,6 @@
 /**
- * Hidden streams (presence-stream-name.ts) as their author sees them: kept, handed over and read like the history of any channel, but nobody
- * publishes to them. Only their sequencer writes there, of its own accord (presence/reconciler.ts).
+ * Gives the presence components write access to presence streams (presence-stream-name.ts). These streams are
+ * replicated, transferred and read like channel history, but only their leader appends to them.
  */
 
 import type { Position } from '../message.js';
@@ -10,7 +10,7 @@ import type { LeaderState } from './replication/leader-state.js';
 import { laterDue, type Stream } from './storage/stream.js';
 import type { StreamRule, StreamStore } from './storage/stream-store.js';
 
-/** A stream while this node leads it; after the next hand-over it is another `lead`. */
+/** A stream that this node leads. Each leadership transfer creates a new `leaderState`. */
 export interface LedStream {
   readonly stream: Stream;
   readonly lead: LeaderState;
@@ -22,14 +22,17 @@ export class InternalStreams {
     this.streams = history.streams;
   }
 
-  /** Null while this node does not lead it. */
+  /** Returns the stream if this node is its leader and is ready, otherwise null. */
   led(name: string): LedStream | null {
     const stream = this.streams.find(name);
     const lead = stream === undefined ? null : this.history.leadership.leadOf(stream);
     return lead?.ready ? { stream: stream!, lead } : null;
   }
 
-  /** Where it is this node's to lead, it does so as soon as that may be; then `then` is called, or when it is another's. */
+  /**
+   * If this node is assigned to lead the stream but is not ready, starts the takeover. Calls `then` once it is ready or
+   * the stream is reassigned.
+   */
   seek(name: string, then: () => void): void {
     const stream = this.streams.get(name);
     const lead = this.history.leadership.leadOf(stream);
@@ -37,19 +40,19 @@ export class InternalStreams {
     else if (!lead?.ready) this.history.leader.park(stream, then, () => {});
   }
 
-  /** False: it takes no more now. */
+  /** Appends an entry. Returns false if too many entries are uncommitted. */
   write({ stream, lead }: LedStream, data: Uint8Array, rule: StreamRule): boolean {
     return this.history.leader.write(stream, lead, data, rule);
   }
 
-  /** The world outside is to be told from that offset on; 0: of nothing. */
+  /** Sets the first offset that hooks must receive, or 0 if there are no hooks, and replicates it. */
   tellFrom({ stream, lead }: LedStream, notifyOffset: number): void {
     if (stream.notifyOffset === notifyOffset) return;
     stream.notifyOffset = notifyOffset;
     this.history.replicator.told(stream, lead);
   }
 
-  /** It was told up to there. Where another node leads the stream by now, that one hears of it. */
+  /** Records that hooks have received the entries up to `last`. If leadership has moved, the new leader is informed. */
   told(name: string, last: Position): void {
     const notifyOffset = last.offset + 1;
     const stream = this.streams.find(name);

@@ -1,13 +1,13 @@
 /**
- * Do all members have the same rules of history? Where they differ, some nodes publish past the sequencers. Then nothing can be
- * recovered, and what is written meanwhile proves nothing (Epoch.unverified).
+ * Detects members whose history policies differ. Such members may publish without going through the leader, so recovery
+ * is refused and new epochs are marked `unverified`.
  */
 import type { CoreContext } from '../context.js';
 import type { Peer } from '../peers/peer.js';
 import type { History } from './history.js';
 
 export class PolicyMismatchDetector {
-  /** The rules that peers have, as far as they told in this session. */
+  /** The policy hash that each peer sent in its current session. */
   private readonly rulesOf = new Map<Peer, string>();
   private differed = false;
 
@@ -28,7 +28,10 @@ export class PolicyMismatchDetector {
   get differs(): boolean {
     return this.history.peers.inView.some((peer) => this.isOther(peer));
   }
-  /** What a peer has not told by the time it announces a view, it does not have. */
+  /**
+   * Returns true if the peer's policies differ. A peer that announces a view without having sent a hash has no
+   * policies.
+   */
   private isOther(peer: Peer): boolean {
     return (
       peer.session !== null && peer.announced !== '' && (this.rulesOf.get(peer) ?? '') !== this.history.policies.hash
@@ -41,11 +44,11 @@ export class PolicyMismatchDetector {
     this.differed = differs;
     const members = this.history.peers.inView.filter((peer) => this.isOther(peer)).map(({ nodeId }) => nodeId);
     if (differs)
-      this.context.log.error('members have different rules of history: nothing is recovered until they are the same', {
+      this.context.log.error('history settings differ between members; recovery is disabled until all nodes have the same history setting', {
         event: 'rules_differ',
         members,
       });
-    else this.context.log.info('all members have the same rules of history');
+    else this.context.log.info('all members have the same history settings');
     this.history.leadership.rulesChanged();
   }
 }

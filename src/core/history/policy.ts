@@ -1,15 +1,15 @@
-/** Which channels have a history: the configured list, in which the first entry that matches a channel counts. */
+/** Maps channels to history policies. The first configured rule that matches a channel applies. */
 import { validateChannelName } from '../channel-name.js';
 import type { HistoryRule } from '../mesh-options.js';
 import { Pattern } from '../pattern.js';
 import { hash128 } from '../peers/hash128.js';
 import { channelOfPresenceStream } from '../presence-stream-name.js';
 
-/** Of hidden streams, before their sequencer has said how much of them it needs (presence/reconciler.ts). */
+/** The default policy of presence streams, used until their leader sets the retention (presence/presence-log.ts). */
 const HIDDEN: HistoryRule = { channels: [], size: 100, ttlMs: 300_000 };
 
 export class HistoryPolicies {
-  /** The same on all nodes whose rules are the same; empty without rules. */
+  /** Equal on all nodes with the same rules. Empty if there are no rules. */
   readonly hash: string;
   private readonly patterns: readonly { readonly pattern: Pattern; readonly rule: HistoryRule }[];
 
@@ -20,10 +20,11 @@ export class HistoryPolicies {
     this.hash = rules.length === 0 ? '' : `${a.toString(36)}${b.toString(36)}`;
   }
 
-  /** Null: nothing is kept of it. `name`: a channel, or where its presence is told (presence-stream-name.ts). */
+  /** Returns the policy of a channel or presence stream (presence-stream-name.ts), or null if it has no history. */
   of(name: string): HistoryRule | null {
     const channel = channelOfPresenceStream(name);
-    // What is no channel, such as the name that a pattern goes by, has none: peers end a link on which one is asked about.
+    // Invalid channel names, such as the internal names of patterns, have no history. A peer closes the link if a
+    // request contains one.
     if (validateChannelName(channel ?? name) !== null) return null;
     for (const { pattern, rule } of this.patterns) {
       if (!pattern.matches(channel ?? name)) continue;

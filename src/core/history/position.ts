@@ -1,6 +1,7 @@
 /**
- * Positions on a channel, and lineages: which epochs continue which, from which offset (docs/history.md "Position"). An epoch has one
- * author, so two copies that end in one epoch are prefixes of each other; that is all that comparing them needs.
+ * Positions and epoch histories. An epoch history lists a stream's epochs, each with its first offset. Only one leader
+ * writes in an epoch, so if two logs end in the same epoch, one is a prefix of the other. See
+ * docs/internals/history.md.
  */
 
 import type { Epoch } from '../frames/history.js';
@@ -10,71 +11,74 @@ export type EpochHistory = readonly Epoch[];
 /** The part of an epoch history that maps offsets to epochs. */
 type EpochStarts = readonly Pick<Epoch, 'epoch' | 'from'>[];
 
-/** A copy as it is compared: its epochs, oldest first, and its last offset. */
+/** The data needed to compare logs: the epochs, oldest first, and the last offset. */
 export interface LogRange {
   readonly epochHistory: EpochHistory;
   readonly lastOffset: number;
 }
 
-/** Epochs that a lineage keeps; positions of older ones are forgotten. */
+/** The maximum length of an epoch history. Positions in older epochs cannot be recovered. */
 export const MAX_EPOCHS = 8;
 
 export function formatPosition({ epoch, offset }: Position): string {
   return epoch === '' ? String(offset) : `${epoch}:${offset}`;
 }
 
-/** Places that are the same on every channel: its beginning, and so many messages before its end. */
+/** Positions that are valid on every channel: `0` for the beginning, and `-N` for N messages before the end. */
 const EVERYWHERE = /^(?:0|-[1-9][0-9]{0,4})$/;
 const POSITION = /^([0-9a-z]{1,16}-[0-9a-z]{1,16}):([0-9]{1,15})$/;
 
-/** Null for a text that no position has. */
+/** Returns null if the text is not a valid position. */
 export function parsePosition(text: string): Position | null {
   if (EVERYWHERE.test(text)) return { epoch: '', offset: Number(text) };
   const parts = POSITION.exec(text);
   return parts === null ? null : { epoch: parts[1], offset: Number(parts[2]) };
 }
 
-/** Why `text` is no position, in words for the caller's error; null when it is one. */
+/** Returns an error message if `text` is not a valid position, otherwise null. */
 export function validatePosition(text: unknown): string | null {
   if (typeof text === 'string' && parsePosition(text) !== null) return null;
   const shown = typeof text === 'string' ? JSON.stringify(text.slice(0, 40)) : typeof text;
-  return `a position must be a text that a subscribe or a message came with, such as "1k2f9x-3:57", or "-20" for the last 20 messages, or "0" for the beginning, not ${shown}`;
+  return `a position must be a string from a subscribe reply or a message (such as "1k2f9x-3:57"), "-20" for the last 20 messages, or "0" for the beginning, not ${shown}`;
 }
 
-/** Last offset of the epoch at that place. */
+/** Returns the last offset of the epoch at index `at`. */
 export function endOf({ epochHistory, lastOffset }: LogRange, at: number): number {
   return at + 1 < epochHistory.length ? epochHistory[at + 1].from - 1 : lastOffset;
 }
 
-/** Place of the epoch in the lineage, -1 when it is not there. */
+/** Returns the epoch's index in the epoch history, or -1. */
 export function epochIndex(epochHistory: EpochHistory, epoch: string): number {
   return epochHistory.findIndex((one) => one.epoch === epoch);
 }
 
-/** Place of the epoch that wrote that offset. What was before the first one is given to the first. */
+/** Returns the index of the epoch that covers the offset. Offsets before the first epoch map to index 0. */
 export function placeAt(epochHistory: EpochStarts, offset: number): number {
   let at = epochHistory.length - 1;
   while (at > 0 && epochHistory[at].from > offset) at--;
   return at;
 }
 
-/** The position of that offset: its epoch is the one that wrote it, never one that has written nothing yet. */
+/** Returns the position of the offset, using the epoch that wrote it and not a later, empty one. */
 export function positionAt(epochHistory: EpochStarts, offset: number): Position {
   return { epoch: epochHistory[placeAt(epochHistory, offset)].epoch, offset };
 }
 
-/** The position is one of that copy: its epoch wrote it there, or begins right after it. */
+/** Returns true if the position's epoch covers its offset in this log, or starts immediately after it. */
 export function containsPosition(extent: LogRange, { epoch, offset }: Position): boolean {
   const at = epochIndex(extent.epochHistory, epoch);
   return at >= 0 && offset >= extent.epochHistory[at].from - 1 && offset <= endOf(extent, at);
 }
 
-/** The position of that offset where its epoch is any of the same history (Since.anyEpoch); null when it is of another one. */
+/**
+ * Resolves a position that may name any epoch of this history (`Since.anyEpoch`). Returns null if the epoch is unknown
+ * or the offset is beyond the end.
+ */
 export function positionIn({ epochHistory, lastOffset }: LogRange, { epoch, offset }: Position): Position | null {
   return epochIndex(epochHistory, epoch) >= 0 && offset <= lastOffset ? positionAt(epochHistory, offset) : null;
 }
 
-/** Everything in `a` is in `b` as well, as far as offsets go. Epochs that have written nothing do not count. */
+/** Returns true if log `a` is a prefix of log `b`. Epochs without entries are ignored. */
 export function isPrefix(a: LogRange, b: LogRange): boolean {
   if (a.epochHistory.length === 0) return true;
   const last = placeAt(a.epochHistory, a.lastOffset);
@@ -83,7 +87,10 @@ export function isPrefix(a: LogRange, b: LogRange): boolean {
   return at >= 0 && b.epochHistory[at].from === from && a.lastOffset <= Math.max(endOf(b, at), from - 1);
 }
 
-/** The lineage with one more epoch, which begins after `lastOffset`. An epoch that wrote nothing gives its place, unless it is the root. */
+/**
+ * Returns the epoch history extended by an epoch that starts after `lastOffset`. Trailing empty epochs are removed,
+ * except the first epoch.
+ */
 export function continued(epochHistory: EpochHistory, lastOffset: number, epoch: Epoch): Epoch[] {
   const kept = [...epochHistory];
   while (kept.length > 1 && kept[kept.length - 1].from > lastOffset) kept.pop();

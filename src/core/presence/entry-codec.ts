@@ -1,23 +1,23 @@
 /**
- * What stands in the hidden stream of a channel with presence: changes, each with the counts after it, and now and then the whole list,
- * so that the stream alone tells who is there. JSON, since people and back ends get to see it.
+ * Encodes the entries of a presence stream: changes, each with the resulting counts, and periodic snapshots, so that
+ * the stream alone determines the member list. Entries are JSON because users and backends can read them.
  */
 import type { Message } from '../message.js';
 import { channelOfPresenceStream } from '../presence-stream-name.js';
 
-/** A client on a channel. */
+/** A client that is present on a channel. */
 export interface PresenceMember {
-  /** Client id. */
+  /** The client ID. */
   readonly client: string;
-  /** As whom; empty: nobody in particular. */
+  /** The user ID, or an empty string for an anonymous client. */
   readonly user: string;
-  /** Whatever it is to be shown with, as text. */
+  /** Application-defined text about the client. */
   readonly info: string;
 }
 
 export interface Counts {
   readonly clients: number;
-  /** Different ones; all without a user count as one. */
+  /** The number of distinct users. All anonymous clients count as one user. */
   readonly users: number;
 }
 
@@ -25,16 +25,16 @@ export interface PresenceChangeEntry extends PresenceMember, Counts {
   readonly event: 'join' | 'update' | 'leave';
 }
 
-/** A part of the whole list; the next entries have the rest while there is `more`. */
+/** One part of a snapshot of the member list. Further parts follow while `more` is true. */
 export interface PresenceSnapshot extends Counts {
   readonly members: readonly PresenceMember[];
   readonly more: boolean;
 }
 
-/** What a subscriber to the presence of a channel hears of one client. */
+/** A join, update or leave, as delivered to presence subscribers and hooks. */
 export interface PresenceEvent extends PresenceChangeEntry {
   readonly channel: string;
-  /** Its position: the same event has the same one, whoever tells it and however often. */
+  /** The event's position in the stream. It stays the same if the event is delivered again, on any node. */
   readonly id: string;
 }
 
@@ -42,7 +42,7 @@ const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
 export function writeChange({ event, client, user, info, clients, users }: PresenceChangeEntry): Uint8Array {
-  // Pieced together: JSON.stringify takes twice as long for an object as for its two texts, and this is written for each change.
+  // This runs for every change, and concatenation is faster than JSON.stringify on the whole object.
   const who = `"user":${JSON.stringify(user)},"info":${JSON.stringify(info)}`;
   return encoder.encode(`{"event":"${event}","client":"${client}",${who},"clients":${clients},"users":${users}}`);
 }
@@ -66,7 +66,9 @@ export function writeListing({ members, more, clients, users }: PresenceSnapshot
   return encoder.encode(JSON.stringify({ members: rows, more, clients, users }));
 }
 
-/** Null for what no node writes: it is passed over, so that one bad entry does not bring down all who read it. */
+/**
+ * Decodes a change or snapshot. Returns null for anything else, so that one malformed entry cannot crash its readers.
+ */
 export function readEntry(data: Uint8Array): PresenceChangeEntry | PresenceSnapshot | null {
   let entry: Partial<PresenceChangeEntry & { readonly members: unknown }> | null;
   try {
@@ -84,8 +86,8 @@ const isMember = ({ client, user, info }: Partial<PresenceMember>): boolean =>
   typeof client === 'string' && typeof user === 'string' && typeof info === 'string';
 
 /**
- * What `info` says, for people and programs: the value that its JSON stands for, or the text itself; null where it is empty. `parse`: by
- * which JSON is read, where long integers matter (core/util/bigint-json.ts).
+ * Returns `info` parsed as JSON, the text itself if it is not JSON, or null if it is empty. Pass `parse` to preserve
+ * large integers (core/util/bigint-json.ts).
  */
 export function infoOf(info: string, parse: (text: string) => unknown = JSON.parse): unknown {
   if (info === '') return null;
@@ -96,7 +98,7 @@ export function infoOf(info: string, parse: (text: string) => unknown = JSON.par
   }
 }
 
-/** What a subscriber to `presenceName(channel)` was handed; null: nothing that has changed, pass it over. */
+/** Decodes a message from a presence stream. Returns null if it is not a change. */
 export function presenceEvent({ channel: name, data, position }: Message): PresenceEvent | null {
   const channel = channelOfPresenceStream(name);
   const entry = channel === null ? null : readEntry(data);

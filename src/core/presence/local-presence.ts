@@ -1,6 +1,7 @@
 /**
- * This node's own clients on channels with presence, and telling the sequencer of each channel of them: every change at once, in a storm
- * many together, and a sum of all in each new session and view, from which it sees whether it lacks anything.
+ * Tracks this node's clients on presence channels and reports them to each channel's leader. Changes are sent
+ * immediately, or in batches under load. Checksums are sent in every new session and view, so that the leader can
+ * detect lost updates.
  */
 import { utf8Length } from '../channel-name.js';
 import { recordDrop } from '../drop-reasons.js';
@@ -14,60 +15,60 @@ import { addTo, EMPTY_CHECKSUM, takeFrom } from './member-set.js';
 export interface AttendanceDeps {
   readonly log: Log;
   readonly meter: Pick<Meter, 'count'>;
-  /** Node id of the sequencer of the channel's hidden stream in this view. */
+  /** Returns the node ID of the leader of the channel's presence stream in the current view. */
   sequencer(channel: string): string | undefined;
-  /** To a node, also to this one; nothing happens while it cannot be reached. */
+  /** Sends a frame to a node, which may be this one. The frame is dropped if the node is unreachable. */
   send(nodeId: string, frame: PresenceFrame): void;
   digest(): string;
   readonly clock: Clock;
   readonly confirmations: Pick<Confirmations, 'added' | 'removed' | 'sent'>;
 }
 
-/** The clients of one channel. */
+/** The local members of one channel. */
 interface Here {
   readonly members: Map<string, PresenceMember>;
   sum: number;
-  /** Since its sequencer was last told; null: gone. */
+  /** The changes not yet sent to the leader. Null means that the client left. */
   readonly changed: Map<string, PresenceMember | null>;
 }
 
-/** Members of one frame, and channels of a roll. */
+/** The maximum number of members per update frame and of channels per digest frame. */
 const FRAME_MEMBERS = 300;
 const FRAME_CHANNELS = 500;
 
 /**
- * After telling of so many channels it waits as many milliseconds, and no longer than MAX_REST_MS: each frame costs its sequencer and two
- * keepers a third of one, however many came and went in it.
+ * After sending updates for N channels, the node waits N ms, up to this limit. A frame costs the leader and replicas
+ * about the same however many changes it holds, so batching reduces their load.
  */
 const MAX_REST_MS = 500;
 
-/** What a member may have, in bytes. */
+/** The size limits of a member's fields, in bytes. */
 const MAX_USER = 255;
 const MAX_INFO = 1024;
 
-/** Why a client cannot be present as that, in words for the caller's error; null when it can. */
+/** Returns an error message if the presence identity is invalid, otherwise null. */
 export function validateIdentity({ user, info }: PresenceIdentity): string | null {
-  // It would be another one where it is written, and two nodes would compare sums without end.
+  // A lone surrogate does not survive UTF-8 encoding, so the checksums of two nodes would never match.
   if (!user.isWellFormed() || !info.isWellFormed()) return 'user and info must not contain half of a surrogate pair';
   if (utf8Length(user) > MAX_USER) return `user may have at most ${MAX_USER} bytes, this one has ${utf8Length(user)}`;
   if (utf8Length(info) > MAX_INFO) return `info may have at most ${MAX_INFO} bytes, this one has ${utf8Length(info)}`;
   return null;
 }
 
-/** What is wrong with how many of those on a channel are to be named. Null is as good as left out. */
+/** Returns an error message if the limit of a presence query is invalid. Null is treated as omitted. */
 export function validateLimit(limit: unknown): string | null {
   if (limit === undefined || limit === null || (Number.isSafeInteger(limit) && (limit as number) >= 0)) return null;
   return 'limit must be a whole number, 0 for the counts alone';
 }
 
 export class LocalPresence {
-  /** Clients on channels with presence, each counted on each of them. */
+  /** The number of local members. A client counts once per channel. */
   size = 0;
   private readonly here = new Map<string, Here>();
   private readonly dirty = new Set<string>();
-  /** When the next changes may be told, ms. */
+  /** The earliest time at which the next changes may be sent, in milliseconds. */
   private restsUntil = 0;
-  /** As whom subscribers are, where that was said since they came. */
+  /** Identities that were set after the subscriber was created. */
   private readonly said = new WeakMap<Subscriber, PresenceIdentity | null>();
 
   /** By channel and client ID, the number of subscriptions. A stand-in or a recovery briefly overlaps with the client's own. */
@@ -75,7 +76,7 @@ export class LocalPresence {
 
   constructor(private readonly deps: AttendanceDeps) {}
 
-  /** The subscriber is on the channel now. */
+  /** Called when the subscriber joins the channel. */
   joined(channel: string, subscriber: Placeholder): void {
     const client = subscriber.principal ?? subscriber;
     const holders = this.holders.get(channel) ?? new Map<string, number>();
@@ -95,12 +96,12 @@ export class LocalPresence {
     this.take(channel, id);
   }
 
-  /** From now on it is shown as that, on these channels and those that it comes to later; null: not at all. */
+  /** Sets the subscriber's identity on these channels and on those that it joins later. Null hides the subscriber. */
   say(subscriber: Subscriber, who: PresenceIdentity | null, channels: readonly string[]): void {
     this.said.set(subscriber, who);
     this.sayOn(subscriber, who, channels);
   }
-  /** On these alone. */
+  /** Sets the identity on these channels only. */
   sayOn({ id }: Subscriber, who: PresenceIdentity | null, channels: readonly string[]): void {
     for (const channel of channels) {
       if (who === null) this.take(channel, id);
@@ -142,7 +143,7 @@ export class LocalPresence {
     this.changes(channel, here, client, null);
   }
 
-  // ── what has changed, at the end of the turn, or of the rest ──
+  // ── changes, sent at the end of the tick or after the batching delay ──
 
   private changes(channel: string, here: Here, client: string, member: PresenceMember | null): void {
     here.changed.set(client, member);
@@ -159,7 +160,7 @@ export class LocalPresence {
     for (const channel of this.dirty) this.flushOf(channel);
   };
 
-  /** Who asks who is there is to hear of this node's own clients as well. */
+  /** Sends the channel's pending changes now, so that a query that follows includes this node's clients. */
   flushOf(channel: string): void {
     if (!this.dirty.delete(channel)) return;
     const here = this.here.get(channel)!;
@@ -200,9 +201,9 @@ export class LocalPresence {
     }
   }
 
-  // ── all of it ──
+  // ── full lists and digests ──
 
-  /** That node lacks some of it. */
+  /** Sends the full member lists of these channels to the leader that requested them. */
   onRecall(nodeId: string, channels: readonly string[]): void {
     for (const channel of channels) {
       const here = this.here.get(channel) ?? NOBODY_HERE;
@@ -211,8 +212,8 @@ export class LocalPresence {
   }
 
   /**
-   * Tells these nodes on which of their channels there are clients here, and the sums. It yields while it looks for the sequencers, which
-   * a ring finds slowly once and then knows; what it tells is how things are at its end, when all changes before have been told.
+   * Sends each node the checksums of the channels that it leads. Yields while it warms the ring's cache of leaders,
+   * then flushes pending changes and sends the current state in one step.
    */
   *rollTo(nodeIds: readonly string[]): Generator<null, void> {
     for (const channel of [...this.here.keys()]) {

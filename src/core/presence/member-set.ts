@@ -1,12 +1,12 @@
 /**
- * Who is on one channel: the members of each process, and what can be asked of all without counting. Two rosters of a process are the same
- * when their sums are.
+ * The members of one channel, grouped by process, with constant-time client and user counts. Two nodes compare a
+ * process's members by checksum.
  */
 import { bootOfClientId } from '../client-id.js';
 import { hash128 } from '../peers/hash128.js';
 import type { Counts, PresenceMember } from './entry-codec.js';
 
-/** The members whose connections one process has. */
+/** The members that are connected to one process. */
 interface Part {
   readonly members: Map<string, PresenceMember>;
   sum: number;
@@ -14,10 +14,9 @@ interface Part {
 
 const SUMS = 2 ** 48;
 
-/** Of nobody. */
 export const EMPTY_CHECKSUM = 0;
 
-/** The order does not matter: members are added to a sum, and taken from it. */
+/** Adds a member to a checksum. The result does not depend on the order of additions and removals. */
 export function addTo(sum: number, { client, user, info }: PresenceMember): number {
   return (sum + hashOf(client, user, info)) % SUMS;
 }
@@ -34,7 +33,10 @@ export class MemberSet implements Counts {
   clients = 0;
   private readonly parts = new Map<number, Part>();
   private readonly users_ = new Map<string, number>();
-  /** Members whose client has gone, while their leave is held back; they are in no sum. */
+  /**
+   * Members that have disconnected but whose leave is delayed by the grace period. They are excluded from the
+   * checksums.
+   */
   readonly away = new Map<string, PresenceMember>();
 
   get users(): number {
@@ -74,7 +76,7 @@ export class MemberSet implements Counts {
     else this.users_.set(member.user, left);
   }
 
-  /** Its client has gone; others are not to know yet. */
+  /** Marks a disconnected member as away. It stays listed during the grace period. */
   retire(member: PresenceMember): void {
     if (this.away.has(member.client)) return;
     this.away.set(member.client, member);
@@ -82,7 +84,7 @@ export class MemberSet implements Counts {
     part.sum = takeFrom(part.sum, member);
   }
 
-  /** Processes that have members. */
+  /** Returns the instance IDs of the processes that have members. */
   boots(): number[] {
     return [...this.parts.keys()];
   }

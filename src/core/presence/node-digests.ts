@@ -1,29 +1,32 @@
-/** What the other nodes say of their own clients: a sum for each channel that is this node's to record, and whether that is all in this view. */
+/**
+ * Stores what each node has reported about its clients: one checksum for each channel that this node leads, and the
+ * view for which the report is complete.
+ */
 import type { PresenceDigest, PresenceUpdate } from '../frames/presence.js';
 import type { PresenceMember } from './entry-codec.js';
 import { EMPTY_CHECKSUM } from './member-set.js';
 
-/** What a process says of its clients on one channel: a change, or all of them. */
+/** A change to a process's members on one channel, or its full list. */
 export interface MemberUpdate {
   readonly channel: string;
   readonly rows: readonly PresenceMember[];
   readonly gone: readonly string[];
   readonly whole: boolean;
-  /** Of all that it has there then. */
+  /** The checksum of the process's members after this update. */
   readonly sum: number;
 }
 
-/** Of one process, since it last began to tell everything. */
+/** The reports of one process since the start of its latest digest. */
 export class NodeDigest {
-  /** The view for which it has told everything; empty: for none yet. */
+  /** The view for which the process has sent a complete digest, or an empty string. */
   digest = '';
   readonly sums = new Map<string, number>();
-  /** Channels of which the whole list is asked for. */
+  /** The channels with a pending resync request. */
   readonly asked = new Set<string>();
-  /** Whole lists that have not all come, by channel. */
+  /** The rows of multi-frame updates that are still incomplete, by channel. */
   private readonly coming = new Map<string, PresenceMember[]>();
 
-  /** Null while the rest is on its way. */
+  /** Returns the complete update, or null if more frames follow. */
   onAttend({ channel, rows, gone, sum, whole, more }: PresenceUpdate): MemberUpdate | null {
     if (sum === EMPTY_CHECKSUM) this.sums.delete(channel);
     else this.sums.set(channel, sum);
@@ -40,7 +43,7 @@ export class NodeDigest {
 }
 
 export class Reports {
-  /** By the boot of the process. */
+  /** Keyed by instance ID. */
   private readonly byBoot = new Map<number, NodeDigest>();
 
   of(boot: number): NodeDigest {
@@ -51,11 +54,11 @@ export class Reports {
     }
     return report;
   }
-  /** That process has not begun anew since, and is not lost. */
+  /** Returns false if the report has been replaced by a new digest or discarded with its session. */
   isPresent(boot: number, report: NodeDigest): boolean {
     return this.byBoot.get(boot) === report;
   }
-  /** It says anew how things are. */
+  /** Discards the process's report. */
   forget(boot: number): void {
     this.byBoot.delete(boot);
   }
@@ -63,7 +66,7 @@ export class Reports {
     return this.byBoot.entries();
   }
 
-  /** True: that was all of it. */
+  /** Applies one digest frame. Returns true if it was the last. */
   onRoll(boot: number, { digest, entries, first, more }: PresenceDigest): boolean {
     if (first) this.forget(boot);
     const report = this.of(boot);

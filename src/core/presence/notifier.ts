@@ -1,7 +1,7 @@
 /**
- * Tells the world outside the mesh who came and who went: once, from the sequencer's node, in order for each channel, after all keepers
- * have it. The stream is the queue: how far the world was told goes to the keepers, and whoever leads the stream next goes on from there.
- * So only what was being told when a sequencer ended is told again, under the same id.
+ * Delivers committed presence events to `on_presence` and the webhooks. Runs on the stream's leader and preserves order
+ * within a channel. The notification offset is replicated, so a new leader resumes from it. Events in flight during a
+ * failover are delivered again with the same ID.
  */
 import type { InternalStreams, LedStream } from '../history/internal-streams.js';
 import { formatPosition, positionAt } from '../history/position.js';
@@ -13,9 +13,9 @@ import { type PresenceEvent, presenceEvent, readCorrection } from './entry-codec
 import type { PresenceLog } from './presence-log.js';
 
 export interface PresenceSink {
-  /** Somebody wants to know. It may change, as scripts do: then it begins with the next event. */
+  /** Returns true if a hook is configured. This can change on reload, and delivery then starts with the next event. */
   isThere(): boolean;
-  /** Events of one channel, in order; `done` is called when they need not be told again. */
+  /** Delivers events of one channel in order. Calls `done` once they need not be delivered again. */
   tell(events: readonly PresenceEvent[], done: () => void): void;
 }
 
@@ -26,16 +26,16 @@ export interface HeraldDeps {
   defer(fn: () => void): void;
 }
 
-/** Events that are told at once. */
+/** The maximum number of events per batch. */
 const AT_ONCE = 100;
 
 const NOBODY: PresenceSink = { isThere: () => false, tell: (_events, done) => done() };
 
 export class PresenceNotifier {
   outside: PresenceSink = NOBODY;
-  /** Channels of which something is being told. */
+  /** The channels with a batch in flight. */
   private readonly telling = new Set<string>();
-  /** Channels with entries that are to be looked at, and the first of them. */
+  /** The channels with newly committed entries, each with the first new offset. */
   private readonly fresh = new Map<string, number>();
 
   constructor(private readonly deps: HeraldDeps) {}
@@ -44,7 +44,7 @@ export class PresenceNotifier {
     return this.telling.size;
   }
 
-  /** Before anything is written: its keepers are to know that what follows has to be told. */
+  /** Called before the leader writes to the log, so that the replicas know from which offset hooks must be notified. */
   opened(sheet: PresenceLog): void {
     const { led, channel } = sheet;
     const { stream } = led;
@@ -55,7 +55,7 @@ export class PresenceNotifier {
     this.committed(channel, stream.notifyOffset);
   }
 
-  /** All keepers have another entry. */
+  /** Called when an entry is committed. */
   committed(channel: string, offset: number): void {
     if (!this.fresh.has(channel)) this.fresh.set(channel, offset);
     if (this.fresh.size === 1) this.deps.defer(this.tellFresh);

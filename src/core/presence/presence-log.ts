@@ -1,6 +1,6 @@
 /**
- * The hidden stream of one channel as its sequencer writes it. The stream alone tells who is there: it begins with the first change, or
- * with a whole list that is written anew now and then, so that what came before can go.
+ * Writes one channel's presence stream on its leader. The stream alone determines the member list. It starts with the
+ * first change or with a snapshot, and periodic snapshots allow older entries to be trimmed.
  */
 import type { InternalStreams, LedStream } from '../history/internal-streams.js';
 import { MAX_EPOCHS, placeAt } from '../history/position.js';
@@ -15,26 +15,29 @@ import {
 } from './entry-codec.js';
 import { MemberSet } from './member-set.js';
 
-/** A whole list is written when so many entries came since the last one, and two for each member. */
+/** A snapshot is written after this many entries plus two per member. */
 const LIST_AFTER = 16;
-/** Entries that stay for who comes back with a position. */
+/** The minimum number of entries retained for subscribers that recover from a position. */
 const KEPT = 16;
-/** Without members the stream stays so long, for who comes back. */
+/** The TTL of the entries once the channel has no members. */
 const EMPTY_MS = 300_000;
-/** Bytes of members in one entry, about. */
+/** The approximate maximum size of one snapshot entry. */
 const ENTRY_BYTES = 262_144;
-/** So many hand-overs after a list was written it is written anew; sequencers may come and go while it is. */
+/**
+ * A snapshot is rewritten after this many leadership transfers. The margin below `MAX_EPOCHS` allows for further
+ * transfers while it is being written.
+ */
 const OLD_EPOCHS = MAX_EPOCHS / 2;
-/** Entries that stay because the world outside was not told of them; older ones it never hears of. */
+/** The maximum number of entries retained for hooks that are lagging. Older notifications are dropped. */
 const MAX_UNTOLD = 10_000;
 
 export class PresenceLog {
   roster = new MemberSet();
-  /** Entries from here on tell who is there, and all keepers have them. */
+  /** The first offset needed to rebuild the member list. It advances only to committed snapshots. */
   private floor: number;
-  /** Where the last whole list ends. */
+  /** The last offset of the latest snapshot. */
   private listedAt: number;
-  /** One that not all keepers are known to have. */
+  /** The offsets of a snapshot that is not yet committed. */
   private listing: { readonly from: number; readonly to: number } | null = null;
 
   constructor(
@@ -48,7 +51,7 @@ export class PresenceLog {
     this.read();
   }
 
-  /** Who is there, from what is written. A list that its author did not finish does not count. */
+  /** Rebuilds the member list from the stream. Incomplete snapshots are ignored. */
   private read(): void {
     const { stream } = this.led;
     let list: MemberSet | null = null;
@@ -75,7 +78,10 @@ export class PresenceLog {
     }
   }
 
-  /** False: the keepers are too far behind. Then this sheet is not true any more. */
+  /**
+   * Applies and appends a change. Returns false if the replicas are too far behind, in which case this object must be
+   * discarded.
+   */
   write(event: PresenceChangeEntry['event'], member: PresenceMember): boolean {
     const { roster } = this;
     if (event === 'leave') roster.remove(member.client);
@@ -109,7 +115,7 @@ export class PresenceLog {
     return this.streams.write(this.led, data, { size, ttlMs: this.roster.clients > 0 ? FOREVER : EMPTY_MS });
   }
 
-  /** Everybody who is there, anew. */
+  /** Writes a snapshot of all members. */
   private list(): boolean {
     const { roster, led } = this;
     const { clients, users } = roster;
@@ -122,13 +128,16 @@ export class PresenceLog {
     );
   }
 
-  /** Epochs are forgotten with what was written in them: before that, who is there is written anew. */
+  /**
+   * Writes a new snapshot before the epoch of the current one, and with it its entries, is removed from the epoch
+   * history.
+   */
   renew(): void {
     const { epochHistory } = this.led.stream;
     if (this.roster.clients > 0 && placeAt(epochHistory, this.floor) < epochHistory.length - OLD_EPOCHS) this.list();
   }
 
-  /** All keepers have that entry. */
+  /** Called when an entry is committed. */
   committed(offset: number): void {
     if (this.listing?.to !== offset) return;
     this.floor = this.listing.from;

@@ -1,7 +1,9 @@
 /**
- * Who is on a channel, as mesh.ts and components.ts hold it (docs/history.md "Presence"). A client comes and goes at its node:
+ * Presence on one node. `Presence` owns the components and passes views, sessions and frames to them. See
+ * docs/internals/history.md.
  *
- *   attendance → (to the channel's sequencer) → recorder → sheet → (all keepers have it) → herald, and who follows the hidden stream
+ * Join or leave: LocalPresence → (leader) PresenceReconciler → PresenceLog → (commit) → PresenceNotifier and
+ * subscribers
  */
 import type { CoreContext } from '../context.js';
 import { PRESENCE_SYNC } from '../features.js';
@@ -27,12 +29,12 @@ import { PresenceReconciler } from './reconciler.js';
 import { PresenceWatcher } from './watcher.js';
 
 export interface PresenceCounts {
-  /** Clients of this node on channels with presence. */
+  /** This node's clients on presence channels. */
   readonly clients: number;
-  /** Channels with somebody on them that this node records, and their members. */
+  /** The non-empty channels that this node leads, and their total number of members. */
   readonly recorded: number;
   readonly members: number;
-  /** Channels of which something is being told outside. */
+  /** The number of channels with hook notifications or corrections in flight. */
   readonly telling: number;
 }
 
@@ -45,13 +47,13 @@ export interface PresenceParts {
   confirmed(channel: string): void;
   readonly seats: Seats;
   newClientId(): string;
-  /** Whether the mesh knows who is on that channel. */
+  /** Returns true if presence is enabled for the channel. */
   has(channel: string): boolean;
-  /** Asks the sequencer of that hidden stream for a listing. */
+  /** Requests the member list from the leader of the presence stream. */
   members(name: string, limit: number, done: (position: Position, listing: Uint8Array) => void, none: () => void): void;
 }
 
-/** The local subscribers (routing/subscription-registry.ts), and those that come with a position (history/client/recovery.ts). */
+/** Access to local subscriptions (routing/subscription-registry.ts) and recoveries (history/client/recovery.ts). */
 export interface Seats {
   channelsOf(subscriber: Subscriber): string[];
   isSubscribed(subscriber: Subscriber, name: string): boolean;
@@ -68,7 +70,7 @@ export class Presence {
   private readonly confirmations: Confirmations;
   private readonly recordedRequest: JsonRequest<{ channel: string; clients: string[] }, readonly string[]>;
   private readonly correctRequest: JsonRequest<CorrectionRequest, CorrectionResponse>;
-  /** Processes of the view `digest`. */
+  /** The instance IDs of the members in the view `digest`. */
   private living = new Set<number>();
   private digest = '';
   private readonly clock: Ports['clock'];
@@ -180,7 +182,7 @@ export class Presence {
     if (member !== undefined) this.send(member.nodeId, { kind: 'presenceResync', channels: [channel] });
   }
 
-  // ── what the node does ──
+  // ── operations ──
 
   /** A subscriber joined a channel or a presence stream, or began to recover on it. */
   joined(name: string, subscriber: Subscriber): void {
@@ -198,7 +200,10 @@ export class Presence {
     return !this.confirmations.isPending(channel, principal?.id ?? id);
   }
 
-  /** What is over the bounds (local-presence.ts `whoProblem`) is refused and counted. */
+  /**
+   * Sets the subscriber's identity on one channel or on all. Fields that fail `validateIdentity` are omitted and
+   * counted as a drop.
+   */
   set(subscriber: Subscriber, who: PresenceIdentity | null, channel?: string): void {
     const { seats, has } = this.parts;
     const mine = channel === undefined ? seats.channelsOf(subscriber) : [channel];
@@ -222,7 +227,10 @@ export class Presence {
     );
   }
 
-  /** `began` gets the list, or why there is none; `changed` each change after it, until the returned function is called. */
+  /**
+   * Watches a channel. `began` receives the list or a failure, and `changed` receives each later change until the
+   * returned function is called.
+   */
   follow(
     channel: string,
     changed: (change: PresenceChangeEntry) => void,
@@ -243,9 +251,9 @@ export class Presence {
     };
   }
 
-  // ── what the node is told ──
+  // ── cluster events ──
 
-  /** Changes of that hidden stream were missed here. */
+  /** Called when this node has missed entries of the presence stream. */
   missed(name: string, isPermanent: boolean): void {
     if (isPermanent) this.views.gap(name);
     for (const following of this.followings) if (presenceStreamOf(following.channel) === name) following.anew();
@@ -268,14 +276,14 @@ export class Presence {
     this.recorder.viewChanged();
     this.corrections.viewChanged();
   }
-  /** To one peer in its new session, or to all for a new view. */
+  /** Sends digests to one peer in a new session, or to all members in a new view. */
   roll(only: Peer | null): Iterator<null> {
     const { inView, selfId } = this.parts.peers;
     const all = (): string[] => [selfId, ...inView.map(({ nodeId }) => nodeId)];
     return this.attendance.rollTo(only === null ? all() : [only.nodeId]);
   }
 
-  // ── the hidden streams that this node leads ──
+  // ── presence streams that this node leads ──
 
   began(name: string): void {
     this.recorder.lookAt(channelOfPresenceStream(name)!);

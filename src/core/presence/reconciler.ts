@@ -1,6 +1,6 @@
 /**
- * A node as the sequencer of channels' hidden streams: compares what every node says of its clients with what is written, and writes who
- * came and who went. Every comparison can be broken off or done again: what counts is how things are, not what was heard.
+ * Runs on the leader of presence streams. Compares what each node reports about its clients with the stream, and writes
+ * the joins and leaves. It compares state rather than events, so any step can be interrupted or repeated.
  */
 
 import type { PresenceDigest, PresenceUpdate } from '../frames/presence.js';
@@ -21,33 +21,33 @@ export interface RecorderDeps {
   readonly meter: Meter;
   readonly streams: InternalStreams;
   digest(): string;
-  /** That process is in this node's view. */
+  /** Returns true if the process is in this node's view. */
   lives(boot: number): boolean;
-  /** Asks a process for all its clients on the channel; the answer comes later. */
+  /** Asks a process for its full member list on the channel. The response arrives asynchronously. */
   recall(boot: number, channel: string): void;
-  /** This node leads the channel's stream, from what is written there. */
+  /** Called when this node has rebuilt the log of a stream that it leads. */
   opened(sheet: PresenceLog): void;
 }
 
-/** `walkChannels`: changes written by looking in one turn; a quarter as many channels are looked at. */
+/** Each tick of reconciliation writes at most `walkChannels` changes and visits a quarter as many channels. */
 export type RecorderLimits = Pick<
   Tuning,
   'walkChannels' | 'presenceGraceMs' | 'presenceChangesUpTo' | 'presenceListed'
 >;
 
-/** Keepers that are too far behind are tried again after so long. */
+/** The retry delay when the replicas are too far behind. */
 const AGAIN_MS = 50;
-/** Bytes of the members in one answer, about. */
+/** The approximate maximum size of a member list in a response. */
 const ANSWER_BYTES = 2_097_152;
 
 export class PresenceReconciler {
-  /** Of channels with somebody on them: what is written of an empty one is read again when somebody comes. */
+  /** The logs of non-empty channels. The log of an empty channel is rebuilt when a client joins. */
   private readonly sheets = new Map<string, PresenceLog>();
   private readonly reports = new Reports();
-  /** Channels that are to be looked at. */
+  /** The channels that need to be reconciled. */
   private readonly pending = new Set<string>();
   private stepping = false;
-  /** Changes that may still be written in this turn. */
+  /** The number of changes that may still be written in this tick. */
   private budget = Number.POSITIVE_INFINITY;
 
   constructor(
@@ -55,7 +55,7 @@ export class PresenceReconciler {
     private readonly limits: RecorderLimits,
   ) {}
 
-  /** Channels that this node records, and members of all of them. */
+  /** Returns the number of non-empty channels that this node leads, and their total number of members. */
   counts(): { readonly recorded: number; readonly members: number } {
     let members = 0;
     for (const { roster } of this.sheets.values()) members += roster.clients;
@@ -67,7 +67,7 @@ export class PresenceReconciler {
     else this.sheets.delete(sheet.channel);
   }
 
-  /** The channel's sheet while this node leads its stream. */
+  /** Returns the channel's log, or null if this node does not lead its stream. */
   private sheet(channel: string): PresenceLog | null {
     const { streams } = this.deps;
     const led = streams.led(presenceStreamOf(channel));
@@ -84,9 +84,9 @@ export class PresenceReconciler {
     return sheet;
   }
 
-  // ── what nodes say ──
+  // ── reports from nodes ──
 
-  /** Clients of that process came or went, or these are all of them. */
+  /** Handles a change to a process's members, or its full list. */
   onAttend(boot: number, frame: PresenceUpdate): void {
     const report = this.reports.of(boot);
     const said = report.onAttend(frame);
@@ -115,25 +115,25 @@ export class PresenceReconciler {
     this.deps.recall(boot, channel);
   }
 
-  /** In a new session, and in each view. */
+  /** Handles a digest, which each process sends in every new session and view. */
   onRoll(boot: number, frame: PresenceDigest): void {
     if (!this.reports.onRoll(boot, frame)) return;
     for (const channel of this.reports.of(boot).sums.keys()) this.lookAt(channel);
     for (const [channel, { roster }] of this.sheets) if (roster.sumOf(boot) !== EMPTY_CHECKSUM) this.lookAt(channel);
   }
 
-  /** What it says in its next session counts. Its clients stay where they are until then, or until it is dead. */
+  /** Discards the process's report. Its members stay listed until it reports again or is declared dead. */
   sessionLost(boot: number): void {
     this.reports.forget(boot);
   }
 
-  // ── looking ──
+  // ── reconciliation ──
 
   lookAt(channel: string): void {
     this.pending.add(channel);
     this.stepSoon(0);
   }
-  /** What was said for this view before it came counts from now on. */
+  /** Reconciles all channels, including those in digests that arrived before this view did. */
   viewChanged(): void {
     for (const channel of this.sheets.keys()) this.lookAt(channel);
     for (const [, { digest, sums }] of this.reports.all()) {
@@ -193,7 +193,7 @@ export class PresenceReconciler {
     return true;
   }
 
-  /** None of its clients is there. */
+  /** Removes all members of the process. Returns false if the work has to continue later. */
   private clear(sheet: PresenceLog, boot: number): boolean {
     for (const { client } of [...sheet.roster.of(boot)]) {
       if (this.budget <= 0) {
@@ -205,7 +205,7 @@ export class PresenceReconciler {
     return true;
   }
 
-  // ── writing: false when the keepers are too far behind; then everything is looked at again ──
+  // ── writing: these return false if the replicas are too far behind, and the channel is then reconciled again ──
 
   private join(sheet: PresenceLog, { client, user, info }: PresenceMember): boolean {
     const { roster } = sheet;
@@ -217,7 +217,7 @@ export class PresenceReconciler {
     } else if (known.info !== info) return this.write(sheet, 'update', member);
     else if (roster.away.has(client)) roster.put(member);
     if (roster.away.size === 0) return true;
-    // The user is back: there is nothing to wait for any more.
+    // The user has reconnected, so end the grace period of the user's previous clients.
     const before = [...roster.away.values()].filter((one) => one.user === user && one.client !== client);
     return before.every((one) => this.write(sheet, 'leave', one));
   }
@@ -282,14 +282,17 @@ export class PresenceReconciler {
     respond('retry');
   }
 
-  // ── telling ──
+  // ── results ──
 
-  /** All keepers have that entry of a stream of this node's. False: there are so many members that nobody hears of single ones. */
+  /**
+   * Called when an entry is committed. Returns false if the channel has too many members for the entry to be sent to
+   * subscribers.
+   */
   committed(channel: string, { data, position }: Message): boolean {
     const sheet = this.sheets.get(channel);
     sheet?.committed(position!.offset);
     const most = this.limits.presenceChangesUpTo;
-    // The entry that takes it over the bound is sent, so that its counts say why no more come.
+    // The entry that crosses the limit is still sent, so that its counts show why the events stop.
     if (
       sheet === undefined ||
       sheet.roster.clients <= most ||
@@ -300,7 +303,7 @@ export class PresenceReconciler {
     return false;
   }
 
-  /** At most so many members, as an entry; null: this node does not know now. */
+  /** Returns up to `limit` members as a snapshot entry, or null if this node does not lead the stream. */
   members(channel: string, limit: number): Uint8Array | null {
     const sheet = this.sheet(channel);
     if (sheet === null) return null;

@@ -1,6 +1,6 @@
 /**
- * Somebody who follows the presence of a channel: has the list, hears each change after it, and knows who is there at any moment. Where
- * changes were missed, the list is taken anew, and what differs is told as if it had been heard.
+ * Watches the presence of a channel: reports the member list and then each change. After a gap it fetches the list
+ * again and reports the differences as changes.
  */
 import type { Message, Position, PresenceOutcome, SubscribeOutcome } from '../message.js';
 import type { Cancel, Subscriber } from '../ports.js';
@@ -20,17 +20,17 @@ const AGAIN_MS = 200;
 export class PresenceWatcher implements Subscriber {
   private members: Map<string, PresenceMember> | null = null;
   private isOver = false;
-  /** Changes come only after the list that they follow. */
+  /** True once the list has been reported. Changes are ignored until then. */
   private live = false;
   private waiting: Cancel = () => {};
-  /** What was asked before the latest look does not count. */
+  /** Identifies the latest list request. Responses to earlier requests are ignored. */
   private looks = 0;
 
   constructor(
     readonly channel: string,
     private readonly deps: FollowingDeps,
     private readonly changed: (change: PresenceChangeEntry) => void,
-    /** Called once, with the first list, or why there is none. */
+    /** Called once, with the first list or a failure. */
     private began: ((outcome: PresenceOutcome) => void) | null,
   ) {
     this.look();
@@ -66,7 +66,7 @@ export class PresenceWatcher implements Subscriber {
     });
   }
 
-  /** The first list is handed over; of a later one, what it says that is new. */
+  /** Reports the first list as a whole, and later lists as differences. */
   private compare(list: Extract<PresenceOutcome, { ok: true }>): void {
     const { clients, users } = list;
     const before = this.members;
@@ -94,7 +94,7 @@ export class PresenceWatcher implements Subscriber {
     return true;
   }
 
-  /** Changes were missed, or the mesh did not answer. */
+  /** Fetches the list again after a gap or a failed subscribe. */
   anew(): void {
     if (this.isOver) return;
     this.live = false;

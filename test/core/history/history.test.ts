@@ -1,11 +1,14 @@
-/** What a node does with the histories of channels when sessions, members and the node itself come and go. */
+/** Tests channel history across lost sessions, membership changes and shutdown. */
 import t from 'tap';
 import type { Tuning } from '../../../src/core/mesh-options.js';
 import type { HistoryOutcome, PublishResult, SubscribeOutcome } from '../../../src/core/message.js';
 import { patternName } from '../../../src/core/pattern.js';
 import { bytes, KeptStage, textOf } from '../../sim/kept-stage.js';
 
-/** Three nodes, and a channel whose sequencer is the second. The first asks for everything that can wait for that one. */
+/**
+ * Creates three nodes and a channel that the second one leads. `request` makes the first node read, subscribe and
+ * publish.
+ */
 function asking(tuning: Partial<Tuning> = {}) {
   const stage = new KeptStage({ nodes: 3, tuning: { redialMinMs: 1, ...tuning } }).ready();
   const { mesh } = stage.node(0);
@@ -13,7 +16,7 @@ function asking(tuning: Partial<Tuning> = {}) {
   const channel = names.find((name) => mesh.explainHistory(name)!.keepers[0] === 'n2')!;
   stage.say(2, channel, 'before').run(100);
   const told: string[] = [];
-  /** In one turn, after which the world may change. */
+  /** Starts all three operations in one tick. */
   const ask = (): void => {
     const published = ({ success, unconfirmed, problem }: PublishResult): void =>
       void told.push(`published: ${problem === undefined ? `to ${success}` : 'a problem'}, ${unconfirmed.length} open`);
@@ -30,43 +33,43 @@ function asking(tuning: Partial<Tuning> = {}) {
   return { stage, mesh, channel, told, ask };
 }
 
-t.test('what was under way when a session was lost is done in the next one', async (t) => {
+t.test('History: completes in-flight operations in the next session after a session is lost', async (t) => {
   const { stage, mesh, told, ask } = asking();
   const digest = mesh.digest();
   ask();
   stage.sim.cluster.reset(stage.site(0), stage.site(1));
   stage.until('all is answered', () => told.length === 3, 1000);
-  t.same(told.map((text) => text.split(':')[0]).sort(), ['published', 'read', 'subscribed']);
+  t.strictSame(told.map((text) => text.split(':')[0]).sort(), ['published', 'read', 'subscribed']);
   t.match(
     told.find((text) => text.startsWith('read')),
     /^read: before(,now)?$/,
   );
-  t.equal(mesh.digest(), digest, 'nobody else was asked');
+  t.equal(mesh.digest(), digest, 'the view did not change');
 });
 
-t.test('what a sequencer takes to its grave is done by the next one', async (t) => {
+t.test('History: completes in-flight operations on the next leader after the leader crashes', async (t) => {
   const { stage, channel, told, ask } = asking();
   ask();
   stage.sim.cluster.crash(stage.site(1), false);
   stage.until('all is answered', () => told.length === 3);
   t.notMatch(told.join(), /problem|unavailable|timeout/);
   const kept = stage.answer<HistoryOutcome>(2, (mesh, done) => mesh.history(channel, {}, done));
-  t.same(kept.ok && kept.messages.map(textOf), ['before', 'now']);
+  t.strictSame(kept.ok && kept.messages.map(textOf), ['before', 'now']);
 });
 
-t.test('what a sequencer had not delivered when it gave the channel up is delivered by the next one', async (t) => {
+t.test('History: the next leader delivers the entries that were uncommitted when the leader stepped down', async (t) => {
   const { stage, channel } = asking();
   const { cluster } = stage.sim;
   const listener = stage.client(0);
   stage.join(0, listener, patternName('h*'));
-  // The other keeper has it, and the sequencer does not know.
+  // The other replica receives the entry, but its acknowledgement does not reach the leader.
   cluster.hold(stage.site(2), stage.site(1), ['data']);
   const results: PublishResult[] = [];
   stage.sim.time.turn(stage.node(0), () => {
     stage.node(0).mesh.publish(channel, bytes('now'), false, (result) => void results.push(result));
   });
   stage.run(20);
-  t.same(listener.got, []);
+  t.strictSame(listener.got, []);
   cluster.leave(
     stage.site(1),
     () => {},
@@ -74,11 +77,11 @@ t.test('what a sequencer had not delivered when it gave the channel up is delive
   );
   stage.until('it has given the channel up', () => !stage.node(1).mesh.explainHistory(channel)!.leads).release(2, 1);
   stage.until('it is published', () => results.length > 0);
-  t.same(listener.got, ['now'], 'a pattern has no position from which to ask for it');
+  t.strictSame(listener.got, ['now'], 'the pattern subscriber, which cannot backfill, receives the message');
   t.match(results, [{ success: 1, fail: 0, unconfirmed: [] }]);
 });
 
-t.test('a sequencer that stood still while others went on waits for one of them before it answers', async (t) => {
+t.test('History: a leader that was stalled confirms its leadership before it rejects a position', async (t) => {
   const stage = new KeptStage({ nodes: 5, tuning: { profile: 'local', redialMinMs: 1 } }).ready();
   const keepers = (name: string): string => `${stage.node(4).mesh.explainHistory(name)!.keepers}`;
   const channel = Array.from({ length: 300 }, (_, i) => `h${i}`).find((name) => keepers(name) === 'n2,n3,n4')!;
@@ -87,7 +90,7 @@ t.test('a sequencer that stood still while others went on waits for one of them 
   stage.until('others go on', () => !keepers(channel).includes('n2')).say(4, channel, 'one');
   const since = stage.node(2).mesh.explainHistory(channel)!.position!;
   stage.say(4, channel, 'two');
-  // It is back, and for now only the fifth reaches it, which keeps nothing of the channel.
+  // The stalled node is back, but only the fifth node, which is not a replica, can reach it.
   for (const other of [0, 2, 3]) stage.hold(1, other).hold(other, 1);
   stage.until('it is the sequencer again', () => keepers(channel) === 'n2,n3,n4');
   const told: SubscribeOutcome[] = [];
@@ -101,7 +104,7 @@ t.test('a sequencer that stood still while others went on waits for one of them 
 });
 
 t.test(
-  'what a subscriber missed with a session, or because a queue was full, is read from the sequencer',
+  'History: backfills messages that were lost with a session or dropped by a full queue',
   async (t) => {
     const { stage, channel } = asking({ replicas: 1, queueFrames: 3 });
     const client = stage.client(0);
@@ -112,19 +115,19 @@ t.test(
       });
     say('one');
     stage.sim.cluster.reset(stage.site(0), stage.site(1));
-    t.same(client.got, [], 'it was on its way');
+    t.strictSame(client.got, [], 'the message was lost in transit');
     stage.run(1000);
-    t.same(client.got, ['one']);
+    t.strictSame(client.got, ['one']);
     say('two', 'three', 'four', 'five', 'six');
     stage.run(100);
-    t.same(client.got.slice(1), ['two', 'three', 'four', 'five', 'six']);
+    t.strictSame(client.got.slice(1), ['two', 'three', 'four', 'five', 'six']);
   },
 );
 
-t.test('a leaving node waits for the answers to its publishes', async (t) => {
+t.test('History: a leaving node waits for the results of its publishes', async (t) => {
   const { stage, told, ask } = asking();
   const { cluster } = stage.sim;
-  // The sequencer waits for its other keeper.
+  // Make the leader wait for its other replica.
   cluster.hold(stage.site(2), stage.site(1), ['data']);
   ask();
   cluster.leave(
@@ -139,37 +142,37 @@ t.test('a leaving node waits for the answers to its publishes', async (t) => {
   t.match(told.join(), /published: to 1, 0 open/);
 });
 
-t.test('a node that ends tells everybody who waits for a sequencer', async (t) => {
+t.test('History: fails all pending operations when the node stops', async (t) => {
   const { stage, mesh, told, ask } = asking();
   stage.hold(1, 0);
   ask();
   stage.run(100);
   t.match(mesh.historyCounts(), { publishesWaiting: 1, readsWaiting: 1, recoveriesWaiting: 1 });
   mesh.stop();
-  t.same(told, ['published: a problem, 1 open', 'read: unavailable', 'subscribed: closed']);
+  t.strictSame(told, ['published: a problem, 1 open', 'read: unavailable', 'subscribed: closed']);
 });
 
-t.test('a leaving node is gone when others hold all that it held, and its publishes are answered', async (t) => {
+t.test('History: a leaving node transfers its streams before it exits', async (t) => {
   const { stage, channel } = asking({ replicas: 1 });
   const names = Array.from({ length: 20 }, (_, i) => `h${i}`);
   for (const name of names) stage.say(0, name, name);
   const began = stage.now;
-  t.ok(stage.left(1).now - began < 1000, 'it waits for nothing in vain');
+  t.ok(stage.left(1).now - began < 1000, 'the node leaves without waiting for a timeout');
   for (const name of [channel, ...names]) {
     const kept = stage.answer<HistoryOutcome>(0, (mesh, done) => mesh.history(name, {}, done));
     t.match(kept.ok && kept.messages.map(textOf).at(-1), name === channel ? /./ : name);
   }
 });
 
-t.test('a node alone keeps the history of its channels, until it leaves', async (t) => {
+t.test('History: a single node stores history and can leave immediately', async (t) => {
   const stage = new KeptStage({ nodes: 1 }).ready();
   const { mesh } = stage.node(0);
   const client = stage.client(0);
   stage.join(0, client, 'h');
   stage.say(0, 'h', 'one');
-  t.same([mesh.hasHistory('h'), mesh.positionOf('h')?.offset], [true, 1]);
+  t.strictSame([mesh.hasHistory('h'), mesh.positionOf('h')?.offset], [true, 1]);
   stage.sim.time.turn(stage.node(0), () => void mesh.unsubscribe(client, 'h'));
-  t.equal(mesh.positionOf('h'), null, 'nobody is there who could have it');
+  t.equal(mesh.positionOf('h'), null, 'the position is null without subscribers');
   const seen: unknown[] = [];
   stage.sim.time.turn(stage.node(0), () =>
     mesh.leave(
@@ -180,11 +183,11 @@ t.test('a node alone keeps the history of its channels, until it leaves', async 
       () => seen.push('gone'),
     ),
   );
-  t.same(seen, [true, 'gone'], 'nobody could keep it, and nothing is to be waited for');
+  t.strictSame(seen, [true, 'gone'], 'the node does not wait for a transfer');
 });
 
 t.test(
-  'who publishes the next message when it hears of the last one does not wait, also on a node alone',
+  'History: a single node delivers a publish made from a publish callback without delay',
   async (t) => {
     const stage = new KeptStage({ nodes: 1 }).ready();
     const { mesh } = stage.node(0);
@@ -195,12 +198,12 @@ t.test(
       if (left > 0) mesh.publish('h', bytes(`${left}`), false, () => say(left - 1));
     };
     stage.sim.time.turn(stage.node(0), () => say(5));
-    t.same([client.got, stage.now - began], [['5', '4', '3', '2', '1'], 0]);
+    t.strictSame([client.got, stage.now - began], [['5', '4', '3', '2', '1'], 0]);
   },
 );
 
 t.test(
-  'a client that comes back to more channels than it may have gets so many, and hears of the others',
+  'History: rejects recoveries beyond the subscription limit',
   async (t) => {
     const stage = new KeptStage({ nodes: 1 }).ready();
     const { mesh } = stage.node(0);
@@ -212,11 +215,11 @@ t.test(
       mesh.subscribe(client, 'another', count);
     });
     stage.run(1000);
-    t.same([outcomes, mesh.channelsOf(client).length], [{ ok: 100, limit: 4901 }, 100]);
+    t.strictSame([outcomes, mesh.channelsOf(client).length], [{ ok: 100, limit: 4901 }, 100]);
   },
 );
 
-t.test('a node that has stopped looks after its histories no more', async (t) => {
+t.test('History: runs no timers after the node has stopped', async (t) => {
   const stage = new KeptStage({ nodes: 1 }).ready();
   stage.say(0, 'h', 'one');
   stage.sim.time.turn(stage.node(0), () => stage.node(0).mesh.stop());

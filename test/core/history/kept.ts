@@ -1,4 +1,4 @@
-/** What a node keeps of channels, for tests of each part that has to do with it. */
+/** Fixtures shared by the history and presence tests. */
 
 import type { CoreContext } from '../../../src/core/context.js';
 import type { Epoch, StoredEntry } from '../../../src/core/frames/history.js';
@@ -22,7 +22,10 @@ export const entry = (more: Partial<StoredEntry> = {}): StoredEntry => ({
 
 const STILL: Clock = { now: () => 0, after: () => () => {}, defer: () => {} };
 
-/** Streams without bounds and rules, none of which falls asleep: no turn ends. */
+/**
+ * Returns a store without limits or policies. Its streams are never packed, because the default clock runs no
+ * callbacks.
+ */
 export function awakeStreams(clock = STILL): StreamStore {
   const limits = { ...DEFAULTS, historyBytes: 1e9, historyMetaTtlMs: 1e9, historyAwakeMs: 1e9, historyRecent: 0 };
   const deps = { selfId: 'me', digest: () => '', keepers: () => ['me'], isHeard: () => false };

@@ -10,21 +10,21 @@ import {
 } from '../../../src/core/history/position.js';
 import { epoch } from './kept.js';
 
-t.test('an offset is found under any epoch of the same history, and under no other', async (t) => {
+t.test('positionIn: resolves an offset under any epoch of the same history and rejects other epochs', async (t) => {
   const stream = {
     epochHistory: [epoch('a-1'), epoch('b-1', 41)],
     lastOffset: 60,
   };
-  t.same(positionIn(stream, { epoch: 'a-1', offset: 57 }), { epoch: 'b-1', offset: 57 });
-  t.same(positionIn(stream, { epoch: 'b-1', offset: 20 }), { epoch: 'a-1', offset: 20 });
-  t.same(positionIn(stream, { epoch: 'a-1', offset: 20 }), { epoch: 'a-1', offset: 20 });
+  t.strictSame(positionIn(stream, { epoch: 'a-1', offset: 57 }), { epoch: 'b-1', offset: 57 });
+  t.strictSame(positionIn(stream, { epoch: 'b-1', offset: 20 }), { epoch: 'a-1', offset: 20 });
+  t.strictSame(positionIn(stream, { epoch: 'a-1', offset: 20 }), { epoch: 'a-1', offset: 20 });
   t.equal(positionIn(stream, { epoch: 'c-1', offset: 20 }), null);
   t.equal(positionIn(stream, { epoch: 'a-1', offset: 61 }), null);
 });
 
-t.test('a position is read as it was written, and anything else is refused in words', async (t) => {
+t.test('parsePosition: round-trips valid positions and rejects other input', async (t) => {
   for (const text of ['1k2f9x-3:57', '0', '-20', '-99999']) t.equal(formatPosition(parsePosition(text)!), text);
-  t.same(parsePosition('-20'), { epoch: '', offset: -20 });
+  t.strictSame(parsePosition('-20'), { epoch: '', offset: -20 });
   for (const text of ['', '1', '-0', '-100000', 'a:1', 'a-1:', 'a-1:x', ' a-1:1'])
     t.equal(parsePosition(text), null, text);
   t.equal(validatePosition('a-1:5'), null);
@@ -34,38 +34,38 @@ t.test('a position is read as it was written, and anything else is refused in wo
 
 const TWO = { epochHistory: [epoch('a-1', 1), epoch('b-1', 41)], lastOffset: 60 };
 
-t.test('a copy holds the positions that its epochs wrote, and the one right before each', async (t) => {
+t.test('containsPosition: accepts the offsets of an epoch and the offset just before it', async (t) => {
   const held = (name: string, offsets: number[]) =>
     offsets.map((offset) => containsPosition(TWO, { epoch: name, offset }));
-  t.same(held('a-1', [0, 40, 41]), [true, true, false]);
-  t.same(held('b-1', [39, 40, 60, 61]), [false, true, true, false]);
-  t.same(held('c-1', [20]), [false]);
+  t.strictSame(held('a-1', [0, 40, 41]), [true, true, false]);
+  t.strictSame(held('b-1', [39, 40, 60, 61]), [false, true, true, false]);
+  t.strictSame(held('c-1', [20]), [false]);
 });
 
-t.test('a copy is the beginning of another one when its last epoch is there, no longer than there', async (t) => {
+t.test('isPrefix: requires the last epoch to be in the other log and to be no longer there', async (t) => {
   const a = (lastOffset: number) => ({ epochHistory: [epoch('a-1', 1)], lastOffset });
   t.ok(isPrefix({ epochHistory: [], lastOffset: 9 }, TWO));
   t.ok(isPrefix(a(40), TWO));
   t.notOk(isPrefix(a(41), TWO));
   t.ok(isPrefix(TWO, TWO));
   t.notOk(isPrefix(TWO, a(60)));
-  t.notOk(isPrefix({ epochHistory: [epoch('a-1', 2)], lastOffset: 9 }, TWO), 'of that name, but begun elsewhere');
+  t.notOk(isPrefix({ epochHistory: [epoch('a-1', 2)], lastOffset: 9 }, TWO), 'the epoch has the same name but a different first offset');
   t.ok(
     isPrefix({ epochHistory: [epoch('a-1', 1), epoch('c-1', 41)], lastOffset: 40 }, TWO),
-    'an epoch without messages',
+    'an empty epoch is ignored',
   );
 });
 
 t.test(
-  'an epoch without messages gives its place to the next one, unless it is the root; eight are kept',
+  'continued: replaces empty epochs except the first and keeps at most eight',
   async (t) => {
     const names = (lastOffset: number, epochHistory = TWO.epochHistory) =>
       continued(epochHistory, lastOffset, epoch('n-1', lastOffset + 1)).map((one) => one.epoch);
-    t.same(names(60), ['a-1', 'b-1', 'n-1']);
-    t.same(names(41), ['a-1', 'b-1', 'n-1']);
-    t.same(names(40), ['a-1', 'n-1']);
-    t.same(names(0), ['a-1', 'n-1']);
+    t.strictSame(names(60), ['a-1', 'b-1', 'n-1']);
+    t.strictSame(names(41), ['a-1', 'b-1', 'n-1']);
+    t.strictSame(names(40), ['a-1', 'n-1']);
+    t.strictSame(names(0), ['a-1', 'n-1']);
     const many = Array.from({ length: 8 }, (_, i) => epoch(`e-${i}`, i + 1));
-    t.same(names(8, many), [...many.slice(1).map((one) => one.epoch), 'n-1']);
+    t.strictSame(names(8, many), [...many.slice(1).map((one) => one.epoch), 'n-1']);
   },
 );

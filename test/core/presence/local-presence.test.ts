@@ -7,7 +7,7 @@ const confirmations = { added: () => {}, removed: () => {}, sent: () => {} };
 
 const quiet = { debug() {}, info() {}, warn() {}, error() {} };
 
-t.test('one who comes is told of at once, a storm in frames for many', async (t) => {
+t.test('LocalPresence: sends a single join immediately and batches a burst of joins', async (t) => {
   let now = 0;
   const ends: (() => void)[] = [];
   const timers: { at: number; fn: () => void }[] = [];
@@ -44,25 +44,25 @@ t.test('one who comes is told of at once, a storm in frames for many', async (t)
   };
 
   join('a');
-  t.same(told.splice(0), [{ channel: 'a', rows: 1 }]);
+  t.strictSame(told.splice(0), [{ channel: 'a', rows: 1 }]);
   now += 1;
   const channels = Array.from({ length: 2000 }, (_, i) => `c-${i}`);
   for (let round = 0; round < 5; round++)
     for (const channel of channels)
       attendance.joined(channel, { id: `${round}`, presence: { user: '', info: '' } } as Subscriber);
   for (const end of ends.splice(0)) end();
-  t.same(new Set(told.splice(0).map(({ rows }) => rows)), new Set([5]));
+  t.strictSame(new Set(told.splice(0).map(({ rows }) => rows)), new Set([5]));
   for (let round = 0; round < 4; round++) for (const channel of channels) join(channel);
-  t.same(told, [], 'it rests');
+  t.strictSame(told, [], 'changes are delayed after a burst');
   attendance.flushOf('c-7');
-  t.same(told.splice(0), [{ channel: 'c-7', rows: 4 }], 'who asks hears of them now');
+  t.strictSame(told.splice(0), [{ channel: 'c-7', rows: 4 }], 'a query flushes its channel immediately');
   run(500);
   t.equal(told.length, channels.length - 1);
-  t.same(new Set(told.map(({ rows }) => rows)), new Set([4]));
+  t.strictSame(new Set(told.map(({ rows }) => rows)), new Set([4]));
 });
 
 t.test(
-  'whoever lacks clients gets all of them, and a roll has all channels, in frames of a bounded size',
+  'LocalPresence: splits full lists and digests into frames of limited size',
   async (t) => {
     const frames: PresenceFrame[] = [];
     const attendance = new LocalPresence({
@@ -83,7 +83,7 @@ t.test(
     t.equal(attendance.size, 1601);
     attendance.onRecall('n1', ['wide', 'even', 'unknown']);
     const attends = frames.splice(0).flatMap((frame) => (frame.kind === 'presenceUpdate' ? [frame] : []));
-    t.same(
+    t.strictSame(
       attends.map(({ channel, rows, gone, whole, more }) => [channel, rows.length, gone.length, whole, more].join(' ')),
       [
         'wide 300 0 true true',
@@ -95,9 +95,9 @@ t.test(
     );
     t.equal(new Set(attends.flatMap(({ rows }) => rows.map(({ client }) => client))).size, 700);
     for (const _ of attendance.rollTo(['n1']));
-    t.equal(frames[0].kind, 'presenceUpdate', 'sums are of what was told before');
+    t.equal(frames[0].kind, 'presenceUpdate', 'pending changes are sent before the checksums');
     const rolls = frames.flatMap((frame) => (frame.kind === 'presenceDigest' ? [frame] : []));
-    t.same(
+    t.strictSame(
       rolls.map(({ digest, entries, first, more }) => [digest, entries.length, first, more].join(' ')),
       ['view 500 true true', 'view 102 false false'],
     );
@@ -106,7 +106,7 @@ t.test(
 );
 
 t.test(
-  'who is said to be somebody else, or nobody, is so from then on, and what is too large is not shown',
+  'LocalPresence: applies identity changes, hides a null identity and omits invalid fields',
   async (t) => {
     const told: string[] = [];
     const counted: string[] = [];
@@ -134,19 +134,19 @@ t.test(
       return told.splice(0);
     };
     attendance.joined('a', client);
-    t.same(flushed(), ['a ann/']);
+    t.strictSame(flushed(), ['a ann/']);
     attendance.say(client, { user: 'ann', info: '' }, ['a']);
-    t.same(flushed(), [], 'as before');
+    t.strictSame(flushed(), [], 'an unchanged identity sends nothing');
     attendance.say(client, { user: 'ann', info: 'away' }, ['a']);
     attendance.joined('b', client);
-    t.same(flushed(), ['a ann/away', 'b ann/away']);
+    t.strictSame(flushed(), ['a ann/away', 'b ann/away']);
     attendance.sayOn(client, null, ['a']);
-    t.same([flushed(), attendance.size], [['a -1'], 1]);
+    t.strictSame([flushed(), attendance.size], [['a -1'], 1]);
     attendance.say(client, null, []);
     attendance.left('b', client);
     attendance.joined('b', client);
-    t.same([flushed(), attendance.size], [['b -1'], 0]);
-    t.same(counted, []);
+    t.strictSame([flushed(), attendance.size], [['b -1'], 0]);
+    t.strictSame(counted, []);
     for (const who of [
       { user: 'u'.repeat(256), info: '' },
       { user: '', info: 'é'.repeat(513) },
@@ -154,7 +154,7 @@ t.test(
     ])
       attendance.say(client, who, ['b']);
     attendance.say(client, { user: 'u'.repeat(255), info: 'i'.repeat(1024) }, ['a']);
-    t.same(counted, Array(3).fill('drops_total/presence_too_large'));
-    t.same(flushed(), [`a ${'u'.repeat(255)}/${'i'.repeat(1024)}`, 'b /']);
+    t.strictSame(counted, Array(3).fill('drops_total/presence_too_large'));
+    t.strictSame(flushed(), [`a ${'u'.repeat(255)}/${'i'.repeat(1024)}`, 'b /']);
   },
 );

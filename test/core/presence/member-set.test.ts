@@ -10,7 +10,7 @@ const member = (boot: number, number: number, user = 'ann', info = ''): Presence
 });
 
 t.test(
-  'two rosters of a process are told apart by their sums, whatever the order and whatever came and went',
+  'MemberSet: the checksum of a process depends only on its current members',
   async (t) => {
     const members = [member(1, 1), member(1, 2, 'bob'), member(1, 3, 'bob', 'x'), member(2, 1)];
     const [one, other] = [new MemberSet(), new MemberSet()];
@@ -27,11 +27,11 @@ t.test(
     one.put(members[0]);
     t.equal(one.sumOf(1), other.sumOf(1));
     for (const { client } of members) one.remove(client);
-    t.same([one.sumOf(1), one.boots(), one.clients, one.users], [EMPTY_CHECKSUM, [], 0, 0]);
+    t.strictSame([one.sumOf(1), one.boots(), one.clients, one.users], [EMPTY_CHECKSUM, [], 0, 0]);
   },
 );
 
-t.test('who is away is still there for others, but in no sum', async (t) => {
+t.test('MemberSet: lists an away member but excludes it from the checksum', async (t) => {
   const roster = new MemberSet();
   const [ann, bob] = [member(1, 1), member(1, 2, 'bob')];
   roster.put(ann);
@@ -40,7 +40,7 @@ t.test('who is away is still there for others, but in no sum', async (t) => {
   roster.retire(bob);
   roster.retire(bob);
   t.equal(roster.sumOf(1), sum);
-  t.same([roster.clients, roster.users, [...roster.all()], [...roster.of(1)].length], [2, 2, [ann, bob], 2]);
+  t.strictSame([roster.clients, roster.users, [...roster.all()], [...roster.of(1)].length], [2, 2, [ann, bob], 2]);
   roster.put(bob);
   t.equal(roster.away.size, 0);
   t.not(roster.sumOf(1), sum);

@@ -11,7 +11,10 @@ import { PresenceLog } from '../../../src/core/presence/presence-log.js';
 import { presenceStreamOf } from '../../../src/core/presence-stream-name.js';
 import { epoch } from '../history/kept.js';
 
-/** The sequencer of a room, whose world outside listens or not; `heard` has whom it was told of. */
+/**
+ * Creates the notifier of one channel. `world.listens` enables the hook, and `received` lists the clients in its
+ * events.
+ */
 function telling() {
   const stream = new Stream(presenceStreamOf('room'), new EntryLog(new BlockCursor(new BlockAllocator())));
   stream.epochHistory = [epoch('e')];
@@ -59,12 +62,12 @@ function telling() {
   return { herald, stream, sheet, counted, write, turn, world, heard, sizes };
 }
 
-t.test('the world outside hears of what happens while somebody listens there, and of nothing before', async (t) => {
+t.test('PresenceNotifier: delivers only the events that occur while a hook is active', async (t) => {
   const { herald, stream, sheet, counted, turn, world, heard } = telling();
   stream.notifyOffset = 1;
   herald.opened(sheet);
   turn('1', '2');
-  t.equal(stream.notifyOffset, 0, 'the keepers keep nothing for it');
+  t.equal(stream.notifyOffset, 0, 'the notification offset is 0 without a hook');
   world.listens = true;
   turn('3', '4');
   turn('5');
@@ -73,11 +76,11 @@ t.test('the world outside hears of what happens while somebody listens there, an
   turn('6');
   world.listens = true;
   turn('7');
-  t.same(heard, ['3', '4', '5', '7']);
-  t.same(counted, [], 'all that is owed is told');
+  t.strictSame(heard, ['3', '4', '5', '7']);
+  t.strictSame(counted, [], 'no notification is dropped');
 });
 
-t.test('a sequencer goes on telling where the one before ended, a hundred at once', async (t) => {
+t.test('PresenceNotifier: resumes from the previous leader\'s offset in batches of 100', async (t) => {
   const { herald, stream, sheet, counted, write, turn, world, heard, sizes } = telling();
   world.listens = true;
   for (let i = 1; i <= 255; i++) write(`${i}`);
@@ -85,14 +88,14 @@ t.test('a sequencer goes on telling where the one before ended, a hundred at onc
   stream.notifyOffset = 3;
   herald.opened(sheet);
   turn();
-  t.same(sizes, [100, 100, 51]);
-  t.same([heard[0], heard.at(-1)], ['5', '255']);
-  t.same(counted, ['2 presence_untold_total'], 'they are gone');
+  t.strictSame(sizes, [100, 100, 51]);
+  t.strictSame([heard[0], heard.at(-1)], ['5', '255']);
+  t.strictSame(counted, ['2 presence_untold_total'], 'trimmed entries are counted as dropped');
   const other = telling();
   other.world.listens = true;
   other.write('before');
   other.herald.opened(other.sheet);
-  t.equal(other.stream.notifyOffset, 2, 'keepers know that what follows is to be told');
+  t.equal(other.stream.notifyOffset, 2, 'the notification offset is set before the first write');
   other.turn('after');
-  t.same(other.heard, ['after']);
+  t.strictSame(other.heard, ['after']);
 });

@@ -1,4 +1,3 @@
-/** The stream of one channel's presence tells who is there, however long it has been and however often it was handed over. */
 import t from 'tap';
 import { formatClientId } from '../../../src/core/client-id.js';
 import type { LedStream } from '../../../src/core/history/internal-streams.js';
@@ -12,7 +11,7 @@ import { awakeStreams, entry, epoch } from '../history/kept.js';
 
 const member = (n: number, info = '') => ({ client: formatClientId(1, n), user: `user ${n}`, info });
 
-/** One sequencer after the other leads the stream; keepers forget what was written before the oldest epoch that they know. */
+/** Creates a stream with successive leaders. As on a replica, entries before the oldest known epoch are removed. */
 function stream() {
   const streams = awakeStreams();
   const stream = streams.get('presence c');
@@ -34,7 +33,7 @@ function stream() {
     sheet.renew();
     return sheet;
   };
-  /** Where whole lists are, and how many members each entry has. */
+  /** Returns the offset and member count of each snapshot entry. */
   const lists = (): string[] =>
     stream.log.from(1).flatMap(({ offset, data }) => {
       const entry = readEntry(data)!;
@@ -43,7 +42,7 @@ function stream() {
   return { stream, room, takeOver, lists };
 }
 
-t.test('who came long ago is still there after more hand-overs than a stream remembers', async (t) => {
+t.test('PresenceLog: keeps a member across more leadership transfers than the epoch history holds', async (t) => {
   const { takeOver } = stream();
   takeOver().write('join', member(1));
   for (let i = 2; i < 3 * MAX_EPOCHS; i++) {
@@ -54,21 +53,21 @@ t.test('who came long ago is still there after more hand-overs than a stream rem
   t.strictSame([...takeOver().roster.all()], [member(1)]);
 });
 
-t.test('the stream grows with who is there, not with who came and went', async (t) => {
+t.test('PresenceLog: the size of the stream depends on the member count and not on churn', async (t) => {
   const { stream: one, takeOver } = stream();
   const sheet = takeOver();
   sheet.write('join', member(1));
   for (let i = 2; i < 1000; i++) {
     sheet.write('join', member(i));
     sheet.write('leave', member(i));
-    // All keepers have it.
+    // Commit the entry.
     sheet.committed(one.lastOffset);
   }
   t.ok(one.log.length < 100, `${one.log.length} entries`);
   t.strictSame([...takeOver().roster.all()], [member(1)]);
 });
 
-t.test('a list follows 16 entries and two for each member; what it makes needless goes when all have it', async (t) => {
+t.test('PresenceLog: writes a snapshot after 16 entries plus two per member and trims once it is committed', async (t) => {
   const { stream: one, takeOver, lists } = stream();
   const sheet = takeOver();
   sheet.write('join', member(1));
@@ -76,59 +75,59 @@ t.test('a list follows 16 entries and two for each member; what it makes needles
     while (one.lastOffset < upTo) sheet.write(sheet.roster.clients === 1 ? 'join' : 'leave', member(2));
     return one.maxEntries;
   };
-  t.same([churn(5), churn(16), churn(18)], [16, 16, 18], 'all since the beginning, and 16 at least');
-  t.same(lists(), []);
+  t.strictSame([churn(5), churn(16), churn(18)], [16, 16, 18], 'all entries are retained, with a minimum size of 16');
+  t.strictSame(lists(), []);
   churn(19);
-  t.same(lists(), ['20: 1']);
-  t.equal(churn(30), 30, 'some may not have the list');
+  t.strictSame(lists(), ['20: 1']);
+  t.equal(churn(30), 30, 'nothing is trimmed before the snapshot is committed');
   sheet.committed(19);
   t.equal(churn(31), 31);
   sheet.committed(20);
   t.equal(churn(37), 18);
-  t.same(lists(), ['20: 1']);
+  t.strictSame(lists(), ['20: 1']);
   one.notifyOffset = 10;
-  t.equal(churn(38), 30, 'the world outside was not told of the others');
-  t.same(lists(), ['20: 1', '39: 1']);
+  t.equal(churn(38), 30, 'entries that hooks have not received are retained');
+  t.strictSame(lists(), ['20: 1', '39: 1']);
   sheet.write('leave', member(1));
-  t.equal(one.ttlMs, 300_000, 'nobody is there');
+  t.equal(one.ttlMs, 300_000, 'an empty channel has a finite TTL');
 });
 
-t.test('a long list is written in pieces, and counts when its author has finished it', async (t) => {
+t.test('PresenceLog: splits a large snapshot and ignores an incomplete one', async (t) => {
   const { stream: one, room, takeOver, lists } = stream();
   const info = 'x'.repeat(1000);
   const first = takeOver();
   for (let i = 1; i <= 300; i++) first.write('join', member(i, info));
   for (let i = 1; i < MAX_EPOCHS / 2; i++) takeOver().write('update', member(i, info));
-  t.same(lists(), []);
+  t.strictSame(lists(), []);
   room.left = 1;
   takeOver();
-  t.same(lists(), ['304: 251 and more']);
+  t.strictSame(lists(), ['304: 251 and more']);
   room.left = 2;
   const sheet = takeOver();
   t.equal(sheet.roster.clients, 300);
-  t.same(lists().slice(1), ['305: 251 and more', '306: 49']);
+  t.strictSame(lists().slice(1), ['305: 251 and more', '306: 49']);
   room.left = 9;
   sheet.committed(306);
   sheet.write('leave', member(1));
   t.equal(one.maxEntries, 16);
-  t.same([...takeOver().roster.all()].length, 299);
+  t.strictSame([...takeOver().roster.all()].length, 299);
 });
 
 t.test(
-  'a change is told with its channel and place, and what a client is shown with as what its JSON stands for',
+  'Presence entries: an event has its channel and ID, and info is parsed as JSON',
   async (t) => {
-    t.same(
+    t.strictSame(
       ['', '{"age":7}', 'away'].map((info) => infoOf(info)),
       [null, { age: 7 }, 'away'],
     );
     const exact = '{"ids":[12345678901234567891,-9007199254740993,7],"__proto__":"12345678901234567891","x":1.5}';
     const value = infoOf(exact, parseBigIntJson) as { ids: unknown[] };
-    t.same(value.ids, [12345678901234567891n, -9007199254740993n, 7]);
+    t.strictSame(value.ids, [12345678901234567891n, -9007199254740993n, 7]);
     t.equal(stringifyBigIntJson(value), exact, 'long integers keep their digits');
     const data = writeChange({ event: 'join', ...member(1, 'x'), clients: 1, users: 1 });
     const heard = (channel: string) =>
       presenceEvent({ channel, data, binary: false, position: { epoch: 'e-1', offset: 4 } });
-    t.same(heard('presence c'), { event: 'join', ...member(1, 'x'), clients: 1, users: 1, channel: 'c', id: 'e-1:4' });
+    t.strictSame(heard('presence c'), { event: 'join', ...member(1, 'x'), clients: 1, users: 1, channel: 'c', id: 'e-1:4' });
     t.equal(heard('c'), null);
   },
 );

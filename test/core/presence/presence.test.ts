@@ -1,4 +1,3 @@
-/** Who is on a channel, as one node knows it and tells it to others. */
 import t from 'tap';
 import type { PresenceOutcome } from '../../../src/core/message.js';
 import type { PresenceEvent } from '../../../src/core/presence/entry-codec.js';
@@ -10,7 +9,7 @@ const listed = (stage: KeptStage, node: number, channel: string): string => {
 };
 const named = (user: string) => ({ presence: { user, info: '' } });
 
-t.test('the world outside is told of each change once, whoever the sequencer is by then', async (t) => {
+t.test('Presence: notifies hooks of each change once across a leader failure', async (t) => {
   const stage = new KeptStage({ nodes: 4 }).ready();
   const heard: string[] = [];
   const ids = new Set<string>();
@@ -28,22 +27,22 @@ t.test('the world outside is told of each change once, whoever the sequencer is 
   stage.run(500);
   stage.join(0, stage.client(0, named('bob')), 'p');
   stage.run(500);
-  t.same(heard.splice(0), ['join ann p 1', 'join bob p 2']);
+  t.strictSame(heard.splice(0), ['join ann p 1', 'join bob p 2']);
   const { keepers } = stage.node(0).mesh.explainHistory('presence p')!;
   const sequencer = stage.sim.cluster.sites.find(({ nodeId }) => nodeId === keepers[0])!;
-  t.not(sequencer, stage.site(0), 'so that ann stays');
+  t.not(sequencer, stage.site(0), 'ann is not connected to the node that crashes');
   stage.sim.cluster.crash(sequencer, false);
   stage.sim.time.turn(stage.node(0), () => void stage.node(0).mesh.unsubscribe(ann, 'p'));
   stage.run(10_000);
-  t.same(heard.splice(0), ['leave ann p 1']);
+  t.strictSame(heard.splice(0), ['leave ann p 1']);
   t.equal(ids.size, 3);
   listens = false;
   stage.join(0, ann, 'p');
   stage.run(500);
-  t.same(heard, []);
+  t.strictSame(heard, []);
 });
 
-t.test('who asks hears of clients that came a moment ago, also amid a storm of others', async (t) => {
+t.test('Presence: a query lists clients that have just joined, even during a burst of joins', async (t) => {
   const stage = new KeptStage({ nodes: 2 }).ready();
   const { mesh } = stage.node(0);
   const crowd = stage.client(0, named('crowd'));
@@ -58,7 +57,7 @@ t.test('who asks hears of clients that came a moment ago, also amid a storm of o
   t.match(mesh.presenceCounts(), { clients: 402 });
 });
 
-t.test('one is shown as said on one channel, or on all and those that one comes to later', async (t) => {
+t.test('Presence: sets an identity on one channel, or on all current and future channels', async (t) => {
   const stage = new KeptStage({ nodes: 2 }).ready();
   const { mesh } = stage.node(0);
   const client = stage.client(0, named('ann'));
@@ -68,10 +67,10 @@ t.test('one is shown as said on one channel, or on all and those that one comes 
     stage.run(500);
     return ['p1', 'p2', 'p3'].map((name) => listed(stage, 1, name));
   };
-  t.same(say('one', 'p1'), ['one', 'ann', '']);
-  t.same(say('far', 'p3'), ['one', 'ann', ''], 'it is not there');
+  t.strictSame(say('one', 'p1'), ['one', 'ann', '']);
+  t.strictSame(say('far', 'p3'), ['one', 'ann', ''], 'a channel without a subscription is not affected');
   stage.join(0, client, 'p3');
-  t.same(say('all'), ['all', 'all', 'all']);
+  t.strictSame(say('all'), ['all', 'all', 'all']);
   stage.join(0, client, 'p4');
   t.equal(listed(stage, 1, 'p4'), 'all');
   t.equal(mesh.presenceCounts()!.clients, 4);

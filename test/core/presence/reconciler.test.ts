@@ -1,4 +1,3 @@
-/** What a sequencer writes of who is there, from what each node says of its own clients. */
 import t from 'tap';
 import { formatClientId } from '../../../src/core/client-id.js';
 import type { InternalStreams, LedStream } from '../../../src/core/history/internal-streams.js';
@@ -19,7 +18,7 @@ const member = (boot: number, number: number, info = ''): PresenceMember => ({
 });
 const sumOf = (members: readonly PresenceMember[]): number => members.reduce(addTo, EMPTY_CHECKSUM);
 
-/** It leads the streams of all channels; the processes 1 and 2 live. `written` has what came into the streams. */
+/** Creates a reconciler that leads all streams, with live processes 1 and 2. `run` returns the changes written. */
 function recording(limits: Partial<RecorderLimits> = {}) {
   const { clock, pass } = testClock();
   const counted: string[] = [];
@@ -98,53 +97,53 @@ function recording(limits: Partial<RecorderLimits> = {}) {
 const [a, b, c] = [member(1, 1), member(1, 2), member(2, 1)];
 
 t.test(
-  'what a node says is written once; where its sum says that something is missing, all is asked for',
+  'PresenceReconciler: writes each change once and requests a resync if the checksum differs',
   async (t) => {
     const { recorder, attend, run, asked, list } = recording();
     attend(1, [a]);
     attend(1, [a]);
     attend(1, [{ ...a, info: '!' }]);
-    t.same([run(), asked()], [['join 1.1', 'update 1.1!'], []]);
+    t.strictSame([run(), asked()], [['join 1.1', 'update 1.1!'], []]);
     attend(1, [], { gone: [a], sum: sumOf([b]) });
-    t.same([run(), asked()], [['leave 1.1!'], ['1 c']]);
+    t.strictSame([run(), asked()], [['leave 1.1!'], ['1 c']]);
     attend(1, [], { sum: sumOf([b]) });
-    t.same(asked(), [], 'it is asked once');
+    t.strictSame(asked(), [], 'the resync is requested once');
     attend(1, [b], { whole: true });
     attend(2, [c]);
-    t.same([run(), asked()], [['join 1.2', 'join 2.1'], []]);
-    t.same(recorder.counts(), { recorded: 1, members: 2 });
+    t.strictSame([run(), asked()], [['join 1.2', 'join 2.1'], []]);
+    t.strictSame(recorder.counts(), { recorded: 1, members: 2 });
     t.match(list(), { members: [b, c], more: false, clients: 2, users: 2 });
     t.match(list(1), { members: [b], more: true, clients: 2 });
     t.match(list(0), { members: [], more: true, clients: 2 });
     attend(1, [a], { whole: true });
-    t.same(run(), ['join 1.1', 'leave 1.2'], 'who is not among all of them is gone');
+    t.strictSame(run(), ['join 1.1', 'leave 1.2'], 'a member missing from the full list leaves');
   },
 );
 
-t.test('a roll is compared with what is written, for the present view and those that live', async (t) => {
+t.test('PresenceReconciler: applies digests of the current view and removes the members of dead processes', async (t) => {
   const { recorder, state, attend, roll, run, asked } = recording();
   attend(1, [a]);
   attend(2, [c]);
   run();
   roll(1, { c: sumOf([a]) });
   roll(2, {});
-  t.same([run(), asked()], [['leave 2.1'], []]);
+  t.strictSame([run(), asked()], [['leave 2.1'], []]);
   roll(1, { c: sumOf([a, b]), other: sumOf([a]) });
-  t.same([run(), asked()], [[], ['1 c', '1 other']]);
+  t.strictSame([run(), asked()], [[], ['1 c', '1 other']]);
   roll(1, {}, 'next');
-  t.same([run(), asked()], [[], []], 'of a view that is to come');
+  t.strictSame([run(), asked()], [[], []], 'a digest for a future view is not applied yet');
   state.digest = 'next';
   recorder.viewChanged();
-  t.same(run(), ['leave 1.1']);
-  t.same(recorder.counts(), { recorded: 0, members: 0 });
+  t.strictSame(run(), ['leave 1.1']);
+  t.strictSame(recorder.counts(), { recorded: 0, members: 0 });
   attend(2, [c]);
   run();
   state.living = [1];
   recorder.viewChanged();
-  t.same(run(), ['leave 2.1'], 'its process is dead');
+  t.strictSame(run(), ['leave 2.1'], 'the members of a dead process leave');
 });
 
-t.test('few channels are looked at in one turn, and few changes written', async (t) => {
+t.test('PresenceReconciler: limits the channels visited and the changes written per tick', async (t) => {
   const { recorder, state, attend, run } = recording({ walkChannels: 4 });
   for (const channel of ['c', 'd', 'e']) attend(2, [c], { channel });
   for (let i = 0; i < 6; i++) attend(1, [member(1, i + 1)], { sum: 0 });
@@ -160,91 +159,91 @@ t.test('few channels are looked at in one turn, and few changes written', async 
   t.ok(turns.filter((one) => one > 0).length >= 4);
 });
 
-t.test('what its keepers do not take is looked at again, and what another node leads is sought', async (t) => {
+t.test('PresenceReconciler: retries after a refused write and waits for leadership of the stream', async (t) => {
   const { recorder, state, sought, attend, roll, run, asked, list } = recording();
   state.takes = false;
   attend(1, [a]);
-  t.same(run(), []);
+  t.strictSame(run(), []);
   state.takes = true;
   roll(1, { c: sumOf([a]) });
   run(100);
-  t.same(asked(), ['1 c']);
+  t.strictSame(asked(), ['1 c']);
   attend(1, [a], { whole: true });
-  t.same(run(), ['join 1.1']);
+  t.strictSame(run(), ['join 1.1']);
   state.leads = false;
   t.equal(list(), null);
-  t.same(recorder.counts(), { recorded: 0, members: 0 });
+  t.strictSame(recorder.counts(), { recorded: 0, members: 0 });
   attend(1, [b]);
-  t.same([run(), sought.length], [[], 1]);
+  t.strictSame([run(), sought.length], [[], 1]);
   state.leads = true;
   sought[0]();
-  t.same(run(), ['join 1.2']);
+  t.strictSame(run(), ['join 1.2']);
 });
 
 t.test(
-  'who comes back within the grace was never gone, and whose user is back elsewhere need not be waited for',
+  'PresenceReconciler: suppresses a leave during the grace period and ends that period when the user reconnects',
   async (t) => {
     const { attend, run, asked } = recording({ presenceGraceMs: 100 });
     const nobody = { ...member(1, 3), user: '' };
     attend(1, [a, b, nobody]);
     attend(1, [], { gone: [a, b, nobody], sum: 0 });
-    t.same(run(50), ['join 1.1', 'join 1.2', 'join ', 'leave ']);
+    t.strictSame(run(50), ['join 1.1', 'join 1.2', 'join ', 'leave ']);
     attend(1, [a]);
-    t.same([run(100), asked()], [['leave 1.2'], []]);
+    t.strictSame([run(100), asked()], [['leave 1.2'], []]);
     attend(1, [b]);
     attend(1, [], { gone: [a, b], sum: 0 });
     attend(1, [], { gone: [a], sum: sumOf([a]) });
-    t.same(asked(), ['1 c'], 'it has a client that is not written');
+    t.strictSame(asked(), ['1 c'], 'the checksum mismatch triggers a resync');
     run(20);
     attend(2, [{ ...c, user: a.user }]);
-    t.same(run(20), ['join 1.1', 'leave 1.1'], 'b may still come back');
-    t.same(run(60), ['leave 1.2']);
+    t.strictSame(run(20), ['join 1.1', 'leave 1.1'], 'b is still in its grace period');
+    t.strictSame(run(60), ['leave 1.2']);
   },
 );
 
-t.test('a client that becomes another user leaves as the one before', async (t) => {
+t.test('PresenceReconciler: writes a leave and a join when a client changes its user', async (t) => {
   const { attend, run, counted } = recording();
   attend(1, [a]);
   attend(1, [{ ...a, user: 'x' }]);
-  t.same(run(), ['join 1.1', 'leave 1.1', 'join x']);
-  t.same(
+  t.strictSame(run(), ['join 1.1', 'leave 1.1', 'join x']);
+  t.strictSame(
     counted,
     ['join', 'leave', 'join'].map((event) => `presence_changes_total 1 ${event}`),
   );
 });
 
-t.test('what the keepers did not take is asked for again by itself', async (t) => {
+t.test('PresenceReconciler: requests another resync after a refused write', async (t) => {
   const { state, attend, roll, run, asked, counted } = recording();
   roll(1, { c: sumOf([a]) });
   run();
-  t.same([asked(), counted], [['1 c'], ['presence_recalls_total 1']]);
+  t.strictSame([asked(), counted], [['1 c'], ['presence_recalls_total 1']]);
   state.takes = false;
   attend(1, [a]);
   state.takes = true;
-  t.same([run(49), asked()], [[], []]);
-  t.same([run(2), asked()], [[], ['1 c']]);
+  t.strictSame([run(49), asked()], [[], []]);
+  t.strictSame([run(2), asked()], [[], ['1 c']]);
 });
 
-t.test('a question is over with its session, and what was told for a view counts when it comes', async (t) => {
+t.test('PresenceReconciler: forgets a resync request with its session and applies an early digest when its view arrives', async (t) => {
   const { recorder, state, attend, roll, run, asked } = recording();
   attend(2, [c]);
   attend(1, [a], { sum: sumOf([a, b]) });
   recorder.sessionLost(1);
   attend(1, [a], { sum: sumOf([a, b]) });
-  t.same(asked(), ['1 c', '1 c']);
+  t.strictSame(asked(), ['1 c', '1 c']);
   run();
   roll(2, {});
-  t.same(run(), ['leave 2.1']);
+  t.strictSame(run(), ['leave 2.1']);
   roll(1, { other: sumOf([b]) }, 'next');
   run();
-  t.same(asked(), []);
+  t.strictSame(asked(), []);
   state.digest = 'next';
   recorder.viewChanged();
   run();
-  t.same(asked(), ['1 other']);
+  t.strictSame(asked(), ['1 other']);
 });
 
-t.test('of a process that is lost while a stream is sought for it nothing stays', async (t) => {
+t.test('PresenceReconciler: discards the updates of a process whose session is lost during a takeover', async (t) => {
   const { recorder, state, sought, attend, run } = recording();
   state.leads = false;
   for (let boot = 1; boot <= 50; boot++) {
@@ -253,12 +252,12 @@ t.test('of a process that is lost while a stream is sought for it nothing stays'
   }
   state.leads = true;
   for (const then of sought) then();
-  t.same(run(), []);
+  t.strictSame(run(), []);
   const { reports } = recorder as unknown as { reports: Reports };
-  t.same([...reports.all()], []);
+  t.strictSame([...reports.all()], []);
 });
 
-t.test('a stream is sought when somebody says to be there, and read when this node leads it', async (t) => {
+t.test('PresenceReconciler: takes over a stream only if it has reported members, and then rebuilds its log', async (t) => {
   const { recorder, state, sought, opened, attend, roll, run, asked, list } = recording({ walkChannels: 4 });
   attend(1, [a]);
   attend(2, [c], { channel: 'd' });
@@ -270,26 +269,26 @@ t.test('a stream is sought when somebody says to be there, and read when this no
   t.equal(sought.length, 1);
   state.leads = true;
   t.match(list(), { members: [a], clients: 1 });
-  t.same([opened, recorder.counts()], [['c', 'd', 'c'], { recorded: 2, members: 2 }]);
+  t.strictSame([opened, recorder.counts()], [['c', 'd', 'c'], { recorded: 2, members: 2 }]);
   roll(1, { c: sumOf([a, b]) });
   run();
-  t.same(asked(), ['1 c']);
+  t.strictSame(asked(), ['1 c']);
   state.living = [];
   recorder.viewChanged();
-  t.match(list(), { members: [], clients: 0 }, 'who asks is not told of the dead');
-  t.same(run(), ['leave 1.1', 'leave 2.1']);
+  t.match(list(), { members: [], clients: 0 }, 'a query does not list the members of dead processes');
+  t.strictSame(run(), ['leave 1.1', 'leave 2.1']);
 });
 
 t.test(
-  'where many are there single changes are not told, but the one that says so; a list has a bounded size',
+  'PresenceReconciler: suppresses events above the member limit and limits the size of a list',
   async (t) => {
     const { recorder, entries, counted, attend, list } = recording({ presenceChangesUpTo: 1, presenceListed: 9 });
     const told = (): boolean[] => entries.map((entry) => recorder.committed('c', entry));
     for (const one of [a, b, c]) attend(one === c ? 2 : 1, [one]);
-    t.same(told(), [true, true, false]);
+    t.strictSame(told(), [true, true, false]);
     t.equal(counted.at(-1), 'presence_withheld_total 1');
     attend(1, [], { gone: [a, b], sum: 0 });
-    t.same(told(), Array(5).fill(true), 'there are few again');
+    t.strictSame(told(), Array(5).fill(true), 'events resume below the limit');
     const large = [1, 2, 3].map((number) => member(1, number, 'x'.repeat(1_200_000)));
     attend(1, large);
     t.match(list(), { members: { length: 3 }, more: true, clients: 4 });

@@ -1,4 +1,3 @@
-/** Following who is on a channel: where changes were missed, the next list makes up for them. */
 import t from 'tap';
 import type { Position, PresenceOutcome, SubscribeOutcome } from '../../../src/core/message.js';
 import { type PresenceChangeEntry, type PresenceMember, writeChange } from '../../../src/core/presence/entry-codec.js';
@@ -6,7 +5,7 @@ import { PresenceWatcher } from '../../../src/core/presence/watcher.js';
 
 const member = (client: string, info = ''): PresenceMember => ({ client, user: 'ann', info });
 
-/** A channel whose list and stream the test plays; `recovers`: whether a list can be gone on from. */
+/** Creates a watcher on a stub channel. `played.recovers` controls whether recovery from a list's position succeeds. */
 function channel(answers = true) {
   const waiting = new Set<() => void>();
   const played = {
@@ -51,7 +50,7 @@ function channel(answers = true) {
     const data = writeChange({ event, ...one, clients: 2, users: 1 });
     following.onMessage({ channel: 'presence c', data, binary: false, position: { epoch: 'a-1', offset: 9 } });
   };
-  /** What waits for a moment happens. */
+  /** Runs the scheduled timers. */
   const later = (): void => {
     const due = [...waiting];
     waiting.clear();
@@ -60,7 +59,7 @@ function channel(answers = true) {
   return { later, played, heard, began, following, says };
 }
 
-t.test('the list comes first, then each change; after a gap, what the next list says that is new', async (t) => {
+t.test('PresenceWatcher: reports the list, then each change, and the differences after a gap', async (t) => {
   const { later, played, heard, began, following, says } = channel();
   t.match(began, [{ ok: true, members: [{ client: '1' }, { client: '2' }] }]);
   says('leave', member('1'));
@@ -68,18 +67,18 @@ t.test('the list comes first, then each change; after a gap, what the next list 
   t.strictSame(heard.splice(0), ['leave 1', 'join 3']);
   following.anew();
   says('leave', member('2'));
-  t.strictSame(heard, [], 'what comes before the next list is in it');
+  t.strictSame(heard, [], 'changes before the next list are ignored');
   played.members = [member('3', '{}'), member('4')];
   later();
   t.strictSame(heard.splice(0), ['leave 2', 'update 3{}', 'join 4']);
   Object.assign(played, { members: [], complete: false });
   following.anew();
   later();
-  t.strictSame(heard, [], 'who is left out of a list that is too long may be there');
+  t.strictSame(heard, [], 'a truncated list produces no leaves');
   t.equal(began.length, 1);
 });
 
-t.test('a list that cannot be gone on from is taken again, and nothing is heard after the end', async (t) => {
+t.test('PresenceWatcher: fetches the list again if recovery fails and reports nothing after close', async (t) => {
   const { later, played, heard, following, says } = channel();
   played.recovers = false;
   following.anew();
@@ -97,23 +96,23 @@ t.test('a list that cannot be gone on from is taken again, and nothing is heard 
   t.strictSame(heard, []);
 });
 
-t.test('who begins without a list is told why, and no more; later the list is asked for until it comes', async (t) => {
+t.test('PresenceWatcher: fails if the first list is unavailable but retries later lists', async (t) => {
   const none = channel(false);
-  t.same(none.began, [{ ok: false, reason: 'unavailable' }]);
+  t.strictSame(none.began, [{ ok: false, reason: 'unavailable' }]);
   none.following.anew();
   none.later();
-  t.same([none.played.lists, none.began.length], [1, 1]);
+  t.strictSame([none.played.lists, none.began.length], [1, 1]);
   const { later, played, heard, began, following, says } = channel();
   played.answers = false;
   following.anew();
   following.anew();
-  t.equal(played.unsubscribes, 2, 'what comes meanwhile is of no use');
+  t.equal(played.unsubscribes, 2, 'the watcher unsubscribes during a resync');
   for (let i = 0; i < 3; i++) later();
-  t.equal(played.lists, 4, 'one question after the other');
+  t.equal(played.lists, 4, 'only one request is pending at a time');
   played.answers = true;
   played.members = [member('2')];
   later();
-  t.same([heard, began.length], [['leave 1'], 1]);
+  t.strictSame([heard, began.length], [['leave 1'], 1]);
   says('join', member('3'));
   t.equal(heard.length, 2);
   following.anew();

@@ -1,6 +1,7 @@
 /**
- * Publishes on channels with history. Each message goes to the sequencer, in order, and again when the sequencer is lost or
- * refuses, until all keepers have it or the time is over. A publish has a key or a number, so that what came through twice counts once.
+ * Publishes to channels with history. Messages go to the leader in order, and are resent if the leader is lost or
+ * refuses them, until they are committed or time out. The leader deduplicates retries by idempotency key or sequence
+ * number.
  */
 
 import type { CoreContext } from '../../context.js';
@@ -14,22 +15,22 @@ import type { AppendResult } from '../replication/leader-state.js';
 import { type PendingPublish, PublishQueue } from './publish-queue.js';
 
 const TICK_MS = 25;
-/** One in so many publishes is timed for the histogram. */
+/** The latency histogram samples one in this many publishes. */
 const TIMED = 16;
 
 export class Producer {
   waiting = 0;
   private bytes = 0;
-  /** Channels with publishes that have no answer, or had some since the last tick. */
+  /** The queues of channels that have pending publishes, or had some since the last tick. */
   private readonly lines = new Map<string, PublishQueue>();
-  /** Of them, those with publishes that are not under way. */
+  /** Queues with publishes that could not be sent or were refused. */
   private readonly stuck = new Set<PublishQueue>();
-  /** And those that had none at some time since the last tick. */
+  /** Queues that have become empty since the last tick. */
   private resting: PublishQueue[] = [];
-  /** Those that were sent, by the number of the try, from `firstId` on; some were sent again since, or have their answer. */
+  /** Sent publishes, indexed by attempt ID starting at `firstId`. Some have since been resent or finished. */
   private readonly sent = new Fifo<PendingPublish>();
   private firstId = 1;
-  /** All that wait, oldest first; some have their answer by now. */
+  /** Pending publishes, oldest first, for expiry. Some may already be finished. */
   private readonly order = new Fifo<PendingPublish>();
   private lastSeq = 0;
   private ticking = false;
@@ -39,7 +40,9 @@ export class Producer {
     private readonly history: History,
   ) {}
 
-  /** Null when accepted, then `done` is called once, later or before this returns; else why not. */
+  /**
+   * Returns the reason for a refusal, or null. After null, `done` is called once, possibly before this method returns.
+   */
   publish(
     message: Message,
     rule: HistoryRule,
@@ -50,7 +53,7 @@ export class Producer {
     const { channel } = message;
     const bytes = bytesOf(message);
     if (this.waiting >= historyQueue || this.bytes + bytes > historyQueueBytes)
-      return `overloaded: ${this.waiting} publishes wait for the sequencers of their channels`;
+      return `overloaded: ${this.waiting} publishes are waiting for history replication`;
     let line = this.lines.get(channel);
     if (line === undefined) {
       line = new PublishQueue(channel);
@@ -82,7 +85,7 @@ export class Producer {
 
   // ── sending ──
 
-  /** What is not under way, in order; all of it anew when the sequencer or its session is another one. */
+  /** Sends the unsent publishes in order. Resends all of them if the leader or its session has changed. */
   private send(line: PublishQueue): void {
     const sequencer = this.history.replicasOf(line.channel)[0];
     const peer = sequencer === this.context.selfId ? null : this.history.peers.find(sequencer ?? '');
@@ -108,7 +111,7 @@ export class Producer {
     item.id = id;
     item.tries++;
     this.sent.push(item);
-    // The one before it may have been answered since it was published.
+    // Read this at send time, because the previous publish may have finished since this one was queued.
     const after = before?.seq ?? 0;
     const { size, ttlMs } = rule;
     if (peer === null) {
@@ -118,7 +121,7 @@ export class Producer {
       peer.outbox.sendUnsequenced({ kind: 'append', id, channel, key, binary, data, seq, after, size, ttlMs, headers });
   }
 
-  /** Another view, another session: everything goes to who is the sequencer now. */
+  /** Resends pending publishes to the current leaders after a view or session change. */
   retry(): void {
     for (const line of [...this.lines.values()]) {
       if (this.lines.get(line.channel) !== line) continue;
@@ -127,7 +130,7 @@ export class Producer {
     }
   }
 
-  // ── answers ──
+  // ── responses ──
 
   onAppended(peer: Peer, answer: Appended): void {
     if (this.sent.at(answer.id - this.firstId)?.line.to === peer) this.onResult(answer.id, answer);
@@ -151,12 +154,13 @@ export class Producer {
     const position = { epoch, offset };
     if (outcome === 'accepted') return this.end(item, { success, fail, unconfirmed, position });
     if (tries === 1) return this.end(item, { success, fail, unconfirmed, position, known: true });
-    // It came through at an earlier try, and was counted for that one. Who hears two numbers only must see that, too (rule 13).
+    // An earlier attempt succeeded, and its delivery counts are lost. Report a failure so that callers who see only
+    // `success` and `fail` know that the counts are incomplete (rule 13).
     const sequencer = line.to?.nodeId ?? this.context.selfId;
     this.end(item, { success, fail: Math.max(1, fail), unconfirmed: [sequencer], position });
   }
 
-  /** Nobody waits for the answers to the first ones. */
+  /** Removes finished and superseded attempts from the front of `sent`. */
   private forgetSent(): void {
     for (let item = this.sent.first(); item !== undefined && item.id !== this.firstId; item = this.sent.first()) {
       this.sent.shift();
@@ -168,7 +172,7 @@ export class Producer {
     const { line, message, began, seq, done } = item;
     line.remove(item);
     if (line.isEmpty) this.rest(line);
-    // What has its answer would else be moved about by the collector until the next tick.
+    // Release finished publishes now, or the garbage collector would keep copying them until the next tick.
     while (this.order.first()?.isOver) this.order.shift();
     this.waiting--;
     this.bytes -= bytesOf(message);
@@ -177,7 +181,7 @@ export class Producer {
     done?.(result);
   }
 
-  /** All publishes of the channel have their answers: the next one often follows soon. */
+  /** Keeps an empty queue until the next tick, because another publish on the channel often follows. */
   private rest(line: PublishQueue): void {
     if (this.stuck.delete(line) || !line.isOpen) this.lines.delete(line.channel);
     else if (!line.isResting) {
@@ -195,7 +199,7 @@ export class Producer {
     }
   }
 
-  // ── giving up ──
+  // ── timeouts ──
 
   private fail(item: PendingPublish): void {
     const { channel } = item.line;
@@ -207,7 +211,7 @@ export class Producer {
       success: 0,
       fail: 1,
       unconfirmed: [sequencer],
-      problem: `not all keepers of ${channel} have acknowledged it in time (its sequencer is ${sequencer}); it may still come, and to publish it again with the same key is safe`,
+      problem: `publish to ${channel} timed out waiting for all replicas (leader: ${sequencer}); the message may still be delivered, and retrying with the same idempotency key is safe`,
     });
   }
 
@@ -222,7 +226,7 @@ export class Producer {
     });
   }
 
-  /** Gives up what was published until then. */
+  /** Fails the publishes that started at or before `until`. */
   private expire(until: number): void {
     for (let item = this.order.first(); item !== undefined; item = this.order.first()) {
       if (!item.isOver && item.began > until) return;
@@ -231,7 +235,7 @@ export class Producer {
     }
   }
 
-  /** The node ends: whoever waits is told so. */
+  /** Fails all pending publishes. */
   stop(): void {
     this.expire(Number.POSITIVE_INFINITY);
   }

@@ -1,4 +1,4 @@
-/** The publishes on one channel that have no answer, oldest first, and where they were sent (client/producer.ts). */
+/** The pending publishes of one channel, oldest first, and the leader to which they were sent. Used by producer.ts. */
 import type { HistoryRule } from '../../mesh-options.js';
 import type { Message, PublishResult } from '../../message.js';
 import type { Peer, Session } from '../../peers/peer.js';
@@ -7,34 +7,34 @@ export interface PendingPublish {
   readonly line: PublishQueue;
   readonly message: Message;
   readonly rule: HistoryRule;
-  /** Empty: the caller gave none. */
+  /** The idempotency key, or an empty string. */
   readonly key: string;
-  /** Number of the publish among those of this node. */
+  /** The sequence number among this node's publishes. */
   readonly seq: number;
   readonly began: number;
   readonly done: ((result: PublishResult) => void) | null;
-  /** Of the last try; 0: there is none that could still be answered. */
+  /** The ID of the latest attempt, or 0 if no attempt is in flight. */
   id: number;
   tries: number;
-  /** Its neighbours in the line. */
+  /** Links to the adjacent publishes in the queue. */
   before: PendingPublish | null;
   next: PendingPublish | null;
   isOver: boolean;
 }
 
 export class PublishQueue {
-  /** Where they were sent; null: to this node itself, or nowhere yet. */
+  /** The leader and its session. Null if the leader is this node or nothing has been sent yet. */
   to: Peer | null = null;
   session: Session | null = null;
-  /** A try was refused: all are sent again soon. */
+  /** True if an attempt was refused. The next tick resends the whole queue. */
   refused = false;
-  /** It is forgotten at the next tick, unless it has publishes again (client/producer.ts). */
+  /** True if the producer deletes this queue at the next tick, provided that it is still empty. */
   isResting = false;
-  /** It was said where they go. */
+  /** True once `redirect` has been called. */
   private isTurned = false;
   private first: PendingPublish | null = null;
   private last: PendingPublish | null = null;
-  /** The first that is to be sent. */
+  /** The next publish to send. */
   private unsent: PendingPublish | null = null;
 
   constructor(readonly channel: string) {}
@@ -43,7 +43,10 @@ export class PublishQueue {
     return this.first === null;
   }
 
-  /** The next one may follow those before it. Another view brings another sequencer: then all lines are looked at. */
+  /**
+   * True if a new publish can follow the earlier ones. Leader changes are not checked here, because the producer
+   * revisits all queues after a view change.
+   */
   get isOpen(): boolean {
     return this.isTurned && !this.refused && (this.to === null || this.to.session === this.session);
   }
@@ -66,7 +69,7 @@ export class PublishQueue {
     item.isOver = true;
   }
 
-  /** All are to be sent there. */
+  /** Sets the destination and marks all publishes as unsent. */
   turnTo(to: Peer | null, session: Session | null): void {
     this.to = to;
     this.session = session;
@@ -75,7 +78,7 @@ export class PublishQueue {
     this.unsent = this.first;
   }
 
-  /** The next to be sent; null: none is left, or one has been refused. */
+  /** Returns the next publish to send, or null if none is left or one was refused. */
   take(): PendingPublish | null {
     const item = this.refused ? null : this.unsent;
     if (item !== null) this.unsent = item.next;

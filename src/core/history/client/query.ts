@@ -1,4 +1,4 @@
-/** What may be asked of a channel's history, checked once for scripts, the API and the library: positions, keys, how much. */
+/** Validates and runs history queries for scripts, the API and the library. */
 
 import { utf8Length } from '../../channel-name.js';
 import type { Since } from '../../message.js';
@@ -7,30 +7,33 @@ import { parsePosition, positionAt, positionIn, validatePosition } from '../posi
 import { exceedsSize, type ReadReply, type ReadRequest } from '../replication/read-handler.js';
 
 export interface HistoryQuery {
-  /** What came after it; left out: the newest messages. */
+  /** Returns the messages after this position. If omitted, the query returns the newest messages. */
   readonly since?: Since;
-  /** So many messages at most. */
+  /** The maximum number of messages to return. */
   readonly limit?: number;
-  /** Newest first. */
+  /** Returns the newest message first. */
   readonly reverse?: boolean;
 }
 
-/** Messages that one question is answered with, at most. */
+/** The maximum number of messages that one query returns. */
 export const MAX_READ = 10_000;
-/** An idempotency key may have so many bytes: it is kept with each message. */
+/** The maximum length of an idempotency key, which is stored with its message. */
 const MAX_KEY_BYTES = 255;
 
-/** What is wrong with an idempotency key that the caller names `name`; null when there is none, or a good one. */
+/**
+ * Returns an error message if the key is invalid, or null if it is valid or absent. `name` is the field name to use in
+ * the message.
+ */
 export function validateKey(key: unknown, name = 'key'): string | null {
   if (key === undefined || key === null) return null;
   if (typeof key !== 'string') return `${name} must be a string, not ${typeof key}`;
-  // It would be another one on each node that it is written to.
+  // A lone surrogate does not survive UTF-8 encoding, so the key would differ between nodes.
   if (!key.isWellFormed()) return `${name} must not contain half of a surrogate pair`;
   const bytes = utf8Length(key);
   return bytes >= 1 && bytes <= MAX_KEY_BYTES ? null : `${name} must have 1 to ${MAX_KEY_BYTES} bytes, not ${bytes}`;
 }
 
-/** The question that three values from outside make; a text: what is wrong with them. Null is as good as left out. */
+/** Converts untrusted input to a query, or returns an error message. Null fields are treated as omitted. */
 export function parseHistoryQuery(asked: {
   readonly since?: unknown;
   readonly limit?: unknown;
@@ -51,29 +54,28 @@ export function parseHistoryQuery(asked: {
   };
 }
 
-/** An object may have a toString that is no function. */
+/** Formats a value for an error message. Objects are not converted, because their `toString` may not be callable. */
 const shown = (value: unknown): string => (typeof value === 'object' ? 'an object' : String(value).slice(0, 24));
 
-/** Messages that are answered with unless the question says otherwise. */
 const DEFAULT_LIMIT = 100;
 
 export interface ExtractDeps {
-  /** Null: no sequencer answered in time. */
+  /** Calls `done` with null if the leader does not respond in time. */
   read(request: ReadRequest, done: (answer: ReadReply | null) => void): void;
   messages(answer: ReadReply): Message[];
 }
 
-/** One question about what is kept of a channel, answered from as many reads as that takes. */
+/** Runs one history query, reading as many pages as it needs. */
 export class PagedRead {
   private readonly found: Message[] = [];
   private bytes = 0;
   private readonly most: number;
-  /** What is too much falls off at the front: the newest messages are wanted. */
+  /** True if the newest messages are wanted, so the oldest are discarded when a limit is exceeded. */
   private readonly newest: boolean;
 
   constructor(
     private readonly deps: ExtractDeps,
-    /** Everything after the position that was asked for, or where the channel stands. */
+    /** A request for all entries after the query's position, or for the current position. */
     private readonly request: ReadRequest,
     private readonly question: HistoryQuery,
     private readonly maxBytes: number,
@@ -85,7 +87,8 @@ export class PagedRead {
 
   start(): void {
     const { request, question, most } = this;
-    // So many before the end are all asked for: the first of them are wanted.
+    // For a negative offset, request that many entries regardless of `limit`, because the result starts at the oldest
+    // of them.
     if (request.what === 'newest') this.read(request);
     else if (question.since !== undefined) this.read({ ...request, limit: Math.min(request.limit, this.rest) });
     else this.read({ ...request, what: most === 0 ? 'head' : 'newest', limit: most });
@@ -112,7 +115,7 @@ export class PagedRead {
     });
   }
 
-  /** Messages that the next read may bring. */
+  /** The maximum number of messages for the next page. */
   private get rest(): number {
     return this.newest ? this.request.limit : this.most - this.found.length;
   }

@@ -1,6 +1,6 @@
 /**
- * Reads a channel from its sequencer, whichever node that is by now, and tries again until there is an answer or the time is
- * over. Equal questions within a turn are asked once.
+ * Sends read requests to a channel's current leader, and retries until it responds or the request times out. Identical
+ * requests made in the same tick are sent once.
  */
 
 import type { CoreContext } from '../../context.js';
@@ -13,7 +13,7 @@ interface PendingRead {
   readonly request: ReadRequest;
   readonly deadline: number;
   readonly done: ((answer: ReadReply | null) => void)[];
-  /** 0: it is not under way. */
+  /** The ID of the attempt in flight, or 0. */
   id: number;
   to: Peer | null;
   session: Session | null;
@@ -24,7 +24,7 @@ const RETRY_MS = 30;
 export class Reader {
   private readonly questions = new Set<PendingRead>();
   private readonly underWay = new Map<number, PendingRead>();
-  /** Of this turn. */
+  /** The reads started in this tick, by request key. */
   private fresh = new Map<string, PendingRead>();
   private lastId = 0;
   private ticking = false;
@@ -38,12 +38,12 @@ export class Reader {
     return this.questions.size;
   }
 
-  /** `done` gets the answer, later; null when none came in time. */
+  /** Calls `done` asynchronously with the response, or with null on timeout. */
   read(request: ReadRequest, done: (answer: ReadReply | null) => void): void {
     const { channel, what, epoch, offset, limit } = request;
     const key = `${what} ${epoch} ${offset} ${limit} ${channel}`;
     const same = this.fresh.get(key);
-    // One that was sent early may have its answer already.
+    // A read that `retry` sent early may already be finished.
     if (same !== undefined && this.questions.has(same)) {
       same.done.push(done);
       return;
@@ -94,7 +94,7 @@ export class Reader {
     if (question === undefined) return;
     this.underWay.delete(id);
     question.id = 0;
-    // Not its sequencer any more, or not yet: the next tick asks again.
+    // A refusal means that the node is not the leader at the moment. The next tick retries.
     if (answer.outcome !== 'refused') this.end(question, answer);
   }
 
@@ -103,7 +103,10 @@ export class Reader {
     if (this.questions.delete(question)) for (const done of question.done) done(answer);
   }
 
-  /** Whoever was asked may not be the sequencer any more, or cannot be reached. */
+  /**
+   * Resends the reads whose leader or session has changed. If `peer` is not null, only reads sent to that peer are
+   * cancelled.
+   */
   retry(peer: Peer | null): void {
     for (const question of this.questions) {
       if (question.id === 0 || (peer !== null && question.to !== peer)) continue;

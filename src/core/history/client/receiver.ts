@@ -1,7 +1,6 @@
 /**
- * A node that receives one channel with history (docs/history.md "Receive"). It knows the last position and hands the next
- * message to the local subscribers. Messages that it had are dropped. Messages behind a hole are held until the hole was read
- * from the sequencer.
+ * Orders the live messages of one history channel for this node's subscribers. Duplicates are dropped. Messages that
+ * follow an offset gap are buffered until the gap has been backfilled from the leader.
  */
 import type { CoreContext } from '../../context.js';
 import type { StreamPosition } from '../../frames/history.js';
@@ -15,24 +14,30 @@ import type { ReadReply } from '../replication/read-handler.js';
 import { messagesOf } from '../replication/read-handler.js';
 
 const NOTHING: Delivered = { success: 0, fail: 0 };
-/** A hole that is not filled is read again after so long. */
+/** The delay before an incomplete backfill is retried. */
 const AGAIN_MS = 50;
-/** Reads in a row that did not bring what is held: then it is not of this stream. */
+/**
+ * After this many consecutive reads that do not reach the buffered messages, those messages are considered not to be
+ * part of the stream.
+ */
 const MAX_READS = 4;
-/** Messages of which it is remembered who got them before they came by themselves. */
+/** The maximum number of backfilled messages whose delivery counts are remembered. */
 const MAX_HEALED = 10_000;
-/** Where the channel should be is looked at after so long. */
+/** How long to wait for an expected message before backfilling it. */
 const EXPECT_MS = 200;
 
 export class StreamReceiver {
-  /** Of the last message; null before the first, and then the next one is it. */
+  /** The position of the last delivered message. While it is null, any message is accepted as the next one. */
   position: Position | null = null;
-  /** Messages that came since somebody began to recover; null while nobody does. */
+  /** The messages delivered since a recovery started, or null if no recovery is in progress. */
   recent: Message[] | null = null;
   over = false;
-  /** Boot of its sequencer when that was last looked at. */
+  /** The leader's instance ID at the last view change. */
   sequencer = 0;
-  /** Who got what was read from the sequencer before it came by itself: its publisher asks then. Null while there is nothing of the kind. */
+  /**
+   * The delivery counts of backfilled messages, by position. They are reported to the publisher when the same message
+   * arrives live.
+   */
   private healed: Map<string, Delivered> | null = null;
   private epochHistory: EpochHistory = [];
   private held: Message[] = [];
@@ -47,11 +52,14 @@ export class StreamReceiver {
     private readonly history: History,
   ) {}
 
-  /** A live message. Returns how many subscribers got it, or will get it when the hole before it is filled. */
+  /**
+   * Handles a live message. Returns the number of subscribers that received it, or that will receive it after the
+   * backfill.
+   */
   take(message: Message): Delivered {
     const verdict = this.verdict(message.position!);
     if (verdict === 'next') {
-      // Messages of a sequencer come in order: what was read before this one does not come any more.
+      // A leader's messages arrive in order, so earlier backfilled messages can no longer arrive live.
       this.healed = null;
       const delivered = this.accept(message);
       this.drain();
@@ -83,7 +91,7 @@ export class StreamReceiver {
     return continues ? 'next' : 'ahead';
   }
 
-  /** Somebody else has written that offset, as far as is known here. */
+  /** Returns true if the known epoch history assigns the offset to a different epoch. */
   private hasEnded(epoch: string, offset: number): boolean {
     const at = epochIndex(this.epochHistory, epoch);
     return at >= 0 && placeAt(this.epochHistory, offset) !== at;
@@ -106,20 +114,20 @@ export class StreamReceiver {
       this.forgetRecent();
   }
 
-  /** Whoever recovers finds out what is missing then, and reads it. */
+  /** Empties `recent`. Recoveries in progress detect the missing messages and read them from the leader. */
   private forgetRecent(): void {
     if (this.recent !== null) this.recent = [];
     this.recentBytes = 0;
   }
 
-  /** The channel goes on from there (null: from the next message), and not from what came before. */
+  /** Raises a gap and continues from `position`, or from the next message if it is null. */
   private jump(position: Position | null, why: string): void {
     this.history.node.mesh.raiseGap(this.name, null, why);
     this.position = position;
     this.forgetRecent();
   }
 
-  /** What comes here after that position goes on from it: both are of one stream, as far as is known. */
+  /** Returns true if this receiver's position is known to be on the same branch of the stream as `position`. */
   goesOnFrom(position: Position): boolean {
     const { position: here, epochHistory } = this;
     return (
@@ -140,15 +148,15 @@ export class StreamReceiver {
     this.held.push(message);
     this.heldBytes += bytesOf(message);
     if (this.held.length > this.context.tuning.historyHeld || this.heldBytes > this.context.tuning.historyHeldBytes) {
-      // The newest are kept: with the oldest of them the channel begins anew.
-      this.jump(null, 'more messages came than can be held while a hole is read');
+      // Keep the buffered messages, and restart the channel at the oldest of them.
+      this.jump(null, 'the buffer limit was exceeded while missing messages were being backfilled');
       this.drain();
       return;
     }
     this.fill();
   }
 
-  /** Delivers what is held, as far as it goes on from what was delivered. */
+  /** Delivers the buffered messages that now follow without a gap. */
   private drain(): void {
     const { held } = this;
     if (held.length === 0) return;
@@ -164,9 +172,9 @@ export class StreamReceiver {
     }
   }
 
-  // ── holes ──
+  // ── backfill ──
 
-  /** Reads what came after the last message, and delivers it. */
+  /** Reads the messages after the current position from the leader and delivers them. */
   fill(): void {
     if (this.reading || this.over || this.position === null) return;
     this.reading = true;
@@ -198,19 +206,21 @@ export class StreamReceiver {
     this.context.clock.after(AGAIN_MS, () => this.fill());
   }
 
-  /** What is held is not of the stream that the sequencer has: it was written on another side of a partition. */
+  /**
+   * Discards buffered messages that are not in the leader's stream. They were written on the other side of a partition.
+   */
   private giveUpHeld(): void {
     this.held = [];
     this.heldBytes = 0;
     this.reads = 0;
-    this.history.node.mesh.raiseGap(this.name, null, 'messages came that the sequencer does not know');
+    this.history.node.mesh.raiseGap(this.name, null, 'received messages that are not in the history of the leader');
   }
 
-  /** What came after the last message cannot be had: the channel goes on from what is held of it, or from its top. */
+  /** Handles a failed backfill by continuing from the buffered messages or from the leader's last offset. */
   private reset({ epochHistory, lastOffset, outcome }: ReadReply): void {
     this.context.meter.count('history_received_total', 1, 'reset');
     const position = positionAt(epochHistory, Math.min(lastOffset, this.heldFrom(epochHistory) - 1));
-    this.jump(position, `its history does not reach back to the last message (${outcome})`);
+    this.jump(position, `the history no longer contains the last delivered position (${outcome})`);
     this.reads = 0;
     this.history.recoveries.moved(this.name);
     this.drain();
@@ -218,7 +228,7 @@ export class StreamReceiver {
     else this.expect(lastOffset);
   }
 
-  /** Offset of the first message of that stream from which on there is no hole in what is held. */
+  /** Returns the first offset of the last contiguous run of buffered messages that belong to this epoch history. */
   private heldFrom(epochHistory: EpochHistory): number {
     let first = Number.POSITIVE_INFINITY;
     let last = -1;
@@ -230,9 +240,11 @@ export class StreamReceiver {
     return first;
   }
 
-  // ── what others tell ──
+  // ── positions from the leader ──
 
-  /** Where the channel stands, as its sequencer says. */
+  /**
+   * Handles the position that a new leader announced, and backfills if this receiver is behind or on another branch.
+   */
   head(epochHistory: EpochHistory, lastOffset: number): void {
     this.epochHistory = epochHistory;
     if (this.position === null) return;
@@ -241,7 +253,7 @@ export class StreamReceiver {
       this.fill();
   }
 
-  /** It should come to that offset by itself, soon. */
+  /** Backfills if live messages do not reach `offset` soon. */
   expect(offset: number): void {
     if (this.isBehind(offset)) this.context.clock.after(EXPECT_MS, () => this.isBehind(offset) && this.fill());
   }
@@ -249,7 +261,7 @@ export class StreamReceiver {
     return !this.over && this.position !== null && this.position.offset < offset;
   }
 
-  /** Nothing came here yet: live messages go on from there. */
+  /** Sets the initial position if no message has arrived yet. */
   begin(epochHistory: EpochHistory, lastOffset: number): void {
     if (this.position !== null) return this.expect(lastOffset);
     this.epochHistory = epochHistory;
@@ -258,11 +270,14 @@ export class StreamReceiver {
   }
 }
 
-/** Holes are looked for in so many channels at once, and in the next ones after a pause. */
+/** Backfills start in batches of this many channels, with a pause between batches. */
 const AT_ONCE = 500;
 const PAUSE_MS = 10;
 
-/** The channels with history that have local subscribers, and when each of them is compared with its sequencer. */
+/**
+ * Holds a `StreamReceiver` for each history channel with local subscribers, and decides when to compare it with the
+ * leader.
+ */
 export class StreamReceivers {
   private readonly byName = new Map<string, StreamReceiver>();
 
@@ -275,7 +290,7 @@ export class StreamReceivers {
     return this.byName.get(name);
   }
 
-  /** The channel has its first local subscriber, or its last one has gone. */
+  /** Called when the channel gets its first local subscriber. `remove` is called when the last one leaves. */
   began(name: string): void {
     this.byName.set(name, new StreamReceiver(name, this.context, this.history));
   }
@@ -290,15 +305,16 @@ export class StreamReceivers {
     this.byName.get(channel)?.head(epochHistory, lastOffset);
   }
 
-  /** Messages of that peer may have been missed: of one channel, or of all whose sequencer it is. */
+  /** Backfills after messages from `peer` may have been lost: on one channel, or on all channels that it leads. */
   check(peer: Peer, channel: string | null): void {
     if (channel !== null) return this.byName.get(channel)?.fill();
     this.fill(({ name }) => this.history.replicasOf(name)[0] === peer.nodeId);
   }
 
   /**
-   * A stream that was lost with all its keepers begins anew when somebody publishes. Where presence is told that may be never, since
-   * those who were there may have been lost, too: so another sequencer is asked, also one of the same name.
+   * Checks each presence stream whose leader has changed, including a restart under the same node ID. A stream that
+   * lost all its replicas is reset by its next entry, but a presence stream may never get one if its members were lost
+   * too.
    */
   viewChanged(): void {
     this.fill((follower) => {

@@ -1,28 +1,27 @@
 /**
- * A subscriber that comes back to many channels recovers a few at a time, and begins with no other while it has much to read.
- * So what waits for it stays bounded, however many channels it names. A subscriber that does not say whether it has room
- * recovers all at once.
+ * Limits the concurrent recoveries of each subscriber, and starts none while its send buffer is full. This bounds the
+ * memory used however many channels it recovers. Subscribers without `hasRoom` are not limited.
  */
 import type { Clock, Subscriber } from '../../ports.js';
 
-/** Recoveries of one subscriber at the same time. */
+/** The maximum number of concurrent recoveries per subscriber. */
 const AT_ONCE = 8;
-/** Whether it has room is asked again after so long. */
+/** The interval at which a full send buffer is polled. */
 export const ROOM_MS = 20;
 
 interface Entry {
   readonly name: string;
   begin(): void;
-  /** The subscriber does not want it any more. */
+  /** Called instead of `begin` if the recovery is cancelled while queued. */
   cancel(): void;
 }
 
 interface Waiting {
   readonly entries: Entry[];
   underWay: number;
-  /** It is looked at again, later. */
+  /** True while a poll of the send buffer is scheduled. */
   looking: boolean;
-  /** Entries begin: one that ends at once makes room for the next in the same loop, not in a call of its own. */
+  /** True while entries are being started. This prevents recursion when a recovery finishes synchronously. */
   going: boolean;
 }
 
@@ -37,7 +36,9 @@ export class RecoveryLimiter {
     return sum;
   }
 
-  /** `begin` is called now or later; `left` must follow. */
+  /**
+   * Queues a recovery. `entry.begin` is called now or later, and the caller must call `release` when the recovery ends.
+   */
   enter(subscriber: Subscriber, entry: Entry): void {
     let queue = this.queues.get(subscriber);
     if (queue === undefined) {
@@ -48,7 +49,7 @@ export class RecoveryLimiter {
     this.go(subscriber, queue);
   }
 
-  /** One that began has ended. */
+  /** Frees the slot of a finished recovery. */
   left(subscriber: Subscriber): void {
     const queue = this.queues.get(subscriber)!;
     queue.underWay--;
@@ -79,7 +80,7 @@ export class RecoveryLimiter {
     });
   }
 
-  /** Takes out who waits for that channel; false when nobody does. */
+  /** Cancels the queued recovery of that channel. Returns false if there is none. */
   cancel(subscriber: Subscriber, name: string): boolean {
     const entries = this.queues.get(subscriber)?.entries ?? [];
     const at = entries.findIndex((entry) => entry.name === name);

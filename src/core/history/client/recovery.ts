@@ -1,6 +1,7 @@
 /**
- * Subscribers that come back with a position, and get what they missed, once and in order (docs/history.md "Recover"): the mesh knows of
- * the subscriber first; then what came after its position is read; live messages are held back for it until it has that.
+ * Replays missed messages, once and in order, to subscribers that return with a position. A recovery first registers
+ * interest, then reads the entries after the position, and withholds live messages until the replay is complete. See
+ * docs/internals/history.md.
  */
 
 import type { CoreContext } from '../../context.js';
@@ -39,17 +40,17 @@ interface Recovery {
   streamedTo: Position | null;
   /** Cancels the read timeout, or the timer that polls the subscriber's send buffer. */
   cancelTimer: Cancel;
-  /** The last offset that the reads reached; null while they go on. */
+  /** The last offset that the reads reached, or null while reading. */
   lastOffset: number | null;
   epochHistory: EpochHistory;
-  /** Ends the interest that it holds. */
+  /** Releases the interest that this recovery holds. */
   leave: Cancel;
   over: boolean;
 }
 
 export class RecoveryCoordinator {
   private readonly open = new Map<string, Set<Recovery>>();
-  /** Channels of each subscriber that it recovers on, or waits to. */
+  /** The channels on which each subscriber has a running or queued recovery. */
   private readonly names = new Map<Subscriber, Set<string>>();
   private readonly subscribers: SubscriptionRegistry;
   private readonly queue: RecoveryLimiter;
@@ -68,7 +69,10 @@ export class RecoveryCoordinator {
     return sum;
   }
 
-  /** Subscribes; `done` says where the channel stands, or what became of the position. */
+  /**
+   * Subscribes to a history channel. `done` receives the channel's position and, if `since` is given, the result of the
+   * recovery.
+   */
   subscribe(subscriber: Subscriber, name: string, since: Since | null, allowDegraded: boolean, done: Done): void {
     this.cancel(subscriber, name);
     if (since === null) return this.plain(subscriber, name, allowDegraded, done);
@@ -134,7 +138,7 @@ export class RecoveryCoordinator {
     recovery.cancelTimer = this.context.clock.after(ms, fn);
   }
 
-  /** Without a position: live from now on, and told where that is. */
+  /** Subscribes without recovery and reports the channel's current position. */
   private plain(subscriber: Subscriber, name: string, allowDegraded: boolean, done: Done): void {
     const fresh = !this.subscribers.isSubscribed(subscriber, name);
     this.subscribers.subscribe(subscriber, name, allowDegraded, (outcome) => {
@@ -217,7 +221,8 @@ export class RecoveryCoordinator {
         if (subscriber.acceptsPartialReplay && since.offset >= 0) return this.endPartial(recovery);
       }
       if (isTooLarge) return this.fail(recovery, 'held_too_much', answer);
-      // The newest messages are told to anybody; whether more than those can be promised, a read from where they end says.
+      // The leader returns the newest entries without verifying the stream, so follow up with a read from their end,
+      // which is verified.
       if (reached < answer.lastOffset || after.offset < 0)
         return this.readMore(recovery, positionAt(answer.epochHistory, reached));
       recovery.lastOffset = answer.lastOffset;
@@ -256,12 +261,15 @@ export class RecoveryCoordinator {
     this.end(recovery, { ok: true, degraded, history });
   }
 
-  /** The channel has moved here: whoever waited for that joins. */
+  /** Called when the receiver's position changes. Completes the recoveries that were waiting for it. */
   moved(name: string): void {
     for (const recovery of [...(this.open.get(name) ?? [])]) this.join(recovery);
   }
 
-  /** When the channel has come to where the reads ended here, too, everything after that is live or was kept since. */
+  /**
+   * Completes the recovery if the receiver has reached the end of the replay. Later messages are either in `recent` or
+   * will arrive live.
+   */
   join(recovery: Recovery): void {
     const { name, lastOffset, replay } = recovery;
     const follower = this.history.receivers.find(name);
@@ -272,7 +280,7 @@ export class RecoveryCoordinator {
     const isSame = follower.goesOnFrom(positionAt(recovery.epochHistory, lastOffset));
     const isWhole = isSame && (follower.position.offset === lastOffset || next === lastOffset + 1);
     if (!isWhole) {
-      // The channel began anew, here or where it was read: one of the two has yet to hear of that.
+      // The stream was reset, and either the receiver or the node that served the read has not seen that yet.
       if (!isSame) follower.fill();
       recovery.lastOffset = null;
       return this.readMore(recovery, replay.at(-1)?.position ?? recovery.streamedTo ?? recovery.since);
@@ -292,14 +300,14 @@ export class RecoveryCoordinator {
     });
   }
 
-  /** It is subscribed all the same, from where the channel is. */
+  /** Reports a failed recovery and subscribes from the channel's current position. */
   private fail(recovery: Recovery, reason: RecoveryFailure, answer?: ReadReply): void {
     const { name, subscriber, done, degraded } = recovery;
     const follower = this.history.receivers.find(name);
     if (answer) follower?.begin(answer.epochHistory, answer.lastOffset);
     const position = follower?.position ?? null;
-    // Nobody knows where the channel stands: nothing can be promised from here on either. Nor where this node is behind the
-    // subscriber, which would get again what it has.
+    // Reject the subscribe if the position is unknown, because continuity cannot be guaranteed. Also reject it if this
+    // node is behind the subscriber, which would receive duplicates.
     const received = recovery.streamedTo ?? (reason === 'unavailable' ? recovery.since : null);
     if (position === null || (received !== null && isBefore(position, received)))
       return this.end(recovery, { ok: false, reason: 'timeout' });
@@ -308,7 +316,10 @@ export class RecoveryCoordinator {
     done({ ok: true, degraded, history: { position, recovered: false, reason, replay: [], ...streamedOf(recovery) } });
   }
 
-  /** From here on it gets live messages. Its place is free for that, and the interest goes on. */
+  /**
+   * Switches to live messages. Removing the recovery first frees its subscription slot, and releasing it last keeps the
+   * interest registered.
+   */
   private goLive(recovery: Recovery, subscriber: Subscriber, name: string): void {
     this.remove(recovery);
     this.subscribers.subscribe(subscriber, name, true, () => {});
@@ -339,7 +350,7 @@ export class RecoveryCoordinator {
     if (names.size === 0) this.names.delete(subscriber);
   }
 
-  /** The subscriber leaves before it has recovered. */
+  /** Cancels the subscriber's recovery of that channel. Returns false if there is none. */
   cancel(subscriber: Subscriber, name: string): boolean {
     if (!this.channelsOf(subscriber).has(name)) return false;
     if (this.queue.cancel(subscriber, name)) return true;

@@ -1,6 +1,6 @@
 /**
- * What a sequencer remembers of one of its streams: which keepers have what, and which messages wait for them. The rules are
- * replication/leader.ts.
+ * The leader's state for one stream: the progress of each replica and the uncommitted entries. The logic is in
+ * leader.ts.
  */
 
 import type { Appended, StoredEntry } from '../../frames/history.js';
@@ -10,9 +10,12 @@ import { Fifo } from '../../util/fifo.js';
 export type AppendResult = Omit<Appended, 'kind' | 'id'>;
 export type Answer = (result: AppendResult) => void;
 
-/** An entry that not all keepers are known to have, and who is to hear of it. */
+/** An entry that not all replicas have acknowledged, with the callbacks that wait for it. */
 export class UncommittedEntry {
-  /** Tries of the same publish, and others with its key, which are told that it was there already. Null: there are none. */
+  /**
+   * Additional callbacks: retries of the same publish (`isSame`), and other publishes with the same key, which are
+   * reported as duplicates.
+   */
   private others: { readonly answer: Answer; readonly isSame: boolean }[] | null = null;
 
   constructor(
@@ -38,58 +41,66 @@ export class UncommittedEntry {
   }
 }
 
-/** The copy of one other keeper, in one session. */
+/** The replication progress of one replica within one session. */
 export interface ReplicaProgress {
   readonly peer: Peer;
   readonly session: Session;
-  /** Last offset that was sent, and that it has. */
+  /** The last offset sent to the replica, and the last offset that it acknowledged. */
   sent: number;
   acked: number;
-  /** Nothing up to that offset is kept there any more, as it has acknowledged. */
+  /** The purge offset that the replica has acknowledged. */
   purgedOffset: number;
-  /** Number of the frame by which it is asked whether it still follows, until that one or a later one is answered; 0: it is not asked. */
+  /** The ID of the frame sent to confirm leadership, or 0. Cleared when that frame or a later one is acknowledged. */
   asked: number;
 }
 
-/** Somebody wants to know when no keeper has anything up to that offset. */
+/** A request that waits until all replicas have purged the entries up to `upTo`. */
 export interface PendingPurge {
   readonly upTo: number;
-  /** False: another node may lead the stream now, and is to be asked. */
+  /** Called with false if the request must be retried, possibly with another leader. */
   readonly done: (isGone: boolean) => void;
 }
 
-/** What was sent in an earlier session is not known to have come. */
+/** Returns true if the replica's session is still current. Frames sent in an earlier session may have been lost. */
 export function isOpen({ peer, session }: ReplicaProgress): boolean {
   return peer.session === session;
 }
 
-/** One each for all leads: every message asks, and what thousands of channels have of their own is in no cache. */
+/**
+ * Shared by all streams. These are read for every message, and one empty object per stream would cause CPU cache
+ * misses.
+ */
 const NOBODY: ReadonlyMap<string, Session | null> = new Map();
 const NOTHING: readonly PendingPurge[] = [];
 
 export class LeaderState {
-  /** All keepers have what was there when it began, and nobody else has a copy (H2, H4). */
+  /** True once all replicas have the inherited log and all former replicas have dropped theirs (rules H2 and H4). */
   ready = false;
-  /** Last offset that all keepers have. */
+  /** The last offset that all replicas have. */
   committed: number;
-  /** The other keepers in the view that was last looked at, and their copies, as far as they have one. */
+  /** The other replicas in the last checked view, and the progress of those whose sync has started. */
   replicaIds: readonly string[] = [];
   progress: readonly ReplicaProgress[] = [];
-  /** Who must forget its copy, and the session in which it was told; null: not told yet. */
+  /**
+   * The nodes that must drop their log, each with the session in which the request was sent, or null if it was not sent
+   * yet.
+   */
   pendingDrops: ReadonlyMap<string, Session | null> = NOBODY;
-  /** Their offsets are those after `committed`. */
+  /** The entries after `committed`, in order. */
   readonly uncommitted = new Fifo<UncommittedEntry>();
   removals: readonly PendingPurge[] = NOTHING;
-  /** Number of the last publish of each node, by its boot: they come in order. Null until one comes: then it is read from what was taken over. */
+  /**
+   * The last sequence number of each publishing node, by instance ID. Built from the inherited log when first needed.
+   */
   last: Map<number, number> | null = null;
-  /** There are entries that were not sent to all keepers. */
+  /** True if some entries have not been sent to all replicas. */
   isDirty = false;
-  /** Entries are being delivered: what comes meanwhile waits for the end of it. */
+  /** True while entries are being delivered. Prevents reentrant commits. */
   delivering = false;
 
   constructor(
     readonly epoch: string,
-    /** Last offset of the past that it took over. */
+    /** The last offset of the inherited log. */
     readonly begin: number,
   ) {
     this.committed = begin;
@@ -99,12 +110,12 @@ export class LeaderState {
     this.pendingDrops = new Map(this.pendingDrops).set(nodeId, told);
   }
 
-  /** All keepers were asked whether they still follow, and none has answered. */
+  /** True if all replicas were asked to confirm this leader and none has responded. */
   get isDoubted(): boolean {
     return this.progress.length > 0 && this.progress.every(({ asked }) => asked !== 0);
   }
 
-  /** It has no copy any more. False: it did not have to forget one. */
+  /** Removes the node from `pendingDrops`. Returns false if no drop was pending. */
   forgot(nodeId: string): boolean {
     if (!this.pendingDrops.has(nodeId)) return false;
     const left = [...this.pendingDrops].filter(([one]) => one !== nodeId);
@@ -112,7 +123,7 @@ export class LeaderState {
     return true;
   }
 
-  /** Nothing is under way, and all keepers have everything up to `lastOffset`. */
+  /** Returns true if nothing is in flight and all replicas have acknowledged `lastOffset`. */
   isIdle(lastOffset: number): boolean {
     const {
       ready,

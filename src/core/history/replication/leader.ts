@@ -1,6 +1,7 @@
 /**
- * The sequencer's desk: gives positions to what is published, and delivers what all keepers have (docs/history.md "Publish"). H2: nothing
- * is delivered or answered before all keepers of the view have it. Which streams are this node's is replication/leadership.ts.
+ * Assigns offsets to published messages and delivers them once they are committed. Rule H2: an entry is neither
+ * delivered nor acknowledged until all replicas in the view have it. leadership.ts decides which streams this node
+ * leads.
  */
 
 import type { CoreContext } from '../../context.js';
@@ -35,17 +36,17 @@ const REFUSED: AppendResult = {
 const NOWHERE: PublishResult = { success: 0, fail: 0, unconfirmed: [] };
 const NOBODY: Answer = () => {};
 
-/** What an entry takes beside its payload while it waits, about. */
+/** The approximate memory overhead of an uncommitted entry. */
 const OPEN_BYTES = 200;
 const openBytesOf = (entry: StoredEntry): number => OPEN_BYTES + bytesOf(entry);
 
-/** What may wait for one stream's lead, and entries that may wait for its keepers. */
+/** Per-stream limits on requests that wait for the leader to be ready, and on uncommitted entries. */
 const MAX_PARKED = 4096;
 const MAX_OPEN = 65_536;
 
 export class Leader {
   private readonly streams: StreamStore;
-  /** Bytes of the entries that not all keepers are known to have, of all streams. */
+  /** The size of the uncommitted entries of all streams. */
   private openBytes = 0;
 
   constructor(
@@ -57,7 +58,10 @@ export class Leader {
 
   // ── append ──
 
-  /** A publish of that peer, or of this node. `answer` is called once: when all keepers have it, or when nothing has come of it. */
+  /**
+   * Handles a publish from `peer`, or from this node if it is null. `respond` is called once, when the entry is
+   * committed or refused.
+   */
   append(peer: Peer | null, request: AppendRequest, answer: Answer): void {
     const stream = this.streams.get(request.channel);
     const lead = this.history.leadership.leadOf(stream);
@@ -94,22 +98,26 @@ export class Leader {
       key === ''
         ? { key, by, seq, binary, data, ageMs: 0, headers }
         : { key, by: 0, seq: 0, binary, data, ageMs: 0, headers };
-    // Without a key nobody else publishes the same, and what is there of this one has lower numbers.
+    // A publish without a key and with a new sequence number cannot be a duplicate, so skip the lookup.
     const offset = key === '' && !isSame ? undefined : stream.log.find(entry);
     if (offset === undefined) {
-      // It was here, and is so old by now that nothing is left of it.
+      // This is a retry of a publish whose entry has already been trimmed from the log.
       if (isSame) return answer({ ...REFUSED, outcome: 'known' });
       this.streams.rule(stream, request);
       return this.add(stream, lead, entry, answer);
     }
     const open = lead.uncommitted.at(offset - lead.committed - 1);
     if (open !== undefined) open.join(answer, isSame);
-    // The sequencer before had it, and perhaps not all keepers.
+    // This duplicates an entry inherited from the previous leader, which may not be on all replicas yet. Retry when the
+    // inherited log is fully replicated.
     else if (!lead.ready) this.appendLater(stream, peer, request, answer);
     else answer({ ...REFUSED, outcome: 'known', ...positionAt(stream.epochHistory, offset) });
   }
 
-  /** A channel may outlive thousands of processes that published there. Of who is gone that counts which is still kept, as for the next sequencer. */
+  /**
+   * Removes the sequence numbers of departed processes, since a channel can outlive thousands of them. Processes that
+   * still have entries in the log are kept, because the next leader would know them too.
+   */
   private forgetGone(stream: Stream, last: Map<number, number>): void {
     const members = this.history.peers.view.members;
     if (last.size <= members.length) return;
@@ -117,7 +125,7 @@ export class Leader {
     for (const boot of last.keys()) if (!known.has(boot)) last.delete(boot);
   }
 
-  /** An entry of this node's own on a stream that it leads. False: its keepers are too far behind to take more. */
+  /** Appends an entry that the leader itself produced. Returns false if too many entries are uncommitted. */
   write(stream: Stream, lead: LeaderState, data: Uint8Array, rule: StreamRule): boolean {
     if (this.isFull(lead)) return false;
     this.streams.rule(stream, rule);
@@ -138,7 +146,10 @@ export class Leader {
     if (lead.replicaIds.length === 0) this.commit(stream);
   }
 
-  /** What the sequencer before had not delivered when it gave the stream up: its publishers ask again, and hear of it. */
+  /**
+   * Marks the entries that the previous leader had not delivered as uncommitted. This leader delivers them, and their
+   * publishers get the result when they retry.
+   */
   resume(stream: Stream, lead: LeaderState, delivered: number): void {
     lead.committed = Math.max(delivered, stream.firstOffset - 1);
     for (const entry of stream.log.from(lead.committed + 1)) {
@@ -148,9 +159,9 @@ export class Leader {
     }
   }
 
-  // ── deliver (H2) ──
+  // ── commit (rule H2) ──
 
-  /** A keeper has more, or fewer have to have it. */
+  /** Delivers newly committed entries. Called after an acknowledgement or a change of the replica set. */
   commit(stream: Stream): void {
     const lead = this.history.leadership.leadOf(stream);
     if (lead === null || lead.delivering) return;
@@ -165,7 +176,8 @@ export class Leader {
     const before = lead.committed;
     while (lead.uncommitted.length > 0 && lead.committed < all && stream.lead === lead) {
       this.deliver(stream, lead);
-      // Whoever has heard of it may have published the next one, and where there is no other keeper nobody else brings that on.
+      // A callback may have published another message. Without other replicas, no acknowledgement would trigger its
+      // commit.
       if (lead.committed === all) all = this.known(stream, lead) ?? all;
     }
     lead.delivering = false;
@@ -174,7 +186,10 @@ export class Leader {
     this.tellRemoved(stream, lead);
   }
 
-  /** Last offset that all keepers have; null when one has nothing yet, or somebody has what nobody may have. */
+  /**
+   * Returns the last offset that all replicas have, or null if a replica has not started syncing or a former replica
+   * still has a log.
+   */
   known(stream: Stream, lead: LeaderState): number | null {
     return lead.pendingDrops.size > 0 ? null : this.history.replicator.ackedByAll(stream, lead);
   }
@@ -192,24 +207,24 @@ export class Leader {
     const message = { channel: stream.name, data: entry.data, binary: entry.binary, position, headers: entry.headers };
     if (stream.hidden && !this.history.presence.committed(message)) return tell(NOWHERE);
     const problem = this.history.node.router.publish(message, tell);
-    // Whoever is interested finds the hole and reads it.
+    // If routing is refused, the interested nodes detect the offset gap and backfill it.
     if (problem !== null) tell({ success: 0, fail: 1, unconfirmed: [this.context.selfId] });
   }
 
-  // ── remove ──
+  // ── purge ──
 
-  /** Nothing up to that offset is kept any more. What is under way goes on, and so do positions. */
+  /** Purges the entries up to `upTo`. Uncommitted entries and offset numbering are not affected. */
   remove(stream: Stream, lead: LeaderState, upTo: number, done: PendingPurge['done'] = () => {}): void {
     if (lead.removals.length >= MAX_PARKED) return done(false);
     lead.removals = [...lead.removals, { upTo, done }];
-    // Who publishes the last of it once more, because its answer was lost, is still known.
+    // Read the sequence numbers before the entries are deleted, so that retries are still recognized.
     lead.last ??= stream.log.lastOfEach();
     this.streams.remove(stream, upTo);
     this.history.replicator.removed(stream, lead);
     this.commit(stream);
   }
 
-  /** Whoever waits for it is told, once no node of the view has any of it. */
+  /** Completes the purges that all replicas have acknowledged. */
   private tellRemoved(stream: Stream, lead: LeaderState): void {
     if (lead.removals.length === 0 || this.known(stream, lead) === null) return;
     const isOver = ({ upTo }: PendingPurge): boolean => lead.progress.every(({ purgedOffset }) => purgedOffset >= upTo);
@@ -218,9 +233,9 @@ export class Leader {
     for (const { done } of over) done(true);
   }
 
-  // ── giving up ──
+  // ── stepping down ──
 
-  /** Their publishers try again. */
+  /** Refuses all uncommitted entries and pending purges, so that their senders retry. */
   refuse(lead: LeaderState): void {
     for (let open = lead.uncommitted.shift(); open !== undefined; open = lead.uncommitted.shift()) {
       this.openBytes -= openBytesOf(open.entry);
@@ -232,7 +247,10 @@ export class Leader {
     for (const { done } of removals) done(false);
   }
 
-  /** Runs `then` when there is a lead, or the stream is not this node's any more; `full` when too much waits already. */
+  /**
+   * Calls `then` when the leader is ready or the stream is reassigned. Calls `full` instead if too many requests are
+   * waiting.
+   */
   park(stream: Stream, then: () => void, full: () => void): void {
     stream.waitingForLeader ??= [];
     if (stream.waitingForLeader.length >= MAX_PARKED) return full();

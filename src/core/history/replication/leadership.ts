@@ -1,7 +1,9 @@
 /**
- * Who leads which stream: taking one over, and giving it up (docs/history.md "Hand-over"). H1: a new sequencer starts when it is settled
- * and every member's sync mark is its digest: then each earlier sequencer of the view has stopped, and every copy is known. H5: it
- * writes under an epoch of its own.
+ * Leadership transfer: taking over streams and stepping down. See docs/internals/history.md.
+ *
+ * - Rule H1: a new leader starts only after its view is acknowledged and every member has sent its sync barrier for
+ *   that view. By then every earlier leader in the view has stopped and every log has been reported.
+ * - Rule H5: a new leader writes in its own epoch.
  */
 
 import type { CoreContext } from '../../context.js';
@@ -13,46 +15,45 @@ import { laterDue, type Stream } from '../storage/stream.js';
 import type { StreamStore } from '../storage/stream-store.js';
 import { LeaderState } from './leader-state.js';
 
-/** A copy that is on its way, in pieces. */
+/** A log that is being fetched, possibly in several frames. */
 interface PendingFetch {
   readonly peer: Peer;
   readonly session: Session;
-  /** Last offset of it that was delivered. */
+  /** The last offset that the previous leader delivered. */
   readonly delivered: number;
   /** The highest offset of all copies if they have diverged, otherwise null. */
   readonly divergedTop: number | null;
-  /** Offset of the first of `entries`, once there is one. */
+  /** The offset of the first of `entries`. */
   first: number;
   readonly entries: StoredEntry[];
 }
 
-/** From where a lead goes on. */
+/** Describes where a new epoch starts. */
 interface Beginning {
   readonly root?: ResetReason;
   readonly lastOffset?: number;
-  /** Last offset that was delivered. */
+  /** The last offset that the previous leader delivered. */
   readonly delivered?: number;
-  /** This node's own lead until now. */
+  /** This node's previous leader state for the stream. */
   readonly before?: LeaderState;
 }
 
-/** Why a past cannot be proved. */
+/** Why a history is reset: the logs diverged, or the members' policies differ. */
 type ResetReason = 'diverged' | 'rules';
 
-/** Copies that may be on their way here. */
+/** The maximum number of concurrent log fetches. */
 const MAX_PULLS = 1000;
 
-/** Of the names of all epochs that the process with that boot writes. */
+/** Returns the prefix shared by all epochs of the process with that instance ID. */
 const beginningOf = (boot: number): string => `${boot.toString(36)}-`;
 
 export class Leadership {
   private readonly streams: StreamStore;
-  /** How many streams this node leads, and those that it is to lead once it may. */
+  /** The number of streams that this node leads. `waiting` holds the streams that it has yet to take over. */
   leading = 0;
   private readonly waiting = new Set<Stream>();
-  /** Copies that are on their way to this node. */
   private readonly pulls = new Map<Stream, PendingFetch>();
-  /** Streams that are to be looked at since the view has changed, or a session. */
+  /** The streams that remain to be checked after a view or session change. */
   private walk: Iterator<string> | null = null;
   private walking = false;
   private lastEpoch = 0;
@@ -70,7 +71,7 @@ export class Leadership {
 
   // ── taking over ──
 
-  /** This node's lead of the stream in the present view. */
+  /** Returns the leader state if this node leads the stream in the current view, otherwise null. */
   leadOf(stream: Stream): LeaderState | null {
     if (stream.checkedViewDigest !== this.history.peers.digest) this.refreshLeadership(stream);
     return stream.lead;
@@ -94,7 +95,7 @@ export class Leadership {
     this.history.leader.commit(stream);
   }
 
-  /** One list for all streams with the same keepers. */
+  /** Returns the other replicas. Streams with the same replicas share one array. */
   private others(stream: Stream): readonly string[] {
     const keepers = this.history.replicasOf(stream.name);
     let others = this.othersOf.get(keepers);
@@ -105,10 +106,10 @@ export class Leadership {
     return others;
   }
 
-  /** H1: the longest copy is taken, when all are known. */
+  /** Takes over the stream from the longest log, once all logs have been reported (rule H1). */
   start(stream: Stream): void {
     if (!this.waiting.has(stream) || !this.mayStart()) return;
-    // Nobody knows of it, and nobody asks for it.
+    // No node has a log, and no request is waiting.
     if (stream.epochHistory.length === 0 && stream.replicaReports === null && stream.waitingForLeader === null) return;
     let best: Stream | ReplicaStateEntry = stream;
     let from: Peer | null = null;
@@ -131,8 +132,8 @@ export class Leadership {
   }
 
   /**
-   * Who gave a stream up tells how far it was delivered: its own copy ends there (`giveUp`), and the rest waited for its keepers. Where its
-   * last sequencer is gone, all of it counts as delivered.
+   * Returns the last offset that the previous leader delivered. A leader truncates its log to that offset in
+   * `stepDown`, so its report shows it. If the previous leader is gone, all entries count as delivered.
    */
   private deliveredOf(stream: Stream, best: LogRange): number {
     const { epoch } = best.epochHistory.at(-1) ?? { epoch: '' };
@@ -140,7 +141,7 @@ export class Leadership {
       epoch.startsWith(beginningOf(boot)) && epochHistory.at(-1)?.epoch === epoch;
     if (isOf(this.context.boot, stream)) return stream.lastOffset;
     for (const [peer, have] of stream.replicaReports ?? []) if (isOf(peer.record.boot, have)) return have.lastOffset;
-    // More may have come since its copies were told of.
+    // The log may have grown since it was reported, so no finite offset is safe.
     return Number.POSITIVE_INFINITY;
   }
 
@@ -149,7 +150,7 @@ export class Leadership {
     return this.history.node.gate.knowsMesh() && this.history.peers.isViewSynced();
   }
 
-  /** The longest copy, or a piece of it. */
+  /** Handles one frame of a fetched log, and takes over the stream after the last frame. */
   onPulled(
     peer: Peer,
     {
@@ -182,14 +183,14 @@ export class Leadership {
     this.streams.rule(stream, rule);
     this.streams.store(stream, pull.entries);
     this.streams.remove(stream, gone);
-    // This node may have told more, of its own shorter copy.
+    // This node's shorter log may have a later notification offset.
     stream.notifyOffset = laterDue(notifyOffset, stream.notifyOffset);
     if (pull.divergedTop === null) this.begin(stream, { delivered: pull.delivered });
     else this.begin(stream, { root: 'diverged', lastOffset: Math.max(pull.divergedTop, stream.lastOffset) });
     this.check();
   }
 
-  /** Goes on under an epoch of its own; with `root`, after that offset, under one whose past cannot be proved. */
+  /** Starts leading in a new epoch. With `reset`, the epoch starts a new epoch history after `lastOffset`. */
   private begin(stream: Stream, { root, lastOffset = stream.lastOffset, before, delivered }: Beginning): void {
     this.openEpoch(stream, root, lastOffset);
     for (const { notifyOffset, purgedOffset } of stream.replicaReports?.values() ?? []) {
@@ -203,7 +204,7 @@ export class Leadership {
     this.waiting.delete(stream);
     const others = this.others(stream);
     this.history.replicator.setReplicas(stream, lead, others);
-    // Whoever had a copy of what was, and was not yet known to have forgotten it.
+    // Former replicas of the previous leader state must still drop their logs.
     for (const nodeId of before === undefined ? [] : [...before.pendingDrops.keys(), ...before.replicaIds])
       if (!others.includes(nodeId)) this.history.replicator.dropReplica(stream, lead, nodeId);
     this.history.leader.commit(stream);
@@ -231,7 +232,7 @@ export class Leadership {
     else this.appendEpoch(stream, lastOffset, own);
     if (reason !== null) {
       meter.count('history_roots_total', 1, reason);
-      log.warn('the past of a channel cannot be proved: its older positions are not recoverable', {
+      log.warn('channel history was reset; clients cannot recover from earlier positions', {
         channel: stream.name,
         reason,
       });
@@ -243,7 +244,10 @@ export class Leadership {
     stream.epochHistory = continued(stream.epochHistory, lastOffset, own);
   }
 
-  /** While members have different rules, some publish past the stream: what is written now is no proof of anything. */
+  /**
+   * Resets the history when a policy mismatch starts or ends, because publishes may bypass the leader during a
+   * mismatch.
+   */
   private checkRules(stream: Stream, lead: LeaderState): void {
     if (stream.epochHistory.at(-1)!.unverified === this.isLoose(stream)) return;
     this.history.leader.refuse(lead);
@@ -259,9 +263,9 @@ export class Leadership {
     this.lookAtAll();
   }
 
-  // ── giving up ──
+  // ── stepping down ──
 
-  /** This node is not the sequencer of that stream any more, or not yet again. */
+  /** Stops leading the stream or waiting to lead it, and retries the parked requests. */
   close(stream: Stream): void {
     this.waiting.delete(stream);
     this.pulls.delete(stream);
@@ -270,8 +274,8 @@ export class Leadership {
   }
 
   /**
-   * What not all keepers are known to have was delivered to nobody, and is no part of the past: a node that stood still finds a pile of
-   * it, while another one wrote on in its place.
+   * Steps down and truncates the uncommitted entries, which were never delivered. Otherwise, the entries that a stalled
+   * leader accepted after its replacement would look like a diverged log.
    */
   private stepDown(stream: Stream, lead: LeaderState): void {
     stream.lead = null;
@@ -281,7 +285,7 @@ export class Leadership {
       this.streams.resetLog(stream, stream.epochHistory, lead.committed, lead.committed + 1);
   }
 
-  // ── what others hold ──
+  // ── replica reports ──
 
   onHave(peer: Peer, { entries }: ReplicaState): void {
     for (const have of entries) {
@@ -293,7 +297,10 @@ export class Leadership {
     }
   }
 
-  /** A copy turns up while this node leads: it is a part of this one, or it goes on from it, or both sides of a partition wrote. */
+  /**
+   * Handles a log that is reported while this node leads. The log is a prefix of the leader's, extends it, or diverged
+   * from it in a partition.
+   */
   private reconcileReport(stream: Stream, lead: LeaderState, peer: Peer, have: ReplicaStateEntry): void {
     if (isPrefix(have, stream)) {
       stream.notifyOffset = laterDue(stream.notifyOffset, have.notifyOffset);
@@ -310,7 +317,7 @@ export class Leadership {
     this.start(stream);
   }
 
-  /** What that peer told before is over: it announces a view anew, or its session is lost. */
+  /** Discards the peer's reports when it announces a new view or its session is lost. */
   forgetHaves(peer: Peer): void {
     for (const stream of this.streams.awake()) {
       if (!stream.replicaReports?.delete(peer)) continue;
@@ -330,7 +337,7 @@ export class Leadership {
     this.lookAtAll();
   }
 
-  /** Another sync mark has come, or this node is settled. */
+  /** Starts the waiting takeovers. Called when a sync barrier arrives or the view is acknowledged. */
   check(): void {
     if (this.waiting.size === 0 || !this.mayStart()) return;
     let left = this.streamsPerTick;
@@ -342,13 +349,15 @@ export class Leadership {
     }
   }
 
-  /** Every stream is looked at again: at once when somebody asks for it, and the others one after the other. */
+  /**
+   * Rechecks the leadership of all streams in the background. A stream that is accessed earlier is checked immediately.
+   */
   viewChanged(): void {
     this.history.replicator.viewChanged();
     this.lookAtAll();
   }
 
-  /** What sleeps is looked at when it wakes. */
+  /** Starts a scan of all streams. Packed streams are rechecked when they are unpacked. */
   private lookAtAll(): void {
     this.streams.sleepers.newEra();
     this.walk = this.streams.names().values();

@@ -1,4 +1,7 @@
-/** What a sequencer answers to a node that reads a stream: only entries that all keepers have, and only what it can prove. */
+/**
+ * Serves reads on the leader. Responses contain only committed entries, and a position is recoverable only if the epoch
+ * history proves it.
+ */
 
 import type { CoreContext } from '../../context.js';
 import type { Read, ReadAnswer } from '../../frames/history.js';
@@ -40,7 +43,10 @@ export class ReadHandler {
     this.streams = history.streams;
   }
 
-  /** `reply` is called once: now, or when this node may speak for the stream. `isSure`: it has waited for that. */
+  /**
+   * Calls `reply` once, waiting until the leader is ready if necessary. `isConfirmed` is true if the request has
+   * already waited.
+   */
   read(request: ReadRequest, reply: (answer: ReadReply) => void, isSure = false): void {
     const stream = this.streams.get(request.channel);
     const lead = this.history.leadership.leadOf(stream);
@@ -71,13 +77,20 @@ export class ReadHandler {
     );
   }
 
-  /** This node knows nothing of that position. Another one may have given it, which went on while this one stood still. */
+  /**
+   * Returns true if the requested position is not in this leader's committed log. A newer leader may have issued it
+   * while this process was stalled, so the caller must confirm leadership with the replicas before it rejects the
+   * position.
+   */
   private isStrange({ epochHistory }: Stream, lead: LeaderState, { what, epoch, offset }: ReadRequest): boolean {
     if (what !== 'after' || epoch === '' || lead.replicaIds.length === 0) return false;
     return positionIn({ epochHistory, lastOffset: lead.committed }, { epoch, offset }) === null;
   }
 
-  /** The list as it is after the last entry, once all keepers have that one: no later sequencer can know of another list there. */
+  /**
+   * Responds with the member list as of the last entry, once that entry is committed. No later leader can then have a
+   * different list at that position.
+   */
   private members(stream: Stream, lead: LeaderState, limit: number, reply: (answer: ReadReply) => void): void {
     const data = this.history.presence.members(stream.name, limit);
     if (data === null) return reply(REFUSED);
@@ -126,7 +139,7 @@ export class ReadHandler {
     return { outcome: 'ok', epochHistory: stream.epochHistory, lastOffset, firstOffset: from, entries };
   }
 
-  /** Why it cannot be told what came after that position; null when it can. */
+  /** Returns the reason why the position cannot be recovered, or null if it can. */
   private problem(
     stream: Stream,
     lastOffset: number,

@@ -1,6 +1,6 @@
 /**
- * A node that keeps the streams of other sequencers: it stores what they send, tells them what it holds, and forgets when it is
- * told to. H3: it takes orders only from the node that it holds for the sequencer itself.
+ * The replica role: stores the entries that leaders send, reports its logs and drops them on request. Rule H3: a
+ * replica accepts these changes only from the leader in its own view.
  */
 
 import type { CoreContext } from '../../context.js';
@@ -22,12 +22,12 @@ import type { Entry } from '../storage/log.js';
 import { laterDue, type Stream } from '../storage/stream.js';
 import type { StreamStore } from '../storage/stream-store.js';
 
-/** Bytes of payload in one frame, from which on the rest goes into another one. */
+/** The payload size at which entries are split into another frame. */
 export const CHUNK_BYTES = 524_288;
-/** Entries of one HAVE frame. */
+/** The maximum number of entries in one `ReplicaState` frame. */
 const HAVES = 500;
 
-/** Store frames that are answered together. */
+/** Consecutive `Replicate` frames that share one acknowledgement. */
 interface Run {
   readonly session: Session | null;
   readonly first: number;
@@ -54,7 +54,10 @@ export class Replica {
     this.answer(peer, frame.id, fits);
   }
 
-  /** The copy becomes another one, or there is one from now on. */
+  /**
+   * Applies the first frame of a full sync, which replaces or creates the log. Returns false if the log ends before
+   * `base`.
+   */
   private renew(
     { channel, from, entries, epochHistory, base, size, ttlMs, notifyOffset, purgedOffset }: Replicate,
     held: Stream | undefined,
@@ -84,7 +87,7 @@ export class Replica {
     return true;
   }
 
-  /** All of a turn are answered with one frame, unless some fit and others do not. */
+  /** Queues an acknowledgement. Consecutive frames with the same result in one tick share it. */
   private answer(peer: Peer, id: number, fits: boolean): void {
     const run = this.answers.get(peer);
     if (run?.session === peer.session && run.last === id - 1 && run.fits === fits) {
@@ -112,7 +115,7 @@ export class Replica {
       if (stream.epochHistory.at(-1)?.epoch === epoch) stream.notifyOffset = notifyOffset;
       return;
     }
-    // It was being told when another node took over: that has happened, whoever says so.
+    // A former leader finished notifying hooks after the transfer. That is a fact, so rule H3 does not apply.
     const have = stream.replicaReports?.get(peer);
     if (have !== undefined)
       stream.replicaReports!.set(peer, { ...have, notifyOffset: laterDue(have.notifyOffset, notifyOffset) });
@@ -130,7 +133,10 @@ export class Replica {
     peer.outbox.sendUnsequenced({ kind: 'dropReplicaAck', channel, epoch });
   }
 
-  /** Rule H3. Each message asks: who the sequencer is stays with the stream while the ring is the same. */
+  /**
+   * Rule H3: returns true if the peer leads the channel in this node's view. This runs for every message, so the result
+   * is cached per ring.
+   */
   isLeader(peer: Peer, channel: string, stream: Stream | undefined): boolean {
     const ring = this.history.peers.view.ring;
     if (stream === undefined) return ring.replicas(channel)[0] === peer.nodeId;
@@ -141,7 +147,7 @@ export class Replica {
     return stream.sequencer === peer.nodeId;
   }
 
-  /** A new sequencer asks for the longest copy. By now it may be forgotten: then it hears of an empty one. */
+  /** Sends the log to a new leader. The response is empty if the log has been dropped since it was reported. */
   onPull(peer: Peer, { channel }: FetchLog): void {
     const stream = this.streams.find(channel) ?? this.streams.blank(channel);
     const { epochHistory, lastOffset, maxEntries: size, ttlMs, notifyOffset, purgedOffset } = stream;
@@ -164,7 +170,7 @@ export class Replica {
     }
   }
 
-  /** As another node is told of them, whose clock is another one. */
+  /** Converts timestamps to ages, because nodes do not share a clock. */
   toWireEntries(entries: readonly Entry[]): StoredEntry[] {
     const now = this.context.clock.now();
     return entries.map(({ key, by, seq, binary, data, at, headers }) => {
@@ -173,8 +179,8 @@ export class Replica {
   }
 
   /**
-   * Tells the sequencers in this view what this node holds of their streams: all of them, or `only` one. Runs in small steps and
-   * yields after each, since there may be many; its end comes before SYNC, so that a sync mark says that all copies are known.
+   * Reports this node's logs to their leaders, or only to `only`. Yields after each stream, since there may be many. It
+   * must finish before the sync barrier is sent, because the barrier implies that all logs were reported.
    */
   *reportState(only: Peer | null): Generator<null, void> {
     const outgoing = new Map<Peer, ReplicaStateEntry[]>();
@@ -202,7 +208,7 @@ export class Replica {
   }
 }
 
-/** The entries in pieces that fit into a frame each: at least one, which may be empty. */
+/** Splits the entries into one chunk per frame. Returns at least one chunk, which may be empty. */
 export function chunks(entries: readonly StoredEntry[]): readonly (readonly StoredEntry[])[] {
   let bytes = 0;
   for (const entry of entries) bytes += sizeOf(entry);
@@ -220,7 +226,7 @@ export function chunks(entries: readonly StoredEntry[]): readonly (readonly Stor
   return parts;
 }
 
-/** In a frame, about. */
+/** Returns the approximate encoded size of the entry. */
 function sizeOf(entry: StoredEntry): number {
   return bytesOf(entry) + entry.key.length + 32;
 }

@@ -1,7 +1,7 @@
 /**
- * Sends a sequencer's streams to the other keepers. A keeper that has no copy in this session gets a whole one, a keeper that
- * follows gets the new entries, and a node that is no keeper any more is told to forget (H4). A whole copy waits for the
- * keeper's sync mark: by then the keeper has told what it holds, so only the rest is sent.
+ * Sends the leader's streams to the other replicas. A replica gets a full sync in each new session and then the new
+ * entries. A former replica is told to drop its log (rule H4). A full sync waits for the replica's sync barrier: by
+ * then the replica has reported its log, so only the missing entries are sent.
  */
 
 import type { CoreContext } from '../../context.js';
@@ -15,14 +15,14 @@ import type { LeaderState, ReplicaProgress } from './leader-state.js';
 import { isOpen } from './leader-state.js';
 import { chunks } from './replica.js';
 
-/** The keeper has it already. */
+/** Sent with ordinary appends, because the replica already has the epoch history. */
 const NO_EPOCH_HISTORY: readonly Epoch[] = [];
 
 export class Replicator {
-  /** Streams of which a keeper needs a whole copy, or a node has to forget its own. */
+  /** For each node, the streams that need a full sync or a drop. */
   private readonly needs = new Map<string, Set<Stream>>();
   private readonly underWay = new WeakMap<Session, InflightQueue>();
-  /** Streams with entries that were not sent. */
+  /** Streams with unsent entries. */
   private dirty: Stream[] = [];
 
   constructor(
@@ -30,7 +30,7 @@ export class Replicator {
     private readonly history: History,
   ) {}
 
-  /** Who keeps the stream now is `others`; everybody else forgets it. */
+  /** Makes `others` the stream's replicas and tells all other holders to drop their logs. */
   setReplicas(stream: Stream, lead: LeaderState, others: readonly string[]): void {
     const before = lead.progress;
     lead.replicaIds = others;
@@ -52,7 +52,9 @@ export class Replicator {
     return lead.progress.some((copy) => copy.peer.nodeId === nodeId && isOpen(copy));
   }
 
-  /** Last offset that all other keepers have; null when one has nothing yet. */
+  /**
+   * Returns the last offset that all other replicas have, or null if one is not being synced in its current session.
+   */
   ackedByAll(stream: Stream, { replicaIds: others, progress: copies }: LeaderState): number | null {
     if (copies.length < others.length) return null;
     let low = stream.lastOffset;
@@ -87,7 +89,7 @@ export class Replicator {
     this.pump(nodeId);
   }
 
-  /** It may hold a copy and is no keeper. */
+  /** Tells a node that is not a replica to drop any log it has. */
   dropReplica(stream: Stream, lead: LeaderState, nodeId: string): void {
     lead.progress = lead.progress.filter(({ peer }) => peer.nodeId !== nodeId);
     const peer = this.history.peers.find(nodeId);
@@ -98,12 +100,12 @@ export class Replicator {
       peer.outbox.sendUnsequenced({ kind: 'dropReplica', channel: stream.name, epoch: lead.epoch });
   }
 
-  /** It has told everything that it holds: what it did not take or did not forget when it was told is told again. */
+  /** Called after the node has reported all its logs. Starts its full syncs and repeats unacknowledged drops. */
   synced(nodeId: string): void {
     this.pump(nodeId, true);
   }
 
-  /** As many whole copies as may be under way. */
+  /** Starts the node's pending full syncs and drops, up to the concurrency limit. */
   private pump(nodeId: string, fresh = false): void {
     const peer = this.history.peers.find(nodeId);
     const needs = this.needs.get(nodeId);
@@ -121,7 +123,10 @@ export class Replicator {
     }
   }
 
-  /** Told in a session that is over, or in another view: whether it holds a copy it has told in this one. */
+  /**
+   * Repeats a drop that was sent in an earlier session or view. If the peer has not reported a log since then, the drop
+   * is complete.
+   */
   private forgetAgain(stream: Stream, lead: LeaderState, peer: Peer, fresh: boolean): void {
     if (!fresh && lead.pendingDrops.get(peer.nodeId) === peer.session) return;
     if (stream.replicaReports?.has(peer)) {
@@ -138,7 +143,7 @@ export class Replicator {
     this.history.leader.commit(stream);
   }
 
-  /** Everything that the keeper lacks, as far as it has told what it has. */
+  /** Sends the epoch history and all entries that the replica lacks according to its report. */
   private sendWhole(stream: Stream, lead: LeaderState, peer: Peer): void {
     const have = stream.replicaReports?.get(peer);
     const fits =
@@ -160,7 +165,7 @@ export class Replicator {
     );
   }
 
-  /** Returns the number of the last frame. */
+  /** Sends one frame per chunk and returns the ID of the last frame. */
   private send(
     stream: Stream,
     lead: LeaderState,
@@ -198,12 +203,12 @@ export class Replicator {
     return id;
   }
 
-  /** Something of it was removed: each keeper hears of it behind what it was sent; one without a copy will with that. */
+  /** Sends the purge offset to the replicas. A replica that is not synced yet receives it with its full sync. */
   removed(stream: Stream, lead: LeaderState): void {
     for (const copy of lead.progress) if (isOpen(copy)) this.sendEmptyAppend(stream, lead, copy);
   }
 
-  /** The keepers are asked whether they still follow. */
+  /** Asks the replicas whether they still accept this leader. */
   confirmLeadership(stream: Stream, lead: LeaderState): void {
     for (const copy of lead.progress)
       if (isOpen(copy) && copy.asked === 0) copy.asked = this.sendEmptyAppend(stream, lead, copy);
@@ -213,7 +218,7 @@ export class Replicator {
     return this.send(stream, lead, copy, NO_EPOCH_HISTORY, 0, copy.sent + 1, [[]]);
   }
 
-  /** The world outside was told of more: whoever leads the stream next goes on from there. */
+  /** Replicates the notification offset, so that the next leader resumes from it. */
   told(stream: Stream, lead: LeaderState): void {
     const { name: channel, notifyOffset } = stream;
     for (const copy of lead.progress)
@@ -221,7 +226,7 @@ export class Replicator {
         copy.peer.outbox.sendUnsequenced({ kind: 'notifyOffset', channel, epoch: lead.epoch, notifyOffset });
   }
 
-  /** There is an entry more: it leaves at the end of the turn, with others. */
+  /** Schedules the stream's new entries to be sent in one batch at the end of the tick. */
   appended(stream: Stream, lead: LeaderState): void {
     if (lead.isDirty || lead.replicaIds.length === 0) return;
     lead.isDirty = true;
@@ -239,7 +244,7 @@ export class Replicator {
     }
   }
 
-  /** Mostly the same entries to each of them. */
+  /** Sends each replica its unsent entries. Replicas at the same offset share the chunks. */
   private sendRest(stream: Stream, lead: LeaderState): void {
     let from = 0;
     let parts: readonly (readonly StoredEntry[])[] = [];
@@ -267,7 +272,6 @@ export class Replicator {
     return entries;
   }
 
-  /** A keeper answered. */
   onStored(peer: Peer, { first, last, fits }: ReplicateAck): void {
     const underWay = this.underWayIn(peer.session!);
     const before = underWay.whole;
@@ -282,13 +286,13 @@ export class Replicator {
     if (underWay.whole < before || !fits) this.pump(peer.nodeId);
   }
 
-  /** What was under way is not known to have come; what it holds it tells in its next session. */
+  /** Schedules a full sync of the peer's streams, because frames in flight may have been lost. */
   sessionLost(peer: Peer, streams: Iterable<Stream>): void {
     for (const stream of streams)
       if (stream.lead?.replicaIds.includes(peer.nodeId)) this.need(stream, stream.lead, peer.nodeId);
   }
 
-  /** Members that are gone. */
+  /** Discards the pending work for members that have left. */
   viewChanged(): void {
     for (const nodeId of this.needs.keys()) if (!this.history.peers.find(nodeId)) this.needs.delete(nodeId);
   }
@@ -298,22 +302,22 @@ export interface Sent {
   readonly stream: Stream;
   readonly lead: LeaderState;
   readonly copy: ReplicaProgress;
-  /** Last offset that it has then. */
+  /** The replica's last offset after it applies the frame. */
   readonly lastOffset: number;
-  /** And up to where nothing is kept. */
+  /** The purge offset in the frame. */
   readonly purgedOffset: number;
-  /** It begins a whole copy. */
+  /** True if the frame starts a full sync. */
   readonly isWhole: boolean;
 }
 
-/** The Store frames that one keeper was sent in this session and has not answered. It answers in order, many with one frame. */
+/** The unacknowledged `Replicate` frames of one session. The replica acknowledges them in order, in ranges. */
 class InflightQueue {
-  /** Whole copies among them. */
+  /** The number of full syncs in flight. */
   whole = 0;
   private readonly sent = new Fifo<Sent>();
   private firstId = 1;
 
-  /** Returns the frame's number. */
+  /** Adds a frame and returns its ID. */
   add(sent: Sent): number {
     this.sent.push(sent);
     if (sent.isWhole) this.whole++;
@@ -321,8 +325,8 @@ class InflightQueue {
   }
 
   /**
-   * Calls `each` with those that have these numbers. One before them that has no answer never left: it was over a bound of the link.
-   * What `each` sends has no answer yet, whatever `last` says.
+   * Calls `each` for the frames from `first` to `last`. Earlier unacknowledged frames were dropped by a link limit and
+   * are discarded. Frames that `each` sends are never included, even if `last` covers them.
    */
   answered(first: number, last: number, each: (sent: Sent, id: number) => void): void {
     for (let left = this.sent.length; left > 0 && this.firstId <= last; left--) {

@@ -1,11 +1,11 @@
 /**
- * Whether what a peer says of a stream can be: offsets from 1 on, epochs in order. The copies count on it. One that does not hold would be
- * written in a way in which nobody can read it any more, and the node would fall over it later.
+ * Checks the invariants of history frames from peers: offsets start at 1 and epochs are in order. Storing a frame that
+ * violates them would corrupt the packed log and crash the node later.
  */
 import type { HistoryDataFrame, ReplicaState } from '../../frames/history.js';
 import type { EpochHistory } from '../position.js';
 
-/** Positions have 15 digits (position.ts). */
+/** The offset of a position has at most 15 digits (position.ts). */
 const LAST_OFFSET = 1e15 - 1;
 
 const isOffset = (offset: number): boolean => offset > 0 && offset <= LAST_OFFSET;

@@ -1,17 +1,21 @@
 /**
- * Memory for many small logs (storage/log.ts): large pages, cut into blocks that are chained. A log takes and gives back whole blocks, so
- * what one frees any other can use, and each loses no more than a part of one. A page of which nothing is used is given back.
+ * Allocates memory for many small logs (log.ts). Large pages are divided into blocks, and each log is a chain of
+ * blocks. Any log can reuse a freed block, and a log wastes at most the unused parts of its end blocks. Empty pages are
+ * released.
  */
 
-/** Of a block: smaller ones lose less at the end of a log, and more for the links between them. */
+/** Smaller blocks waste less at the end of a log but need more links. */
 export const BLOCK_BYTES = 128;
 const LINK_BYTES = 4;
-/** Of a page; also what says that none is free. */
+/** The number of blocks per page. This value also marks the end of a page's free list. */
 const PAGE_BLOCKS = 2048;
 
 interface Page {
   readonly bytes: Uint8Array;
-  /** Of a used block, the one after it, counted over all pages; of a free one, the next free one of this page. */
+  /**
+   * For a used block, the global number of the next block in its chain. For a free block, the index of the page's next
+   * free block.
+   */
   readonly links: Uint32Array;
   free: number;
   used: number;
@@ -20,10 +24,13 @@ interface Page {
 export class BlockAllocator {
   private used = 0;
   private readonly pages: (Page | null)[] = [];
-  /** Pages with free blocks, from the last to the first: that one is filled, and so the others become empty. */
+  /**
+   * The pages with free blocks, in descending order. The lowest page is filled first, so that the others can become
+   * empty.
+   */
   private readonly roomy: number[] = [];
 
-  /** Bytes of those that are used. */
+  /** The bytes in use. */
   get size(): number {
     return this.used * (BLOCK_BYTES + LINK_BYTES);
   }
@@ -31,7 +38,7 @@ export class BlockAllocator {
   private page(block: number): Page {
     return this.pages[Math.floor(block / PAGE_BLOCKS)]!;
   }
-  /** Where the block is: in these bytes, from `startOf` on. */
+  /** Returns the page that contains the block. The block starts at `startOf(block)`. */
   bytesOf(block: number): Uint8Array {
     return this.page(block).bytes;
   }
@@ -54,14 +61,14 @@ export class BlockAllocator {
     return number * PAGE_BLOCKS + place;
   }
 
-  /** One more at the end of a chain. */
+  /** Appends a block to the chain that ends at `last` and returns it. */
   extend(last: number): number {
     const block = this.take();
     this.page(last).links[last % PAGE_BLOCKS] = block;
     return block;
   }
 
-  /** Bytes of a chain. */
+  /** Returns the size of a chain in bytes. */
   sizeOf(first: number, last: number): number {
     return this.count(first, last) * (BLOCK_BYTES + LINK_BYTES);
   }
@@ -71,7 +78,7 @@ export class BlockAllocator {
     return count;
   }
 
-  /** Gives back a chain from `first` on, up to the one before `end`. */
+  /** Frees the blocks of a chain from `first` up to but not including `end`. */
   free(first: number, end: number): void {
     for (let block = first; block !== end; ) {
       const next = this.after(block);

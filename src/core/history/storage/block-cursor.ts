@@ -1,7 +1,7 @@
-/** A place in a chain of blocks (storage/block-allocator.ts), from which on it is read or written. */
+/** Reads and writes at an address in a chain of blocks (block-allocator.ts). */
 import { BLOCK_BYTES, type BlockAllocator } from './block-allocator.js';
 
-/** A place is one number: the block, and where in it; right behind its last byte is a place, too. */
+/** An address encodes a block and an index in it as one number. The index just past the last byte is also valid. */
 const PLACES = 2 * BLOCK_BYTES;
 
 export const blockAt = (place: number): number => Math.floor(place / PLACES);
@@ -28,7 +28,7 @@ export class BlockCursor {
     this.bytes = this.blocks.bytesOf(block);
     this.start = this.blocks.startOf(block);
   }
-  /** To the beginning of a chain of its own. */
+  /** Allocates a new chain and moves to its start. */
   begin(): this {
     this.go(this.blocks.take());
     return this;
@@ -36,7 +36,7 @@ export class BlockCursor {
 
   // ── reading ──
 
-  /** From the end of a block to the next one. */
+  /** Moves to the next block if the cursor is at the end of one. */
   settle(): this {
     if (this.at === BLOCK_BYTES) this.go(this.blocks.after(this.block));
     return this;
@@ -48,7 +48,7 @@ export class BlockCursor {
     this.at = at;
   }
 
-  /** A whole number from 0 on: seven bits in each byte, the lowest first. */
+  /** Reads an unsigned varint: seven bits per byte, least significant first. */
   readNumber(): number {
     let value = 0;
     for (let unit = 1; ; unit *= 128) {
@@ -78,7 +78,7 @@ export class BlockCursor {
     return data;
   }
 
-  /** What is from here to that place. */
+  /** Reads the bytes from the cursor up to the given address. */
   readTo(place: number): Uint8Array {
     const blocks = this.blocks.count(this.block, blockAt(place)) - 1;
     return this.readBytes(blocks * BLOCK_BYTES + (place % PLACES) - this.at);
@@ -88,7 +88,7 @@ export class BlockCursor {
     const length = this.readNumber();
     this.settle();
     const { bytes, start, at } = this;
-    // Most are short names, for which the decoder takes long.
+    // Fast path for short ASCII strings, for which TextDecoder is slow.
     let text = '';
     for (let i = 0; i < length && at + length <= BLOCK_BYTES && bytes[start + at + i] < 128; i++)
       text += String.fromCharCode(bytes[start + at + i]);
@@ -99,7 +99,7 @@ export class BlockCursor {
 
   // ── writing, at the end of the chain ──
 
-  /** So that what is written next begins here, in one place. */
+  /** Extends the chain if the cursor is at the end of a block, so that its address is that of the next byte written. */
   makeRoom(): this {
     if (this.at === BLOCK_BYTES) this.go(this.blocks.extend(this.block));
     return this;
@@ -138,7 +138,7 @@ export class BlockCursor {
   }
 }
 
-/** The encoder alone takes ten times as long for the short names that are written here. */
+/** Encodes text as UTF-8, with a fast path for short ASCII strings, for which TextEncoder is slow. */
 function bytesOf(text: string): Uint8Array {
   const bytes = new Uint8Array(text.length);
   for (let i = 0; i < text.length; i++) {
@@ -150,5 +150,5 @@ function bytesOf(text: string): Uint8Array {
 }
 
 const encoder = new TextEncoder();
-/** A byte order mark is a part of the text. */
+/** `ignoreBOM` preserves a leading byte order mark as part of the text. */
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });

@@ -1,7 +1,6 @@
 /**
- * Streams asleep: nobody wrote to them or asked for them lately, and nothing waits for them. Such a stream is bytes behind its entries,
- * and one number, the place where they begin; its objects would take as much as ten small messages. Who finds it wakes it (storage/stream-store.ts),
- * and then it is what it was.
+ * Packs idle streams to save memory, since a stream's objects take as much as ten small messages. A packed stream's
+ * state is serialized after its entries and is referenced by a single address. stream-store.ts unpacks it on access.
  */
 import type { Epoch } from '../../frames/history.js';
 import type { Peer, Session } from '../../peers/peer.js';
@@ -12,11 +11,11 @@ import type { Stream } from './stream.js';
 export interface SleeperDeps {
   readonly selfId: string;
   digest(): string;
-  /** Of a channel in the present view, its sequencer first. */
+  /** Returns the channel's replicas in the current view, with the leader first. */
   keepers(channel: string): readonly string[];
 }
 
-/** What leads of this node have in common while their streams sleep: who the other keepers are, in which sessions, in which view. */
+/** The leader state that packed streams share: the other replicas, their sessions and the view. */
 interface ReplicaSet {
   readonly number: number;
   readonly digest: string;
@@ -27,7 +26,10 @@ interface ReplicaSet {
 
 export class IdleStreamPacker {
   private readonly crews = new Map<number, ReplicaSet>();
-  /** Those of the present view and sessions, by their keepers: a ring has one list for many channels. */
+  /**
+   * The replica sets of the current view and sessions, keyed by the replica array, which the ring shares among
+   * channels.
+   */
   private present = new Map<readonly string[], ReplicaSet>();
   private lastCrew = 0;
 
@@ -36,7 +38,10 @@ export class IdleStreamPacker {
     private readonly deps: SleeperDeps,
   ) {}
 
-  /** Nothing is under way on the stream, nor to come. Presence holds on to the objects of its streams. */
+  /**
+   * Returns true if the stream has no pending work. Presence streams are never packed, because presence holds
+   * references to their objects.
+   */
   maySleep({
     name,
     hidden,
@@ -52,12 +57,12 @@ export class IdleStreamPacker {
     const isLooked = seen === digest();
     if (lead === null) return haves === null && (isLooked || seen === '') && keepers(name)[0] !== selfId;
     if (!isLooked || !lead.isIdle(lastOffset)) return false;
-    // What the keepers told of their copies is known better by now.
+    // Reports from current replicas are superseded by their progress and can be discarded.
     for (const peer of haves?.keys() ?? []) if (!lead.replicaIds.includes(peer.nodeId)) return false;
     return true;
   }
 
-  /** Returns the place where it sleeps. `wakeAt`: when something of it is to go. */
+  /** Serializes the stream and returns its address. `wakeAt` is the time at which the sweep must visit it. */
   lay(stream: Stream, wakeAt: number): number {
     const { lead, epochHistory, log } = stream;
     const cursor = log.end();
@@ -77,13 +82,13 @@ export class IdleStreamPacker {
     }
     cursor.writeNumber(lead === null ? 0 : this.crewOf(stream.name, lead).number);
     if (lead !== null) writeLast(cursor, lead.last);
-    // Whoever still knows the object has nothing to do with it.
+    // Disable the object, in case a reference to it remains.
     stream.lead = null;
     stream.replicaReports = null;
     return place;
   }
 
-  /** Of the stream that sleeps there: when something of it is to go, and how many entries it has. */
+  /** Returns the next sweep time and the entry count of a packed stream without unpacking it. */
   look(place: number): { readonly wakeAt: number; readonly entries: number } {
     const cursor = this.cursor.to(place);
     return { wakeAt: cursor.readSigned(), entries: cursor.readNumber() };
@@ -127,7 +132,7 @@ export class IdleStreamPacker {
       asked: 0,
     }));
     stream.lead = lead;
-    // Else its sequencer looks again who its keepers are (replication/leadership.ts).
+    // If the replica set is outdated, the digest stays empty and leadership.ts rechecks the replicas.
     const isPresent = crew.digest === this.deps.digest() && this.present.get(this.deps.keepers(stream.name)) === crew;
     if (isPresent && lead.isIdle(lastOffset)) stream.checkedViewDigest = crew.digest;
     if (--crew.sleepers === 0 && !isPresent) this.crews.delete(crew.number);
@@ -153,7 +158,7 @@ export class IdleStreamPacker {
     return crew;
   }
 
-  /** Not all is as it was when they fell asleep: that is to be looked at when they wake. */
+  /** Marks all replica sets as outdated, so that packed streams are rechecked when they are unpacked. */
   newEra(): void {
     for (const { number, sleepers } of this.present.values()) if (sleepers === 0) this.crews.delete(number);
     this.present = new Map();

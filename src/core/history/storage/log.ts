@@ -1,20 +1,23 @@
 /**
- * The entries of one channel that a node keeps: offsets without a hole, oldest first. They are bytes in a chain of blocks (storage/block-allocator.ts):
- * as objects, a hundred thousand channels with ten small messages each would take three times their bytes.
+ * Stores the entries of one channel, with contiguous offsets, oldest first. Entries are serialized into a chain of
+ * blocks (block-allocator.ts), because small messages take about three times as much memory as objects.
  */
 
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import { type BlockCursor, blockAt } from './block-cursor.js';
 
-/** Who published an entry: the key that the caller gave, or else the publishing process and its own number. */
+/**
+ * Identifies a publish for deduplication: the caller's idempotency key, or else the publishing process and its sequence
+ * number.
+ */
 export interface DedupKey {
   readonly key: string;
-  /** Boot of the process; 0 for what a sequencer wrote of its own accord. */
+  /** The instance ID of the publishing process, or 0 for entries that the leader writes itself. */
   readonly by: number;
   readonly seq: number;
 }
 
-/** Of an entry that nobody published. */
+/** Used for entries that the leader writes itself. */
 export const NO_DEDUP_KEY: DedupKey = { key: '', by: 0, seq: 0 };
 
 interface Content extends DedupKey {
@@ -23,25 +26,25 @@ interface Content extends DedupKey {
   readonly headers: string;
 }
 
-/** One message that was published on a channel with history. */
+/** A stored message. */
 export interface Entry extends Content {
   readonly offset: number;
-  /** When it was appended, ms on this node's clock. */
+  /** The append time in milliseconds on this node's clock. */
   readonly at: number;
 }
 
-// An entry begins with its payload's length and what it is, and when it came. Then there is its key, or else who published it (unless that
-// is the log's author) and that one's number. The payload is the rest.
+// An entry starts with its payload length and flags, and its timestamp. Next comes either the idempotency key, or the
+// publisher (omitted if it is the log's `author`) and the sequence number. The payload is last.
 const BINARY = 1;
 const KEY = 2;
 const OTHER = 4;
-/** It has headers: they come first, and with them which of the other two it is. */
+/** Flags an entry with headers. The headers come first, followed by the real `KEY` or `OTHER` flag. */
 const HEADERS = KEY + OTHER;
 const KINDS = 8;
 
-/** Times are kept in steps of so many ms. */
+/** The resolution of timestamps. */
 const STEP_MS = 50;
-/** Of the entries with every so manieth offset it is remembered where they begin. */
+/** The index holds the address of every entry whose offset is a multiple of this. */
 const INDEX_INTERVAL = 64;
 
 const NOTHING = new Uint8Array(0);
@@ -49,31 +52,31 @@ const NOTHING = new Uint8Array(0);
 export class EntryLog {
   length = 0;
   private firstOffset = 0;
-  /** Places where the first entry begins, and where the last one ends. */
+  /** The addresses of the start of the first entry and the end of the last. */
   private head = 0;
   private tail = 0;
-  /** Time of the first entry that came when there was none, from which all others are told, and who published it. */
+  /** The timestamp and publisher of the entry that started the log. Other entries are encoded relative to them. */
   private began = 0;
   private author = 0;
-  /** `firstAt`; null: it is to be read again. Each publish asks for it. */
+  /** Caches `firstAt`, which every publish reads. Null if it must be read again. */
   private oldestAt: number | null = null;
-  /** Length of the piece that its entries were compressed into; 0: they are as they were written. */
+  /** The compressed size of the entries, or 0 if they are not compressed. */
   private compressed = 0;
-  /** Where entries begin (LANDMARKS), and offsets by mark: made when one is first asked for. */
+  /** Indexes that are built on first use: entry addresses (see `INDEX_INTERVAL`) and offsets by deduplication key. */
   private landmarks: number[] | null = null;
   private marks: Map<string, number> | null = null;
 
   constructor(private readonly cursor: BlockCursor) {}
 
-  /** Bytes that it takes. */
+  /** The memory used, in bytes. */
   get size(): number {
     return this.length === 0 ? 0 : this.cursor.blocks.sizeOf(blockAt(this.head), blockAt(this.tail));
   }
-  /** Offset of the oldest entry; undefined when there is none. */
+  /** The offset of the oldest entry, or undefined if the log is empty. */
   get first(): number | undefined {
     return this.length === 0 ? undefined : this.firstOffset;
   }
-  /** When the oldest entry was appended, to `STEP_MS`. */
+  /** The append time of the oldest entry, rounded to `STEP_MS`. */
   get firstAt(): number {
     if (this.oldestAt === null) {
       const cursor = this.cursor.to(this.head);
@@ -83,7 +86,7 @@ export class EntryLog {
     return this.oldestAt;
   }
 
-  /** `offset`: the one after the last, or any where there is none. */
+  /** Appends an entry. Unless the log is empty, `offset` must follow the last offset. */
   push(offset: number, { key, by, seq, binary, data, headers }: Content, at: number): void {
     const { cursor } = this;
     this.expand();
@@ -129,7 +132,7 @@ export class EntryLog {
     return entries;
   }
 
-  /** Offset of the entry that was published under that mark. */
+  /** Returns the offset of the entry with that deduplication key. */
   find(mark: DedupKey): number | undefined {
     if (this.marks === null) {
       this.marks = new Map();
@@ -138,14 +141,14 @@ export class EntryLog {
     return this.marks.get(nameOf(mark));
   }
 
-  /** The highest number of each process that has published without a key. */
+  /** Returns the highest sequence number of each process that published without an idempotency key. */
   lastOfEach(): Map<number, number> {
     const last = new Map<number, number>();
     for (const { key, by, seq } of this.heads()) if (key === '') last.set(by, Math.max(last.get(by) ?? 0, seq));
     return last;
   }
 
-  /** All entries, without their payloads. */
+  /** Returns all entries without their payloads. */
   private heads(): Entry[] {
     if (this.length === 0) return [];
     this.expand();
@@ -153,7 +156,7 @@ export class EntryLog {
     return Array.from({ length: this.length }, (_, i) => this.read(this.firstOffset + i, false));
   }
 
-  /** Takes the oldest away. */
+  /** Removes the oldest entry. */
   shift(): void {
     if (this.length === 1) return this.clear();
     this.expand();
@@ -172,7 +175,7 @@ export class EntryLog {
     this.cursor.blocks.free(before, blockAt(this.head));
   }
 
-  /** Takes all after that offset away. */
+  /** Removes all entries after `offset`. */
   cut(offset: number): void {
     const left = offset - this.firstOffset + 1;
     if (left >= this.length) return;
@@ -185,7 +188,7 @@ export class EntryLog {
     this.rest();
   }
 
-  /** What is behind that place goes. */
+  /** Frees the blocks after the given address. */
   private endAt(place: number): void {
     const last = blockAt(this.tail);
     if (blockAt(place) !== last) {
@@ -195,7 +198,7 @@ export class EntryLog {
     this.tail = place;
   }
 
-  /** Nobody has published for a while: what is there only to find things faster goes. */
+  /** Frees the indexes, which are rebuilt on demand. */
   rest(): void {
     this.marks = null;
     this.landmarks = null;
@@ -211,13 +214,13 @@ export class EntryLog {
     this.rest();
   }
 
-  // ── compressed, until somebody asks for an entry ──
+  // ── compression ──
 
   get isCompressed(): boolean {
     return this.compressed > 0;
   }
 
-  /** Returns how many bytes it has tried to compress. */
+  /** Compresses the entries until they are next accessed. Returns the number of input bytes processed. */
   compress(): number {
     if (this.length === 0 || this.isCompressed || this.size > MAX_COMPRESSED) return 0;
     this.oldestAt = this.firstAt;
@@ -248,14 +251,14 @@ export class EntryLog {
 
   // ── asleep (storage/idle-streams.ts) ──
 
-  /** Behind its entries, where bytes may be written until it is open again. */
+  /** Returns a cursor after the last entry, where the caller can store bytes until `open` is called. */
   end(): BlockCursor {
     if (this.length === 0) return this.cursor.begin();
     this.oldestAt = this.firstAt;
     return this.cursor.to(this.tail).makeRoom();
   }
 
-  /** Writes what it knows there; from then on that is the log. */
+  /** Serializes the log's metadata at the cursor. The saved bytes then own the entries, and this object is empty. */
   save(cursor: BlockCursor): void {
     if (this.length === 0) return;
     cursor.writeNumber(this.firstOffset);
@@ -268,7 +271,7 @@ export class EntryLog {
     this.rest();
   }
 
-  /** Becomes the log of so many entries that was saved there. */
+  /** Restores a log of `length` entries from the metadata that `save` wrote. */
   load(cursor: BlockCursor, length: number): void {
     this.length = length;
     if (length === 0) return;
@@ -280,14 +283,14 @@ export class EntryLog {
     this.compressed = cursor.readNumber();
   }
 
-  /** The bytes behind its entries go, from `place` to where the cursor is. */
+  /** Frees the bytes stored after the entries, from the given address up to the cursor. */
   open(place: number): void {
     this.tail = this.cursor.place;
     this.endAt(place);
     if (this.length === 0) this.cursor.blocks.give(blockAt(place));
   }
 
-  // ── places ──
+  // ── addresses ──
 
   private placeOf(offset: number): number {
     if (offset - this.firstOffset < INDEX_INTERVAL) return this.placeAfter(this.head, offset - this.firstOffset);
@@ -308,14 +311,14 @@ export class EntryLog {
     return places;
   }
 
-  /** Where the entry begins that comes so many after the one that begins there. */
+  /** Returns the address of the entry that is `count` entries after the given address. */
   private placeAfter(place: number, count: number): number {
     this.cursor.to(place);
     for (let left = count; left > 0; left--) this.skip();
     return this.cursor.settle().place;
   }
 
-  // ── one entry, at the cursor ──
+  // ── decoding the entry at the cursor ──
 
   private read(offset: number, withData: boolean): Entry {
     const { cursor } = this;
@@ -356,16 +359,16 @@ function nameOf({ key, by, seq }: DedupKey): string {
 }
 
 /**
- * The entries of a channel that nobody uses, as one compressed piece: what is sent on a channel is much alike, and takes half of its bytes
- * or less. Both ways take tens of microseconds, which is why only what has slept for long is compressed, and so much at a time (storage/stream-store.ts).
+ * Messages on one channel are similar, so a log usually compresses to half its size or less. Compression blocks the
+ * event loop, so stream-store.ts applies it only to idle streams and at a limited rate.
  */
 
-/** More would hold up everything else for milliseconds. */
+/** Larger logs are not compressed, because that would block the event loop for milliseconds. */
 const MAX_COMPRESSED = 65_536;
-/** Messages are like those just before them: a window of 4 KB finds nearly as much as one of 32. */
+/** Messages resemble their immediate predecessors, so a 4 KiB window compresses nearly as well as a 32 KiB one. */
 const OPTIONS = { windowBits: 12, memLevel: 5 };
 
-/** Null where it would save less than an eighth. */
+/** Returns null if compression saves less than 12.5%. */
 function compress(bytes: Uint8Array): Uint8Array | null {
   const piece = deflateRawSync(bytes, OPTIONS);
   return piece.length < (bytes.length * 7) / 8 ? piece : null;

@@ -1,6 +1,7 @@
 /**
- * The copies that this node holds: one stream per channel with history, whoever is its sequencer. What is kept is bounded by the
- * rule of the channel (entries, age) and by the bytes of the whole node. Who may change a copy is replication/replica.ts and replication/leader.ts.
+ * Holds this node's streams, one per history channel, as leader or replica. Retention is limited by the channel's
+ * policy (size and TTL) and by the node's `historyBytes`. replication/replica.ts and replication/leader.ts decide who
+ * may change a stream.
  */
 
 import type { Epoch, StoredEntry } from '../../frames/history.js';
@@ -13,15 +14,18 @@ import { IdleStreamPacker, type SleeperDeps } from './idle-streams.js';
 import { EntryLog } from './log.js';
 import { Stream } from './stream.js';
 
-/** What the name of a stream takes in memory, about. */
+/** The approximate memory overhead of a stream's name. */
 const STREAM_BYTES = 100;
-/** Which stream was longest without a message is known to so many ms. */
+/** The resolution of the least-recently-written order. */
 const ORDER_MS = 1000;
 const SWEEP_MS = 1000;
-/** Streams looked at in one go, or fewer where some are compressed; where there are more, the next ones follow soon. */
+/**
+ * The maximum number of streams per sweep step, reduced when some are compressed. With more streams, steps run more
+ * often.
+ */
 const SWEEP_STREAMS = 500;
 const SWEEP_ON_MS = 50;
-/** To compress so many bytes counts as one look: at most a twentieth of the time goes there. */
+/** Compressing this many bytes counts as visiting one stream, which limits compression to about 5% of the time. */
 const LOOK_BYTES = 128;
 
 export interface StreamRule {
@@ -29,7 +33,7 @@ export interface StreamRule {
   readonly ttlMs: number;
 }
 
-/** Time to live of what is forgotten by nobody but its sequencer: the stream tells who is there. */
+/** The TTL of a presence stream with members. Such a stream is never expired or evicted. */
 export const FOREVER = Number.MAX_SAFE_INTEGER;
 
 export type StreamLimits = Pick<
@@ -38,27 +42,30 @@ export type StreamLimits = Pick<
 >;
 
 export interface StreamDeps extends SleeperDeps {
-  /** Somebody is subscribed to the channel, on any node. */
+  /** Returns true if the channel has a subscriber on any node. */
   isHeard(channel: string): boolean;
 }
 
 export class StreamStore {
-  /** Of all streams. */
+  /** The number of entries in all streams. */
   entries = 0;
-  /** Called when one has been forgotten. */
+  /** Called after a stream has been dropped. */
   dropped: (stream: Stream) => void = () => {};
-  /** In the order in which they were last written (ORDER_MS); of a stream that sleeps, the place where it does (storage/idle-streams.ts). */
+  /**
+   * The streams, least recently written first (see `ORDER_MS`). A number is the address of a packed stream
+   * (idle-streams.ts).
+   */
   private readonly byName = new Map<string, Stream | number>();
-  /** Streams that may soon sleep, and how many of them are looked at when the turn ends. */
+  /** Candidates for packing, and the number of them to check at the end of the tick. */
   private readonly tired = new Fifo<Stream>();
   private looks = 0;
-  /** Where all logs are. */
+  /** The cursor and allocator that all logs share. */
   private readonly cursor = new BlockCursor(new BlockAllocator());
   readonly sleepers: IdleStreamPacker;
   private sweeping = false;
   private evicting = false;
   private sweep: Iterator<[string, Stream | number]> | null = null;
-  /** Streams that the sweep still has to look at. */
+  /** The number of streams left in the current sweep. */
   private unswept = 0;
 
   constructor(
@@ -74,14 +81,14 @@ export class StreamStore {
   get size(): number {
     return this.byName.size;
   }
-  /** That they take, about. */
+  /** The approximate memory used by all streams. */
   get bytes(): number {
     return this.cursor.blocks.size + this.byName.size * STREAM_BYTES;
   }
   names(): string[] {
     return [...this.byName.keys()];
   }
-  /** Something is known of one. */
+  /** True if any stream has an epoch history. */
   get holdsAny(): boolean {
     for (const held of this.byName.values()) if (typeof held === 'number' || held.epochHistory.length > 0) return true;
     return false;
@@ -108,23 +115,23 @@ export class StreamStore {
     return stream;
   }
 
-  /** One of which nothing is known, and which is not kept. */
+  /** Returns an empty stream without adding it to the store. */
   blank(name: string): Stream {
     return new Stream(name, new EntryLog(this.cursor));
   }
 
-  // ── asleep and awake ──
+  // ── packing ──
 
   private unpack(name: string, place: number): Stream {
     const stream = this.blank(name);
     this.sleepers.wake(stream, place);
     this.byName.set(name, stream);
-    // One that was used a moment ago is left to the sweep.
+    // A recently used stream stays unpacked until the sweep finds it idle.
     if (stream.touchedAt <= this.clock.now() - this.limits.historyAwakeMs) this.schedulePack(stream);
     return stream;
   }
 
-  /** It falls asleep as soon as nothing waits for it. */
+  /** Schedules the stream to be packed as soon as it has no pending work. */
   private schedulePack(stream: Stream): void {
     this.tired.push(stream);
     if (this.looks === 0) this.clock.defer(this.laySome);
@@ -140,14 +147,17 @@ export class StreamStore {
     this.looks = 0;
   };
 
-  /** It is looked at again at `latest`, or earlier when something of it is to go. */
+  /** Packs the stream if possible. The sweep visits it at `latest`, or earlier if something expires. */
   private pack(stream: Stream, latest = this.clock.now() + this.limits.historyCompressMs): boolean {
     const sleeps = this.sleepers.maySleep(stream);
     if (sleeps) this.byName.set(stream.name, this.sleepers.lay(stream, Math.min(latest, this.nextAt(stream))));
     return sleeps;
   }
 
-  /** When the oldest entry is too old, or else the stream. What is compressed goes all at once, with the newest. */
+  /**
+   * Returns the time at which the oldest entry expires, or the stream if it is empty. A compressed log expires all at
+   * once, with its newest entry.
+   */
   private nextAt({ log, ttlMs, touchedAt }: Stream): number {
     if (log.length === 0) return touchedAt + this.limits.historyMetaTtlMs;
     return (log.isCompressed ? touchedAt : log.firstAt) + ttlMs;
@@ -159,7 +169,7 @@ export class StreamStore {
     stream.ttlMs = ttlMs;
   }
 
-  /** One more entry; returns its offset. */
+  /** Appends an entry and returns its offset. */
   append(stream: Stream, entry: StoredEntry): number {
     const now = this.clock.now();
     const offset = ++stream.lastOffset;
@@ -186,7 +196,7 @@ export class StreamStore {
     for (const entry of entries) this.append(stream, entry);
   }
 
-  /** The copy is another one from here on: of its own entries it keeps those up to `base`. The next entry is `from`. */
+  /** Replaces the epoch history and keeps only the entries up to `base`. The next entry gets offset `from`. */
   resetLog(stream: Stream, epochHistory: readonly Epoch[], base: number, from: number): void {
     const { log } = stream;
     const { length } = log;
@@ -195,10 +205,10 @@ export class StreamStore {
     this.entries += log.length - length;
     stream.epochHistory = epochHistory;
     stream.lastOffset = from - 1;
-    // It was said of the entries that are kept, not of others that get their offsets.
+    // The purge applied to the retained entries, not to new entries that reuse their offsets.
     stream.purgedOffset = Math.min(stream.purgedOffset, base);
     stream.touchedAt = this.clock.now();
-    // Positions before the oldest epoch cannot be told any more.
+    // Entries before the oldest epoch no longer have a position.
     while (log.length > 0 && log.first! < epochHistory[0].from) this.shift(stream);
   }
 
@@ -214,8 +224,8 @@ export class StreamStore {
   }
 
   /**
-   * The rule's bounds. What is not known to all keepers stays, since it is still to be delivered; and it takes the place of nothing that
-   * was, since it may come to nothing.
+   * Applies the size and TTL limits. Uncommitted entries are kept because they have yet to be delivered, and they do
+   * not count toward the size because they may still be truncated.
    */
   trim(stream: Stream, now = this.clock.now()): void {
     const { log, maxEntries: size, ttlMs, lastOffset, touchedAt } = stream;
@@ -228,13 +238,16 @@ export class StreamStore {
     }
   }
 
-  /** Where there is room, a few entries wait for publishers who ask again, and for subscribers who missed something on the way. */
+  /**
+   * Returns true if the oldest entry should be kept beyond `size`, memory permitting, for publish retries and
+   * backfills.
+   */
   private isRecent(log: EntryLog, newer: number, now: number): boolean {
     const { historyRecent, historyBytes, publishTimeoutMs } = this.limits;
     return newer < historyRecent && log.firstAt > now - 2 * publishTimeoutMs && this.bytes * 2 < historyBytes;
   }
 
-  /** Nothing up to that offset is kept any more, here or by whoever gets this copy. */
+  /** Purges the entries up to `upTo`. The purge offset is replicated with the log. */
   remove(stream: Stream, upTo: number): void {
     if (upTo <= stream.purgedOffset) return;
     stream.purgedOffset = upTo;
@@ -251,12 +264,15 @@ export class StreamStore {
     this.entries--;
   }
 
-  /** The node ends: with the last stream the looking at them does, too. */
+  /** Removes all streams, which also ends the sweep. */
   stop(): void {
     this.byName.clear();
   }
 
-  /** Those that were longest without a message lose their entries, then are forgotten: positions on them are answered `false`. */
+  /**
+   * Frees memory by emptying the least recently written streams, and then by dropping them. Their positions become
+   * unrecoverable.
+   */
   private evict(): void {
     this.evicting = false;
     for (const forget of [false, true]) {
@@ -275,7 +291,7 @@ export class StreamStore {
     }
   }
 
-  /** Forgets it; what others are known to have of it stays known. Who leads it stops to. */
+  /** Deletes the stream's log and makes its leader step down. Reports from other nodes are kept. */
   drop(stream: Stream): void {
     this.empty(stream);
     stream.epochHistory = [];
@@ -284,13 +300,13 @@ export class StreamStore {
     stream.purgedOffset = 0;
     stream.checkedViewDigest = '';
     this.dropped(stream);
-    // Whoever waited for it may have begun it anew.
+    // A parked request may have restarted the stream.
     if (stream.lead !== null || stream.replicaReports !== null || stream.waitingForLeader !== null) return;
     if (this.byName.get(stream.name) !== stream) return;
     this.byName.delete(stream.name);
   }
 
-  /** Nothing is known of it and nobody waits for it. */
+  /** Drops the stream if it has no log, reports or waiting requests. */
   release(stream: Stream): void {
     if (
       stream.epochHistory.length === 0 &&
@@ -311,7 +327,10 @@ export class StreamStore {
     });
   }
 
-  /** What is written meanwhile comes to the end of the list again and again: a sweep is over when it has looked at as many as there were. */
+  /**
+   * Runs one sweep step. Written streams move to the end of the map, so a sweep ends after as many streams as there
+   * were at its start.
+   */
   private sweepSome(): void {
     if (this.sweep === null) {
       this.sweep = this.byName.entries();
@@ -334,7 +353,7 @@ export class StreamStore {
       const isEmpty = stream.log.length === 0 && !stream.lead?.uncommitted.length;
       const isOld = isEmpty && stream.touchedAt <= now - historyMetaTtlMs && stream.ttlMs !== FOREVER;
       if (isOld && !this.deps.isHeard(name)) this.drop(stream);
-      // With the next message it would begin anew, and subscribers who have missed nothing would be told of a gap.
+      // Keep a stream that has subscribers. Otherwise the next message would reset it and raise a false gap.
       else if (isOld) stream.touchedAt = now;
       else if (stream.touchedAt <= now - historyAwakeMs) {
         if (slept) left -= stream.log.compress() / LOOK_BYTES;

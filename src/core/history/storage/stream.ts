@@ -1,4 +1,4 @@
-/** What a node knows of one channel with history: its copy, and what is under way on it. All of a node's are storage/stream-store.ts. */
+/** This node's state for one history channel: its log and pending work. stream-store.ts holds all streams. */
 import type { ReplicaStateEntry } from '../../frames/history.js';
 import type { Peer } from '../../peers/peer.js';
 import { channelOfPresenceStream } from '../../presence-stream-name.js';
@@ -6,43 +6,46 @@ import type { EpochHistory, LogRange } from '../position.js';
 import type { LeaderState } from '../replication/leader-state.js';
 import type { EntryLog } from './log.js';
 
-/** How far the world outside was told, as two copies of a stream know it: what one of them was told of has happened. */
+/** Merges two notification offsets. The later one wins, unless `one` is 0 (no hooks). */
 export function laterDue(one: number, other: number): number {
   return one === 0 ? 0 : Math.max(one, other);
 }
 
-/** What a stream asks of a view's ring (peers/ring.ts). */
+/** The part of the hash ring (peers/ring.ts) that streams use. */
 export interface ReplicaPlacement {
   replicas(channel: string): readonly string[];
 }
 
 export class Stream implements LogRange {
-  /** Empty: nothing is known of its past. */
+  /** Empty if this node has no log for the stream. */
   epochHistory: EpochHistory = [];
-  /** Last offset; 0 before the first. */
+  /** 0 before the first entry. */
   lastOffset = 0;
-  /** The channel's rule: this node's, or that of who publishes and asks. */
+  /** The channel's policy, taken from this node's settings or from the latest publish or read. */
   maxEntries = 1000;
   ttlMs = 3_600_000;
-  /** First offset that the world outside was not told of (presence/notifier.ts); 0: it is told of nothing. */
+  /** The first offset that presence hooks have not received (presence/notifier.ts). 0 if there are no hooks. */
   notifyOffset = 0;
-  /** Last offset that somebody had removed; 0: none. No copy may keep what is up to there, however it comes back. */
+  /** The last purged offset, or 0. Entries up to it must not reappear through replication. */
   purgedOffset = 0;
-  /** When it was last written or asked for, and when it last became the latest of all, ms. */
+  /**
+   * The time of the last write or read, and the time at which the stream last moved to the end of the eviction order,
+   * in milliseconds.
+   */
   touchedAt = 0;
   latestAt = 0;
-  /** Its sequencer by that ring, when somebody last asked who may write here (replication/replica.ts). */
+  /** Caches the leader's node ID and the ring from which it was computed (replication/replica.ts). */
   ring: ReplicaPlacement | null = null;
   sequencer: string | undefined = undefined;
-  /** This node is its sequencer, and at work (replication/leader.ts). */
+  /** Set while this node leads the stream (replication/leader.ts). */
   lead: LeaderState | null = null;
-  /** Digest of the view in which this node last looked whether it is. */
+  /** The digest of the view in which this node last checked whether it leads the stream. */
   checkedViewDigest = '';
-  /** Copies of others, as they told since their last announcement. */
+  /** The logs that peers have reported since their last view announcement. */
   replicaReports: Map<Peer, ReplicaStateEntry> | null = null;
-  /** What waits for a lead; null: nothing. */
+  /** The requests that wait for the leader to be ready, or null. */
   waitingForLeader: (() => void)[] | null = null;
-  /** It tells the presence of a channel. Only its sequencer writes there, so that different rules are no harm to its past. */
+  /** True for a presence stream. Only its leader writes to it, so a policy mismatch does not affect it. */
   readonly hidden: boolean;
 
   constructor(
@@ -52,7 +55,7 @@ export class Stream implements LogRange {
     this.hidden = channelOfPresenceStream(name) !== null;
   }
 
-  /** Offset of the oldest entry, or of the next one. */
+  /** The offset of the oldest entry, or the next offset if the log is empty. */
   get firstOffset(): number {
     return this.log.first ?? this.lastOffset + 1;
   }

@@ -1,4 +1,3 @@
-/** Publishes that wait for the sequencer of their channel. */
 
 import t from 'tap';
 import type { Append } from '../../../../src/core/frames/history.js';
@@ -10,7 +9,7 @@ import { stubHistory, testContext } from '../kept.js';
 
 const RULE = { channels: ['*'], size: 10, ttlMs: 1000 };
 
-/** A writer whose sequencer is the node `there`, as long as that has a session. */
+/** Creates a producer whose leader is the node `there`. */
 function writing(limits = { publishTimeoutMs: 1000, historyQueue: 3, historyQueueBytes: 100 }) {
   const { clock, pass: run } = testClock();
   const sent: Append[] = [];
@@ -44,24 +43,24 @@ function writing(limits = { publishTimeoutMs: 1000, historyQueue: 3, historyQueu
   return { writer, peer, sent, counted, timed, results, publish, answer, run };
 }
 
-t.test('so many publishes wait, and so many bytes of them; each that ends makes room', async (t) => {
+t.test('Producer: limits pending publishes by count and by bytes', async (t) => {
   const { writer, sent, publish, answer } = writing();
-  t.same([60, 41, 40].map(publish), [null, 'overloaded: 1 publishes wait for the sequencers of their channels', null]);
+  t.strictSame([60, 41, 40].map(publish), [null, 'overloaded: 1 publishes wait for the sequencers of their channels', null]);
   answer(sent[0], 'accepted');
-  t.same([1, 1, 0].map(publish), [null, null, 'overloaded: 3 publishes wait for the sequencers of their channels']);
+  t.strictSame([1, 1, 0].map(publish), [null, null, 'overloaded: 3 publishes wait for the sequencers of their channels']);
   t.equal(writer.waiting, 3);
 });
 
-t.test('what is refused is sent again, all of the channel in order, and says which came before it', async (t) => {
+t.test('Producer: resends a channel\'s publishes in order after a refusal', async (t) => {
   const { sent, results, publish, answer, run } = writing();
   for (let i = 0; i < 2; i++) publish();
   answer(sent[0], 'refused');
   publish();
-  t.equal(sent.length, 2, 'it waits with the others');
+  t.equal(sent.length, 2, 'a new publish waits behind the refused one');
   run(24);
   t.equal(sent.length, 2);
   run(1);
-  t.same(
+  t.strictSame(
     sent.slice(2).map(({ seq, after }) => [seq, after]),
     [
       [1, 0],
@@ -70,17 +69,17 @@ t.test('what is refused is sent again, all of the channel in order, and says whi
     ],
   );
   answer(sent[1], 'accepted');
-  t.same(results, [], 'the answer to an earlier try');
+  t.strictSame(results, [], 'a response to an earlier attempt is ignored');
   answer(sent[2], 'known');
   answer(sent[3], 'accepted', 2);
   t.match(results, [
     { success: 0, fail: 1, unconfirmed: ['there'], position: { epoch: 'a-1', offset: 1 } },
     { success: 2, fail: 1, unconfirmed: [], position: { offset: 2 } },
   ]);
-  t.notOk(results[0].known, 'it was this publish that was known');
+  t.notOk(results[0].known, 'a retry is not reported as a duplicate');
 });
 
-t.test('a new session is sent what has no answer; after its time a publish is given up in words', async (t) => {
+t.test('Producer: resends pending publishes in a new session and fails them after the timeout', async (t) => {
   const { writer, peer, sent, counted, results, publish, answer, run } = writing();
   publish();
   peer.session = {};
@@ -88,21 +87,21 @@ t.test('a new session is sent what has no answer; after its time a publish is gi
   writer.retry();
   t.equal(sent.length, 2);
   run(999);
-  t.same(results, []);
+  t.strictSame(results, []);
   run(26);
   t.match(results, [
     { success: 0, fail: 1, unconfirmed: ['there'], problem: /not all keepers of c have acknowledged/ },
   ]);
-  t.same(counted, ['history_publishes_failed_total']);
+  t.strictSame(counted, ['history_publishes_failed_total']);
   t.equal(writer.waiting, 0);
   answer(sent[1], 'accepted');
-  t.same([results.length, writer.waiting], [1, 0], 'what comes too late changes nothing');
+  t.strictSame([results.length, writer.waiting], [1, 0], 'a late response is ignored');
   publish();
   writer.stop();
   t.equal(results.length, 2);
 });
 
-t.test('what was there before the first try is known; one publish in 16 is timed', async (t) => {
+t.test('Producer: reports a duplicate on the first attempt and samples the latency of 1 in 16 publishes', async (t) => {
   const { sent, timed, results, publish, answer, run } = writing();
   publish();
   answer(sent[0], 'known');
@@ -112,5 +111,5 @@ t.test('what was there before the first try is known; one publish in 16 is timed
     run(10);
     answer(sent.at(-1)!, 'accepted');
   }
-  t.same(timed, [0.01, 0.01]);
+  t.strictSame(timed, [0.01, 0.01]);
 });

@@ -5,10 +5,10 @@ import type { ReadReply, ReadRequest } from '../../../../src/core/history/replic
 import type { HistoryOutcome, Message } from '../../../../src/core/message.js';
 import { epoch } from '../kept.js';
 
-t.test('a question takes a position, a number of messages and an order; what is null is left out', async (t) => {
-  t.same(parseHistoryQuery({}), { reverse: false });
-  t.same(parseHistoryQuery({ since: null, limit: null, reverse: null }), { reverse: false });
-  t.same(parseHistoryQuery({ since: 'a-1:5', limit: 0, reverse: true }), {
+t.test('parseHistoryQuery: accepts since, limit and reverse, and treats null as omitted', async (t) => {
+  t.strictSame(parseHistoryQuery({}), { reverse: false });
+  t.strictSame(parseHistoryQuery({ since: null, limit: null, reverse: null }), { reverse: false });
+  t.strictSame(parseHistoryQuery({ since: 'a-1:5', limit: 0, reverse: true }), {
     since: { epoch: 'a-1', offset: 5 },
     limit: 0,
     reverse: true,
@@ -16,7 +16,7 @@ t.test('a question takes a position, a number of messages and an order; what is 
   t.match(parseHistoryQuery({ limit: 10_000 }), { limit: 10_000 });
 });
 
-t.test('a question that cannot be answered is told what is wrong with it', async (t) => {
+t.test('parseHistoryQuery: returns an error message for invalid input', async (t) => {
   t.match(parseHistoryQuery({ since: 'x' }), /^since: a position must be .*, not "x"$/);
   for (const limit of [-1, 1.5, 10_001, '5'])
     t.equal(parseHistoryQuery({ limit }), `limit must be a whole number from 0 to 10000, not ${limit}`);
@@ -25,7 +25,7 @@ t.test('a question that cannot be answered is told what is wrong with it', async
   t.equal(parseHistoryQuery({ reverse: 1 }), 'reverse must be true or false');
 });
 
-t.test('an idempotency key has 1 to 255 bytes, or there is none', async (t) => {
+t.test('validateKey: accepts an absent key or a key of 1 to 255 bytes', async (t) => {
   for (const key of [undefined, null, 'k', 'k'.repeat(255)]) t.equal(validateKey(key), null);
   t.equal(validateKey(''), 'key must have 1 to 255 bytes, not 0');
   t.equal(validateKey('é'.repeat(128), 'id'), 'id must have 1 to 255 bytes, not 256');
@@ -33,7 +33,7 @@ t.test('an idempotency key has 1 to 255 bytes, or there is none', async (t) => {
   t.equal(validateKey(5), 'key must be a string, not number');
 });
 
-/** One question about a channel's past, against a sequencer that answers in pieces. */
+/** The stream of a stub leader that responds in pages. */
 
 const EPOCH_HISTORY = [epoch('a-1'), epoch('b-1', 31)];
 const TOP = 130;
@@ -46,7 +46,7 @@ const message = (offset: number): Message => ({
   position: { epoch: offset < 31 ? 'a-1' : 'b-1', offset },
 });
 
-/** The answer to that question about 130 messages of ten bytes each, and how often the sequencer was asked. */
+/** Runs the query against 130 messages of 10 bytes each. Returns the outcome and the read requests. */
 function extract(question: HistoryQuery, maxBytes = 1e6) {
   const reads: ReadRequest[] = [];
   const read = (request: ReadRequest, done: (answer: ReadReply | null) => void): void => {
@@ -76,59 +76,59 @@ function extract(question: HistoryQuery, maxBytes = 1e6) {
 const range = (from: number, to: number): number[] => Array.from({ length: to - from + 1 }, (_, i) => from + i);
 const since = { epoch: 'b-1', offset: 40 };
 
-t.test('the newest messages come, 100 unless the question says how many, in whichever order it wants', async (t) => {
+t.test('PagedRead: returns the newest 100 messages by default and honors limit and reverse', async (t) => {
   const { outcome, offsets } = extract({});
   t.match(outcome, { position: { epoch: 'b-1', offset: TOP }, recovered: true, reason: null });
-  t.same(offsets, range(31, 130));
-  t.same(extract({ limit: 3 }).offsets, [128, 129, 130]);
-  t.same(extract({ limit: 3, reverse: true }).offsets, [130, 129, 128]);
+  t.strictSame(offsets, range(31, 130));
+  t.strictSame(extract({ limit: 3 }).offsets, [128, 129, 130]);
+  t.strictSame(extract({ limit: 3, reverse: true }).offsets, [130, 129, 128]);
 });
 
-t.test('a question for no message is answered with where the channel stands', async (t) => {
+t.test('PagedRead: returns only the current position if the limit is 0', async (t) => {
   const { outcome, offsets, reads } = extract({ limit: 0 });
   t.match(outcome, { position: { offset: TOP }, recovered: true });
-  t.same(offsets, []);
-  t.same(
+  t.strictSame(offsets, []);
+  t.strictSame(
     reads.map(({ what }) => what),
     ['head'],
   );
 });
 
 t.test(
-  'what came after a position begins right after it; the newest of it where it is wanted in reverse',
+  'PagedRead: returns the messages right after a position, or the newest of them in reverse order',
   async (t) => {
-    t.same(extract({ since, limit: 20 }).offsets, range(41, 60));
-    t.same(extract({ since, limit: 20, reverse: true }).offsets, range(111, 130).reverse());
-    t.same(extract({ since: { epoch: 'b-1', offset: TOP } }).offsets, []);
+    t.strictSame(extract({ since, limit: 20 }).offsets, range(41, 60));
+    t.strictSame(extract({ since, limit: 20, reverse: true }).offsets, range(111, 130).reverse());
+    t.strictSame(extract({ since: { epoch: 'b-1', offset: TOP } }).offsets, []);
   },
 );
 
-t.test('of so many before the end the first come, too', async (t) => {
+t.test('PagedRead: treats a negative offset as a position relative to the end', async (t) => {
   const before = { epoch: '', offset: -30 };
-  t.same(extract({ since: before }).offsets, range(101, 130));
-  t.same(extract({ since: before, limit: 5 }).offsets, range(101, 105));
-  t.same(extract({ since: before, limit: 5, reverse: true }).offsets, range(126, 130).reverse());
+  t.strictSame(extract({ since: before }).offsets, range(101, 130));
+  t.strictSame(extract({ since: before, limit: 5 }).offsets, range(101, 105));
+  t.strictSame(extract({ since: before, limit: 5, reverse: true }).offsets, range(126, 130).reverse());
 });
 
-t.test('no more is read than was asked for', async (t) => {
+t.test('PagedRead: reads no more messages than the limit', async (t) => {
   const { reads } = extract({ since, limit: 10 });
-  t.same(
+  t.strictSame(
     reads.map(({ limit }) => limit),
     [10, 3],
   );
 });
 
-t.test('an answer is as large as it may be: the first messages after a position, or the newest', async (t) => {
-  t.same(extract({ since }, 50).offsets, range(41, 45));
-  t.same(extract({}, 50).offsets, range(126, 130));
-  t.same(extract({}, 1).offsets, [130], 'one message in any case');
+t.test('PagedRead: truncates the result at the byte limit', async (t) => {
+  t.strictSame(extract({ since }, 50).offsets, range(41, 45));
+  t.strictSame(extract({}, 50).offsets, range(126, 130));
+  t.strictSame(extract({}, 1).offsets, [130], 'at least one message is returned');
 });
 
-t.test('an epoch that did not write the offset is found out, and is good enough where any epoch will do', async (t) => {
+t.test('PagedRead: rejects an epoch that does not cover the offset unless anyEpoch is set', async (t) => {
   const late = { epoch: 'b-1', offset: 20 };
   t.match(extract({ since: late }).outcome, { recovered: false, reason: 'unknown_epoch', messages: [] });
   const { outcome, offsets } = extract({ since: { ...late, anyEpoch: true }, limit: 5 });
   t.ok(outcome.recovered);
-  t.same(offsets, range(21, 25));
+  t.strictSame(offsets, range(21, 25));
   t.match(extract({ since: { epoch: 'x-1', offset: 20, anyEpoch: true } }).outcome, { reason: 'unknown_epoch' });
 });

@@ -1,4 +1,3 @@
-/** Questions to a channel's sequencer, whichever node that is. */
 
 import t from 'tap';
 import type { Read } from '../../../../src/core/frames/history.js';
@@ -19,7 +18,7 @@ const request = (channel: string): ReadRequest => ({
   ttlMs: 1,
 });
 
-/** A reader whose sequencer is `at.sequencer`: this node, or one of two others. */
+/** Creates a reader whose leader is `at.leader`: this node or one of two peers. */
 function reading() {
   const { clock, pass } = testClock();
   const sent: (Read & { to: string })[] = [];
@@ -58,53 +57,53 @@ function reading() {
   return { reader, peers, at, own, sent, read, run, answer, asked, told };
 }
 
-t.test('equal questions of a turn are asked once, and each is answered', async (t) => {
+t.test('Reader: sends identical requests of one tick once and responds to each caller', async (t) => {
   const { reader, sent, read, run, answer, asked, told } = reading();
   for (const channel of ['a', 'a', 'b']) read(channel);
-  t.same(asked(), []);
+  t.strictSame(asked(), []);
   run(0);
-  t.same(asked(), ['x a', 'x b']);
+  t.strictSame(asked(), ['x a', 'x b']);
   t.equal(reader.waiting, 2);
   answer(sent[0]);
   answer(sent[0]);
-  t.same(told.splice(0), ['a 5', 'a 5']);
+  t.strictSame(told.splice(0), ['a 5', 'a 5']);
   read('a');
   run(0);
-  t.equal(sent.length, 3, 'a later one is another question');
+  t.equal(sent.length, 3, 'a request in a later tick is sent separately');
 });
 
 t.test(
-  'a question that was refused is asked again soon, and ends without an answer when its time is over',
+  'Reader: retries a refused request and returns null after the timeout',
   async (t) => {
     const { reader, sent, read, run, answer, asked } = reading();
     read('a');
     run(10);
     answer(sent[0], 'refused');
-    t.same(run(19), []);
+    t.strictSame(run(19), []);
     t.equal(sent.length, 1);
     run(1);
-    t.same(asked(), ['x a', 'x a']);
-    t.same(run(960), []);
-    t.same(run(40), ['a nothing']);
+    t.strictSame(asked(), ['x a', 'x a']);
+    t.strictSame(run(960), []);
+    t.strictSame(run(40), ['a nothing']);
     t.equal(reader.waiting, 0);
     answer(sent[1]);
-    t.same(run(100), []);
+    t.strictSame(run(100), []);
   },
 );
 
-t.test('a question goes to whoever is the sequencer by now, over the session that there is', async (t) => {
+t.test('Reader: resends a request when the leader or its session changes', async (t) => {
   const { reader, peers, at, sent, read, run, answer, asked, told } = reading();
   read('a');
   run(0);
   reader.retry(null);
-  t.equal(sent.length, 1, 'nothing has changed');
+  t.equal(sent.length, 1, 'nothing is resent without a change');
   at.sequencer = 'y';
   reader.retry(peers.get('y') as unknown as Peer);
-  t.equal(sent.length, 1, 'it is not under way there');
+  t.equal(sent.length, 1, 'the request was not sent to that peer');
   reader.retry(null);
-  t.same(asked(), ['x a', 'y a']);
+  t.strictSame(asked(), ['x a', 'y a']);
   answer(sent[0]);
-  t.same(told, [], 'not of the one before');
+  t.strictSame(told, [], 'a response from the previous leader is ignored');
   peers.get('y')!.session = null;
   reader.retry(peers.get('y') as unknown as Peer);
   t.equal(sent.length, 2);
@@ -114,24 +113,24 @@ t.test('a question goes to whoever is the sequencer by now, over the session tha
   at.sequencer = undefined;
   reader.retry(null);
   at.sequencer = 'me';
-  t.same(run(100), ['a 5']);
+  t.strictSame(run(100), ['a 5']);
   read('b');
   reader.stop();
-  t.same(told, ['b nothing']);
+  t.strictSame(told, ['b nothing']);
 });
 
-t.test('a question that this node itself is to answer waits there, until another one is the sequencer', async (t) => {
+t.test('Reader: keeps a request to the local leader pending until another node becomes the leader', async (t) => {
   const { reader, at, own, sent, read, run, answer, told } = reading();
   at.sequencer = 'me';
   at.waits = true;
   read('a');
   run(100);
   reader.retry(null);
-  t.same([own.length, sent.length], [1, 0], 'it is asked once');
+  t.strictSame([own.length, sent.length], [1, 0], 'the request is made once');
   at.sequencer = 'x';
   reader.retry(null);
   own[0](REPLY);
-  t.same(told, [], 'that does not count any more');
+  t.strictSame(told, [], 'a late local response is ignored');
   answer(sent[0]);
-  t.same(told, ['a 5']);
+  t.strictSame(told, ['a 5']);
 });

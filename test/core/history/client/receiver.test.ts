@@ -22,7 +22,10 @@ const SIBLINGS = {
 };
 const offsets = (messages: readonly Message[]) => messages.map(({ position }) => position!.offset);
 
-/** A follower that has the first message. `answer` fills the hole that it asked about with those offsets. */
+/**
+ * Creates a receiver that has delivered the first message. `respond` completes the oldest backfill with the given
+ * offsets.
+ */
 function following(later: (ms: number, fn: () => void) => void = () => {}) {
   const delivered: Message[] = [];
   const asked: { after: Position; done: (answer: ReadReply | null) => void }[] = [];
@@ -47,7 +50,7 @@ function following(later: (ms: number, fn: () => void) => void = () => {}) {
   );
   follower.take(message(1));
   const answer = (...found: number[]): void => answerOf(found.at(-1) ?? 1, ...found);
-  /** The sequencer has more than it tells at once. */
+  /** Responds with a page that may end before `lastOffset`. */
   const answerOf = (lastOffset: number, ...found: number[]): void => {
     asked.shift()!.done({
       outcome: 'ok',
@@ -61,78 +64,78 @@ function following(later: (ms: number, fn: () => void) => void = () => {}) {
 }
 
 t.test(
-  'what comes twice is dropped; what comes too early waits for the hole to be read, and is counted as taken',
+  'StreamReceiver: drops duplicates, and buffers and counts early messages until the gap is backfilled',
   async (t) => {
     const { follower, delivered, asked, counted, answer } = following();
-    t.same(follower.take(message(1)), { success: 0, fail: 0 });
-    t.same(counted, ['1 doubles']);
-    t.same(follower.take(message(4)), { success: 7, fail: 0 });
-    t.same(follower.take(message(5)), { success: 7, fail: 0 });
-    t.same(
+    t.strictSame(follower.take(message(1)), { success: 0, fail: 0 });
+    t.strictSame(counted, ['1 doubles']);
+    t.strictSame(follower.take(message(4)), { success: 7, fail: 0 });
+    t.strictSame(follower.take(message(5)), { success: 7, fail: 0 });
+    t.strictSame(
       asked.map(({ after }) => after.offset),
       [1],
-      'asked once',
+      'only one backfill is requested',
     );
     answer(2, 3);
-    t.same(offsets(delivered), [1, 2, 3, 4, 5]);
-    t.same(counted.slice(1), ['2 healed']);
+    t.strictSame(offsets(delivered), [1, 2, 3, 4, 5]);
+    t.strictSame(counted.slice(1), ['2 healed']);
   },
 );
 
-t.test('who got a message that was read before it came is counted when it comes', async (t) => {
+t.test('StreamReceiver: returns the backfill\'s delivery counts when the same message later arrives live', async (t) => {
   const { follower, delivered, answer } = following();
   follower.fill();
   answer(2, 3);
-  t.same(
+  t.strictSame(
     [2, 3].map((offset) => follower.take(message(offset))),
     Array(2).fill({ success: 1, fail: 0 }),
   );
   follower.take(message(4));
-  t.same(follower.take(message(3)), { success: 0, fail: 0 }, 'nothing from before the next one comes any more');
-  t.same(offsets(delivered), [1, 2, 3, 4]);
+  t.strictSame(follower.take(message(3)), { success: 0, fail: 0 }, 'the counts are discarded after the next live message');
+  t.strictSame(offsets(delivered), [1, 2, 3, 4]);
 });
 
-t.test('more than may be held behind a hole: a gap is raised, and the channel goes on from there', async (t) => {
+t.test('StreamReceiver: raises a gap and continues when the buffer exceeds its message limit', async (t) => {
   const { follower, delivered, gaps } = following();
   for (const offset of [3, 4, 5]) follower.take(message(offset));
-  t.same(gaps, []);
+  t.strictSame(gaps, []);
   follower.take(message(6));
   t.equal(gaps.length, 1);
-  t.same(offsets(delivered), [1, 3, 4, 5, 6]);
+  t.strictSame(offsets(delivered), [1, 3, 4, 5, 6]);
 });
 
-t.test('what waits behind a hole is bounded in bytes, too, and counts no more when it is delivered', async (t) => {
+t.test('StreamReceiver: limits the buffer in bytes and releases the bytes on delivery', async (t) => {
   const { follower, delivered, asked, gaps, answer, answerOf } = following();
   follower.take(message(3, 400));
   follower.take(message(5, 600));
   answer(2);
-  t.same(offsets(delivered), [1, 2, 3]);
+  t.strictSame(offsets(delivered), [1, 2, 3]);
   follower.take(message(6, 400));
-  t.same(gaps, []);
+  t.strictSame(gaps, []);
   follower.take(message(7, 1));
   t.equal(gaps.length, 1);
-  t.same(offsets(delivered), [1, 2, 3, 5, 6, 7]);
+  t.strictSame(offsets(delivered), [1, 2, 3, 5, 6, 7]);
   follower.take(message(10, 1000));
-  t.equal(gaps.length, 1, 'all of it is free again');
+  t.equal(gaps.length, 1, 'the buffer is empty again');
   answerOf(9, 8);
-  t.same(asked[0].after.offset, 8, 'the rest is read at once');
+  t.strictSame(asked[0].after.offset, 8, 'the next page is requested immediately');
   answer(9);
-  t.same(offsets(delivered).slice(-3), [8, 9, 10]);
+  t.strictSame(offsets(delivered).slice(-3), [8, 9, 10]);
 });
 
-t.test('while somebody recovers, what came is remembered, up to the bound', async (t) => {
+t.test('StreamReceiver: records recent messages during a recovery, up to the limits', async (t) => {
   const { follower } = following();
   follower.take(message(2));
   t.equal(follower.recent, null);
   follower.startRecent();
   for (const offset of [3, 4, 5]) follower.take(message(offset));
-  t.same(offsets(follower.recent!), [3, 4, 5]);
+  t.strictSame(offsets(follower.recent!), [3, 4, 5]);
   follower.take(message(6));
-  t.same(follower.recent, [], 'one more than the bound');
+  t.strictSame(follower.recent, [], 'the message limit is exceeded');
   follower.take(message(7, 1001));
-  t.same(follower.recent, [], 'too many bytes');
+  t.strictSame(follower.recent, [], 'the byte limit is exceeded');
   follower.take(message(8));
-  t.same(offsets(follower.recent!), [8]);
+  t.strictSame(offsets(follower.recent!), [8]);
   follower.endRecent();
   t.equal(follower.recent, null);
   follower.startRecent();
@@ -141,11 +144,11 @@ t.test('while somebody recovers, what came is remembered, up to the bound', asyn
     [10, 600],
   ])
     follower.take(message(offset, bytes));
-  t.same(offsets(follower.recent!), [9, 10], 'as many bytes as there may be');
+  t.strictSame(offsets(follower.recent!), [9, 10], 'exactly the byte limit is allowed');
 });
 
 t.test(
-  'behind a hole that the sequencer cannot fill the channel goes on from its top, and a gap is raised',
+  'StreamReceiver: raises a gap and continues from the leader\'s last offset if a backfill fails',
   async (t) => {
     const delays: number[] = [];
     const { follower, delivered, asked, counted, gaps } = following((ms) => void delays.push(ms));
@@ -153,18 +156,18 @@ t.test(
     for (const offset of [4, 8]) follower.take(message(offset));
     asked.shift()!.done({ outcome: 'too_old', epochHistory, lastOffset: 7, firstOffset: 8, entries: [] });
     t.match(gaps, [/does not reach back to the last message \(too_old\)/]);
-    t.same(counted, ['1 reset']);
-    t.same(offsets(delivered), [1, 8]);
-    t.same(follower.position, { epoch: 'a-1', offset: 8 });
-    t.same(delays, [], 'nothing is open');
+    t.strictSame(counted, ['1 reset']);
+    t.strictSame(offsets(delivered), [1, 8]);
+    t.strictSame(follower.position, { epoch: 'a-1', offset: 8 });
+    t.strictSame(delays, [], 'no retry is scheduled');
     follower.take(message(20));
     asked.shift()!.done({ outcome: 'too_old', epochHistory, lastOffset: 15, firstOffset: 16, entries: [] });
-    t.same(delays, [50], 'what is between is looked for soon');
+    t.strictSame(delays, [50], 'the remaining gap is retried');
   },
 );
 
 t.test(
-  'what has come of a channel that begins anew is delivered, also where its sequencer is further by now',
+  'StreamReceiver: delivers the buffered messages of a reset channel even if the leader is further ahead',
   async (t) => {
     const { follower, delivered, asked, gaps } = following((_ms, fn) => fn());
     const anew = (offset: number): Message => ({ ...message(offset), position: { epoch: 'b-1', offset } });
@@ -172,13 +175,13 @@ t.test(
     const epochHistory = [epoch('b-1')];
     asked.shift()!.done({ outcome: 'unknown_epoch', epochHistory, lastOffset: 3, firstOffset: 4, entries: [] });
     t.equal(gaps.length, 1);
-    t.same(offsets(delivered), [1, 1, 2]);
-    t.same(asked.shift()!.after, { epoch: 'b-1', offset: 2 }, 'the next one is on its way, or is looked for');
-    t.same(follower.take(anew(3)), { success: 1, fail: 0 });
+    t.strictSame(offsets(delivered), [1, 1, 2]);
+    t.strictSame(asked.shift()!.after, { epoch: 'b-1', offset: 2 }, 'the next message is requested');
+    t.strictSame(follower.take(anew(3)), { success: 1, fail: 0 });
   },
 );
 
-t.test('what the sequencer never knows of is given up after four reads', async (t) => {
+t.test('StreamReceiver: discards buffered messages that the leader does not have after four reads', async (t) => {
   const delays: number[] = [];
   const { follower, asked, gaps, delivered, answer } = following((ms, fn) => {
     delays.push(ms);
@@ -186,53 +189,53 @@ t.test('what the sequencer never knows of is given up after four reads', async (
   });
   follower.take(message(5));
   for (let i = 0; i < 3; i++) answer();
-  t.same(gaps, []);
+  t.strictSame(gaps, []);
   answer();
-  t.same(gaps, ['messages came that the sequencer does not know']);
-  t.same(delays, [50, 50, 50]);
+  t.strictSame(gaps, ['messages came that the sequencer does not know']);
+  t.strictSame(delays, [50, 50, 50]);
   t.equal(asked.length, 0);
   follower.take(message(2));
-  t.same(offsets(delivered), [1, 2]);
+  t.strictSame(offsets(delivered), [1, 2]);
   follower.take(message(4));
   asked.shift()!.done(null);
-  t.equal(delays.at(-1), 200, 'later, where nobody answers');
+  t.equal(delays.at(-1), 200, 'the retry delay is longer after a timeout');
   t.equal(asked.length, 1);
   for (let i = 0; i < 3; i++) answer();
   t.equal(gaps.length, 2);
   follower.take(message(4));
   for (let i = 0; i < 3; i++) answer();
-  t.equal(gaps.length, 2, 'the next one is read as often');
+  t.equal(gaps.length, 2, 'the read count restarts for the next gap');
 });
 
-t.test('where the channel stands is compared with what came, and read where it is behind', async (t) => {
+t.test('StreamReceiver: backfills if it is behind the position that the leader announces', async (t) => {
   const { follower, asked, answer, delivered } = following();
   const epochHistory = [epoch('a-1'), epoch('b-1', 3)];
   follower.head(epochHistory, 1);
-  t.same(asked, []);
+  t.strictSame(asked, []);
   follower.head(epochHistory, 2);
   t.equal(asked.length, 1);
   answer(2);
   const next = { ...message(3), position: { epoch: 'b-1', offset: 3 } };
   follower.head(epochHistory, 2);
-  t.same(follower.take({ ...next, position: { epoch: 'b-1', offset: 4 } }), { success: 7, fail: 0 }, 'too early');
+  t.strictSame(follower.take({ ...next, position: { epoch: 'b-1', offset: 4 } }), { success: 7, fail: 0 }, 'an early message is buffered');
   t.equal(asked.length, 1);
-  t.same(follower.take(message(3)), { success: 7, fail: 0 }, 'another one wrote that');
-  t.same(follower.take(next), { success: 1, fail: 0 });
-  t.same(offsets(delivered), [1, 2, 3, 4]);
-  t.same(follower.take(message(2)), { success: 0, fail: 0 }, 'of an epoch that is over');
+  t.strictSame(follower.take(message(3)), { success: 7, fail: 0 }, 'the offset belongs to another epoch');
+  t.strictSame(follower.take(next), { success: 1, fail: 0 });
+  t.strictSame(offsets(delivered), [1, 2, 3, 4]);
+  t.strictSame(follower.take(message(2)), { success: 0, fail: 0 }, 'a message from an ended epoch is dropped');
   t.ok(follower.goesOnFrom({ epoch: 'a-1', offset: 2 }));
-  t.notOk(follower.goesOnFrom({ epoch: 'a-1', offset: 3 }), 'somebody else wrote that');
+  t.notOk(follower.goesOnFrom({ epoch: 'a-1', offset: 3 }), 'the offset belongs to another epoch');
 });
 
-t.test('a message of an epoch that nobody told of yet waits until the sequencer says what it is', async (t) => {
+t.test('StreamReceiver: buffers a message with an unknown epoch and queries the leader', async (t) => {
   const { follower, asked, counted } = following();
   follower.head([epoch('a-1')], 1);
   const unknown = { ...message(2), position: { epoch: 'z-1', offset: 2 } };
-  t.same(follower.take(unknown), { success: 7, fail: 0 });
-  t.same([asked.length, counted], [1, []]);
+  t.strictSame(follower.take(unknown), { success: 7, fail: 0 });
+  t.strictSame([asked.length, counted], [1, []]);
 });
 
-t.test('a channel that should have come further by itself is read when it has not, a moment later', async (t) => {
+t.test('StreamReceiver: backfills after a delay if an expected message does not arrive', async (t) => {
   const waiting: (() => void)[] = [];
   const delays: number[] = [];
   const { follower, asked } = following((ms, fn) => {
@@ -241,12 +244,12 @@ t.test('a channel that should have come further by itself is read when it has no
   });
   const epochHistory = [epoch('a-1')];
   follower.begin(epochHistory, 1);
-  t.same(delays, []);
+  t.strictSame(delays, []);
   for (const lastOffset of [2, 3]) follower.begin(epochHistory, lastOffset);
-  t.same(delays, [200, 200]);
+  t.strictSame(delays, [200, 200]);
   follower.take(message(2));
   waiting.shift()!();
-  t.equal(asked.length, 0, 'it has come');
+  t.equal(asked.length, 0, 'the message arrived in time');
   waiting.shift()!();
   t.equal(asked.length, 1);
   asked.shift()!.done(null);
@@ -254,10 +257,10 @@ t.test('a channel that should have come further by itself is read when it has no
   waiting.at(-1)!();
   follower.head(epochHistory, 9);
   follower.begin(epochHistory, 9);
-  t.equal(asked.length, 0, 'nobody is there any more');
+  t.equal(asked.length, 0, 'a closed receiver does not read');
 });
 
-t.test('holes are looked for in the channels of one sequencer, 500 at once', async (t) => {
+t.test('StreamReceivers: backfills the channels of one leader in batches of 500', async (t) => {
   const read: string[] = [];
   const later: { ms: number; fn: () => void }[] = [];
   const followers = new StreamReceivers(
@@ -275,22 +278,22 @@ t.test('holes are looked for in the channels of one sequencer, 500 at once', asy
   }
   const gone = followers.find('gone a')!;
   followers.ended('gone a');
-  t.same([gone.over, followers.find('gone a')], [true, undefined]);
+  t.strictSame([gone.over, followers.find('gone a')], [true, undefined]);
   const peer = { nodeId: 'a' } as Peer;
   followers.check(peer, 'one b');
-  t.same(read.splice(0), ['one b']);
+  t.strictSame(read.splice(0), ['one b']);
   followers.check(peer, null);
   t.equal(read.length, 500);
-  t.same([later.length, later[0].ms, later[499].ms, later[500].ms], [502, 10, 10, 20]);
+  t.strictSame([later.length, later[0].ms, later[499].ms, later[500].ms], [502, 10, 10, 20]);
   for (const { fn } of later.splice(0)) fn();
   t.equal(new Set(read.splice(0)).size, 1002);
   followers.stop();
   followers.check(peer, null);
-  t.same(read, []);
+  t.strictSame(read, []);
 });
 
 t.test(
-  'where presence is told, another sequencer is asked at once, also one that has the name of the last',
+  'StreamReceivers: checks presence streams when the leader changes, even if its node ID is the same',
   async (t) => {
     const read: string[] = [];
     let boot = 1;
@@ -314,9 +317,9 @@ t.test(
     }
     followers.viewChanged();
     followers.viewChanged();
-    t.same(read.splice(0), [presenceStreamOf('c')]);
+    t.strictSame(read.splice(0), [presenceStreamOf('c')]);
     boot = 2;
     followers.viewChanged();
-    t.same(read, [presenceStreamOf('c')]);
+    t.strictSame(read, [presenceStreamOf('c')]);
   },
 );

@@ -1,8 +1,7 @@
-/** How many recoveries one subscriber has under way. */
 import t from 'tap';
 import { RecoveryLimiter } from '../../../../src/core/history/client/recovery-limiter.js';
 
-/** A subscriber that comes back to channels `0` to `9`; `later` runs what was put off. */
+/** Queues recoveries of channels `0` to `9` for one subscriber. `later` runs the scheduled timers. */
 function returning(hasRoom: () => boolean = () => true) {
   const put: (() => void)[] = [];
   const queue = new RecoveryLimiter({
@@ -21,7 +20,7 @@ function returning(hasRoom: () => boolean = () => true) {
   return { queue, subscriber, begun, cancelled, put, later: () => put.splice(0).forEach((fn) => void fn()) };
 }
 
-t.test('eight recover at the same time, the others in their order as those end', async (t) => {
+t.test('RecoveryLimiter: runs eight recoveries at a time and starts the rest in order', async (t) => {
   const { queue, subscriber, begun } = returning();
   t.equal(begun.join(''), '01234567');
   t.equal(queue.length, 2);
@@ -30,32 +29,32 @@ t.test('eight recover at the same time, the others in their order as those end',
   for (let i = 0; i < 9; i++) queue.left(subscriber);
   t.equal(begun.length, 10);
   queue.enter(subscriber, { name: 'again', begin: () => begun.push('again'), cancel: () => {} });
-  t.equal(begun.at(-1), 'again', 'it begins from nothing');
+  t.equal(begun.at(-1), 'again', 'a new recovery starts immediately');
 });
 
-t.test('no other begins while the subscriber has much to read; it is looked at again, once at a time', async (t) => {
+t.test('RecoveryLimiter: starts nothing while the send buffer is full and polls it with one timer', async (t) => {
   let room = false;
   const { begun, put, later } = returning(() => room);
-  t.same(begun, []);
+  t.strictSame(begun, []);
   t.equal(put.length, 1);
   later();
-  t.same(begun, []);
+  t.strictSame(begun, []);
   t.equal(put.length, 1);
   room = true;
   later();
   t.equal(begun.length, 8);
 });
 
-t.test('what waits can be taken back, one channel or everything', async (t) => {
+t.test('RecoveryLimiter: cancels one queued recovery or all of them', async (t) => {
   const { queue, subscriber, begun, cancelled } = returning();
-  t.notOk(queue.cancel(subscriber, '3'), 'it has begun');
-  t.notOk(queue.cancel({ id: '2', onMessage: () => true }, '8'), 'somebody else');
+  t.notOk(queue.cancel(subscriber, '3'), 'a running recovery is not cancelled');
+  t.notOk(queue.cancel({ id: '2', onMessage: () => true }, '8'), 'another subscriber has nothing to cancel');
   t.ok(queue.cancel(subscriber, '8'));
-  t.same(cancelled, ['8']);
+  t.strictSame(cancelled, ['8']);
   queue.left(subscriber);
   t.equal(begun.at(-1), '9');
   const other = returning();
   other.queue.stop();
-  t.same(other.cancelled, ['8', '9']);
+  t.strictSame(other.cancelled, ['8', '9']);
   t.equal(other.queue.length, 0);
 });

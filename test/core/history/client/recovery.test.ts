@@ -1,4 +1,3 @@
-/** A subscriber that comes back, step by step: what it is told, and from when on it gets live messages. */
 
 import t from 'tap';
 import { StreamReceiver } from '../../../../src/core/history/client/receiver.js';
@@ -18,7 +17,10 @@ const message = (offset: number): Message => ({
   position: at(offset),
 });
 
-/** A node that follows `c`; `know` is the mesh's acknowledgement, `answer` the sequencer's to the oldest question. */
+/**
+ * Creates a node that receives channel `c`. `acknowledge` confirms the interest, and `respond` completes the oldest
+ * read.
+ */
 function returning(limits = { historyHeld: 5, historyHeldBytes: 1000 }) {
   const { clock, pass: run } = testClock();
   const seated = new Set<unknown>();
@@ -111,47 +113,47 @@ function returning(limits = { historyHeld: 5, historyHeldBytes: 1000 }) {
 }
 
 t.test(
-  'it is read as much as was missed, in as many pieces as it takes, once the mesh knows of the subscriber',
+  'RecoveryCoordinator: reads all missed messages in pages after the interest is acknowledged',
   async (t) => {
     const { recoveries, seated, questions, counted, come, know, answer, told, left } = returning();
     come(at(3));
-    t.same([questions.length, recoveries.waiting], [0, 1]);
+    t.strictSame([questions.length, recoveries.waiting], [0, 1]);
     know();
-    t.same(questions[0].after, at(3));
+    t.strictSame(questions[0].after, at(3));
     answer(4, 2, 7);
-    t.same(questions[0].after, at(5));
-    t.same([told(), seated.size], [[], 0]);
+    t.strictSame(questions[0].after, at(5));
+    t.strictSame([told(), seated.size], [[], 0]);
     answer(6, 2, 7);
-    t.same(told(), [[7, true, null, [4, 5, 6, 7]]]);
-    t.same([seated.size, counted, left(), recoveries.waiting], [1, ['recovered'], 1, 0]);
+    t.strictSame(told(), [[7, true, null, [4, 5, 6, 7]]]);
+    t.strictSame([seated.size, counted, left(), recoveries.waiting], [1, ['recovered'], 1, 0]);
   },
 );
 
-t.test('what came live while it read is told with the rest, without a hole and without doubles', async (t) => {
+t.test('RecoveryCoordinator: adds messages that arrive during the read to the replay without gaps or duplicates', async (t) => {
   const { follower, come, know, answer, live, told } = returning();
   follower.begin(EPOCH_HISTORY, 5);
   come(at(3));
   know();
   live(6, 7);
   answer(4, 3, 6);
-  t.same(told(), [[7, true, null, [4, 5, 6, 7]]]);
+  t.strictSame(told(), [[7, true, null, [4, 5, 6, 7]]]);
   t.equal(follower.recent, null);
 });
 
-t.test('where the node is behind what was read, it joins when the node has come as far', async (t) => {
+t.test('RecoveryCoordinator: waits until the receiver has reached the end of the replay', async (t) => {
   const { follower, come, know, answer, live, told } = returning();
   follower.begin(EPOCH_HISTORY, 5);
   come(at(3));
   know();
   answer(4, 4, 7);
-  t.same(told(), []);
+  t.strictSame(told(), []);
   live(6);
-  t.same(told(), []);
+  t.strictSame(told(), []);
   live(7);
-  t.same(told(), [[7, true, null, [4, 5, 6, 7]]]);
+  t.strictSame(told(), [[7, true, null, [4, 5, 6, 7]]]);
 });
 
-t.test('who missed more than may be held, or what is gone, goes on from where the channel is', async (t) => {
+t.test('RecoveryCoordinator: subscribes from the current position if the replay is too large or too old', async (t) => {
   const missed = (
     count: number,
     outcome: ReadReply['outcome'] = 'ok',
@@ -164,50 +166,50 @@ t.test('who missed more than may be held, or what is gone, goes on from where th
     t.equal(seated.size, 1);
     return [...told(), ...counted];
   };
-  t.same(missed(5), [[8, true, null, [4, 5, 6, 7, 8]], 'recovered']);
-  t.same(missed(6), [[9, false, 'held_too_much', []], 'held_too_much']);
-  t.same(missed(5, 'ok', { historyHeld: 9, historyHeldBytes: 49 }), [[8, false, 'held_too_much', []], 'held_too_much']);
-  t.same(missed(5, 'ok', { historyHeld: 9, historyHeldBytes: 50 }), [[8, true, null, [4, 5, 6, 7, 8]], 'recovered']);
-  t.same(missed(0, 'too_old'), [[3, false, 'too_old', []], 'too_old']);
+  t.strictSame(missed(5), [[8, true, null, [4, 5, 6, 7, 8]], 'recovered']);
+  t.strictSame(missed(6), [[9, false, 'held_too_much', []], 'held_too_much']);
+  t.strictSame(missed(5, 'ok', { historyHeld: 9, historyHeldBytes: 49 }), [[8, false, 'held_too_much', []], 'held_too_much']);
+  t.strictSame(missed(5, 'ok', { historyHeld: 9, historyHeldBytes: 50 }), [[8, true, null, [4, 5, 6, 7, 8]], 'recovered']);
+  t.strictSame(missed(0, 'too_old'), [[3, false, 'too_old', []], 'too_old']);
 });
 
-t.test('without an answer in time it is on the channel only where this node knows where that is', async (t) => {
+t.test('RecoveryCoordinator: subscribes after a read timeout only if the position is known locally', async (t) => {
   const { seated, come, know, questions, told, run } = returning();
   come(at(3));
   run(1999);
-  t.same(told(), []);
+  t.strictSame(told(), []);
   run(1);
-  t.same([told(), seated.size], [['timeout'], 0]);
+  t.strictSame([told(), seated.size], [['timeout'], 0]);
   const other = returning();
   other.follower.begin(EPOCH_HISTORY, 5);
   other.come(at(3));
   other.know();
   other.questions[0].done(null);
-  t.same([other.told(), other.seated.size], [[[5, false, 'unavailable', []]], 1]);
+  t.strictSame([other.told(), other.seated.size], [[[5, false, 'unavailable', []]], 1]);
   come(at(3));
   know({ ok: false, reason: 'closed' });
-  t.same(told(), [], 'that one is over');
+  t.strictSame(told(), [], 'the timed-out recovery is not completed again');
   know({ ok: false, reason: 'closed' });
-  t.same(told(), ['closed']);
+  t.strictSame(told(), ['closed']);
   t.equal(questions.length, 0);
 });
 
-t.test('who is ahead of its node would get messages twice, and has to come again', async (t) => {
+t.test('RecoveryCoordinator: rejects a subscriber that is ahead of its node if the leader is unavailable', async (t) => {
   const { follower, come, know, questions, told } = returning();
   follower.begin(EPOCH_HISTORY, 5);
   come(at(9));
   know();
   questions[0].done(null);
-  t.same(told(), ['timeout']);
+  t.strictSame(told(), ['timeout']);
 });
 
-t.test('a channel that begins anew while somebody comes back is not taken for the one before', async (t) => {
+t.test('RecoveryCoordinator: fails if the stream is reset during the recovery', async (t) => {
   const { follower, holes, questions, come, know, answer, told } = returning();
   follower.begin(EPOCH_HISTORY, 5);
   come(at(7));
   know();
   answer(8, 0, 7);
-  t.same(told(), [], 'this node is behind what was read');
+  t.strictSame(told(), [], 'the receiver is behind the replay');
   const anew: ReadReply = {
     outcome: 'unknown_epoch',
     epochHistory: [epoch('b-1', 8)],
@@ -218,10 +220,10 @@ t.test('a channel that begins anew while somebody comes back is not taken for th
   follower.fill();
   holes[0](anew);
   questions[0].done(anew);
-  t.same(told(), [[7, false, 'unknown_epoch', []]]);
+  t.strictSame(told(), [[7, false, 'unknown_epoch', []]]);
 });
 
-t.test('what came before a channel began anew is not told as what came after it', async (t) => {
+t.test('RecoveryCoordinator: does not replay messages from before a reset as part of the new stream', async (t) => {
   const { follower, holes, questions, come, know, live, told } = returning();
   follower.begin(EPOCH_HISTORY, 5);
   come({ epoch: '', offset: 0 });
@@ -237,67 +239,67 @@ t.test('what came before a channel began anew is not told as what came after it'
     firstOffset: 1,
     entries: Array(2).fill(entry({ data: message(0).data })),
   });
-  t.same(told(), [[2, true, null, [1, 2]]]);
+  t.strictSame(told(), [[2, true, null, [1, 2]]]);
 });
 
-t.test('without a position it is told where the channel is, or has to come again when nobody knows', async (t) => {
+t.test('RecoveryCoordinator: reports the current position to a subscriber without one, or times out', async (t) => {
   const { follower, seated, questions, come, answer, told } = returning();
   come(null);
   t.equal(questions[0].after, null);
   questions.shift()!.done(null);
-  t.same([told(), seated.size], [['timeout'], 0]);
+  t.strictSame([told(), seated.size], [['timeout'], 0]);
   come(null, true);
   questions.shift()!.done(null);
-  t.same([told(), seated.size], [[[null, null, null, []]], 1], 'it said that this is good enough');
+  t.strictSame([told(), seated.size], [[[null, null, null, []]], 1], 'a degraded subscription is allowed');
   seated.clear();
   come(null);
   answer(8, 0, 7);
-  t.same([told(), follower.position], [[[7, null, null, []]], at(7)]);
+  t.strictSame([told(), follower.position], [[[7, null, null, []]], at(7)]);
   come(null);
-  t.same([told(), questions.length], [[[7, null, null, []]], 0], 'it is known by now');
+  t.strictSame([told(), questions.length], [[[7, null, null, []]], 0], 'the position is known without a read');
   come(null);
   seated.clear();
   t.equal(told().length, 1);
 });
 
-t.test('all that recover are told when the node ends, and one when its subscriber leaves', async (t) => {
+t.test('RecoveryCoordinator: closes recoveries when the node stops or the subscriber subscribes again', async (t) => {
   const { recoveries, come, know, answer, questions, told } = returning();
   come(at(3));
   know();
   t.notOk(recoveries.cancel({ id: '2', onMessage: () => true }, 'c'));
   recoveries.stop();
-  t.same(told(), ['closed']);
+  t.strictSame(told(), ['closed']);
   answer(4, 1, 4);
-  t.same(told(), []);
+  t.strictSame(told(), []);
   come(at(3));
   come(at(4));
-  t.same([told(), recoveries.waiting], [['closed'], 1], 'the later one counts');
+  t.strictSame([told(), recoveries.waiting], [['closed'], 1], 'the later subscribe replaces the earlier one');
   t.equal(questions.length, 0);
 });
 
-t.test('a position under another epoch of the same history will do where the subscriber says so', async (t) => {
+t.test('RecoveryCoordinator: accepts another epoch of the same history if anyEpoch is set', async (t) => {
   const { questions, come, know, answer, told } = returning();
   come({ ...at(3), anyEpoch: true });
   know();
   answer(8, 0, 7, 'unknown_epoch');
-  t.same(questions[0].after, at(3), 'as the sequencer writes it');
+  t.strictSame(questions[0].after, at(3), 'the read is retried with the correct epoch');
   answer(4, 4, 7);
-  t.same(told(), [[7, true, null, [4, 5, 6, 7]]]);
+  t.strictSame(told(), [[7, true, null, [4, 5, 6, 7]]]);
   for (const since of [at(3), { ...at(9), anyEpoch: true }]) {
     const other = returning();
     other.come(since);
     other.know();
     other.answer(8, 0, 7, 'unknown_epoch');
-    t.same(other.told(), [[7, false, 'unknown_epoch', []]]);
+    t.strictSame(other.told(), [[7, false, 'unknown_epoch', []]]);
   }
 });
 
-t.test('who reads slowly comes back to one channel after the other, others to all at once', async (t) => {
+t.test('RecoveryCoordinator: starts no recovery for a subscriber whose send buffer is full', async (t) => {
   const begun = (more: Partial<Subscriber>): number => {
     const { recoveries, attending } = returning();
     const subscriber = { id: '1', onMessage: () => true, ...more };
     for (const name of ['c', 'd', 'e']) recoveries.subscribe(subscriber, name, at(3), false, () => {});
     return attending.length;
   };
-  t.same([begun({}), begun({ hasRoom: () => true }), begun({ hasRoom: () => false })], [3, 3, 0]);
+  t.strictSame([begun({}), begun({ hasRoom: () => true }), begun({ hasRoom: () => false })], [3, 3, 0]);
 });

@@ -1,4 +1,3 @@
-/** How a stream's entries get their places, and when they are delivered. */
 
 import t from 'tap';
 import { Leader } from '../../../../src/core/history/replication/leader.js';
@@ -11,7 +10,7 @@ import type { Stream } from '../../../../src/core/history/storage/stream.js';
 import type { Peer } from '../../../../src/core/peers/peer.js';
 import { awakeStreams, epoch, stubHistory, testContext } from '../kept.js';
 
-/** A sequencer of `c`; `all.have` is the last offset that all other keepers have. */
+/** Creates the leader of channel `c`. `all.acked` is the last offset that all other replicas have. */
 function leading(historyQueueBytes = 1e9) {
   const streams = awakeStreams();
   const all = { have: 0 as number | null, mine: true, started: 0, appends: 0, during: () => {} };
@@ -83,54 +82,54 @@ function leading(historyQueueBytes = 1e9) {
   return { sequencer, streams, stream, all, took, append, lead, have, told };
 }
 
-t.test('an entry is delivered when all keepers have it, in order, and its publisher hears its place', async (t) => {
+t.test('Leader: delivers entries in order once all replicas have them and returns their positions', async (t) => {
   const { append, lead, have, told, took, stream } = leading();
   lead();
   for (const seq of [1, 2, 3]) append(seq, { bytes: seq });
-  t.same([have(null), told()], [[], []]);
-  t.same(
+  t.strictSame([have(null), told()], [[], []]);
+  t.strictSame(
     [have(2), told()],
     [
       ['began', '1: 1', '2: 2'],
       ['1 accepted 1 3', '2 accepted 2 3'],
     ],
   );
-  t.same([have(2), told()], [[], []]);
+  t.strictSame([have(2), told()], [[], []]);
   took.lead!.mustForget('x', null);
-  t.same(have(3), [], 'somebody has a copy who may have none');
+  t.strictSame(have(3), [], 'nothing is delivered while a drop is pending');
   took.lead!.forgot('x');
-  t.same([have(3), told()], [['3: 3'], ['3 accepted 3 3']]);
+  t.strictSame([have(3), told()], [['3: 3'], ['3 accepted 3 3']]);
   t.equal(stream.lastOffset, 3);
 });
 
-t.test('what was published already is known, under its key from anybody, and else by its number', async (t) => {
+t.test('Leader: detects duplicates by idempotency key, or else by publisher and sequence number', async (t) => {
   const { append, lead, have, told } = leading();
   lead();
   append(1, { key: 'k' });
   append(1, { key: 'k', by: 5 });
   append(1, { key: 'k' });
   have(1);
-  t.same(told(), ['1 known 1 0', '1 accepted 1 3', '1 accepted 1 3'], 'the same try hears of its own delivery');
+  t.strictSame(told(), ['1 known 1 0', '1 accepted 1 3', '1 accepted 1 3'], 'a retry receives the original delivery counts');
   append(2, { key: 'k', by: 5 });
   append(2, { by: 7 });
   have(2);
   append(2, { by: 7 });
   append(1, { by: 7 });
-  t.same(told(), ['2 known 1 0', '2 accepted 2 3', '2 known 2 0', '1 known 0 0']);
+  t.strictSame(told(), ['2 known 1 0', '2 accepted 2 3', '2 known 2 0', '1 known 0 0']);
 });
 
-t.test('what was published to the sequencer before is known when all keepers have it', async (t) => {
+t.test('Leader: reports a duplicate of an inherited entry only after that entry is replicated', async (t) => {
   const { took, append, lead, have, told } = leading();
   lead();
   append(1, { key: 'k' });
   took.lead = new LeaderState('e-2', 1);
   append(1, { key: 'k', by: 5 });
-  t.same(told(), []);
+  t.strictSame(told(), []);
   have(1);
-  t.same(told(), ['1 known 1 0']);
+  t.strictSame(told(), ['1 known 1 0']);
 });
 
-t.test('a publish that comes before the one before it is refused', async (t) => {
+t.test('Leader: refuses a publish that arrives before its predecessor', async (t) => {
   const { append, lead, have, told } = leading();
   lead();
   append(2, { after: 1 });
@@ -138,13 +137,13 @@ t.test('a publish that comes before the one before it is refused', async (t) => 
   append(3, { after: 2 });
   append(2, { after: 1 });
   have(5);
-  t.same(told(), ['2 refused 0 0', '3 refused 0 0', '1 accepted 1 3', '2 accepted 2 3']);
+  t.strictSame(told(), ['2 refused 0 0', '3 refused 0 0', '1 accepted 1 3', '2 accepted 2 3']);
   append(4, { after: 1 });
   have(5);
-  t.same(told(), ['4 accepted 3 3'], 'the one between had its answer sooner');
+  t.strictSame(told(), ['4 accepted 3 3'], 'a skipped sequence number is allowed');
 });
 
-t.test('what the sequencer before had not delivered is, and its publisher hears of that', async (t) => {
+t.test('Leader: delivers the entries that the previous leader had not delivered and responds to their retries', async (t) => {
   const { sequencer, stream, took, append, lead, have, told } = leading();
   lead();
   for (const seq of [1, 2, 3]) append(seq, { by: 7, bytes: seq });
@@ -154,8 +153,8 @@ t.test('what the sequencer before had not delivered is, and its publisher hears 
   took.lead = next;
   append(3, { by: 7, bytes: 3 });
   append(1, { by: 7, bytes: 1 });
-  t.same([have(2), told()], [[], []], 'its keepers have nothing before they have all');
-  t.same(
+  t.strictSame([have(2), told()], [[], []], 'nothing is delivered until the inherited log is replicated');
+  t.strictSame(
     [have(3), told()],
     [
       ['began', '2: 2', '3: 3'],
@@ -164,55 +163,55 @@ t.test('what the sequencer before had not delivered is, and its publisher hears 
   );
 });
 
-t.test('what waits for the keepers is bounded in bytes, 200 for each entry and its own', async (t) => {
+t.test('Leader: limits the bytes of uncommitted entries, including 200 bytes of overhead each', async (t) => {
   const { sequencer, took, append, lead, have, told } = leading(500);
   lead();
   append(1, { bytes: 150 });
   append(2, { bytes: 100 });
   append(3);
-  t.same(told(), ['3 refused 0 0']);
+  t.strictSame(told(), ['3 refused 0 0']);
   have(1);
   append(4, { bytes: 100 });
-  t.same(told(), ['1 accepted 1 3']);
+  t.strictSame(told(), ['1 accepted 1 3']);
   sequencer.refuse(took.lead!);
-  t.same(told(), ['2 refused 0 0', '4 refused 0 0']);
+  t.strictSame(told(), ['2 refused 0 0', '4 refused 0 0']);
   append(5, { bytes: 100 });
   append(6, { bytes: 100 });
-  t.same(told(), []);
+  t.strictSame(told(), []);
 });
 
-t.test('a publish waits until this node leads, or is refused where another one does', async (t) => {
+t.test('Leader: parks a publish until it is ready, and refuses it if another node is the leader', async (t) => {
   const { sequencer, stream, all, append, lead, have, told } = leading();
   append(1);
   append(2);
   t.equal(all.started, 1);
-  t.same(told(), []);
+  t.strictSame(told(), []);
   lead();
   sequencer.unpark(stream);
   have(2);
-  t.same(told(), ['1 accepted 1 3', '2 accepted 2 3']);
+  t.strictSame(told(), ['1 accepted 1 3', '2 accepted 2 3']);
   const other = leading();
   other.all.mine = false;
   other.append(1);
-  t.same([other.told(), other.streams.size], [['1 refused 0 0'], 0], 'and nothing is left of it');
+  t.strictSame([other.told(), other.streams.size], [['1 refused 0 0'], 0], 'no stream is left behind');
   const full = leading();
   for (let i = 0; i < 4097; i++) full.append(i + 1);
-  t.same(full.told(), ['4097 refused 0 0']);
+  t.strictSame(full.told(), ['4097 refused 0 0']);
 });
 
-t.test('an entry stays until all keepers have it, and then as long as the last publish says', async (t) => {
+t.test('Leader: retains uncommitted entries and applies the policy of the latest publish', async (t) => {
   const { stream, all, append, lead, have } = leading();
   lead();
   for (const seq of [1, 2, 3, 4]) append(seq, { size: 2 });
-  t.same([stream.firstOffset, all.appends], [1, 4]);
+  t.strictSame([stream.firstOffset, all.appends], [1, 4]);
   have(3);
-  t.equal(stream.firstOffset, 2, 'the fourth takes nothing of their place yet');
+  t.equal(stream.firstOffset, 2, 'the uncommitted entry does not displace a committed one');
   append(5, { size: 9 });
   append(6);
   t.equal(stream.maxEntries, 100);
 });
 
-t.test('what is published while an entry is delivered is delivered behind it', async (t) => {
+t.test('Leader: delivers a message published during a delivery after that delivery', async (t) => {
   const { all, took, append, lead, have } = leading();
   lead();
   took.lead!.replicaIds = [];
@@ -222,37 +221,37 @@ t.test('what is published while an entry is delivered is delivered behind it', a
     append(2, { bytes: 2 });
   };
   append(1);
-  t.same(have(9), ['began', '1: 1', '2: 2']);
+  t.strictSame(have(9), ['began', '1: 1', '2: 2']);
 });
 
-t.test('who publishes under a key that is under way hears what becomes of that one', async (t) => {
+t.test('Leader: refuses a duplicate of an uncommitted entry when that entry is refused', async (t) => {
   const { sequencer, took, append, lead, have, told } = leading();
   lead();
   append(1, { key: 'a' });
   append(2, { key: 'b' });
   append(8, { key: 'b', by: 5 });
   have(1);
-  t.same(told(), ['1 accepted 1 3']);
+  t.strictSame(told(), ['1 accepted 1 3']);
   sequencer.refuse(took.lead!);
-  t.same(told(), ['2 refused 0 0', '8 refused 0 0']);
+  t.strictSame(told(), ['2 refused 0 0', '8 refused 0 0']);
 });
 
-t.test('what a sequencer writes of its own accord waits for the keepers as well, and is bounded', async (t) => {
+t.test('Leader: replicates and limits the entries that it writes itself', async (t) => {
   const { sequencer, stream, took, lead, have } = leading(250);
   lead();
   const write = (bytes: number): boolean =>
     sequencer.write(stream, took.lead!, new Uint8Array(bytes), { size: 7, ttlMs: 5000 });
-  t.same([write(3), write(60), write(1)], [true, true, false]);
-  t.same([stream.maxEntries, stream.ttlMs], [7, 5000]);
+  t.strictSame([write(3), write(60), write(1)], [true, true, false]);
+  t.strictSame([stream.maxEntries, stream.ttlMs], [7, 5000]);
   t.match(stream.log.from(1), [
     { key: '', by: 0, seq: 0, binary: false },
     { by: 0, seq: 0 },
   ]);
-  t.same(have(2), ['began', '1: 3', '2: 60']);
+  t.strictSame(have(2), ['began', '1: 3', '2: 60']);
   t.ok(write(1));
 });
 
-t.test('of processes that have gone only those are remembered whose messages are still there', async (t) => {
+t.test('Leader: remembers the sequence numbers of departed processes only while their entries are in the log', async (t) => {
   const { append, lead, have, told, took } = leading();
   lead();
   append(1, { by: 1, size: 3 });
@@ -260,14 +259,14 @@ t.test('of processes that have gone only those are remembered whose messages are
     append(1, { by, size: 3 });
     have(by - 1);
   }
-  t.same([...took.lead!.last!.keys()], [1, 96, 97, 98, 99]);
+  t.strictSame([...took.lead!.last!.keys()], [1, 96, 97, 98, 99]);
   told();
   append(1, { by: 1 });
   append(1, { by: 99 });
-  t.same(told(), ['1 known 0 0', '1 known 98 0'], 'who is there or was there just now cannot publish the same again');
+  t.strictSame(told(), ['1 known 0 0', '1 known 98 0'], 'retries from current and recent members are still detected');
 });
 
-t.test('what is removed is gone when all keepers say so; what is under way, and who published, is not', async (t) => {
+t.test('Leader: completes a purge when all replicas acknowledge it, and keeps uncommitted entries and sequence numbers', async (t) => {
   const { sequencer, stream, append, lead, have, told, took } = leading();
   lead();
   const { lead: led } = took;
@@ -280,21 +279,21 @@ t.test('what is removed is gone when all keepers say so; what is under way, and 
   told();
   led!.last = null;
   remove();
-  t.same([stream.firstOffset, stream.lastOffset, removed], [3, 3, []]);
-  t.same([have(3), removed], [['3: 1'], []], 'a keeper has not said so');
+  t.strictSame([stream.firstOffset, stream.lastOffset, removed], [3, 3, []]);
+  t.strictSame([have(3), removed], [['3: 1'], []], 'the purge waits for the replica');
   copy.purgedOffset = 2;
   led!.mustForget('x', null);
   have(3);
-  t.same(removed, [], 'somebody has a copy who may have none');
+  t.strictSame(removed, [], 'the purge waits for the pending drop');
   led!.forgot('x');
   have(3);
-  t.same(removed, [true]);
+  t.strictSame(removed, [true]);
   told();
   append(2);
-  t.same(told(), ['2 known 0 0'], 'it was published, though nothing is left of it');
+  t.strictSame(told(), ['2 known 0 0'], 'a retry of a purged entry is still a duplicate');
   removed.length = 0;
   for (let i = 0; i < 4097; i++) remove();
-  t.same(removed, [false], 'so many may wait');
+  t.strictSame(removed, [false], 'the number of pending purges is limited');
   sequencer.refuse(led!);
-  t.same([removed.length, removed.includes(true)], [4097, false], 'the next sequencer is to be asked');
+  t.strictSame([removed.length, removed.includes(true)], [4097, false], 'pending purges fail when the leader steps down');
 });

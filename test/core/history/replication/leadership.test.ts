@@ -1,4 +1,3 @@
-/** Which copy a new sequencer goes on from, and when it may. */
 
 import t from 'tap';
 import type { StoredEntry } from '../../../../src/core/frames/history.js';
@@ -11,7 +10,7 @@ import { awakeStreams, epoch, recordingClock, stubHistory, testContext } from '.
 
 const entry: StoredEntry = { key: '', by: 1, seq: 1, binary: false, data: new Uint8Array(1), ageMs: 0, headers: '' };
 
-/** The sequencer of all streams, as long as `view.mine`; `a` and `b` may hold copies. */
+/** Creates a node that leads all streams while `view.mine` is true. Peers `a` and `b` can report logs. */
 function taking(atOnce = 100) {
   const counted: string[] = [];
   const meter = {
@@ -99,7 +98,7 @@ function taking(atOnce = 100) {
     const epochs = stream.epochHistory.map(({ epoch, from }) => `${epoch}@${from}`).join(' ');
     return `${stream.lead === null ? 'waits' : 'leads'} ${stream.firstOffset} to ${stream.lastOffset}: ${epochs}`;
   };
-  /** This node holds a copy itself. */
+  /** Gives this node a log with `count` entries. */
   const hold = (count: number, name = 'e-1'): Stream => {
     const stream = streams.get('c');
     streams.resetLog(stream, [epoch(name)], 0, 1);
@@ -109,47 +108,47 @@ function taking(atOnce = 100) {
   return { succession, streams, view, a, b, nodes, pulls, later, refused, did, counted, have, pulled, is, hold };
 }
 
-t.test('it goes on from its own copy when no other is longer, under an epoch of its own', async (t) => {
+t.test('Leadership: continues its own log in a new epoch if no other log is longer', async (t) => {
   const { succession, counted, have, pulls, a, is, hold } = taking();
   const stream = hold(5);
   have(a, 3);
   t.equal(is(), 'leads 1 to 5: e-1@1 z-1@6');
   t.ok(succession.isMine(stream));
   t.equal(succession.leading, 1);
-  t.same([pulls, counted], [[], ['history_handovers_total']]);
+  t.strictSame([pulls, counted], [[], ['history_handovers_total']]);
 });
 
-t.test('who is the sequencer no more when all copies are known begins nothing', async (t) => {
+t.test('Leadership: does not take over if the stream is reassigned before all logs are reported', async (t) => {
   const { view, succession, counted, have, a, is, hold } = taking();
   view.whole = false;
   hold(5);
   have(a, 3);
   Object.assign(view, { whole: true, mine: false, digest: 'e' });
   succession.check();
-  t.same([is(), counted, succession.leading], ['waits 1 to 5: e-1@1', [], 0]);
+  t.strictSame([is(), counted, succession.leading], ['waits 1 to 5: e-1@1', [], 0]);
 });
 
-t.test('the longest copy is fetched, in as many pieces as it comes, before anything is written', async (t) => {
+t.test('Leadership: fetches all frames of the longest log before it starts leading', async (t) => {
   const { view, succession, streams, pulls, a, b, have, pulled, is, hold } = taking();
   view.whole = false;
   hold(2);
   have(a, 4);
   have(b, 6, [epoch('e-1')], 3);
-  t.same([pulls, is()], [[], 'waits 1 to 2: e-1@1'], 'others may still tell of theirs');
+  t.strictSame([pulls, is()], [[], 'waits 1 to 2: e-1@1'], 'nothing is fetched before the view is synced');
   view.whole = true;
   succession.check();
   succession.check();
   succession.sessionLost(a);
-  t.same(pulls, ['b c']);
+  t.strictSame(pulls, ['b c']);
   pulled(a, 4, 1, 4);
   pulled(b, 6, 3, 2);
   t.equal(is(), 'waits 1 to 2: e-1@1');
   pulled(b, 6, 5, 2);
   t.equal(is(), 'leads 3 to 6: e-1@1 z-1@7');
-  t.match(streams.find('c'), { maxEntries: 100, ttlMs: 1e6 }, 'under the rule of who had it');
+  t.match(streams.find('c'), { maxEntries: 100, ttlMs: 1e6 }, 'the policy of the fetched log applies');
 });
 
-t.test('what its last sequencer had not delivered when it gave the stream up goes on with it', async (t) => {
+t.test('Leadership: resumes the entries that the previous leader had not delivered', async (t) => {
   const resumed = (act: (all: ReturnType<typeof taking>) => void): string[] => {
     const all = taking();
     all.view.whole = false;
@@ -158,22 +157,22 @@ t.test('what its last sequencer had not delivered when it gave the stream up goe
     all.succession.check();
     return all.did.filter((what) => what.startsWith('resume'));
   };
-  t.same(
+  t.strictSame(
     resumed(({ hold, have, a, b }) => {
       hold(5, 'a-1');
       have(b, 2, [epoch('a-1')]);
       have(a, 3, [epoch('a-1')]);
     }),
     ['resume after 3'],
-    'its copy ends there',
+    'delivery resumes where the log of the previous leader ends',
   );
-  t.same(
+  t.strictSame(
     resumed(({ hold, have, b }) => {
       hold(5, 'a-1');
       have(b, 3, [epoch('a-1')]);
     }),
     [],
-    'it is gone: nobody knows',
+    'nothing is resumed if the previous leader is gone',
   );
   const fetched = taking();
   fetched.view.whole = false;
@@ -182,17 +181,17 @@ t.test('what its last sequencer had not delivered when it gave the stream up goe
   fetched.view.whole = true;
   fetched.succession.check();
   fetched.pulled(fetched.a, 4, 1, 4, [epoch('z-0')]);
-  t.ok(fetched.did.includes('resume after 2'), 'it was this node, which leads it again');
+  t.ok(fetched.did.includes('resume after 2'), 'the previous leader can be this node');
 });
 
-t.test('of two copies of one length that which reaches back further is taken', async (t) => {
+t.test('Leadership: prefers the log with older entries if two logs end at the same offset', async (t) => {
   const { view, succession, pulls, a, b, have } = taking();
   view.whole = false;
   have(a, 6, [epoch('e-1')], 3);
   have(b, 6, [epoch('e-1')], 2);
   view.whole = true;
   succession.check();
-  t.same(pulls, ['b c']);
+  t.strictSame(pulls, ['b c']);
 });
 
 t.test('Succession: pulls one of two diverged copies and moves its entries to a root epoch after both', async (t) => {
@@ -204,10 +203,10 @@ t.test('Succession: pulls one of two diverged copies and moves its entries to a 
   succession.check();
   pulled(a, 6, 1, 6, [epoch('e-1'), epoch('f-1', 4)]);
   t.equal(is(), 'leads 10 to 15: z-1@10');
-  t.same(counted, ['diverged']);
+  t.strictSame(counted, ['diverged']);
 });
 
-t.test('a fetched copy may be gone by then, or its session lost: the next best is taken', async (t) => {
+t.test('Leadership: falls back to the next best log if the fetched one is gone', async (t) => {
   const { view, succession, nodes, pulls, a, b, have, pulled, is } = taking();
   view.whole = false;
   have(a, 4);
@@ -215,28 +214,28 @@ t.test('a fetched copy may be gone by then, or its session lost: the next best i
   view.whole = true;
   succession.check();
   pulled(b, 0, 1, 0, []);
-  t.same(pulls, ['b c', 'a c']);
+  t.strictSame(pulls, ['b c', 'a c']);
   nodes[0].session = {};
   pulled(a, 4, 1, 4);
-  t.equal(is(), 'waits 1 to 0: ', 'an answer of the session before');
+  t.equal(is(), 'waits 1 to 0: ', 'a response from an earlier session is ignored');
   succession.sessionLost(a);
   succession.check();
-  t.equal(is(), 'nothing', 'nobody knows of it any more');
+  t.equal(is(), 'nothing', 'the stream is released when no log remains');
 });
 
-t.test('a copy that turns up later is a part, goes on from this one, or makes it begin anew', async (t) => {
+t.test('Leadership: ignores a late report of a prefix, fetches an extension and resets on divergence', async (t) => {
   const begun = (lastOffset: number, epochHistory = [epoch('e-1')]) => {
     const all = taking();
     all.succession.leadOf(all.hold(5));
     all.have(all.a, lastOffset, epochHistory);
     return [all.is(), ...all.pulls, ...all.refused];
   };
-  t.same(begun(4), ['leads 1 to 5: e-1@1 z-1@6']);
-  t.same(begun(7, [epoch('e-1'), epoch('x-1', 4)]), ['leads 8 to 12: z-2@8', 'refused']);
-  t.same(begun(9, [epoch('e-1'), epoch('z-1', 6), epoch('x-1', 8)]), ['waits 1 to 5: e-1@1 z-1@6', 'a c', 'refused']);
+  t.strictSame(begun(4), ['leads 1 to 5: e-1@1 z-1@6']);
+  t.strictSame(begun(7, [epoch('e-1'), epoch('x-1', 4)]), ['leads 8 to 12: z-2@8', 'refused']);
+  t.strictSame(begun(9, [epoch('e-1'), epoch('z-1', 6), epoch('x-1', 8)]), ['waits 1 to 5: e-1@1 z-1@6', 'a c', 'refused']);
 });
 
-t.test('whoever leads no more drops what not all keepers had, and streams are looked at a few at a time', async (t) => {
+t.test('Leadership: truncates uncommitted entries when it steps down and rechecks streams in batches', async (t) => {
   const { succession, streams, view, later, did, hold, is } = taking(2);
   const stream = hold(5);
   succession.leadOf(stream);
@@ -246,19 +245,19 @@ t.test('whoever leads no more drops what not all keepers had, and streams are lo
   view.mine = false;
   did.length = 0;
   succession.viewChanged();
-  t.same([succession.leading, ...did], [0, 'the view', 'unpark', 'unpark']);
+  t.strictSame([succession.leading, ...did], [0, 'the view', 'unpark', 'unpark']);
   t.equal(is(), 'waits 1 to 5: e-1@1 z-1@6');
   succession.check();
   t.equal(is(), 'waits 1 to 5: e-1@1 z-1@6');
   const seen = (): number => streams.awake().filter((one) => one.checkedViewDigest === 'next').length;
-  t.same([seen(), later.length], [2, 1]);
+  t.strictSame([seen(), later.length], [2, 1]);
   later.shift()!();
-  t.same([seen(), later.length], [4, 1]);
+  t.strictSame([seen(), later.length], [4, 1]);
   later.shift()!();
   t.equal(later.length, 0);
 });
 
-t.test('while the rules of members differ a past proves nothing, and neither does what comes after it', async (t) => {
+t.test('Leadership: resets the history when a policy mismatch starts and when it ends', async (t) => {
   const { succession, view, counted, hold, is } = taking();
   succession.leadOf(hold(5));
   succession.rulesChanged();
@@ -269,11 +268,11 @@ t.test('while the rules of members differ a past proves nothing, and neither doe
   view.differ = false;
   succession.rulesChanged();
   t.equal(is(), 'leads 6 to 5: z-3@6');
-  t.same(counted, ['history_handovers_total', 'rules', 'rules']);
+  t.strictSame(counted, ['history_handovers_total', 'rules', 'rules']);
 });
 
 t.test(
-  'a view in which the rules differ begins a new past, and what is no keeper’s any more is taken back',
+  'Leadership: resets the history and drops former replicas if policies differ in a new view',
   async (t) => {
     const { succession, view, refused, did, hold, is } = taking();
     const stream = hold(5);
@@ -283,11 +282,11 @@ t.test(
     Object.assign(view, { digest: 'next', differ: true });
     succession.leadOf(stream);
     t.equal(is(), 'leads 6 to 5: z-2@6');
-    t.same([refused, did], [['refused'], ['take back b', 'commit', 'commit']]);
+    t.strictSame([refused, did], [['refused'], ['take back b', 'commit', 'commit']]);
   },
 );
 
-t.test('a channel that nobody knows begins when somebody asks for it', async (t) => {
+t.test('Leadership: creates a new stream only when a request is waiting', async (t) => {
   const { succession, streams, counted, is } = taking();
   const stream = streams.get('c');
   succession.leadOf(stream);
@@ -295,11 +294,11 @@ t.test('a channel that nobody knows begins when somebody asks for it', async (t)
   stream.waitingForLeader = [() => {}];
   succession.start(stream);
   t.equal(is(), 'leads 1 to 0: z-1@1');
-  t.same(counted, [], 'it takes over nothing');
+  t.strictSame(counted, [], 'no transfer is counted');
 });
 
 t.test(
-  'a copy of the same length is not fetched, nor one of a node that is gone, nor one for the view before',
+  'Leadership: does not use an equal log, a log of a disconnected peer or a fetch from an earlier view',
   async (t) => {
     const { succession, view, pulls, a, have, is, hold } = taking();
     view.whole = false;
@@ -307,7 +306,7 @@ t.test(
     have(a, 5);
     view.whole = true;
     succession.check();
-    t.same([is(), pulls], ['leads 1 to 5: e-1@1 z-1@6', []]);
+    t.strictSame([is(), pulls], ['leads 1 to 5: e-1@1 z-1@6', []]);
     const other = taking();
     other.view.whole = false;
     other.have(other.a, 4);
@@ -315,18 +314,18 @@ t.test(
     Object.assign(other.nodes[1], { session: null });
     other.view.whole = true;
     other.succession.check();
-    t.same(other.pulls, []);
+    t.strictSame(other.pulls, []);
     other.succession.sessionLost(other.b);
     other.succession.check();
-    t.same([other.pulls, other.did.at(-1)], [['a c'], 'lost b']);
+    t.strictSame([other.pulls, other.did.at(-1)], [['a c'], 'lost b']);
     Object.assign(other.view, { whole: false, digest: 'next' });
     other.succession.leadOf(other.streams.get('c'));
     other.pulled(other.a, 4, 1, 4);
-    t.equal(other.is(), 'waits 1 to 0: ', 'somebody may hold more by now');
+    t.equal(other.is(), 'waits 1 to 0: ', 'a fetch from the previous view is ignored');
   },
 );
 
-t.test('a pull that is lost with its session gives way to the next best copy', async (t) => {
+t.test('Leadership: fetches the next best log if the session is lost during a fetch', async (t) => {
   const { succession, view, pulls, a, b, have } = taking();
   view.whole = false;
   have(a, 4);
@@ -335,25 +334,25 @@ t.test('a pull that is lost with its session gives way to the next best copy', a
   succession.check();
   succession.sessionLost(b);
   succession.check();
-  t.same(pulls, ['b c', 'a c']);
+  t.strictSame(pulls, ['b c', 'a c']);
 });
 
-t.test('streams that wait are taken over a few at a time', async (t) => {
+t.test('Leadership: takes over waiting streams in batches', async (t) => {
   const { succession, view, pulls, later, a, have } = taking(2);
   view.whole = false;
   for (const channel of ['v', 'w', 'x', 'y', 'z']) have(a, 4, [epoch('e-1')], 1, channel);
   succession.check();
-  t.same(pulls, []);
+  t.strictSame(pulls, []);
   view.whole = true;
   succession.check();
   for (const count of [2, 4]) {
-    t.same([pulls.length, later.length], [count, 1]);
+    t.strictSame([pulls.length, later.length], [count, 1]);
     later.shift()!();
   }
-  t.same([pulls.length, later.length], [5, 0]);
+  t.strictSame([pulls.length, later.length], [5, 0]);
 });
 
-t.test('a thousand copies are on their way at once, and each that has come makes room for the next', async (t) => {
+t.test('Leadership: runs at most 1,000 fetches at a time', async (t) => {
   const { succession, streams, view, pulls, a, have, pulled, is } = taking(2000);
   const next = (): string[] => pulls.splice(0).map((pull) => pull.slice(2));
   view.whole = false;
@@ -362,11 +361,11 @@ t.test('a thousand copies are on their way at once, and each that has come makes
   succession.check();
   t.equal(next().length, 1000);
   pulled(a, 4, 1, 4, [epoch('e-1')], 'c0');
-  t.same([is('c0'), next()], ['leads 1 to 4: e-1@1 z-1@5', ['c1000']]);
+  t.strictSame([is('c0'), next()], ['leads 1 to 4: e-1@1 z-1@5', ['c1000']]);
   pulled(a, 0, 1, 0, [], 'c1');
   succession.check();
-  t.same(next(), ['c1001'], 'that one was gone');
-  // Another node leads them for a while.
+  t.strictSame(next(), ['c1001'], 'an empty response also frees a slot');
+  // Another node leads the streams for one view.
   view.mine = false;
   view.digest = 'e';
   succession.viewChanged();
@@ -376,5 +375,5 @@ t.test('a thousand copies are on their way at once, and each that has come makes
   t.equal(next().length, 1000);
   view.whole = false;
   succession.sessionLost(a);
-  t.same(streams.names(), ['c0'], 'nothing is known of the others any more');
+  t.strictSame(streams.names(), ['c0'], 'streams without a log or report are released');
 });

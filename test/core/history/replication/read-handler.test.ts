@@ -1,4 +1,3 @@
-/** What a sequencer tells of its streams to who asks, and what it cannot prove. */
 
 import t from 'tap';
 import { PolicyMismatchDetector } from '../../../../src/core/history/policy-check.js';
@@ -14,7 +13,7 @@ import { awakeStreams, epoch, stubHistory, testContext } from '../kept.js';
 const REFUSED = { outcome: 'refused', epoch: '', offset: 0, success: 0, fail: 0, unconfirmed: [] } as const;
 const entry = { key: '', by: 0, seq: 0, binary: false, data: new Uint8Array(1), ageMs: 0, headers: '' };
 
-/** The sequencer of `c`, whose epoch `b-1` begins with 4. Of its seven entries all keepers have six. */
+/** Creates the leader of `c`, with seven entries of which six are committed. Epoch `b-1` starts at offset 4. */
 function answering() {
   const time = { now: 0 };
   const state = { mine: true, leads: true, differs: false, listing: new Uint8Array(3) as Uint8Array | null, doubts: 0 };
@@ -68,7 +67,7 @@ function answering() {
   return { time, state, streams, stream, last, epochHistory, parked, removals, read, told };
 }
 
-t.test('only what all keepers have is told: after a position, the newest, or where the channel stands', async (t) => {
+t.test('ReadHandler: returns only committed entries for after, newest and head requests', async (t) => {
   const { time, stream, read } = answering();
   t.equal(read('after', 'a-1:2'), '3 to 6 of 6');
   t.equal(read('after', 'a-1:3', 2), '4 to 5 of 6');
@@ -77,54 +76,54 @@ t.test('only what all keepers have is told: after a position, the newest, or whe
   t.equal(read('newest'), '1 to 6 of 6');
   t.equal(read('head'), '7 to 6 of 6');
   time.now = 999;
-  t.equal(read('after', ':0'), '1 to 6 of 6', 'from the beginning');
-  t.equal(stream.touchedAt, 999, 'who reads keeps it from being forgotten');
+  t.equal(read('after', ':0'), '1 to 6 of 6', 'position 0 reads from the beginning');
+  t.equal(stream.touchedAt, 999, 'a read refreshes the metadata TTL');
   time.now = 1000;
-  t.equal(read('newest'), '7 to 6 of 6', 'the others are too old by now');
+  t.equal(read('newest'), '7 to 6 of 6', 'expired entries are not returned');
 });
 
-t.test('a position that this stream does not go on from is answered with why', async (t) => {
+t.test('ReadHandler: returns the reason why a position cannot be recovered', async (t) => {
   const { state, stream, epochHistory, read } = answering();
   const after = (...positions: string[]): string[] => positions.map((position) => read('after', position));
-  t.same(after('x-1:2', 'a-1:4', 'b-1:2', 'b-1:7'), ['unknown_epoch', 'unknown_epoch', 'unknown_epoch', 'future']);
-  t.equal(read('after', 'b-1:3'), '4 to 6 of 6', 'an epoch begins right behind the one before');
+  t.strictSame(after('x-1:2', 'a-1:4', 'b-1:2', 'b-1:7'), ['unknown_epoch', 'unknown_epoch', 'unknown_epoch', 'future']);
+  t.equal(read('after', 'b-1:3'), '4 to 6 of 6', 'the offset just before an epoch is valid in that epoch');
   stream.log.shift();
-  t.same(after(':0', 'a-1:0', 'a-1:1'), ['too_old', 'too_old', '2 to 6 of 6']);
+  t.strictSame(after(':0', 'a-1:0', 'a-1:1'), ['too_old', 'too_old', '2 to 6 of 6']);
   state.differs = true;
-  t.same([read('after', 'b-1:5'), read('newest', '', 1)], ['rules_differ', '6 to 6 of 6']);
+  t.strictSame([read('after', 'b-1:5'), read('newest', '', 1)], ['rules_differ', '6 to 6 of 6']);
   state.differs = false;
   stream.epochHistory = [epochHistory[0], { ...epochHistory[1], unverified: true }];
-  t.same(after('a-1:2', 'b-1:5'), ['rules_differ', 'rules_differ']);
+  t.strictSame(after('a-1:2', 'b-1:5'), ['rules_differ', 'rules_differ']);
   stream.epochHistory = [{ ...epochHistory[0], unverified: true }, epochHistory[1]];
-  t.same(after('a-1:2', 'b-1:5'), ['rules_differ', '6 to 6 of 6'], 'that was before');
+  t.strictSame(after('a-1:2', 'b-1:5'), ['rules_differ', '6 to 6 of 6'], 'positions after the unverified epoch are recoverable');
 });
 
-t.test('before a position is called unknown, the other keepers are asked whether they still follow', async (t) => {
+t.test('ReadHandler: confirms leadership before it rejects an unknown position', async (t) => {
   const { state, stream, parked, read, told } = answering();
   stream.lead!.replicaIds = ['other'];
-  t.same([read('after', 'x-1:2'), read('after', 'b-1:7')], ['', '']);
+  t.strictSame([read('after', 'x-1:2'), read('after', 'b-1:7')], ['', '']);
   t.equal(state.doubts, 2);
   for (const { then } of parked) then();
   t.equal(told(), 'unknown_epoch,future');
-  t.equal(read('after', 'a-1:4'), 'unknown_epoch', 'both parts of it are known here');
+  t.equal(read('after', 'a-1:4'), 'unknown_epoch', 'a known epoch and offset need no confirmation');
   t.equal(state.doubts, 2);
 });
 
-t.test('who asks for a channel that this node does not lead yet waits, and gives it its rule', async (t) => {
+t.test('ReadHandler: parks a read until the leader is ready and applies its policy to a new stream', async (t) => {
   const { state, streams, stream, parked, read, told } = answering();
   state.leads = false;
-  t.same([read('head'), read('head', '', 1, 'new'), read('head', '', 1, 'full')], ['', '', '']);
-  t.same([stream.maxEntries, streams.find('new')!.maxEntries, streams.find('new')!.ttlMs], [100, 5, 500]);
+  t.strictSame([read('head'), read('head', '', 1, 'new'), read('head', '', 1, 'full')], ['', '', '']);
+  t.strictSame([stream.maxEntries, streams.find('new')!.maxEntries, streams.find('new')!.ttlMs], [100, 5, 500]);
   state.leads = true;
   parked[0].then();
   parked[2].full();
   t.equal(told(), '7 to 6 of 6,refused');
   state.mine = false;
   t.equal(read('head', '', 1, 'other'), 'refused');
-  t.equal(streams.find('other'), undefined, 'nothing is left of the question');
+  t.equal(streams.find('other'), undefined, 'no stream is left behind');
 });
 
-t.test('a list of who is there is told when all keepers have the last change, or not at all', async (t) => {
+t.test('ReadHandler: returns the member list only after the last change is committed', async (t) => {
   const { state, last, read, told } = answering();
   const refused = { ...REFUSED };
   t.equal(read('members'), '');
@@ -140,15 +139,15 @@ t.test('a list of who is there is told when all keepers have the last change, or
   t.equal(read('members'), 'refused');
 });
 
-t.test('who has all removed is told where the channel stands once that is done, or asks again', async (t) => {
+t.test('ReadHandler: returns the position after a purge, or refuses if the purge fails', async (t) => {
   const { removals, read, told } = answering();
-  t.same([read('remove'), read('remove')], ['', '']);
+  t.strictSame([read('remove'), read('remove')], ['', '']);
   for (const [i, done] of removals.entries()) done(i === 0);
   t.equal(told(), '7 to 6 of 6,refused');
 });
 
 t.test(
-  'the rules of members are compared whenever one tells its own or is lost, and a change is told once',
+  'PolicyMismatchDetector: compares policies when a hash arrives or a session is lost, and logs each change once',
   async (t) => {
     const member = (nodeId: string, announced = 'view') => ({ nodeId, announced, session: {} as object | null });
     const [a, b] = [member('a'), member('b', '')];
@@ -170,17 +169,17 @@ t.test(
     );
     const peer = (one: object): Peer => one as Peer;
     agreement.told(peer(a), 'mine');
-    t.same(said, []);
+    t.strictSame(said, []);
     agreement.told(peer(b), 'others');
-    t.same(said, [], 'it is not in a view with this one yet');
+    t.strictSame(said, [], 'a peer that has not announced a view is ignored');
     b.announced = 'view';
     agreement.compare();
     agreement.compare();
-    t.same(said.splice(0), ['other rules: b', 'changed: true']);
+    t.strictSame(said.splice(0), ['other rules: b', 'changed: true']);
     agreement.told(peer(b), 'mine');
-    t.same(said.splice(0), ['all members have the same rules of history', 'changed: false']);
+    t.strictSame(said.splice(0), ['all members have the same rules of history', 'changed: false']);
     agreement.sessionLost(peer(a));
-    t.same(said.splice(0), ['other rules: a', 'changed: true'], 'it has announced a view and told of no rules');
+    t.strictSame(said.splice(0), ['other rules: a', 'changed: true'], 'a peer that announced a view without a hash has no policies');
     a.session = null;
     agreement.sessionLost(peer(a));
     t.equal(said.at(-1), 'changed: false');

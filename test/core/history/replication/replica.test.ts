@@ -1,4 +1,3 @@
-/** What a keeper does for the sequencer of a stream, and for nobody else. */
 
 import t from 'tap';
 import type { ReplicaState, Replicate } from '../../../../src/core/frames/history.js';
@@ -9,7 +8,7 @@ import { chunks, Replica } from '../../../../src/core/history/replication/replic
 import type { Peer } from '../../../../src/core/peers/peer.js';
 import { awakeStreams, entry, epoch, stubHistory, testContext } from '../kept.js';
 
-/** A keeper of the streams of `a`; channels that begin with `b` are the node `b`'s. */
+/** Creates a replica. Node `b` leads the channels that start with `b`, and node `a` leads the others. */
 function keeping() {
   let now = 1000;
   const clock = { now: () => now, after: () => () => {}, defer: () => {} };
@@ -71,37 +70,37 @@ function keeping() {
   return { keeper, streams, nodes, peerOf, sent, yielded, store, answers, wait, flushes: () => flushes };
 }
 
-t.test('a copy begins with its lineage and goes on where it ends; what does not fit is refused', async (t) => {
+t.test('Replica: starts a log with a full sync and rejects entries that do not continue it', async (t) => {
   const { streams, yielded, store, answers, flushes } = keeping();
-  t.equal(store('a', 2), 'nothing', 'there is no copy that this could go on from');
-  t.same(answers(), ['a: 1 to 1 false']);
+  t.equal(store('a', 2), 'nothing', 'an append without a log is rejected');
+  t.strictSame(answers(), ['a: 1 to 1 false']);
   t.equal(store('a', 3, { epochHistory: [epoch('e-1')] }), '1 to 3');
   t.equal(store('a', 2, { from: 4, size: 40 }), '1 to 5');
-  t.equal(streams.find('c')!.maxEntries, 40, 'the rule of who published last');
+  t.equal(streams.find('c')!.maxEntries, 40, 'the latest policy applies');
   t.equal(store('a', 2, { from: 7 }), '1 to 5');
   t.equal(store('a', 2, { from: 6, epoch: 'x-1' }), '1 to 5');
-  t.equal(store('b', 2, { from: 6 }), '1 to 5', 'it is not the sequencer');
-  t.same(answers(), ['a: 2 to 3 true', 'a: 4 to 5 false', 'b: 6 to 6 false']);
+  t.equal(store('b', 2, { from: 6 }), '1 to 5', 'entries from a node that is not the leader are rejected');
+  t.strictSame(answers(), ['a: 2 to 3 true', 'a: 4 to 5 false', 'b: 6 to 6 false']);
   t.ok(flushes() > 0);
   t.equal(store('a', 1, { epochHistory: [epoch('e-1'), epoch('f-1', 4)], base: 3, from: 4 }), '1 to 4');
-  t.equal(store('a', 1, { epochHistory: [epoch('f-1')], base: 9, from: 10 }), '1 to 4', 'it has less than that');
-  t.same(yielded, ['c', 'c']);
+  t.equal(store('a', 1, { epochHistory: [epoch('f-1')], base: 9, from: 10 }), '1 to 4', 'a base beyond the end of the log is rejected');
+  t.strictSame(yielded, ['c', 'c']);
 });
 
-t.test('answers of a session that is over are not sent in the next one', async (t) => {
+t.test('Replica: does not send acknowledgements from an earlier session', async (t) => {
   const { nodes, store, answers } = keeping();
   store('a', 1, { epochHistory: [epoch('e-1')] });
   nodes.get('a')!.session = {};
   store('a', 1, { from: 2 });
-  t.same(answers(), ['a: 2 to 2 true']);
+  t.strictSame(answers(), ['a: 2 to 2 true']);
 });
 
-t.test('a copy is forgotten at the word of its sequencer, and given to whoever asks', async (t) => {
+t.test('Replica: drops its log only for the leader but sends it to any peer', async (t) => {
   const { keeper, streams, peerOf, sent, yielded, store, answers, wait } = keeping();
   store('a', 2, { epochHistory: [epoch('e-1')] });
   answers();
   keeper.onForget(peerOf('b')!, { kind: 'dropReplica', channel: 'c', epoch: 'e-1' });
-  t.same(answers(), []);
+  t.strictSame(answers(), []);
   wait(500);
   keeper.onPull(peerOf('b')!, { kind: 'fetchLog', channel: 'c' });
   t.match(sent.pop()!.frame, {
@@ -113,7 +112,7 @@ t.test('a copy is forgotten at the word of its sequencer, and given to whoever a
   });
   yielded.length = 0;
   keeper.onForget(peerOf('a')!, { kind: 'dropReplica', channel: 'c', epoch: 'e-1' });
-  t.same([answers(), yielded], [['a: dropReplicaAck'], ['c']]);
+  t.strictSame([answers(), yielded], [['a: dropReplicaAck'], ['c']]);
   t.equal(streams.size, 0);
   keeper.onPull(peerOf('b')!, { kind: 'fetchLog', channel: 'c' });
   t.match(sent.pop()!.frame, {
@@ -126,7 +125,7 @@ t.test('a copy is forgotten at the word of its sequencer, and given to whoever a
   t.equal(streams.size, 0);
 });
 
-t.test('a long copy is given in pieces, each of which says where it begins', async (t) => {
+t.test('Replica: sends a large log in several frames, each with its first offset', async (t) => {
   const { keeper, peerOf, sent, store, answers } = keeping();
   const data = new Uint8Array(300_000);
   const entries = [1, 2, 3].map((seq) => entry({ seq, data }));
@@ -142,7 +141,7 @@ t.test('a long copy is given in pieces, each of which says where it begins', asy
   );
 });
 
-t.test('each sequencer is told of its streams here, in frames of 500', async (t) => {
+t.test('Replica: reports its logs to each leader in frames of 500', async (t) => {
   const { keeper, streams, nodes, peerOf, sent, yielded, store } = keeping();
   for (let i = 0; i < 501; i++) store('a', 1, { channel: `c${i}`, epochHistory: [epoch('e-1')] });
   store('b', 1, { channel: 'b', epochHistory: [epoch('e-1')], notifyOffset: 1 });
@@ -154,34 +153,34 @@ t.test('each sequencer is told of its streams here, in frames of 500', async (t)
     for (const _ of keeper.reportState(only));
     return sent.map(({ to, frame }) => `${to} ${(frame as ReplicaState).entries.length}`);
   };
-  t.same(tell(null), ['a 500', 'a 1', 'b 1']);
+  t.strictSame(tell(null), ['a 500', 'a 1', 'b 1']);
   t.equal(yielded.length, 502);
   t.match((sent.at(-1)!.frame as ReplicaState).entries, [
     { channel: 'b', lastOffset: 1, firstOffset: 1, notifyOffset: 1 },
   ]);
-  t.same(tell(peerOf('b')!), ['b 1']);
+  t.strictSame(tell(peerOf('b')!), ['b 1']);
   nodes.get('a')!.session = null;
-  t.same(tell(null), ['b 1']);
+  t.strictSame(tell(null), ['b 1']);
 });
 
-t.test('a copy that is renewed keeps how far the world was told of what it had already', async (t) => {
+t.test('Replica: keeps the notification offset of retained entries in a full sync', async (t) => {
   const { streams, store, answers } = keeping();
   store('a', 5, { epochHistory: [epoch('e-1')], size: 40, ttlMs: 500, notifyOffset: 3 });
   const stream = streams.find('c')!;
-  t.same([stream.notifyOffset, stream.maxEntries, stream.ttlMs], [3, 40, 500]);
+  t.strictSame([stream.notifyOffset, stream.maxEntries, stream.ttlMs], [3, 40, 500]);
   t.equal(
     store('a', 1, { epochHistory: [epoch('e-1'), epoch('f-1', 6)], from: 6, base: 5, notifyOffset: 2 }),
     '1 to 6',
   );
-  t.equal(stream.notifyOffset, 3, 'what one of the two was told of has happened');
+  t.equal(stream.notifyOffset, 3, 'the later notification offset wins');
   store('a', 1, { epochHistory: [epoch('e-1'), epoch('f-1', 6)], from: 2, base: 1, notifyOffset: 1 });
-  t.equal(stream.notifyOffset, 2, 'but not for what is another entry now');
-  t.equal(store('a', 0, { epochHistory: [epoch('e-1')], from: 4, base: 3 }), '1 to 2', 'it has less than that');
+  t.equal(stream.notifyOffset, 2, 'the offset does not cover replaced entries');
+  t.equal(store('a', 0, { epochHistory: [epoch('e-1')], from: 4, base: 3 }), '1 to 2', 'a base beyond the end of the log is rejected');
   t.equal(store('a', 0, { channel: 'd', epochHistory: [epoch('e-1')], from: 2, base: 1 }), 'nothing');
-  t.same(answers(), ['a: 1 to 3 true', 'a: 4 to 5 false']);
+  t.strictSame(answers(), ['a: 1 to 3 true', 'a: 4 to 5 false']);
 });
 
-t.test('how far the world outside was told goes to whoever leads the stream by now, and to its keepers', async (t) => {
+t.test('Replica: passes the notification offset between former leaders, the leader and replicas', async (t) => {
   const { keeper, streams, peerOf, sent, store } = keeping();
   const copied: number[] = [];
   const hidden = new InternalStreams(
@@ -198,11 +197,11 @@ t.test('how far the world outside was told goes to whoever leads the stream by n
     keeper.onTold(peerOf(by)!, { kind: 'notifyOffset', channel: 'c', epoch: name, notifyOffset });
     return stream.notifyOffset;
   };
-  t.same([told('a', 4), told('a', 5, 'x-1'), told('a', 3)], [4, 4, 3], 'its sequencer knows best');
-  t.same(
+  t.strictSame([told('a', 4), told('a', 5, 'x-1'), told('a', 3)], [4, 4, 3], 'the offset from the leader is authoritative');
+  t.strictSame(
     [told('b', 5), told('b', 4), told('b', 8), told('b', 6, 'x-1')],
     [5, 5, 5, 5],
-    'another one says what it told',
+    'other nodes can only advance the offset within the log',
   );
   const have = {
     channel: 'c',
@@ -214,16 +213,16 @@ t.test('how far the world outside was told goes to whoever leads the stream by n
   };
   stream.replicaReports = new Map([[peerOf('b')!, have]]);
   told('b', 9);
-  t.equal(stream.replicaReports.get(peerOf('b')!)!.notifyOffset, 9, 'of entries that only it has');
+  t.equal(stream.replicaReports.get(peerOf('b')!)!.notifyOffset, 9, 'the report of the peer is updated');
   keeper.onTold(peerOf('b')!, { kind: 'notifyOffset', channel: 'unknown', epoch: 'e-1', notifyOffset: 1 });
   t.equal(streams.find('unknown'), undefined);
 
   sent.length = 0;
   hidden.told('c', { epoch: 'e-1', offset: 5 });
   t.equal(stream.notifyOffset, 6);
-  t.same(sent, [{ to: 'a', frame: { kind: 'notifyOffset', channel: 'c', epoch: 'e-1', notifyOffset: 6 } }]);
+  t.strictSame(sent, [{ to: 'a', frame: { kind: 'notifyOffset', channel: 'c', epoch: 'e-1', notifyOffset: 6 } }]);
   hidden.told('c', { epoch: 'x-1', offset: 7 });
-  t.equal(stream.notifyOffset, 6, 'it was another stream');
+  t.equal(stream.notifyOffset, 6, 'a position from another history is ignored');
   const lead = new LeaderState('e-1', 5);
   lead.ready = true;
   stream.lead = lead;
@@ -231,12 +230,12 @@ t.test('how far the world outside was told goes to whoever leads the stream by n
   hidden.told('c', { epoch: 'e-1', offset: 4 });
   const led = hidden.led('c')!;
   hidden.tellFrom(led, 6);
-  t.same(copied, [6], 'nothing has changed');
+  t.strictSame(copied, [6], 'an unchanged offset is not replicated');
   hidden.tellFrom(led, 0);
-  t.same([copied, stream.notifyOffset, sent], [[6, 0], 0, []]);
+  t.strictSame([copied, stream.notifyOffset, sent], [[6, 0], 0, []]);
 });
 
-t.test('what was removed is kept by no copy, until another stream has its offsets', async (t) => {
+t.test('Replica: applies the purge offset until a reset reuses the offsets', async (t) => {
   const { store } = keeping();
   const epochHistory = [epoch('e-1')];
   t.equal(store('a', 5, { epochHistory }), '1 to 5');
@@ -245,21 +244,21 @@ t.test('what was removed is kept by no copy, until another stream has its offset
   t.equal(
     store('a', 1, { epochHistory, base: 6, from: 7, purgedOffset: 5 }),
     '6 to 7',
-    'a copy that goes on in another session',
+    'a full sync applies the purge offset',
   );
   t.equal(store('a', 2, { epochHistory: [epoch('f-1')], epoch: 'f-1' }), '1 to 2');
 });
 
-t.test('entries go into as many frames as their payloads need, in order and at least one', async (t) => {
+t.test('chunks: splits entries by size, preserves their order and returns at least one chunk', async (t) => {
   const entries = (count: number, bytes: number) =>
     Array.from({ length: count }, (_, seq) => entry({ seq, data: new Uint8Array(bytes) }));
-  t.same(chunks([]), [[]]);
+  t.strictSame(chunks([]), [[]]);
   t.equal(chunks(entries(1000, 10)).length, 1);
   const all = entries(50, 100_000);
   const parts = chunks(all);
-  t.same(
+  t.strictSame(
     parts.map((part) => part.length),
     [6, 6, 6, 6, 6, 6, 6, 6, 2],
   );
-  t.same(parts.flat(), all);
+  t.strictSame(parts.flat(), all);
 });

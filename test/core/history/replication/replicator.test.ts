@@ -1,4 +1,3 @@
-/** What the other keepers of a stream are sent, and what they are known to have. */
 
 import t from 'tap';
 import type { Frame } from '../../../../src/core/frames/index.js';
@@ -8,7 +7,10 @@ import type { Stream } from '../../../../src/core/history/storage/stream.js';
 import type { Peer } from '../../../../src/core/peers/peer.js';
 import { awakeStreams, entry, epoch, stubHistory, testContext } from '../kept.js';
 
-/** A sequencer and two others, `a` and `b`, of which the named ones have told what they hold. At most two whole copies are under way to each. */
+/**
+ * Creates a leader with peers `a` and `b`, of which those in `synced` have reported their logs. Each peer allows two
+ * concurrent full syncs.
+ */
 function copying(...synced: string[]) {
   const streams = awakeStreams();
   const sent: string[] = [];
@@ -73,42 +75,42 @@ function copying(...synced: string[]) {
   return { copies, nodes, known, lead, add, peer, stored, told, counts };
 }
 
-t.test('a keeper that refuses more than it was sent gets it again, once', async (t) => {
+t.test('Replicator: repeats a full sync only once if a rejection covers frames that were never sent', async (t) => {
   const { copies, lead: leadOf, peer, told } = copying('a');
   const { stream, lead } = leadOf('c', 5);
   copies.setReplicas(stream, lead, ['a']);
   told();
   copies.onStored(peer('a'), { kind: 'replicateAck', first: 1, last: 1e9, fits: false });
-  t.same(told(), ['a: c whole after 0, 1 to 5']);
+  t.strictSame(told(), ['a: c whole after 0, 1 to 5']);
 });
 
-t.test('a keeper gets a whole copy once it has told what it holds, and then what is new', async (t) => {
+t.test('Replicator: sends a full sync after the sync barrier and then only new entries', async (t) => {
   const { copies, known, lead: leadOf, add, stored, told, counts } = copying();
   const { stream, lead } = leadOf('c', 5);
   copies.setReplicas(stream, lead, ['a']);
-  t.same([told(), copies.ackedByAll(stream, lead)], [[], null]);
+  t.strictSame([told(), copies.ackedByAll(stream, lead)], [[], null]);
   known.add('a');
   copies.synced('a');
   copies.synced('a');
-  t.same(told(), ['a: c whole after 0, 1 to 5']);
+  t.strictSame(told(), ['a: c whole after 0, 1 to 5']);
   t.equal(copies.ackedByAll(stream, lead), 0);
   stored('a');
-  t.same([copies.ackedByAll(stream, lead), ...counts()], [5, 1, 0]);
+  t.strictSame([copies.ackedByAll(stream, lead), ...counts()], [5, 1, 0]);
   add(stream, 2);
   copies.appended(stream, lead);
   copies.appended(stream, lead);
-  t.same([told(), ...counts()], [[], 1, 1]);
+  t.strictSame([told(), ...counts()], [[], 1, 1]);
   copies.flush();
   copies.flush();
-  t.same(told(), ['a: c more, 6 to 7']);
+  t.strictSame(told(), ['a: c more, 6 to 7']);
   t.equal(copies.ackedByAll(stream, lead), 5);
   stored('a');
   t.equal(copies.ackedByAll(stream, lead), 7);
   copies.told(stream, lead);
-  t.same(told(), ['a: told 0']);
+  t.strictSame(told(), ['a: told 0']);
 });
 
-t.test('a keeper that holds the beginning gets the rest, one that holds something else gets all', async (t) => {
+t.test('Replicator: sends only the missing entries to a replica that has a prefix, and otherwise the full log', async (t) => {
   const after = (lastOffset: number, name = 'e-1', gone = 0): string[] => {
     const { copies, lead: leadOf, peer, told } = copying('a');
     const { stream, lead } = leadOf('c', 5);
@@ -123,19 +125,19 @@ t.test('a keeper that holds the beginning gets the rest, one that holds somethin
     t.equal(stream.replicaReports, null);
     return told();
   };
-  t.same(after(3), ['a: c whole after 3, 4 to 5']);
-  t.same(after(5), ['a: c whole after 5, 6 to 5']);
-  t.same(after(3, 'x-1'), ['a: c whole after 0, 1 to 5']);
-  t.same(after(0), ['a: c whole after 0, 1 to 5']);
-  t.same(after(2, 'e-1', 2), ['a: c whole after 2, 3 to 5']);
-  t.same(after(1, 'e-1', 2), ['a: c whole after 0, 3 to 5'], 'what it lacks is gone');
+  t.strictSame(after(3), ['a: c whole after 3, 4 to 5']);
+  t.strictSame(after(5), ['a: c whole after 5, 6 to 5']);
+  t.strictSame(after(3, 'x-1'), ['a: c whole after 0, 1 to 5']);
+  t.strictSame(after(0), ['a: c whole after 0, 1 to 5']);
+  t.strictSame(after(2, 'e-1', 2), ['a: c whole after 2, 3 to 5']);
+  t.strictSame(after(1, 'e-1', 2), ['a: c whole after 0, 3 to 5'], 'the missing entries have been trimmed');
 });
 
-t.test('all that counts is what every keeper has; who refuses a part gets a whole copy again', async (t) => {
+t.test('Replicator: reports the lowest acknowledged offset and repeats the full sync after a rejection', async (t) => {
   const { copies, lead: leadOf, add, stored, told } = copying('a', 'b');
   const { stream, lead } = leadOf('c', 1);
   copies.setReplicas(stream, lead, ['a', 'b']);
-  t.same(told(), ['a: c whole after 0, 1 to 1', 'b: c whole after 0, 1 to 1']);
+  t.strictSame(told(), ['a: c whole after 0, 1 to 1', 'b: c whole after 0, 1 to 1']);
   stored('a');
   t.equal(copies.ackedByAll(stream, lead), 0);
   stored('b');
@@ -143,15 +145,15 @@ t.test('all that counts is what every keeper has; who refuses a part gets a whol
   add(stream, 1);
   copies.appended(stream, lead);
   copies.flush();
-  t.same(told(), ['a: c more, 2 to 2', 'b: c more, 2 to 2']);
+  t.strictSame(told(), ['a: c more, 2 to 2', 'b: c more, 2 to 2']);
   stored('a');
   stored('b', false);
-  t.same([told(), copies.ackedByAll(stream, lead)], [['b: c whole after 0, 1 to 2'], 0]);
+  t.strictSame([told(), copies.ackedByAll(stream, lead)], [['b: c whole after 0, 1 to 2'], 0]);
   stored('b');
   t.equal(copies.ackedByAll(stream, lead), 2);
 });
 
-t.test('a keeper still follows when it answers what it was asked, not what it was sent before', async (t) => {
+t.test('Replicator: does not treat the acknowledgement of an earlier frame as a confirmation of leadership', async (t) => {
   const { copies, lead: leadOf, add, peer, stored, told } = copying('a', 'b');
   const { stream, lead } = leadOf('c', 1);
   copies.setReplicas(stream, lead, ['a', 'b']);
@@ -162,37 +164,37 @@ t.test('a keeper still follows when it answers what it was asked, not what it wa
   told();
   copies.confirmLeadership(stream, lead);
   copies.confirmLeadership(stream, lead);
-  t.same(told(), ['a: c more, 3 to 2', 'b: c more, 3 to 2'], 'each is asked once');
+  t.strictSame(told(), ['a: c more, 3 to 2', 'b: c more, 3 to 2'], 'each replica is asked once');
   const isDoubted = [2, 3].map((id) => {
     copies.onStored(peer('a'), { kind: 'replicateAck', first: id, last: id, fits: true });
     return lead.isDoubted;
   });
-  t.same(isDoubted, [true, false]);
+  t.strictSame(isDoubted, [true, false]);
 });
 
-t.test('so many whole copies are under way to one keeper; each that arrives makes room for the next', async (t) => {
+t.test('Replicator: limits the concurrent full syncs per replica', async (t) => {
   const { copies, lead: leadOf, stored, told } = copying('a');
   for (const name of ['c', 'd', 'e', 'f', 'g']) {
     const { stream, lead } = leadOf(name, 1);
     copies.setReplicas(stream, lead, ['a']);
   }
   const first = (texts: string[]): string[] => texts.map((text) => text.slice(0, 4));
-  t.same(first(told()), ['a: c', 'a: d']);
+  t.strictSame(first(told()), ['a: c', 'a: d']);
   stored('a');
-  t.same(first(told()), ['a: e', 'a: f']);
+  t.strictSame(first(told()), ['a: e', 'a: f']);
   stored('a');
-  t.same(first(told()), ['a: g']);
+  t.strictSame(first(told()), ['a: g']);
 });
 
-t.test('who is no keeper any more has to forget, and is asked again until it is known to have', async (t) => {
+t.test('Replicator: asks a former replica to drop its log, and repeats the request until the log is gone', async (t) => {
   const { copies, nodes, lead: leadOf, peer, stored, told, counts } = copying('a', 'b');
   const { stream, lead } = leadOf('c', 1);
   copies.setReplicas(stream, lead, ['a']);
   stored('a');
   told();
   copies.setReplicas(stream, lead, ['b']);
-  t.same(told(), ['a: dropReplica', 'b: c whole after 0, 1 to 1']);
-  t.same([...lead.pendingDrops.keys()], ['a']);
+  t.strictSame(told(), ['a: dropReplica', 'b: c whole after 0, 1 to 1']);
+  t.strictSame([...lead.pendingDrops.keys()], ['a']);
   const have = {
     channel: 'c',
     epochHistory: [epoch('e-1')],
@@ -203,34 +205,34 @@ t.test('who is no keeper any more has to forget, and is asked again until it is 
   };
   stream.replicaReports = new Map([[peer('a'), have]]);
   copies.onForgot(stream, lead, peer('a'));
-  t.same([lead.pendingDrops.size, stream.replicaReports, counts()[0]], [0, null, 2]);
+  t.strictSame([lead.pendingDrops.size, stream.replicaReports, counts()[0]], [0, null, 2]);
   copies.onForgot(stream, lead, peer('a'));
   t.equal(counts()[0], 2);
   copies.dropReplica(stream, lead, 'a');
-  t.same(told(), ['a: dropReplica']);
+  t.strictSame(told(), ['a: dropReplica']);
   nodes.get('a')!.session = {};
   stream.replicaReports = new Map([[peer('a'), have]]);
   copies.synced('a');
-  t.same(told(), ['a: dropReplica'], 'it still holds one');
+  t.strictSame(told(), ['a: dropReplica'], 'the request is repeated while the peer reports a log');
   const other = leadOf('d', 1);
   copies.setReplicas(other.stream, other.lead, ['a']);
-  t.same([told(), lead.pendingDrops.size], [['a: d whole after 0, 1 to 1'], 1], 'it is told once in a session');
+  t.strictSame([told(), lead.pendingDrops.size], [['a: d whole after 0, 1 to 1'], 1], 'the request is sent once per session');
   stream.replicaReports = null;
   copies.synced('a');
-  t.equal(lead.pendingDrops.size, 0, 'it told of none');
+  t.equal(lead.pendingDrops.size, 0, 'the drop completes if the peer reports no log');
   copies.dropReplica(stream, lead, 'a');
   nodes.get('a')!.inView = false;
   copies.setReplicas(stream, lead, ['b']);
-  t.equal(lead.pendingDrops.size, 0, 'it is gone');
+  t.equal(lead.pendingDrops.size, 0, 'the drop completes if the peer leaves the view');
   copies.dropReplica(stream, lead, 'a');
-  t.same([told(), lead.pendingDrops.size], [['a: dropReplica'], 0]);
+  t.strictSame([told(), lead.pendingDrops.size], [['a: dropReplica'], 0]);
   nodes.get('a')!.inView = true;
   stream.replicaReports = new Map([[peer('a'), have]]);
   copies.setReplicas(stream, lead, ['b']);
-  t.same(told(), ['a: dropReplica'], 'it told of a copy');
+  t.strictSame(told(), ['a: dropReplica'], 'a reported log is dropped');
 });
 
-t.test('what was under way when a session ended is sent anew', async (t) => {
+t.test('Replicator: repeats the full sync after a session is lost', async (t) => {
   const { copies, nodes, lead: leadOf, peer, stored, told } = copying('a');
   const { stream, lead } = leadOf('c', 2);
   copies.setReplicas(stream, lead, ['a']);
@@ -238,20 +240,20 @@ t.test('what was under way when a session ended is sent anew', async (t) => {
   told();
   nodes.get('a')!.session = null;
   copies.sessionLost(peer('a'), [stream]);
-  t.same([told(), copies.ackedByAll(stream, lead)], [[], null]);
+  t.strictSame([told(), copies.ackedByAll(stream, lead)], [[], null]);
   nodes.get('a')!.session = {};
   copies.synced('a');
-  t.same(told(), ['a: c whole after 0, 1 to 2']);
+  t.strictSame(told(), ['a: c whole after 0, 1 to 2']);
 });
 
-t.test('a long copy comes in pieces, and who is so far behind that some is gone gets a whole one', async (t) => {
+t.test('Replicator: splits a large log into frames and resyncs a replica whose next entry has been trimmed', async (t) => {
   const { copies, nodes, lead: leadOf, add, stored, told } = copying('a', 'b');
   const { stream, lead } = leadOf('c', 0);
   add(stream, 3, 2_000_000);
   copies.setReplicas(stream, lead, ['a', 'b']);
   const pieces = (nodeId: string): string[] =>
     ['whole after 0, 1 to 1', 'more, 2 to 2', 'more, 3 to 3'].map((piece) => `${nodeId}: c ${piece}`);
-  t.same(told(), [...pieces('a'), ...pieces('b')]);
+  t.strictSame(told(), [...pieces('a'), ...pieces('b')]);
   stored('a');
   stored('b');
   t.equal(copies.ackedByAll(stream, lead), 3);
@@ -260,9 +262,9 @@ t.test('a long copy comes in pieces, and who is so far behind that some is gone 
   copies.appended(stream, lead);
   while (stream.firstOffset < 5) stream.log.shift();
   copies.flush();
-  t.same(told(), ['a: c whole after 0, 5 to 6']);
+  t.strictSame(told(), ['a: c whole after 0, 5 to 6']);
   add(stream, 1);
   copies.appended(stream, lead);
   copies.flush();
-  t.same(told(), ['a: c more, 7 to 7'], 'b has no session');
+  t.strictSame(told(), ['a: c more, 7 to 7'], 'b has no session');
 });

@@ -23,7 +23,7 @@ const pulled: FetchLogResponse = { kind: 'fetchLogResponse', entries: [], ...cop
 const answer: ReadAnswer = { kind: 'readAnswer', id: 1, outcome: 'ok', entries: [], ...copy };
 const have: ReplicaState = { kind: 'replicaState', entries: [copy] };
 
-t.test('what a node says of a stream is sound, and what would spoil a copy is not', async (t) => {
+t.test('isValidHistoryFrame: accepts valid frames and rejects frames that would corrupt a log', async (t) => {
   const sound: (ReplicaState | HistoryDataFrame)[] = [
     store,
     { ...store, epochHistory: [], base: 0, from: 1 },

@@ -1,4 +1,3 @@
-/** Streams that nobody uses sleep as bytes, and are what they were when somebody comes back to them. */
 import t, { type Test } from 'tap';
 import { LeaderState, type UncommittedEntry } from '../../../../src/core/history/replication/leader-state.js';
 import type { Stream } from '../../../../src/core/history/storage/stream.js';
@@ -49,7 +48,7 @@ function world() {
 
 const texts = (stream: Stream): string[] => stream.log.from(0).map(({ data }) => Buffer.from(data).toString());
 
-t.test('a copy sleeps at the end of the turn, and wakes with its entries and its past', async (t) => {
+t.test('IdleStreamPacker: packs a stream at the end of the tick and restores its entries and epoch history', async (t) => {
   for (const past of [0, 2 ** 31 - 2, 2 ** 32 - 2, 2 ** 48]) sleepsAndWakes(t, past);
 });
 
@@ -80,7 +79,7 @@ function sleepsAndWakes(t: Test, past: number): void {
   t.strictSame(texts(stream), ['three', 'four', 'five']);
 }
 
-t.test('what is too old goes while the stream sleeps, and at last the stream', async (t) => {
+t.test('IdleStreamPacker: expires the entries of a packed stream and then the stream itself', async (t) => {
   const { streams, now, write, endTurn, sweep } = world();
   write('other', ['one']);
   endTurn();
@@ -94,7 +93,7 @@ t.test('what is too old goes while the stream sleeps, and at last the stream', a
   t.equal(streams.bytes, 0);
 });
 
-t.test('a stream that slept for long is compressed until somebody asks for its entries', async (t) => {
+t.test('IdleStreamPacker: compresses a stream that stays idle until its entries are read', async (t) => {
   const { streams, now, write, endTurn, sweep } = world();
   const said = [1, 2, 3].map((n) => `{"user":"anna","n":${n},"text":"${'and so on, '.repeat(40)}"}`);
   write('other', said);
@@ -104,7 +103,7 @@ t.test('a stream that slept for long is compressed until somebody asks for its e
   sweep();
   const small = streams.bytes;
   t.ok(small < plain / 2, `${small} of ${plain} bytes`);
-  // A view has changed: who looks at it only to see whose it is leaves it as it is.
+  // Looking up the stream, as a view change does, must not decompress it.
   t.equal(streams.find('other')!.firstOffset, 1);
   endTurn();
   t.equal(streams.bytes, small);
@@ -119,7 +118,7 @@ t.test('a stream that slept for long is compressed until somebody asks for its e
 });
 
 t.test(
-  'who leads a stream leads it when it wakes, and looks again who its keepers are if that may have changed',
+  'IdleStreamPacker: restores the leader state and forces a recheck if the view has changed',
   async (t) => {
     const { streams, view, write, endTurn } = world();
     const peer = { nodeId: 'b', session: {} as Session | null } as Peer;
@@ -129,7 +128,7 @@ t.test(
     Object.assign(lead, { ready: true, committed: 1, replicaIds: ['b'], last: new Map([[7, 1]]) });
     lead.progress = [{ peer, session: peer.session!, sent: 1, acked: 0, purgedOffset: 0, asked: 0 }];
     endTurn();
-    t.equal(streams.find('mine'), led, 'a keeper has not acknowledged');
+    t.equal(streams.find('mine'), led, 'the stream is not packed before the replica acknowledges');
     lead.progress[0].acked = 1;
     const sleep = (): LeaderState => {
       streams.get('other');
@@ -149,7 +148,7 @@ t.test(
   },
 );
 
-t.test('a lead is idle when nothing is under way, and all keepers have everything', async (t) => {
+t.test('LeaderState: is idle only if nothing is in flight and all replicas are up to date', async (t) => {
   const session = {} as Session;
   const copy = { peer: { session } as Peer, session, sent: 3, acked: 3, purgedOffset: 0, asked: 0 };
   const idle = (more: Partial<LeaderState>): boolean =>
@@ -168,5 +167,5 @@ t.test('a lead is idle when nothing is under way, and all keepers have everythin
     { progress: [{ ...copy, acked: 2 }] },
     { progress: [{ ...copy, session: {} as Session }] },
   ];
-  t.same(busy.map(idle), Array(9).fill(false));
+  t.strictSame(busy.map(idle), Array(9).fill(false));
 });

@@ -1,4 +1,4 @@
-/** The entries of a channel, packed into one piece of memory, are those of a plain list. */
+/** Compares `EntryLog` with a plain array as the model. */
 
 import t from 'tap';
 import { BlockAllocator } from '../../../../src/core/history/storage/block-allocator.js';
@@ -33,13 +33,13 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   fc.tuple(fc.constant('compress' as const)),
 );
 
-/** Offsets of a new channel, and of one that comes past 31, 32 or 48 bits meanwhile. */
+/** Starting offsets near zero and just below the 31-, 32- and 48-bit boundaries. */
 const before = fc.oneof(
   fc.nat(200),
   fc.tuple(fc.constantFrom(31, 32, 48), fc.nat(200)).map(([bits, less]) => 2 ** bits - less),
 );
 
-t.test('whatever is added, taken away and read, it is what a list would have', async (t) => {
+t.test('EntryLog: behaves like an array under random appends, removals and reads', async (t) => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 12 }), before, fc.nat(150), (steps, ahead, limit) => {
       const blocks = new BlockAllocator();
@@ -51,7 +51,7 @@ t.test('whatever is added, taken away and read, it is what a list would have', a
       for (const [what, ...how] of steps) {
         if (what === 'push') {
           for (const entry of how[0] as Content[]) {
-            // Times are kept in steps of 50 ms.
+            // Timestamps have a resolution of 50 ms.
             at += 50 * ((how[1] as number) % 7);
             log.push(++lastOffset, entry, at);
             list.push({ ...entry, offset: lastOffset, at });
@@ -77,7 +77,7 @@ t.test('whatever is added, taken away and read, it is what a list would have', a
         if (list.length > 0) t.equal(log.firstAt, list[0].at);
         for (const entry of log.from(0, 3)) seen.push([entry, String(entry.data)]);
       }
-      // What was read stays what it was, whatever came after it.
+      // Entries that were read must not be changed by later operations.
       for (const [entry, data] of seen) if (String(entry.data) !== data) t.fail('a payload has changed');
       for (const entry of list) {
         const found = list.findLast(
@@ -96,12 +96,12 @@ t.test('whatever is added, taken away and read, it is what a list would have', a
   );
 });
 
-t.test('blocks that are given back are used again, no block twice, and an empty page goes', async (t) => {
+t.test('BlockAllocator: reuses freed blocks, never allocates a block twice and releases empty pages', async (t) => {
   const blocks = new BlockAllocator();
   const take = (count: number): number[] => Array.from({ length: count }, () => blocks.take());
   const pagesOf = (some: readonly number[]): number => new Set(some.map((block) => blocks.bytesOf(block))).size;
   const all = take(3 * 2048);
-  t.same([new Set(all).size, pagesOf(all), blocks.size], [6144, 3, 6144 * 132]);
+  t.strictSame([new Set(all).size, pagesOf(all), blocks.size], [6144, 3, 6144 * 132]);
   const [first, second, third] = [0, 1, 2].map((page) => all.slice(page * 2048, (page + 1) * 2048));
   const bytes = blocks.bytesOf(second[0]);
   blocks.give(first[5]);
@@ -109,12 +109,12 @@ t.test('blocks that are given back are used again, no block twice, and an empty 
   t.equal(blocks.size, 4095 * 132);
   const again = take(2049);
   const used = [...first.filter((block) => block !== first[5]), ...third, ...again];
-  t.same([new Set(used).size, pagesOf(used)], [6144, 3]);
+  t.strictSame([new Set(used).size, pagesOf(used)], [6144, 3]);
   t.notOk(
     again.some((block) => blocks.bytesOf(block) === bytes),
-    'the page was another one',
+    'the empty page was released',
   );
   for (const block of used) blocks.give(block);
   t.equal(blocks.size, 0);
-  t.equal(pagesOf(take(2048)), 1, 'one is kept');
+  t.equal(pagesOf(take(2048)), 1, 'the blocks fit in the one retained page');
 });

@@ -1,4 +1,3 @@
-/** What a node keeps of channels, and what it lets go. */
 import t from 'tap';
 import { LeaderState } from '../../../../src/core/history/replication/leader-state.js';
 import { FOREVER, type StreamLimits, StreamStore } from '../../../../src/core/history/storage/stream-store.js';
@@ -37,7 +36,7 @@ function keeping(some: Partial<StreamLimits> = {}) {
   return { streams, add, run, kept, counted };
 }
 
-t.test('what came just now stays, up to a hundred entries, as long as there is room', async (t) => {
+t.test('StreamStore: keeps up to 100 recent entries beyond the size while memory allows', async (t) => {
   const { add, run, kept } = keeping({ historyRecent: 100 });
   add('c', 90);
   t.equal(kept('c'), '1 to 90');
@@ -45,13 +44,13 @@ t.test('what came just now stays, up to a hundred entries, as long as there is r
   t.equal(kept('c'), '11 to 110');
   run(4100);
   add('c', 1);
-  t.equal(kept('c'), '102 to 111', 'then the rule counts');
+  t.equal(kept('c'), '102 to 111', 'the policy applies once the entries are no longer recent');
   const full = keeping({ historyRecent: 100, historyBytes: 10_000 });
   full.add('c', 90, 100);
-  t.ok(full.streams.bytes < 5500, 'half of what there may be');
+  t.ok(full.streams.bytes < 5500, 'recent entries use at most half of the memory limit');
 });
 
-t.test('of a channel so many entries are kept, and none longer than the rule says', async (t) => {
+t.test('StreamStore: applies the size and TTL of the policy', async (t) => {
   const { streams, add, run, kept } = keeping();
   add('c', 10);
   t.equal(kept('c'), '1 to 10');
@@ -64,44 +63,44 @@ t.test('of a channel so many entries are kept, and none longer than the rule say
   run(2100);
   t.equal(kept('c'), '11 to 12');
   run(30_000);
-  t.equal(kept('c'), '13 to 12', 'its place is remembered');
+  t.equal(kept('c'), '13 to 12', 'the position outlives the entries');
   t.equal(streams.entries, 0);
   add('old', 1, 1, 59_500);
   run(2000);
-  t.equal(kept('old'), '2 to 1', 'its age before it came here counts');
+  t.equal(kept('old'), '2 to 1', 'the age of a replicated entry counts toward the TTL');
 });
 
-t.test('where too much is kept, the channels that were longest without a message lose theirs first', async (t) => {
+t.test('StreamStore: evicts the least recently written channels first at the memory limit', async (t) => {
   const { streams, add, run, kept, counted } = keeping({ historyBytes: 600_000 });
   for (const name of ['a', 'b', 'c', 'd']) {
     add(name, 1, 150_000);
     run(1500);
   }
-  t.same(['a', 'b', 'c', 'd'].map(kept), ['2 to 1', '1 to 1', '1 to 1', '1 to 1']);
+  t.strictSame(['a', 'b', 'c', 'd'].map(kept), ['2 to 1', '1 to 1', '1 to 1', '1 to 1']);
   add('b', 1);
   add('e', 1, 150_000);
-  t.same(['b', 'c', 'd', 'e'].map(kept), ['1 to 2', '2 to 1', '1 to 1', '1 to 1']);
-  t.same(counted, ['history_evictions_total', 'drops_total', 'history_evictions_total', 'drops_total']);
+  t.strictSame(['b', 'c', 'd', 'e'].map(kept), ['1 to 2', '2 to 1', '1 to 1', '1 to 1']);
+  t.strictSame(counted, ['history_evictions_total', 'drops_total', 'history_evictions_total', 'drops_total']);
   t.ok(streams.bytes <= 600_000);
 });
 
-t.test('a channel that nobody wrote or asked for is forgotten after a time of its own', async (t) => {
+t.test('StreamStore: drops an empty, unused stream after the metadata TTL', async (t) => {
   const { streams, add, run, kept } = keeping({ historyMetaTtlMs: 5000 });
   add('c', 3, 1, RULE.ttlMs - 1000);
   run(4000);
   add('d', 1, 1, RULE.ttlMs - 4000);
   t.equal(streams.size, 2);
   run(2100);
-  t.same(['c', 'd'].map(kept), ['nothing', '1 to 1']);
+  t.strictSame(['c', 'd'].map(kept), ['nothing', '1 to 1']);
   t.equal(streams.entries, 1);
   run(5000);
   t.equal(streams.size, 0);
   add('heard', 1);
   run(100_000);
-  t.equal(kept('heard'), '2 to 1', 'but not while somebody is subscribed to it');
+  t.equal(kept('heard'), '2 to 1', 'a stream with subscribers is kept');
 });
 
-t.test('a channel is forgotten, too, where more others are written all the time than one look takes in', async (t) => {
+t.test('StreamStore: drops an unused stream even if more streams are written than one sweep step visits', async (t) => {
   const { streams, add, run, kept } = keeping({ historyMetaTtlMs: 3000 });
   add('silent', 3, 1, RULE.ttlMs - 1000);
   const busy = Array.from({ length: 12_000 }, (_, i) => `c${i}`);
@@ -109,11 +108,11 @@ t.test('a channel is forgotten, too, where more others are written all the time 
     for (const name of busy) add(name, 1);
     run(1000);
   }
-  t.same(['silent', 'c0'].map(kept), ['nothing', '1 to 7']);
+  t.strictSame(['silent', 'c0'].map(kept), ['nothing', '1 to 7']);
   t.equal(streams.size, busy.length);
 });
 
-t.test('a copy that becomes another one keeps what both have, but nothing from before the oldest epoch', async (t) => {
+t.test('StreamStore: resetLog keeps the common prefix except for entries before the oldest epoch', async (t) => {
   const { streams, add, kept } = keeping();
   add('c', 8);
   const stream = streams.get('c');
@@ -127,14 +126,14 @@ t.test('a copy that becomes another one keeps what both have, but nothing from b
   t.equal(kept('c'), '20 to 19');
   t.equal(streams.entries, 0);
   streams.release(stream);
-  t.equal(streams.size, 1, 'it has a past');
+  t.equal(streams.size, 1, 'a stream with an epoch history is not released');
   streams.drop(stream);
   t.equal(streams.size, 0);
   streams.release(streams.get('x'));
   t.equal(streams.size, 0);
 });
 
-t.test('what not all keepers have stays, however much it is, and nothing goes for it', async (t) => {
+t.test('StreamStore: keeps uncommitted entries and does not count them toward the size', async (t) => {
   const { streams, add, kept } = keeping();
   const stream = streams.get('c');
   stream.lead = new LeaderState('a-1', 0);
@@ -151,7 +150,7 @@ t.test('what not all keepers have stays, however much it is, and nothing goes fo
   }
 });
 
-t.test('a channel that somebody waits for stays when it is forgotten, without its past', async (t) => {
+t.test('StreamStore: keeps the object of a dropped stream that is still in use, without its log', async (t) => {
   const { streams, add } = keeping();
   const dropped: string[] = [];
   streams.dropped = ({ name }) => void dropped.push(name);
@@ -169,15 +168,15 @@ t.test('a channel that somebody waits for stays when it is forgotten, without it
     streams.release(stream);
     t.equal(streams.find(name), undefined);
   }
-  t.same(dropped, ['lead', 'lead', 'replicaReports', 'replicaReports', 'waitingForLeader', 'waitingForLeader']);
+  t.strictSame(dropped, ['lead', 'lead', 'replicaReports', 'replicaReports', 'waitingForLeader', 'waitingForLeader']);
 });
 
-t.test('where names alone are too many, the oldest are forgotten, but none that tells who is there', async (t) => {
+t.test('StreamStore: drops the oldest streams, except presence streams, if names alone exceed the memory limit', async (t) => {
   const { streams, add, kept, counted } = keeping({ historyBytes: 20_000 });
   streams.rule(streams.get('people'), { size: 10, ttlMs: FOREVER });
   add('people', 1);
   for (let i = 0; i < 300; i++) add(`c${i}`, 1);
-  t.same(['people', 'c0', 'c299'].map(kept), ['1 to 1', 'nothing', '2 to 1']);
+  t.strictSame(['people', 'c0', 'c299'].map(kept), ['1 to 1', 'nothing', '2 to 1']);
   t.ok(streams.bytes <= 20_000);
   t.ok(streams.size > 100);
   t.equal(counted.length, 600);
