@@ -45,9 +45,9 @@ function writing(limits = { publishTimeoutMs: 1000, historyQueue: 3, historyQueu
 
 t.test('Producer: limits pending publishes by count and by bytes', async (t) => {
   const { writer, sent, publish, answer } = writing();
-  t.strictSame([60, 41, 40].map(publish), [null, 'overloaded: 1 publishes wait for the sequencers of their channels', null]);
+  t.strictSame([60, 41, 40].map(publish), [null, 'overloaded: 1 publishes are waiting for history replication', null]);
   answer(sent[0], 'accepted');
-  t.strictSame([1, 1, 0].map(publish), [null, null, 'overloaded: 3 publishes wait for the sequencers of their channels']);
+  t.strictSame([1, 1, 0].map(publish), [null, null, 'overloaded: 3 publishes are waiting for history replication']);
   t.equal(writer.waiting, 3);
 });
 
@@ -90,7 +90,7 @@ t.test('Producer: resends pending publishes in a new session and fails them afte
   t.strictSame(results, []);
   run(26);
   t.match(results, [
-    { success: 0, fail: 1, unconfirmed: ['there'], problem: /not all keepers of c have acknowledged/ },
+    { success: 0, fail: 1, unconfirmed: ['there'], problem: /publish to c timed out waiting for all replicas/ },
   ]);
   t.strictSame(counted, ['history_publishes_failed_total']);
   t.equal(writer.waiting, 0);

@@ -155,7 +155,7 @@ t.test(
     const epochHistory = [epoch('a-1')];
     for (const offset of [4, 8]) follower.take(message(offset));
     asked.shift()!.done({ outcome: 'too_old', epochHistory, lastOffset: 7, firstOffset: 8, entries: [] });
-    t.match(gaps, [/does not reach back to the last message \(too_old\)/]);
+    t.match(gaps, [/no longer contains the last delivered position \(too_old\)/]);
     t.strictSame(counted, ['1 reset']);
     t.strictSame(offsets(delivered), [1, 8]);
     t.strictSame(follower.position, { epoch: 'a-1', offset: 8 });
@@ -191,7 +191,7 @@ t.test('StreamReceiver: discards buffered messages that the leader does not have
   for (let i = 0; i < 3; i++) answer();
   t.strictSame(gaps, []);
   answer();
-  t.strictSame(gaps, ['messages came that the sequencer does not know']);
+  t.strictSame(gaps, ['received messages that are not in the history of the leader']);
   t.strictSame(delays, [50, 50, 50]);
   t.equal(asked.length, 0);
   follower.take(message(2));

@@ -177,7 +177,7 @@ t.test(
     agreement.compare();
     t.strictSame(said.splice(0), ['other rules: b', 'changed: true']);
     agreement.told(peer(b), 'mine');
-    t.strictSame(said.splice(0), ['all members have the same rules of history', 'changed: false']);
+    t.strictSame(said.splice(0), ['all members have the same history settings', 'changed: false']);
     agreement.sessionLost(peer(a));
     t.strictSame(said.splice(0), ['other rules: a', 'changed: true'], 'a peer that announced a view without a hash has no policies');
     a.session = null;
