@@ -92,8 +92,8 @@ export class History {
     this.streams = new StreamStore(context.clock, context.meter, context.tuning, (channel) => this.ruleFor(channel), {
       selfId: context.selfId,
       digest: () => this.peers.digest,
-      keepers: (channel) => this.replicasOf(channel),
-      isHeard: (channel) => this.subscriberCount(channel) > 0 || this.interestedPeers(channel).length > 0,
+      replicas: (channel) => this.replicasOf(channel),
+      hasSubscribers: (channel) => this.subscriberCount(channel) > 0 || this.interestedPeers(channel).length > 0,
     });
     this.replica = new Replica(context, this);
     this.replicator = new Replicator(context, this);
@@ -146,11 +146,11 @@ export class History {
   }
 
   /** Announces the stream's position to the interested nodes. Called once all replicas have the log that this leader inherited. */
-  leadershipBegan({ name: channel, epochHistory, lead, hidden }: Stream): void {
+  leadershipBegan({ name: channel, epochHistory, leaderState, isPresence: hidden }: Stream): void {
     if (hidden) this.presence.began(channel);
-    const head: StreamPosition = { kind: 'streamPosition', channel, epochHistory, lastOffset: lead!.committed };
-    for (const peer of this.interestedPeers(channel)) if (peer.session !== null) peer.outbox.sendUnsequenced(head);
-    this.receivers.onHead(head);
+    const frame: StreamPosition = { kind: 'streamPosition', channel, epochHistory, lastOffset: leaderState!.committed };
+    for (const peer of this.interestedPeers(channel)) if (peer.session !== null) peer.outbox.sendUnsequenced(frame);
+    this.receivers.onStreamPosition(frame);
   }
 
   /** Delivers a message that the `StreamReceiver` has put in order to the channel's local subscribers. */
@@ -170,7 +170,7 @@ export class History {
     return this.policies.of(channel);
   }
   /** True if the ring has a node or will have one soon. False if all members are leaving and none is joining. */
-  private get hasKeepers(): boolean {
+  private get hasReplicas(): boolean {
     const { inView, view } = this.peers;
     return !view.ring.isEmpty || inView.some(({ isJoining }) => isJoining);
   }
@@ -181,7 +181,7 @@ export class History {
     key: string | undefined,
     done: ((result: PublishResult) => void) | null,
   ): string | null {
-    if (!this.hasKeepers)
+    if (!this.hasReplicas)
       return `not ready: no node can store the history of ${message.channel} because all nodes are shutting down; retry when a node is ready`;
     return this.producer.publish(message, rule, key, done);
   }
@@ -193,7 +193,7 @@ export class History {
     allowDegraded: boolean,
     done: (outcome: SubscribeOutcome) => void,
   ): void {
-    if (!this.hasKeepers) return done({ ok: false, reason: 'leaving' });
+    if (!this.hasReplicas) return done({ ok: false, reason: 'leaving' });
     this.recoveries.subscribe(subscriber, channel, since, allowDegraded, done);
   }
   /** Cancels a subscribe that is still recovering. Returns false if there is none. */
@@ -216,15 +216,15 @@ export class History {
     const { subscribers } = this.node;
     const receiver = this.receivers.find(message.channel);
     if (receiver === undefined) return subscribers.deliver(channel, message);
-    return subscribers.deliverToPatterns(message, receiver.take(message));
+    return subscribers.deliverToPatterns(message, receiver.receive(message));
   }
 
   /** Called when the channel gets its first local subscriber. `ended` is called when the last one leaves. */
   began(channel: string): void {
-    if (this.policies.of(channel) !== null) this.receivers.began(channel);
+    if (this.policies.of(channel) !== null) this.receivers.add(channel);
   }
   ended(channel: string): void {
-    this.receivers.ended(channel);
+    this.receivers.remove(channel);
   }
 
   /**
@@ -236,33 +236,33 @@ export class History {
   }
 
   /** Reads the messages after a position, or the newest ones. `done` is called once. */
-  read(channel: string, question: HistoryQuery, done: (outcome: HistoryOutcome) => void): void {
-    if (!this.hasKeepers) return done({ ok: false, reason: 'unavailable' });
+  read(channel: string, query: HistoryQuery, done: (outcome: HistoryOutcome) => void): void {
+    if (!this.hasReplicas) return done({ ok: false, reason: 'unavailable' });
     const deps = {
       read: this.reader.read.bind(this.reader),
-      messages: (answer: ReadReply) => messagesOf(channel, answer),
+      messages: (response: ReadReply) => messagesOf(channel, response),
     };
-    const request = this.readRequest(channel, question.since ?? null);
-    new PagedRead(deps, request, question, this.context.tuning.historyHeldBytes, done).start();
+    const request = this.readRequest(channel, query.since ?? null);
+    new PagedRead(deps, request, query, this.context.tuning.historyHeldBytes, done).start();
   }
 
   /** Purges all committed messages of the channel. Calls `done(false)` if the replicas do not all confirm in time. */
-  remove(channel: string, done: (isGone: boolean) => void): void {
-    if (!this.hasKeepers) return done(false);
-    this.reader.read({ ...this.readRequest(channel, null), what: 'remove' }, (answer) => done(answer !== null));
+  remove(channel: string, done: (purged: boolean) => void): void {
+    if (!this.hasReplicas) return done(false);
+    this.reader.read({ ...this.readRequest(channel, null), what: 'remove' }, (response) => done(response !== null));
   }
 
   /** Requests the member list from the leader of the presence stream `name`. */
   members(
     name: string,
     limit: number,
-    done: (position: Position, listing: Uint8Array) => void,
-    none: () => void,
+    done: (position: Position, snapshot: Uint8Array) => void,
+    failed: () => void,
   ): void {
-    this.reader.read({ ...this.readRequest(name, null), what: 'members', limit }, (answer) => {
-      const listing = answer?.entries[0];
-      if (answer === null || listing === undefined) none();
-      else done(positionAt(answer.epochHistory, answer.lastOffset), listing.data);
+    this.reader.read({ ...this.readRequest(name, null), what: 'members', limit }, (response) => {
+      const snapshot = response?.entries[0];
+      if (response === null || snapshot === undefined) failed();
+      else done(positionAt(response.epochHistory, response.lastOffset), snapshot.data);
     });
   }
 
@@ -291,7 +291,7 @@ export class History {
 
   /** Called when the peer announces a view, after which it reports its replica state again. */
   announced(peer: Peer): void {
-    this.leadership.forgetHaves(peer);
+    this.leadership.clearReports(peer);
   }
   synced(peer: Peer): void {
     this.policyCheck.compare();
@@ -316,8 +316,8 @@ export class History {
   }
 
   control(peer: Peer, frame: ControlFrame & { readonly kind: 'historyRules' | 'replicaState' }): void {
-    if (frame.kind === 'replicaState') return this.leadership.onHave(peer, frame);
-    this.policyCheck.told(peer, frame.hash);
+    if (frame.kind === 'replicaState') return this.leadership.onReplicaState(peer, frame);
+    this.policyCheck.onHistoryRules(peer, frame.hash);
   }
 
   data(peer: Peer, frame: DataFrame & HistoryDataFrame): void {
@@ -327,28 +327,28 @@ export class History {
       case 'appended':
         return this.producer.onAppended(peer, frame);
       case 'replicate':
-        return this.replica.onStore(peer, frame);
+        return this.replica.onReplicate(peer, frame);
       case 'notifyOffset':
-        return this.replica.onTold(peer, frame);
+        return this.replica.onNotifyOffset(peer, frame);
       case 'replicateAck':
-        return this.replicator.onStored(peer, frame);
+        return this.replicator.onReplicateAck(peer, frame);
       case 'dropReplica':
-        return this.replica.onForget(peer, frame);
+        return this.replica.onDropReplica(peer, frame);
       case 'dropReplicaAck': {
         const stream = this.streams.find(frame.channel);
-        if (stream?.lead?.epoch === frame.epoch) this.replicator.onForgot(stream, stream.lead, peer);
+        if (stream?.leaderState?.epoch === frame.epoch) this.replicator.onDropReplicaAck(stream, stream.leaderState, peer);
         return;
       }
       case 'fetchLog':
-        return this.replica.onPull(peer, frame);
+        return this.replica.onFetchLog(peer, frame);
       case 'fetchLogResponse':
-        return this.leadership.onPulled(peer, frame);
+        return this.leadership.onFetchLogResponse(peer, frame);
       case 'read':
         return this.onRead(peer, frame);
       case 'readAnswer':
-        return this.reader.onAnswer(peer, frame);
+        return this.reader.onReadAnswer(peer, frame);
       case 'streamPosition':
-        return this.receivers.onHead(frame);
+        return this.receivers.onStreamPosition(frame);
     }
   }
 
@@ -363,8 +363,8 @@ export class History {
 
   private onRead(peer: Peer, { kind: _, id, ...request }: DataFrame & { readonly kind: 'read' }): void {
     const { session } = peer;
-    this.readHandler.read(request, (answer) => {
-      if (peer.session === session) peer.outbox.sendUnsequenced({ kind: 'readAnswer', id, ...answer });
+    this.readHandler.read(request, (response) => {
+      if (peer.session === session) peer.outbox.sendUnsequenced({ kind: 'readAnswer', id, ...response });
     });
   }
 
@@ -373,7 +373,7 @@ export class History {
   /** Returns true once a leaving node has no pending publishes and has transferred all its streams (rule 18). */
   handedOver(): boolean {
     if (this.producer.waiting > 0) return false;
-    if (!this.hasKeepers) return true;
+    if (!this.hasReplicas) return true;
     return !this.streams.holdsAny;
   }
 
@@ -389,18 +389,18 @@ export class History {
 
   explain(channel: string): StreamReport {
     const stream = this.streams.find(channel);
-    const held = stream !== undefined && stream.epochHistory.length > 0 ? stream : null;
+    const stored = stream !== undefined && stream.epochHistory.length > 0 ? stream : null;
     return {
       channel,
       keepers: this.peers.view.ring.replicas(channel),
-      leads: held?.lead?.ready ?? false,
-      position: held && positionAt(held.epochHistory, held.lead?.committed ?? held.lastOffset),
-      entries: held?.log.length ?? 0,
-      bytes: held?.log.size ?? 0,
-      copy: held && {
-        lineage: held.epochHistory.map(({ epoch, from, unverified }) => ({ epoch, from, loose: unverified })),
-        top: held.lastOffset,
-        first: held.firstOffset,
+      leads: stored?.leaderState?.ready ?? false,
+      position: stored && positionAt(stored.epochHistory, stored.leaderState?.committed ?? stored.lastOffset),
+      entries: stored?.log.length ?? 0,
+      bytes: stored?.log.size ?? 0,
+      copy: stored && {
+        lineage: stored.epochHistory.map(({ epoch, from, unverified }) => ({ epoch, from, loose: unverified })),
+        top: stored.lastOffset,
+        first: stored.firstOffset,
       },
     };
   }

@@ -7,13 +7,13 @@ import type { Position } from '../message.js';
 import type { History } from './history.js';
 import { containsPosition } from './position.js';
 import type { LeaderState } from './replication/leader-state.js';
-import { laterDue, type Stream } from './storage/stream.js';
+import { laterNotifyOffset, type Stream } from './storage/stream.js';
 import type { StreamRule, StreamStore } from './storage/stream-store.js';
 
 /** A stream that this node leads. Each leadership transfer creates a new `leaderState`. */
 export interface LedStream {
   readonly stream: Stream;
-  readonly lead: LeaderState;
+  readonly leaderState: LeaderState;
 }
 
 export class InternalStreams {
@@ -23,48 +23,48 @@ export class InternalStreams {
   }
 
   /** Returns the stream if this node is its leader and is ready, otherwise null. */
-  led(name: string): LedStream | null {
+  ledStream(name: string): LedStream | null {
     const stream = this.streams.find(name);
-    const lead = stream === undefined ? null : this.history.leadership.leadOf(stream);
-    return lead?.ready ? { stream: stream!, lead } : null;
+    const leaderState = stream === undefined ? null : this.history.leadership.leaderStateOf(stream);
+    return leaderState?.ready ? { stream: stream!, leaderState } : null;
   }
 
   /**
    * If this node is assigned to lead the stream but is not ready, starts the takeover. Calls `then` once it is ready or
    * the stream is reassigned.
    */
-  seek(name: string, then: () => void): void {
+  acquire(name: string, then: () => void): void {
     const stream = this.streams.get(name);
-    const lead = this.history.leadership.leadOf(stream);
-    if (!this.history.leadership.isMine(stream)) this.streams.release(stream);
-    else if (!lead?.ready) this.history.leader.park(stream, then, () => {});
+    const leaderState = this.history.leadership.leaderStateOf(stream);
+    if (!this.history.leadership.isAssigned(stream)) this.streams.release(stream);
+    else if (!leaderState?.ready) this.history.leader.park(stream, then, () => {});
   }
 
   /** Appends an entry. Returns false if too many entries are uncommitted. */
-  write({ stream, lead }: LedStream, data: Uint8Array, rule: StreamRule): boolean {
-    return this.history.leader.write(stream, lead, data, rule);
+  write({ stream, leaderState }: LedStream, data: Uint8Array, rule: StreamRule): boolean {
+    return this.history.leader.write(stream, leaderState, data, rule);
   }
 
   /** Sets the first offset that hooks must receive, or 0 if there are no hooks, and replicates it. */
-  tellFrom({ stream, lead }: LedStream, notifyOffset: number): void {
+  setNotifyOffset({ stream, leaderState }: LedStream, notifyOffset: number): void {
     if (stream.notifyOffset === notifyOffset) return;
     stream.notifyOffset = notifyOffset;
-    this.history.replicator.told(stream, lead);
+    this.history.replicator.replicateNotifyOffset(stream, leaderState);
   }
 
   /** Records that hooks have received the entries up to `last`. If leadership has moved, the new leader is informed. */
-  told(name: string, last: Position): void {
+  markNotified(name: string, last: Position): void {
     const notifyOffset = last.offset + 1;
     const stream = this.streams.find(name);
     if (stream !== undefined && containsPosition(stream, last))
-      stream.notifyOffset = laterDue(stream.notifyOffset, notifyOffset);
+      stream.notifyOffset = laterNotifyOffset(stream.notifyOffset, notifyOffset);
     this.replicateNotifyOffset(name, last.epoch, notifyOffset);
   }
 
   /** Sends the notification offset to the replicas, or to the leader if another node leads the stream now. */
   replicateNotifyOffset(name: string, epoch: string, notifyOffset: number): void {
-    const led = this.led(name);
-    if (led !== null) this.history.replicator.told(led.stream, led.lead);
+    const ledStream = this.ledStream(name);
+    if (ledStream !== null) this.history.replicator.replicateNotifyOffset(ledStream.stream, ledStream.leaderState);
     else
       this.history.leaderOf(name)?.outbox.sendUnsequenced({ kind: 'notifyOffset', channel: name, epoch, notifyOffset });
   }

@@ -8,7 +8,7 @@ import type { History } from './history.js';
 
 export class PolicyMismatchDetector {
   /** The policy hash that each peer sent in its current session. */
-  private readonly rulesOf = new Map<Peer, string>();
+  private readonly hashes = new Map<Peer, string>();
   private differed = false;
 
   constructor(
@@ -16,25 +16,25 @@ export class PolicyMismatchDetector {
     private readonly history: History,
   ) {}
 
-  told(peer: Peer, hash: string): void {
-    this.rulesOf.set(peer, hash);
+  onHistoryRules(peer: Peer, hash: string): void {
+    this.hashes.set(peer, hash);
     this.compare();
   }
   sessionLost(peer: Peer): void {
-    this.rulesOf.delete(peer);
+    this.hashes.delete(peer);
     this.compare();
   }
 
   get differs(): boolean {
-    return this.history.peers.inView.some((peer) => this.isOther(peer));
+    return this.history.peers.inView.some((peer) => this.hasMismatch(peer));
   }
   /**
    * Returns true if the peer's policies differ. A peer that announces a view without having sent a hash has no
    * policies.
    */
-  private isOther(peer: Peer): boolean {
+  private hasMismatch(peer: Peer): boolean {
     return (
-      peer.session !== null && peer.announced !== '' && (this.rulesOf.get(peer) ?? '') !== this.history.policies.hash
+      peer.session !== null && peer.announced !== '' && (this.hashes.get(peer) ?? '') !== this.history.policies.hash
     );
   }
 
@@ -42,7 +42,7 @@ export class PolicyMismatchDetector {
     const { differs } = this;
     if (differs === this.differed) return;
     this.differed = differs;
-    const members = this.history.peers.inView.filter((peer) => this.isOther(peer)).map(({ nodeId }) => nodeId);
+    const members = this.history.peers.inView.filter((peer) => this.hasMismatch(peer)).map(({ nodeId }) => nodeId);
     if (differs)
       this.context.log.error('history settings differ between members; recovery is disabled until all nodes have the same history setting', {
         event: 'rules_differ',

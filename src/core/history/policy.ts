@@ -6,7 +6,7 @@ import { hash128 } from '../peers/hash128.js';
 import { channelOfPresenceStream } from '../presence-stream-name.js';
 
 /** The default policy of presence streams, used until their leader sets the retention (presence/presence-log.ts). */
-const HIDDEN: HistoryRule = { channels: [], size: 100, ttlMs: 300_000 };
+const PRESENCE_POLICY: HistoryRule = { channels: [], size: 100, ttlMs: 300_000 };
 
 export class HistoryPolicies {
   /** Equal on all nodes with the same rules. Empty if there are no rules. */
@@ -15,8 +15,8 @@ export class HistoryPolicies {
 
   constructor(rules: readonly HistoryRule[]) {
     this.patterns = rules.flatMap((rule) => rule.channels.map((text) => ({ pattern: new Pattern(text), rule })));
-    const told = rules.map(({ channels, size, ttlMs, presence }) => [channels, size, ttlMs, ...(presence ? [1] : [])]);
-    const { a, b } = hash128(JSON.stringify(told));
+    const canonical = rules.map(({ channels, size, ttlMs, presence }) => [channels, size, ttlMs, ...(presence ? [1] : [])]);
+    const { a, b } = hash128(JSON.stringify(canonical));
     this.hash = rules.length === 0 ? '' : `${a.toString(36)}${b.toString(36)}`;
   }
 
@@ -28,7 +28,7 @@ export class HistoryPolicies {
     if (validateChannelName(channel ?? name) !== null) return null;
     for (const { pattern, rule } of this.patterns) {
       if (!pattern.matches(channel ?? name)) continue;
-      if (channel !== null) return rule.presence ? HIDDEN : null;
+      if (channel !== null) return rule.presence ? PRESENCE_POLICY : null;
       return rule.size === 0 ? null : rule;
     }
     return null;

@@ -25,12 +25,12 @@ export function formatPosition({ epoch, offset }: Position): string {
 }
 
 /** Positions that are valid on every channel: `0` for the beginning, and `-N` for N messages before the end. */
-const EVERYWHERE = /^(?:0|-[1-9][0-9]{0,4})$/;
+const RELATIVE_POSITION = /^(?:0|-[1-9][0-9]{0,4})$/;
 const POSITION = /^([0-9a-z]{1,16}-[0-9a-z]{1,16}):([0-9]{1,15})$/;
 
 /** Returns null if the text is not a valid position. */
 export function parsePosition(text: string): Position | null {
-  if (EVERYWHERE.test(text)) return { epoch: '', offset: Number(text) };
+  if (RELATIVE_POSITION.test(text)) return { epoch: '', offset: Number(text) };
   const parts = POSITION.exec(text);
   return parts === null ? null : { epoch: parts[1], offset: Number(parts[2]) };
 }
@@ -49,11 +49,11 @@ export function endOf({ epochHistory, lastOffset }: LogRange, at: number): numbe
 
 /** Returns the epoch's index in the epoch history, or -1. */
 export function epochIndex(epochHistory: EpochHistory, epoch: string): number {
-  return epochHistory.findIndex((one) => one.epoch === epoch);
+  return epochHistory.findIndex((item) => item.epoch === epoch);
 }
 
 /** Returns the index of the epoch that covers the offset. Offsets before the first epoch map to index 0. */
-export function placeAt(epochHistory: EpochStarts, offset: number): number {
+export function epochIndexAt(epochHistory: EpochStarts, offset: number): number {
   let at = epochHistory.length - 1;
   while (at > 0 && epochHistory[at].from > offset) at--;
   return at;
@@ -61,13 +61,13 @@ export function placeAt(epochHistory: EpochStarts, offset: number): number {
 
 /** Returns the position of the offset, using the epoch that wrote it and not a later, empty one. */
 export function positionAt(epochHistory: EpochStarts, offset: number): Position {
-  return { epoch: epochHistory[placeAt(epochHistory, offset)].epoch, offset };
+  return { epoch: epochHistory[epochIndexAt(epochHistory, offset)].epoch, offset };
 }
 
 /** Returns true if the position's epoch covers its offset in this log, or starts immediately after it. */
-export function containsPosition(extent: LogRange, { epoch, offset }: Position): boolean {
-  const at = epochIndex(extent.epochHistory, epoch);
-  return at >= 0 && offset >= extent.epochHistory[at].from - 1 && offset <= endOf(extent, at);
+export function containsPosition(range: LogRange, { epoch, offset }: Position): boolean {
+  const at = epochIndex(range.epochHistory, epoch);
+  return at >= 0 && offset >= range.epochHistory[at].from - 1 && offset <= endOf(range, at);
 }
 
 /**
@@ -81,7 +81,7 @@ export function positionIn({ epochHistory, lastOffset }: LogRange, { epoch, offs
 /** Returns true if log `a` is a prefix of log `b`. Epochs without entries are ignored. */
 export function isPrefix(a: LogRange, b: LogRange): boolean {
   if (a.epochHistory.length === 0) return true;
-  const last = placeAt(a.epochHistory, a.lastOffset);
+  const last = epochIndexAt(a.epochHistory, a.lastOffset);
   const { epoch, from } = a.epochHistory[last];
   const at = epochIndex(b.epochHistory, epoch);
   return at >= 0 && b.epochHistory[at].from === from && a.lastOffset <= Math.max(endOf(b, at), from - 1);

@@ -74,9 +74,9 @@ export class KeyReplicas {
   /** Returns the node IDs of a channel's replicas. Members without the feature are skipped. */
   of(channel: string): readonly string[] {
     const { view } = this.peers;
-    const keepers = view.ring.replicas(channel);
-    if (keepers.length > 0 && keepers.every(this.canHold)) return keepers;
-    const capable = keepers.filter(this.canHold);
+    const replicas = view.ring.replicas(channel);
+    if (replicas.length > 0 && replicas.every(this.canHold)) return replicas;
+    const capable = replicas.filter(this.canHold);
     if (capable.length > 0) return capable;
     const others = view.members.filter(({ nodeId }) => this.canHold(nodeId));
     const staying = others.filter(({ role }) => role === 'full');

@@ -24,7 +24,7 @@ export interface CorrectionRequest {
 export type CorrectionResponse = 'intact' | 'proceed' | 'retry';
 
 export interface CorrectionTransport {
-  isSequencer(channel: string): boolean;
+  isLeader(channel: string): boolean;
   send(request: CorrectionRequest, done: (response: CorrectionResponse | null) => void): void;
 }
 
@@ -52,17 +52,17 @@ export class Corrections {
   ) {}
 
   /** This node leads the stream and takes over the responsibility for what earlier sequencers reported from it. */
-  opened({ channel, roster, led: { stream, lead } }: PresenceLog): void {
+  opened({ channel, memberSet, led: { stream, leaderState } }: PresenceLog): void {
     const before = this.reported.get(channel);
     if (before !== undefined && !containsPosition(stream, before.position)) this.handOver(channel, before);
-    const members = [...roster.all()];
+    const members = [...memberSet.all()];
     for (const { data } of stream.log.from(Math.max(stream.notifyOffset, stream.firstOffset))) {
       const entry = readEntry(data) ?? readCorrection(data);
       if (entry !== null && 'event' in entry)
         members.push({ client: entry.client, user: entry.user, info: entry.info });
     }
     if (members.length === 0) return;
-    const reported = this.advance(channel, positionAt(stream.epochHistory, lead.committed));
+    const reported = this.advance(channel, positionAt(stream.epochHistory, leaderState.committed));
     for (const member of members) reported.members.set(member.client, member);
   }
 
@@ -83,7 +83,7 @@ export class Corrections {
 
   viewChanged(): void {
     for (const [channel, reported] of this.reported)
-      if (!this.transport.isSequencer(channel)) this.handOver(channel, reported);
+      if (!this.transport.isLeader(channel)) this.handOver(channel, reported);
   }
 
   private advance(channel: string, position: Position): Reported {

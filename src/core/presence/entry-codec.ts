@@ -43,8 +43,8 @@ const decoder = new TextDecoder();
 
 export function writeChange({ event, client, user, info, clients, users }: PresenceChangeEntry): Uint8Array {
   // This runs for every change, and concatenation is faster than JSON.stringify on the whole object.
-  const who = `"user":${JSON.stringify(user)},"info":${JSON.stringify(info)}`;
-  return encoder.encode(`{"event":"${event}","client":"${client}",${who},"clients":${clients},"users":${users}}`);
+  const identity = `"user":${JSON.stringify(user)},"info":${JSON.stringify(info)}`;
+  return encoder.encode(`{"event":"${event}","client":"${client}",${identity},"clients":${clients},"users":${users}}`);
 }
 
 /** Encodes a change that only hooks receive (corrections.ts). `readEntry` skips it, so it changes no list and reaches no subscriber. */
@@ -61,7 +61,7 @@ export function readCorrection(data: Uint8Array): PresenceChangeEntry | null {
   }
 }
 
-export function writeListing({ members, more, clients, users }: PresenceSnapshot): Uint8Array {
+export function writeSnapshot({ members, more, clients, users }: PresenceSnapshot): Uint8Array {
   const rows = members.map(({ client, user, info }) => [client, user, info]);
   return encoder.encode(JSON.stringify({ members: rows, more, clients, users }));
 }

@@ -10,13 +10,13 @@ import type { Clock, Log, Meter, PresenceIdentity, Subscriber } from '../ports.j
 import type { Placeholder } from '../routing/subscription-registry.js';
 import type { Confirmations } from './confirmations.js';
 import type { PresenceMember } from './entry-codec.js';
-import { addTo, EMPTY_CHECKSUM, takeFrom } from './member-set.js';
+import { addToChecksum, EMPTY_CHECKSUM, removeFromChecksum } from './member-set.js';
 
-export interface AttendanceDeps {
+export interface LocalPresenceDeps {
   readonly log: Log;
   readonly meter: Pick<Meter, 'count'>;
   /** Returns the node ID of the leader of the channel's presence stream in the current view. */
-  sequencer(channel: string): string | undefined;
+  leaderOf(channel: string): string | undefined;
   /** Sends a frame to a node, which may be this one. The frame is dropped if the node is unreachable. */
   send(nodeId: string, frame: PresenceFrame): void;
   digest(): string;
@@ -25,7 +25,7 @@ export interface AttendanceDeps {
 }
 
 /** The local members of one channel. */
-interface Here {
+interface LocalChannel {
   readonly members: Map<string, PresenceMember>;
   sum: number;
   /** The changes not yet sent to the leader. Null means that the client left. */
@@ -40,7 +40,7 @@ const FRAME_CHANNELS = 500;
  * After sending updates for N channels, the node waits N ms, up to this limit. A frame costs the leader and replicas
  * about the same however many changes it holds, so batching reduces their load.
  */
-const MAX_REST_MS = 500;
+const MAX_BATCH_DELAY_MS = 500;
 
 /** The size limits of a member's fields, in bytes. */
 const MAX_USER = 255;
@@ -64,26 +64,26 @@ export function validateLimit(limit: unknown): string | null {
 export class LocalPresence {
   /** The number of local members. A client counts once per channel. */
   size = 0;
-  private readonly here = new Map<string, Here>();
+  private readonly channels = new Map<string, LocalChannel>();
   private readonly dirty = new Set<string>();
   /** The earliest time at which the next changes may be sent, in milliseconds. */
-  private restsUntil = 0;
+  private nextFlushAt = 0;
   /** Identities that were set after the subscriber was created. */
-  private readonly said = new WeakMap<Subscriber, PresenceIdentity | null>();
+  private readonly identities = new WeakMap<Subscriber, PresenceIdentity | null>();
 
   /** By channel and client ID, the number of subscriptions. A stand-in or a recovery briefly overlaps with the client's own. */
   private readonly holders = new Map<string, Map<string, number>>();
 
-  constructor(private readonly deps: AttendanceDeps) {}
+  constructor(private readonly deps: LocalPresenceDeps) {}
 
   /** Called when the subscriber joins the channel. */
   joined(channel: string, subscriber: Placeholder): void {
     const client = subscriber.principal ?? subscriber;
     const holders = this.holders.get(channel) ?? new Map<string, number>();
     this.holders.set(channel, holders.set(client.id, (holders.get(client.id) ?? 0) + 1));
-    const said = this.said.get(client);
-    const who = said === undefined ? (client.presence ?? null) : said;
-    this.sayOn(client, subscriber.presenceOn?.(channel) ?? who, [channel]);
+    const override = this.identities.get(client);
+    const identity = override === undefined ? (client.presence ?? null) : override;
+    this.setIdentityOn(client, subscriber.presenceOn?.(channel) ?? identity, [channel]);
   }
   left(channel: string, subscriber: Placeholder): void {
     const { id } = subscriber.principal ?? subscriber;
@@ -93,94 +93,94 @@ export class LocalPresence {
     if (count > 1) return void holders.set(id, count - 1);
     holders.delete(id);
     if (holders.size === 0) this.holders.delete(channel);
-    this.take(channel, id);
+    this.remove(channel, id);
   }
 
   /** Sets the subscriber's identity on these channels and on those that it joins later. Null hides the subscriber. */
-  say(subscriber: Subscriber, who: PresenceIdentity | null, channels: readonly string[]): void {
-    this.said.set(subscriber, who);
-    this.sayOn(subscriber, who, channels);
+  setIdentity(subscriber: Subscriber, identity: PresenceIdentity | null, channels: readonly string[]): void {
+    this.identities.set(subscriber, identity);
+    this.setIdentityOn(subscriber, identity, channels);
   }
   /** Sets the identity on these channels only. */
-  sayOn({ id }: Subscriber, who: PresenceIdentity | null, channels: readonly string[]): void {
+  setIdentityOn({ id }: Subscriber, identity: PresenceIdentity | null, channels: readonly string[]): void {
     for (const channel of channels) {
-      if (who === null) this.take(channel, id);
-      else this.put(channel, id, who);
+      if (identity === null) this.remove(channel, id);
+      else this.put(channel, id, identity);
     }
   }
 
-  private put(channel: string, client: string, who: PresenceIdentity): void {
-    const why = validateIdentity(who);
+  private put(channel: string, client: string, identity: PresenceIdentity): void {
+    const why = validateIdentity(identity);
     if (why !== null) recordDrop(this.deps, 'presence_too_large', { client, channel, why });
-    const info = why === null ? who.info : '';
-    const user = why === null || validateIdentity({ user: who.user, info }) === null ? who.user : '';
-    let here = this.here.get(channel);
-    if (here === undefined) {
-      here = { members: new Map(), sum: EMPTY_CHECKSUM, changed: new Map() };
-      this.here.set(channel, here);
+    const info = why === null ? identity.info : '';
+    const user = why === null || validateIdentity({ user: identity.user, info }) === null ? identity.user : '';
+    let local = this.channels.get(channel);
+    if (local === undefined) {
+      local = { members: new Map(), sum: EMPTY_CHECKSUM, changed: new Map() };
+      this.channels.set(channel, local);
     }
-    const before = here.members.get(client);
+    const before = local.members.get(client);
     if (before !== undefined) {
       if (before.user === user && before.info === info) return;
-      here.sum = takeFrom(here.sum, before);
+      local.sum = removeFromChecksum(local.sum, before);
       this.size--;
     } else this.deps.confirmations.added(channel, client);
     const member = { client, user, info };
-    here.members.set(client, member);
-    here.sum = addTo(here.sum, member);
+    local.members.set(client, member);
+    local.sum = addToChecksum(local.sum, member);
     this.size++;
-    this.changes(channel, here, client, member);
+    this.recordChange(channel, local, client, member);
   }
 
-  private take(channel: string, client: string): void {
-    const here = this.here.get(channel);
-    const member = here?.members.get(client);
-    if (here === undefined || member === undefined) return;
-    here.members.delete(client);
+  private remove(channel: string, client: string): void {
+    const local = this.channels.get(channel);
+    const member = local?.members.get(client);
+    if (local === undefined || member === undefined) return;
+    local.members.delete(client);
     this.deps.confirmations.removed(channel, client);
-    here.sum = takeFrom(here.sum, member);
+    local.sum = removeFromChecksum(local.sum, member);
     this.size--;
-    this.changes(channel, here, client, null);
+    this.recordChange(channel, local, client, null);
   }
 
   // ── changes, sent at the end of the tick or after the batching delay ──
 
-  private changes(channel: string, here: Here, client: string, member: PresenceMember | null): void {
-    here.changed.set(client, member);
+  private recordChange(channel: string, local: LocalChannel, client: string, member: PresenceMember | null): void {
+    local.changed.set(client, member);
     this.dirty.add(channel);
     if (this.dirty.size > 1) return;
     const { clock } = this.deps;
-    const rest = this.restsUntil - clock.now();
-    if (rest > 0) clock.after(rest, this.flush);
+    const delay = this.nextFlushAt - clock.now();
+    if (delay > 0) clock.after(delay, this.flush);
     else clock.defer(this.flush);
   }
 
   private readonly flush = (): void => {
-    this.restsUntil = this.deps.clock.now() + Math.min(this.dirty.size, MAX_REST_MS);
-    for (const channel of this.dirty) this.flushOf(channel);
+    this.nextFlushAt = this.deps.clock.now() + Math.min(this.dirty.size, MAX_BATCH_DELAY_MS);
+    for (const channel of this.dirty) this.flushChannel(channel);
   };
 
   /** Sends the channel's pending changes now, so that a query that follows includes this node's clients. */
-  flushOf(channel: string): void {
+  flushChannel(channel: string): void {
     if (!this.dirty.delete(channel)) return;
-    const here = this.here.get(channel)!;
+    const local = this.channels.get(channel)!;
     const rows: PresenceMember[] = [];
     const gone: string[] = [];
-    for (const [client, member] of here.changed) {
+    for (const [client, member] of local.changed) {
       if (member === null) gone.push(client);
       else rows.push(member);
     }
-    here.changed.clear();
-    if (here.members.size === 0) this.here.delete(channel);
-    const sequencer = this.deps.sequencer(channel);
-    if (sequencer !== undefined) this.tell(sequencer, channel, here, rows, gone, false);
+    local.changed.clear();
+    if (local.members.size === 0) this.channels.delete(channel);
+    const leaderId = this.deps.leaderOf(channel);
+    if (leaderId !== undefined) this.sendUpdate(leaderId, channel, local, rows, gone, false);
     this.deps.confirmations.sent(channel);
   }
 
-  private tell(
+  private sendUpdate(
     nodeId: string,
     channel: string,
-    { sum }: Here,
+    { sum }: LocalChannel,
     rows: readonly PresenceMember[],
     gone: readonly string[],
     whole: boolean,
@@ -204,10 +204,10 @@ export class LocalPresence {
   // ── full lists and digests ──
 
   /** Sends the full member lists of these channels to the leader that requested them. */
-  onRecall(nodeId: string, channels: readonly string[]): void {
+  onPresenceResync(nodeId: string, channels: readonly string[]): void {
     for (const channel of channels) {
-      const here = this.here.get(channel) ?? NOBODY_HERE;
-      this.tell(nodeId, channel, here, [...here.members.values()], [], true);
+      const local = this.channels.get(channel) ?? EMPTY_CHANNEL;
+      this.sendUpdate(nodeId, channel, local, [...local.members.values()], [], true);
     }
   }
 
@@ -215,16 +215,16 @@ export class LocalPresence {
    * Sends each node the checksums of the channels that it leads. Yields while it warms the ring's cache of leaders,
    * then flushes pending changes and sends the current state in one step.
    */
-  *rollTo(nodeIds: readonly string[]): Generator<null, void> {
-    for (const channel of [...this.here.keys()]) {
-      this.deps.sequencer(channel);
+  *sendDigests(nodeIds: readonly string[]): Generator<null, void> {
+    for (const channel of [...this.channels.keys()]) {
+      this.deps.leaderOf(channel);
       yield null;
     }
     this.flush();
     const digest = this.deps.digest();
-    const ofNode = new Map<string, PresenceDigestEntry[]>(nodeIds.map((nodeId) => [nodeId, []]));
-    for (const [channel, { sum }] of this.here) ofNode.get(this.deps.sequencer(channel) ?? '')?.push({ channel, sum });
-    for (const [nodeId, entries] of ofNode) {
+    const byNode = new Map<string, PresenceDigestEntry[]>(nodeIds.map((nodeId) => [nodeId, []]));
+    for (const [channel, { sum }] of this.channels) byNode.get(this.deps.leaderOf(channel) ?? '')?.push({ channel, sum });
+    for (const [nodeId, entries] of byNode) {
       for (let i = 0; i === 0 || i < entries.length; i += FRAME_CHANNELS) {
         const more = i + FRAME_CHANNELS < entries.length;
         const frame: PresenceDigest = {
@@ -240,4 +240,4 @@ export class LocalPresence {
   }
 }
 
-const NOBODY_HERE: Here = { members: new Map(), sum: EMPTY_CHECKSUM, changed: new Map() };
+const EMPTY_CHANNEL: LocalChannel = { members: new Map(), sum: EMPTY_CHECKSUM, changed: new Map() };

@@ -7,21 +7,21 @@ import { hash128 } from '../peers/hash128.js';
 import type { Counts, PresenceMember } from './entry-codec.js';
 
 /** The members that are connected to one process. */
-interface Part {
+interface ProcessMembers {
   readonly members: Map<string, PresenceMember>;
   sum: number;
 }
 
-const SUMS = 2 ** 48;
+const CHECKSUM_MODULUS = 2 ** 48;
 
 export const EMPTY_CHECKSUM = 0;
 
 /** Adds a member to a checksum. The result does not depend on the order of additions and removals. */
-export function addTo(sum: number, { client, user, info }: PresenceMember): number {
-  return (sum + hashOf(client, user, info)) % SUMS;
+export function addToChecksum(sum: number, { client, user, info }: PresenceMember): number {
+  return (sum + hashOf(client, user, info)) % CHECKSUM_MODULUS;
 }
-export function takeFrom(sum: number, { client, user, info }: PresenceMember): number {
-  return (sum - hashOf(client, user, info) + SUMS) % SUMS;
+export function removeFromChecksum(sum: number, { client, user, info }: PresenceMember): number {
+  return (sum - hashOf(client, user, info) + CHECKSUM_MODULUS) % CHECKSUM_MODULUS;
 }
 
 function hashOf(client: string, user: string, info: string): number {
@@ -31,8 +31,8 @@ function hashOf(client: string, user: string, info: string): number {
 
 export class MemberSet implements Counts {
   clients = 0;
-  private readonly parts = new Map<number, Part>();
-  private readonly users_ = new Map<string, number>();
+  private readonly byProcess = new Map<number, ProcessMembers>();
+  private readonly userCounts = new Map<string, number>();
   /**
    * Members that have disconnected but whose leave is delayed by the grace period. They are excluded from the
    * checksums.
@@ -40,61 +40,61 @@ export class MemberSet implements Counts {
   readonly away = new Map<string, PresenceMember>();
 
   get users(): number {
-    return this.users_.size;
+    return this.userCounts.size;
   }
 
   find(client: string): PresenceMember | undefined {
-    return this.parts.get(bootOfClientId(client) ?? 0)?.members.get(client);
+    return this.byProcess.get(bootOfClientId(client) ?? 0)?.members.get(client);
   }
 
   /** Adds a member, or replaces the one of that client. */
   put(member: PresenceMember): void {
     this.remove(member.client);
     const boot = bootOfClientId(member.client) ?? 0;
-    let part = this.parts.get(boot);
-    if (part === undefined) {
-      part = { members: new Map(), sum: EMPTY_CHECKSUM };
-      this.parts.set(boot, part);
+    let group = this.byProcess.get(boot);
+    if (group === undefined) {
+      group = { members: new Map(), sum: EMPTY_CHECKSUM };
+      this.byProcess.set(boot, group);
     }
-    part.members.set(member.client, member);
-    part.sum = addTo(part.sum, member);
+    group.members.set(member.client, member);
+    group.sum = addToChecksum(group.sum, member);
     this.clients++;
-    this.users_.set(member.user, (this.users_.get(member.user) ?? 0) + 1);
+    this.userCounts.set(member.user, (this.userCounts.get(member.user) ?? 0) + 1);
   }
 
   remove(client: string): void {
     const boot = bootOfClientId(client) ?? 0;
-    const part = this.parts.get(boot);
-    const member = part?.members.get(client);
-    if (part === undefined || member === undefined) return;
-    part.members.delete(client);
-    if (!this.away.delete(client)) part.sum = takeFrom(part.sum, member);
-    if (part.members.size === 0) this.parts.delete(boot);
+    const group = this.byProcess.get(boot);
+    const member = group?.members.get(client);
+    if (group === undefined || member === undefined) return;
+    group.members.delete(client);
+    if (!this.away.delete(client)) group.sum = removeFromChecksum(group.sum, member);
+    if (group.members.size === 0) this.byProcess.delete(boot);
     this.clients--;
-    const left = this.users_.get(member.user)! - 1;
-    if (left === 0) this.users_.delete(member.user);
-    else this.users_.set(member.user, left);
+    const left = this.userCounts.get(member.user)! - 1;
+    if (left === 0) this.userCounts.delete(member.user);
+    else this.userCounts.set(member.user, left);
   }
 
   /** Marks a disconnected member as away. It stays listed during the grace period. */
-  retire(member: PresenceMember): void {
+  markAway(member: PresenceMember): void {
     if (this.away.has(member.client)) return;
     this.away.set(member.client, member);
-    const part = this.parts.get(bootOfClientId(member.client) ?? 0)!;
-    part.sum = takeFrom(part.sum, member);
+    const group = this.byProcess.get(bootOfClientId(member.client) ?? 0)!;
+    group.sum = removeFromChecksum(group.sum, member);
   }
 
   /** Returns the instance IDs of the processes that have members. */
   boots(): number[] {
-    return [...this.parts.keys()];
+    return [...this.byProcess.keys()];
   }
-  sumOf(boot: number): number {
-    return this.parts.get(boot)?.sum ?? EMPTY_CHECKSUM;
+  checksumOf(boot: number): number {
+    return this.byProcess.get(boot)?.sum ?? EMPTY_CHECKSUM;
   }
   of(boot: number): Iterable<PresenceMember> {
-    return this.parts.get(boot)?.members.values() ?? [];
+    return this.byProcess.get(boot)?.members.values() ?? [];
   }
   *all(): Iterable<PresenceMember> {
-    for (const { members } of this.parts.values()) yield* members.values();
+    for (const { members } of this.byProcess.values()) yield* members.values();
   }
 }

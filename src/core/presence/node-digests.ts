@@ -22,27 +22,27 @@ export class NodeDigest {
   digest = '';
   readonly sums = new Map<string, number>();
   /** The channels with a pending resync request. */
-  readonly asked = new Set<string>();
+  readonly resyncing = new Set<string>();
   /** The rows of multi-frame updates that are still incomplete, by channel. */
-  private readonly coming = new Map<string, PresenceMember[]>();
+  private readonly partial = new Map<string, PresenceMember[]>();
 
   /** Returns the complete update, or null if more frames follow. */
-  onAttend({ channel, rows, gone, sum, whole, more }: PresenceUpdate): MemberUpdate | null {
+  onPresenceUpdate({ channel, rows, gone, sum, whole, more }: PresenceUpdate): MemberUpdate | null {
     if (sum === EMPTY_CHECKSUM) this.sums.delete(channel);
     else this.sums.set(channel, sum);
-    const all = this.coming.get(channel) ?? [];
+    const all = this.partial.get(channel) ?? [];
     for (const row of rows) all.push(row);
     if (more) {
-      this.coming.set(channel, all);
+      this.partial.set(channel, all);
       return null;
     }
-    this.coming.delete(channel);
-    if (whole) this.asked.delete(channel);
+    this.partial.delete(channel);
+    if (whole) this.resyncing.delete(channel);
     return { channel, rows: all, gone, whole, sum };
   }
 }
 
-export class Reports {
+export class NodeDigests {
   /** Keyed by instance ID. */
   private readonly byBoot = new Map<number, NodeDigest>();
 
@@ -55,7 +55,7 @@ export class Reports {
     return report;
   }
   /** Returns false if the report has been replaced by a new digest or discarded with its session. */
-  isPresent(boot: number, report: NodeDigest): boolean {
+  isCurrent(boot: number, report: NodeDigest): boolean {
     return this.byBoot.get(boot) === report;
   }
   /** Discards the process's report. */
@@ -67,7 +67,7 @@ export class Reports {
   }
 
   /** Applies one digest frame. Returns true if it was the last. */
-  onRoll(boot: number, { digest, entries, first, more }: PresenceDigest): boolean {
+  onPresenceDigest(boot: number, { digest, entries, first, more }: PresenceDigest): boolean {
     if (first) this.forget(boot);
     const report = this.of(boot);
     for (const { channel, sum } of entries) report.sums.set(channel, sum);

@@ -19,66 +19,66 @@ export interface PresenceSink {
   tell(events: readonly PresenceEvent[], done: () => void): void;
 }
 
-export interface HeraldDeps {
+export interface NotifierDeps {
   readonly meter: Pick<Meter, 'count'>;
-  readonly streams: Pick<InternalStreams, 'led' | 'tellFrom' | 'told'>;
+  readonly streams: Pick<InternalStreams, 'ledStream' | 'setNotifyOffset' | 'markNotified'>;
   readonly corrections: Pick<Corrections, 'opened' | 'delivering'>;
   defer(fn: () => void): void;
 }
 
 /** The maximum number of events per batch. */
-const AT_ONCE = 100;
+const BATCH_SIZE = 100;
 
-const NOBODY: PresenceSink = { isThere: () => false, tell: (_events, done) => done() };
+const NO_SINK: PresenceSink = { isThere: () => false, tell: (_events, done) => done() };
 
 export class PresenceNotifier {
-  outside: PresenceSink = NOBODY;
+  outside: PresenceSink = NO_SINK;
   /** The channels with a batch in flight. */
-  private readonly telling = new Set<string>();
+  private readonly inFlight = new Set<string>();
   /** The channels with newly committed entries, each with the first new offset. */
-  private readonly fresh = new Map<string, number>();
+  private readonly pending = new Map<string, number>();
 
-  constructor(private readonly deps: HeraldDeps) {}
+  constructor(private readonly deps: NotifierDeps) {}
 
   get busy(): number {
-    return this.telling.size;
+    return this.inFlight.size;
   }
 
   /** Called before the leader writes to the log, so that the replicas know from which offset hooks must be notified. */
-  opened(sheet: PresenceLog): void {
-    const { led, channel } = sheet;
+  opened(presenceLog: PresenceLog): void {
+    const { led, channel } = presenceLog;
     const { stream } = led;
-    const isThere = this.outside.isThere();
-    this.deps.streams.tellFrom(led, isThere ? stream.notifyOffset || stream.lastOffset + 1 : 0);
-    if (!isThere) return;
-    this.deps.corrections.opened(sheet);
+    const isActive = this.outside.isThere();
+    this.deps.streams.setNotifyOffset(led, isActive ? stream.notifyOffset || stream.lastOffset + 1 : 0);
+    if (!isActive) return;
+    this.deps.corrections.opened(presenceLog);
     this.committed(channel, stream.notifyOffset);
   }
 
   /** Called when an entry is committed. */
   committed(channel: string, offset: number): void {
-    if (!this.fresh.has(channel)) this.fresh.set(channel, offset);
-    if (this.fresh.size === 1) this.deps.defer(this.tellFresh);
+    if (!this.pending.has(channel)) this.pending.set(channel, offset);
+    if (this.pending.size === 1) this.deps.defer(this.flush);
   }
 
-  private readonly tellFresh = (): void => {
-    const channels = [...this.fresh];
-    this.fresh.clear();
-    const isThere = this.outside.isThere();
+  private readonly flush = (): void => {
+    const channels = [...this.pending];
+    this.pending.clear();
+    const isActive = this.outside.isThere();
     for (const [channel, offset] of channels) {
-      const led = this.telling.has(channel) ? null : this.deps.streams.led(presenceStreamOf(channel));
+      const led = this.inFlight.has(channel) ? null : this.deps.streams.ledStream(presenceStreamOf(channel));
       if (led === null) continue;
-      if (!isThere) this.deps.streams.tellFrom(led, 0);
-      else this.tell(channel, led, offset);
+      if (!isActive) this.deps.streams.setNotifyOffset(led, 0);
+      else this.deliverBatch(channel, led, offset);
     }
   };
 
-  private tell(channel: string, led: LedStream, offset: number): void {
-    const { stream, lead } = led;
-    if (stream.notifyOffset === 0) this.deps.streams.tellFrom(led, offset);
+  private deliverBatch(channel: string, led: LedStream, offset: number): void {
+    const { stream, leaderState } = led;
+    if (stream.notifyOffset === 0) this.deps.streams.setNotifyOffset(led, offset);
     const from = Math.max(stream.notifyOffset, stream.firstOffset);
     if (from > stream.notifyOffset) this.deps.meter.count('presence_untold_total', from - stream.notifyOffset);
-    const entries = stream.log.from(from, Math.min(AT_ONCE, lead.committed - from + 1));
+    const entries = stream.log.from(from, Math.min(BATCH_SIZE, leaderState.committed - from + 1));
     if (entries.length === 0) return;
     const events = entries.flatMap(({ offset, data }) => {
       const position = positionAt(stream.epochHistory, offset);
@@ -88,18 +88,18 @@ export class PresenceNotifier {
       return correction === null ? [] : { ...correction, channel, id: formatPosition(position) };
     });
     const last = positionAt(stream.epochHistory, from + entries.length - 1);
-    this.telling.add(channel);
-    if (events.length === 0) return this.told(channel, last);
+    this.inFlight.add(channel);
+    if (events.length === 0) return this.batchDelivered(channel, last);
     const delivered = this.deps.corrections.delivering(channel, events, last);
     this.outside.tell(events, () => {
       delivered();
-      this.told(channel, last);
+      this.batchDelivered(channel, last);
     });
   }
 
-  private told(channel: string, last: Position): void {
-    if (!this.telling.delete(channel)) return;
-    this.deps.streams.told(presenceStreamOf(channel), last);
+  private batchDelivered(channel: string, last: Position): void {
+    if (!this.inFlight.delete(channel)) return;
+    this.deps.streams.markNotified(presenceStreamOf(channel), last);
     this.committed(channel, last.offset + 1);
   }
 }

@@ -3,7 +3,7 @@
  * first change or with a snapshot, and periodic snapshots allow older entries to be trimmed.
  */
 import type { InternalStreams, LedStream } from '../history/internal-streams.js';
-import { MAX_EPOCHS, placeAt } from '../history/position.js';
+import { MAX_EPOCHS, epochIndexAt } from '../history/position.js';
 import { FOREVER } from '../history/storage/stream-store.js';
 import {
   type PresenceChangeEntry,
@@ -11,16 +11,16 @@ import {
   readEntry,
   writeChange,
   writeCorrection,
-  writeListing,
+  writeSnapshot,
 } from './entry-codec.js';
 import { MemberSet } from './member-set.js';
 
 /** A snapshot is written after this many entries plus two per member. */
-const LIST_AFTER = 16;
+const SNAPSHOT_INTERVAL = 16;
 /** The minimum number of entries retained for subscribers that recover from a position. */
-const KEPT = 16;
+const MIN_ENTRIES = 16;
 /** The TTL of the entries once the channel has no members. */
-const EMPTY_MS = 300_000;
+const EMPTY_TTL_MS = 300_000;
 /** The approximate maximum size of one snapshot entry. */
 const ENTRY_BYTES = 262_144;
 /**
@@ -29,16 +29,16 @@ const ENTRY_BYTES = 262_144;
  */
 const OLD_EPOCHS = MAX_EPOCHS / 2;
 /** The maximum number of entries retained for hooks that are lagging. Older notifications are dropped. */
-const MAX_UNTOLD = 10_000;
+const MAX_UNNOTIFIED = 10_000;
 
 export class PresenceLog {
-  roster = new MemberSet();
+  memberSet = new MemberSet();
   /** The first offset needed to rebuild the member list. It advances only to committed snapshots. */
   private floor: number;
   /** The last offset of the latest snapshot. */
-  private listedAt: number;
+  private snapshotEnd: number;
   /** The offsets of a snapshot that is not yet committed. */
-  private listing: { readonly from: number; readonly to: number } | null = null;
+  private pendingSnapshot: { readonly from: number; readonly to: number } | null = null;
 
   constructor(
     readonly channel: string,
@@ -47,34 +47,34 @@ export class PresenceLog {
   ) {
     const { stream } = led;
     this.floor = stream.firstOffset;
-    this.listedAt = stream.firstOffset - 1;
-    this.read();
+    this.snapshotEnd = stream.firstOffset - 1;
+    this.rebuild();
   }
 
   /** Rebuilds the member list from the stream. Incomplete snapshots are ignored. */
-  private read(): void {
+  private rebuild(): void {
     const { stream } = this.led;
-    let list: MemberSet | null = null;
+    let snapshot: MemberSet | null = null;
     let from = 0;
     for (const { offset, data } of stream.log.from(stream.firstOffset)) {
       const entry = readEntry(data);
       if (entry === null) continue;
       if ('event' in entry) {
-        list = null;
-        if (entry.event === 'leave') this.roster.remove(entry.client);
-        else this.roster.put({ client: entry.client, user: entry.user, info: entry.info });
+        snapshot = null;
+        if (entry.event === 'leave') this.memberSet.remove(entry.client);
+        else this.memberSet.put({ client: entry.client, user: entry.user, info: entry.info });
         continue;
       }
-      if (list === null) {
-        list = new MemberSet();
+      if (snapshot === null) {
+        snapshot = new MemberSet();
         from = offset;
       }
-      for (const member of entry.members) list.put(member);
+      for (const member of entry.members) snapshot.put(member);
       if (entry.more) continue;
-      this.roster = list;
+      this.memberSet = snapshot;
       this.floor = from;
-      this.listedAt = offset;
-      list = null;
+      this.snapshotEnd = offset;
+      snapshot = null;
     }
   }
 
@@ -83,48 +83,48 @@ export class PresenceLog {
    * discarded.
    */
   write(event: PresenceChangeEntry['event'], member: PresenceMember): boolean {
-    const { roster } = this;
-    if (event === 'leave') roster.remove(member.client);
-    else roster.put(member);
-    const { clients, users } = roster;
-    return this.append(writeChange({ event, ...member, clients, users })) && this.listIfDue();
+    const { memberSet } = this;
+    if (event === 'leave') memberSet.remove(member.client);
+    else memberSet.put(member);
+    const { clients, users } = memberSet;
+    return this.append(writeChange({ event, ...member, clients, users })) && this.snapshotIfDue();
   }
 
   /** Writes an event for hooks without changing the roster. Returns false as `write` does. */
   correct(event: PresenceChangeEntry['event'], { client, user, info }: PresenceMember): boolean {
-    const { clients, users } = this.roster;
-    return this.append(writeCorrection({ event, client, user, info, clients, users })) && this.listIfDue();
+    const { clients, users } = this.memberSet;
+    return this.append(writeCorrection({ event, client, user, info, clients, users })) && this.snapshotIfDue();
   }
 
   /** Calls `done` when all replicas have what was written so far, or with false if this node stops leading first. */
   whenReplicated(done: (replicated: boolean) => void): void {
-    const last = this.led.lead.uncommitted.last();
+    const last = this.led.leaderState.uncommitted.last();
     if (last === undefined) done(true);
     else last.join(({ outcome }) => done(outcome !== 'refused'), false);
   }
 
-  private listIfDue(): boolean {
-    return this.led.stream.lastOffset - this.listedAt < LIST_AFTER + 2 * this.roster.clients || this.list();
+  private snapshotIfDue(): boolean {
+    return this.led.stream.lastOffset - this.snapshotEnd < SNAPSHOT_INTERVAL + 2 * this.memberSet.clients || this.appendSnapshot();
   }
 
   private append(data: Uint8Array): boolean {
     const { stream } = this.led;
     const next = stream.lastOffset + 1;
-    const due = stream.notifyOffset === 0 ? next : Math.max(stream.notifyOffset, next - MAX_UNTOLD);
-    const size = Math.max(KEPT, next + 1 - Math.min(this.floor, due));
-    return this.streams.write(this.led, data, { size, ttlMs: this.roster.clients > 0 ? FOREVER : EMPTY_MS });
+    const notifyFrom = stream.notifyOffset === 0 ? next : Math.max(stream.notifyOffset, next - MAX_UNNOTIFIED);
+    const size = Math.max(MIN_ENTRIES, next + 1 - Math.min(this.floor, notifyFrom));
+    return this.streams.write(this.led, data, { size, ttlMs: this.memberSet.clients > 0 ? FOREVER : EMPTY_TTL_MS });
   }
 
   /** Writes a snapshot of all members. */
-  private list(): boolean {
-    const { roster, led } = this;
-    const { clients, users } = roster;
-    const pieces = inPieces(roster.all());
+  private appendSnapshot(): boolean {
+    const { memberSet, led } = this;
+    const { clients, users } = memberSet;
+    const chunks = splitMembers(memberSet.all());
     const from = led.stream.lastOffset + 1;
-    this.listedAt = from - 1 + pieces.length;
-    this.listing = { from, to: this.listedAt };
-    return pieces.every((members, i) =>
-      this.append(writeListing({ members, more: i + 1 < pieces.length, clients, users })),
+    this.snapshotEnd = from - 1 + chunks.length;
+    this.pendingSnapshot = { from, to: this.snapshotEnd };
+    return chunks.every((members, i) =>
+      this.append(writeSnapshot({ members, more: i + 1 < chunks.length, clients, users })),
     );
   }
 
@@ -132,29 +132,29 @@ export class PresenceLog {
    * Writes a new snapshot before the epoch of the current one, and with it its entries, is removed from the epoch
    * history.
    */
-  renew(): void {
+  refreshSnapshot(): void {
     const { epochHistory } = this.led.stream;
-    if (this.roster.clients > 0 && placeAt(epochHistory, this.floor) < epochHistory.length - OLD_EPOCHS) this.list();
+    if (this.memberSet.clients > 0 && epochIndexAt(epochHistory, this.floor) < epochHistory.length - OLD_EPOCHS) this.appendSnapshot();
   }
 
   /** Called when an entry is committed. */
   committed(offset: number): void {
-    if (this.listing?.to !== offset) return;
-    this.floor = this.listing.from;
-    this.listing = null;
+    if (this.pendingSnapshot?.to !== offset) return;
+    this.floor = this.pendingSnapshot.from;
+    this.pendingSnapshot = null;
   }
 }
 
-function inPieces(members: Iterable<PresenceMember>): PresenceMember[][] {
-  const pieces: PresenceMember[][] = [[]];
+function splitMembers(members: Iterable<PresenceMember>): PresenceMember[][] {
+  const chunks: PresenceMember[][] = [[]];
   let bytes = 0;
   for (const member of members) {
     if (bytes > ENTRY_BYTES) {
-      pieces.push([]);
+      chunks.push([]);
       bytes = 0;
     }
-    pieces.at(-1)!.push(member);
+    chunks.at(-1)!.push(member);
     bytes += 40 + member.user.length + member.info.length;
   }
-  return pieces;
+  return chunks;
 }

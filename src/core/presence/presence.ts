@@ -38,23 +38,23 @@ export interface PresenceCounts {
   readonly telling: number;
 }
 
-export interface PresenceParts {
+export interface PresenceDeps {
   readonly boot: number;
   readonly peers: PeerTable;
   readonly asks: PeerRpc;
   readonly streams: InternalStreams;
   /** Members of the channel were recorded, so subscribes that waited for them can be confirmed. */
   confirmed(channel: string): void;
-  readonly seats: Seats;
+  readonly seats: PresenceSubscriptions;
   newClientId(): string;
   /** Returns true if presence is enabled for the channel. */
   has(channel: string): boolean;
   /** Requests the member list from the leader of the presence stream. */
-  members(name: string, limit: number, done: (position: Position, listing: Uint8Array) => void, none: () => void): void;
+  members(name: string, limit: number, done: (position: Position, snapshot: Uint8Array) => void, failed: () => void): void;
 }
 
 /** Access to local subscriptions (routing/subscription-registry.ts) and recoveries (history/client/recovery.ts). */
-export interface Seats {
+export interface PresenceSubscriptions {
   channelsOf(subscriber: Subscriber): string[];
   isSubscribed(subscriber: Subscriber, name: string): boolean;
   subscribe(subscriber: Subscriber, name: string, since: Position, done: (outcome: SubscribeOutcome) => void): void;
@@ -62,7 +62,7 @@ export interface Seats {
 }
 
 export class Presence {
-  readonly attendance: LocalPresence;
+  readonly localPresence: LocalPresence;
   readonly herald: PresenceNotifier;
   readonly views: LocalViews;
   readonly corrections: Corrections;
@@ -71,42 +71,42 @@ export class Presence {
   private readonly recordedRequest: JsonRequest<{ channel: string; clients: string[] }, readonly string[]>;
   private readonly correctRequest: JsonRequest<CorrectionRequest, CorrectionResponse>;
   /** The instance IDs of the members in the view `digest`. */
-  private living = new Set<number>();
+  private liveInstances = new Set<number>();
   private digest = '';
   private readonly clock: Ports['clock'];
   private readonly tuning: Tuning;
-  private readonly followings = new Set<PresenceWatcher>();
+  private readonly watchers = new Set<PresenceWatcher>();
 
   constructor(
-    private readonly parts: PresenceParts,
+    private readonly deps: PresenceDeps,
     { clock, log, meter, tuning }: CoreContext,
   ) {
-    const { peers, streams, asks, seats } = parts;
+    const { peers, streams, asks: rpc, seats: subscriptions } = deps;
     this.clock = clock;
     this.tuning = tuning;
     const defer = (fn: () => void): void => clock.defer(fn);
-    this.confirmations = new Confirmations(clock, (...check) => this.checkRecorded(...check), parts.confirmed);
+    this.confirmations = new Confirmations(clock, (...check) => this.checkRecorded(...check), deps.confirmed);
     this.corrections = new Corrections(clock, {
-      isSequencer: (channel) => this.sequencerOf(channel) === peers.selfId,
+      isLeader: (channel) => this.leaderOf(channel) === peers.selfId,
       send: (request, done) => this.requestCorrection(request, done),
     });
     this.views = new LocalViews(clock, {
       list: (channel, done) => this.list(channel, tuning.presenceChangesUpTo, done),
-      isSubscribed: seats.isSubscribed,
+      isSubscribed: subscriptions.isSubscribed,
     });
-    this.recordedRequest = new JsonRequest(asks, peers, PRESENCE_SYNC, 'recorded', ({ channel, clients }, respond) =>
+    this.recordedRequest = new JsonRequest(rpc, peers, PRESENCE_SYNC, 'recorded', ({ channel, clients }, respond) =>
       this.whenLeading(channel, () => this.recorder.recorded(channel, clients, respond)),
     );
-    this.correctRequest = new JsonRequest(asks, peers, PRESENCE_SYNC, 'correct', (request, respond) =>
+    this.correctRequest = new JsonRequest(rpc, peers, PRESENCE_SYNC, 'correct', (request, respond) =>
       this.whenLeading(request.channel, () => this.recorder.correct(request, respond)),
     );
-    this.attendance = new LocalPresence({
+    this.localPresence = new LocalPresence({
       confirmations: this.confirmations,
       log,
       meter,
       clock,
       digest: () => peers.digest,
-      sequencer: (channel) => this.sequencerOf(channel),
+      leaderOf: (channel) => this.leaderOf(channel),
       send: (nodeId, frame) => this.send(nodeId, frame),
     });
     this.recorder = new PresenceReconciler(
@@ -115,32 +115,32 @@ export class Presence {
         meter,
         streams,
         digest: () => peers.digest,
-        lives: (process) => this.lives(process),
-        recall: (process, channel) => this.recall(process, channel),
-        opened: (sheet) => this.herald.opened(sheet),
+        isAlive: (process) => this.isAlive(process),
+        requestResync: (process, channel) => this.requestResync(process, channel),
+        opened: (presenceLog) => this.herald.opened(presenceLog),
       },
       tuning,
     );
     this.herald = new PresenceNotifier({ meter, streams, defer, corrections: this.corrections });
   }
 
-  private sequencerOf(channel: string): string | undefined {
-    return this.parts.peers.view.ring.replicas(presenceStreamOf(channel))[0];
+  private leaderOf(channel: string): string | undefined {
+    return this.deps.peers.view.ring.replicas(presenceStreamOf(channel))[0];
   }
 
   /** If this node is about to lead the channel's stream, a read waits for that. `then` is called in every case. */
   private whenLeading(channel: string, then: () => void): void {
-    if (this.recorder.leads(channel) || this.sequencerOf(channel) !== this.parts.peers.selfId) then();
-    else this.parts.members(presenceStreamOf(channel), 0, then, then);
+    if (this.recorder.leads(channel) || this.leaderOf(channel) !== this.deps.peers.selfId) then();
+    else this.deps.members(presenceStreamOf(channel), 0, then, then);
   }
 
   private checkRecorded(channel: string, clients: string[], done: (recorded: readonly string[]) => void): void {
-    const sequencer = this.sequencerOf(channel);
-    if (sequencer === undefined) return done(clients);
-    if (this.parts.peers.find(sequencer)?.features?.has(PRESENCE_SYNC) !== false)
-      return this.recordedRequest.send(sequencer, { channel, clients }, (recorded) => done(recorded ?? []));
+    const leaderId = this.leaderOf(channel);
+    if (leaderId === undefined) return done(clients);
+    if (this.deps.peers.find(leaderId)?.features?.has(PRESENCE_SYNC) !== false)
+      return this.recordedRequest.send(leaderId, { channel, clients }, (recorded) => done(recorded ?? []));
     // An older sequencer responds to a read after it has replicated the changes that were sent before it on the same connection.
-    this.parts.members(
+    this.deps.members(
       presenceStreamOf(channel),
       0,
       () => done(clients),
@@ -150,35 +150,35 @@ export class Presence {
 
   requestCorrection(request: CorrectionRequest, done: (response: CorrectionResponse | null) => void): void {
     // Corrections are stored in the stream, which any member may come to lead.
-    if (this.parts.peers.lacking(PRESENCE_SYNC).length > 0) return done('intact');
-    const sequencer = this.sequencerOf(request.channel);
-    if (sequencer === undefined) done(null);
-    else this.correctRequest.send(sequencer, request, done);
+    if (this.deps.peers.lacking(PRESENCE_SYNC).length > 0) return done('intact');
+    const leaderId = this.leaderOf(request.channel);
+    if (leaderId === undefined) done(null);
+    else this.correctRequest.send(leaderId, request, done);
   }
 
-  private lives(boot: number): boolean {
-    const { view } = this.parts.peers;
+  private isAlive(boot: number): boolean {
+    const { view } = this.deps.peers;
     if (this.digest !== view.digest) {
       this.digest = view.digest;
-      this.living = new Set(view.members.map((member) => member.boot));
+      this.liveInstances = new Set(view.members.map((member) => member.boot));
     }
-    return this.living.has(boot);
+    return this.liveInstances.has(boot);
   }
 
   private send(nodeId: string, frame: PresenceFrame): void {
-    const { peers, boot } = this.parts;
-    if (nodeId === peers.selfId) return this.take(boot, frame);
+    const { peers, boot } = this.deps;
+    if (nodeId === peers.selfId) return this.handleReport(boot, frame);
     const peer = peers.find(nodeId);
     if (peer?.session) peer.outbox.sendUnsequenced(frame);
   }
 
-  private recall(boot: number, channel: string): void {
-    const { peers, boot: own } = this.parts;
+  private requestResync(boot: number, channel: string): void {
+    const { peers, boot: own } = this.deps;
     if (boot === own) {
-      this.clock.after(0, () => this.attendance.onRecall(peers.selfId, [channel]));
+      this.clock.after(0, () => this.localPresence.onPresenceResync(peers.selfId, [channel]));
       return;
     }
-    const member = peers.view.members.find((one) => one.boot === boot);
+    const member = peers.view.members.find((candidate) => candidate.boot === boot);
     if (member !== undefined) this.send(member.nodeId, { kind: 'presenceResync', channels: [channel] });
   }
 
@@ -186,12 +186,12 @@ export class Presence {
 
   /** A subscriber joined a channel or a presence stream, or began to recover on it. */
   joined(name: string, subscriber: Subscriber): void {
-    if (this.parts.has(name)) this.attendance.joined(name, subscriber);
+    if (this.deps.has(name)) this.localPresence.joined(name, subscriber);
     else if (channelOfPresenceStream(name) !== null && !(subscriber instanceof PresenceWatcher))
       this.views.joined(name, subscriber);
   }
   left(name: string, subscriber: Subscriber): void {
-    this.attendance.left(name, subscriber);
+    this.localPresence.left(name, subscriber);
     this.views.left(name, subscriber);
   }
 
@@ -204,21 +204,21 @@ export class Presence {
    * Sets the subscriber's identity on one channel or on all. Fields that fail `validateIdentity` are omitted and
    * counted as a drop.
    */
-  set(subscriber: Subscriber, who: PresenceIdentity | null, channel?: string): void {
-    const { seats, has } = this.parts;
-    const mine = channel === undefined ? seats.channelsOf(subscriber) : [channel];
-    const shown = mine.filter((name) => has(name) && seats.isSubscribed(subscriber, name));
-    if (channel === undefined) this.attendance.say(subscriber, who, shown);
-    else this.attendance.sayOn(subscriber, who, shown);
+  set(subscriber: Subscriber, identity: PresenceIdentity | null, channel?: string): void {
+    const { seats: subscriptions, has } = this.deps;
+    const channels = channel === undefined ? subscriptions.channelsOf(subscriber) : [channel];
+    const shown = channels.filter((name) => has(name) && subscriptions.isSubscribed(subscriber, name));
+    if (channel === undefined) this.localPresence.setIdentity(subscriber, identity, shown);
+    else this.localPresence.setIdentityOn(subscriber, identity, shown);
   }
 
   list(channel: string, limit = Number.POSITIVE_INFINITY, done: (outcome: PresenceOutcome) => void): void {
-    this.attendance.flushOf(channel);
-    this.parts.members(
+    this.localPresence.flushChannel(channel);
+    this.deps.members(
       presenceStreamOf(channel),
       Math.min(limit, this.tuning.presenceListed),
-      (position, listing) => {
-        const entry = readEntry(listing);
+      (position, snapshot) => {
+        const entry = readEntry(snapshot);
         if (entry === null || !('members' in entry)) return done({ ok: false, reason: 'unavailable' });
         const { clients, users, members, more } = entry;
         done({ ok: true, position, clients, users, members, complete: !more });
@@ -236,18 +236,18 @@ export class Presence {
     changed: (change: PresenceChangeEntry) => void,
     began: (outcome: PresenceOutcome) => void,
   ): Cancel {
-    const { seats, newClientId } = this.parts;
-    const deps = {
-      ...seats,
+    const { seats: subscriptions, newClientId } = this.deps;
+    const watcherDeps = {
+      ...subscriptions,
       clientId: newClientId(),
       list: (name: string, done: (outcome: PresenceOutcome) => void) => this.list(name, undefined, done),
       after: (ms: number, fn: () => void) => this.clock.after(ms, fn),
     };
-    const following = new PresenceWatcher(channel, deps, changed, began);
-    this.followings.add(following);
+    const watcher = new PresenceWatcher(channel, watcherDeps, changed, began);
+    this.watchers.add(watcher);
     return () => {
-      following.close();
-      this.followings.delete(following);
+      watcher.close();
+      this.watchers.delete(watcher);
     };
   }
 
@@ -256,17 +256,17 @@ export class Presence {
   /** Called when this node has missed entries of the presence stream. */
   missed(name: string, isPermanent: boolean): void {
     if (isPermanent) this.views.gap(name);
-    for (const following of this.followings) if (presenceStreamOf(following.channel) === name) following.anew();
+    for (const watcher of this.watchers) if (presenceStreamOf(watcher.channel) === name) watcher.resync();
   }
 
   data(peer: Peer, frame: DataFrame & PresenceFrame): void {
-    if (frame.kind === 'presenceResync') this.attendance.onRecall(peer.nodeId, frame.channels);
-    else this.take(peer.record.boot, frame);
+    if (frame.kind === 'presenceResync') this.localPresence.onPresenceResync(peer.nodeId, frame.channels);
+    else this.handleReport(peer.record.boot, frame);
   }
 
-  private take(boot: number, frame: PresenceFrame): void {
-    if (frame.kind === 'presenceUpdate') this.recorder.onAttend(boot, frame);
-    else if (frame.kind === 'presenceDigest') this.recorder.onRoll(boot, frame);
+  private handleReport(boot: number, frame: PresenceFrame): void {
+    if (frame.kind === 'presenceUpdate') this.recorder.onPresenceUpdate(boot, frame);
+    else if (frame.kind === 'presenceDigest') this.recorder.onPresenceDigest(boot, frame);
   }
 
   sessionLost(peer: Peer): void {
@@ -278,15 +278,15 @@ export class Presence {
   }
   /** Sends digests to one peer in a new session, or to all members in a new view. */
   roll(only: Peer | null): Iterator<null> {
-    const { inView, selfId } = this.parts.peers;
+    const { inView, selfId } = this.deps.peers;
     const all = (): string[] => [selfId, ...inView.map(({ nodeId }) => nodeId)];
-    return this.attendance.rollTo(only === null ? all() : [only.nodeId]);
+    return this.localPresence.sendDigests(only === null ? all() : [only.nodeId]);
   }
 
   // ── presence streams that this node leads ──
 
   began(name: string): void {
-    this.recorder.lookAt(channelOfPresenceStream(name)!);
+    this.recorder.schedule(channelOfPresenceStream(name)!);
   }
   committed(message: Message): boolean {
     const channel = channelOfPresenceStream(message.channel)!;
@@ -298,7 +298,7 @@ export class Presence {
 
   counts(): PresenceCounts {
     return {
-      clients: this.attendance.size,
+      clients: this.localPresence.size,
       ...this.recorder.counts(),
       telling: this.herald.busy + this.corrections.outstanding,
     };

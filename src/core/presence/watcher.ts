@@ -7,7 +7,7 @@ import type { Cancel, Subscriber } from '../ports.js';
 import { presenceStreamOf } from '../presence-stream-name.js';
 import { type PresenceChangeEntry, type PresenceMember, presenceEvent } from './entry-codec.js';
 
-export interface FollowingDeps {
+export interface WatcherDeps {
   readonly clientId: string;
   list(channel: string, done: (outcome: PresenceOutcome) => void): void;
   subscribe(subscriber: Subscriber, name: string, since: Position, done: (outcome: SubscribeOutcome) => void): void;
@@ -15,51 +15,51 @@ export interface FollowingDeps {
   after(ms: number, fn: () => void): Cancel;
 }
 
-const AGAIN_MS = 200;
+const RETRY_MS = 200;
 
 export class PresenceWatcher implements Subscriber {
   private members: Map<string, PresenceMember> | null = null;
-  private isOver = false;
+  private closed = false;
   /** True once the list has been reported. Changes are ignored until then. */
   private live = false;
-  private waiting: Cancel = () => {};
+  private cancelRetry: Cancel = () => {};
   /** Identifies the latest list request. Responses to earlier requests are ignored. */
-  private looks = 0;
+  private lastRequestId = 0;
 
   constructor(
     readonly channel: string,
-    private readonly deps: FollowingDeps,
+    private readonly deps: WatcherDeps,
     private readonly changed: (change: PresenceChangeEntry) => void,
     /** Called once, with the first list or a failure. */
     private began: ((outcome: PresenceOutcome) => void) | null,
   ) {
-    this.look();
+    this.fetchList();
   }
 
   get id(): string {
     return this.deps.clientId;
   }
 
-  private look(): void {
-    const look = ++this.looks;
+  private fetchList(): void {
+    const requestId = ++this.lastRequestId;
     this.deps.list(this.channel, (outcome) => {
-      if (this.isOver || look !== this.looks) return;
+      if (this.closed || requestId !== this.lastRequestId) return;
       if (outcome.ok) return this.follow(outcome);
-      if (this.began === null) return this.lookLater();
-      this.isOver = true;
+      if (this.began === null) return this.retryLater();
+      this.closed = true;
       this.began(outcome);
     });
   }
-  private lookLater(): void {
-    this.waiting();
-    this.waiting = this.deps.after(AGAIN_MS, () => this.look());
+  private retryLater(): void {
+    this.cancelRetry();
+    this.cancelRetry = this.deps.after(RETRY_MS, () => this.fetchList());
   }
 
   private follow(list: Extract<PresenceOutcome, { ok: true }>): void {
-    const look = this.looks;
+    const requestId = this.lastRequestId;
     this.deps.subscribe(this, presenceStreamOf(this.channel), list.position, (outcome) => {
-      if (this.isOver || look !== this.looks) return;
-      if (!outcome.ok || !outcome.history?.recovered) return this.anew();
+      if (this.closed || requestId !== this.lastRequestId) return;
+      if (!outcome.ok || !outcome.history?.recovered) return this.resync();
       this.compare(list);
       this.live = true;
       for (const message of outcome.history.replay) this.onMessage(message);
@@ -95,18 +95,18 @@ export class PresenceWatcher implements Subscriber {
   }
 
   /** Fetches the list again after a gap or a failed subscribe. */
-  anew(): void {
-    if (this.isOver) return;
+  resync(): void {
+    if (this.closed) return;
     this.live = false;
-    this.looks++;
+    this.lastRequestId++;
     this.deps.unsubscribe(this, presenceStreamOf(this.channel));
-    this.lookLater();
+    this.retryLater();
   }
 
   close(): void {
-    this.isOver = true;
+    this.closed = true;
     this.live = false;
-    this.waiting();
+    this.cancelRetry();
     this.deps.unsubscribe(this, presenceStreamOf(this.channel));
   }
 }

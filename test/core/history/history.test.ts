@@ -9,56 +9,56 @@ import { bytes, KeptStage, textOf } from '../../sim/kept-stage.js';
  * Creates three nodes and a channel that the second one leads. `request` makes the first node read, subscribe and
  * publish.
  */
-function asking(tuning: Partial<Tuning> = {}) {
+function setup(tuning: Partial<Tuning> = {}) {
   const stage = new KeptStage({ nodes: 3, tuning: { redialMinMs: 1, ...tuning } }).ready();
   const { mesh } = stage.node(0);
   const names = Array.from({ length: 100 }, (_, i) => `h${i}`);
   const channel = names.find((name) => mesh.explainHistory(name)!.keepers[0] === 'n2')!;
   stage.say(2, channel, 'before').run(100);
-  const told: string[] = [];
+  const events: string[] = [];
   /** Starts all three operations in one tick. */
-  const ask = (): void => {
+  const request = (): void => {
     const published = ({ success, unconfirmed, problem }: PublishResult): void =>
-      void told.push(`published: ${problem === undefined ? `to ${success}` : 'a problem'}, ${unconfirmed.length} open`);
+      void events.push(`published: ${problem === undefined ? `to ${success}` : 'a problem'}, ${unconfirmed.length} open`);
     const read = (outcome: HistoryOutcome): void =>
-      void told.push(`read: ${outcome.ok ? outcome.messages.map(textOf) : outcome.reason}`);
+      void events.push(`read: ${outcome.ok ? outcome.messages.map(textOf) : outcome.reason}`);
     const subscribed = (outcome: SubscribeOutcome): void =>
-      void told.push(`subscribed: ${outcome.ok ? outcome.history!.replay.map(textOf) : outcome.reason}`);
+      void events.push(`subscribed: ${outcome.ok ? outcome.history!.replay.map(textOf) : outcome.reason}`);
     stage.sim.time.turn(stage.node(0), () => {
       mesh.history(channel, {}, read);
       mesh.subscribe(stage.client(0), channel, subscribed, { since: { epoch: '', offset: 0 } });
       t.equal(mesh.publish(channel, bytes('now'), false, published), null);
     });
   };
-  return { stage, mesh, channel, told, ask };
+  return { stage, mesh, channel, events, request };
 }
 
 t.test('History: completes in-flight operations in the next session after a session is lost', async (t) => {
-  const { stage, mesh, told, ask } = asking();
+  const { stage, mesh, events, request } = setup();
   const digest = mesh.digest();
-  ask();
+  request();
   stage.sim.cluster.reset(stage.site(0), stage.site(1));
-  stage.until('all is answered', () => told.length === 3, 1000);
-  t.strictSame(told.map((text) => text.split(':')[0]).sort(), ['published', 'read', 'subscribed']);
+  stage.until('all is answered', () => events.length === 3, 1000);
+  t.strictSame(events.map((text) => text.split(':')[0]).sort(), ['published', 'read', 'subscribed']);
   t.match(
-    told.find((text) => text.startsWith('read')),
+    events.find((text) => text.startsWith('read')),
     /^read: before(,now)?$/,
   );
   t.equal(mesh.digest(), digest, 'the view did not change');
 });
 
 t.test('History: completes in-flight operations on the next leader after the leader crashes', async (t) => {
-  const { stage, channel, told, ask } = asking();
-  ask();
+  const { stage, channel, events, request } = setup();
+  request();
   stage.sim.cluster.crash(stage.site(1), false);
-  stage.until('all is answered', () => told.length === 3);
-  t.notMatch(told.join(), /problem|unavailable|timeout/);
-  const kept = stage.answer<HistoryOutcome>(2, (mesh, done) => mesh.history(channel, {}, done));
-  t.strictSame(kept.ok && kept.messages.map(textOf), ['before', 'now']);
+  stage.until('all is answered', () => events.length === 3);
+  t.notMatch(events.join(), /problem|unavailable|timeout/);
+  const stored = stage.answer<HistoryOutcome>(2, (mesh, done) => mesh.history(channel, {}, done));
+  t.strictSame(stored.ok && stored.messages.map(textOf), ['before', 'now']);
 });
 
 t.test('History: the next leader delivers the entries that were uncommitted when the leader stepped down', async (t) => {
-  const { stage, channel } = asking();
+  const { stage, channel } = setup();
   const { cluster } = stage.sim;
   const listener = stage.client(0);
   stage.join(0, listener, patternName('h*'));
@@ -83,84 +83,84 @@ t.test('History: the next leader delivers the entries that were uncommitted when
 
 t.test('History: a leader that was stalled confirms its leadership before it rejects a position', async (t) => {
   const stage = new KeptStage({ nodes: 5, tuning: { profile: 'local', redialMinMs: 1 } }).ready();
-  const keepers = (name: string): string => `${stage.node(4).mesh.explainHistory(name)!.keepers}`;
-  const channel = Array.from({ length: 300 }, (_, i) => `h${i}`).find((name) => keepers(name) === 'n2,n3,n4')!;
+  const replicas = (name: string): string => `${stage.node(4).mesh.explainHistory(name)!.keepers}`;
+  const channel = Array.from({ length: 300 }, (_, i) => `h${i}`).find((name) => replicas(name) === 'n2,n3,n4')!;
   stage.say(4, channel, 'before');
   stage.sim.cluster.stall(stage.site(1), 10_000);
-  stage.until('others go on', () => !keepers(channel).includes('n2')).say(4, channel, 'one');
+  stage.until('others go on', () => !replicas(channel).includes('n2')).say(4, channel, 'one');
   const since = stage.node(2).mesh.explainHistory(channel)!.position!;
   stage.say(4, channel, 'two');
   // The stalled node is back, but only the fifth node, which is not a replica, can reach it.
   for (const other of [0, 2, 3]) stage.hold(1, other).hold(other, 1);
-  stage.until('it is the sequencer again', () => keepers(channel) === 'n2,n3,n4');
-  const told: SubscribeOutcome[] = [];
+  stage.until('it is the sequencer again', () => replicas(channel) === 'n2,n3,n4');
+  const events: SubscribeOutcome[] = [];
   const subscribe = (): void =>
-    stage.node(4).mesh.subscribe(stage.client(4), channel, (outcome) => told.push(outcome), { since });
+    stage.node(4).mesh.subscribe(stage.client(4), channel, (outcome) => events.push(outcome), { since });
   stage.sim.time.turn(stage.node(4), subscribe);
   stage.run(100);
   for (const other of [0, 2, 3]) stage.release(1, other).release(other, 1);
-  stage.until('there is an answer', () => told.length > 0);
-  t.match(told, [{ ok: true, history: { recovered: true, replay: [{ data: bytes('two') }] } }]);
+  stage.until('there is an answer', () => events.length > 0);
+  t.match(events, [{ ok: true, history: { recovered: true, replay: [{ data: bytes('two') }] } }]);
 });
 
 t.test(
   'History: backfills messages that were lost with a session or dropped by a full queue',
   async (t) => {
-    const { stage, channel } = asking({ replicas: 1, queueFrames: 3 });
+    const { stage, channel } = setup({ replicas: 1, queueFrames: 3 });
     const client = stage.client(0);
     stage.join(0, client, channel);
-    const say = (...texts: string[]): void =>
+    const publish = (...texts: string[]): void =>
       stage.sim.time.turn(stage.node(1), () => {
         for (const text of texts) stage.node(1).mesh.publish(channel, bytes(text), false, null);
       });
-    say('one');
+    publish('one');
     stage.sim.cluster.reset(stage.site(0), stage.site(1));
     t.strictSame(client.got, [], 'the message was lost in transit');
     stage.run(1000);
     t.strictSame(client.got, ['one']);
-    say('two', 'three', 'four', 'five', 'six');
+    publish('two', 'three', 'four', 'five', 'six');
     stage.run(100);
     t.strictSame(client.got.slice(1), ['two', 'three', 'four', 'five', 'six']);
   },
 );
 
 t.test('History: a leaving node waits for the results of its publishes', async (t) => {
-  const { stage, told, ask } = asking();
+  const { stage, events, request } = setup();
   const { cluster } = stage.sim;
   // Make the leader wait for its other replica.
   cluster.hold(stage.site(2), stage.site(1), ['data']);
-  ask();
+  request();
   cluster.leave(
     stage.site(0),
     () => {},
-    () => void told.push('gone'),
+    () => void events.push('gone'),
   );
   stage.run(1000);
-  t.notMatch(told.join(), /published|gone/);
+  t.notMatch(events.join(), /published|gone/);
   stage.release(2, 1);
-  stage.until('it is gone', () => told.at(-1) === 'gone');
-  t.match(told.join(), /published: to 1, 0 open/);
+  stage.until('it is gone', () => events.at(-1) === 'gone');
+  t.match(events.join(), /published: to 1, 0 open/);
 });
 
 t.test('History: fails all pending operations when the node stops', async (t) => {
-  const { stage, mesh, told, ask } = asking();
+  const { stage, mesh, events, request } = setup();
   stage.hold(1, 0);
-  ask();
+  request();
   stage.run(100);
   t.match(mesh.historyCounts(), { publishesWaiting: 1, readsWaiting: 1, recoveriesWaiting: 1 });
   mesh.stop();
-  t.strictSame(told, ['published: a problem, 1 open', 'read: unavailable', 'subscribed: closed']);
+  t.strictSame(events, ['published: a problem, 1 open', 'read: unavailable', 'subscribed: closed']);
 });
 
 t.test('History: a leaving node transfers its streams before it exits', async (t) => {
-  const { stage, channel } = asking({ replicas: 1 });
+  const { stage, channel } = setup({ replicas: 1 });
   const names = Array.from({ length: 20 }, (_, i) => `h${i}`);
   for (const name of names) stage.say(0, name, name);
   const began = stage.now;
   t.ok(stage.left(1).now - began < 1000, 'the node leaves without waiting for a timeout');
   for (const name of [channel, ...names]) {
-    const kept = stage.answer<HistoryOutcome>(0, (mesh, done) => mesh.history(name, {}, done));
-    t.match(kept.ok && kept.messages.map(textOf).at(-1), name === channel ? /./ : name);
+    const stored = stage.answer<HistoryOutcome>(0, (mesh, done) => mesh.history(name, {}, done));
+    t.match(stored.ok && stored.messages.map(textOf).at(-1), name === channel ? /./ : name);
   }
 });
 
@@ -194,10 +194,10 @@ t.test(
     const client = stage.client(0);
     stage.join(0, client, 'h');
     const began = stage.now;
-    const say = (left: number): void => {
-      if (left > 0) mesh.publish('h', bytes(`${left}`), false, () => say(left - 1));
+    const publish = (left: number): void => {
+      if (left > 0) mesh.publish('h', bytes(`${left}`), false, () => publish(left - 1));
     };
-    stage.sim.time.turn(stage.node(0), () => say(5));
+    stage.sim.time.turn(stage.node(0), () => publish(5));
     t.strictSame([client.got, stage.now - began], [['5', '4', '3', '2', '1'], 0]);
   },
 );

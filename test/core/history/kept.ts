@@ -20,15 +20,15 @@ export const entry = (more: Partial<StoredEntry> = {}): StoredEntry => ({
   ...more,
 });
 
-const STILL: Clock = { now: () => 0, after: () => () => {}, defer: () => {} };
+const STOPPED_CLOCK: Clock = { now: () => 0, after: () => () => {}, defer: () => {} };
 
 /**
  * Returns a store without limits or policies. Its streams are never packed, because the default clock runs no
  * callbacks.
  */
-export function awakeStreams(clock = STILL): StreamStore {
+export function testStore(clock = STOPPED_CLOCK): StreamStore {
   const limits = { ...DEFAULTS, historyBytes: 1e9, historyMetaTtlMs: 1e9, historyAwakeMs: 1e9, historyRecent: 0 };
-  const deps = { selfId: 'me', digest: () => '', keepers: () => ['me'], isHeard: () => false };
+  const deps = { selfId: 'me', digest: () => '', replicas: () => ['me'], isHeard: () => false };
   return new StreamStore(clock, { count: () => {}, observe: () => {} }, limits, () => null, deps);
 }
 
@@ -42,13 +42,13 @@ export function testContext({
   const ignore = (): void => {};
   const log = { debug: ignore, info: ignore, warn: ignore, error: ignore };
   const meter = { count: ignore, observe: ignore };
-  return { selfId: 'me', boot: 9, clock: STILL, log, meter, tuning: { ...DEFAULTS, ...tuning }, ...overrides };
+  return { selfId: 'me', boot: 9, clock: STOPPED_CLOCK, log, meter, tuning: { ...DEFAULTS, ...tuning }, ...overrides };
 }
 
 /** Returns a clock that passes each timer to `schedule` and never fires it. */
 export function recordingClock(schedule: (ms: number, fn: () => void) => void): Clock {
   return {
-    ...STILL,
+    ...STOPPED_CLOCK,
     after: (ms, fn) => {
       schedule(ms, fn);
       return () => {};

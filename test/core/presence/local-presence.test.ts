@@ -19,15 +19,15 @@ t.test('LocalPresence: sends a single join immediately and batches a burst of jo
       return () => {};
     },
   };
-  const told: { channel: string; rows: number }[] = [];
+  const updates: { channel: string; rows: number }[] = [];
   const send = (_: string, frame: PresenceFrame): void => {
-    if (frame.kind === 'presenceUpdate') told.push({ channel: frame.channel, rows: frame.rows.length });
+    if (frame.kind === 'presenceUpdate') updates.push({ channel: frame.channel, rows: frame.rows.length });
   };
-  const attendance = new LocalPresence({
+  const localPresence = new LocalPresence({
     confirmations,
     log: quiet,
     meter: { count: () => {} },
-    sequencer: () => 'n1',
+    leaderOf: () => 'n1',
     send,
     digest: () => '',
     clock,
@@ -35,7 +35,7 @@ t.test('LocalPresence: sends a single join immediately and batches a burst of jo
   let clients = 0;
   const join = (channel: string): void => {
     const subscriber = { id: `late ${++clients}`, presence: { user: '', info: '' } } as Subscriber;
-    attendance.joined(channel, subscriber);
+    localPresence.joined(channel, subscriber);
     for (const end of ends.splice(0)) end();
   };
   const run = (ms: number): void => {
@@ -44,47 +44,47 @@ t.test('LocalPresence: sends a single join immediately and batches a burst of jo
   };
 
   join('a');
-  t.strictSame(told.splice(0), [{ channel: 'a', rows: 1 }]);
+  t.strictSame(updates.splice(0), [{ channel: 'a', rows: 1 }]);
   now += 1;
   const channels = Array.from({ length: 2000 }, (_, i) => `c-${i}`);
   for (let round = 0; round < 5; round++)
     for (const channel of channels)
-      attendance.joined(channel, { id: `${round}`, presence: { user: '', info: '' } } as Subscriber);
+      localPresence.joined(channel, { id: `${round}`, presence: { user: '', info: '' } } as Subscriber);
   for (const end of ends.splice(0)) end();
-  t.strictSame(new Set(told.splice(0).map(({ rows }) => rows)), new Set([5]));
+  t.strictSame(new Set(updates.splice(0).map(({ rows }) => rows)), new Set([5]));
   for (let round = 0; round < 4; round++) for (const channel of channels) join(channel);
-  t.strictSame(told, [], 'changes are delayed after a burst');
-  attendance.flushOf('c-7');
-  t.strictSame(told.splice(0), [{ channel: 'c-7', rows: 4 }], 'a query flushes its channel immediately');
+  t.strictSame(updates, [], 'changes are delayed after a burst');
+  localPresence.flushChannel('c-7');
+  t.strictSame(updates.splice(0), [{ channel: 'c-7', rows: 4 }], 'a query flushes its channel immediately');
   run(500);
-  t.equal(told.length, channels.length - 1);
-  t.strictSame(new Set(told.map(({ rows }) => rows)), new Set([4]));
+  t.equal(updates.length, channels.length - 1);
+  t.strictSame(new Set(updates.map(({ rows }) => rows)), new Set([4]));
 });
 
 t.test(
   'LocalPresence: splits full lists and digests into frames of limited size',
   async (t) => {
     const frames: PresenceFrame[] = [];
-    const attendance = new LocalPresence({
+    const localPresence = new LocalPresence({
       confirmations,
       log: quiet,
       meter: { count: () => {} },
-      sequencer: (channel) => (channel === 'elsewhere' ? 'n2' : 'n1'),
+      leaderOf: (channel) => (channel === 'elsewhere' ? 'n2' : 'n1'),
       send: (nodeId, frame) => void (nodeId === 'n1' && frames.push(frame)),
       digest: () => 'view',
       clock: { now: () => 0, defer: () => {}, after: () => () => {} },
     });
     const join = (channel: string, id: string): void =>
-      attendance.joined(channel, { id, presence: { user: id, info: '' } } as Subscriber);
+      localPresence.joined(channel, { id, presence: { user: id, info: '' } } as Subscriber);
     for (let i = 0; i < 700; i++) join('wide', `${i}`);
     for (let i = 0; i < 300; i++) join('even', `${i}`);
     for (let i = 0; i < 600; i++) join(`c-${i}`, 'one');
     join('elsewhere', 'one');
-    t.equal(attendance.size, 1601);
-    attendance.onRecall('n1', ['wide', 'even', 'unknown']);
-    const attends = frames.splice(0).flatMap((frame) => (frame.kind === 'presenceUpdate' ? [frame] : []));
+    t.equal(localPresence.size, 1601);
+    localPresence.onPresenceResync('n1', ['wide', 'even', 'unknown']);
+    const updateFrames = frames.splice(0).flatMap((frame) => (frame.kind === 'presenceUpdate' ? [frame] : []));
     t.strictSame(
-      attends.map(({ channel, rows, gone, whole, more }) => [channel, rows.length, gone.length, whole, more].join(' ')),
+      updateFrames.map(({ channel, rows, gone, whole, more }) => [channel, rows.length, gone.length, whole, more].join(' ')),
       [
         'wide 300 0 true true',
         'wide 300 0 true true',
@@ -93,31 +93,31 @@ t.test(
         'unknown 0 0 true false',
       ],
     );
-    t.equal(new Set(attends.flatMap(({ rows }) => rows.map(({ client }) => client))).size, 700);
-    for (const _ of attendance.rollTo(['n1']));
+    t.equal(new Set(updateFrames.flatMap(({ rows }) => rows.map(({ client }) => client))).size, 700);
+    for (const _ of localPresence.sendDigests(['n1']));
     t.equal(frames[0].kind, 'presenceUpdate', 'pending changes are sent before the checksums');
-    const rolls = frames.flatMap((frame) => (frame.kind === 'presenceDigest' ? [frame] : []));
+    const digests = frames.flatMap((frame) => (frame.kind === 'presenceDigest' ? [frame] : []));
     t.strictSame(
-      rolls.map(({ digest, entries, first, more }) => [digest, entries.length, first, more].join(' ')),
+      digests.map(({ digest, entries, first, more }) => [digest, entries.length, first, more].join(' ')),
       ['view 500 true true', 'view 102 false false'],
     );
-    t.equal(new Map(rolls.flatMap(({ entries }) => entries.map(({ channel, sum }) => [channel, sum]))).size, 602);
+    t.equal(new Map(digests.flatMap(({ entries }) => entries.map(({ channel, sum }) => [channel, sum]))).size, 602);
   },
 );
 
 t.test(
   'LocalPresence: applies identity changes, hides a null identity and omits invalid fields',
   async (t) => {
-    const told: string[] = [];
+    const updates: string[] = [];
     const counted: string[] = [];
-    const attendance = new LocalPresence({
+    const localPresence = new LocalPresence({
       confirmations,
       log: quiet,
       meter: { count: (name, _by, label) => void counted.push(`${name}/${label}`) },
-      sequencer: () => 'n1',
+      leaderOf: () => 'n1',
       send: (_, frame) => {
         if (frame.kind !== 'presenceUpdate') return;
-        told.push(
+        updates.push(
           [
             frame.channel,
             ...frame.rows.map(({ user, info }) => `${user}/${info}`),
@@ -130,30 +130,30 @@ t.test(
     });
     const client = { id: '1', presence: { user: 'ann', info: '' } } as Subscriber;
     const flushed = (): string[] => {
-      for (const channel of ['a', 'b']) attendance.flushOf(channel);
-      return told.splice(0);
+      for (const channel of ['a', 'b']) localPresence.flushChannel(channel);
+      return updates.splice(0);
     };
-    attendance.joined('a', client);
+    localPresence.joined('a', client);
     t.strictSame(flushed(), ['a ann/']);
-    attendance.say(client, { user: 'ann', info: '' }, ['a']);
+    localPresence.setIdentity(client, { user: 'ann', info: '' }, ['a']);
     t.strictSame(flushed(), [], 'an unchanged identity sends nothing');
-    attendance.say(client, { user: 'ann', info: 'away' }, ['a']);
-    attendance.joined('b', client);
+    localPresence.setIdentity(client, { user: 'ann', info: 'away' }, ['a']);
+    localPresence.joined('b', client);
     t.strictSame(flushed(), ['a ann/away', 'b ann/away']);
-    attendance.sayOn(client, null, ['a']);
-    t.strictSame([flushed(), attendance.size], [['a -1'], 1]);
-    attendance.say(client, null, []);
-    attendance.left('b', client);
-    attendance.joined('b', client);
-    t.strictSame([flushed(), attendance.size], [['b -1'], 0]);
+    localPresence.setIdentityOn(client, null, ['a']);
+    t.strictSame([flushed(), localPresence.size], [['a -1'], 1]);
+    localPresence.setIdentity(client, null, []);
+    localPresence.left('b', client);
+    localPresence.joined('b', client);
+    t.strictSame([flushed(), localPresence.size], [['b -1'], 0]);
     t.strictSame(counted, []);
-    for (const who of [
+    for (const identity of [
       { user: 'u'.repeat(256), info: '' },
       { user: '', info: 'é'.repeat(513) },
       { user: '\ud800', info: '' },
     ])
-      attendance.say(client, who, ['b']);
-    attendance.say(client, { user: 'u'.repeat(255), info: 'i'.repeat(1024) }, ['a']);
+      localPresence.setIdentity(client, identity, ['b']);
+    localPresence.setIdentity(client, { user: 'u'.repeat(255), info: 'i'.repeat(1024) }, ['a']);
     t.strictSame(counted, Array(3).fill('drops_total/presence_too_large'));
     t.strictSame(flushed(), [`a ${'u'.repeat(255)}/${'i'.repeat(1024)}`, 'b /']);
   },

@@ -3,7 +3,7 @@ import { formatClientId } from '../../../src/core/client-id.js';
 import type { PresenceMember } from '../../../src/core/presence/entry-codec.js';
 import { EMPTY_CHECKSUM, MemberSet } from '../../../src/core/presence/member-set.js';
 
-const member = (boot: number, number: number, user = 'ann', info = ''): PresenceMember => ({
+const member = (boot: number, number, user = 'ann', info = ''): PresenceMember => ({
   client: formatClientId(boot, number),
   user,
   info,
@@ -16,36 +16,36 @@ t.test(
     const [one, other] = [new MemberSet(), new MemberSet()];
     for (const each of members) one.put(each);
     for (const each of [...members].reverse()) other.put(each);
-    t.equal(one.sumOf(1), other.sumOf(1));
-    t.not(one.sumOf(1), one.sumOf(2));
+    t.equal(one.checksumOf(1), other.checksumOf(1));
+    t.not(one.checksumOf(1), one.checksumOf(2));
     one.put(member(1, 3, 'bob', 'y'));
-    t.not(one.sumOf(1), other.sumOf(1));
+    t.not(one.checksumOf(1), other.checksumOf(1));
     one.put(members[2]);
     one.remove(members[0].client);
     one.remove(members[0].client);
-    t.not(one.sumOf(1), other.sumOf(1));
+    t.not(one.checksumOf(1), other.checksumOf(1));
     one.put(members[0]);
-    t.equal(one.sumOf(1), other.sumOf(1));
+    t.equal(one.checksumOf(1), other.checksumOf(1));
     for (const { client } of members) one.remove(client);
-    t.strictSame([one.sumOf(1), one.boots(), one.clients, one.users], [EMPTY_CHECKSUM, [], 0, 0]);
+    t.strictSame([one.checksumOf(1), one.boots(), one.clients, one.users], [EMPTY_CHECKSUM, [], 0, 0]);
   },
 );
 
 t.test('MemberSet: lists an away member but excludes it from the checksum', async (t) => {
-  const roster = new MemberSet();
+  const memberSet = new MemberSet();
   const [ann, bob] = [member(1, 1), member(1, 2, 'bob')];
-  roster.put(ann);
-  const sum = roster.sumOf(1);
-  roster.put(bob);
-  roster.retire(bob);
-  roster.retire(bob);
-  t.equal(roster.sumOf(1), sum);
-  t.strictSame([roster.clients, roster.users, [...roster.all()], [...roster.of(1)].length], [2, 2, [ann, bob], 2]);
-  roster.put(bob);
-  t.equal(roster.away.size, 0);
-  t.not(roster.sumOf(1), sum);
-  roster.retire(bob);
-  roster.remove(bob.client);
-  t.equal(roster.sumOf(1), sum);
-  t.equal(roster.find(bob.client), undefined);
+  memberSet.put(ann);
+  const sum = memberSet.checksumOf(1);
+  memberSet.put(bob);
+  memberSet.markAway(bob);
+  memberSet.markAway(bob);
+  t.equal(memberSet.checksumOf(1), sum);
+  t.strictSame([memberSet.clients, memberSet.users, [...memberSet.all()], [...memberSet.of(1)].length], [2, 2, [ann, bob], 2]);
+  memberSet.put(bob);
+  t.equal(memberSet.away.size, 0);
+  t.not(memberSet.checksumOf(1), sum);
+  memberSet.markAway(bob);
+  memberSet.remove(bob.client);
+  t.equal(memberSet.checksumOf(1), sum);
+  t.equal(memberSet.find(bob.client), undefined);
 });

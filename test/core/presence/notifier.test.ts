@@ -15,21 +15,21 @@ import { epoch } from '../history/kept.js';
  * Creates the notifier of one channel. `world.listens` enables the hook, and `received` lists the clients in its
  * events.
  */
-function telling() {
+function setup() {
   const stream = new Stream(presenceStreamOf('room'), new EntryLog(new BlockCursor(new BlockAllocator())));
   stream.epochHistory = [epoch('e')];
-  const led: LedStream = { stream, lead: new LeaderState('e', 0) };
-  const sheet = new PresenceLog('room', led, { write: () => true });
+  const led: LedStream = { stream, leaderState: new LeaderState('e', 0) };
+  const presenceLog = new PresenceLog('room', led, { write: () => true });
   const ends: (() => void)[] = [];
   const counted: string[] = [];
-  const herald = new PresenceNotifier({
+  const notifier = new PresenceNotifier({
     meter: { count: (name, by) => void counted.push(`${by} ${name}`) },
     streams: {
-      led: () => led,
-      tellFrom: (_, due) => {
+      ledStream: () => led,
+      setNotifyOffset: (_, due) => {
         stream.notifyOffset = due;
       },
-      told: (_, { offset }) => {
+      markNotified: (_, { offset }) => {
         stream.notifyOffset = offset + 1;
       },
     },
@@ -39,33 +39,33 @@ function telling() {
   const write = (client: string): void => {
     const data = writeChange({ event: 'join', client, user: '', info: '', clients: 1, users: 1 });
     stream.log.push(++stream.lastOffset, { key: '', by: 0, seq: 0, binary: false, data, headers: '' }, 0);
-    led.lead.committed = stream.lastOffset;
+    led.leaderState.committed = stream.lastOffset;
   };
   const turn = (...clients: string[]): void => {
     for (const client of clients) {
       write(client);
-      herald.committed('room', stream.lastOffset);
+      notifier.committed('room', stream.lastOffset);
     }
     for (let end = ends.shift(); end !== undefined; end = ends.shift()) end();
   };
   const world = { listens: false };
-  const heard: string[] = [];
+  const received: string[] = [];
   const sizes: number[] = [];
-  herald.outside = {
+  notifier.outside = {
     isThere: () => world.listens,
     tell: (events, done) => {
       sizes.push(events.length);
-      heard.push(...events.map(({ client }) => client));
+      received.push(...events.map(({ client }) => client));
       done();
     },
   };
-  return { herald, stream, sheet, counted, write, turn, world, heard, sizes };
+  return { notifier, stream, presenceLog, counted, write, turn, world, received, sizes };
 }
 
 t.test('PresenceNotifier: delivers only the events that occur while a hook is active', async (t) => {
-  const { herald, stream, sheet, counted, turn, world, heard } = telling();
+  const { notifier, stream, presenceLog, counted, turn, world, received } = setup();
   stream.notifyOffset = 1;
-  herald.opened(sheet);
+  notifier.opened(presenceLog);
   turn('1', '2');
   t.equal(stream.notifyOffset, 0, 'the notification offset is 0 without a hook');
   world.listens = true;
@@ -76,26 +76,26 @@ t.test('PresenceNotifier: delivers only the events that occur while a hook is ac
   turn('6');
   world.listens = true;
   turn('7');
-  t.strictSame(heard, ['3', '4', '5', '7']);
+  t.strictSame(received, ['3', '4', '5', '7']);
   t.strictSame(counted, [], 'no notification is dropped');
 });
 
 t.test('PresenceNotifier: resumes from the previous leader\'s offset in batches of 100', async (t) => {
-  const { herald, stream, sheet, counted, write, turn, world, heard, sizes } = telling();
+  const { notifier, stream, presenceLog, counted, write, turn, world, received, sizes } = setup();
   world.listens = true;
   for (let i = 1; i <= 255; i++) write(`${i}`);
   for (let i = 0; i < 4; i++) stream.log.shift();
   stream.notifyOffset = 3;
-  herald.opened(sheet);
+  notifier.opened(presenceLog);
   turn();
   t.strictSame(sizes, [100, 100, 51]);
-  t.strictSame([heard[0], heard.at(-1)], ['5', '255']);
+  t.strictSame([received[0], received.at(-1)], ['5', '255']);
   t.strictSame(counted, ['2 presence_untold_total'], 'trimmed entries are counted as dropped');
-  const other = telling();
+  const other = setup();
   other.world.listens = true;
   other.write('before');
-  other.herald.opened(other.sheet);
+  other.notifier.opened(other.presenceLog);
   t.equal(other.stream.notifyOffset, 2, 'the notification offset is set before the first write');
   other.turn('after');
-  t.strictSame(other.heard, ['after']);
+  t.strictSame(other.received, ['after']);
 });

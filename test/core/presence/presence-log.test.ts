@@ -7,31 +7,31 @@ import type { StreamRule } from '../../../src/core/history/storage/stream-store.
 import { infoOf, presenceEvent, readEntry, writeChange } from '../../../src/core/presence/entry-codec.js';
 import { PresenceLog } from '../../../src/core/presence/presence-log.js';
 import { parseBigIntJson, stringifyBigIntJson } from '../../../src/core/util/bigint-json.js';
-import { awakeStreams, entry, epoch } from '../history/kept.js';
+import { testStore, entry, epoch } from '../history/kept.js';
 
 const member = (n: number, info = '') => ({ client: formatClientId(1, n), user: `user ${n}`, info });
 
 /** Creates a stream with successive leaders. As on a replica, entries before the oldest known epoch are removed. */
 function stream() {
-  const streams = awakeStreams();
+  const streams = testStore();
   const stream = streams.get('presence c');
   let epochs = 0;
   const room = { left: Number.POSITIVE_INFINITY };
-  const write = ({ lead }: LedStream, data: Uint8Array, rule: StreamRule): boolean => {
+  const write = ({ leaderState }: LedStream, data: Uint8Array, rule: StreamRule): boolean => {
     if (room.left-- <= 0) return false;
-    streams.rule(stream, rule);
-    lead.committed = streams.append(stream, entry({ by: 0, seq: 0, data }));
+    streams.applyRule(stream, rule);
+    leaderState.committed = streams.append(stream, entry({ by: 0, seq: 0, data }));
     return true;
   };
   const takeOver = (): PresenceLog => {
     const name = `e-${++epochs}`;
     const epochHistory = continued(stream.epochHistory, stream.lastOffset, epoch(name, stream.lastOffset + 1));
     streams.resetLog(stream, epochHistory, stream.lastOffset, stream.lastOffset + 1);
-    const lead = new LeaderState(name, stream.lastOffset);
-    stream.lead = lead;
-    const sheet = new PresenceLog('c', { stream, lead }, { write });
-    sheet.renew();
-    return sheet;
+    const leaderState = new LeaderState(name, stream.lastOffset);
+    stream.leaderState = leaderState;
+    const presenceLog = new PresenceLog('c', { stream, leaderState: lead }, { write });
+    presenceLog.refreshSnapshot();
+    return presenceLog;
   };
   /** Returns the offset and member count of each snapshot entry. */
   const lists = (): string[] =>
@@ -46,33 +46,33 @@ t.test('PresenceLog: keeps a member across more leadership transfers than the ep
   const { takeOver } = stream();
   takeOver().write('join', member(1));
   for (let i = 2; i < 3 * MAX_EPOCHS; i++) {
-    const sheet = takeOver();
-    sheet.write('join', member(i));
-    sheet.write('leave', member(i));
+    const presenceLog = takeOver();
+    presenceLog.write('join', member(i));
+    presenceLog.write('leave', member(i));
   }
-  t.strictSame([...takeOver().roster.all()], [member(1)]);
+  t.strictSame([...takeOver().memberSet.all()], [member(1)]);
 });
 
 t.test('PresenceLog: the size of the stream depends on the member count and not on churn', async (t) => {
   const { stream: one, takeOver } = stream();
-  const sheet = takeOver();
-  sheet.write('join', member(1));
+  const presenceLog = takeOver();
+  presenceLog.write('join', member(1));
   for (let i = 2; i < 1000; i++) {
-    sheet.write('join', member(i));
-    sheet.write('leave', member(i));
+    presenceLog.write('join', member(i));
+    presenceLog.write('leave', member(i));
     // Commit the entry.
-    sheet.committed(one.lastOffset);
+    presenceLog.committed(one.lastOffset);
   }
   t.ok(one.log.length < 100, `${one.log.length} entries`);
-  t.strictSame([...takeOver().roster.all()], [member(1)]);
+  t.strictSame([...takeOver().memberSet.all()], [member(1)]);
 });
 
 t.test('PresenceLog: writes a snapshot after 16 entries plus two per member and trims once it is committed', async (t) => {
   const { stream: one, takeOver, lists } = stream();
-  const sheet = takeOver();
-  sheet.write('join', member(1));
+  const presenceLog = takeOver();
+  presenceLog.write('join', member(1));
   const churn = (upTo: number): number => {
-    while (one.lastOffset < upTo) sheet.write(sheet.roster.clients === 1 ? 'join' : 'leave', member(2));
+    while (one.lastOffset < upTo) presenceLog.write(presenceLog.memberSet.clients === 1 ? 'join' : 'leave', member(2));
     return one.maxEntries;
   };
   t.strictSame([churn(5), churn(16), churn(18)], [16, 16, 18], 'all entries are retained, with a minimum size of 16');
@@ -80,15 +80,15 @@ t.test('PresenceLog: writes a snapshot after 16 entries plus two per member and 
   churn(19);
   t.strictSame(lists(), ['20: 1']);
   t.equal(churn(30), 30, 'nothing is trimmed before the snapshot is committed');
-  sheet.committed(19);
+  presenceLog.committed(19);
   t.equal(churn(31), 31);
-  sheet.committed(20);
+  presenceLog.committed(20);
   t.equal(churn(37), 18);
   t.strictSame(lists(), ['20: 1']);
   one.notifyOffset = 10;
   t.equal(churn(38), 30, 'entries that hooks have not received are retained');
   t.strictSame(lists(), ['20: 1', '39: 1']);
-  sheet.write('leave', member(1));
+  presenceLog.write('leave', member(1));
   t.equal(one.ttlMs, 300_000, 'an empty channel has a finite TTL');
 });
 
@@ -103,14 +103,14 @@ t.test('PresenceLog: splits a large snapshot and ignores an incomplete one', asy
   takeOver();
   t.strictSame(lists(), ['304: 251 and more']);
   room.left = 2;
-  const sheet = takeOver();
-  t.equal(sheet.roster.clients, 300);
+  const presenceLog = takeOver();
+  t.equal(presenceLog.memberSet.clients, 300);
   t.strictSame(lists().slice(1), ['305: 251 and more', '306: 49']);
   room.left = 9;
-  sheet.committed(306);
-  sheet.write('leave', member(1));
+  presenceLog.committed(306);
+  presenceLog.write('leave', member(1));
   t.equal(one.maxEntries, 16);
-  t.strictSame([...takeOver().roster.all()].length, 299);
+  t.strictSame([...takeOver().memberSet.all()].length, 299);
 });
 
 t.test(
@@ -125,9 +125,9 @@ t.test(
     t.strictSame(value.ids, [12345678901234567891n, -9007199254740993n, 7]);
     t.equal(stringifyBigIntJson(value), exact, 'long integers keep their digits');
     const data = writeChange({ event: 'join', ...member(1, 'x'), clients: 1, users: 1 });
-    const heard = (channel: string) =>
+    const received = (channel: string) =>
       presenceEvent({ channel, data, binary: false, position: { epoch: 'e-1', offset: 4 } });
-    t.strictSame(heard('presence c'), { event: 'join', ...member(1, 'x'), clients: 1, users: 1, channel: 'c', id: 'e-1:4' });
-    t.equal(heard('c'), null);
+    t.strictSame(received('presence c'), { event: 'join', ...member(1, 'x'), clients: 1, users: 1, channel: 'c', id: 'e-1:4' });
+    t.equal(received('c'), null);
   },
 );

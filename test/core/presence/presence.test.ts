@@ -11,12 +11,12 @@ const named = (user: string) => ({ presence: { user, info: '' } });
 
 t.test('Presence: notifies hooks of each change once across a leader failure', async (t) => {
   const stage = new KeptStage({ nodes: 4 }).ready();
-  const heard: string[] = [];
+  const received: string[] = [];
   const ids = new Set<string>();
   let listens = true;
   const tell = (events: readonly PresenceEvent[], done: () => void): void => {
     for (const { event, user, channel, clients, id } of events) {
-      heard.push(`${event} ${user} ${channel} ${clients}`);
+      received.push(`${event} ${user} ${channel} ${clients}`);
       ids.add(id);
     }
     done();
@@ -27,19 +27,19 @@ t.test('Presence: notifies hooks of each change once across a leader failure', a
   stage.run(500);
   stage.join(0, stage.client(0, named('bob')), 'p');
   stage.run(500);
-  t.strictSame(heard.splice(0), ['join ann p 1', 'join bob p 2']);
-  const { keepers } = stage.node(0).mesh.explainHistory('presence p')!;
-  const sequencer = stage.sim.cluster.sites.find(({ nodeId }) => nodeId === keepers[0])!;
-  t.not(sequencer, stage.site(0), 'ann is not connected to the node that crashes');
-  stage.sim.cluster.crash(sequencer, false);
+  t.strictSame(received.splice(0), ['join ann p 1', 'join bob p 2']);
+  const { keepers: replicas } = stage.node(0).mesh.explainHistory('presence p')!;
+  const leader = stage.sim.cluster.sites.find(({ nodeId }) => nodeId === replicas[0])!;
+  t.not(leader, stage.site(0), 'ann is not connected to the node that crashes');
+  stage.sim.cluster.crash(leader, false);
   stage.sim.time.turn(stage.node(0), () => void stage.node(0).mesh.unsubscribe(ann, 'p'));
   stage.run(10_000);
-  t.strictSame(heard.splice(0), ['leave ann p 1']);
+  t.strictSame(received.splice(0), ['leave ann p 1']);
   t.equal(ids.size, 3);
   listens = false;
   stage.join(0, ann, 'p');
   stage.run(500);
-  t.strictSame(heard, []);
+  t.strictSame(received, []);
 });
 
 t.test('Presence: a query lists clients that have just joined, even during a burst of joins', async (t) => {
@@ -62,15 +62,15 @@ t.test('Presence: sets an identity on one channel, or on all current and future 
   const { mesh } = stage.node(0);
   const client = stage.client(0, named('ann'));
   for (const channel of ['p1', 'p2', 'c']) stage.join(0, client, channel);
-  const say = (user: string, channel?: string): string[] => {
+  const setUser = (user: string, channel?: string): string[] => {
     stage.sim.time.turn(stage.node(0), () => mesh.setPresence(client, { user, info: '' }, channel));
     stage.run(500);
     return ['p1', 'p2', 'p3'].map((name) => listed(stage, 1, name));
   };
-  t.strictSame(say('one', 'p1'), ['one', 'ann', '']);
-  t.strictSame(say('far', 'p3'), ['one', 'ann', ''], 'a channel without a subscription is not affected');
+  t.strictSame(setUser('one', 'p1'), ['one', 'ann', '']);
+  t.strictSame(setUser('far', 'p3'), ['one', 'ann', ''], 'a channel without a subscription is not affected');
   stage.join(0, client, 'p3');
-  t.strictSame(say('all'), ['all', 'all', 'all']);
+  t.strictSame(setUser('all'), ['all', 'all', 'all']);
   stage.join(0, client, 'p4');
   t.equal(listed(stage, 1, 'p4'), 'all');
   t.equal(mesh.presenceCounts()!.clients, 4);

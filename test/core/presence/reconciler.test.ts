@@ -5,151 +5,151 @@ import { LeaderState } from '../../../src/core/history/replication/leader-state.
 import type { StreamRule } from '../../../src/core/history/storage/stream-store.js';
 import type { Message } from '../../../src/core/message.js';
 import { type PresenceMember, readEntry } from '../../../src/core/presence/entry-codec.js';
-import { addTo, EMPTY_CHECKSUM } from '../../../src/core/presence/member-set.js';
-import type { Reports } from '../../../src/core/presence/node-digests.js';
-import { PresenceReconciler, type RecorderLimits } from '../../../src/core/presence/reconciler.js';
-import { awakeStreams, entry, epoch } from '../history/kept.js';
+import { addToChecksum, EMPTY_CHECKSUM } from '../../../src/core/presence/member-set.js';
+import type { NodeDigests } from '../../../src/core/presence/node-digests.js';
+import { PresenceReconciler, type ReconcilerLimits } from '../../../src/core/presence/reconciler.js';
+import { testStore, entry, epoch } from '../history/kept.js';
 import { testClock } from '../test-clock.js';
 
-const member = (boot: number, number: number, info = ''): PresenceMember => ({
+const member = (boot: number, number, info = ''): PresenceMember => ({
   client: formatClientId(boot, number),
   user: `${boot}.${number}`,
   info,
 });
-const sumOf = (members: readonly PresenceMember[]): number => members.reduce(addTo, EMPTY_CHECKSUM);
+const sumOf = (members: readonly PresenceMember[]): number => members.reduce(addToChecksum, EMPTY_CHECKSUM);
 
 /** Creates a reconciler that leads all streams, with live processes 1 and 2. `run` returns the changes written. */
-function recording(limits: Partial<RecorderLimits> = {}) {
+function setup(limits: Partial<ReconcilerLimits> = {}) {
   const { clock, pass } = testClock();
   const counted: string[] = [];
   const meter = {
     count: (name: string, by = 1, label = '') => void counted.push(`${name} ${by} ${label}`.trim()),
     observe: () => {},
   };
-  const streams = awakeStreams();
+  const streams = testStore();
   const leads = new Map<string, LedStream>();
-  const state = { digest: 'd', living: [1, 2], takes: true, leads: true };
+  const state = { digest: 'd', living: [1, 2], accepts: true, leads: true };
   const written: string[] = [];
   const entries: Message[] = [];
   const opened: string[] = [];
-  const recalled: string[] = [];
+  const resyncRequests: string[] = [];
   const led = (name: string): LedStream | null => {
     if (!state.leads) return null;
     let one = leads.get(name);
     if (one === undefined) {
       const stream = streams.get(name);
       streams.resetLog(stream, [epoch('e')], 0, 1);
-      one = { stream, lead: new LeaderState('e', 0) };
+      one = { stream, leaderState: new LeaderState('e', 0) };
       leads.set(name, one);
     }
     return one;
   };
   const write = ({ stream }: LedStream, data: Uint8Array, rule: StreamRule): boolean => {
-    if (!state.takes) return false;
-    streams.rule(stream, rule);
+    if (!state.accepts) return false;
+    streams.applyRule(stream, rule);
     streams.append(stream, entry({ by: 0, seq: 0, data }));
     const change = readEntry(data)!;
     entries.push({ channel: stream.name, binary: false, data, position: { epoch: 'e', offset: stream.lastOffset } });
     if ('event' in change) written.push(`${change.event} ${change.user}${change.info}`);
     return true;
   };
-  const sought: (() => void)[] = [];
-  const recorder = new PresenceReconciler(
+  const acquisitions: (() => void)[] = [];
+  const reconciler = new PresenceReconciler(
     {
       clock,
       meter,
       streams: {
         led,
         write,
-        seek: (_: string, then: () => void) => void sought.push(then),
+        seek: (_: string, then: () => void) => void acquisitions.push(then),
       } as unknown as InternalStreams,
       digest: () => state.digest,
-      lives: (boot) => state.living.includes(boot),
-      recall: (boot, channel) => void recalled.push(`${boot} ${channel}`),
+      isAlive: (boot) => state.living.includes(boot),
+      requestResync: (boot, channel) => void resyncRequests.push(`${boot} ${channel}`),
       opened: ({ channel }) => void opened.push(channel),
     },
     { walkChannels: 100, presenceGraceMs: 0, presenceChangesUpTo: 100, presenceListed: 3, ...limits },
   );
-  const attend = (
+  const update = (
     boot: number,
     rows: PresenceMember[],
     more: { gone?: PresenceMember[]; sum?: number; whole?: boolean; channel?: string } = {},
   ): void => {
     const { gone = [], sum = sumOf(rows), whole = false, channel = 'c' } = more;
     const frame = { channel, rows, gone: gone.map(({ client }) => client), sum, whole, more: false };
-    recorder.onAttend(boot, { kind: 'presenceUpdate', ...frame });
+    reconciler.onPresenceUpdate(boot, { kind: 'presenceUpdate', ...frame });
   };
-  const roll = (boot: number, sums: Record<string, number>, digest = 'd'): void => {
+  const sendDigest = (boot: number, sums: Record<string, number>, digest = 'd'): void => {
     const entries = Object.entries(sums).map(([channel, sum]) => ({ channel, sum }));
-    recorder.onRoll(boot, { kind: 'presenceDigest', digest, entries, first: true, more: false });
+    reconciler.onPresenceDigest(boot, { kind: 'presenceDigest', digest, entries, first: true, more: false });
   };
   const run = (ms = 20): string[] => {
     pass(ms);
     return written.splice(0);
   };
-  const asked = (): string[] => recalled.splice(0);
+  const resyncs = (): string[] => resyncRequests.splice(0);
   const list = (limit = 99) => {
-    const data = recorder.members('c', limit);
+    const data = reconciler.members('c', limit);
     return data === null ? null : readEntry(data);
   };
-  return { recorder, state, sought, entries, opened, counted, attend, roll, run, asked, list };
+  return { reconciler, state, acquisitions, entries, opened, counted, update, sendDigest, run, resyncs, list };
 }
 const [a, b, c] = [member(1, 1), member(1, 2), member(2, 1)];
 
 t.test(
   'PresenceReconciler: writes each change once and requests a resync if the checksum differs',
   async (t) => {
-    const { recorder, attend, run, asked, list } = recording();
-    attend(1, [a]);
-    attend(1, [a]);
-    attend(1, [{ ...a, info: '!' }]);
-    t.strictSame([run(), asked()], [['join 1.1', 'update 1.1!'], []]);
-    attend(1, [], { gone: [a], sum: sumOf([b]) });
-    t.strictSame([run(), asked()], [['leave 1.1!'], ['1 c']]);
-    attend(1, [], { sum: sumOf([b]) });
-    t.strictSame(asked(), [], 'the resync is requested once');
-    attend(1, [b], { whole: true });
-    attend(2, [c]);
-    t.strictSame([run(), asked()], [['join 1.2', 'join 2.1'], []]);
-    t.strictSame(recorder.counts(), { recorded: 1, members: 2 });
+    const { reconciler, update, run, resyncs, list } = setup();
+    update(1, [a]);
+    update(1, [a]);
+    update(1, [{ ...a, info: '!' }]);
+    t.strictSame([run(), resyncs()], [['join 1.1', 'update 1.1!'], []]);
+    update(1, [], { gone: [a], sum: sumOf([b]) });
+    t.strictSame([run(), resyncs()], [['leave 1.1!'], ['1 c']]);
+    update(1, [], { sum: sumOf([b]) });
+    t.strictSame(resyncs(), [], 'the resync is requested once');
+    update(1, [b], { whole: true });
+    update(2, [c]);
+    t.strictSame([run(), resyncs()], [['join 1.2', 'join 2.1'], []]);
+    t.strictSame(reconciler.counts(), { recorded: 1, members: 2 });
     t.match(list(), { members: [b, c], more: false, clients: 2, users: 2 });
     t.match(list(1), { members: [b], more: true, clients: 2 });
     t.match(list(0), { members: [], more: true, clients: 2 });
-    attend(1, [a], { whole: true });
+    update(1, [a], { whole: true });
     t.strictSame(run(), ['join 1.1', 'leave 1.2'], 'a member missing from the full list leaves');
   },
 );
 
 t.test('PresenceReconciler: applies digests of the current view and removes the members of dead processes', async (t) => {
-  const { recorder, state, attend, roll, run, asked } = recording();
-  attend(1, [a]);
-  attend(2, [c]);
+  const { reconciler, state, update, sendDigest, run, resyncs } = setup();
+  update(1, [a]);
+  update(2, [c]);
   run();
-  roll(1, { c: sumOf([a]) });
-  roll(2, {});
-  t.strictSame([run(), asked()], [['leave 2.1'], []]);
-  roll(1, { c: sumOf([a, b]), other: sumOf([a]) });
-  t.strictSame([run(), asked()], [[], ['1 c', '1 other']]);
-  roll(1, {}, 'next');
-  t.strictSame([run(), asked()], [[], []], 'a digest for a future view is not applied yet');
+  sendDigest(1, { c: sumOf([a]) });
+  sendDigest(2, {});
+  t.strictSame([run(), resyncs()], [['leave 2.1'], []]);
+  sendDigest(1, { c: sumOf([a, b]), other: sumOf([a]) });
+  t.strictSame([run(), resyncs()], [[], ['1 c', '1 other']]);
+  sendDigest(1, {}, 'next');
+  t.strictSame([run(), resyncs()], [[], []], 'a digest for a future view is not applied yet');
   state.digest = 'next';
-  recorder.viewChanged();
+  reconciler.viewChanged();
   t.strictSame(run(), ['leave 1.1']);
-  t.strictSame(recorder.counts(), { recorded: 0, members: 0 });
-  attend(2, [c]);
+  t.strictSame(reconciler.counts(), { recorded: 0, members: 0 });
+  update(2, [c]);
   run();
   state.living = [1];
-  recorder.viewChanged();
+  reconciler.viewChanged();
   t.strictSame(run(), ['leave 2.1'], 'the members of a dead process leave');
 });
 
 t.test('PresenceReconciler: limits the channels visited and the changes written per tick', async (t) => {
-  const { recorder, state, attend, run } = recording({ walkChannels: 4 });
-  for (const channel of ['c', 'd', 'e']) attend(2, [c], { channel });
-  for (let i = 0; i < 6; i++) attend(1, [member(1, i + 1)], { sum: 0 });
+  const { reconciler, state, update, run } = setup({ walkChannels: 4 });
+  for (const channel of ['c', 'd', 'e']) update(2, [c], { channel });
+  for (let i = 0; i < 6; i++) update(1, [member(1, i + 1)], { sum: 0 });
   run();
   state.living = [];
-  recorder.viewChanged();
+  reconciler.viewChanged();
   const turns = Array.from({ length: 8 }, () => run(1).length);
   t.equal(
     turns.reduce((sum, one) => sum + one),
@@ -160,51 +160,51 @@ t.test('PresenceReconciler: limits the channels visited and the changes written 
 });
 
 t.test('PresenceReconciler: retries after a refused write and waits for leadership of the stream', async (t) => {
-  const { recorder, state, sought, attend, roll, run, asked, list } = recording();
-  state.takes = false;
-  attend(1, [a]);
+  const { reconciler, state, acquisitions, update, sendDigest, run, resyncs, list } = setup();
+  state.accepts = false;
+  update(1, [a]);
   t.strictSame(run(), []);
-  state.takes = true;
-  roll(1, { c: sumOf([a]) });
+  state.accepts = true;
+  sendDigest(1, { c: sumOf([a]) });
   run(100);
-  t.strictSame(asked(), ['1 c']);
-  attend(1, [a], { whole: true });
+  t.strictSame(resyncs(), ['1 c']);
+  update(1, [a], { whole: true });
   t.strictSame(run(), ['join 1.1']);
   state.leads = false;
   t.equal(list(), null);
-  t.strictSame(recorder.counts(), { recorded: 0, members: 0 });
-  attend(1, [b]);
-  t.strictSame([run(), sought.length], [[], 1]);
+  t.strictSame(reconciler.counts(), { recorded: 0, members: 0 });
+  update(1, [b]);
+  t.strictSame([run(), acquisitions.length], [[], 1]);
   state.leads = true;
-  sought[0]();
+  acquisitions[0]();
   t.strictSame(run(), ['join 1.2']);
 });
 
 t.test(
   'PresenceReconciler: suppresses a leave during the grace period and ends that period when the user reconnects',
   async (t) => {
-    const { attend, run, asked } = recording({ presenceGraceMs: 100 });
+    const { update, run, resyncs } = setup({ presenceGraceMs: 100 });
     const nobody = { ...member(1, 3), user: '' };
-    attend(1, [a, b, nobody]);
-    attend(1, [], { gone: [a, b, nobody], sum: 0 });
+    update(1, [a, b, nobody]);
+    update(1, [], { gone: [a, b, nobody], sum: 0 });
     t.strictSame(run(50), ['join 1.1', 'join 1.2', 'join ', 'leave ']);
-    attend(1, [a]);
-    t.strictSame([run(100), asked()], [['leave 1.2'], []]);
-    attend(1, [b]);
-    attend(1, [], { gone: [a, b], sum: 0 });
-    attend(1, [], { gone: [a], sum: sumOf([a]) });
-    t.strictSame(asked(), ['1 c'], 'the checksum mismatch triggers a resync');
+    update(1, [a]);
+    t.strictSame([run(100), resyncs()], [['leave 1.2'], []]);
+    update(1, [b]);
+    update(1, [], { gone: [a, b], sum: 0 });
+    update(1, [], { gone: [a], sum: sumOf([a]) });
+    t.strictSame(resyncs(), ['1 c'], 'the checksum mismatch triggers a resync');
     run(20);
-    attend(2, [{ ...c, user: a.user }]);
+    update(2, [{ ...c, user: a.user }]);
     t.strictSame(run(20), ['join 1.1', 'leave 1.1'], 'b is still in its grace period');
     t.strictSame(run(60), ['leave 1.2']);
   },
 );
 
 t.test('PresenceReconciler: writes a leave and a join when a client changes its user', async (t) => {
-  const { attend, run, counted } = recording();
-  attend(1, [a]);
-  attend(1, [{ ...a, user: 'x' }]);
+  const { update, run, counted } = setup();
+  update(1, [a]);
+  update(1, [{ ...a, user: 'x' }]);
   t.strictSame(run(), ['join 1.1', 'leave 1.1', 'join x']);
   t.strictSame(
     counted,
@@ -213,68 +213,68 @@ t.test('PresenceReconciler: writes a leave and a join when a client changes its 
 });
 
 t.test('PresenceReconciler: requests another resync after a refused write', async (t) => {
-  const { state, attend, roll, run, asked, counted } = recording();
-  roll(1, { c: sumOf([a]) });
+  const { state, update, sendDigest, run, resyncs, counted } = setup();
+  sendDigest(1, { c: sumOf([a]) });
   run();
-  t.strictSame([asked(), counted], [['1 c'], ['presence_recalls_total 1']]);
-  state.takes = false;
-  attend(1, [a]);
-  state.takes = true;
-  t.strictSame([run(49), asked()], [[], []]);
-  t.strictSame([run(2), asked()], [[], ['1 c']]);
+  t.strictSame([resyncs(), counted], [['1 c'], ['presence_recalls_total 1']]);
+  state.accepts = false;
+  update(1, [a]);
+  state.accepts = true;
+  t.strictSame([run(49), resyncs()], [[], []]);
+  t.strictSame([run(2), resyncs()], [[], ['1 c']]);
 });
 
 t.test('PresenceReconciler: forgets a resync request with its session and applies an early digest when its view arrives', async (t) => {
-  const { recorder, state, attend, roll, run, asked } = recording();
-  attend(2, [c]);
-  attend(1, [a], { sum: sumOf([a, b]) });
-  recorder.sessionLost(1);
-  attend(1, [a], { sum: sumOf([a, b]) });
-  t.strictSame(asked(), ['1 c', '1 c']);
+  const { reconciler, state, update, sendDigest, run, resyncs } = setup();
+  update(2, [c]);
+  update(1, [a], { sum: sumOf([a, b]) });
+  reconciler.sessionLost(1);
+  update(1, [a], { sum: sumOf([a, b]) });
+  t.strictSame(resyncs(), ['1 c', '1 c']);
   run();
-  roll(2, {});
+  sendDigest(2, {});
   t.strictSame(run(), ['leave 2.1']);
-  roll(1, { other: sumOf([b]) }, 'next');
+  sendDigest(1, { other: sumOf([b]) }, 'next');
   run();
-  t.strictSame(asked(), []);
+  t.strictSame(resyncs(), []);
   state.digest = 'next';
-  recorder.viewChanged();
+  reconciler.viewChanged();
   run();
-  t.strictSame(asked(), ['1 other']);
+  t.strictSame(resyncs(), ['1 other']);
 });
 
 t.test('PresenceReconciler: discards the updates of a process whose session is lost during a takeover', async (t) => {
-  const { recorder, state, sought, attend, run } = recording();
+  const { reconciler, state, acquisitions, update, run } = setup();
   state.leads = false;
   for (let boot = 1; boot <= 50; boot++) {
-    attend(boot, [member(boot, 1)]);
-    recorder.sessionLost(boot);
+    update(boot, [member(boot, 1)]);
+    reconciler.sessionLost(boot);
   }
   state.leads = true;
-  for (const then of sought) then();
+  for (const then of acquisitions) then();
   t.strictSame(run(), []);
-  const { reports } = recorder as unknown as { reports: Reports };
+  const { reports } = reconciler as unknown as { reports: NodeDigests };
   t.strictSame([...reports.all()], []);
 });
 
 t.test('PresenceReconciler: takes over a stream only if it has reported members, and then rebuilds its log', async (t) => {
-  const { recorder, state, sought, opened, attend, roll, run, asked, list } = recording({ walkChannels: 4 });
-  attend(1, [a]);
-  attend(2, [c], { channel: 'd' });
+  const { reconciler, state, acquisitions, opened, update, sendDigest, run, resyncs, list } = setup({ walkChannels: 4 });
+  update(1, [a]);
+  update(2, [c], { channel: 'd' });
   run();
   state.leads = false;
-  recorder.lookAt('c');
-  recorder.lookAt('empty');
+  reconciler.schedule('c');
+  reconciler.schedule('empty');
   run();
-  t.equal(sought.length, 1);
+  t.equal(acquisitions.length, 1);
   state.leads = true;
   t.match(list(), { members: [a], clients: 1 });
-  t.strictSame([opened, recorder.counts()], [['c', 'd', 'c'], { recorded: 2, members: 2 }]);
-  roll(1, { c: sumOf([a, b]) });
+  t.strictSame([opened, reconciler.counts()], [['c', 'd', 'c'], { recorded: 2, members: 2 }]);
+  sendDigest(1, { c: sumOf([a, b]) });
   run();
-  t.strictSame(asked(), ['1 c']);
+  t.strictSame(resyncs(), ['1 c']);
   state.living = [];
-  recorder.viewChanged();
+  reconciler.viewChanged();
   t.match(list(), { members: [], clients: 0 }, 'a query does not list the members of dead processes');
   t.strictSame(run(), ['leave 1.1', 'leave 2.1']);
 });
@@ -282,15 +282,15 @@ t.test('PresenceReconciler: takes over a stream only if it has reported members,
 t.test(
   'PresenceReconciler: suppresses events above the member limit and limits the size of a list',
   async (t) => {
-    const { recorder, entries, counted, attend, list } = recording({ presenceChangesUpTo: 1, presenceListed: 9 });
-    const told = (): boolean[] => entries.map((entry) => recorder.committed('c', entry));
-    for (const one of [a, b, c]) attend(one === c ? 2 : 1, [one]);
-    t.strictSame(told(), [true, true, false]);
+    const { reconciler, entries, counted, update, list } = setup({ presenceChangesUpTo: 1, presenceListed: 9 });
+    const forwarded = (): boolean[] => entries.map((entry) => reconciler.committed('c', entry));
+    for (const one of [a, b, c]) update(one === c ? 2 : 1, [one]);
+    t.strictSame(forwarded(), [true, true, false]);
     t.equal(counted.at(-1), 'presence_withheld_total 1');
-    attend(1, [], { gone: [a, b], sum: 0 });
-    t.strictSame(told(), Array(5).fill(true), 'events resume below the limit');
+    update(1, [], { gone: [a, b], sum: 0 });
+    t.strictSame(forwarded(), Array(5).fill(true), 'events resume below the limit');
     const large = [1, 2, 3].map((number) => member(1, number, 'x'.repeat(1_200_000)));
-    attend(1, large);
+    update(1, large);
     t.match(list(), { members: { length: 3 }, more: true, clients: 4 });
   },
 );

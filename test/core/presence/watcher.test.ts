@@ -16,7 +16,7 @@ function channel(answers = true) {
     lists: 0,
     unsubscribes: 0,
   };
-  const heard: string[] = [];
+  const received: string[] = [];
   const began: PresenceOutcome[] = [];
   const deps = {
     clientId: '9',
@@ -40,15 +40,15 @@ function channel(answers = true) {
       return () => waiting.delete(fn);
     },
   };
-  const following = new PresenceWatcher(
+  const watcher = new PresenceWatcher(
     'c',
     deps,
-    ({ event, client, info }) => heard.push(`${event} ${client}${info}`),
+    ({ event, client, info }) => received.push(`${event} ${client}${info}`),
     (outcome) => began.push(outcome),
   );
-  const says = (event: PresenceChangeEntry['event'], one: PresenceMember): void => {
+  const emit = (event: PresenceChangeEntry['event'], one: PresenceMember): void => {
     const data = writeChange({ event, ...one, clients: 2, users: 1 });
-    following.onMessage({ channel: 'presence c', data, binary: false, position: { epoch: 'a-1', offset: 9 } });
+    watcher.onMessage({ channel: 'presence c', data, binary: false, position: { epoch: 'a-1', offset: 9 } });
   };
   /** Runs the scheduled timers. */
   const later = (): void => {
@@ -56,67 +56,67 @@ function channel(answers = true) {
     waiting.clear();
     for (const fn of due) fn();
   };
-  return { later, played, heard, began, following, says };
+  return { later, played, received, began, watcher, emit };
 }
 
 t.test('PresenceWatcher: reports the list, then each change, and the differences after a gap', async (t) => {
-  const { later, played, heard, began, following, says } = channel();
+  const { later, played, received, began, watcher, emit } = channel();
   t.match(began, [{ ok: true, members: [{ client: '1' }, { client: '2' }] }]);
-  says('leave', member('1'));
-  says('join', member('3'));
-  t.strictSame(heard.splice(0), ['leave 1', 'join 3']);
-  following.anew();
-  says('leave', member('2'));
-  t.strictSame(heard, [], 'changes before the next list are ignored');
+  emit('leave', member('1'));
+  emit('join', member('3'));
+  t.strictSame(received.splice(0), ['leave 1', 'join 3']);
+  watcher.resync();
+  emit('leave', member('2'));
+  t.strictSame(received, [], 'changes before the next list are ignored');
   played.members = [member('3', '{}'), member('4')];
   later();
-  t.strictSame(heard.splice(0), ['leave 2', 'update 3{}', 'join 4']);
+  t.strictSame(received.splice(0), ['leave 2', 'update 3{}', 'join 4']);
   Object.assign(played, { members: [], complete: false });
-  following.anew();
+  watcher.resync();
   later();
-  t.strictSame(heard, [], 'a truncated list produces no leaves');
+  t.strictSame(received, [], 'a truncated list produces no leaves');
   t.equal(began.length, 1);
 });
 
 t.test('PresenceWatcher: fetches the list again if recovery fails and reports nothing after close', async (t) => {
-  const { later, played, heard, following, says } = channel();
+  const { later, played, received, watcher, emit } = channel();
   played.recovers = false;
-  following.anew();
+  watcher.resync();
   later();
   later();
   t.equal(played.lists, 3);
   played.recovers = true;
   later();
-  following.close();
+  watcher.close();
   const { lists } = played;
-  says('join', member('5'));
-  following.anew();
+  emit('join', member('5'));
+  watcher.resync();
   later();
   t.equal(played.lists, lists);
-  t.strictSame(heard, []);
+  t.strictSame(received, []);
 });
 
 t.test('PresenceWatcher: fails if the first list is unavailable but retries later lists', async (t) => {
   const none = channel(false);
   t.strictSame(none.began, [{ ok: false, reason: 'unavailable' }]);
-  none.following.anew();
+  none.watcher.resync();
   none.later();
   t.strictSame([none.played.lists, none.began.length], [1, 1]);
-  const { later, played, heard, began, following, says } = channel();
+  const { later, played, received, began, watcher, emit } = channel();
   played.answers = false;
-  following.anew();
-  following.anew();
+  watcher.resync();
+  watcher.resync();
   t.equal(played.unsubscribes, 2, 'the watcher unsubscribes during a resync');
   for (let i = 0; i < 3; i++) later();
   t.equal(played.lists, 4, 'only one request is pending at a time');
   played.answers = true;
   played.members = [member('2')];
   later();
-  t.strictSame([heard, began.length], [['leave 1'], 1]);
-  says('join', member('3'));
-  t.equal(heard.length, 2);
-  following.anew();
-  following.close();
+  t.strictSame([received, began.length], [['leave 1'], 1]);
+  emit('join', member('3'));
+  t.equal(received.length, 2);
+  watcher.resync();
+  watcher.close();
   later();
   t.equal(played.lists, 5);
 });

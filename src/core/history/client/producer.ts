@@ -16,22 +16,22 @@ import { type PendingPublish, PublishQueue } from './publish-queue.js';
 
 const TICK_MS = 25;
 /** The latency histogram samples one in this many publishes. */
-const TIMED = 16;
+const LATENCY_SAMPLE_INTERVAL = 16;
 
 export class Producer {
   waiting = 0;
   private bytes = 0;
   /** The queues of channels that have pending publishes, or had some since the last tick. */
-  private readonly lines = new Map<string, PublishQueue>();
+  private readonly queues = new Map<string, PublishQueue>();
   /** Queues with publishes that could not be sent or were refused. */
-  private readonly stuck = new Set<PublishQueue>();
+  private readonly blocked = new Set<PublishQueue>();
   /** Queues that have become empty since the last tick. */
-  private resting: PublishQueue[] = [];
+  private idleQueues: PublishQueue[] = [];
   /** Sent publishes, indexed by attempt ID starting at `firstId`. Some have since been resent or finished. */
   private readonly sent = new Fifo<PendingPublish>();
   private firstId = 1;
   /** Pending publishes, oldest first, for expiry. Some may already be finished. */
-  private readonly order = new Fifo<PendingPublish>();
+  private readonly pending = new Fifo<PendingPublish>();
   private lastSeq = 0;
   private ticking = false;
 
@@ -54,54 +54,54 @@ export class Producer {
     const bytes = bytesOf(message);
     if (this.waiting >= historyQueue || this.bytes + bytes > historyQueueBytes)
       return `overloaded: ${this.waiting} publishes are waiting for history replication`;
-    let line = this.lines.get(channel);
-    if (line === undefined) {
-      line = new PublishQueue(channel);
-      this.lines.set(channel, line);
+    let queue = this.queues.get(channel);
+    if (queue === undefined) {
+      queue = new PublishQueue(channel);
+      this.queues.set(channel, queue);
     }
     const item: PendingPublish = {
-      line,
+      queue,
       message,
       rule,
       key: key ?? '',
       seq: ++this.lastSeq,
-      began: this.context.clock.now(),
+      startedAt: this.context.clock.now(),
       done,
       id: 0,
-      tries: 0,
+      attempts: 0,
       before: null,
       next: null,
-      isOver: false,
+      isFinished: false,
     };
-    line.add(item);
-    this.order.push(item);
+    queue.add(item);
+    this.pending.push(item);
     this.waiting++;
     this.bytes += bytes;
     if (!this.ticking) this.tick();
-    if (line.isOpen) this.sendItems(line);
-    else if (!line.refused) this.send(line);
+    if (queue.isOpen) this.sendItems(queue);
+    else if (!queue.refused) this.send(queue);
     return null;
   }
 
   // ── sending ──
 
   /** Sends the unsent publishes in order. Resends all of them if the leader or its session has changed. */
-  private send(line: PublishQueue): void {
-    const sequencer = this.history.replicasOf(line.channel)[0];
-    const peer = sequencer === this.context.selfId ? null : this.history.peers.find(sequencer ?? '');
-    if (peer === undefined || peer?.session === null) return void this.stuck.add(line);
-    if (!line.isOpen || line.to !== peer) {
-      for (const item of line.items()) item.id = 0;
-      this.forgetSent();
-      line.turnTo(peer, peer?.session ?? null);
+  private send(queue: PublishQueue): void {
+    const leaderId = this.history.replicasOf(queue.channel)[0];
+    const peer = leaderId === this.context.selfId ? null : this.history.peers.find(leaderId ?? '');
+    if (peer === undefined || peer?.session === null) return void this.blocked.add(queue);
+    if (!queue.isOpen || queue.to !== peer) {
+      for (const item of queue.items()) item.id = 0;
+      this.trimSent();
+      queue.redirect(peer, peer?.session ?? null);
     }
-    this.sendItems(line);
+    this.sendItems(queue);
   }
 
-  private sendItems(line: PublishQueue): void {
-    for (let item = line.take(); item !== null; item = line.take()) this.sendItem(item, line.to);
-    if (line.refused) this.stuck.add(line);
-    else if (this.stuck.size > 0) this.stuck.delete(line);
+  private sendItems(queue: PublishQueue): void {
+    for (let item = queue.nextUnsent(); item !== null; item = queue.nextUnsent()) this.sendItem(item, queue.to);
+    if (queue.refused) this.blocked.add(queue);
+    else if (this.blocked.size > 0) this.blocked.delete(queue);
   }
 
   private sendItem(item: PendingPublish, peer: Peer | null): void {
@@ -109,109 +109,109 @@ export class Producer {
     const { channel, binary, data, headers = '' } = item.message;
     const id = this.firstId + this.sent.length;
     item.id = id;
-    item.tries++;
+    item.attempts++;
     this.sent.push(item);
     // Read this at send time, because the previous publish may have finished since this one was queued.
     const after = before?.seq ?? 0;
     const { size, ttlMs } = rule;
     if (peer === null) {
-      const answer = (result: AppendResult): void => this.onResult(id, result);
-      this.history.leader.append(null, { channel, key, binary, data, seq, after, size, ttlMs, headers }, answer);
+      const respond = (result: AppendResult): void => this.onResult(id, result);
+      this.history.leader.append(null, { channel, key, binary, data, seq, after, size, ttlMs, headers }, respond);
     } else
       peer.outbox.sendUnsequenced({ kind: 'append', id, channel, key, binary, data, seq, after, size, ttlMs, headers });
   }
 
   /** Resends pending publishes to the current leaders after a view or session change. */
   retry(): void {
-    for (const line of [...this.lines.values()]) {
-      if (this.lines.get(line.channel) !== line) continue;
-      if (line.isEmpty) this.lines.delete(line.channel);
-      else this.send(line);
+    for (const queue of [...this.queues.values()]) {
+      if (this.queues.get(queue.channel) !== queue) continue;
+      if (queue.isEmpty) this.queues.delete(queue.channel);
+      else this.send(queue);
     }
   }
 
   // ── responses ──
 
-  onAppended(peer: Peer, answer: Appended): void {
-    if (this.sent.at(answer.id - this.firstId)?.line.to === peer) this.onResult(answer.id, answer);
+  onAppended(peer: Peer, response: Appended): void {
+    if (this.sent.at(response.id - this.firstId)?.queue.to === peer) this.onResult(response.id, response);
   }
 
   private onResult(id: number, { outcome, epoch, offset, success, fail, unconfirmed }: AppendResult): void {
     const item = this.sent.at(id - this.firstId);
     if (item?.id !== id) return;
     item.id = 0;
-    this.forgetSent();
-    const { line, tries } = item;
+    this.trimSent();
+    const { queue, attempts } = item;
     if (outcome === 'refused') {
-      line.refused = true;
-      this.stuck.add(line);
+      queue.refused = true;
+      this.blocked.add(queue);
       return;
     }
     if (epoch === '') {
-      const problem = `the position of a message on ${line.channel} is unknown: it was retried after newer messages had replaced it in the history; it may have been delivered`;
-      return this.end(item, { success, fail: 1, unconfirmed: [line.to?.nodeId ?? this.context.selfId], problem });
+      const problem = `the position of a message on ${queue.channel} is unknown: it was retried after newer messages had replaced it in the history; it may have been delivered`;
+      return this.finish(item, { success, fail: 1, unconfirmed: [queue.to?.nodeId ?? this.context.selfId], problem });
     }
     const position = { epoch, offset };
-    if (outcome === 'accepted') return this.end(item, { success, fail, unconfirmed, position });
-    if (tries === 1) return this.end(item, { success, fail, unconfirmed, position, known: true });
+    if (outcome === 'accepted') return this.finish(item, { success, fail, unconfirmed, position });
+    if (attempts === 1) return this.finish(item, { success, fail, unconfirmed, position, known: true });
     // An earlier attempt succeeded, and its delivery counts are lost. Report a failure so that callers who see only
     // `success` and `fail` know that the counts are incomplete (rule 13).
-    const sequencer = line.to?.nodeId ?? this.context.selfId;
-    this.end(item, { success, fail: Math.max(1, fail), unconfirmed: [sequencer], position });
+    const leaderId = queue.to?.nodeId ?? this.context.selfId;
+    this.finish(item, { success, fail: Math.max(1, fail), unconfirmed: [leaderId], position });
   }
 
   /** Removes finished and superseded attempts from the front of `sent`. */
-  private forgetSent(): void {
+  private trimSent(): void {
     for (let item = this.sent.first(); item !== undefined && item.id !== this.firstId; item = this.sent.first()) {
       this.sent.shift();
       this.firstId++;
     }
   }
 
-  private end(item: PendingPublish, result: PublishResult): void {
-    const { line, message, began, seq, done } = item;
-    line.remove(item);
-    if (line.isEmpty) this.rest(line);
+  private finish(item: PendingPublish, result: PublishResult): void {
+    const { queue, message, startedAt, seq, done } = item;
+    queue.remove(item);
+    if (queue.isEmpty) this.markIdle(queue);
     // Release finished publishes now, or the garbage collector would keep copying them until the next tick.
-    while (this.order.first()?.isOver) this.order.shift();
+    while (this.pending.first()?.isFinished) this.pending.shift();
     this.waiting--;
     this.bytes -= bytesOf(message);
-    if (seq % TIMED === 0)
-      this.context.meter.observe('history_append_seconds', (this.context.clock.now() - began) / 1000);
+    if (seq % LATENCY_SAMPLE_INTERVAL === 0)
+      this.context.meter.observe('history_append_seconds', (this.context.clock.now() - startedAt) / 1000);
     done?.(result);
   }
 
   /** Keeps an empty queue until the next tick, because another publish on the channel often follows. */
-  private rest(line: PublishQueue): void {
-    if (this.stuck.delete(line) || !line.isOpen) this.lines.delete(line.channel);
-    else if (!line.isResting) {
-      line.isResting = true;
-      this.resting.push(line);
+  private markIdle(queue: PublishQueue): void {
+    if (this.blocked.delete(queue) || !queue.isOpen) this.queues.delete(queue.channel);
+    else if (!queue.isIdle) {
+      queue.isIdle = true;
+      this.idleQueues.push(queue);
     }
   }
 
-  private forgetResting(): void {
-    const { resting } = this;
-    this.resting = [];
-    for (const line of resting) {
-      line.isResting = false;
-      if (line.isEmpty && this.lines.get(line.channel) === line) this.lines.delete(line.channel);
+  private deleteIdleQueues(): void {
+    const { idleQueues } = this;
+    this.idleQueues = [];
+    for (const queue of idleQueues) {
+      queue.isIdle = false;
+      if (queue.isEmpty && this.queues.get(queue.channel) === queue) this.queues.delete(queue.channel);
     }
   }
 
   // ── timeouts ──
 
   private fail(item: PendingPublish): void {
-    const { channel } = item.line;
-    const sequencer = this.history.replicasOf(channel)[0] ?? this.context.selfId;
+    const { channel } = item.queue;
+    const leaderId = this.history.replicasOf(channel)[0] ?? this.context.selfId;
     item.id = 0;
-    this.forgetSent();
+    this.trimSent();
     this.context.meter.count('history_publishes_failed_total');
-    this.end(item, {
+    this.finish(item, {
       success: 0,
       fail: 1,
-      unconfirmed: [sequencer],
-      problem: `publish to ${channel} timed out waiting for all replicas (leader: ${sequencer}); the message may still be delivered, and retrying with the same idempotency key is safe`,
+      unconfirmed: [leaderId],
+      problem: `publish to ${channel} timed out waiting for all replicas (leader: ${leaderId}); the message may still be delivered, and retrying with the same idempotency key is safe`,
     });
   }
 
@@ -219,8 +219,8 @@ export class Producer {
     this.ticking = true;
     this.context.clock.after(TICK_MS, () => {
       this.expire(this.context.clock.now() - this.context.tuning.publishTimeoutMs);
-      for (const line of [...this.stuck]) if (this.stuck.has(line)) this.send(line);
-      this.forgetResting();
+      for (const queue of [...this.blocked]) if (this.blocked.has(queue)) this.send(queue);
+      this.deleteIdleQueues();
       this.ticking = this.waiting > 0;
       if (this.ticking) this.tick();
     });
@@ -228,10 +228,10 @@ export class Producer {
 
   /** Fails the publishes that started at or before `until`. */
   private expire(until: number): void {
-    for (let item = this.order.first(); item !== undefined; item = this.order.first()) {
-      if (!item.isOver && item.began > until) return;
-      this.order.shift();
-      if (!item.isOver) this.fail(item);
+    for (let item = this.pending.first(); item !== undefined; item = this.pending.first()) {
+      if (!item.isFinished && item.startedAt > until) return;
+      this.pending.shift();
+      if (!item.isFinished) this.fail(item);
     }
   }
 

@@ -4,22 +4,22 @@ import type { Message, PublishResult } from '../../message.js';
 import type { Peer, Session } from '../../peers/peer.js';
 
 export interface PendingPublish {
-  readonly line: PublishQueue;
+  readonly queue: PublishQueue;
   readonly message: Message;
   readonly rule: HistoryRule;
   /** The idempotency key, or an empty string. */
   readonly key: string;
   /** The sequence number among this node's publishes. */
   readonly seq: number;
-  readonly began: number;
+  readonly startedAt: number;
   readonly done: ((result: PublishResult) => void) | null;
   /** The ID of the latest attempt, or 0 if no attempt is in flight. */
   id: number;
-  tries: number;
+  attempts: number;
   /** Links to the adjacent publishes in the queue. */
   before: PendingPublish | null;
   next: PendingPublish | null;
-  isOver: boolean;
+  isFinished: boolean;
 }
 
 export class PublishQueue {
@@ -29,9 +29,9 @@ export class PublishQueue {
   /** True if an attempt was refused. The next tick resends the whole queue. */
   refused = false;
   /** True if the producer deletes this queue at the next tick, provided that it is still empty. */
-  isResting = false;
+  isIdle = false;
   /** True once `redirect` has been called. */
-  private isTurned = false;
+  private hasDestination = false;
   private first: PendingPublish | null = null;
   private last: PendingPublish | null = null;
   /** The next publish to send. */
@@ -48,7 +48,7 @@ export class PublishQueue {
    * revisits all queues after a view change.
    */
   get isOpen(): boolean {
-    return this.isTurned && !this.refused && (this.to === null || this.to.session === this.session);
+    return this.hasDestination && !this.refused && (this.to === null || this.to.session === this.session);
   }
 
   add(item: PendingPublish): void {
@@ -66,20 +66,20 @@ export class PublishQueue {
     if (next === null) this.last = before;
     else next.before = before;
     if (this.unsent === item) this.unsent = next;
-    item.isOver = true;
+    item.isFinished = true;
   }
 
   /** Sets the destination and marks all publishes as unsent. */
-  turnTo(to: Peer | null, session: Session | null): void {
+  redirect(to: Peer | null, session: Session | null): void {
     this.to = to;
     this.session = session;
     this.refused = false;
-    this.isTurned = true;
+    this.hasDestination = true;
     this.unsent = this.first;
   }
 
   /** Returns the next publish to send, or null if none is left or one was refused. */
-  take(): PendingPublish | null {
+  nextUnsent(): PendingPublish | null {
     const item = this.refused ? null : this.unsent;
     if (item !== null) this.unsent = item.next;
     return item;

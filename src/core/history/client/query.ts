@@ -34,18 +34,18 @@ export function validateKey(key: unknown, name = 'key'): string | null {
 }
 
 /** Converts untrusted input to a query, or returns an error message. Null fields are treated as omitted. */
-export function parseHistoryQuery(asked: {
+export function parseHistoryQuery(input: {
   readonly since?: unknown;
   readonly limit?: unknown;
   readonly reverse?: unknown;
 }): HistoryQuery | string {
-  const since = asked.since ?? undefined;
-  const limit = asked.limit ?? undefined;
-  const reverse = asked.reverse ?? false;
-  const wrong = since === undefined ? null : validatePosition(since);
-  if (wrong !== null) return `since: ${wrong}`;
+  const since = input.since ?? undefined;
+  const limit = input.limit ?? undefined;
+  const reverse = input.reverse ?? false;
+  const error = since === undefined ? null : validatePosition(since);
+  if (error !== null) return `since: ${error}`;
   if (limit !== undefined && !(Number.isInteger(limit) && (limit as number) >= 0 && (limit as number) <= MAX_READ))
-    return `limit must be a whole number from 0 to ${MAX_READ}, not ${shown(limit)}`;
+    return `limit must be a whole number from 0 to ${MAX_READ}, not ${describeValue(limit)}`;
   if (typeof reverse !== 'boolean') return 'reverse must be true or false';
   return {
     reverse,
@@ -55,73 +55,73 @@ export function parseHistoryQuery(asked: {
 }
 
 /** Formats a value for an error message. Objects are not converted, because their `toString` may not be callable. */
-const shown = (value: unknown): string => (typeof value === 'object' ? 'an object' : String(value).slice(0, 24));
+const describeValue = (value: unknown): string => (typeof value === 'object' ? 'an object' : String(value).slice(0, 24));
 
 const DEFAULT_LIMIT = 100;
 
-export interface ExtractDeps {
+export interface PagedReadDeps {
   /** Calls `done` with null if the leader does not respond in time. */
-  read(request: ReadRequest, done: (answer: ReadReply | null) => void): void;
-  messages(answer: ReadReply): Message[];
+  read(request: ReadRequest, done: (response: ReadReply | null) => void): void;
+  messages(response: ReadReply): Message[];
 }
 
 /** Runs one history query, reading as many pages as it needs. */
 export class PagedRead {
   private readonly found: Message[] = [];
   private bytes = 0;
-  private readonly most: number;
+  private readonly maxMessages: number;
   /** True if the newest messages are wanted, so the oldest are discarded when a limit is exceeded. */
   private readonly newest: boolean;
 
   constructor(
-    private readonly deps: ExtractDeps,
+    private readonly deps: PagedReadDeps,
     /** A request for all entries after the query's position, or for the current position. */
     private readonly request: ReadRequest,
-    private readonly question: HistoryQuery,
+    private readonly query: HistoryQuery,
     private readonly maxBytes: number,
     private readonly done: (outcome: HistoryOutcome) => void,
   ) {
-    this.most = Math.min(question.limit ?? DEFAULT_LIMIT, MAX_READ, request.size);
-    this.newest = question.since === undefined || question.reverse === true;
+    this.maxMessages = Math.min(query.limit ?? DEFAULT_LIMIT, MAX_READ, request.size);
+    this.newest = query.since === undefined || query.reverse === true;
   }
 
   start(): void {
-    const { request, question, most } = this;
+    const { request, query, maxMessages } = this;
     // For a negative offset, request that many entries regardless of `limit`, because the result starts at the oldest
     // of them.
     if (request.what === 'newest') this.read(request);
-    else if (question.since !== undefined) this.read({ ...request, limit: Math.min(request.limit, this.rest) });
-    else this.read({ ...request, what: most === 0 ? 'head' : 'newest', limit: most });
+    else if (query.since !== undefined) this.read({ ...request, limit: Math.min(request.limit, this.nextPageLimit) });
+    else this.read({ ...request, what: maxMessages === 0 ? 'head' : 'newest', limit: maxMessages });
   }
 
   private read(request: ReadRequest): void {
-    this.deps.read(request, (answer) => {
-      if (answer === null) return this.done({ ok: false, reason: 'unavailable' });
-      const { epochHistory, lastOffset } = answer;
+    this.deps.read(request, (response) => {
+      if (response === null) return this.done({ ok: false, reason: 'unavailable' });
+      const { epochHistory, lastOffset } = response;
       const isFirstPage = request.what === 'after' && this.found.length === 0;
-      const outcome = isFirstPage && exceedsSize(answer, request.size) ? 'too_old' : answer.outcome;
+      const outcome = isFirstPage && exceedsSize(response, request.size) ? 'too_old' : response.outcome;
       const position = positionAt(epochHistory, lastOffset);
-      const { since } = this.question;
-      const own = outcome === 'unknown_epoch' && since?.anyEpoch ? positionIn(answer, since) : null;
-      if (own !== null && own.epoch !== request.epoch) return this.read({ ...request, ...own });
+      const { since } = this.query;
+      const resolved = outcome === 'unknown_epoch' && since?.anyEpoch ? positionIn(response, since) : null;
+      if (resolved !== null && resolved.epoch !== request.epoch) return this.read({ ...request, ...resolved });
       if (outcome !== 'ok')
         return this.done({ ok: true, position, recovered: false, reason: outcome as RecoveryFailure, messages: [] });
-      const messages = this.deps.messages(answer);
+      const messages = this.deps.messages(response);
       this.add(messages);
       const last = messages.at(-1)?.position;
       if (last !== undefined && last.offset < lastOffset && (this.newest || !this.isFull))
-        return this.read({ ...this.request, what: 'after', ...last, limit: this.rest });
+        return this.read({ ...this.request, what: 'after', ...last, limit: this.nextPageLimit });
       this.end(position);
     });
   }
 
   /** The maximum number of messages for the next page. */
-  private get rest(): number {
-    return this.newest ? this.request.limit : this.most - this.found.length;
+  private get nextPageLimit(): number {
+    return this.newest ? this.request.limit : this.maxMessages - this.found.length;
   }
 
   private get isFull(): boolean {
-    return this.found.length >= this.most || this.bytes >= this.maxBytes;
+    return this.found.length >= this.maxMessages || this.bytes >= this.maxBytes;
   }
 
   private add(messages: readonly Message[]): void {
@@ -129,13 +129,13 @@ export class PagedRead {
       if (!this.newest && this.isFull) return;
       this.found.push(message);
       this.bytes += bytesOf(message);
-      while (this.newest && (this.found.length > this.most || (this.found.length > 1 && this.bytes > this.maxBytes)))
+      while (this.newest && (this.found.length > this.maxMessages || (this.found.length > 1 && this.bytes > this.maxBytes)))
         this.bytes -= bytesOf(this.found.shift()!);
     }
   }
 
   private end(position: ReturnType<typeof positionAt>): void {
-    const messages = this.question.reverse ? this.found.reverse() : this.found;
+    const messages = this.query.reverse ? this.found.reverse() : this.found;
     this.done({ ok: true, position, recovered: true, reason: null, messages });
   }
 }

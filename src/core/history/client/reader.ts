@@ -12,7 +12,7 @@ import type { ReadReply, ReadRequest } from '../replication/read-handler.js';
 interface PendingRead {
   readonly request: ReadRequest;
   readonly deadline: number;
-  readonly done: ((answer: ReadReply | null) => void)[];
+  readonly done: ((response: ReadReply | null) => void)[];
   /** The ID of the attempt in flight, or 0. */
   id: number;
   to: Peer | null;
@@ -22,10 +22,10 @@ interface PendingRead {
 const RETRY_MS = 30;
 
 export class Reader {
-  private readonly questions = new Set<PendingRead>();
-  private readonly underWay = new Map<number, PendingRead>();
+  private readonly pendingReads = new Set<PendingRead>();
+  private readonly inFlight = new Map<number, PendingRead>();
   /** The reads started in this tick, by request key. */
-  private fresh = new Map<string, PendingRead>();
+  private batch = new Map<string, PendingRead>();
   private lastId = 0;
   private ticking = false;
 
@@ -35,72 +35,72 @@ export class Reader {
   ) {}
 
   get waiting(): number {
-    return this.questions.size;
+    return this.pendingReads.size;
   }
 
   /** Calls `done` asynchronously with the response, or with null on timeout. */
-  read(request: ReadRequest, done: (answer: ReadReply | null) => void): void {
+  read(request: ReadRequest, done: (response: ReadReply | null) => void): void {
     const { channel, what, epoch, offset, limit } = request;
     const key = `${what} ${epoch} ${offset} ${limit} ${channel}`;
-    const same = this.fresh.get(key);
+    const existing = this.batch.get(key);
     // A read that `retry` sent early may already be finished.
-    if (same !== undefined && this.questions.has(same)) {
-      same.done.push(done);
+    if (existing !== undefined && this.pendingReads.has(existing)) {
+      existing.done.push(done);
       return;
     }
     const deadline = this.context.clock.now() + this.context.tuning.subscribeTimeoutMs;
-    const question: PendingRead = { request, deadline, done: [done], id: 0, to: null, session: null };
-    this.questions.add(question);
-    this.fresh.set(key, question);
-    if (this.fresh.size === 1) this.context.clock.defer(this.sendFresh);
+    const pending: PendingRead = { request, deadline, done: [done], id: 0, to: null, session: null };
+    this.pendingReads.add(pending);
+    this.batch.set(key, pending);
+    if (this.batch.size === 1) this.context.clock.defer(this.sendBatch);
     if (!this.ticking) this.tick();
   }
 
-  private readonly sendFresh = (): void => {
-    const { fresh } = this;
-    this.fresh = new Map();
-    for (const question of fresh.values()) this.send(question);
+  private readonly sendBatch = (): void => {
+    const { batch } = this;
+    this.batch = new Map();
+    for (const pending of batch.values()) this.send(pending);
   };
 
-  private send(question: PendingRead): void {
-    if (question.id !== 0 || !this.questions.has(question)) return;
-    const sequencer = this.history.replicasOf(question.request.channel)[0];
-    if (sequencer === undefined) return;
-    if (sequencer !== this.context.selfId) return this.sendTo(question, this.history.peers.find(sequencer));
-    const id = this.number(question, null);
-    this.history.readHandler.read(question.request, (answer) => this.onReply(id, answer));
+  private send(pending: PendingRead): void {
+    if (pending.id !== 0 || !this.pendingReads.has(pending)) return;
+    const leaderId = this.history.replicasOf(pending.request.channel)[0];
+    if (leaderId === undefined) return;
+    if (leaderId !== this.context.selfId) return this.sendTo(pending, this.history.peers.find(leaderId));
+    const id = this.startAttempt(pending, null);
+    this.history.readHandler.read(pending.request, (response) => this.onReply(id, response));
   }
 
-  private sendTo(question: PendingRead, peer: Peer | undefined): void {
+  private sendTo(pending: PendingRead, peer: Peer | undefined): void {
     if (!peer?.session) return;
-    const id = this.number(question, peer);
-    peer.outbox.sendUnsequenced({ kind: 'read', id, ...question.request });
+    const id = this.startAttempt(pending, peer);
+    peer.outbox.sendUnsequenced({ kind: 'read', id, ...pending.request });
   }
 
-  private number(question: PendingRead, peer: Peer | null): number {
-    question.id = ++this.lastId;
-    question.to = peer;
-    question.session = peer?.session ?? null;
-    this.underWay.set(question.id, question);
-    return question.id;
+  private startAttempt(pending: PendingRead, peer: Peer | null): number {
+    pending.id = ++this.lastId;
+    pending.to = peer;
+    pending.session = peer?.session ?? null;
+    this.inFlight.set(pending.id, pending);
+    return pending.id;
   }
 
-  onAnswer(peer: Peer, { kind: _, id, ...answer }: ReadAnswer): void {
-    if (this.underWay.get(id)?.session === peer.session) this.onReply(id, answer);
+  onReadAnswer(peer: Peer, { kind: _, id, ...response }: ReadAnswer): void {
+    if (this.inFlight.get(id)?.session === peer.session) this.onReply(id, response);
   }
 
-  private onReply(id: number, answer: ReadReply): void {
-    const question = this.underWay.get(id);
-    if (question === undefined) return;
-    this.underWay.delete(id);
-    question.id = 0;
+  private onReply(id: number, response: ReadReply): void {
+    const pending = this.inFlight.get(id);
+    if (pending === undefined) return;
+    this.inFlight.delete(id);
+    pending.id = 0;
     // A refusal means that the node is not the leader at the moment. The next tick retries.
-    if (answer.outcome !== 'refused') this.end(question, answer);
+    if (response.outcome !== 'refused') this.end(pending, response);
   }
 
-  private end(question: PendingRead, answer: ReadReply | null): void {
-    this.underWay.delete(question.id);
-    if (this.questions.delete(question)) for (const done of question.done) done(answer);
+  private end(pending: PendingRead, response: ReadReply | null): void {
+    this.inFlight.delete(pending.id);
+    if (this.pendingReads.delete(pending)) for (const done of pending.done) done(response);
   }
 
   /**
@@ -108,32 +108,32 @@ export class Reader {
    * cancelled.
    */
   retry(peer: Peer | null): void {
-    for (const question of this.questions) {
-      if (question.id === 0 || (peer !== null && question.to !== peer)) continue;
-      const isSame = question.to !== null && question.to.session === question.session;
-      const sequencer = this.history.replicasOf(question.request.channel)[0];
-      if (isSame && question.to!.nodeId === sequencer) continue;
-      if (question.to === null && sequencer === this.context.selfId) continue;
-      this.underWay.delete(question.id);
-      question.id = 0;
+    for (const pending of this.pendingReads) {
+      if (pending.id === 0 || (peer !== null && pending.to !== peer)) continue;
+      const isSame = pending.to !== null && pending.to.session === pending.session;
+      const leaderId = this.history.replicasOf(pending.request.channel)[0];
+      if (isSame && pending.to!.nodeId === leaderId) continue;
+      if (pending.to === null && leaderId === this.context.selfId) continue;
+      this.inFlight.delete(pending.id);
+      pending.id = 0;
     }
-    for (const question of [...this.questions]) this.send(question);
+    for (const pending of [...this.pendingReads]) this.send(pending);
   }
 
   private tick(): void {
     this.ticking = true;
     this.context.clock.after(RETRY_MS, () => {
       const now = this.context.clock.now();
-      for (const question of [...this.questions]) {
-        if (question.deadline <= now) this.end(question, null);
-        else this.send(question);
+      for (const pending of [...this.pendingReads]) {
+        if (pending.deadline <= now) this.end(pending, null);
+        else this.send(pending);
       }
-      this.ticking = this.questions.size > 0;
+      this.ticking = this.pendingReads.size > 0;
       if (this.ticking) this.tick();
     });
   }
 
   stop(): void {
-    for (const question of [...this.questions]) this.end(question, null);
+    for (const pending of [...this.pendingReads]) this.end(pending, null);
   }
 }

@@ -9,20 +9,20 @@ import type { Peer } from '../../peers/peer.js';
 import type { Delivered } from '../../ports.js';
 import { channelOfPresenceStream } from '../../presence-stream-name.js';
 import type { History } from '../history.js';
-import { containsPosition, type EpochHistory, epochIndex, formatPosition, placeAt, positionAt } from '../position.js';
+import { containsPosition, type EpochHistory, epochIndex, formatPosition, epochIndexAt, positionAt } from '../position.js';
 import type { ReadReply } from '../replication/read-handler.js';
 import { messagesOf } from '../replication/read-handler.js';
 
-const NOTHING: Delivered = { success: 0, fail: 0 };
+const NOT_DELIVERED: Delivered = { success: 0, fail: 0 };
 /** The delay before an incomplete backfill is retried. */
-const AGAIN_MS = 50;
+const RETRY_MS = 50;
 /**
  * After this many consecutive reads that do not reach the buffered messages, those messages are considered not to be
  * part of the stream.
  */
 const MAX_READS = 4;
 /** The maximum number of backfilled messages whose delivery counts are remembered. */
-const MAX_HEALED = 10_000;
+const MAX_BACKFILLED = 10_000;
 /** How long to wait for an expected message before backfilling it. */
 const EXPECT_MS = 200;
 
@@ -31,17 +31,17 @@ export class StreamReceiver {
   position: Position | null = null;
   /** The messages delivered since a recovery started, or null if no recovery is in progress. */
   recent: Message[] | null = null;
-  over = false;
+  closed = false;
   /** The leader's instance ID at the last view change. */
-  sequencer = 0;
+  leaderInstanceId = 0;
   /**
    * The delivery counts of backfilled messages, by position. They are reported to the publisher when the same message
    * arrives live.
    */
-  private healed: Map<string, Delivered> | null = null;
+  private backfilled: Map<string, Delivered> | null = null;
   private epochHistory: EpochHistory = [];
-  private held: Message[] = [];
-  private heldBytes = 0;
+  private buffered: Message[] = [];
+  private bufferedBytes = 0;
   private recentBytes = 0;
   private reading = false;
   private reads = 0;
@@ -56,37 +56,37 @@ export class StreamReceiver {
    * Handles a live message. Returns the number of subscribers that received it, or that will receive it after the
    * backfill.
    */
-  take(message: Message): Delivered {
-    const verdict = this.verdict(message.position!);
-    if (verdict === 'next') {
+  receive(message: Message): Delivered {
+    const order = this.classify(message.position!);
+    if (order === 'next') {
       // A leader's messages arrive in order, so earlier backfilled messages can no longer arrive live.
-      this.healed = null;
+      this.backfilled = null;
       const delivered = this.accept(message);
       this.drain();
       return delivered;
     }
-    if (verdict === 'old') {
+    if (order === 'old') {
       this.context.meter.count('history_received_total', 1, 'doubles');
-      return this.healed?.get(formatPosition(message.position!)) ?? NOTHING;
+      return this.backfilled?.get(formatPosition(message.position!)) ?? NOT_DELIVERED;
     }
-    this.hold(message);
+    this.buffer(message);
     return { success: this.history.subscriberCount(this.name), fail: 0 };
   }
 
-  private verdict({ epoch, offset }: Position): 'next' | 'old' | 'ahead' {
+  private classify({ epoch, offset }: Position): 'next' | 'old' | 'ahead' {
     const { position, epochHistory } = this;
     if (position === null) return 'next';
     if (epoch === position.epoch) {
       if (offset <= position.offset) return 'old';
       return offset === position.offset + 1 && !this.hasEnded(epoch, offset) ? 'next' : 'ahead';
     }
-    const here = epochIndex(epochHistory, position.epoch);
-    const there = epochIndex(epochHistory, epoch);
-    if (here < 0 || there < 0) return 'ahead';
-    if (there < here) return 'old';
+    const current = epochIndex(epochHistory, position.epoch);
+    const incoming = epochIndex(epochHistory, epoch);
+    if (current < 0 || incoming < 0) return 'ahead';
+    if (incoming < current) return 'old';
     const continues =
       offset === position.offset + 1 &&
-      placeAt(epochHistory, offset) === there &&
+      epochIndexAt(epochHistory, offset) === incoming &&
       containsPosition({ epochHistory, lastOffset: Number.POSITIVE_INFINITY }, position);
     return continues ? 'next' : 'ahead';
   }
@@ -94,7 +94,7 @@ export class StreamReceiver {
   /** Returns true if the known epoch history assigns the offset to a different epoch. */
   private hasEnded(epoch: string, offset: number): boolean {
     const at = epochIndex(this.epochHistory, epoch);
-    return at >= 0 && placeAt(this.epochHistory, offset) !== at;
+    return at >= 0 && epochIndexAt(this.epochHistory, offset) !== at;
   }
 
   private accept(message: Message): Delivered {
@@ -102,7 +102,7 @@ export class StreamReceiver {
     this.reads = 0;
     this.remember(message);
     const delivered = this.history.deliverInOrder(message);
-    this.history.recoveries.moved(this.name);
+    this.history.recoveries.positionChanged(this.name);
     return delivered;
   }
 
@@ -111,28 +111,28 @@ export class StreamReceiver {
     this.recent.push(message);
     this.recentBytes += bytesOf(message);
     if (this.recent.length > this.context.tuning.historyHeld || this.recentBytes > this.context.tuning.historyHeldBytes)
-      this.forgetRecent();
+      this.clearRecent();
   }
 
   /** Empties `recent`. Recoveries in progress detect the missing messages and read them from the leader. */
-  private forgetRecent(): void {
+  private clearRecent(): void {
     if (this.recent !== null) this.recent = [];
     this.recentBytes = 0;
   }
 
   /** Raises a gap and continues from `position`, or from the next message if it is null. */
-  private jump(position: Position | null, why: string): void {
-    this.history.node.mesh.raiseGap(this.name, null, why);
+  private skipTo(position: Position | null, reason: string): void {
+    this.history.node.mesh.raiseGap(this.name, null, reason);
     this.position = position;
-    this.forgetRecent();
+    this.clearRecent();
   }
 
   /** Returns true if this receiver's position is known to be on the same branch of the stream as `position`. */
-  goesOnFrom(position: Position): boolean {
-    const { position: here, epochHistory } = this;
+  continuesFrom(position: Position): boolean {
+    const { position: current, epochHistory } = this;
     return (
-      here !== null &&
-      (here.epoch === position.epoch || containsPosition({ epochHistory, lastOffset: here.offset }, position))
+      current !== null &&
+      (current.epoch === position.epoch || containsPosition({ epochHistory, lastOffset: current.offset }, position))
     );
   }
 
@@ -144,30 +144,30 @@ export class StreamReceiver {
     this.recentBytes = 0;
   }
 
-  private hold(message: Message): void {
-    this.held.push(message);
-    this.heldBytes += bytesOf(message);
-    if (this.held.length > this.context.tuning.historyHeld || this.heldBytes > this.context.tuning.historyHeldBytes) {
+  private buffer(message: Message): void {
+    this.buffered.push(message);
+    this.bufferedBytes += bytesOf(message);
+    if (this.buffered.length > this.context.tuning.historyHeld || this.bufferedBytes > this.context.tuning.historyHeldBytes) {
       // Keep the buffered messages, and restart the channel at the oldest of them.
-      this.jump(null, 'the buffer limit was exceeded while missing messages were being backfilled');
+      this.skipTo(null, 'the buffer limit was exceeded while missing messages were being backfilled');
       this.drain();
       return;
     }
-    this.fill();
+    this.backfill();
   }
 
   /** Delivers the buffered messages that now follow without a gap. */
   private drain(): void {
-    const { held } = this;
-    if (held.length === 0) return;
-    this.held = [];
-    this.heldBytes = 0;
-    for (const message of held) {
-      const verdict = this.verdict(message.position!);
-      if (verdict === 'next') this.accept(message);
-      else if (verdict === 'ahead') {
-        this.held.push(message);
-        this.heldBytes += bytesOf(message);
+    const { buffered } = this;
+    if (buffered.length === 0) return;
+    this.buffered = [];
+    this.bufferedBytes = 0;
+    for (const message of buffered) {
+      const order = this.classify(message.position!);
+      if (order === 'next') this.accept(message);
+      else if (order === 'ahead') {
+        this.buffered.push(message);
+        this.bufferedBytes += bytesOf(message);
       }
     }
   }
@@ -175,43 +175,43 @@ export class StreamReceiver {
   // ── backfill ──
 
   /** Reads the messages after the current position from the leader and delivers them. */
-  fill(): void {
-    if (this.reading || this.over || this.position === null) return;
+  backfill(): void {
+    if (this.reading || this.closed || this.position === null) return;
     this.reading = true;
     this.reads++;
-    this.history.reader.read(this.history.readRequest(this.name, this.position), (answer) => {
+    this.history.reader.read(this.history.readRequest(this.name, this.position), (response) => {
       this.reading = false;
-      if (this.over) return;
-      if (answer === null) return void this.context.clock.after(AGAIN_MS * 4, () => this.fill());
-      this.apply(answer);
+      if (this.closed) return;
+      if (response === null) return void this.context.clock.after(RETRY_MS * 4, () => this.backfill());
+      this.apply(response);
     });
   }
 
-  private apply(answer: ReadReply): void {
-    this.epochHistory = answer.epochHistory;
-    if (answer.outcome !== 'ok') return this.reset(answer);
-    let healed = 0;
-    for (const message of messagesOf(this.name, answer)) {
-      if (this.verdict(message.position!) !== 'next') continue;
+  private apply(response: ReadReply): void {
+    this.epochHistory = response.epochHistory;
+    if (response.outcome !== 'ok') return this.reset(response);
+    let backfilled = 0;
+    for (const message of messagesOf(this.name, response)) {
+      if (this.classify(message.position!) !== 'next') continue;
       const delivered = this.accept(message);
-      this.healed ??= new Map();
-      if (this.healed.size < MAX_HEALED) this.healed.set(formatPosition(message.position!), delivered);
-      healed++;
+      this.backfilled ??= new Map();
+      if (this.backfilled.size < MAX_BACKFILLED) this.backfilled.set(formatPosition(message.position!), delivered);
+      backfilled++;
     }
-    if (healed > 0) this.context.meter.count('history_received_total', healed, 'healed');
+    if (backfilled > 0) this.context.meter.count('history_received_total', backfilled, 'healed');
     this.drain();
-    if (this.position !== null && this.position.offset < answer.lastOffset) return this.fill();
-    if (this.held.length === 0) return;
-    if (this.reads >= MAX_READS) return this.giveUpHeld();
-    this.context.clock.after(AGAIN_MS, () => this.fill());
+    if (this.position !== null && this.position.offset < response.lastOffset) return this.backfill();
+    if (this.buffered.length === 0) return;
+    if (this.reads >= MAX_READS) return this.discardBuffered();
+    this.context.clock.after(RETRY_MS, () => this.backfill());
   }
 
   /**
    * Discards buffered messages that are not in the leader's stream. They were written on the other side of a partition.
    */
-  private giveUpHeld(): void {
-    this.held = [];
-    this.heldBytes = 0;
+  private discardBuffered(): void {
+    this.buffered = [];
+    this.bufferedBytes = 0;
     this.reads = 0;
     this.history.node.mesh.raiseGap(this.name, null, 'received messages that are not in the history of the leader');
   }
@@ -219,20 +219,20 @@ export class StreamReceiver {
   /** Handles a failed backfill by continuing from the buffered messages or from the leader's last offset. */
   private reset({ epochHistory, lastOffset, outcome }: ReadReply): void {
     this.context.meter.count('history_received_total', 1, 'reset');
-    const position = positionAt(epochHistory, Math.min(lastOffset, this.heldFrom(epochHistory) - 1));
-    this.jump(position, `the history no longer contains the last delivered position (${outcome})`);
+    const position = positionAt(epochHistory, Math.min(lastOffset, this.firstBufferedOffset(epochHistory) - 1));
+    this.skipTo(position, `the history no longer contains the last delivered position (${outcome})`);
     this.reads = 0;
-    this.history.recoveries.moved(this.name);
+    this.history.recoveries.positionChanged(this.name);
     this.drain();
-    if (this.held.length > 0) this.context.clock.after(AGAIN_MS, () => this.fill());
+    if (this.buffered.length > 0) this.context.clock.after(RETRY_MS, () => this.backfill());
     else this.expect(lastOffset);
   }
 
   /** Returns the first offset of the last contiguous run of buffered messages that belong to this epoch history. */
-  private heldFrom(epochHistory: EpochHistory): number {
+  private firstBufferedOffset(epochHistory: EpochHistory): number {
     let first = Number.POSITIVE_INFINITY;
     let last = -1;
-    for (const { position } of this.held) {
+    for (const { position } of this.buffered) {
       if (!containsPosition({ epochHistory, lastOffset: Number.POSITIVE_INFINITY }, position!)) continue;
       if (position!.offset !== last + 1) first = position!.offset;
       last = position!.offset;
@@ -245,20 +245,20 @@ export class StreamReceiver {
   /**
    * Handles the position that a new leader announced, and backfills if this receiver is behind or on another branch.
    */
-  head(epochHistory: EpochHistory, lastOffset: number): void {
+  onLeaderPosition(epochHistory: EpochHistory, lastOffset: number): void {
     this.epochHistory = epochHistory;
     if (this.position === null) return;
     this.drain();
     if (!containsPosition({ epochHistory, lastOffset }, this.position) || this.position.offset < lastOffset)
-      this.fill();
+      this.backfill();
   }
 
   /** Backfills if live messages do not reach `offset` soon. */
   expect(offset: number): void {
-    if (this.isBehind(offset)) this.context.clock.after(EXPECT_MS, () => this.isBehind(offset) && this.fill());
+    if (this.isBehind(offset)) this.context.clock.after(EXPECT_MS, () => this.isBehind(offset) && this.backfill());
   }
   private isBehind(offset: number): boolean {
-    return !this.over && this.position !== null && this.position.offset < offset;
+    return !this.closed && this.position !== null && this.position.offset < offset;
   }
 
   /** Sets the initial position if no message has arrived yet. */
@@ -266,12 +266,12 @@ export class StreamReceiver {
     if (this.position !== null) return this.expect(lastOffset);
     this.epochHistory = epochHistory;
     this.position = positionAt(epochHistory, lastOffset);
-    this.history.recoveries.moved(this.name);
+    this.history.recoveries.positionChanged(this.name);
   }
 }
 
 /** Backfills start in batches of this many channels, with a pause between batches. */
-const AT_ONCE = 500;
+const BACKFILL_BATCH_SIZE = 500;
 const PAUSE_MS = 10;
 
 /**
@@ -291,24 +291,24 @@ export class StreamReceivers {
   }
 
   /** Called when the channel gets its first local subscriber. `remove` is called when the last one leaves. */
-  began(name: string): void {
+  add(name: string): void {
     this.byName.set(name, new StreamReceiver(name, this.context, this.history));
   }
-  ended(name: string): void {
-    const follower = this.byName.get(name);
-    if (follower === undefined) return;
-    follower.over = true;
+  remove(name: string): void {
+    const receiver = this.byName.get(name);
+    if (receiver === undefined) return;
+    receiver.closed = true;
     this.byName.delete(name);
   }
 
-  onHead({ channel, epochHistory, lastOffset }: StreamPosition): void {
-    this.byName.get(channel)?.head(epochHistory, lastOffset);
+  onStreamPosition({ channel, epochHistory, lastOffset }: StreamPosition): void {
+    this.byName.get(channel)?.onLeaderPosition(epochHistory, lastOffset);
   }
 
   /** Backfills after messages from `peer` may have been lost: on one channel, or on all channels that it leads. */
   check(peer: Peer, channel: string | null): void {
-    if (channel !== null) return this.byName.get(channel)?.fill();
-    this.fill(({ name }) => this.history.replicasOf(name)[0] === peer.nodeId);
+    if (channel !== null) return this.byName.get(channel)?.backfill();
+    this.backfill(({ name }) => this.history.replicasOf(name)[0] === peer.nodeId);
   }
 
   /**
@@ -317,31 +317,31 @@ export class StreamReceivers {
    * too.
    */
   viewChanged(): void {
-    this.fill((follower) => {
-      if (channelOfPresenceStream(follower.name) === null) return false;
-      const before = follower.sequencer;
-      follower.sequencer = this.bootOf(this.history.replicasOf(follower.name)[0] ?? '');
-      return follower.sequencer !== before;
+    this.backfill((receiver) => {
+      if (channelOfPresenceStream(receiver.name) === null) return false;
+      const before = receiver.leaderInstanceId;
+      receiver.leaderInstanceId = this.instanceIdOf(this.history.replicasOf(receiver.name)[0] ?? '');
+      return receiver.leaderInstanceId !== before;
     });
   }
 
   /** Returns the instance ID of the member with that node ID, or 0 if there is none. */
-  private bootOf(nodeId: string): number {
+  private instanceIdOf(nodeId: string): number {
     return nodeId === this.context.selfId ? this.context.boot : (this.history.peers.find(nodeId)?.record.boot ?? 0);
   }
 
-  private fill(which: (follower: StreamReceiver) => boolean): void {
+  private backfill(predicate: (receiver: StreamReceiver) => boolean): void {
     let count = 0;
-    for (const follower of this.byName.values()) {
-      if (!which(follower)) continue;
-      const wait = Math.floor(count++ / AT_ONCE) * PAUSE_MS;
-      if (wait === 0) follower.fill();
-      else this.context.clock.after(wait, () => follower.fill());
+    for (const receiver of this.byName.values()) {
+      if (!predicate(receiver)) continue;
+      const wait = Math.floor(count++ / BACKFILL_BATCH_SIZE) * PAUSE_MS;
+      if (wait === 0) receiver.backfill();
+      else this.context.clock.after(wait, () => receiver.backfill());
     }
   }
 
   stop(): void {
-    for (const follower of this.byName.values()) follower.over = true;
+    for (const receiver of this.byName.values()) receiver.closed = true;
     this.byName.clear();
   }
 }

@@ -5,28 +5,28 @@
 import type { Clock, Subscriber } from '../../ports.js';
 
 /** The maximum number of concurrent recoveries per subscriber. */
-const AT_ONCE = 8;
+const MAX_CONCURRENT = 8;
 /** The interval at which a full send buffer is polled. */
-export const ROOM_MS = 20;
+export const BUFFER_POLL_MS = 20;
 
-interface Entry {
+interface QueuedRecovery {
   readonly name: string;
   begin(): void;
   /** Called instead of `begin` if the recovery is cancelled while queued. */
   cancel(): void;
 }
 
-interface Waiting {
-  readonly entries: Entry[];
-  underWay: number;
+interface SubscriberQueue {
+  readonly entries: QueuedRecovery[];
+  inFlight: number;
   /** True while a poll of the send buffer is scheduled. */
-  looking: boolean;
+  polling: boolean;
   /** True while entries are being started. This prevents recursion when a recovery finishes synchronously. */
-  going: boolean;
+  starting: boolean;
 }
 
 export class RecoveryLimiter {
-  private readonly queues = new Map<Subscriber, Waiting>();
+  private readonly queues = new Map<Subscriber, SubscriberQueue>();
 
   constructor(private readonly clock: Pick<Clock, 'after'>) {}
 
@@ -39,44 +39,44 @@ export class RecoveryLimiter {
   /**
    * Queues a recovery. `entry.begin` is called now or later, and the caller must call `release` when the recovery ends.
    */
-  enter(subscriber: Subscriber, entry: Entry): void {
+  enqueue(subscriber: Subscriber, entry: QueuedRecovery): void {
     let queue = this.queues.get(subscriber);
     if (queue === undefined) {
-      queue = { entries: [], underWay: 0, looking: false, going: false };
+      queue = { entries: [], inFlight: 0, polling: false, starting: false };
       this.queues.set(subscriber, queue);
     }
     queue.entries.push(entry);
-    this.go(subscriber, queue);
+    this.startNext(subscriber, queue);
   }
 
   /** Frees the slot of a finished recovery. */
-  left(subscriber: Subscriber): void {
+  release(subscriber: Subscriber): void {
     const queue = this.queues.get(subscriber)!;
-    queue.underWay--;
-    this.go(subscriber, queue);
+    queue.inFlight--;
+    this.startNext(subscriber, queue);
   }
 
-  private go(subscriber: Subscriber, queue: Waiting): void {
-    if (queue.going) return;
-    queue.going = true;
-    while (queue.entries.length > 0 && queue.underWay < AT_ONCE) {
+  private startNext(subscriber: Subscriber, queue: SubscriberQueue): void {
+    if (queue.starting) return;
+    queue.starting = true;
+    while (queue.entries.length > 0 && queue.inFlight < MAX_CONCURRENT) {
       if (subscriber.hasRoom?.() === false) {
-        this.lookLater(subscriber, queue);
+        this.pollLater(subscriber, queue);
         break;
       }
-      queue.underWay++;
+      queue.inFlight++;
       queue.entries.shift()!.begin();
     }
-    queue.going = false;
-    if (queue.entries.length === 0 && queue.underWay === 0) this.queues.delete(subscriber);
+    queue.starting = false;
+    if (queue.entries.length === 0 && queue.inFlight === 0) this.queues.delete(subscriber);
   }
 
-  private lookLater(subscriber: Subscriber, queue: Waiting): void {
-    if (queue.looking) return;
-    queue.looking = true;
-    this.clock.after(ROOM_MS, () => {
-      queue.looking = false;
-      this.go(subscriber, queue);
+  private pollLater(subscriber: Subscriber, queue: SubscriberQueue): void {
+    if (queue.polling) return;
+    queue.polling = true;
+    this.clock.after(BUFFER_POLL_MS, () => {
+      queue.polling = false;
+      this.startNext(subscriber, queue);
     });
   }
 

@@ -19,7 +19,7 @@ import type { SubscriptionRegistry } from '../../routing/subscription-registry.j
 import type { History } from '../history.js';
 import { type EpochHistory, positionAt, positionIn } from '../position.js';
 import { exceedsSize, messagesOf, type ReadReply } from '../replication/read-handler.js';
-import { RecoveryLimiter, ROOM_MS } from './recovery-limiter.js';
+import { RecoveryLimiter, BUFFER_POLL_MS } from './recovery-limiter.js';
 
 /** A streamed replay is abandoned when the subscriber's send buffer stays full for this long. */
 const STALL_TIMEOUT_MS = 60_000;
@@ -44,12 +44,12 @@ interface Recovery {
   lastOffset: number | null;
   epochHistory: EpochHistory;
   /** Releases the interest that this recovery holds. */
-  leave: Cancel;
-  over: boolean;
+  releaseInterest: Cancel;
+  finished: boolean;
 }
 
 export class RecoveryCoordinator {
-  private readonly open = new Map<string, Set<Recovery>>();
+  private readonly active = new Map<string, Set<Recovery>>();
   /** The channels on which each subscriber has a running or queued recovery. */
   private readonly names = new Map<Subscriber, Set<string>>();
   private readonly subscribers: SubscriptionRegistry;
@@ -65,7 +65,7 @@ export class RecoveryCoordinator {
 
   get waiting(): number {
     let sum = this.queue.length;
-    for (const some of this.open.values()) sum += some.size;
+    for (const recoveries of this.active.values()) sum += recoveries.size;
     return sum;
   }
 
@@ -75,8 +75,8 @@ export class RecoveryCoordinator {
    */
   subscribe(subscriber: Subscriber, name: string, since: Since | null, allowDegraded: boolean, done: Done): void {
     this.cancel(subscriber, name);
-    if (since === null) return this.plain(subscriber, name, allowDegraded, done);
-    if (this.subscribers.isSubscribed(subscriber, name)) return this.again(subscriber, name, allowDegraded, done);
+    if (since === null) return this.subscribeLive(subscriber, name, allowDegraded, done);
+    if (this.subscribers.isSubscribed(subscriber, name)) return this.resubscribe(subscriber, name, allowDegraded, done);
     if (!this.subscribers.mayHaveMore(subscriber, done)) return;
     const names = this.names.get(subscriber);
     if (names) names.add(name);
@@ -84,13 +84,13 @@ export class RecoveryCoordinator {
     if (subscriber.hasRoom === undefined) return this.begin(subscriber, name, since, allowDegraded, done);
     const ended: Done = (outcome) => {
       done(outcome);
-      this.queue.left(subscriber);
+      this.queue.release(subscriber);
     };
-    this.queue.enter(subscriber, {
+    this.queue.enqueue(subscriber, {
       name,
       begin: () => this.begin(subscriber, name, since, allowDegraded, ended),
       cancel: () => {
-        this.forget(subscriber, name);
+        this.untrack(subscriber, name);
         done({ ok: false, reason: 'closed' });
       },
     });
@@ -110,12 +110,12 @@ export class RecoveryCoordinator {
       cancelTimer: () => {},
       lastOffset: null,
       epochHistory: [],
-      leave: () => {},
-      over: false,
+      releaseInterest: () => {},
+      finished: false,
     };
-    const alike = this.open.get(name);
-    if (alike) alike.add(recovery);
-    else this.open.set(name, new Set([recovery]));
+    const existing = this.active.get(name);
+    if (existing) existing.add(recovery);
+    else this.active.set(name, new Set([recovery]));
     this.registerInterest(recovery, allowDegraded);
   }
 
@@ -123,9 +123,9 @@ export class RecoveryCoordinator {
   registerInterest(recovery: Recovery, allowDegraded: boolean): void {
     const { subscriber, name } = recovery;
     const acknowledged: Done = (outcome) => this.acknowledged(recovery, outcome);
-    const leave = this.subscribers.holdInterest(subscriber, name, allowDegraded, acknowledged);
-    if (recovery.over) return leave();
-    recovery.leave = leave;
+    const releaseInterest = this.subscribers.holdInterest(subscriber, name, allowDegraded, acknowledged);
+    if (recovery.finished) return releaseInterest();
+    recovery.releaseInterest = releaseInterest;
     this.startTimeout(recovery);
   }
 
@@ -139,7 +139,7 @@ export class RecoveryCoordinator {
   }
 
   /** Subscribes without recovery and reports the channel's current position. */
-  private plain(subscriber: Subscriber, name: string, allowDegraded: boolean, done: Done): void {
+  private subscribeLive(subscriber: Subscriber, name: string, allowDegraded: boolean, done: Done): void {
     const fresh = !this.subscribers.isSubscribed(subscriber, name);
     this.subscribers.subscribe(subscriber, name, allowDegraded, (outcome) => {
       if (!outcome.ok) return done(outcome);
@@ -155,7 +155,7 @@ export class RecoveryCoordinator {
     });
   }
 
-  private again(subscriber: Subscriber, name: string, allowDegraded: boolean, done: Done): void {
+  private resubscribe(subscriber: Subscriber, name: string, allowDegraded: boolean, done: Done): void {
     this.subscribers.subscribe(subscriber, name, allowDegraded, (outcome) => {
       if (!outcome.ok) return done(outcome);
       const position = this.history.receivers.find(name)?.position ?? null;
@@ -166,15 +166,15 @@ export class RecoveryCoordinator {
   private currentPosition(name: string, done: (position: Position | null) => void): void {
     const known = this.history.receivers.find(name)?.position;
     if (known) return done(known);
-    this.read(name, null, (answer) => {
-      const follower = this.history.receivers.find(name);
-      if (answer?.outcome === 'ok') follower?.begin(answer.epochHistory, answer.lastOffset);
-      done(follower?.position ?? null);
+    this.read(name, null, (response) => {
+      const receiver = this.history.receivers.find(name);
+      if (response?.outcome === 'ok') receiver?.begin(response.epochHistory, response.lastOffset);
+      done(receiver?.position ?? null);
     });
   }
 
   private acknowledged(recovery: Recovery, outcome: SubscribeOutcome): void {
-    if (recovery.over) return;
+    if (recovery.finished) return;
     if (!outcome.ok) return this.end(recovery, outcome);
     recovery.degraded = outcome.degraded;
     this.history.receivers.find(recovery.name)!.startRecent();
@@ -187,7 +187,7 @@ export class RecoveryCoordinator {
   }
 
   /** Reads the page after `after` from the leader. If `after` is null, reads only the channel's position. */
-  private read(name: string, after: Position | null, done: (answer: ReadReply | null) => void): void {
+  private read(name: string, after: Position | null, done: (response: ReadReply | null) => void): void {
     const request = this.history.readRequest(name, after);
     const limit = request.what === 'after' ? this.context.tuning.historyHeld : request.limit;
     this.history.reader.read({ ...request, limit }, done);
@@ -197,37 +197,37 @@ export class RecoveryCoordinator {
     const { name, subscriber, since } = recovery;
     // Presence streams are consumed by the node itself, and their sequencer decides how much they retain.
     const isPresence = channelOfPresenceStream(name) !== null;
-    this.read(name, after, (answer) => {
-      if (recovery.over) return;
-      if (answer === null) return this.fail(recovery, 'unavailable');
-      const own = answer.outcome === 'unknown_epoch' && after.anyEpoch ? positionIn(answer, after) : null;
-      if (own !== null) return this.readMore(recovery, own);
-      if (answer.outcome !== 'ok') return this.fail(recovery, answer.outcome as RecoveryFailure, answer);
+    this.read(name, after, (response) => {
+      if (recovery.finished) return;
+      if (response === null) return this.fail(recovery, 'unavailable');
+      const resolved = response.outcome === 'unknown_epoch' && after.anyEpoch ? positionIn(response, after) : null;
+      if (resolved !== null) return this.readMore(recovery, resolved);
+      if (response.outcome !== 'ok') return this.fail(recovery, response.outcome as RecoveryFailure, response);
       const isFirstPage = after.offset === since.offset && after.offset >= 0;
-      if (!isPresence && isFirstPage && exceedsSize(answer, this.history.ruleFor(name)?.size ?? 0))
-        return this.fail(recovery, 'too_old', answer);
-      for (const message of messagesOf(name, answer)) {
+      if (!isPresence && isFirstPage && exceedsSize(response, this.history.ruleFor(name)?.size ?? 0))
+        return this.fail(recovery, 'too_old', response);
+      for (const message of messagesOf(name, response)) {
         recovery.replay.push(message);
         recovery.bytes += bytesOf(message);
       }
-      const reached = answer.firstOffset - 1 + answer.entries.length;
+      const reached = response.firstOffset - 1 + response.entries.length;
       const isTooLarge =
         recovery.replay.length > this.context.tuning.historyHeld ||
         recovery.bytes > this.context.tuning.historyHeldBytes;
-      if (!isPresence && recovery.replay.length > 0 && (reached < answer.lastOffset || isTooLarge)) {
-        this.history.receivers.find(name)?.begin(answer.epochHistory, answer.lastOffset);
+      if (!isPresence && recovery.replay.length > 0 && (reached < response.lastOffset || isTooLarge)) {
+        this.history.receivers.find(name)?.begin(response.epochHistory, response.lastOffset);
         if (subscriber.replay !== undefined) return this.streamPage(recovery);
         // A caller that asked for the newest messages may select among them, so it needs them in one piece.
         if (subscriber.acceptsPartialReplay && since.offset >= 0) return this.endPartial(recovery);
       }
-      if (isTooLarge) return this.fail(recovery, 'held_too_much', answer);
+      if (isTooLarge) return this.fail(recovery, 'held_too_much', response);
       // The leader returns the newest entries without verifying the stream, so follow up with a read from their end,
       // which is verified.
-      if (reached < answer.lastOffset || after.offset < 0)
-        return this.readMore(recovery, positionAt(answer.epochHistory, reached));
-      recovery.lastOffset = answer.lastOffset;
-      recovery.epochHistory = answer.epochHistory;
-      this.history.receivers.find(name)?.begin(answer.epochHistory, answer.lastOffset);
+      if (reached < response.lastOffset || after.offset < 0)
+        return this.readMore(recovery, positionAt(response.epochHistory, reached));
+      recovery.lastOffset = response.lastOffset;
+      recovery.epochHistory = response.epochHistory;
+      this.history.receivers.find(name)?.begin(response.epochHistory, response.lastOffset);
       this.join(recovery);
     });
   }
@@ -244,11 +244,11 @@ export class RecoveryCoordinator {
     subscriber.replay!(replay);
     const deadline = clock.now() + STALL_TIMEOUT_MS;
     const resume = (): void => {
-      if (recovery.over) return;
+      if (recovery.finished) return;
       if (subscriber.hasRoom?.() !== false) {
         this.startTimeout(recovery);
         this.readMore(recovery, position);
-      } else if (clock.now() < deadline) this.setTimer(recovery, ROOM_MS, resume);
+      } else if (clock.now() < deadline) this.setTimer(recovery, BUFFER_POLL_MS, resume);
       else this.fail(recovery, 'held_too_much');
     };
     resume();
@@ -262,8 +262,8 @@ export class RecoveryCoordinator {
   }
 
   /** Called when the receiver's position changes. Completes the recoveries that were waiting for it. */
-  moved(name: string): void {
-    for (const recovery of [...(this.open.get(name) ?? [])]) this.join(recovery);
+  positionChanged(name: string): void {
+    for (const recovery of [...(this.active.get(name) ?? [])]) this.join(recovery);
   }
 
   /**
@@ -272,20 +272,20 @@ export class RecoveryCoordinator {
    */
   join(recovery: Recovery): void {
     const { name, lastOffset, replay } = recovery;
-    const follower = this.history.receivers.find(name);
-    if (lastOffset === null || recovery.over || !follower?.recent || !follower.position) return;
-    if (follower.position.offset < lastOffset) return;
-    const kept = follower.recent.filter(({ position }) => position!.offset > lastOffset);
-    const next = kept[0]?.position?.offset;
-    const isSame = follower.goesOnFrom(positionAt(recovery.epochHistory, lastOffset));
-    const isWhole = isSame && (follower.position.offset === lastOffset || next === lastOffset + 1);
-    if (!isWhole) {
+    const receiver = this.history.receivers.find(name);
+    if (lastOffset === null || recovery.finished || !receiver?.recent || !receiver.position) return;
+    if (receiver.position.offset < lastOffset) return;
+    const newer = receiver.recent.filter(({ position }) => position!.offset > lastOffset);
+    const next = newer[0]?.position?.offset;
+    const isSame = receiver.continuesFrom(positionAt(recovery.epochHistory, lastOffset));
+    const isContiguous = isSame && (receiver.position.offset === lastOffset || next === lastOffset + 1);
+    if (!isContiguous) {
       // The stream was reset, and either the receiver or the node that served the read has not seen that yet.
-      if (!isSame) follower.fill();
+      if (!isSame) receiver.backfill();
       recovery.lastOffset = null;
       return this.readMore(recovery, replay.at(-1)?.position ?? recovery.streamedTo ?? recovery.since);
     }
-    this.complete(recovery, follower.position, [...replay, ...kept]);
+    this.complete(recovery, receiver.position, [...replay, ...newer]);
   }
 
   /** Subscribes to live messages and reports a successful recovery with the messages up to `position`. */
@@ -301,11 +301,11 @@ export class RecoveryCoordinator {
   }
 
   /** Reports a failed recovery and subscribes from the channel's current position. */
-  private fail(recovery: Recovery, reason: RecoveryFailure, answer?: ReadReply): void {
+  private fail(recovery: Recovery, reason: RecoveryFailure, response?: ReadReply): void {
     const { name, subscriber, done, degraded } = recovery;
-    const follower = this.history.receivers.find(name);
-    if (answer) follower?.begin(answer.epochHistory, answer.lastOffset);
-    const position = follower?.position ?? null;
+    const receiver = this.history.receivers.find(name);
+    if (response) receiver?.begin(response.epochHistory, response.lastOffset);
+    const position = receiver?.position ?? null;
     // Reject the subscribe if the position is unknown, because continuity cannot be guaranteed. Also reject it if this
     // node is behind the subscriber, which would receive duplicates.
     const received = recovery.streamedTo ?? (reason === 'unavailable' ? recovery.since : null);
@@ -323,28 +323,28 @@ export class RecoveryCoordinator {
   private goLive(recovery: Recovery, subscriber: Subscriber, name: string): void {
     this.remove(recovery);
     this.subscribers.subscribe(subscriber, name, true, () => {});
-    recovery.leave();
+    recovery.releaseInterest();
   }
 
   private end(recovery: Recovery, outcome: SubscribeOutcome): void {
     this.remove(recovery);
-    recovery.leave();
+    recovery.releaseInterest();
     recovery.done(outcome);
   }
 
   private remove(recovery: Recovery): void {
     const { subscriber, name } = recovery;
-    recovery.over = true;
+    recovery.finished = true;
     recovery.cancelTimer();
-    this.forget(subscriber, name);
-    const others = this.open.get(name)!;
+    this.untrack(subscriber, name);
+    const others = this.active.get(name)!;
     others.delete(recovery);
     if (others.size > 0) return;
-    this.open.delete(name);
+    this.active.delete(name);
     this.history.receivers.find(name)?.endRecent();
   }
 
-  private forget(subscriber: Subscriber, name: string): void {
+  private untrack(subscriber: Subscriber, name: string): void {
     const names = this.names.get(subscriber)!;
     names.delete(name);
     if (names.size === 0) this.names.delete(subscriber);
@@ -354,7 +354,7 @@ export class RecoveryCoordinator {
   cancel(subscriber: Subscriber, name: string): boolean {
     if (!this.channelsOf(subscriber).has(name)) return false;
     if (this.queue.cancel(subscriber, name)) return true;
-    for (const recovery of this.open.get(name) ?? []) {
+    for (const recovery of this.active.get(name) ?? []) {
       if (recovery.subscriber !== subscriber) continue;
       this.end(recovery, { ok: false, reason: 'closed' });
       return true;
@@ -368,8 +368,8 @@ export class RecoveryCoordinator {
 
   stop(): void {
     this.queue.stop();
-    for (const some of [...this.open.values()])
-      for (const one of [...some]) this.end(one, { ok: false, reason: 'closed' });
+    for (const recoveries of [...this.active.values()])
+      for (const recovery of [...recoveries]) this.end(recovery, { ok: false, reason: 'closed' });
   }
 }
 
@@ -377,4 +377,4 @@ const NO_NAMES: ReadonlySet<string> = new Set();
 
 const streamedOf = ({ streamed }: Recovery): { streamed?: number } => (streamed > 0 ? { streamed } : {});
 
-const isBefore = (one: Position, other: Position): boolean => one.epoch === other.epoch && one.offset < other.offset;
+const isBefore = (a: Position, b: Position): boolean => a.epoch === b.epoch && a.offset < b.offset;

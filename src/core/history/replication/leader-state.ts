@@ -8,7 +8,7 @@ import type { Peer, Session } from '../../peers/peer.js';
 import { Fifo } from '../../util/fifo.js';
 
 export type AppendResult = Omit<Appended, 'kind' | 'id'>;
-export type Answer = (result: AppendResult) => void;
+export type AppendCallback = (result: AppendResult) => void;
 
 /** An entry that not all replicas have acknowledged, with the callbacks that wait for it. */
 export class UncommittedEntry {
@@ -16,28 +16,28 @@ export class UncommittedEntry {
    * Additional callbacks: retries of the same publish (`isSame`), and other publishes with the same key, which are
    * reported as duplicates.
    */
-  private others: { readonly answer: Answer; readonly isSame: boolean }[] | null = null;
+  private others: { readonly respond: AppendCallback; readonly isSame: boolean }[] | null = null;
 
   constructor(
     readonly offset: number,
     readonly entry: StoredEntry,
-    private readonly answer: Answer,
+    private readonly respond: AppendCallback,
   ) {}
 
   get isShared(): boolean {
     return this.others !== null;
   }
-  join(answer: Answer, isSame: boolean): void {
+  join(respond: AppendCallback, isSame: boolean): void {
     this.others ??= [];
-    this.others.push({ answer, isSame });
+    this.others.push({ respond, isSame });
   }
 
-  tellPublisher(result: AppendResult): void {
-    this.answer(result);
-    if (this.others !== null) for (const { answer, isSame } of this.others) if (isSame) answer(result);
+  respondToPublisher(result: AppendResult): void {
+    this.respond(result);
+    if (this.others !== null) for (const { respond, isSame } of this.others) if (isSame) respond(result);
   }
-  tellOthers(result: AppendResult): void {
-    for (const { answer, isSame } of this.others ?? []) if (!isSame) answer(result);
+  respondToDuplicates(result: AppendResult): void {
+    for (const { respond, isSame } of this.others ?? []) if (!isSame) respond(result);
   }
 }
 
@@ -51,18 +51,18 @@ export interface ReplicaProgress {
   /** The purge offset that the replica has acknowledged. */
   purgedOffset: number;
   /** The ID of the frame sent to confirm leadership, or 0. Cleared when that frame or a later one is acknowledged. */
-  asked: number;
+  confirmId: number;
 }
 
 /** A request that waits until all replicas have purged the entries up to `upTo`. */
 export interface PendingPurge {
   readonly upTo: number;
   /** Called with false if the request must be retried, possibly with another leader. */
-  readonly done: (isGone: boolean) => void;
+  readonly done: (purged: boolean) => void;
 }
 
 /** Returns true if the replica's session is still current. Frames sent in an earlier session may have been lost. */
-export function isOpen({ peer, session }: ReplicaProgress): boolean {
+export function isSessionCurrent({ peer, session }: ReplicaProgress): boolean {
   return peer.session === session;
 }
 
@@ -70,8 +70,8 @@ export function isOpen({ peer, session }: ReplicaProgress): boolean {
  * Shared by all streams. These are read for every message, and one empty object per stream would cause CPU cache
  * misses.
  */
-const NOBODY: ReadonlyMap<string, Session | null> = new Map();
-const NOTHING: readonly PendingPurge[] = [];
+const NO_DROPS: ReadonlyMap<string, Session | null> = new Map();
+const NO_PURGES: readonly PendingPurge[] = [];
 
 export class LeaderState {
   /** True once all replicas have the inherited log and all former replicas have dropped theirs (rules H2 and H4). */
@@ -85,14 +85,14 @@ export class LeaderState {
    * The nodes that must drop their log, each with the session in which the request was sent, or null if it was not sent
    * yet.
    */
-  pendingDrops: ReadonlyMap<string, Session | null> = NOBODY;
+  pendingDrops: ReadonlyMap<string, Session | null> = NO_DROPS;
   /** The entries after `committed`, in order. */
   readonly uncommitted = new Fifo<UncommittedEntry>();
-  removals: readonly PendingPurge[] = NOTHING;
+  pendingPurges: readonly PendingPurge[] = NO_PURGES;
   /**
    * The last sequence number of each publishing node, by instance ID. Built from the inherited log when first needed.
    */
-  last: Map<number, number> | null = null;
+  lastSeqs: Map<number, number> | null = null;
   /** True if some entries have not been sent to all replicas. */
   isDirty = false;
   /** True while entries are being delivered. Prevents reentrant commits. */
@@ -106,20 +106,20 @@ export class LeaderState {
     this.committed = begin;
   }
 
-  mustForget(nodeId: string, told: Session | null): void {
-    this.pendingDrops = new Map(this.pendingDrops).set(nodeId, told);
+  addPendingDrop(nodeId: string, session: Session | null): void {
+    this.pendingDrops = new Map(this.pendingDrops).set(nodeId, session);
   }
 
   /** True if all replicas were asked to confirm this leader and none has responded. */
-  get isDoubted(): boolean {
-    return this.progress.length > 0 && this.progress.every(({ asked }) => asked !== 0);
+  get isConfirming(): boolean {
+    return this.progress.length > 0 && this.progress.every(({ confirmId }) => confirmId !== 0);
   }
 
   /** Removes the node from `pendingDrops`. Returns false if no drop was pending. */
-  forgot(nodeId: string): boolean {
+  completeDrop(nodeId: string): boolean {
     if (!this.pendingDrops.has(nodeId)) return false;
-    const left = [...this.pendingDrops].filter(([one]) => one !== nodeId);
-    this.pendingDrops = left.length === 0 ? NOBODY : new Map(left);
+    const remaining = [...this.pendingDrops].filter(([id]) => id !== nodeId);
+    this.pendingDrops = remaining.length === 0 ? NO_DROPS : new Map(remaining);
     return true;
   }
 
@@ -129,13 +129,13 @@ export class LeaderState {
       ready,
       isDirty,
       delivering,
-      uncommitted: open,
-      pendingDrops: forgetting,
-      progress: copies,
-      replicaIds: others,
-      removals,
+      uncommitted,
+      pendingDrops,
+      progress,
+      replicaIds,
+      pendingPurges,
     } = this;
-    if (!ready || isDirty || delivering || open.length > 0 || forgetting.size > 0 || removals.length > 0) return false;
-    return copies.length === others.length && copies.every((copy) => isOpen(copy) && copy.acked === lastOffset);
+    if (!ready || isDirty || delivering || uncommitted.length > 0 || pendingDrops.size > 0 || pendingPurges.length > 0) return false;
+    return progress.length === replicaIds.length && progress.every((replica) => isSessionCurrent(replica) && replica.acked === lastOffset);
   }
 }

@@ -14,7 +14,7 @@ import { NO_DEDUP_KEY } from '../storage/log.js';
 import type { Stream } from '../storage/stream.js';
 import type { StreamRule, StreamStore } from '../storage/stream-store.js';
 import {
-  type Answer,
+  type AppendCallback,
   type AppendResult,
   type LeaderState,
   type PendingPurge,
@@ -33,21 +33,21 @@ const REFUSED: AppendResult = {
   unconfirmed: [],
 };
 
-const NOWHERE: PublishResult = { success: 0, fail: 0, unconfirmed: [] };
-const NOBODY: Answer = () => {};
+const NOT_ROUTED: PublishResult = { success: 0, fail: 0, unconfirmed: [] };
+const IGNORE_RESULT: AppendCallback = () => {};
 
 /** The approximate memory overhead of an uncommitted entry. */
-const OPEN_BYTES = 200;
-const openBytesOf = (entry: StoredEntry): number => OPEN_BYTES + bytesOf(entry);
+const ENTRY_OVERHEAD_BYTES = 200;
+const uncommittedBytesOf = (entry: StoredEntry): number => ENTRY_OVERHEAD_BYTES + bytesOf(entry);
 
 /** Per-stream limits on requests that wait for the leader to be ready, and on uncommitted entries. */
 const MAX_PARKED = 4096;
-const MAX_OPEN = 65_536;
+const MAX_UNCOMMITTED = 65_536;
 
 export class Leader {
   private readonly streams: StreamStore;
   /** The size of the uncommitted entries of all streams. */
-  private openBytes = 0;
+  private uncommittedBytes = 0;
 
   constructor(
     private readonly context: CoreContext,
@@ -62,37 +62,37 @@ export class Leader {
    * Handles a publish from `peer`, or from this node if it is null. `respond` is called once, when the entry is
    * committed or refused.
    */
-  append(peer: Peer | null, request: AppendRequest, answer: Answer): void {
+  append(peer: Peer | null, request: AppendRequest, respond: AppendCallback): void {
     const stream = this.streams.get(request.channel);
-    const lead = this.history.leadership.leadOf(stream);
-    if (lead !== null) return this.take(stream, lead, peer, request, answer);
-    if (!this.history.leadership.isMine(stream)) {
+    const leaderState = this.history.leadership.leaderStateOf(stream);
+    if (leaderState !== null) return this.accept(stream, leaderState, peer, request, respond);
+    if (!this.history.leadership.isAssigned(stream)) {
       this.streams.release(stream);
-      return answer(REFUSED);
+      return respond(REFUSED);
     }
-    this.streams.rule(stream, request);
-    this.appendLater(stream, peer, request, answer);
+    this.streams.applyRule(stream, request);
+    this.appendLater(stream, peer, request, respond);
   }
 
-  private appendLater(stream: Stream, peer: Peer | null, request: AppendRequest, answer: Answer): void {
+  private appendLater(stream: Stream, peer: Peer | null, request: AppendRequest, respond: AppendCallback): void {
     this.park(
       stream,
-      () => this.append(peer, request, answer),
-      () => answer(REFUSED),
+      () => this.append(peer, request, respond),
+      () => respond(REFUSED),
     );
   }
 
-  private take(stream: Stream, lead: LeaderState, peer: Peer | null, request: AppendRequest, answer: Answer): void {
+  private accept(stream: Stream, leaderState: LeaderState, peer: Peer | null, request: AppendRequest, respond: AppendCallback): void {
     const by = peer?.record.boot ?? this.context.boot;
     const { seq, after, key } = request;
-    lead.last ??= stream.log.lastOfEach();
-    const known = lead.last.get(by);
+    leaderState.lastSeqs ??= stream.log.lastSeqByPublisher();
+    const known = leaderState.lastSeqs.get(by);
     const last = known ?? 0;
     const isSame = seq <= last;
-    if (!isSame && after > last) return answer(REFUSED);
-    if (this.isFull(lead)) return answer(REFUSED);
-    if (!isSame && known === undefined) this.forgetGone(stream, lead.last);
-    if (!isSame) lead.last.set(by, seq);
+    if (!isSame && after > last) return respond(REFUSED);
+    if (this.isFull(leaderState)) return respond(REFUSED);
+    if (!isSame && known === undefined) this.pruneDeparted(stream, leaderState.lastSeqs);
+    if (!isSame) leaderState.lastSeqs.set(by, seq);
     const { binary, data, headers } = request;
     const entry =
       key === ''
@@ -102,60 +102,60 @@ export class Leader {
     const offset = key === '' && !isSame ? undefined : stream.log.find(entry);
     if (offset === undefined) {
       // This is a retry of a publish whose entry has already been trimmed from the log.
-      if (isSame) return answer({ ...REFUSED, outcome: 'known' });
-      this.streams.rule(stream, request);
-      return this.add(stream, lead, entry, answer);
+      if (isSame) return respond({ ...REFUSED, outcome: 'known' });
+      this.streams.applyRule(stream, request);
+      return this.add(stream, leaderState, entry, respond);
     }
-    const open = lead.uncommitted.at(offset - lead.committed - 1);
-    if (open !== undefined) open.join(answer, isSame);
+    const pending = leaderState.uncommitted.at(offset - leaderState.committed - 1);
+    if (pending !== undefined) pending.join(respond, isSame);
     // This duplicates an entry inherited from the previous leader, which may not be on all replicas yet. Retry when the
     // inherited log is fully replicated.
-    else if (!lead.ready) this.appendLater(stream, peer, request, answer);
-    else answer({ ...REFUSED, outcome: 'known', ...positionAt(stream.epochHistory, offset) });
+    else if (!leaderState.ready) this.appendLater(stream, peer, request, respond);
+    else respond({ ...REFUSED, outcome: 'known', ...positionAt(stream.epochHistory, offset) });
   }
 
   /**
    * Removes the sequence numbers of departed processes, since a channel can outlive thousands of them. Processes that
    * still have entries in the log are kept, because the next leader would know them too.
    */
-  private forgetGone(stream: Stream, last: Map<number, number>): void {
+  private pruneDeparted(stream: Stream, last: Map<number, number>): void {
     const members = this.history.peers.view.members;
     if (last.size <= members.length) return;
-    const known = new Set([...members.map(({ boot }) => boot), ...stream.log.lastOfEach().keys()]);
+    const known = new Set([...members.map(({ boot }) => boot), ...stream.log.lastSeqByPublisher().keys()]);
     for (const boot of last.keys()) if (!known.has(boot)) last.delete(boot);
   }
 
   /** Appends an entry that the leader itself produced. Returns false if too many entries are uncommitted. */
-  write(stream: Stream, lead: LeaderState, data: Uint8Array, rule: StreamRule): boolean {
-    if (this.isFull(lead)) return false;
-    this.streams.rule(stream, rule);
-    this.add(stream, lead, { ...NO_DEDUP_KEY, binary: false, data, ageMs: 0, headers: '' }, NOBODY);
+  write(stream: Stream, leaderState: LeaderState, data: Uint8Array, rule: StreamRule): boolean {
+    if (this.isFull(leaderState)) return false;
+    this.streams.applyRule(stream, rule);
+    this.add(stream, leaderState, { ...NO_DEDUP_KEY, binary: false, data, ageMs: 0, headers: '' }, IGNORE_RESULT);
     return true;
   }
 
-  private isFull(lead: LeaderState): boolean {
-    return lead.uncommitted.length >= MAX_OPEN || this.openBytes > this.context.tuning.historyQueueBytes;
+  private isFull(leaderState: LeaderState): boolean {
+    return leaderState.uncommitted.length >= MAX_UNCOMMITTED || this.uncommittedBytes > this.context.tuning.historyQueueBytes;
   }
 
-  private add(stream: Stream, lead: LeaderState, entry: StoredEntry, answer: Answer): void {
+  private add(stream: Stream, leaderState: LeaderState, entry: StoredEntry, respond: AppendCallback): void {
     const offset = this.streams.append(stream, entry);
-    lead.uncommitted.push(new UncommittedEntry(offset, entry, answer));
-    this.openBytes += openBytesOf(entry);
+    leaderState.uncommitted.push(new UncommittedEntry(offset, entry, respond));
+    this.uncommittedBytes += uncommittedBytesOf(entry);
     this.context.meter.count('history_appends_total');
-    this.history.replicator.appended(stream, lead);
-    if (lead.replicaIds.length === 0) this.commit(stream);
+    this.history.replicator.appended(stream, leaderState);
+    if (leaderState.replicaIds.length === 0) this.commit(stream);
   }
 
   /**
    * Marks the entries that the previous leader had not delivered as uncommitted. This leader delivers them, and their
    * publishers get the result when they retry.
    */
-  resume(stream: Stream, lead: LeaderState, delivered: number): void {
-    lead.committed = Math.max(delivered, stream.firstOffset - 1);
-    for (const entry of stream.log.from(lead.committed + 1)) {
-      const open = new UncommittedEntry(entry.offset, { ...entry, ageMs: 0 }, NOBODY);
-      lead.uncommitted.push(open);
-      this.openBytes += openBytesOf(open.entry);
+  resume(stream: Stream, leaderState: LeaderState, delivered: number): void {
+    leaderState.committed = Math.max(delivered, stream.firstOffset - 1);
+    for (const entry of stream.log.from(leaderState.committed + 1)) {
+      const pending = new UncommittedEntry(entry.offset, { ...entry, ageMs: 0 }, IGNORE_RESULT);
+      leaderState.uncommitted.push(pending);
+      this.uncommittedBytes += uncommittedBytesOf(pending.entry);
     }
   }
 
@@ -163,88 +163,88 @@ export class Leader {
 
   /** Delivers newly committed entries. Called after an acknowledgement or a change of the replica set. */
   commit(stream: Stream): void {
-    const lead = this.history.leadership.leadOf(stream);
-    if (lead === null || lead.delivering) return;
-    let all = this.known(stream, lead);
-    if (all === null || all < lead.begin) return;
-    if (!lead.ready) {
-      lead.ready = true;
+    const leaderState = this.history.leadership.leaderStateOf(stream);
+    if (leaderState === null || leaderState.delivering) return;
+    let acked = this.replicatedOffset(stream, leaderState);
+    if (acked === null || acked < leaderState.begin) return;
+    if (!leaderState.ready) {
+      leaderState.ready = true;
       this.history.leadershipBegan(stream);
     }
-    if (stream.waitingForLeader !== null && !lead.isDoubted) this.unpark(stream);
-    lead.delivering = true;
-    const before = lead.committed;
-    while (lead.uncommitted.length > 0 && lead.committed < all && stream.lead === lead) {
-      this.deliver(stream, lead);
+    if (stream.waitingForLeader !== null && !leaderState.isConfirming) this.unpark(stream);
+    leaderState.delivering = true;
+    const before = leaderState.committed;
+    while (leaderState.uncommitted.length > 0 && leaderState.committed < acked && stream.leaderState === leaderState) {
+      this.deliver(stream, leaderState);
       // A callback may have published another message. Without other replicas, no acknowledgement would trigger its
       // commit.
-      if (lead.committed === all) all = this.known(stream, lead) ?? all;
+      if (leaderState.committed === acked) acked = this.replicatedOffset(stream, leaderState) ?? acked;
     }
-    lead.delivering = false;
-    if (stream.lead !== lead) return;
-    if (lead.committed > before) this.streams.trim(stream);
-    this.tellRemoved(stream, lead);
+    leaderState.delivering = false;
+    if (stream.leaderState !== leaderState) return;
+    if (leaderState.committed > before) this.streams.trim(stream);
+    this.completePurges(stream, leaderState);
   }
 
   /**
    * Returns the last offset that all replicas have, or null if a replica has not started syncing or a former replica
    * still has a log.
    */
-  known(stream: Stream, lead: LeaderState): number | null {
-    return lead.pendingDrops.size > 0 ? null : this.history.replicator.ackedByAll(stream, lead);
+  replicatedOffset(stream: Stream, leaderState: LeaderState): number | null {
+    return leaderState.pendingDrops.size > 0 ? null : this.history.replicator.ackedByAll(stream, leaderState);
   }
 
-  private deliver(stream: Stream, lead: LeaderState): void {
-    const open = lead.uncommitted.shift()!;
-    const { offset, entry } = open;
-    this.openBytes -= openBytesOf(entry);
-    lead.committed = offset;
+  private deliver(stream: Stream, leaderState: LeaderState): void {
+    const pending = leaderState.uncommitted.shift()!;
+    const { offset, entry } = pending;
+    this.uncommittedBytes -= uncommittedBytesOf(entry);
+    leaderState.committed = offset;
     const position = positionAt(stream.epochHistory, offset);
     const { epoch } = position;
-    const tell = ({ success, fail, unconfirmed }: PublishResult): void =>
-      open.tellPublisher({ outcome: 'accepted', epoch, offset, success, fail, unconfirmed });
-    if (open.isShared) open.tellOthers({ ...REFUSED, outcome: 'known', epoch, offset });
+    const respond = ({ success, fail, unconfirmed }: PublishResult): void =>
+      pending.respondToPublisher({ outcome: 'accepted', epoch, offset, success, fail, unconfirmed });
+    if (pending.isShared) pending.respondToDuplicates({ ...REFUSED, outcome: 'known', epoch, offset });
     const message = { channel: stream.name, data: entry.data, binary: entry.binary, position, headers: entry.headers };
-    if (stream.hidden && !this.history.presence.committed(message)) return tell(NOWHERE);
-    const problem = this.history.node.router.publish(message, tell);
+    if (stream.isPresence && !this.history.presence.committed(message)) return respond(NOT_ROUTED);
+    const problem = this.history.node.router.publish(message, respond);
     // If routing is refused, the interested nodes detect the offset gap and backfill it.
-    if (problem !== null) tell({ success: 0, fail: 1, unconfirmed: [this.context.selfId] });
+    if (problem !== null) respond({ success: 0, fail: 1, unconfirmed: [this.context.selfId] });
   }
 
   // ── purge ──
 
   /** Purges the entries up to `upTo`. Uncommitted entries and offset numbering are not affected. */
-  remove(stream: Stream, lead: LeaderState, upTo: number, done: PendingPurge['done'] = () => {}): void {
-    if (lead.removals.length >= MAX_PARKED) return done(false);
-    lead.removals = [...lead.removals, { upTo, done }];
+  remove(stream: Stream, leaderState: LeaderState, upTo: number, done: PendingPurge['done'] = () => {}): void {
+    if (leaderState.pendingPurges.length >= MAX_PARKED) return done(false);
+    leaderState.pendingPurges = [...leaderState.pendingPurges, { upTo, done }];
     // Read the sequence numbers before the entries are deleted, so that retries are still recognized.
-    lead.last ??= stream.log.lastOfEach();
+    leaderState.lastSeqs ??= stream.log.lastSeqByPublisher();
     this.streams.remove(stream, upTo);
-    this.history.replicator.removed(stream, lead);
+    this.history.replicator.removed(stream, leaderState);
     this.commit(stream);
   }
 
   /** Completes the purges that all replicas have acknowledged. */
-  private tellRemoved(stream: Stream, lead: LeaderState): void {
-    if (lead.removals.length === 0 || this.known(stream, lead) === null) return;
-    const isOver = ({ upTo }: PendingPurge): boolean => lead.progress.every(({ purgedOffset }) => purgedOffset >= upTo);
-    const over = lead.removals.filter(isOver);
-    lead.removals = lead.removals.filter((removal) => !over.includes(removal));
-    for (const { done } of over) done(true);
+  private completePurges(stream: Stream, leaderState: LeaderState): void {
+    if (leaderState.pendingPurges.length === 0 || this.replicatedOffset(stream, leaderState) === null) return;
+    const isComplete = ({ upTo }: PendingPurge): boolean => leaderState.progress.every(({ purgedOffset }) => purgedOffset >= upTo);
+    const completed = leaderState.pendingPurges.filter(isComplete);
+    leaderState.pendingPurges = leaderState.pendingPurges.filter((purge) => !completed.includes(purge));
+    for (const { done } of completed) done(true);
   }
 
   // ── stepping down ──
 
   /** Refuses all uncommitted entries and pending purges, so that their senders retry. */
-  refuse(lead: LeaderState): void {
-    for (let open = lead.uncommitted.shift(); open !== undefined; open = lead.uncommitted.shift()) {
-      this.openBytes -= openBytesOf(open.entry);
-      open.tellPublisher(REFUSED);
-      open.tellOthers(REFUSED);
+  refuse(leaderState: LeaderState): void {
+    for (let pending = leaderState.uncommitted.shift(); pending !== undefined; pending = leaderState.uncommitted.shift()) {
+      this.uncommittedBytes -= uncommittedBytesOf(pending.entry);
+      pending.respondToPublisher(REFUSED);
+      pending.respondToDuplicates(REFUSED);
     }
-    const { removals } = lead;
-    lead.removals = [];
-    for (const { done } of removals) done(false);
+    const { pendingPurges } = leaderState;
+    leaderState.pendingPurges = [];
+    for (const { done } of pendingPurges) done(false);
   }
 
   /**

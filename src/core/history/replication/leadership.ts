@@ -11,7 +11,7 @@ import type { Epoch, FetchLogResponse, ReplicaState, ReplicaStateEntry, StoredEn
 import type { Peer, Session } from '../../peers/peer.js';
 import type { History } from '../history.js';
 import { continued, isPrefix, type LogRange } from '../position.js';
-import { laterDue, type Stream } from '../storage/stream.js';
+import { laterNotifyOffset, type Stream } from '../storage/stream.js';
 import type { StreamStore } from '../storage/stream-store.js';
 import { LeaderState } from './leader-state.js';
 
@@ -22,15 +22,15 @@ interface PendingFetch {
   /** The last offset that the previous leader delivered. */
   readonly delivered: number;
   /** The highest offset of all copies if they have diverged, otherwise null. */
-  readonly divergedTop: number | null;
+  readonly divergedOffset: number | null;
   /** The offset of the first of `entries`. */
   first: number;
   readonly entries: StoredEntry[];
 }
 
 /** Describes where a new epoch starts. */
-interface Beginning {
-  readonly root?: ResetReason;
+interface EpochStart {
+  readonly reset?: ResetReason;
   readonly lastOffset?: number;
   /** The last offset that the previous leader delivered. */
   readonly delivered?: number;
@@ -42,17 +42,17 @@ interface Beginning {
 type ResetReason = 'diverged' | 'rules';
 
 /** The maximum number of concurrent log fetches. */
-const MAX_PULLS = 1000;
+const MAX_FETCHES = 1000;
 
 /** Returns the prefix shared by all epochs of the process with that instance ID. */
-const beginningOf = (boot: number): string => `${boot.toString(36)}-`;
+const epochPrefixOf = (boot: number): string => `${boot.toString(36)}-`;
 
 export class Leadership {
   private readonly streams: StreamStore;
   /** The number of streams that this node leads. `waiting` holds the streams that it has yet to take over. */
   leading = 0;
   private readonly waiting = new Set<Stream>();
-  private readonly pulls = new Map<Stream, PendingFetch>();
+  private readonly fetches = new Map<Stream, PendingFetch>();
   /** The streams that remain to be checked after a view or session change. */
   private walk: Iterator<string> | null = null;
   private walking = false;
@@ -72,36 +72,36 @@ export class Leadership {
   // ── taking over ──
 
   /** Returns the leader state if this node leads the stream in the current view, otherwise null. */
-  leadOf(stream: Stream): LeaderState | null {
+  leaderStateOf(stream: Stream): LeaderState | null {
     if (stream.checkedViewDigest !== this.history.peers.digest) this.refreshLeadership(stream);
-    return stream.lead;
+    return stream.leaderState;
   }
 
-  isMine(stream: Stream): boolean {
+  isAssigned(stream: Stream): boolean {
     return this.history.replicasOf(stream.name)[0] === this.context.selfId;
   }
 
   private refreshLeadership(stream: Stream): void {
     stream.checkedViewDigest = this.history.peers.digest;
-    this.pulls.delete(stream);
-    if (!this.isMine(stream)) return this.close(stream);
-    const { lead } = stream;
-    if (lead === null) {
+    this.fetches.delete(stream);
+    if (!this.isAssigned(stream)) return this.close(stream);
+    const { leaderState } = stream;
+    if (leaderState === null) {
       this.waiting.add(stream);
       return this.start(stream);
     }
-    this.history.replicator.setReplicas(stream, lead, this.others(stream));
-    this.checkRules(stream, lead);
+    this.history.replicator.setReplicas(stream, leaderState, this.others(stream));
+    this.checkRules(stream, leaderState);
     this.history.leader.commit(stream);
   }
 
   /** Returns the other replicas. Streams with the same replicas share one array. */
   private others(stream: Stream): readonly string[] {
-    const keepers = this.history.replicasOf(stream.name);
-    let others = this.othersOf.get(keepers);
+    const replicas = this.history.replicasOf(stream.name);
+    let others = this.othersOf.get(replicas);
     if (others === undefined) {
-      others = keepers.filter((nodeId) => nodeId !== this.context.selfId);
-      this.othersOf.set(keepers, others);
+      others = replicas.filter((nodeId) => nodeId !== this.context.selfId);
+      this.othersOf.set(replicas, others);
     }
     return others;
   }
@@ -113,21 +113,21 @@ export class Leadership {
     if (stream.epochHistory.length === 0 && stream.replicaReports === null && stream.waitingForLeader === null) return;
     let best: Stream | ReplicaStateEntry = stream;
     let from: Peer | null = null;
-    for (const [peer, have] of stream.replicaReports ?? []) {
-      if (!isPrefix(best, have) || (isPrefix(have, best) && best.firstOffset <= have.firstOffset)) continue;
-      best = have;
+    for (const [peer, report] of stream.replicaReports ?? []) {
+      if (!isPrefix(best, report) || (isPrefix(report, best) && best.firstOffset <= report.firstOffset)) continue;
+      best = report;
       from = peer;
     }
     const all = [stream, ...(stream.replicaReports?.values() ?? [])];
-    const divergedTop = all.every((one) => isPrefix(one, best)) ? null : Math.max(...all.map((one) => one.lastOffset));
+    const divergedOffset = all.every((range) => isPrefix(range, best)) ? null : Math.max(...all.map((range) => range.lastOffset));
     // If the copies have diverged, `best` is the longest one on this node's branch, and its entries are retained.
-    if (divergedTop !== null && (from === null || stream.hidden))
-      return this.begin(stream, { root: 'diverged', lastOffset: divergedTop });
+    if (divergedOffset !== null && (from === null || stream.isPresence))
+      return this.begin(stream, { reset: 'diverged', lastOffset: divergedOffset });
     const delivered = this.deliveredOf(stream, best);
     if (from === null) return this.begin(stream, { delivered });
-    if (!from.session || this.pulls.size >= MAX_PULLS) return;
+    if (!from.session || this.fetches.size >= MAX_FETCHES) return;
     this.waiting.delete(stream);
-    this.pulls.set(stream, { peer: from, session: from.session, delivered, divergedTop, first: 0, entries: [] });
+    this.fetches.set(stream, { peer: from, session: from.session, delivered, divergedOffset, first: 0, entries: [] });
     from.outbox.sendUnsequenced({ kind: 'fetchLog', channel: stream.name });
   }
 
@@ -138,9 +138,9 @@ export class Leadership {
   private deliveredOf(stream: Stream, best: LogRange): number {
     const { epoch } = best.epochHistory.at(-1) ?? { epoch: '' };
     const isOf = (boot: number, { epochHistory }: LogRange): boolean =>
-      epoch.startsWith(beginningOf(boot)) && epochHistory.at(-1)?.epoch === epoch;
+      epoch.startsWith(epochPrefixOf(boot)) && epochHistory.at(-1)?.epoch === epoch;
     if (isOf(this.context.boot, stream)) return stream.lastOffset;
-    for (const [peer, have] of stream.replicaReports ?? []) if (isOf(peer.record.boot, have)) return have.lastOffset;
+    for (const [peer, report] of stream.replicaReports ?? []) if (isOf(peer.record.boot, report)) return report.lastOffset;
     // The log may have grown since it was reported, so no finite offset is safe.
     return Number.POSITIVE_INFINITY;
   }
@@ -151,7 +151,7 @@ export class Leadership {
   }
 
   /** Handles one frame of a fetched log, and takes over the stream after the last frame. */
-  onPulled(
+  onFetchLogResponse(
     peer: Peer,
     {
       channel,
@@ -165,67 +165,67 @@ export class Leadership {
     }: FetchLogResponse,
   ): void {
     const stream = this.streams.find(channel);
-    const pull = stream && this.pulls.get(stream);
-    if (!stream || pull?.peer !== peer || pull.session !== peer.session || stream.lead !== null) return;
+    const fetch = stream && this.fetches.get(stream);
+    if (!stream || fetch?.peer !== peer || fetch.session !== peer.session || stream.leaderState !== null) return;
     if (epochHistory.length === 0) {
-      this.pulls.delete(stream);
+      this.fetches.delete(stream);
       stream.replicaReports?.delete(peer);
       if (stream.replicaReports?.size === 0) stream.replicaReports = null;
       this.waiting.add(stream);
       return this.start(stream);
     }
-    if (pull.entries.length === 0) pull.first = first;
-    for (const entry of entries) pull.entries.push(entry);
+    if (fetch.entries.length === 0) fetch.first = first;
+    for (const entry of entries) fetch.entries.push(entry);
     if (first - 1 + entries.length < lastOffset) return;
-    this.pulls.delete(stream);
-    const gone = Math.max(stream.purgedOffset, purgedOffset);
-    this.streams.resetLog(stream, epochHistory, 0, pull.first);
-    this.streams.rule(stream, rule);
-    this.streams.store(stream, pull.entries);
-    this.streams.remove(stream, gone);
+    this.fetches.delete(stream);
+    const purgeUpTo = Math.max(stream.purgedOffset, purgedOffset);
+    this.streams.resetLog(stream, epochHistory, 0, fetch.first);
+    this.streams.applyRule(stream, rule);
+    this.streams.store(stream, fetch.entries);
+    this.streams.remove(stream, purgeUpTo);
     // This node's shorter log may have a later notification offset.
-    stream.notifyOffset = laterDue(notifyOffset, stream.notifyOffset);
-    if (pull.divergedTop === null) this.begin(stream, { delivered: pull.delivered });
-    else this.begin(stream, { root: 'diverged', lastOffset: Math.max(pull.divergedTop, stream.lastOffset) });
+    stream.notifyOffset = laterNotifyOffset(notifyOffset, stream.notifyOffset);
+    if (fetch.divergedOffset === null) this.begin(stream, { delivered: fetch.delivered });
+    else this.begin(stream, { reset: 'diverged', lastOffset: Math.max(fetch.divergedOffset, stream.lastOffset) });
     this.check();
   }
 
   /** Starts leading in a new epoch. With `reset`, the epoch starts a new epoch history after `lastOffset`. */
-  private begin(stream: Stream, { root, lastOffset = stream.lastOffset, before, delivered }: Beginning): void {
-    this.openEpoch(stream, root, lastOffset);
+  private begin(stream: Stream, { reset, lastOffset = stream.lastOffset, before, delivered }: EpochStart): void {
+    this.openEpoch(stream, reset, lastOffset);
     for (const { notifyOffset, purgedOffset } of stream.replicaReports?.values() ?? []) {
-      stream.notifyOffset = laterDue(stream.notifyOffset, notifyOffset);
+      stream.notifyOffset = laterNotifyOffset(stream.notifyOffset, notifyOffset);
       this.streams.remove(stream, purgedOffset);
     }
-    const lead = new LeaderState(stream.epochHistory.at(-1)!.epoch, stream.lastOffset);
-    if (delivered !== undefined && delivered < lastOffset) this.history.leader.resume(stream, lead, delivered);
-    if (stream.lead === null) this.leading++;
-    stream.lead = lead;
+    const leaderState = new LeaderState(stream.epochHistory.at(-1)!.epoch, stream.lastOffset);
+    if (delivered !== undefined && delivered < lastOffset) this.history.leader.resume(stream, leaderState, delivered);
+    if (stream.leaderState === null) this.leading++;
+    stream.leaderState = leaderState;
     this.waiting.delete(stream);
     const others = this.others(stream);
-    this.history.replicator.setReplicas(stream, lead, others);
+    this.history.replicator.setReplicas(stream, leaderState, others);
     // Former replicas of the previous leader state must still drop their logs.
     for (const nodeId of before === undefined ? [] : [...before.pendingDrops.keys(), ...before.replicaIds])
-      if (!others.includes(nodeId)) this.history.replicator.dropReplica(stream, lead, nodeId);
+      if (!others.includes(nodeId)) this.history.replicator.dropReplica(stream, leaderState, nodeId);
     this.history.leader.commit(stream);
   }
 
-  private openEpoch(stream: Stream, root: ResetReason | undefined, lastOffset: number): void {
-    const differ = this.isLoose(stream);
+  private openEpoch(stream: Stream, reset: ResetReason | undefined, lastOffset: number): void {
+    const unverified = this.isUnverified(stream);
     const { meter, log, boot } = this.context;
-    const isNew = stream.epochHistory.length === 0 && root === undefined;
-    const reason = root ?? (!isNew && stream.epochHistory.at(-1)!.unverified !== differ ? 'rules' : null);
+    const isNew = stream.epochHistory.length === 0 && reset === undefined;
+    const reason = reset ?? (!isNew && stream.epochHistory.at(-1)!.unverified !== unverified ? 'rules' : null);
     const own: Epoch = {
-      epoch: `${beginningOf(boot)}${(++this.lastEpoch).toString(36)}`,
+      epoch: `${epochPrefixOf(boot)}${(++this.lastEpoch).toString(36)}`,
       from: lastOffset + 1,
-      unverified: differ,
+      unverified,
     };
     // After a partition, the entries of one branch stay readable. They move to the root epoch because every older position, even one
     // in the common prefix, is followed by messages of the discarded branch and must not be reported as recovered.
-    if (root === 'diverged' && !stream.hidden) {
+    if (reset === 'diverged' && !stream.isPresence) {
       const purgedOffset = Math.max(
         0,
-        ...[...(stream.replicaReports?.values() ?? [])].map((have) => have.purgedOffset),
+        ...[...(stream.replicaReports?.values() ?? [])].map((report) => report.purgedOffset),
       );
       this.streams.rebase(stream, own, purgedOffset);
     } else if (isNew || reason !== null) this.streams.resetLog(stream, [own], 0, lastOffset + 1);
@@ -248,19 +248,19 @@ export class Leadership {
    * Resets the history when a policy mismatch starts or ends, because publishes may bypass the leader during a
    * mismatch.
    */
-  private checkRules(stream: Stream, lead: LeaderState): void {
-    if (stream.epochHistory.at(-1)!.unverified === this.isLoose(stream)) return;
-    this.history.leader.refuse(lead);
-    this.begin(stream, { root: 'rules', before: lead });
+  private checkRules(stream: Stream, leaderState: LeaderState): void {
+    if (stream.epochHistory.at(-1)!.unverified === this.isUnverified(stream)) return;
+    this.history.leader.refuse(leaderState);
+    this.begin(stream, { reset: 'rules', before: leaderState });
   }
 
-  private isLoose(stream: Stream): boolean {
-    return !stream.hidden && this.history.policyCheck.differs;
+  private isUnverified(stream: Stream): boolean {
+    return !stream.isPresence && this.history.policyCheck.differs;
   }
 
   rulesChanged(): void {
-    for (const stream of this.streams.awake()) if (stream.lead !== null) this.checkRules(stream, stream.lead);
-    this.lookAtAll();
+    for (const stream of this.streams.awake()) if (stream.leaderState !== null) this.checkRules(stream, stream.leaderState);
+    this.recheckAll();
   }
 
   // ── stepping down ──
@@ -268,8 +268,8 @@ export class Leadership {
   /** Stops leading the stream or waiting to lead it, and retries the parked requests. */
   close(stream: Stream): void {
     this.waiting.delete(stream);
-    this.pulls.delete(stream);
-    if (stream.lead !== null) this.stepDown(stream, stream.lead);
+    this.fetches.delete(stream);
+    if (stream.leaderState !== null) this.stepDown(stream, stream.leaderState);
     this.history.leader.unpark(stream);
   }
 
@@ -277,23 +277,23 @@ export class Leadership {
    * Steps down and truncates the uncommitted entries, which were never delivered. Otherwise, the entries that a stalled
    * leader accepted after its replacement would look like a diverged log.
    */
-  private stepDown(stream: Stream, lead: LeaderState): void {
-    stream.lead = null;
+  private stepDown(stream: Stream, leaderState: LeaderState): void {
+    stream.leaderState = null;
     this.leading--;
-    this.history.leader.refuse(lead);
-    if (stream.lastOffset > lead.committed)
-      this.streams.resetLog(stream, stream.epochHistory, lead.committed, lead.committed + 1);
+    this.history.leader.refuse(leaderState);
+    if (stream.lastOffset > leaderState.committed)
+      this.streams.resetLog(stream, stream.epochHistory, leaderState.committed, leaderState.committed + 1);
   }
 
   // ── replica reports ──
 
-  onHave(peer: Peer, { entries }: ReplicaState): void {
-    for (const have of entries) {
-      const stream = this.streams.get(have.channel);
+  onReplicaState(peer: Peer, { entries }: ReplicaState): void {
+    for (const report of entries) {
+      const stream = this.streams.get(report.channel);
       stream.replicaReports ??= new Map();
-      stream.replicaReports.set(peer, have);
-      const lead = this.leadOf(stream);
-      if (lead !== null) this.reconcileReport(stream, lead, peer, have);
+      stream.replicaReports.set(peer, report);
+      const leaderState = this.leaderStateOf(stream);
+      if (leaderState !== null) this.reconcileReport(stream, leaderState, peer, report);
     }
   }
 
@@ -301,24 +301,24 @@ export class Leadership {
    * Handles a log that is reported while this node leads. The log is a prefix of the leader's, extends it, or diverged
    * from it in a partition.
    */
-  private reconcileReport(stream: Stream, lead: LeaderState, peer: Peer, have: ReplicaStateEntry): void {
-    if (isPrefix(have, stream)) {
-      stream.notifyOffset = laterDue(stream.notifyOffset, have.notifyOffset);
-      if (have.purgedOffset > stream.purgedOffset) this.history.leader.remove(stream, lead, have.purgedOffset);
-      if (!lead.replicaIds.includes(peer.nodeId)) this.history.replicator.dropReplica(stream, lead, peer.nodeId);
+  private reconcileReport(stream: Stream, leaderState: LeaderState, peer: Peer, report: ReplicaStateEntry): void {
+    if (isPrefix(report, stream)) {
+      stream.notifyOffset = laterNotifyOffset(stream.notifyOffset, report.notifyOffset);
+      if (report.purgedOffset > stream.purgedOffset) this.history.leader.remove(stream, leaderState, report.purgedOffset);
+      if (!leaderState.replicaIds.includes(peer.nodeId)) this.history.replicator.dropReplica(stream, leaderState, peer.nodeId);
       return;
     }
-    this.stepDown(stream, lead);
-    if (!isPrefix(stream, have)) {
-      const lastOffset = Math.max(stream.lastOffset, have.lastOffset);
-      return this.begin(stream, { root: 'diverged', lastOffset, before: lead });
+    this.stepDown(stream, leaderState);
+    if (!isPrefix(stream, report)) {
+      const lastOffset = Math.max(stream.lastOffset, report.lastOffset);
+      return this.begin(stream, { reset: 'diverged', lastOffset, before: leaderState });
     }
     this.waiting.add(stream);
     this.start(stream);
   }
 
   /** Discards the peer's reports when it announces a new view or its session is lost. */
-  forgetHaves(peer: Peer): void {
+  clearReports(peer: Peer): void {
     for (const stream of this.streams.awake()) {
       if (!stream.replicaReports?.delete(peer)) continue;
       if (stream.replicaReports.size === 0) stream.replicaReports = null;
@@ -327,14 +327,14 @@ export class Leadership {
   }
 
   sessionLost(peer: Peer): void {
-    this.forgetHaves(peer);
-    for (const [stream, pull] of [...this.pulls]) {
-      if (pull.peer !== peer) continue;
-      this.pulls.delete(stream);
+    this.clearReports(peer);
+    for (const [stream, fetch] of [...this.fetches]) {
+      if (fetch.peer !== peer) continue;
+      this.fetches.delete(stream);
       this.waiting.add(stream);
     }
     this.history.replicator.sessionLost(peer, this.streams.awake());
-    this.lookAtAll();
+    this.recheckAll();
   }
 
   /** Starts the waiting takeovers. Called when a sync barrier arrives or the view is acknowledged. */
@@ -342,7 +342,7 @@ export class Leadership {
     if (this.waiting.size === 0 || !this.mayStart()) return;
     let left = this.streamsPerTick;
     for (const stream of [...this.waiting]) {
-      if (this.pulls.size >= MAX_PULLS) return;
+      if (this.fetches.size >= MAX_FETCHES) return;
       if (left-- === 0) return void this.context.clock.after(0, () => this.check());
       if (stream.checkedViewDigest === this.history.peers.digest) this.start(stream);
       else this.refreshLeadership(stream);
@@ -354,12 +354,12 @@ export class Leadership {
    */
   viewChanged(): void {
     this.history.replicator.viewChanged();
-    this.lookAtAll();
+    this.recheckAll();
   }
 
   /** Starts a scan of all streams. Packed streams are rechecked when they are unpacked. */
-  private lookAtAll(): void {
-    this.streams.sleepers.newEra();
+  private recheckAll(): void {
+    this.streams.packer.invalidateReplicaSets();
     this.walk = this.streams.names().values();
     if (!this.walking) this.step();
   }
@@ -371,7 +371,7 @@ export class Leadership {
       const stream = next.done ? undefined : this.streams.find(next.value);
       if (next.done) this.walk = null;
       else if (stream !== undefined) {
-        this.leadOf(stream);
+        this.leaderStateOf(stream);
         this.streams.release(stream);
       }
     }

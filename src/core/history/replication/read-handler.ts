@@ -47,29 +47,29 @@ export class ReadHandler {
    * Calls `reply` once, waiting until the leader is ready if necessary. `isConfirmed` is true if the request has
    * already waited.
    */
-  read(request: ReadRequest, reply: (answer: ReadReply) => void, isSure = false): void {
+  read(request: ReadRequest, reply: (response: ReadReply) => void, isConfirmed = false): void {
     const stream = this.streams.get(request.channel);
-    const lead = this.history.leadership.leadOf(stream);
-    if (!this.history.leadership.isMine(stream)) {
+    const leaderState = this.history.leadership.leaderStateOf(stream);
+    if (!this.history.leadership.isAssigned(stream)) {
       this.streams.release(stream);
       return reply(REFUSED);
     }
-    if (lead === null || !lead.ready) {
-      if (stream.epochHistory.length === 0) this.streams.rule(stream, request);
+    if (leaderState === null || !leaderState.ready) {
+      if (stream.epochHistory.length === 0) this.streams.applyRule(stream, request);
       return this.park(stream, request, reply);
     }
     stream.touchedAt = this.context.clock.now();
     this.streams.trim(stream);
-    if (request.what === 'members') this.members(stream, lead, request.limit, reply);
-    else if (request.what === 'remove') this.remove(stream, lead, reply);
-    else if (isSure || !this.isStrange(stream, lead, request)) reply(this.answer(stream, lead, request));
+    if (request.what === 'members') this.members(stream, leaderState, request.limit, reply);
+    else if (request.what === 'remove') this.remove(stream, leaderState, reply);
+    else if (isConfirmed || !this.isUnknownPosition(stream, leaderState, request)) reply(this.buildResponse(stream, leaderState, request));
     else {
-      this.history.replicator.confirmLeadership(stream, lead);
+      this.history.replicator.confirmLeadership(stream, leaderState);
       this.park(stream, request, reply);
     }
   }
 
-  private park(stream: Stream, request: ReadRequest, reply: (answer: ReadReply) => void): void {
+  private park(stream: Stream, request: ReadRequest, reply: (response: ReadReply) => void): void {
     this.history.leader.park(
       stream,
       () => this.read(request, reply, true),
@@ -82,71 +82,71 @@ export class ReadHandler {
    * while this process was stalled, so the caller must confirm leadership with the replicas before it rejects the
    * position.
    */
-  private isStrange({ epochHistory }: Stream, lead: LeaderState, { what, epoch, offset }: ReadRequest): boolean {
-    if (what !== 'after' || epoch === '' || lead.replicaIds.length === 0) return false;
-    return positionIn({ epochHistory, lastOffset: lead.committed }, { epoch, offset }) === null;
+  private isUnknownPosition({ epochHistory }: Stream, leaderState: LeaderState, { what, epoch, offset }: ReadRequest): boolean {
+    if (what !== 'after' || epoch === '' || leaderState.replicaIds.length === 0) return false;
+    return positionIn({ epochHistory, lastOffset: leaderState.committed }, { epoch, offset }) === null;
   }
 
   /**
    * Responds with the member list as of the last entry, once that entry is committed. No later leader can then have a
    * different list at that position.
    */
-  private members(stream: Stream, lead: LeaderState, limit: number, reply: (answer: ReadReply) => void): void {
+  private members(stream: Stream, leaderState: LeaderState, limit: number, reply: (response: ReadReply) => void): void {
     const data = this.history.presence.members(stream.name, limit);
     if (data === null) return reply(REFUSED);
     const { epochHistory, lastOffset } = stream;
     const entries = [{ ...NO_DEDUP_KEY, binary: false, data, ageMs: 0, headers: '' }];
-    const answer: ReadReply = { outcome: 'ok', epochHistory, lastOffset, firstOffset: lastOffset + 1, entries };
-    this.replyWhenCommitted(lead, answer, reply);
+    const response: ReadReply = { outcome: 'ok', epochHistory, lastOffset, firstOffset: lastOffset + 1, entries };
+    this.replyWhenCommitted(leaderState, response, reply);
   }
 
   /** Sends the reply once all entries appended so far are committed, or a refusal if the leader steps down first. */
-  replyWhenCommitted(lead: LeaderState, answer: ReadReply, reply: (answer: ReadReply) => void): void {
-    const last = lead.uncommitted.last();
-    if (last === undefined) reply(answer);
-    else last.join(({ outcome }) => reply(outcome === 'refused' ? REFUSED : answer), true);
+  replyWhenCommitted(leaderState: LeaderState, response: ReadReply, reply: (response: ReadReply) => void): void {
+    const last = leaderState.uncommitted.last();
+    if (last === undefined) reply(response);
+    else last.join(({ outcome }) => reply(outcome === 'refused' ? REFUSED : response), true);
   }
 
-  private remove(stream: Stream, lead: LeaderState, reply: (answer: ReadReply) => void): void {
-    const lastOffset = lead.committed;
-    this.history.leader.remove(stream, lead, lastOffset, (isGone) =>
-      reply(isGone ? this.found(stream, lastOffset, lastOffset + 1, 0) : REFUSED),
+  private remove(stream: Stream, leaderState: LeaderState, reply: (response: ReadReply) => void): void {
+    const lastOffset = leaderState.committed;
+    this.history.leader.remove(stream, leaderState, lastOffset, (purged) =>
+      reply(purged ? this.readEntries(stream, lastOffset, lastOffset + 1, 0) : REFUSED),
     );
   }
 
-  private answer(stream: Stream, lead: LeaderState, request: ReadRequest): ReadReply {
-    const { committed } = lead;
+  private buildResponse(stream: Stream, leaderState: LeaderState, request: ReadRequest): ReadReply {
+    const { committed } = leaderState;
     const { what, limit } = request;
     if (what === 'newest') {
       const from = Math.max(stream.firstOffset, committed - Math.min(limit, stream.maxEntries) + 1);
-      return this.found(stream, committed, from, limit);
+      return this.readEntries(stream, committed, from, limit);
     }
-    const why = what === 'head' ? null : this.problem(stream, committed, request);
-    if (why !== null)
+    const failure = what === 'head' ? null : this.recoveryFailure(stream, committed, request);
+    if (failure !== null)
       return {
-        outcome: why,
+        outcome: failure,
         epochHistory: stream.epochHistory,
         lastOffset: committed,
         firstOffset: committed + 1,
         entries: [],
       };
-    return this.found(stream, committed, what === 'head' ? committed + 1 : request.offset + 1, limit);
+    return this.readEntries(stream, committed, what === 'head' ? committed + 1 : request.offset + 1, limit);
   }
 
-  private found(stream: Stream, lastOffset: number, from: number, limit: number): ReadReply {
+  private readEntries(stream: Stream, lastOffset: number, from: number, limit: number): ReadReply {
     const wanted = Math.max(0, Math.min(limit, lastOffset - from + 1));
     const [entries] = chunks(this.history.replica.toWireEntries(stream.log.from(from, wanted, CHUNK_BYTES)));
     return { outcome: 'ok', epochHistory: stream.epochHistory, lastOffset, firstOffset: from, entries };
   }
 
   /** Returns the reason why the position cannot be recovered, or null if it can. */
-  private problem(
+  private recoveryFailure(
     stream: Stream,
     lastOffset: number,
     { epoch, offset }: ReadRequest,
   ): Exclude<ReadReply['outcome'], 'ok' | 'refused'> | null {
     const { epochHistory } = stream;
-    if (!stream.hidden && this.history.policyCheck.differs) return 'rules_differ';
+    if (!stream.isPresence && this.history.policyCheck.differs) return 'rules_differ';
     const at = epoch === '' && offset === 0 ? 0 : epochIndex(epochHistory, epoch);
     if (at < 0) return 'unknown_epoch';
     if (epochHistory.slice(at).some(({ unverified }) => unverified)) return 'rules_differ';

@@ -19,16 +19,16 @@ import type { Peer, Session } from '../../peers/peer.js';
 import type { History } from '../history.js';
 import { containsPosition } from '../position.js';
 import type { Entry } from '../storage/log.js';
-import { laterDue, type Stream } from '../storage/stream.js';
+import { laterNotifyOffset, type Stream } from '../storage/stream.js';
 import type { StreamStore } from '../storage/stream-store.js';
 
 /** The payload size at which entries are split into another frame. */
 export const CHUNK_BYTES = 524_288;
 /** The maximum number of entries in one `ReplicaState` frame. */
-const HAVES = 500;
+const REPORTS_PER_FRAME = 500;
 
 /** Consecutive `Replicate` frames that share one acknowledgement. */
-interface Run {
+interface AckRange {
   readonly session: Session | null;
   readonly first: number;
   last: number;
@@ -37,7 +37,7 @@ interface Run {
 
 export class Replica {
   private readonly streams: StreamStore;
-  private readonly answers = new Map<Peer, Run>();
+  private readonly pendingAcks = new Map<Peer, AckRange>();
 
   constructor(
     private readonly context: CoreContext,
@@ -46,69 +46,69 @@ export class Replica {
     this.streams = history.streams;
   }
 
-  onStore(peer: Peer, frame: Replicate): void {
-    const held = this.streams.find(frame.channel);
+  onReplicate(peer: Peer, frame: Replicate): void {
+    const existing = this.streams.find(frame.channel);
     const fits =
-      this.isLeader(peer, frame.channel, held) &&
-      (frame.epochHistory.length > 0 ? this.renew(frame, held) : this.extend(frame, held));
-    this.answer(peer, frame.id, fits);
+      this.isLeader(peer, frame.channel, existing) &&
+      (frame.epochHistory.length > 0 ? this.applyFullSync(frame, existing) : this.applyAppend(frame, existing));
+    this.queueAck(peer, frame.id, fits);
   }
 
   /**
    * Applies the first frame of a full sync, which replaces or creates the log. Returns false if the log ends before
    * `base`.
    */
-  private renew(
+  private applyFullSync(
     { channel, from, entries, epochHistory, base, size, ttlMs, notifyOffset, purgedOffset }: Replicate,
-    held: Stream | undefined,
+    existing: Stream | undefined,
   ): boolean {
-    if (held !== undefined) this.history.leadership.close(held);
-    if (base > 0 && (held?.lastOffset ?? 0) < base) return false;
+    if (existing !== undefined) this.history.leadership.close(existing);
+    if (base > 0 && (existing?.lastOffset ?? 0) < base) return false;
     const stream = this.streams.get(channel);
     const before = Math.min(stream.notifyOffset, base + 1);
     this.streams.resetLog(stream, epochHistory, base, from);
-    this.streams.rule(stream, { size, ttlMs });
+    this.streams.applyRule(stream, { size, ttlMs });
     this.streams.store(stream, entries);
     this.streams.remove(stream, purgedOffset);
-    stream.notifyOffset = laterDue(notifyOffset, before);
+    stream.notifyOffset = laterNotifyOffset(notifyOffset, before);
     return true;
   }
 
-  private extend(frame: Replicate, stream: Stream | undefined): boolean {
+  private applyAppend(frame: Replicate, stream: Stream | undefined): boolean {
     if (
       stream === undefined ||
       stream.epochHistory.at(-1)?.epoch !== frame.epoch ||
       stream.lastOffset !== frame.from - 1
     )
       return false;
-    this.streams.rule(stream, frame);
+    this.streams.applyRule(stream, frame);
     this.streams.store(stream, frame.entries);
     this.streams.remove(stream, frame.purgedOffset);
     return true;
   }
 
   /** Queues an acknowledgement. Consecutive frames with the same result in one tick share it. */
-  private answer(peer: Peer, id: number, fits: boolean): void {
-    const run = this.answers.get(peer);
-    if (run?.session === peer.session && run.last === id - 1 && run.fits === fits) {
-      run.last = id;
+  private queueAck(peer: Peer, id: number, fits: boolean): void {
+    const range = this.pendingAcks.get(peer);
+    if (range?.session === peer.session && range.last === id - 1 && range.fits === fits) {
+      range.last = id;
       return;
     }
-    if (run !== undefined) this.tell(peer, run);
-    this.answers.set(peer, { session: peer.session, first: id, last: id, fits });
-    if (this.answers.size === 1) this.history.node.turn.gatherSoon();
+    if (range !== undefined) this.sendAck(peer, range);
+    this.pendingAcks.set(peer, { session: peer.session, first: id, last: id, fits });
+    if (this.pendingAcks.size === 1) this.history.node.turn.gatherSoon();
   }
 
-  private tell(peer: Peer, { session, first, last, fits }: Run): void {
+  private sendAck(peer: Peer, { session, first, last, fits }: AckRange): void {
     if (peer.session === session) peer.outbox.sendUnsequenced({ kind: 'replicateAck', first, last, fits });
   }
 
   flush(): void {
-    for (const [peer, run] of this.answers) this.tell(peer, run);
-    this.answers.clear();
+    for (const [peer, range] of this.pendingAcks) this.sendAck(peer, range);
+    this.pendingAcks.clear();
   }
 
-  onTold(peer: Peer, { channel, epoch, notifyOffset }: NotifyOffset): void {
+  onNotifyOffset(peer: Peer, { channel, epoch, notifyOffset }: NotifyOffset): void {
     const stream = this.streams.find(channel);
     if (stream === undefined) return;
     if (this.isLeader(peer, channel, stream)) {
@@ -116,14 +116,14 @@ export class Replica {
       return;
     }
     // A former leader finished notifying hooks after the transfer. That is a fact, so rule H3 does not apply.
-    const have = stream.replicaReports?.get(peer);
-    if (have !== undefined)
-      stream.replicaReports!.set(peer, { ...have, notifyOffset: laterDue(have.notifyOffset, notifyOffset) });
+    const report = stream.replicaReports?.get(peer);
+    if (report !== undefined)
+      stream.replicaReports!.set(peer, { ...report, notifyOffset: laterNotifyOffset(report.notifyOffset, notifyOffset) });
     if (containsPosition(stream, { epoch, offset: notifyOffset - 1 }))
-      stream.notifyOffset = laterDue(stream.notifyOffset, notifyOffset);
+      stream.notifyOffset = laterNotifyOffset(stream.notifyOffset, notifyOffset);
   }
 
-  onForget(peer: Peer, { channel, epoch }: DropReplica): void {
+  onDropReplica(peer: Peer, { channel, epoch }: DropReplica): void {
     const stream = this.streams.find(channel);
     if (!this.isLeader(peer, channel, stream)) return;
     if (stream !== undefined) {
@@ -142,13 +142,13 @@ export class Replica {
     if (stream === undefined) return ring.replicas(channel)[0] === peer.nodeId;
     if (stream.ring !== ring) {
       stream.ring = ring;
-      stream.sequencer = ring.replicas(channel)[0];
+      stream.leaderId = ring.replicas(channel)[0];
     }
-    return stream.sequencer === peer.nodeId;
+    return stream.leaderId === peer.nodeId;
   }
 
   /** Sends the log to a new leader. The response is empty if the log has been dropped since it was reported. */
-  onPull(peer: Peer, { channel }: FetchLog): void {
+  onFetchLog(peer: Peer, { channel }: FetchLog): void {
     const stream = this.streams.find(channel) ?? this.streams.blank(channel);
     const { epochHistory, lastOffset, maxEntries: size, ttlMs, notifyOffset, purgedOffset } = stream;
     let first = stream.firstOffset;
@@ -186,12 +186,12 @@ export class Replica {
     const outgoing = new Map<Peer, ReplicaStateEntry[]>();
     for (const name of this.streams.names()) {
       yield null;
-      const sequencer = this.history.peers.view.ring.replicas(name)[0];
-      if (sequencer === undefined || sequencer === this.context.selfId) continue;
+      const leaderId = this.history.peers.view.ring.replicas(name)[0];
+      if (leaderId === undefined || leaderId === this.context.selfId) continue;
       const stream = this.streams.find(name);
       if (stream === undefined || stream.epochHistory.length === 0) continue;
       this.history.leadership.close(stream);
-      const peer = this.history.peers.find(sequencer);
+      const peer = this.history.peers.find(leaderId);
       if (!peer?.session || (only !== null && peer !== only)) continue;
       const { epochHistory, lastOffset, firstOffset, notifyOffset, purgedOffset } = stream;
       const entry = { channel: name, epochHistory, lastOffset, firstOffset, notifyOffset, purgedOffset };
@@ -200,8 +200,8 @@ export class Replica {
       else outgoing.set(peer, [entry]);
     }
     for (const [peer, entries] of outgoing) {
-      for (let i = 0; i < entries.length; i += HAVES) {
-        const frame: ReplicaState = { kind: 'replicaState', entries: entries.slice(i, i + HAVES) };
+      for (let i = 0; i < entries.length; i += REPORTS_PER_FRAME) {
+        const frame: ReplicaState = { kind: 'replicaState', entries: entries.slice(i, i + REPORTS_PER_FRAME) };
         peer.outbox.sendControl(frame);
       }
     }

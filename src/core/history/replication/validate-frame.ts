@@ -10,34 +10,34 @@ const LAST_OFFSET = 1e15 - 1;
 
 const isOffset = (offset: number): boolean => offset > 0 && offset <= LAST_OFFSET;
 
-function isLineage(epochHistory: EpochHistory): boolean {
+function isEpochHistory(epochHistory: EpochHistory): boolean {
   return epochHistory.every(({ from }, i) => isOffset(from) && (i === 0 || epochHistory[i - 1].from <= from));
 }
 
-const isCopy = ({
+const isLogRange = ({
   epochHistory,
   lastOffset,
 }: {
   readonly epochHistory: EpochHistory;
   readonly lastOffset: number;
-}): boolean => isLineage(epochHistory) && lastOffset <= LAST_OFFSET;
+}): boolean => isEpochHistory(epochHistory) && lastOffset <= LAST_OFFSET;
 
 export function isValidHistoryFrame(frame: ReplicaState | HistoryDataFrame): boolean {
   switch (frame.kind) {
     case 'replicaState':
-      return frame.entries.every((have) => have.epochHistory.length > 0 && isCopy(have));
+      return frame.entries.every((report) => report.epochHistory.length > 0 && isLogRange(report));
     case 'replicate':
       return (
-        isOffset(frame.from) && isLineage(frame.epochHistory) && (frame.base === 0 || frame.from === frame.base + 1)
+        isOffset(frame.from) && isEpochHistory(frame.epochHistory) && (frame.base === 0 || frame.from === frame.base + 1)
       );
     case 'fetchLogResponse':
-      return isOffset(frame.firstOffset) && isCopy(frame);
+      return isOffset(frame.firstOffset) && isLogRange(frame);
     case 'readAnswer':
       return (
-        frame.outcome === 'refused' || (frame.epochHistory.length > 0 && isOffset(frame.firstOffset) && isCopy(frame))
+        frame.outcome === 'refused' || (frame.epochHistory.length > 0 && isOffset(frame.firstOffset) && isLogRange(frame))
       );
     case 'streamPosition':
-      return frame.epochHistory.length > 0 && isCopy(frame);
+      return frame.epochHistory.length > 0 && isLogRange(frame);
     default:
       return true;
   }

@@ -28,7 +28,7 @@ export class BlockAllocator {
    * The pages with free blocks, in descending order. The lowest page is filled first, so that the others can become
    * empty.
    */
-  private readonly roomy: number[] = [];
+  private readonly availablePages: number[] = [];
 
   /** The bytes in use. */
   get size(): number {
@@ -49,21 +49,21 @@ export class BlockAllocator {
     return this.page(block).links[block % PAGE_BLOCKS];
   }
 
-  take(): number {
-    if (this.roomy.length === 0) this.addPage();
-    const number = this.roomy[this.roomy.length - 1];
+  allocate(): number {
+    if (this.availablePages.length === 0) this.addPage();
+    const number = this.availablePages[this.availablePages.length - 1];
     const page = this.pages[number]!;
-    const place = page.free;
-    page.free = page.links[place];
+    const index = page.free;
+    page.free = page.links[index];
     page.used++;
     this.used++;
-    if (page.free === PAGE_BLOCKS) this.roomy.pop();
-    return number * PAGE_BLOCKS + place;
+    if (page.free === PAGE_BLOCKS) this.availablePages.pop();
+    return number * PAGE_BLOCKS + index;
   }
 
   /** Appends a block to the chain that ends at `last` and returns it. */
   extend(last: number): number {
-    const block = this.take();
+    const block = this.allocate();
     this.page(last).links[last % PAGE_BLOCKS] = block;
     return block;
   }
@@ -82,22 +82,22 @@ export class BlockAllocator {
   free(first: number, end: number): void {
     for (let block = first; block !== end; ) {
       const next = this.after(block);
-      this.give(block);
+      this.release(block);
       block = next;
     }
   }
 
-  give(block: number): void {
+  release(block: number): void {
     const number = Math.floor(block / PAGE_BLOCKS);
     const page = this.pages[number]!;
-    if (page.free === PAGE_BLOCKS) this.hasRoom(number);
+    if (page.free === PAGE_BLOCKS) this.markAvailable(number);
     page.links[block % PAGE_BLOCKS] = page.free;
     page.free = block % PAGE_BLOCKS;
     page.used--;
     this.used--;
-    if (page.used > 0 || this.roomy.length === 1) return;
+    if (page.used > 0 || this.availablePages.length === 1) return;
     this.pages[number] = null;
-    this.roomy.splice(this.roomy.indexOf(number), 1);
+    this.availablePages.splice(this.availablePages.indexOf(number), 1);
   }
 
   private addPage(): void {
@@ -107,12 +107,12 @@ export class BlockAllocator {
     const hole = this.pages.indexOf(null);
     const number = hole < 0 ? this.pages.length : hole;
     this.pages[number] = page;
-    this.hasRoom(number);
+    this.markAvailable(number);
   }
 
-  private hasRoom(page: number): void {
-    let place = this.roomy.length;
-    while (place > 0 && this.roomy[place - 1] < page) place--;
-    this.roomy.splice(place, 0, page);
+  private markAvailable(page: number): void {
+    let index = this.availablePages.length;
+    while (index > 0 && this.availablePages[index - 1] < page) index--;
+    this.availablePages.splice(index, 0, page);
   }
 }

@@ -2,9 +2,9 @@
 import { BLOCK_BYTES, type BlockAllocator } from './block-allocator.js';
 
 /** An address encodes a block and an index in it as one number. The index just past the last byte is also valid. */
-const PLACES = 2 * BLOCK_BYTES;
+const ADDRESSES_PER_BLOCK = 2 * BLOCK_BYTES;
 
-export const blockAt = (place: number): number => Math.floor(place / PLACES);
+export const blockAt = (address: number): number => Math.floor(address / ADDRESSES_PER_BLOCK);
 
 export class BlockCursor {
   private block = 0;
@@ -14,15 +14,15 @@ export class BlockCursor {
 
   constructor(readonly blocks: BlockAllocator) {}
 
-  get place(): number {
-    return this.block * PLACES + this.at;
+  get address(): number {
+    return this.block * ADDRESSES_PER_BLOCK + this.at;
   }
-  to(place: number): this {
-    this.go(blockAt(place));
-    this.at = place % PLACES;
+  to(address: number): this {
+    this.moveToBlock(blockAt(address));
+    this.at = address % ADDRESSES_PER_BLOCK;
     return this;
   }
-  private go(block: number): void {
+  private moveToBlock(block: number): void {
     this.block = block;
     this.at = 0;
     this.bytes = this.blocks.bytesOf(block);
@@ -30,7 +30,7 @@ export class BlockCursor {
   }
   /** Allocates a new chain and moves to its start. */
   begin(): this {
-    this.go(this.blocks.take());
+    this.moveToBlock(this.blocks.allocate());
     return this;
   }
 
@@ -38,13 +38,13 @@ export class BlockCursor {
 
   /** Moves to the next block if the cursor is at the end of one. */
   settle(): this {
-    if (this.at === BLOCK_BYTES) this.go(this.blocks.after(this.block));
+    if (this.at === BLOCK_BYTES) this.moveToBlock(this.blocks.after(this.block));
     return this;
   }
 
   skip(length: number): void {
     let at = this.at + length;
-    for (; at > BLOCK_BYTES; at -= BLOCK_BYTES) this.go(this.blocks.after(this.block));
+    for (; at > BLOCK_BYTES; at -= BLOCK_BYTES) this.moveToBlock(this.blocks.after(this.block));
     this.at = at;
   }
 
@@ -79,9 +79,9 @@ export class BlockCursor {
   }
 
   /** Reads the bytes from the cursor up to the given address. */
-  readTo(place: number): Uint8Array {
-    const blocks = this.blocks.count(this.block, blockAt(place)) - 1;
-    return this.readBytes(blocks * BLOCK_BYTES + (place % PLACES) - this.at);
+  readTo(address: number): Uint8Array {
+    const blocks = this.blocks.count(this.block, blockAt(address)) - 1;
+    return this.readBytes(blocks * BLOCK_BYTES + (address % ADDRESSES_PER_BLOCK) - this.at);
   }
 
   readText(): string {
@@ -101,7 +101,7 @@ export class BlockCursor {
 
   /** Extends the chain if the cursor is at the end of a block, so that its address is that of the next byte written. */
   makeRoom(): this {
-    if (this.at === BLOCK_BYTES) this.go(this.blocks.extend(this.block));
+    if (this.at === BLOCK_BYTES) this.moveToBlock(this.blocks.extend(this.block));
     return this;
   }
 

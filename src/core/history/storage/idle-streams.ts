@@ -8,11 +8,11 @@ import { LeaderState } from '../replication/leader-state.js';
 import type { BlockCursor } from './block-cursor.js';
 import type { Stream } from './stream.js';
 
-export interface SleeperDeps {
+export interface PackerDeps {
   readonly selfId: string;
   digest(): string;
   /** Returns the channel's replicas in the current view, with the leader first. */
-  keepers(channel: string): readonly string[];
+  replicas(channel: string): readonly string[];
 }
 
 /** The leader state that packed streams share: the other replicas, their sessions and the view. */
@@ -20,53 +20,53 @@ interface ReplicaSet {
   readonly number: number;
   readonly digest: string;
   readonly others: readonly string[];
-  readonly copies: readonly { readonly peer: Peer; readonly session: Session }[];
-  sleepers: number;
+  readonly progress: readonly { readonly peer: Peer; readonly session: Session }[];
+  packedStreams: number;
 }
 
 export class IdleStreamPacker {
-  private readonly crews = new Map<number, ReplicaSet>();
+  private readonly replicaSets = new Map<number, ReplicaSet>();
   /**
    * The replica sets of the current view and sessions, keyed by the replica array, which the ring shares among
    * channels.
    */
-  private present = new Map<readonly string[], ReplicaSet>();
-  private lastCrew = 0;
+  private current = new Map<readonly string[], ReplicaSet>();
+  private lastSetId = 0;
 
   constructor(
     private readonly cursor: BlockCursor,
-    private readonly deps: SleeperDeps,
+    private readonly deps: PackerDeps,
   ) {}
 
   /**
    * Returns true if the stream has no pending work. Presence streams are never packed, because presence holds
    * references to their objects.
    */
-  maySleep({
+  canPack({
     name,
-    hidden,
+    isPresence: hidden,
     waitingForLeader: parked,
-    replicaReports: haves,
+    replicaReports: reports,
     epochHistory,
-    lead,
-    checkedViewDigest: seen,
+    leaderState,
+    checkedViewDigest,
     lastOffset,
   }: Stream): boolean {
     if (hidden || parked !== null || epochHistory.length === 0) return false;
-    const { keepers, selfId, digest } = this.deps;
-    const isLooked = seen === digest();
-    if (lead === null) return haves === null && (isLooked || seen === '') && keepers(name)[0] !== selfId;
-    if (!isLooked || !lead.isIdle(lastOffset)) return false;
+    const { replicas, selfId, digest } = this.deps;
+    const isChecked = checkedViewDigest === digest();
+    if (leaderState === null) return reports === null && (isChecked || checkedViewDigest === '') && replicas(name)[0] !== selfId;
+    if (!isChecked || !leaderState.isIdle(lastOffset)) return false;
     // Reports from current replicas are superseded by their progress and can be discarded.
-    for (const peer of haves?.keys() ?? []) if (!lead.replicaIds.includes(peer.nodeId)) return false;
+    for (const peer of reports?.keys() ?? []) if (!leaderState.replicaIds.includes(peer.nodeId)) return false;
     return true;
   }
 
   /** Serializes the stream and returns its address. `wakeAt` is the time at which the sweep must visit it. */
-  lay(stream: Stream, wakeAt: number): number {
-    const { lead, epochHistory, log } = stream;
+  pack(stream: Stream, wakeAt: number): number {
+    const { leaderState, epochHistory, log } = stream;
     const cursor = log.end();
-    const { place } = cursor;
+    const { address } = cursor;
     cursor.writeSigned(Math.round(wakeAt));
     cursor.writeNumber(log.length);
     log.save(cursor);
@@ -80,22 +80,22 @@ export class IdleStreamPacker {
       cursor.writeText(epoch);
       cursor.writeNumber(2 * from + (unverified ? 1 : 0));
     }
-    cursor.writeNumber(lead === null ? 0 : this.crewOf(stream.name, lead).number);
-    if (lead !== null) writeLast(cursor, lead.last);
+    cursor.writeNumber(leaderState === null ? 0 : this.replicaSetOf(stream.name, leaderState).number);
+    if (leaderState !== null) writeLast(cursor, leaderState.lastSeqs);
     // Disable the object, in case a reference to it remains.
-    stream.lead = null;
+    stream.leaderState = null;
     stream.replicaReports = null;
-    return place;
+    return address;
   }
 
   /** Returns the next sweep time and the entry count of a packed stream without unpacking it. */
-  look(place: number): { readonly wakeAt: number; readonly entries: number } {
-    const cursor = this.cursor.to(place);
+  peek(address: number): { readonly wakeAt: number; readonly entries: number } {
+    const cursor = this.cursor.to(address);
     return { wakeAt: cursor.readSigned(), entries: cursor.readNumber() };
   }
 
-  wake(stream: Stream, place: number): void {
-    const cursor = this.cursor.to(place);
+  unpack(stream: Stream, address: number): void {
+    const cursor = this.cursor.to(address);
     cursor.readSigned();
     const length = cursor.readNumber();
     stream.log.load(cursor, length);
@@ -112,18 +112,18 @@ export class IdleStreamPacker {
       epochHistory.push({ epoch, from: Math.floor(from / 2), unverified: from % 2 === 1 });
     }
     stream.epochHistory = epochHistory;
-    const crew = this.crews.get(cursor.readNumber());
-    if (crew !== undefined) this.resume(stream, crew, readLast(cursor));
-    stream.log.open(place);
+    const replicaSet = this.replicaSets.get(cursor.readNumber());
+    if (replicaSet !== undefined) this.resume(stream, replicaSet, readLast(cursor));
+    stream.log.open(address);
   }
 
-  private resume(stream: Stream, crew: ReplicaSet, last: Map<number, number> | null): void {
+  private resume(stream: Stream, replicaSet: ReplicaSet, last: Map<number, number> | null): void {
     const { epochHistory, lastOffset, purgedOffset } = stream;
-    const lead = new LeaderState(epochHistory[epochHistory.length - 1].epoch, lastOffset);
-    lead.ready = true;
-    lead.last = last;
-    lead.replicaIds = crew.others;
-    lead.progress = crew.copies.map(({ peer, session }) => ({
+    const leaderState = new LeaderState(epochHistory[epochHistory.length - 1].epoch, lastOffset);
+    leaderState.ready = true;
+    leaderState.lastSeqs = last;
+    leaderState.replicaIds = replicaSet.others;
+    leaderState.progress = replicaSet.progress.map(({ peer, session }) => ({
       peer,
       session,
       sent: lastOffset,
@@ -131,37 +131,37 @@ export class IdleStreamPacker {
       purgedOffset,
       asked: 0,
     }));
-    stream.lead = lead;
+    stream.leaderState = leaderState;
     // If the replica set is outdated, the digest stays empty and leadership.ts rechecks the replicas.
-    const isPresent = crew.digest === this.deps.digest() && this.present.get(this.deps.keepers(stream.name)) === crew;
-    if (isPresent && lead.isIdle(lastOffset)) stream.checkedViewDigest = crew.digest;
-    if (--crew.sleepers === 0 && !isPresent) this.crews.delete(crew.number);
+    const isCurrent = replicaSet.digest === this.deps.digest() && this.current.get(this.deps.replicas(stream.name)) === replicaSet;
+    if (isCurrent && leaderState.isIdle(lastOffset)) stream.checkedViewDigest = replicaSet.digest;
+    if (--replicaSet.packedStreams === 0 && !isCurrent) this.replicaSets.delete(replicaSet.number);
   }
 
-  private crewOf(name: string, { replicaIds: others, progress: copies }: LeaderState): ReplicaSet {
-    const keepers = this.deps.keepers(name);
+  private replicaSetOf(name: string, { replicaIds: others, progress }: LeaderState): ReplicaSet {
+    const replicas = this.deps.replicas(name);
     const digest = this.deps.digest();
-    let crew = this.present.get(keepers);
-    if (crew?.digest !== digest || !crew.copies.every(({ peer, session }) => peer.session === session)) {
-      if (crew !== undefined) this.newEra();
-      crew = {
-        number: ++this.lastCrew,
+    let replicaSet = this.current.get(replicas);
+    if (replicaSet?.digest !== digest || !replicaSet.progress.every(({ peer, session }) => peer.session === session)) {
+      if (replicaSet !== undefined) this.invalidateReplicaSets();
+      replicaSet = {
+        number: ++this.lastSetId,
         digest,
         others,
-        copies: copies.map(({ peer, session }) => ({ peer, session })),
-        sleepers: 0,
+        progress: progress.map(({ peer, session }) => ({ peer, session })),
+        packedStreams: 0,
       };
-      this.present.set(keepers, crew);
-      this.crews.set(crew.number, crew);
+      this.current.set(replicas, replicaSet);
+      this.replicaSets.set(replicaSet.number, replicaSet);
     }
-    crew.sleepers++;
-    return crew;
+    replicaSet.packedStreams++;
+    return replicaSet;
   }
 
   /** Marks all replica sets as outdated, so that packed streams are rechecked when they are unpacked. */
-  newEra(): void {
-    for (const { number, sleepers } of this.present.values()) if (sleepers === 0) this.crews.delete(number);
-    this.present = new Map();
+  invalidateReplicaSets(): void {
+    for (const { number, packedStreams } of this.current.values()) if (packedStreams === 0) this.replicaSets.delete(number);
+    this.current = new Map();
   }
 }
 

@@ -47,7 +47,7 @@ const STEP_MS = 50;
 /** The index holds the address of every entry whose offset is a multiple of this. */
 const INDEX_INTERVAL = 64;
 
-const NOTHING = new Uint8Array(0);
+const NO_DATA = new Uint8Array(0);
 
 export class EntryLog {
   length = 0;
@@ -56,15 +56,15 @@ export class EntryLog {
   private head = 0;
   private tail = 0;
   /** The timestamp and publisher of the entry that started the log. Other entries are encoded relative to them. */
-  private began = 0;
+  private baseTime = 0;
   private author = 0;
   /** Caches `firstAt`, which every publish reads. Null if it must be read again. */
   private oldestAt: number | null = null;
   /** The compressed size of the entries, or 0 if they are not compressed. */
   private compressed = 0;
   /** Indexes that are built on first use: entry addresses (see `INDEX_INTERVAL`) and offsets by deduplication key. */
-  private landmarks: number[] | null = null;
-  private marks: Map<string, number> | null = null;
+  private offsetIndex: number[] | null = null;
+  private dedupIndex: Map<string, number> | null = null;
 
   constructor(private readonly cursor: BlockCursor) {}
 
@@ -81,7 +81,7 @@ export class EntryLog {
     if (this.oldestAt === null) {
       const cursor = this.cursor.to(this.head);
       cursor.readNumber();
-      this.oldestAt = this.began + cursor.readNumber() * STEP_MS;
+      this.oldestAt = this.baseTime + cursor.readNumber() * STEP_MS;
     }
     return this.oldestAt;
   }
@@ -92,28 +92,28 @@ export class EntryLog {
     this.expand();
     if (this.length === 0) {
       this.firstOffset = offset;
-      this.began = Math.round(at);
+      this.baseTime = Math.round(at);
       this.author = by;
-      this.oldestAt = this.began;
-      this.head = cursor.begin().place;
+      this.oldestAt = this.baseTime;
+      this.head = cursor.begin().address;
     } else cursor.to(this.tail).makeRoom();
-    if (this.landmarks !== null && offset % INDEX_INTERVAL === 0) this.landmarks.push(cursor.place);
-    const who = key !== '' ? KEY : by === this.author ? 0 : OTHER;
-    cursor.writeNumber(data.length * KINDS + (headers === '' ? who : HEADERS) + (binary ? BINARY : 0));
-    cursor.writeNumber(Math.max(0, Math.round((at - this.began) / STEP_MS)));
+    if (this.offsetIndex !== null && offset % INDEX_INTERVAL === 0) this.offsetIndex.push(cursor.address);
+    const keyKind = key !== '' ? KEY : by === this.author ? 0 : OTHER;
+    cursor.writeNumber(data.length * KINDS + (headers === '' ? keyKind : HEADERS) + (binary ? BINARY : 0));
+    cursor.writeNumber(Math.max(0, Math.round((at - this.baseTime) / STEP_MS)));
     if (headers !== '') {
       cursor.writeText(headers);
-      cursor.writeNumber(who);
+      cursor.writeNumber(keyKind);
     }
-    if (who === KEY) cursor.writeText(key);
+    if (keyKind === KEY) cursor.writeText(key);
     else {
-      if (who === OTHER) cursor.writeNumber(by);
+      if (keyKind === OTHER) cursor.writeNumber(by);
       cursor.writeNumber(seq);
     }
     cursor.writeBytes(data);
-    this.tail = cursor.place;
+    this.tail = cursor.address;
     this.length++;
-    this.marks?.set(nameOf({ key, by, seq }), offset);
+    this.dedupIndex?.set(nameOf({ key, by, seq }), offset);
   }
 
   /** Returns at most `limit` entries starting at `offset`. Reading stops once their payloads exceed `maxBytes`. */
@@ -123,7 +123,7 @@ export class EntryLog {
     const count = Math.min(limit, this.firstOffset + this.length - start);
     if (count <= 0) return entries;
     this.expand();
-    this.cursor.to(this.placeOf(start));
+    this.cursor.to(this.addressOf(start));
     for (let i = 0, bytes = 0; i < count && bytes <= maxBytes; i++) {
       const entry = this.read(start + i, true);
       entries.push(entry);
@@ -133,23 +133,23 @@ export class EntryLog {
   }
 
   /** Returns the offset of the entry with that deduplication key. */
-  find(mark: DedupKey): number | undefined {
-    if (this.marks === null) {
-      this.marks = new Map();
-      for (const entry of this.heads()) this.marks.set(nameOf(entry), entry.offset);
+  find(dedupKey: DedupKey): number | undefined {
+    if (this.dedupIndex === null) {
+      this.dedupIndex = new Map();
+      for (const entry of this.entriesWithoutData()) this.dedupIndex.set(nameOf(entry), entry.offset);
     }
-    return this.marks.get(nameOf(mark));
+    return this.dedupIndex.get(nameOf(dedupKey));
   }
 
   /** Returns the highest sequence number of each process that published without an idempotency key. */
-  lastOfEach(): Map<number, number> {
+  lastSeqByPublisher(): Map<number, number> {
     const last = new Map<number, number>();
-    for (const { key, by, seq } of this.heads()) if (key === '') last.set(by, Math.max(last.get(by) ?? 0, seq));
+    for (const { key, by, seq } of this.entriesWithoutData()) if (key === '') last.set(by, Math.max(last.get(by) ?? 0, seq));
     return last;
   }
 
   /** Returns all entries without their payloads. */
-  private heads(): Entry[] {
+  private entriesWithoutData(): Entry[] {
     if (this.length === 0) return [];
     this.expand();
     this.cursor.to(this.head);
@@ -161,57 +161,57 @@ export class EntryLog {
     if (this.length === 1) return this.clear();
     this.expand();
     this.cursor.to(this.head);
-    if (this.marks === null) this.skip();
+    if (this.dedupIndex === null) this.skip();
     else {
       const name = nameOf(this.read(this.firstOffset, false));
-      if (this.marks.get(name) === this.firstOffset) this.marks.delete(name);
+      if (this.dedupIndex.get(name) === this.firstOffset) this.dedupIndex.delete(name);
     }
-    if (this.firstOffset % INDEX_INTERVAL === 0) this.landmarks?.shift();
+    if (this.firstOffset % INDEX_INTERVAL === 0) this.offsetIndex?.shift();
     this.firstOffset++;
     this.oldestAt = null;
     this.length--;
     const before = blockAt(this.head);
-    this.head = this.cursor.settle().place;
+    this.head = this.cursor.settle().address;
     this.cursor.blocks.free(before, blockAt(this.head));
   }
 
   /** Removes all entries after `offset`. */
-  cut(offset: number): void {
+  truncate(offset: number): void {
     const left = offset - this.firstOffset + 1;
     if (left >= this.length) return;
     if (left <= 0) return this.clear();
     this.expand();
-    this.cursor.to(this.placeOf(offset));
+    this.cursor.to(this.addressOf(offset));
     this.skip();
-    this.endAt(this.cursor.place);
+    this.endAt(this.cursor.address);
     this.length = left;
-    this.rest();
+    this.dropIndexes();
   }
 
   /** Frees the blocks after the given address. */
-  private endAt(place: number): void {
+  private endAt(address: number): void {
     const last = blockAt(this.tail);
-    if (blockAt(place) !== last) {
-      this.cursor.blocks.free(this.cursor.blocks.after(blockAt(place)), last);
-      this.cursor.blocks.give(last);
+    if (blockAt(address) !== last) {
+      this.cursor.blocks.free(this.cursor.blocks.after(blockAt(address)), last);
+      this.cursor.blocks.release(last);
     }
-    this.tail = place;
+    this.tail = address;
   }
 
   /** Frees the indexes, which are rebuilt on demand. */
-  rest(): void {
-    this.marks = null;
-    this.landmarks = null;
+  dropIndexes(): void {
+    this.dedupIndex = null;
+    this.offsetIndex = null;
   }
 
   clear(): void {
     if (this.length > 0) {
       this.endAt(this.head);
-      this.cursor.blocks.give(blockAt(this.head));
+      this.cursor.blocks.release(blockAt(this.head));
     }
     this.length = 0;
     this.compressed = 0;
-    this.rest();
+    this.dropIndexes();
   }
 
   // ── compression ──
@@ -225,11 +225,11 @@ export class EntryLog {
     if (this.length === 0 || this.isCompressed || this.size > MAX_COMPRESSED) return 0;
     this.oldestAt = this.firstAt;
     const bytes = this.cursor.to(this.head).readTo(this.tail);
-    const piece = compress(bytes);
-    if (piece !== null) {
-      this.rest();
-      this.replace(piece);
-      this.compressed = piece.length;
+    const deflated = compress(bytes);
+    if (deflated !== null) {
+      this.dropIndexes();
+      this.replace(deflated);
+      this.compressed = deflated.length;
     }
     return bytes.length;
   }
@@ -243,10 +243,10 @@ export class EntryLog {
   private replace(bytes: Uint8Array): void {
     const { cursor } = this;
     this.endAt(this.head);
-    cursor.blocks.give(blockAt(this.head));
-    this.head = cursor.begin().place;
+    cursor.blocks.release(blockAt(this.head));
+    this.head = cursor.begin().address;
     cursor.writeBytes(bytes);
-    this.tail = cursor.place;
+    this.tail = cursor.address;
   }
 
   // ── asleep (storage/idle-streams.ts) ──
@@ -263,12 +263,12 @@ export class EntryLog {
     if (this.length === 0) return;
     cursor.writeNumber(this.firstOffset);
     cursor.writeNumber(this.head);
-    cursor.writeSigned(this.began);
+    cursor.writeSigned(this.baseTime);
     cursor.writeNumber(this.author);
-    cursor.writeNumber((this.oldestAt! - this.began) / STEP_MS);
+    cursor.writeNumber((this.oldestAt! - this.baseTime) / STEP_MS);
     cursor.writeNumber(this.compressed);
     this.length = 0;
-    this.rest();
+    this.dropIndexes();
   }
 
   /** Restores a log of `length` entries from the metadata that `save` wrote. */
@@ -277,80 +277,80 @@ export class EntryLog {
     if (length === 0) return;
     this.firstOffset = cursor.readNumber();
     this.head = cursor.readNumber();
-    this.began = cursor.readSigned();
+    this.baseTime = cursor.readSigned();
     this.author = cursor.readNumber();
-    this.oldestAt = this.began + cursor.readNumber() * STEP_MS;
+    this.oldestAt = this.baseTime + cursor.readNumber() * STEP_MS;
     this.compressed = cursor.readNumber();
   }
 
   /** Frees the bytes stored after the entries, from the given address up to the cursor. */
-  open(place: number): void {
-    this.tail = this.cursor.place;
-    this.endAt(place);
-    if (this.length === 0) this.cursor.blocks.give(blockAt(place));
+  open(address: number): void {
+    this.tail = this.cursor.address;
+    this.endAt(address);
+    if (this.length === 0) this.cursor.blocks.release(blockAt(address));
   }
 
   // ── addresses ──
 
-  private placeOf(offset: number): number {
-    if (offset - this.firstOffset < INDEX_INTERVAL) return this.placeAfter(this.head, offset - this.firstOffset);
+  private addressOf(offset: number): number {
+    if (offset - this.firstOffset < INDEX_INTERVAL) return this.addressAfter(this.head, offset - this.firstOffset);
     const first = Math.ceil(this.firstOffset / INDEX_INTERVAL);
-    this.landmarks ??= this.findLandmarks(first);
+    this.offsetIndex ??= this.buildOffsetIndex(first);
     const nearest = Math.floor(offset / INDEX_INTERVAL);
-    return this.placeAfter(this.landmarks[nearest - first], offset - nearest * INDEX_INTERVAL);
+    return this.addressAfter(this.offsetIndex[nearest - first], offset - nearest * INDEX_INTERVAL);
   }
 
-  private findLandmarks(first: number): number[] {
-    const places: number[] = [];
-    let place = this.placeAfter(this.head, first * INDEX_INTERVAL - this.firstOffset);
+  private buildOffsetIndex(first: number): number[] {
+    const addresses: number[] = [];
+    let address = this.addressAfter(this.head, first * INDEX_INTERVAL - this.firstOffset);
     const end = this.firstOffset + this.length;
     for (let offset = first * INDEX_INTERVAL; offset < end; offset += INDEX_INTERVAL) {
-      places.push(place);
-      if (offset + INDEX_INTERVAL < end) place = this.placeAfter(place, INDEX_INTERVAL);
+      addresses.push(address);
+      if (offset + INDEX_INTERVAL < end) address = this.addressAfter(address, INDEX_INTERVAL);
     }
-    return places;
+    return addresses;
   }
 
   /** Returns the address of the entry that is `count` entries after the given address. */
-  private placeAfter(place: number, count: number): number {
-    this.cursor.to(place);
+  private addressAfter(address: number, count: number): number {
+    this.cursor.to(address);
     for (let left = count; left > 0; left--) this.skip();
-    return this.cursor.settle().place;
+    return this.cursor.settle().address;
   }
 
   // ── decoding the entry at the cursor ──
 
   private read(offset: number, withData: boolean): Entry {
     const { cursor } = this;
-    const what = cursor.readNumber();
-    const at = this.began + cursor.readNumber() * STEP_MS;
-    const hasHeaders = (what & HEADERS) === HEADERS;
+    const flags = cursor.readNumber();
+    const at = this.baseTime + cursor.readNumber() * STEP_MS;
+    const hasHeaders = (flags & HEADERS) === HEADERS;
     const headers = hasHeaders ? cursor.readText() : '';
-    const who = hasHeaders ? cursor.readNumber() : what & HEADERS;
-    const key = who === KEY ? cursor.readText() : '';
-    const by = who === KEY ? 0 : who === OTHER ? cursor.readNumber() : this.author;
-    const seq = who === KEY ? 0 : cursor.readNumber();
-    const length = Math.floor(what / KINDS);
-    const data = withData ? cursor.readBytes(length) : NOTHING;
+    const keyKind = hasHeaders ? cursor.readNumber() : flags & HEADERS;
+    const key = keyKind === KEY ? cursor.readText() : '';
+    const by = keyKind === KEY ? 0 : keyKind === OTHER ? cursor.readNumber() : this.author;
+    const seq = keyKind === KEY ? 0 : cursor.readNumber();
+    const length = Math.floor(flags / KINDS);
+    const data = withData ? cursor.readBytes(length) : NO_DATA;
     if (!withData) cursor.skip(length);
-    return { offset, key, by, seq, binary: (what & BINARY) !== 0, data, at, headers };
+    return { offset, key, by, seq, binary: (flags & BINARY) !== 0, data, at, headers };
   }
 
   private skip(): void {
     const { cursor } = this;
-    const what = cursor.readNumber();
+    const flags = cursor.readNumber();
     cursor.readNumber();
-    let who = what & HEADERS;
-    if (who === HEADERS) {
+    let keyKind = flags & HEADERS;
+    if (keyKind === HEADERS) {
       cursor.skip(cursor.readNumber());
-      who = cursor.readNumber();
+      keyKind = cursor.readNumber();
     }
-    if (who === KEY) cursor.skip(cursor.readNumber());
+    if (keyKind === KEY) cursor.skip(cursor.readNumber());
     else {
-      if (who === OTHER) cursor.readNumber();
+      if (keyKind === OTHER) cursor.readNumber();
       cursor.readNumber();
     }
-    cursor.skip(Math.floor(what / KINDS));
+    cursor.skip(Math.floor(flags / KINDS));
   }
 }
 
@@ -370,8 +370,8 @@ const OPTIONS = { windowBits: 12, memLevel: 5 };
 
 /** Returns null if compression saves less than 12.5%. */
 function compress(bytes: Uint8Array): Uint8Array | null {
-  const piece = deflateRawSync(bytes, OPTIONS);
-  return piece.length < (bytes.length * 7) / 8 ? piece : null;
+  const deflated = deflateRawSync(bytes, OPTIONS);
+  return deflated.length < (bytes.length * 7) / 8 ? deflated : null;
 }
 
-const decompress = (piece: Uint8Array): Uint8Array => inflateRawSync(piece, OPTIONS);
+const decompress = (deflated: Uint8Array): Uint8Array => inflateRawSync(deflated, OPTIONS);

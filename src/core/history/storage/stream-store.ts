@@ -10,7 +10,7 @@ import type { Clock, Meter } from '../../ports.js';
 import { Fifo } from '../../util/fifo.js';
 import { BlockAllocator } from './block-allocator.js';
 import { BlockCursor } from './block-cursor.js';
-import { IdleStreamPacker, type SleeperDeps } from './idle-streams.js';
+import { IdleStreamPacker, type PackerDeps } from './idle-streams.js';
 import { EntryLog } from './log.js';
 import { Stream } from './stream.js';
 
@@ -24,9 +24,9 @@ const SWEEP_MS = 1000;
  * often.
  */
 const SWEEP_STREAMS = 500;
-const SWEEP_ON_MS = 50;
+const FAST_SWEEP_MS = 50;
 /** Compressing this many bytes counts as visiting one stream, which limits compression to about 5% of the time. */
-const LOOK_BYTES = 128;
+const COMPRESS_BYTES_PER_VISIT = 128;
 
 export interface StreamRule {
   readonly size: number;
@@ -41,9 +41,9 @@ export type StreamLimits = Pick<
   'historyBytes' | 'historyMetaTtlMs' | 'historyAwakeMs' | 'historyCompressMs' | 'historyRecent' | 'publishTimeoutMs'
 >;
 
-export interface StreamDeps extends SleeperDeps {
+export interface StreamDeps extends PackerDeps {
   /** Returns true if the channel has a subscriber on any node. */
-  isHeard(channel: string): boolean;
+  hasSubscribers(channel: string): boolean;
 }
 
 export class StreamStore {
@@ -57,11 +57,11 @@ export class StreamStore {
    */
   private readonly byName = new Map<string, Stream | number>();
   /** Candidates for packing, and the number of them to check at the end of the tick. */
-  private readonly tired = new Fifo<Stream>();
-  private looks = 0;
+  private readonly packQueue = new Fifo<Stream>();
+  private packBudget = 0;
   /** The cursor and allocator that all logs share. */
   private readonly cursor = new BlockCursor(new BlockAllocator());
-  readonly sleepers: IdleStreamPacker;
+  readonly packer: IdleStreamPacker;
   private sweeping = false;
   private evicting = false;
   private sweep: Iterator<[string, Stream | number]> | null = null;
@@ -75,7 +75,7 @@ export class StreamStore {
     private readonly ruleOf: (channel: string) => StreamRule | null,
     private readonly deps: StreamDeps,
   ) {
-    this.sleepers = new IdleStreamPacker(this.cursor, deps);
+    this.packer = new IdleStreamPacker(this.cursor, deps);
   }
 
   get size(): number {
@@ -90,16 +90,16 @@ export class StreamStore {
   }
   /** True if any stream has an epoch history. */
   get holdsAny(): boolean {
-    for (const held of this.byName.values()) if (typeof held === 'number' || held.epochHistory.length > 0) return true;
+    for (const slot of this.byName.values()) if (typeof slot === 'number' || slot.epochHistory.length > 0) return true;
     return false;
   }
   awake(): Stream[] {
-    return [...this.byName.values()].filter((held) => typeof held !== 'number');
+    return [...this.byName.values()].filter((slot) => typeof slot !== 'number');
   }
 
   find(name: string): Stream | undefined {
-    const held = this.byName.get(name);
-    return typeof held === 'number' ? this.unpack(name, held) : held;
+    const slot = this.byName.get(name);
+    return typeof slot === 'number' ? this.unpack(name, slot) : slot;
   }
   get(name: string): Stream {
     let stream = this.find(name);
@@ -107,7 +107,7 @@ export class StreamStore {
       stream = this.blank(name);
       stream.touchedAt = this.clock.now();
       const rule = this.ruleOf(name);
-      if (rule !== null) this.rule(stream, rule);
+      if (rule !== null) this.applyRule(stream, rule);
       this.byName.set(name, stream);
       this.schedulePack(stream);
       this.sweepLater();
@@ -122,9 +122,9 @@ export class StreamStore {
 
   // ── packing ──
 
-  private unpack(name: string, place: number): Stream {
+  private unpack(name: string, address: number): Stream {
     const stream = this.blank(name);
-    this.sleepers.wake(stream, place);
+    this.packer.unpack(stream, address);
     this.byName.set(name, stream);
     // A recently used stream stays unpacked until the sweep finds it idle.
     if (stream.touchedAt <= this.clock.now() - this.limits.historyAwakeMs) this.schedulePack(stream);
@@ -133,25 +133,25 @@ export class StreamStore {
 
   /** Schedules the stream to be packed as soon as it has no pending work. */
   private schedulePack(stream: Stream): void {
-    this.tired.push(stream);
-    if (this.looks === 0) this.clock.defer(this.laySome);
-    this.looks += 2;
+    this.packQueue.push(stream);
+    if (this.packBudget === 0) this.clock.defer(this.packQueued);
+    this.packBudget += 2;
   }
 
-  private readonly laySome = (): void => {
-    const { tired } = this;
-    for (let left = Math.min(this.looks, tired.length); left > 0; left--) {
-      const stream = tired.shift()!;
-      if (this.byName.get(stream.name) === stream && !this.pack(stream)) tired.push(stream);
+  private readonly packQueued = (): void => {
+    const { packQueue } = this;
+    for (let left = Math.min(this.packBudget, packQueue.length); left > 0; left--) {
+      const stream = packQueue.shift()!;
+      if (this.byName.get(stream.name) === stream && !this.pack(stream)) packQueue.push(stream);
     }
-    this.looks = 0;
+    this.packBudget = 0;
   };
 
   /** Packs the stream if possible. The sweep visits it at `latest`, or earlier if something expires. */
   private pack(stream: Stream, latest = this.clock.now() + this.limits.historyCompressMs): boolean {
-    const sleeps = this.sleepers.maySleep(stream);
-    if (sleeps) this.byName.set(stream.name, this.sleepers.lay(stream, Math.min(latest, this.nextAt(stream))));
-    return sleeps;
+    const canPack = this.packer.canPack(stream);
+    if (canPack) this.byName.set(stream.name, this.packer.pack(stream, Math.min(latest, this.nextAt(stream))));
+    return canPack;
   }
 
   /**
@@ -163,7 +163,7 @@ export class StreamStore {
     return (log.isCompressed ? touchedAt : log.firstAt) + ttlMs;
   }
 
-  rule(stream: Stream, { size, ttlMs }: StreamRule): void {
+  applyRule(stream: Stream, { size, ttlMs }: StreamRule): void {
     if (size === 0) return;
     stream.maxEntries = size;
     stream.ttlMs = ttlMs;
@@ -200,7 +200,7 @@ export class StreamStore {
   resetLog(stream: Stream, epochHistory: readonly Epoch[], base: number, from: number): void {
     const { log } = stream;
     const { length } = log;
-    if (base > 0) log.cut(base);
+    if (base > 0) log.truncate(base);
     else log.clear();
     this.entries += log.length - length;
     stream.epochHistory = epochHistory;
@@ -229,7 +229,7 @@ export class StreamStore {
    */
   trim(stream: Stream, now = this.clock.now()): void {
     const { log, maxEntries: size, ttlMs, lastOffset, touchedAt } = stream;
-    const last = stream.lead?.committed ?? lastOffset;
+    const last = stream.leaderState?.committed ?? lastOffset;
     if (touchedAt <= now - ttlMs && lastOffset <= last) return this.empty(stream);
     while (log.length > 0 && log.first! <= last) {
       const newer = last - log.first!;
@@ -275,17 +275,17 @@ export class StreamStore {
    */
   private evict(): void {
     this.evicting = false;
-    for (const forget of [false, true]) {
-      for (const [name, held] of this.byName) {
+    for (const shouldDrop of [false, true]) {
+      for (const [name, slot] of this.byName) {
         if (this.bytes <= this.limits.historyBytes) return;
-        if (!forget && typeof held === 'number' && this.sleepers.look(held).entries === 0) continue;
+        if (!shouldDrop && typeof slot === 'number' && this.packer.peek(slot).entries === 0) continue;
         const stream = this.find(name)!;
-        if (stream.lead?.uncommitted.length || stream.ttlMs === FOREVER) continue;
+        if (stream.leaderState?.uncommitted.length || stream.ttlMs === FOREVER) continue;
         if (stream.log.length > 0) {
           this.meter.count('history_evictions_total');
           this.meter.count('drops_total', 1, 'history_bytes');
         }
-        if (forget) this.drop(stream);
+        if (shouldDrop) this.drop(stream);
         else this.empty(stream);
       }
     }
@@ -301,7 +301,7 @@ export class StreamStore {
     stream.checkedViewDigest = '';
     this.dropped(stream);
     // A parked request may have restarted the stream.
-    if (stream.lead !== null || stream.replicaReports !== null || stream.waitingForLeader !== null) return;
+    if (stream.leaderState !== null || stream.replicaReports !== null || stream.waitingForLeader !== null) return;
     if (this.byName.get(stream.name) !== stream) return;
     this.byName.delete(stream.name);
   }
@@ -312,7 +312,7 @@ export class StreamStore {
       stream.epochHistory.length === 0 &&
       stream.replicaReports === null &&
       stream.waitingForLeader === null &&
-      stream.lead === null
+      stream.leaderState === null
     )
       this.drop(stream);
   }
@@ -320,7 +320,7 @@ export class StreamStore {
   private sweepLater(): void {
     if (this.sweeping) return;
     this.sweeping = true;
-    this.clock.after(this.byName.size > SWEEP_STREAMS ? SWEEP_ON_MS : SWEEP_MS, () => {
+    this.clock.after(this.byName.size > SWEEP_STREAMS ? FAST_SWEEP_MS : SWEEP_MS, () => {
       this.sweeping = false;
       this.sweepSome();
       if (this.byName.size > 0) this.sweepLater();
@@ -344,20 +344,20 @@ export class StreamStore {
         this.sweep = null;
         return;
       }
-      const [name, held] = next.value;
-      const slept = typeof held === 'number';
-      if (slept && this.sleepers.look(held).wakeAt > now) continue;
+      const [name, slot] = next.value;
+      const wasPacked = typeof slot === 'number';
+      if (wasPacked && this.packer.peek(slot).wakeAt > now) continue;
       const stream = this.find(name)!;
       this.trim(stream, now);
       // The metadata TTL applies only to an empty stream, so it never shortens the TTL of the messages.
-      const isEmpty = stream.log.length === 0 && !stream.lead?.uncommitted.length;
+      const isEmpty = stream.log.length === 0 && !stream.leaderState?.uncommitted.length;
       const isOld = isEmpty && stream.touchedAt <= now - historyMetaTtlMs && stream.ttlMs !== FOREVER;
-      if (isOld && !this.deps.isHeard(name)) this.drop(stream);
+      if (isOld && !this.deps.hasSubscribers(name)) this.drop(stream);
       // Keep a stream that has subscribers. Otherwise the next message would reset it and raise a false gap.
       else if (isOld) stream.touchedAt = now;
       else if (stream.touchedAt <= now - historyAwakeMs) {
-        if (slept) left -= stream.log.compress() / LOOK_BYTES;
-        if (!this.pack(stream, slept ? Number.POSITIVE_INFINITY : undefined)) stream.log.rest();
+        if (wasPacked) left -= stream.log.compress() / COMPRESS_BYTES_PER_VISIT;
+        if (!this.pack(stream, wasPacked ? Number.POSITIVE_INFINITY : undefined)) stream.log.dropIndexes();
       }
     }
   }

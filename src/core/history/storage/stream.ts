@@ -7,7 +7,7 @@ import type { LeaderState } from '../replication/leader-state.js';
 import type { EntryLog } from './log.js';
 
 /** Merges two notification offsets. The later one wins, unless `one` is 0 (no hooks). */
-export function laterDue(one: number, other: number): number {
+export function laterNotifyOffset(one: number, other: number): number {
   return one === 0 ? 0 : Math.max(one, other);
 }
 
@@ -36,9 +36,9 @@ export class Stream implements LogRange {
   latestAt = 0;
   /** Caches the leader's node ID and the ring from which it was computed (replication/replica.ts). */
   ring: ReplicaPlacement | null = null;
-  sequencer: string | undefined = undefined;
+  leaderId: string | undefined = undefined;
   /** Set while this node leads the stream (replication/leader.ts). */
-  lead: LeaderState | null = null;
+  leaderState: LeaderState | null = null;
   /** The digest of the view in which this node last checked whether it leads the stream. */
   checkedViewDigest = '';
   /** The logs that peers have reported since their last view announcement. */
@@ -46,13 +46,13 @@ export class Stream implements LogRange {
   /** The requests that wait for the leader to be ready, or null. */
   waitingForLeader: (() => void)[] | null = null;
   /** True for a presence stream. Only its leader writes to it, so a policy mismatch does not affect it. */
-  readonly hidden: boolean;
+  readonly isPresence: boolean;
 
   constructor(
     readonly name: string,
     readonly log: EntryLog,
   ) {
-    this.hidden = channelOfPresenceStream(name) !== null;
+    this.isPresence = channelOfPresenceStream(name) !== null;
   }
 
   /** The offset of the oldest entry, or the next offset if the log is empty. */

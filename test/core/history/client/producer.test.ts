@@ -10,13 +10,13 @@ import { stubHistory, testContext } from '../kept.js';
 const RULE = { channels: ['*'], size: 10, ttlMs: 1000 };
 
 /** Creates a producer whose leader is the node `there`. */
-function writing(limits = { publishTimeoutMs: 1000, historyQueue: 3, historyQueueBytes: 100 }) {
+function setup(limits = { publishTimeoutMs: 1000, historyQueue: 3, historyQueueBytes: 100 }) {
   const { clock, pass: run } = testClock();
   const sent: Append[] = [];
   const peer = { nodeId: 'there', session: {}, outbox: { sendUnsequenced: (frame: Append) => sent.push(frame) } };
   const counted: string[] = [];
   const timed: number[] = [];
-  const writer = new Producer(
+  const producer = new Producer(
     testContext({
       selfId: 'here',
       clock,
@@ -27,11 +27,11 @@ function writing(limits = { publishTimeoutMs: 1000, historyQueue: 3, historyQueu
   );
   const results: PublishResult[] = [];
   const publish = (bytes = 1): string | null =>
-    writer.publish({ channel: 'c', binary: false, data: new Uint8Array(bytes) }, RULE, undefined, (result) =>
+    producer.publish({ channel: 'c', binary: false, data: new Uint8Array(bytes) }, RULE, undefined, (result) =>
       results.push(result),
     );
-  const answer = ({ id }: Append, outcome: 'accepted' | 'known' | 'refused', offset = 1): void =>
-    writer.onAppended(peer as unknown as Peer, {
+  const respond = ({ id }: Append, outcome: 'accepted' | 'known' | 'refused', offset = 1): void =>
+    producer.onAppended(peer as unknown as Peer, {
       kind: 'appended',
       id,
       outcome,
@@ -40,21 +40,21 @@ function writing(limits = { publishTimeoutMs: 1000, historyQueue: 3, historyQueu
       ...(outcome === 'accepted' ? { success: 2, fail: 1 } : { success: 0, fail: 0 }),
       unconfirmed: [],
     });
-  return { writer, peer, sent, counted, timed, results, publish, answer, run };
+  return { producer, peer, sent, counted, timed, results, publish, respond, run };
 }
 
 t.test('Producer: limits pending publishes by count and by bytes', async (t) => {
-  const { writer, sent, publish, answer } = writing();
+  const { producer, sent, publish, respond } = setup();
   t.strictSame([60, 41, 40].map(publish), [null, 'overloaded: 1 publishes are waiting for history replication', null]);
-  answer(sent[0], 'accepted');
+  respond(sent[0], 'accepted');
   t.strictSame([1, 1, 0].map(publish), [null, null, 'overloaded: 3 publishes are waiting for history replication']);
-  t.equal(writer.waiting, 3);
+  t.equal(producer.waiting, 3);
 });
 
 t.test('Producer: resends a channel\'s publishes in order after a refusal', async (t) => {
-  const { sent, results, publish, answer, run } = writing();
+  const { sent, results, publish, respond, run } = setup();
   for (let i = 0; i < 2; i++) publish();
-  answer(sent[0], 'refused');
+  respond(sent[0], 'refused');
   publish();
   t.equal(sent.length, 2, 'a new publish waits behind the refused one');
   run(24);
@@ -68,10 +68,10 @@ t.test('Producer: resends a channel\'s publishes in order after a refusal', asyn
       [3, 2],
     ],
   );
-  answer(sent[1], 'accepted');
+  respond(sent[1], 'accepted');
   t.strictSame(results, [], 'a response to an earlier attempt is ignored');
-  answer(sent[2], 'known');
-  answer(sent[3], 'accepted', 2);
+  respond(sent[2], 'known');
+  respond(sent[3], 'accepted', 2);
   t.match(results, [
     { success: 0, fail: 1, unconfirmed: ['there'], position: { epoch: 'a-1', offset: 1 } },
     { success: 2, fail: 1, unconfirmed: [], position: { offset: 2 } },
@@ -80,11 +80,11 @@ t.test('Producer: resends a channel\'s publishes in order after a refusal', asyn
 });
 
 t.test('Producer: resends pending publishes in a new session and fails them after the timeout', async (t) => {
-  const { writer, peer, sent, counted, results, publish, answer, run } = writing();
+  const { producer, peer, sent, counted, results, publish, respond, run } = setup();
   publish();
   peer.session = {};
-  writer.retry();
-  writer.retry();
+  producer.retry();
+  producer.retry();
   t.equal(sent.length, 2);
   run(999);
   t.strictSame(results, []);
@@ -93,23 +93,23 @@ t.test('Producer: resends pending publishes in a new session and fails them afte
     { success: 0, fail: 1, unconfirmed: ['there'], problem: /publish to c timed out waiting for all replicas/ },
   ]);
   t.strictSame(counted, ['history_publishes_failed_total']);
-  t.equal(writer.waiting, 0);
-  answer(sent[1], 'accepted');
-  t.strictSame([results.length, writer.waiting], [1, 0], 'a late response is ignored');
+  t.equal(producer.waiting, 0);
+  respond(sent[1], 'accepted');
+  t.strictSame([results.length, producer.waiting], [1, 0], 'a late response is ignored');
   publish();
-  writer.stop();
+  producer.stop();
   t.equal(results.length, 2);
 });
 
 t.test('Producer: reports a duplicate on the first attempt and samples the latency of 1 in 16 publishes', async (t) => {
-  const { sent, timed, results, publish, answer, run } = writing();
+  const { sent, timed, results, publish, respond, run } = setup();
   publish();
-  answer(sent[0], 'known');
+  respond(sent[0], 'known');
   t.match(results, [{ known: true, unconfirmed: [], position: { offset: 1 } }]);
   for (let i = 2; i <= 32; i++) {
     publish();
     run(10);
-    answer(sent.at(-1)!, 'accepted');
+    respond(sent.at(-1)!, 'accepted');
   }
   t.strictSame(timed, [0.01, 0.01]);
 });

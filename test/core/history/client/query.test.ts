@@ -36,8 +36,8 @@ t.test('validateKey: accepts an absent key or a key of 1 to 255 bytes', async (t
 /** The stream of a stub leader that responds in pages. */
 
 const EPOCH_HISTORY = [epoch('a-1'), epoch('b-1', 31)];
-const TOP = 130;
-const PIECE = 7;
+const LAST_OFFSET = 130;
+const PAGE_SIZE = 7;
 
 const message = (offset: number): Message => ({
   channel: 'c',
@@ -47,46 +47,46 @@ const message = (offset: number): Message => ({
 });
 
 /** Runs the query against 130 messages of 10 bytes each. Returns the outcome and the read requests. */
-function extract(question: HistoryQuery, maxBytes = 1e6) {
+function runQuery(query: HistoryQuery, maxBytes = 1e6) {
   const reads: ReadRequest[] = [];
-  const read = (request: ReadRequest, done: (answer: ReadReply | null) => void): void => {
+  const read = (request: ReadRequest, done: (response: ReadReply | null) => void): void => {
     reads.push(request);
     const { what, limit, epoch, offset } = request;
     const isKnown = what !== 'after' || EPOCH_HISTORY.some((one) => one.epoch === epoch && one.from <= offset + 1);
-    const first = what === 'head' ? TOP + 1 : what === 'newest' ? TOP - limit + 1 : offset + 1;
-    const length = isKnown ? Math.max(0, Math.min(limit, PIECE, TOP - first + 1)) : 0;
+    const first = what === 'head' ? LAST_OFFSET + 1 : what === 'newest' ? LAST_OFFSET - limit + 1 : offset + 1;
+    const length = isKnown ? Math.max(0, Math.min(limit, PAGE_SIZE, LAST_OFFSET - first + 1)) : 0;
     const messages = Array.from({ length }, (_, i) => message(first + i));
     const outcome = isKnown ? 'ok' : 'unknown_epoch';
-    done({ outcome, epochHistory: EPOCH_HISTORY, lastOffset: TOP, first, entries: messages } as unknown as ReadReply);
+    done({ outcome, epochHistory: EPOCH_HISTORY, lastOffset: LAST_OFFSET, first, entries: messages } as unknown as ReadReply);
   };
-  const { epoch, offset } = question.since ?? { epoch: '', offset: 0 };
-  const what = offset < 0 ? 'newest' : question.since ? 'after' : 'head';
-  const told: HistoryOutcome[] = [];
+  const { epoch, offset } = query.since ?? { epoch: '', offset: 0 };
+  const what = offset < 0 ? 'newest' : query.since ? 'after' : 'head';
+  const outcomes: HistoryOutcome[] = [];
   new PagedRead(
-    { read, messages: (answer) => answer.entries as unknown as Message[] },
+    { read, messages: (response) => response.entries as unknown as Message[] },
     { channel: 'c', what, epoch, offset, limit: offset < 0 ? -offset : 1000, size: 100_000, ttlMs: 0 },
-    question,
+    query,
     maxBytes,
-    (outcome) => told.push(outcome),
+    (outcome) => outcomes.push(outcome),
   ).start();
-  const [outcome] = told;
-  if (told.length !== 1 || !outcome.ok) throw new Error('one answer was expected');
+  const [outcome] = outcomes;
+  if (outcomes.length !== 1 || !outcome.ok) throw new Error('one answer was expected');
   return { outcome, offsets: outcome.messages.map(({ position }) => position!.offset), reads };
 }
 const range = (from: number, to: number): number[] => Array.from({ length: to - from + 1 }, (_, i) => from + i);
 const since = { epoch: 'b-1', offset: 40 };
 
 t.test('PagedRead: returns the newest 100 messages by default and honors limit and reverse', async (t) => {
-  const { outcome, offsets } = extract({});
-  t.match(outcome, { position: { epoch: 'b-1', offset: TOP }, recovered: true, reason: null });
+  const { outcome, offsets } = runQuery({});
+  t.match(outcome, { position: { epoch: 'b-1', offset: LAST_OFFSET }, recovered: true, reason: null });
   t.strictSame(offsets, range(31, 130));
-  t.strictSame(extract({ limit: 3 }).offsets, [128, 129, 130]);
-  t.strictSame(extract({ limit: 3, reverse: true }).offsets, [130, 129, 128]);
+  t.strictSame(runQuery({ limit: 3 }).offsets, [128, 129, 130]);
+  t.strictSame(runQuery({ limit: 3, reverse: true }).offsets, [130, 129, 128]);
 });
 
 t.test('PagedRead: returns only the current position if the limit is 0', async (t) => {
-  const { outcome, offsets, reads } = extract({ limit: 0 });
-  t.match(outcome, { position: { offset: TOP }, recovered: true });
+  const { outcome, offsets, reads } = runQuery({ limit: 0 });
+  t.match(outcome, { position: { offset: LAST_OFFSET }, recovered: true });
   t.strictSame(offsets, []);
   t.strictSame(
     reads.map(({ what }) => what),
@@ -97,21 +97,21 @@ t.test('PagedRead: returns only the current position if the limit is 0', async (
 t.test(
   'PagedRead: returns the messages right after a position, or the newest of them in reverse order',
   async (t) => {
-    t.strictSame(extract({ since, limit: 20 }).offsets, range(41, 60));
-    t.strictSame(extract({ since, limit: 20, reverse: true }).offsets, range(111, 130).reverse());
-    t.strictSame(extract({ since: { epoch: 'b-1', offset: TOP } }).offsets, []);
+    t.strictSame(runQuery({ since, limit: 20 }).offsets, range(41, 60));
+    t.strictSame(runQuery({ since, limit: 20, reverse: true }).offsets, range(111, 130).reverse());
+    t.strictSame(runQuery({ since: { epoch: 'b-1', offset: LAST_OFFSET } }).offsets, []);
   },
 );
 
 t.test('PagedRead: treats a negative offset as a position relative to the end', async (t) => {
   const before = { epoch: '', offset: -30 };
-  t.strictSame(extract({ since: before }).offsets, range(101, 130));
-  t.strictSame(extract({ since: before, limit: 5 }).offsets, range(101, 105));
-  t.strictSame(extract({ since: before, limit: 5, reverse: true }).offsets, range(126, 130).reverse());
+  t.strictSame(runQuery({ since: before }).offsets, range(101, 130));
+  t.strictSame(runQuery({ since: before, limit: 5 }).offsets, range(101, 105));
+  t.strictSame(runQuery({ since: before, limit: 5, reverse: true }).offsets, range(126, 130).reverse());
 });
 
 t.test('PagedRead: reads no more messages than the limit', async (t) => {
-  const { reads } = extract({ since, limit: 10 });
+  const { reads } = runQuery({ since, limit: 10 });
   t.strictSame(
     reads.map(({ limit }) => limit),
     [10, 3],
@@ -119,16 +119,16 @@ t.test('PagedRead: reads no more messages than the limit', async (t) => {
 });
 
 t.test('PagedRead: truncates the result at the byte limit', async (t) => {
-  t.strictSame(extract({ since }, 50).offsets, range(41, 45));
-  t.strictSame(extract({}, 50).offsets, range(126, 130));
-  t.strictSame(extract({}, 1).offsets, [130], 'at least one message is returned');
+  t.strictSame(runQuery({ since }, 50).offsets, range(41, 45));
+  t.strictSame(runQuery({}, 50).offsets, range(126, 130));
+  t.strictSame(runQuery({}, 1).offsets, [130], 'at least one message is returned');
 });
 
 t.test('PagedRead: rejects an epoch that does not cover the offset unless anyEpoch is set', async (t) => {
   const late = { epoch: 'b-1', offset: 20 };
-  t.match(extract({ since: late }).outcome, { recovered: false, reason: 'unknown_epoch', messages: [] });
-  const { outcome, offsets } = extract({ since: { ...late, anyEpoch: true }, limit: 5 });
+  t.match(runQuery({ since: late }).outcome, { recovered: false, reason: 'unknown_epoch', messages: [] });
+  const { outcome, offsets } = runQuery({ since: { ...late, anyEpoch: true }, limit: 5 });
   t.ok(outcome.recovered);
   t.strictSame(offsets, range(21, 25));
-  t.match(extract({ since: { epoch: 'x-1', offset: 20, anyEpoch: true } }).outcome, { reason: 'unknown_epoch' });
+  t.match(runQuery({ since: { epoch: 'x-1', offset: 20, anyEpoch: true } }).outcome, { reason: 'unknown_epoch' });
 });

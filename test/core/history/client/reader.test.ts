@@ -19,7 +19,7 @@ const request = (channel: string): ReadRequest => ({
 });
 
 /** Creates a reader whose leader is `at.leader`: this node or one of two peers. */
-function reading() {
+function setup() {
   const { clock, pass } = testClock();
   const sent: (Read & { to: string })[] = [];
   const peerOf = (nodeId: string) => ({
@@ -28,10 +28,10 @@ function reading() {
     outbox: { sendUnsequenced: (frame: Read) => sent.push({ ...frame, to: nodeId }) },
   });
   const peers = new Map(['x', 'y'].map((nodeId) => [nodeId, peerOf(nodeId)]));
-  const at = { sequencer: 'x' as string | undefined, waits: false };
-  const own: ((answer: ReadReply) => void)[] = [];
-  const answers = {
-    read: (_: ReadRequest, reply: (answer: ReadReply) => void) => {
+  const at = { leader: 'x' as string | undefined, waits: false };
+  const own: ((respond: ReadReply) => void)[] = [];
+  const readHandler = {
+    read: (_: ReadRequest, reply: (respond: ReadReply) => void) => {
       if (at.waits) own.push(reply);
       else reply(REPLY);
     },
@@ -39,34 +39,34 @@ function reading() {
   const reader = new Reader(
     testContext({ clock, tuning: { subscribeTimeoutMs: 1000 } }),
     stubHistory({
-      readHandler: answers,
-      replicasOf: () => (at.sequencer === undefined ? [] : [at.sequencer]),
+      readHandler,
+      replicasOf: () => (at.leader === undefined ? [] : [at.leader]),
       peers: { find: (nodeId) => peers.get(nodeId) as unknown as Peer },
     }),
   );
-  const told: string[] = [];
+  const responses: string[] = [];
   const read = (channel: string): void =>
-    reader.read(request(channel), (answer) => void told.push(`${channel} ${answer?.lastOffset ?? 'nothing'}`));
+    reader.read(request(channel), (respond) => void responses.push(`${channel} ${respond?.lastOffset ?? 'nothing'}`));
   const run = (ms: number): string[] => {
     pass(ms);
-    return told.splice(0);
+    return responses.splice(0);
   };
-  const answer = ({ to, id }: Read & { to: string }, outcome: 'ok' | 'refused' = 'ok'): void =>
-    reader.onAnswer(peers.get(to) as unknown as Peer, { ...REPLY, kind: 'readAnswer', id, outcome });
-  const asked = (): string[] => sent.map(({ to, channel }) => `${to} ${channel}`);
-  return { reader, peers, at, own, sent, read, run, answer, asked, told };
+  const respond = ({ to, id }: Read & { to: string }, outcome: 'ok' | 'refused' = 'ok'): void =>
+    reader.onReadAnswer(peers.get(to) as unknown as Peer, { ...REPLY, kind: 'readAnswer', id, outcome });
+  const requested = (): string[] => sent.map(({ to, channel }) => `${to} ${channel}`);
+  return { reader, peers, at, own, sent, read, run, respond, requested, responses };
 }
 
 t.test('Reader: sends identical requests of one tick once and responds to each caller', async (t) => {
-  const { reader, sent, read, run, answer, asked, told } = reading();
+  const { reader, sent, read, run, respond, requested, responses } = setup();
   for (const channel of ['a', 'a', 'b']) read(channel);
-  t.strictSame(asked(), []);
+  t.strictSame(requested(), []);
   run(0);
-  t.strictSame(asked(), ['x a', 'x b']);
+  t.strictSame(requested(), ['x a', 'x b']);
   t.equal(reader.waiting, 2);
-  answer(sent[0]);
-  answer(sent[0]);
-  t.strictSame(told.splice(0), ['a 5', 'a 5']);
+  respond(sent[0]);
+  respond(sent[0]);
+  t.strictSame(responses.splice(0), ['a 5', 'a 5']);
   read('a');
   run(0);
   t.equal(sent.length, 3, 'a request in a later tick is sent separately');
@@ -75,62 +75,62 @@ t.test('Reader: sends identical requests of one tick once and responds to each c
 t.test(
   'Reader: retries a refused request and returns null after the timeout',
   async (t) => {
-    const { reader, sent, read, run, answer, asked } = reading();
+    const { reader, sent, read, run, respond, requested } = setup();
     read('a');
     run(10);
-    answer(sent[0], 'refused');
+    respond(sent[0], 'refused');
     t.strictSame(run(19), []);
     t.equal(sent.length, 1);
     run(1);
-    t.strictSame(asked(), ['x a', 'x a']);
+    t.strictSame(requested(), ['x a', 'x a']);
     t.strictSame(run(960), []);
     t.strictSame(run(40), ['a nothing']);
     t.equal(reader.waiting, 0);
-    answer(sent[1]);
+    respond(sent[1]);
     t.strictSame(run(100), []);
   },
 );
 
 t.test('Reader: resends a request when the leader or its session changes', async (t) => {
-  const { reader, peers, at, sent, read, run, answer, asked, told } = reading();
+  const { reader, peers, at, sent, read, run, respond, requested, responses } = setup();
   read('a');
   run(0);
   reader.retry(null);
   t.equal(sent.length, 1, 'nothing is resent without a change');
-  at.sequencer = 'y';
+  at.leader = 'y';
   reader.retry(peers.get('y') as unknown as Peer);
   t.equal(sent.length, 1, 'the request was not sent to that peer');
   reader.retry(null);
-  t.strictSame(asked(), ['x a', 'y a']);
-  answer(sent[0]);
-  t.strictSame(told, [], 'a response from the previous leader is ignored');
+  t.strictSame(requested(), ['x a', 'y a']);
+  respond(sent[0]);
+  t.strictSame(responses, [], 'a response from the previous leader is ignored');
   peers.get('y')!.session = null;
   reader.retry(peers.get('y') as unknown as Peer);
   t.equal(sent.length, 2);
   peers.get('y')!.session = {};
   reader.retry(peers.get('y') as unknown as Peer);
   t.equal(sent.length, 3);
-  at.sequencer = undefined;
+  at.leader = undefined;
   reader.retry(null);
-  at.sequencer = 'me';
+  at.leader = 'me';
   t.strictSame(run(100), ['a 5']);
   read('b');
   reader.stop();
-  t.strictSame(told, ['b nothing']);
+  t.strictSame(responses, ['b nothing']);
 });
 
 t.test('Reader: keeps a request to the local leader pending until another node becomes the leader', async (t) => {
-  const { reader, at, own, sent, read, run, answer, told } = reading();
-  at.sequencer = 'me';
+  const { reader, at, own, sent, read, run, respond, responses } = setup();
+  at.leader = 'me';
   at.waits = true;
   read('a');
   run(100);
   reader.retry(null);
   t.strictSame([own.length, sent.length], [1, 0], 'the request is made once');
-  at.sequencer = 'x';
+  at.leader = 'x';
   reader.retry(null);
   own[0](REPLY);
-  t.strictSame(told, [], 'a late local response is ignored');
-  answer(sent[0]);
-  t.strictSame(told, ['a 5']);
+  t.strictSame(responses, [], 'a late local response is ignored');
+  respond(sent[0]);
+  t.strictSame(responses, ['a 5']);
 });

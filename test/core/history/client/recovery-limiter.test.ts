@@ -2,11 +2,11 @@ import t from 'tap';
 import { RecoveryLimiter } from '../../../../src/core/history/client/recovery-limiter.js';
 
 /** Queues recoveries of channels `0` to `9` for one subscriber. `later` runs the scheduled timers. */
-function returning(hasRoom: () => boolean = () => true) {
-  const put: (() => void)[] = [];
+function setup(hasRoom: () => boolean = () => true) {
+  const timers: (() => void)[] = [];
   const queue = new RecoveryLimiter({
     after: (_ms, fn) => {
-      put.push(fn);
+      timers.push(fn);
       return () => {};
     },
   });
@@ -15,45 +15,45 @@ function returning(hasRoom: () => boolean = () => true) {
   const cancelled: string[] = [];
   for (let i = 0; i < 10; i++) {
     const name = String(i);
-    queue.enter(subscriber, { name, begin: () => begun.push(name), cancel: () => cancelled.push(name) });
+    queue.enqueue(subscriber, { name, begin: () => begun.push(name), cancel: () => cancelled.push(name) });
   }
-  return { queue, subscriber, begun, cancelled, put, later: () => put.splice(0).forEach((fn) => void fn()) };
+  return { queue, subscriber, begun, cancelled, timers, later: () => timers.splice(0).forEach((fn) => void fn()) };
 }
 
 t.test('RecoveryLimiter: runs eight recoveries at a time and starts the rest in order', async (t) => {
-  const { queue, subscriber, begun } = returning();
+  const { queue, subscriber, begun } = setup();
   t.equal(begun.join(''), '01234567');
   t.equal(queue.length, 2);
-  queue.left(subscriber);
+  queue.release(subscriber);
   t.equal(begun.join(''), '012345678');
-  for (let i = 0; i < 9; i++) queue.left(subscriber);
+  for (let i = 0; i < 9; i++) queue.release(subscriber);
   t.equal(begun.length, 10);
-  queue.enter(subscriber, { name: 'again', begin: () => begun.push('again'), cancel: () => {} });
+  queue.enqueue(subscriber, { name: 'again', begin: () => begun.push('again'), cancel: () => {} });
   t.equal(begun.at(-1), 'again', 'a new recovery starts immediately');
 });
 
 t.test('RecoveryLimiter: starts nothing while the send buffer is full and polls it with one timer', async (t) => {
   let room = false;
-  const { begun, put, later } = returning(() => room);
+  const { begun, timers, later } = setup(() => room);
   t.strictSame(begun, []);
-  t.equal(put.length, 1);
+  t.equal(timers.length, 1);
   later();
   t.strictSame(begun, []);
-  t.equal(put.length, 1);
+  t.equal(timers.length, 1);
   room = true;
   later();
   t.equal(begun.length, 8);
 });
 
 t.test('RecoveryLimiter: cancels one queued recovery or all of them', async (t) => {
-  const { queue, subscriber, begun, cancelled } = returning();
+  const { queue, subscriber, begun, cancelled } = setup();
   t.notOk(queue.cancel(subscriber, '3'), 'a running recovery is not cancelled');
   t.notOk(queue.cancel({ id: '2', onMessage: () => true }, '8'), 'another subscriber has nothing to cancel');
   t.ok(queue.cancel(subscriber, '8'));
   t.strictSame(cancelled, ['8']);
-  queue.left(subscriber);
+  queue.release(subscriber);
   t.equal(begun.at(-1), '9');
-  const other = returning();
+  const other = setup();
   other.queue.stop();
   t.strictSame(other.cancelled, ['8', '9']);
   t.equal(other.queue.length, 0);

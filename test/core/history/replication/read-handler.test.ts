@@ -8,67 +8,67 @@ import {
   type ReadRequest,
 } from '../../../../src/core/history/replication/read-handler.js';
 import type { Peer } from '../../../../src/core/peers/peer.js';
-import { awakeStreams, epoch, stubHistory, testContext } from '../kept.js';
+import { testStore, epoch, stubHistory, testContext } from '../kept.js';
 
 const REFUSED = { outcome: 'refused', epoch: '', offset: 0, success: 0, fail: 0, unconfirmed: [] } as const;
 const entry = { key: '', by: 0, seq: 0, binary: false, data: new Uint8Array(1), ageMs: 0, headers: '' };
 
 /** Creates the leader of `c`, with seven entries of which six are committed. Epoch `b-1` starts at offset 4. */
-function answering() {
+function setup() {
   const time = { now: 0 };
-  const state = { mine: true, leads: true, differs: false, listing: new Uint8Array(3) as Uint8Array | null, doubts: 0 };
+  const state = { mine: true, leads: true, differs: false, snapshot: new Uint8Array(3) as Uint8Array | null, confirmations: 0 };
   const clock = { now: () => time.now, after: () => () => {}, defer: () => {} };
-  const streams = awakeStreams(clock);
+  const streams = testStore(clock);
   const stream = streams.get('c');
   const epochHistory = [epoch('a-1', 1), epoch('b-1', 4)];
   streams.resetLog(stream, epochHistory, 0, 1);
-  streams.rule(stream, { size: 100, ttlMs: 1000 });
+  streams.applyRule(stream, { size: 100, ttlMs: 1000 });
   for (let i = 0; i < 7; i++) streams.append(stream, entry);
-  const lead = new LeaderState('b-1', 6);
-  lead.ready = true;
+  const leaderState = new LeaderState('b-1', 6);
+  leaderState.ready = true;
   const last = new UncommittedEntry(7, entry, () => {});
-  lead.uncommitted.push(last);
-  stream.lead = lead;
+  leaderState.uncommitted.push(last);
+  stream.leaderState = leaderState;
   const parked: { then: () => void; full: () => void }[] = [];
-  const removals: ((isGone: boolean) => void)[] = [];
-  const answers = new ReadHandler(
+  const removals: ((purged: boolean) => void)[] = [];
+  const handler = new ReadHandler(
     testContext({ clock }),
     stubHistory({
       streams,
-      leadership: { leadOf: (one) => (state.leads ? one.lead : null), isMine: () => state.mine },
+      leadership: { leaderStateOf: (one) => (state.leads ? one.leaderState : null), isAssigned: () => state.mine },
       leader: {
         park: (_stream, then, full) => void parked.push({ then, full }),
         remove: (_stream, _lead, _upTo, done) => void removals.push(done!),
       },
-      replicator: { confirmLeadership: () => void state.doubts++ },
+      replicator: { confirmLeadership: () => void state.confirmations++ },
       replica: { toWireEntries: (entries) => entries as never },
       policyCheck: {
         get differs() {
           return state.differs;
         },
       },
-      presence: { members: () => state.listing },
+      presence: { members: () => state.snapshot },
     }),
   );
   const replies: ReadReply[] = [];
   const read = (what: ReadRequest['what'], position = '', limit = 99, channel = 'c'): string => {
     const [name, offset] = position === '' ? ['', 0] : position.split(':');
     const request = { channel, what, epoch: name, offset: Number(offset), limit, size: 5, ttlMs: 500 };
-    answers.read(request, (reply) => replies.push(reply));
-    return told();
+    handler.read(request, (reply) => replies.push(reply));
+    return responses();
   };
-  const told = (): string =>
+  const responses = (): string =>
     replies
       .splice(0)
       .map(({ outcome, lastOffset, firstOffset: first, entries }) =>
         outcome === 'ok' ? `${first} to ${first + entries.length - 1} of ${lastOffset}` : outcome,
       )
       .join();
-  return { time, state, streams, stream, last, epochHistory, parked, removals, read, told };
+  return { time, state, streams, stream, last, epochHistory, parked, removals, read, responses };
 }
 
 t.test('ReadHandler: returns only committed entries for after, newest and head requests', async (t) => {
-  const { time, stream, read } = answering();
+  const { time, stream, read } = setup();
   t.equal(read('after', 'a-1:2'), '3 to 6 of 6');
   t.equal(read('after', 'a-1:3', 2), '4 to 5 of 6');
   t.equal(read('after', 'b-1:6'), '7 to 6 of 6');
@@ -83,7 +83,7 @@ t.test('ReadHandler: returns only committed entries for after, newest and head r
 });
 
 t.test('ReadHandler: returns the reason why a position cannot be recovered', async (t) => {
-  const { state, stream, epochHistory, read } = answering();
+  const { state, stream, epochHistory, read } = setup();
   const after = (...positions: string[]): string[] => positions.map((position) => read('after', position));
   t.strictSame(after('x-1:2', 'a-1:4', 'b-1:2', 'b-1:7'), ['unknown_epoch', 'unknown_epoch', 'unknown_epoch', 'future']);
   t.equal(read('after', 'b-1:3'), '4 to 6 of 6', 'the offset just before an epoch is valid in that epoch');
@@ -99,51 +99,51 @@ t.test('ReadHandler: returns the reason why a position cannot be recovered', asy
 });
 
 t.test('ReadHandler: confirms leadership before it rejects an unknown position', async (t) => {
-  const { state, stream, parked, read, told } = answering();
-  stream.lead!.replicaIds = ['other'];
+  const { state, stream, parked, read, responses } = setup();
+  stream.leaderState!.replicaIds = ['other'];
   t.strictSame([read('after', 'x-1:2'), read('after', 'b-1:7')], ['', '']);
-  t.equal(state.doubts, 2);
+  t.equal(state.confirmations, 2);
   for (const { then } of parked) then();
-  t.equal(told(), 'unknown_epoch,future');
+  t.equal(responses(), 'unknown_epoch,future');
   t.equal(read('after', 'a-1:4'), 'unknown_epoch', 'a known epoch and offset need no confirmation');
-  t.equal(state.doubts, 2);
+  t.equal(state.confirmations, 2);
 });
 
 t.test('ReadHandler: parks a read until the leader is ready and applies its policy to a new stream', async (t) => {
-  const { state, streams, stream, parked, read, told } = answering();
+  const { state, streams, stream, parked, read, responses } = setup();
   state.leads = false;
   t.strictSame([read('head'), read('head', '', 1, 'new'), read('head', '', 1, 'full')], ['', '', '']);
   t.strictSame([stream.maxEntries, streams.find('new')!.maxEntries, streams.find('new')!.ttlMs], [100, 5, 500]);
   state.leads = true;
   parked[0].then();
   parked[2].full();
-  t.equal(told(), '7 to 6 of 6,refused');
+  t.equal(responses(), '7 to 6 of 6,refused');
   state.mine = false;
   t.equal(read('head', '', 1, 'other'), 'refused');
   t.equal(streams.find('other'), undefined, 'no stream is left behind');
 });
 
 t.test('ReadHandler: returns the member list only after the last change is committed', async (t) => {
-  const { state, last, read, told } = answering();
+  const { state, last, read, responses } = setup();
   const refused = { ...REFUSED };
   t.equal(read('members'), '');
-  last.tellPublisher({ ...refused, outcome: 'accepted' });
-  t.equal(told(), '8 to 8 of 7');
-  const other = answering();
+  last.respondToPublisher({ ...refused, outcome: 'accepted' });
+  t.equal(responses(), '8 to 8 of 7');
+  const other = setup();
   other.read('members');
-  other.last.tellPublisher(refused);
-  t.equal(other.told(), 'refused');
-  other.stream.lead!.uncommitted.shift();
+  other.last.respondToPublisher(refused);
+  t.equal(other.responses(), 'refused');
+  other.stream.leaderState!.uncommitted.shift();
   t.equal(other.read('members'), '8 to 8 of 7');
-  state.listing = null;
+  state.snapshot = null;
   t.equal(read('members'), 'refused');
 });
 
 t.test('ReadHandler: returns the position after a purge, or refuses if the purge fails', async (t) => {
-  const { removals, read, told } = answering();
+  const { removals, read, responses } = setup();
   t.strictSame([read('remove'), read('remove')], ['', '']);
   for (const [i, done] of removals.entries()) done(i === 0);
-  t.equal(told(), '7 to 6 of 6,refused');
+  t.equal(responses(), '7 to 6 of 6,refused');
 });
 
 t.test(
@@ -151,37 +151,37 @@ t.test(
   async (t) => {
     const member = (nodeId: string, announced = 'view') => ({ nodeId, announced, session: {} as object | null });
     const [a, b] = [member('a'), member('b', '')];
-    const said: string[] = [];
-    const agreement: PolicyMismatchDetector = new PolicyMismatchDetector(
+    const logged: string[] = [];
+    const detector: PolicyMismatchDetector = new PolicyMismatchDetector(
       testContext({
         log: {
           debug: () => {},
-          info: (text) => void said.push(text),
+          info: (text) => void logged.push(text),
           warn: () => {},
-          error: (_, { members } = {}) => void said.push(`other rules: ${members}`),
+          error: (_, { members } = {}) => void logged.push(`other rules: ${members}`),
         },
       }),
       stubHistory({
         policies: { hash: 'mine' },
         peers: { inView: [a, b] as unknown as Peer[] },
-        leadership: { rulesChanged: () => void said.push(`changed: ${agreement.differs}`) },
+        leadership: { rulesChanged: () => void logged.push(`changed: ${detector.differs}`) },
       }),
     );
     const peer = (one: object): Peer => one as Peer;
-    agreement.told(peer(a), 'mine');
-    t.strictSame(said, []);
-    agreement.told(peer(b), 'others');
-    t.strictSame(said, [], 'a peer that has not announced a view is ignored');
+    detector.onHistoryRules(peer(a), 'mine');
+    t.strictSame(logged, []);
+    detector.onHistoryRules(peer(b), 'others');
+    t.strictSame(logged, [], 'a peer that has not announced a view is ignored');
     b.announced = 'view';
-    agreement.compare();
-    agreement.compare();
-    t.strictSame(said.splice(0), ['other rules: b', 'changed: true']);
-    agreement.told(peer(b), 'mine');
-    t.strictSame(said.splice(0), ['all members have the same history settings', 'changed: false']);
-    agreement.sessionLost(peer(a));
-    t.strictSame(said.splice(0), ['other rules: a', 'changed: true'], 'a peer that announced a view without a hash has no policies');
+    detector.compare();
+    detector.compare();
+    t.strictSame(logged.splice(0), ['other rules: b', 'changed: true']);
+    detector.onHistoryRules(peer(b), 'mine');
+    t.strictSame(logged.splice(0), ['all members have the same history settings', 'changed: false']);
+    detector.sessionLost(peer(a));
+    t.strictSame(logged.splice(0), ['other rules: a', 'changed: true'], 'a peer that announced a view without a hash has no policies');
     a.session = null;
-    agreement.sessionLost(peer(a));
-    t.equal(said.at(-1), 'changed: false');
+    detector.sessionLost(peer(a));
+    t.equal(logged.at(-1), 'changed: false');
   },
 );

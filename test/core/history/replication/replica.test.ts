@@ -6,13 +6,13 @@ import { InternalStreams } from '../../../../src/core/history/internal-streams.j
 import { LeaderState } from '../../../../src/core/history/replication/leader-state.js';
 import { chunks, Replica } from '../../../../src/core/history/replication/replica.js';
 import type { Peer } from '../../../../src/core/peers/peer.js';
-import { awakeStreams, entry, epoch, stubHistory, testContext } from '../kept.js';
+import { testStore, entry, epoch, stubHistory, testContext } from '../kept.js';
 
 /** Creates a replica. Node `b` leads the channels that start with `b`, and node `a` leads the others. */
-function keeping() {
+function setup() {
   let now = 1000;
   const clock = { now: () => now, after: () => () => {}, defer: () => {} };
-  const streams = awakeStreams(clock);
+  const streams = testStore(clock);
   const sent: { to: string; frame: Frame }[] = [];
   const nodes = new Map(
     ['a', 'b'].map((nodeId) => {
@@ -21,17 +21,17 @@ function keeping() {
     }),
   );
   const peerOf = (nodeId: string): Peer | undefined => nodes.get(nodeId) as unknown as Peer | undefined;
-  const yielded: string[] = [];
+  const closed: string[] = [];
   let flushes = 0;
   const ring = {
     replicas: (channel: string) => [channel.startsWith('mine') ? 'me' : channel.startsWith('b') ? 'b' : 'a', 'me'],
   };
-  const keeper = new Replica(
+  const replica = new Replica(
     testContext({ clock }),
     stubHistory({
       streams,
       peers: { view: { ring }, find: peerOf },
-      leadership: { close: ({ name }) => void yielded.push(name) },
+      leadership: { close: ({ name }) => void closed.push(name) },
       node: { turn: { gatherSoon: () => void flushes++ } },
     }),
   );
@@ -52,12 +52,12 @@ function keeping() {
       notifyOffset: 0,
       purgedOffset: 0,
     };
-    keeper.onStore(peerOf(by)!, { kind: 'replicate', id: ++id, ...frame, ...more });
+    replica.onReplicate(peerOf(by)!, { kind: 'replicate', id: ++id, ...frame, ...more });
     const stream = streams.find(more.channel ?? 'c');
     return stream === undefined ? 'nothing' : `${stream.firstOffset} to ${stream.lastOffset}`;
   };
-  const answers = (): string[] => {
-    keeper.flush();
+  const acks = (): string[] => {
+    replica.flush();
     return sent
       .splice(0)
       .map(({ to, frame }) =>
@@ -67,42 +67,42 @@ function keeping() {
   const wait = (ms: number): void => {
     now += ms;
   };
-  return { keeper, streams, nodes, peerOf, sent, yielded, store, answers, wait, flushes: () => flushes };
+  return { replica, streams, nodes, peerOf, sent, closed, store, acks, wait, flushes: () => flushes };
 }
 
 t.test('Replica: starts a log with a full sync and rejects entries that do not continue it', async (t) => {
-  const { streams, yielded, store, answers, flushes } = keeping();
+  const { streams, closed, store, acks, flushes } = setup();
   t.equal(store('a', 2), 'nothing', 'an append without a log is rejected');
-  t.strictSame(answers(), ['a: 1 to 1 false']);
+  t.strictSame(acks(), ['a: 1 to 1 false']);
   t.equal(store('a', 3, { epochHistory: [epoch('e-1')] }), '1 to 3');
   t.equal(store('a', 2, { from: 4, size: 40 }), '1 to 5');
   t.equal(streams.find('c')!.maxEntries, 40, 'the latest policy applies');
   t.equal(store('a', 2, { from: 7 }), '1 to 5');
   t.equal(store('a', 2, { from: 6, epoch: 'x-1' }), '1 to 5');
   t.equal(store('b', 2, { from: 6 }), '1 to 5', 'entries from a node that is not the leader are rejected');
-  t.strictSame(answers(), ['a: 2 to 3 true', 'a: 4 to 5 false', 'b: 6 to 6 false']);
+  t.strictSame(acks(), ['a: 2 to 3 true', 'a: 4 to 5 false', 'b: 6 to 6 false']);
   t.ok(flushes() > 0);
   t.equal(store('a', 1, { epochHistory: [epoch('e-1'), epoch('f-1', 4)], base: 3, from: 4 }), '1 to 4');
   t.equal(store('a', 1, { epochHistory: [epoch('f-1')], base: 9, from: 10 }), '1 to 4', 'a base beyond the end of the log is rejected');
-  t.strictSame(yielded, ['c', 'c']);
+  t.strictSame(closed, ['c', 'c']);
 });
 
 t.test('Replica: does not send acknowledgements from an earlier session', async (t) => {
-  const { nodes, store, answers } = keeping();
+  const { nodes, store, acks } = setup();
   store('a', 1, { epochHistory: [epoch('e-1')] });
   nodes.get('a')!.session = {};
   store('a', 1, { from: 2 });
-  t.strictSame(answers(), ['a: 2 to 2 true']);
+  t.strictSame(acks(), ['a: 2 to 2 true']);
 });
 
 t.test('Replica: drops its log only for the leader but sends it to any peer', async (t) => {
-  const { keeper, streams, peerOf, sent, yielded, store, answers, wait } = keeping();
+  const { replica, streams, peerOf, sent, closed, store, acks, wait } = setup();
   store('a', 2, { epochHistory: [epoch('e-1')] });
-  answers();
-  keeper.onForget(peerOf('b')!, { kind: 'dropReplica', channel: 'c', epoch: 'e-1' });
-  t.strictSame(answers(), []);
+  acks();
+  replica.onDropReplica(peerOf('b')!, { kind: 'dropReplica', channel: 'c', epoch: 'e-1' });
+  t.strictSame(acks(), []);
   wait(500);
-  keeper.onPull(peerOf('b')!, { kind: 'fetchLog', channel: 'c' });
+  replica.onFetchLog(peerOf('b')!, { kind: 'fetchLog', channel: 'c' });
   t.match(sent.pop()!.frame, {
     kind: 'fetchLogResponse',
     epochHistory: [{ epoch: 'e-1' }],
@@ -110,11 +110,11 @@ t.test('Replica: drops its log only for the leader but sends it to any peer', as
     firstOffset: 1,
     entries: [{ ageMs: 600 }, { ageMs: 600 }],
   });
-  yielded.length = 0;
-  keeper.onForget(peerOf('a')!, { kind: 'dropReplica', channel: 'c', epoch: 'e-1' });
-  t.strictSame([answers(), yielded], [['a: dropReplicaAck'], ['c']]);
+  closed.length = 0;
+  replica.onDropReplica(peerOf('a')!, { kind: 'dropReplica', channel: 'c', epoch: 'e-1' });
+  t.strictSame([acks(), closed], [['a: dropReplicaAck'], ['c']]);
   t.equal(streams.size, 0);
-  keeper.onPull(peerOf('b')!, { kind: 'fetchLog', channel: 'c' });
+  replica.onFetchLog(peerOf('b')!, { kind: 'fetchLog', channel: 'c' });
   t.match(sent.pop()!.frame, {
     kind: 'fetchLogResponse',
     epochHistory: [],
@@ -126,12 +126,12 @@ t.test('Replica: drops its log only for the leader but sends it to any peer', as
 });
 
 t.test('Replica: sends a large log in several frames, each with its first offset', async (t) => {
-  const { keeper, peerOf, sent, store, answers } = keeping();
+  const { replica, peerOf, sent, store, acks } = setup();
   const data = new Uint8Array(300_000);
   const entries = [1, 2, 3].map((seq) => entry({ seq, data }));
   store('a', 0, { epochHistory: [epoch('e-1')], entries });
-  answers();
-  keeper.onPull(peerOf('b')!, { kind: 'fetchLog', channel: 'c' });
+  acks();
+  replica.onFetchLog(peerOf('b')!, { kind: 'fetchLog', channel: 'c' });
   t.match(
     sent.map(({ frame }) => frame),
     [
@@ -142,29 +142,29 @@ t.test('Replica: sends a large log in several frames, each with its first offset
 });
 
 t.test('Replica: reports its logs to each leader in frames of 500', async (t) => {
-  const { keeper, streams, nodes, peerOf, sent, yielded, store } = keeping();
+  const { replica, streams, nodes, peerOf, sent, closed, store } = setup();
   for (let i = 0; i < 501; i++) store('a', 1, { channel: `c${i}`, epochHistory: [epoch('e-1')] });
   store('b', 1, { channel: 'b', epochHistory: [epoch('e-1')], notifyOffset: 1 });
   streams.resetLog(streams.get('mine'), [epoch('e-1')], 0, 1);
   streams.get('blank');
-  yielded.length = 0;
-  const tell = (only: Peer | null): string[] => {
+  closed.length = 0;
+  const reportTo = (only: Peer | null): string[] => {
     sent.length = 0;
-    for (const _ of keeper.reportState(only));
+    for (const _ of replica.reportState(only));
     return sent.map(({ to, frame }) => `${to} ${(frame as ReplicaState).entries.length}`);
   };
-  t.strictSame(tell(null), ['a 500', 'a 1', 'b 1']);
-  t.equal(yielded.length, 502);
+  t.strictSame(reportTo(null), ['a 500', 'a 1', 'b 1']);
+  t.equal(closed.length, 502);
   t.match((sent.at(-1)!.frame as ReplicaState).entries, [
     { channel: 'b', lastOffset: 1, firstOffset: 1, notifyOffset: 1 },
   ]);
-  t.strictSame(tell(peerOf('b')!), ['b 1']);
+  t.strictSame(reportTo(peerOf('b')!), ['b 1']);
   nodes.get('a')!.session = null;
-  t.strictSame(tell(null), ['b 1']);
+  t.strictSame(reportTo(null), ['b 1']);
 });
 
 t.test('Replica: keeps the notification offset of retained entries in a full sync', async (t) => {
-  const { streams, store, answers } = keeping();
+  const { streams, store, acks } = setup();
   store('a', 5, { epochHistory: [epoch('e-1')], size: 40, ttlMs: 500, notifyOffset: 3 });
   const stream = streams.find('c')!;
   t.strictSame([stream.notifyOffset, stream.maxEntries, stream.ttlMs], [3, 40, 500]);
@@ -177,33 +177,33 @@ t.test('Replica: keeps the notification offset of retained entries in a full syn
   t.equal(stream.notifyOffset, 2, 'the offset does not cover replaced entries');
   t.equal(store('a', 0, { epochHistory: [epoch('e-1')], from: 4, base: 3 }), '1 to 2', 'a base beyond the end of the log is rejected');
   t.equal(store('a', 0, { channel: 'd', epochHistory: [epoch('e-1')], from: 2, base: 1 }), 'nothing');
-  t.strictSame(answers(), ['a: 1 to 3 true', 'a: 4 to 5 false']);
+  t.strictSame(acks(), ['a: 1 to 3 true', 'a: 4 to 5 false']);
 });
 
 t.test('Replica: passes the notification offset between former leaders, the leader and replicas', async (t) => {
-  const { keeper, streams, peerOf, sent, store } = keeping();
-  const copied: number[] = [];
-  const hidden = new InternalStreams(
+  const { replica, streams, peerOf, sent, store } = setup();
+  const replicated: number[] = [];
+  const internalStreams = new InternalStreams(
     stubHistory({
       streams,
-      leadership: { leadOf: ({ lead }) => lead },
-      replicator: { told: ({ notifyOffset }) => void copied.push(notifyOffset) },
+      leadership: { leaderStateOf: ({ leaderState }) => leaderState },
+      replicator: { replicateNotifyOffset: ({ notifyOffset }) => void replicated.push(notifyOffset) },
       leaderOf: () => peerOf('a'),
     }),
   );
   store('a', 5, { epochHistory: [epoch('e-1')], notifyOffset: 2 });
   const stream = streams.find('c')!;
-  const told = (by: string, notifyOffset: number, name = 'e-1'): number => {
-    keeper.onTold(peerOf(by)!, { kind: 'notifyOffset', channel: 'c', epoch: name, notifyOffset });
+  const notify = (by: string, notifyOffset: number, name = 'e-1'): number => {
+    replica.onNotifyOffset(peerOf(by)!, { kind: 'notifyOffset', channel: 'c', epoch: name, notifyOffset });
     return stream.notifyOffset;
   };
-  t.strictSame([told('a', 4), told('a', 5, 'x-1'), told('a', 3)], [4, 4, 3], 'the offset from the leader is authoritative');
+  t.strictSame([notify('a', 4), notify('a', 5, 'x-1'), notify('a', 3)], [4, 4, 3], 'the offset from the leader is authoritative');
   t.strictSame(
-    [told('b', 5), told('b', 4), told('b', 8), told('b', 6, 'x-1')],
+    [notify('b', 5), notify('b', 4), notify('b', 8), notify('b', 6, 'x-1')],
     [5, 5, 5, 5],
     'other nodes can only advance the offset within the log',
   );
-  const have = {
+  const report = {
     channel: 'c',
     epochHistory: [epoch('e-1')],
     lastOffset: 9,
@@ -211,32 +211,32 @@ t.test('Replica: passes the notification offset between former leaders, the lead
     notifyOffset: 3,
     purgedOffset: 0,
   };
-  stream.replicaReports = new Map([[peerOf('b')!, have]]);
-  told('b', 9);
+  stream.replicaReports = new Map([[peerOf('b')!, report]]);
+  notify('b', 9);
   t.equal(stream.replicaReports.get(peerOf('b')!)!.notifyOffset, 9, 'the report of the peer is updated');
-  keeper.onTold(peerOf('b')!, { kind: 'notifyOffset', channel: 'unknown', epoch: 'e-1', notifyOffset: 1 });
+  replica.onNotifyOffset(peerOf('b')!, { kind: 'notifyOffset', channel: 'unknown', epoch: 'e-1', notifyOffset: 1 });
   t.equal(streams.find('unknown'), undefined);
 
   sent.length = 0;
-  hidden.told('c', { epoch: 'e-1', offset: 5 });
+  internalStreams.markNotified('c', { epoch: 'e-1', offset: 5 });
   t.equal(stream.notifyOffset, 6);
   t.strictSame(sent, [{ to: 'a', frame: { kind: 'notifyOffset', channel: 'c', epoch: 'e-1', notifyOffset: 6 } }]);
-  hidden.told('c', { epoch: 'x-1', offset: 7 });
+  internalStreams.markNotified('c', { epoch: 'x-1', offset: 7 });
   t.equal(stream.notifyOffset, 6, 'a position from another history is ignored');
-  const lead = new LeaderState('e-1', 5);
-  lead.ready = true;
-  stream.lead = lead;
+  const leaderState = new LeaderState('e-1', 5);
+  leaderState.ready = true;
+  stream.leaderState = leaderState;
   sent.length = 0;
-  hidden.told('c', { epoch: 'e-1', offset: 4 });
-  const led = hidden.led('c')!;
-  hidden.tellFrom(led, 6);
-  t.strictSame(copied, [6], 'an unchanged offset is not replicated');
-  hidden.tellFrom(led, 0);
-  t.strictSame([copied, stream.notifyOffset, sent], [[6, 0], 0, []]);
+  internalStreams.markNotified('c', { epoch: 'e-1', offset: 4 });
+  const led = internalStreams.ledStream('c')!;
+  internalStreams.setNotifyOffset(led, 6);
+  t.strictSame(replicated, [6], 'an unchanged offset is not replicated');
+  internalStreams.setNotifyOffset(led, 0);
+  t.strictSame([replicated, stream.notifyOffset, sent], [[6, 0], 0, []]);
 });
 
 t.test('Replica: applies the purge offset until a reset reuses the offsets', async (t) => {
-  const { store } = keeping();
+  const { store } = setup();
   const epochHistory = [epoch('e-1')];
   t.equal(store('a', 5, { epochHistory }), '1 to 5');
   t.equal(store('a', 0, { from: 6, purgedOffset: 3 }), '4 to 5');

@@ -5,14 +5,14 @@ import { LeaderState } from '../../../../src/core/history/replication/leader-sta
 import { Replicator } from '../../../../src/core/history/replication/replicator.js';
 import type { Stream } from '../../../../src/core/history/storage/stream.js';
 import type { Peer } from '../../../../src/core/peers/peer.js';
-import { awakeStreams, entry, epoch, stubHistory, testContext } from '../kept.js';
+import { testStore, entry, epoch, stubHistory, testContext } from '../kept.js';
 
 /**
  * Creates a leader with peers `a` and `b`, of which those in `synced` have reported their logs. Each peer allows two
  * concurrent full syncs.
  */
-function copying(...synced: string[]) {
-  const streams = awakeStreams();
+function setup(...synced: string[]) {
+  const streams = testStore();
   const sent: string[] = [];
   const ids = new Map<string, number[]>([
     ['a', []],
@@ -23,9 +23,9 @@ function copying(...synced: string[]) {
       const sendUnsequenced = (frame: Frame): void => {
         if (frame.kind === 'replicate') {
           ids.get(nodeId)!.push(frame.id);
-          const what = frame.epochHistory.length > 0 ? `whole after ${frame.base}` : 'more';
+          const what = frame.epochHistory.length > 0 ? `full sync after ${frame.base}` : 'more';
           sent.push(`${nodeId}: ${frame.channel} ${what}, ${frame.from} to ${frame.from + frame.entries.length - 1}`);
-        } else if (frame.kind === 'notifyOffset') sent.push(`${nodeId}: told ${frame.notifyOffset}`);
+        } else if (frame.kind === 'notifyOffset') sent.push(`${nodeId}: notifyOffset ${frame.notifyOffset}`);
         else sent.push(`${nodeId}: ${frame.kind}`);
       };
       return [
@@ -45,7 +45,7 @@ function copying(...synced: string[]) {
   const known = new Set(synced);
   let progress = 0;
   let flushes = 0;
-  const copies = new Replicator(
+  const replicator = new Replicator(
     testContext({ tuning: { historyCopies: 2 } }),
     stubHistory({
       peers: { digest: 'd', find: (nodeId) => nodes.get(nodeId) as unknown as Peer | undefined },
@@ -58,62 +58,62 @@ function copying(...synced: string[]) {
     const data = new Uint8Array(bytes);
     for (let i = 0; i < count; i++) streams.append(stream, entry({ seq: stream.lastOffset + 1, data }));
   };
-  const lead = (name: string, count: number): { stream: Stream; lead: LeaderState } => {
+  const createStream = (name: string, count: number): { stream: Stream; leaderState: LeaderState } => {
     const stream = streams.get(name);
     streams.resetLog(stream, [epoch('e-1')], 0, 1);
     add(stream, count);
-    stream.lead = new LeaderState('e-1', count);
-    return { stream, lead: stream.lead };
+    stream.leaderState = new LeaderState('e-1', count);
+    return { stream, leaderState: stream.leaderState };
   };
   const peer = (nodeId: string): Peer => nodes.get(nodeId) as unknown as Peer;
-  const stored = (nodeId: string, fits = true): void => {
+  const ack = (nodeId: string, fits = true): void => {
     const all = ids.get(nodeId)!.splice(0);
-    copies.onStored(peer(nodeId), { kind: 'replicateAck', first: all[0], last: all.at(-1)!, fits });
+    replicator.onReplicateAck(peer(nodeId), { kind: 'replicateAck', first: all[0], last: all.at(-1)!, fits });
   };
-  const told = (): string[] => sent.splice(0);
+  const takeSent = (): string[] => sent.splice(0);
   const counts = (): number[] => [progress, flushes];
-  return { copies, nodes, known, lead, add, peer, stored, told, counts };
+  return { replicator, nodes, known, createStream, add, peer, ack, takeSent, counts };
 }
 
 t.test('Replicator: repeats a full sync only once if a rejection covers frames that were never sent', async (t) => {
-  const { copies, lead: leadOf, peer, told } = copying('a');
-  const { stream, lead } = leadOf('c', 5);
-  copies.setReplicas(stream, lead, ['a']);
-  told();
-  copies.onStored(peer('a'), { kind: 'replicateAck', first: 1, last: 1e9, fits: false });
-  t.strictSame(told(), ['a: c whole after 0, 1 to 5']);
+  const { replicator, createStream, peer, takeSent } = setup('a');
+  const { stream, leaderState } = createStream('c', 5);
+  replicator.setReplicas(stream, leaderState, ['a']);
+  takeSent();
+  replicator.onReplicateAck(peer('a'), { kind: 'replicateAck', first: 1, last: 1e9, fits: false });
+  t.strictSame(takeSent(), ['a: c full sync after 0, 1 to 5']);
 });
 
 t.test('Replicator: sends a full sync after the sync barrier and then only new entries', async (t) => {
-  const { copies, known, lead: leadOf, add, stored, told, counts } = copying();
-  const { stream, lead } = leadOf('c', 5);
-  copies.setReplicas(stream, lead, ['a']);
-  t.strictSame([told(), copies.ackedByAll(stream, lead)], [[], null]);
+  const { replicator, known, createStream, add, ack, takeSent, counts } = setup();
+  const { stream, leaderState } = createStream('c', 5);
+  replicator.setReplicas(stream, leaderState, ['a']);
+  t.strictSame([takeSent(), replicator.ackedByAll(stream, leaderState)], [[], null]);
   known.add('a');
-  copies.synced('a');
-  copies.synced('a');
-  t.strictSame(told(), ['a: c whole after 0, 1 to 5']);
-  t.equal(copies.ackedByAll(stream, lead), 0);
-  stored('a');
-  t.strictSame([copies.ackedByAll(stream, lead), ...counts()], [5, 1, 0]);
+  replicator.synced('a');
+  replicator.synced('a');
+  t.strictSame(takeSent(), ['a: c full sync after 0, 1 to 5']);
+  t.equal(replicator.ackedByAll(stream, leaderState), 0);
+  ack('a');
+  t.strictSame([replicator.ackedByAll(stream, leaderState), ...counts()], [5, 1, 0]);
   add(stream, 2);
-  copies.appended(stream, lead);
-  copies.appended(stream, lead);
-  t.strictSame([told(), ...counts()], [[], 1, 1]);
-  copies.flush();
-  copies.flush();
-  t.strictSame(told(), ['a: c more, 6 to 7']);
-  t.equal(copies.ackedByAll(stream, lead), 5);
-  stored('a');
-  t.equal(copies.ackedByAll(stream, lead), 7);
-  copies.told(stream, lead);
-  t.strictSame(told(), ['a: told 0']);
+  replicator.appended(stream, leaderState);
+  replicator.appended(stream, leaderState);
+  t.strictSame([takeSent(), ...counts()], [[], 1, 1]);
+  replicator.flush();
+  replicator.flush();
+  t.strictSame(takeSent(), ['a: c more, 6 to 7']);
+  t.equal(replicator.ackedByAll(stream, leaderState), 5);
+  ack('a');
+  t.equal(replicator.ackedByAll(stream, leaderState), 7);
+  replicator.replicateNotifyOffset(stream, leaderState);
+  t.strictSame(takeSent(), ['a: notifyOffset 0']);
 });
 
 t.test('Replicator: sends only the missing entries to a replica that has a prefix, and otherwise the full log', async (t) => {
   const after = (lastOffset: number, name = 'e-1', gone = 0): string[] => {
-    const { copies, lead: leadOf, peer, told } = copying('a');
-    const { stream, lead } = leadOf('c', 5);
+    const { replicator, createStream, peer, takeSent } = setup('a');
+    const { stream, leaderState } = createStream('c', 5);
     for (let i = 0; i < gone; i++) stream.log.shift();
     stream.replicaReports = new Map([
       [
@@ -121,81 +121,81 @@ t.test('Replicator: sends only the missing entries to a replica that has a prefi
         { channel: 'c', epochHistory: [epoch(name)], lastOffset, firstOffset: 1, notifyOffset: 0, purgedOffset: 0 },
       ],
     ]);
-    copies.setReplicas(stream, lead, ['a']);
+    replicator.setReplicas(stream, leaderState, ['a']);
     t.equal(stream.replicaReports, null);
-    return told();
+    return takeSent();
   };
-  t.strictSame(after(3), ['a: c whole after 3, 4 to 5']);
-  t.strictSame(after(5), ['a: c whole after 5, 6 to 5']);
-  t.strictSame(after(3, 'x-1'), ['a: c whole after 0, 1 to 5']);
-  t.strictSame(after(0), ['a: c whole after 0, 1 to 5']);
-  t.strictSame(after(2, 'e-1', 2), ['a: c whole after 2, 3 to 5']);
-  t.strictSame(after(1, 'e-1', 2), ['a: c whole after 0, 3 to 5'], 'the missing entries have been trimmed');
+  t.strictSame(after(3), ['a: c full sync after 3, 4 to 5']);
+  t.strictSame(after(5), ['a: c full sync after 5, 6 to 5']);
+  t.strictSame(after(3, 'x-1'), ['a: c full sync after 0, 1 to 5']);
+  t.strictSame(after(0), ['a: c full sync after 0, 1 to 5']);
+  t.strictSame(after(2, 'e-1', 2), ['a: c full sync after 2, 3 to 5']);
+  t.strictSame(after(1, 'e-1', 2), ['a: c full sync after 0, 3 to 5'], 'the missing entries have been trimmed');
 });
 
 t.test('Replicator: reports the lowest acknowledged offset and repeats the full sync after a rejection', async (t) => {
-  const { copies, lead: leadOf, add, stored, told } = copying('a', 'b');
-  const { stream, lead } = leadOf('c', 1);
-  copies.setReplicas(stream, lead, ['a', 'b']);
-  t.strictSame(told(), ['a: c whole after 0, 1 to 1', 'b: c whole after 0, 1 to 1']);
-  stored('a');
-  t.equal(copies.ackedByAll(stream, lead), 0);
-  stored('b');
-  t.equal(copies.ackedByAll(stream, lead), 1);
+  const { replicator, createStream, add, ack, takeSent } = setup('a', 'b');
+  const { stream, leaderState } = createStream('c', 1);
+  replicator.setReplicas(stream, leaderState, ['a', 'b']);
+  t.strictSame(takeSent(), ['a: c full sync after 0, 1 to 1', 'b: c full sync after 0, 1 to 1']);
+  ack('a');
+  t.equal(replicator.ackedByAll(stream, leaderState), 0);
+  ack('b');
+  t.equal(replicator.ackedByAll(stream, leaderState), 1);
   add(stream, 1);
-  copies.appended(stream, lead);
-  copies.flush();
-  t.strictSame(told(), ['a: c more, 2 to 2', 'b: c more, 2 to 2']);
-  stored('a');
-  stored('b', false);
-  t.strictSame([told(), copies.ackedByAll(stream, lead)], [['b: c whole after 0, 1 to 2'], 0]);
-  stored('b');
-  t.equal(copies.ackedByAll(stream, lead), 2);
+  replicator.appended(stream, leaderState);
+  replicator.flush();
+  t.strictSame(takeSent(), ['a: c more, 2 to 2', 'b: c more, 2 to 2']);
+  ack('a');
+  ack('b', false);
+  t.strictSame([takeSent(), replicator.ackedByAll(stream, leaderState)], [['b: c full sync after 0, 1 to 2'], 0]);
+  ack('b');
+  t.equal(replicator.ackedByAll(stream, leaderState), 2);
 });
 
 t.test('Replicator: does not treat the acknowledgement of an earlier frame as a confirmation of leadership', async (t) => {
-  const { copies, lead: leadOf, add, peer, stored, told } = copying('a', 'b');
-  const { stream, lead } = leadOf('c', 1);
-  copies.setReplicas(stream, lead, ['a', 'b']);
-  for (const nodeId of ['a', 'b']) stored(nodeId);
+  const { replicator, createStream, add, peer, ack, takeSent } = setup('a', 'b');
+  const { stream, leaderState } = createStream('c', 1);
+  replicator.setReplicas(stream, leaderState, ['a', 'b']);
+  for (const nodeId of ['a', 'b']) ack(nodeId);
   add(stream, 1);
-  copies.appended(stream, lead);
-  copies.flush();
-  told();
-  copies.confirmLeadership(stream, lead);
-  copies.confirmLeadership(stream, lead);
-  t.strictSame(told(), ['a: c more, 3 to 2', 'b: c more, 3 to 2'], 'each replica is asked once');
-  const isDoubted = [2, 3].map((id) => {
-    copies.onStored(peer('a'), { kind: 'replicateAck', first: id, last: id, fits: true });
-    return lead.isDoubted;
+  replicator.appended(stream, leaderState);
+  replicator.flush();
+  takeSent();
+  replicator.confirmLeadership(stream, leaderState);
+  replicator.confirmLeadership(stream, leaderState);
+  t.strictSame(takeSent(), ['a: c more, 3 to 2', 'b: c more, 3 to 2'], 'each replica is asked once');
+  const isConfirming = [2, 3].map((id) => {
+    replicator.onReplicateAck(peer('a'), { kind: 'replicateAck', first: id, last: id, fits: true });
+    return leaderState.isConfirming;
   });
-  t.strictSame(isDoubted, [true, false]);
+  t.strictSame(isConfirming, [true, false]);
 });
 
 t.test('Replicator: limits the concurrent full syncs per replica', async (t) => {
-  const { copies, lead: leadOf, stored, told } = copying('a');
+  const { replicator, createStream, ack, takeSent } = setup('a');
   for (const name of ['c', 'd', 'e', 'f', 'g']) {
-    const { stream, lead } = leadOf(name, 1);
-    copies.setReplicas(stream, lead, ['a']);
+    const { stream, leaderState } = createStream(name, 1);
+    replicator.setReplicas(stream, leaderState, ['a']);
   }
   const first = (texts: string[]): string[] => texts.map((text) => text.slice(0, 4));
-  t.strictSame(first(told()), ['a: c', 'a: d']);
-  stored('a');
-  t.strictSame(first(told()), ['a: e', 'a: f']);
-  stored('a');
-  t.strictSame(first(told()), ['a: g']);
+  t.strictSame(first(takeSent()), ['a: c', 'a: d']);
+  ack('a');
+  t.strictSame(first(takeSent()), ['a: e', 'a: f']);
+  ack('a');
+  t.strictSame(first(takeSent()), ['a: g']);
 });
 
 t.test('Replicator: asks a former replica to drop its log, and repeats the request until the log is gone', async (t) => {
-  const { copies, nodes, lead: leadOf, peer, stored, told, counts } = copying('a', 'b');
-  const { stream, lead } = leadOf('c', 1);
-  copies.setReplicas(stream, lead, ['a']);
-  stored('a');
-  told();
-  copies.setReplicas(stream, lead, ['b']);
-  t.strictSame(told(), ['a: dropReplica', 'b: c whole after 0, 1 to 1']);
-  t.strictSame([...lead.pendingDrops.keys()], ['a']);
-  const have = {
+  const { replicator, nodes, createStream, peer, ack, takeSent, counts } = setup('a', 'b');
+  const { stream, leaderState } = createStream('c', 1);
+  replicator.setReplicas(stream, leaderState, ['a']);
+  ack('a');
+  takeSent();
+  replicator.setReplicas(stream, leaderState, ['b']);
+  t.strictSame(takeSent(), ['a: dropReplica', 'b: c full sync after 0, 1 to 1']);
+  t.strictSame([...leaderState.pendingDrops.keys()], ['a']);
+  const report = {
     channel: 'c',
     epochHistory: [epoch('e-1')],
     lastOffset: 1,
@@ -203,68 +203,68 @@ t.test('Replicator: asks a former replica to drop its log, and repeats the reque
     notifyOffset: 0,
     purgedOffset: 0,
   };
-  stream.replicaReports = new Map([[peer('a'), have]]);
-  copies.onForgot(stream, lead, peer('a'));
-  t.strictSame([lead.pendingDrops.size, stream.replicaReports, counts()[0]], [0, null, 2]);
-  copies.onForgot(stream, lead, peer('a'));
+  stream.replicaReports = new Map([[peer('a'), report]]);
+  replicator.onDropReplicaAck(stream, leaderState, peer('a'));
+  t.strictSame([leaderState.pendingDrops.size, stream.replicaReports, counts()[0]], [0, null, 2]);
+  replicator.onDropReplicaAck(stream, leaderState, peer('a'));
   t.equal(counts()[0], 2);
-  copies.dropReplica(stream, lead, 'a');
-  t.strictSame(told(), ['a: dropReplica']);
+  replicator.dropReplica(stream, leaderState, 'a');
+  t.strictSame(takeSent(), ['a: dropReplica']);
   nodes.get('a')!.session = {};
-  stream.replicaReports = new Map([[peer('a'), have]]);
-  copies.synced('a');
-  t.strictSame(told(), ['a: dropReplica'], 'the request is repeated while the peer reports a log');
-  const other = leadOf('d', 1);
-  copies.setReplicas(other.stream, other.lead, ['a']);
-  t.strictSame([told(), lead.pendingDrops.size], [['a: d whole after 0, 1 to 1'], 1], 'the request is sent once per session');
+  stream.replicaReports = new Map([[peer('a'), report]]);
+  replicator.synced('a');
+  t.strictSame(takeSent(), ['a: dropReplica'], 'the request is repeated while the peer reports a log');
+  const other = createStream('d', 1);
+  replicator.setReplicas(other.stream, other.leaderState, ['a']);
+  t.strictSame([takeSent(), leaderState.pendingDrops.size], [['a: d full sync after 0, 1 to 1'], 1], 'the request is sent once per session');
   stream.replicaReports = null;
-  copies.synced('a');
-  t.equal(lead.pendingDrops.size, 0, 'the drop completes if the peer reports no log');
-  copies.dropReplica(stream, lead, 'a');
+  replicator.synced('a');
+  t.equal(leaderState.pendingDrops.size, 0, 'the drop completes if the peer reports no log');
+  replicator.dropReplica(stream, leaderState, 'a');
   nodes.get('a')!.inView = false;
-  copies.setReplicas(stream, lead, ['b']);
-  t.equal(lead.pendingDrops.size, 0, 'the drop completes if the peer leaves the view');
-  copies.dropReplica(stream, lead, 'a');
-  t.strictSame([told(), lead.pendingDrops.size], [['a: dropReplica'], 0]);
+  replicator.setReplicas(stream, leaderState, ['b']);
+  t.equal(leaderState.pendingDrops.size, 0, 'the drop completes if the peer leaves the view');
+  replicator.dropReplica(stream, leaderState, 'a');
+  t.strictSame([takeSent(), leaderState.pendingDrops.size], [['a: dropReplica'], 0]);
   nodes.get('a')!.inView = true;
-  stream.replicaReports = new Map([[peer('a'), have]]);
-  copies.setReplicas(stream, lead, ['b']);
-  t.strictSame(told(), ['a: dropReplica'], 'a reported log is dropped');
+  stream.replicaReports = new Map([[peer('a'), report]]);
+  replicator.setReplicas(stream, leaderState, ['b']);
+  t.strictSame(takeSent(), ['a: dropReplica'], 'a reported log is dropped');
 });
 
 t.test('Replicator: repeats the full sync after a session is lost', async (t) => {
-  const { copies, nodes, lead: leadOf, peer, stored, told } = copying('a');
-  const { stream, lead } = leadOf('c', 2);
-  copies.setReplicas(stream, lead, ['a']);
-  stored('a');
-  told();
+  const { replicator, nodes, createStream, peer, ack, takeSent } = setup('a');
+  const { stream, leaderState } = createStream('c', 2);
+  replicator.setReplicas(stream, leaderState, ['a']);
+  ack('a');
+  takeSent();
   nodes.get('a')!.session = null;
-  copies.sessionLost(peer('a'), [stream]);
-  t.strictSame([told(), copies.ackedByAll(stream, lead)], [[], null]);
+  replicator.sessionLost(peer('a'), [stream]);
+  t.strictSame([takeSent(), replicator.ackedByAll(stream, leaderState)], [[], null]);
   nodes.get('a')!.session = {};
-  copies.synced('a');
-  t.strictSame(told(), ['a: c whole after 0, 1 to 2']);
+  replicator.synced('a');
+  t.strictSame(takeSent(), ['a: c full sync after 0, 1 to 2']);
 });
 
 t.test('Replicator: splits a large log into frames and resyncs a replica whose next entry has been trimmed', async (t) => {
-  const { copies, nodes, lead: leadOf, add, stored, told } = copying('a', 'b');
-  const { stream, lead } = leadOf('c', 0);
+  const { replicator, nodes, createStream, add, ack, takeSent } = setup('a', 'b');
+  const { stream, leaderState } = createStream('c', 0);
   add(stream, 3, 2_000_000);
-  copies.setReplicas(stream, lead, ['a', 'b']);
+  replicator.setReplicas(stream, leaderState, ['a', 'b']);
   const pieces = (nodeId: string): string[] =>
-    ['whole after 0, 1 to 1', 'more, 2 to 2', 'more, 3 to 3'].map((piece) => `${nodeId}: c ${piece}`);
-  t.strictSame(told(), [...pieces('a'), ...pieces('b')]);
-  stored('a');
-  stored('b');
-  t.equal(copies.ackedByAll(stream, lead), 3);
+    ['full sync after 0, 1 to 1', 'more, 2 to 2', 'more, 3 to 3'].map((piece) => `${nodeId}: c ${piece}`);
+  t.strictSame(takeSent(), [...pieces('a'), ...pieces('b')]);
+  ack('a');
+  ack('b');
+  t.equal(replicator.ackedByAll(stream, leaderState), 3);
   nodes.get('b')!.session = null;
   add(stream, 3);
-  copies.appended(stream, lead);
+  replicator.appended(stream, leaderState);
   while (stream.firstOffset < 5) stream.log.shift();
-  copies.flush();
-  t.strictSame(told(), ['a: c whole after 0, 5 to 6']);
+  replicator.flush();
+  t.strictSame(takeSent(), ['a: c full sync after 0, 5 to 6']);
   add(stream, 1);
-  copies.appended(stream, lead);
-  copies.flush();
-  t.strictSame(told(), ['a: c more, 7 to 7'], 'b has no session');
+  replicator.appended(stream, leaderState);
+  replicator.flush();
+  t.strictSame(takeSent(), ['a: c more, 7 to 7'], 'b has no session');
 });

@@ -7,7 +7,7 @@ import type { Peer, Session } from '../../../../src/core/peers/peer.js';
 import { Fifo } from '../../../../src/core/util/fifo.js';
 import { entry, epoch } from '../kept.js';
 
-const KEEPERS = { mine: ['a', 'b'], other: ['b', 'a'] };
+const REPLICAS = { mine: ['a', 'b'], other: ['b', 'a'] };
 
 function world() {
   const ends: (() => void)[] = [];
@@ -30,8 +30,8 @@ function world() {
     {
       selfId: 'a',
       digest: () => view.digest,
-      keepers: (name) => KEEPERS[name as 'mine' | 'other'],
-      isHeard: () => false,
+      replicas: (name) => REPLICAS[name as 'mine' | 'other'],
+      hasSubscribers: () => false,
     },
   );
   const run = (list: (() => void)[]): void => {
@@ -49,10 +49,10 @@ function world() {
 const texts = (stream: Stream): string[] => stream.log.from(0).map(({ data }) => Buffer.from(data).toString());
 
 t.test('IdleStreamPacker: packs a stream at the end of the tick and restores its entries and epoch history', async (t) => {
-  for (const past of [0, 2 ** 31 - 2, 2 ** 32 - 2, 2 ** 48]) sleepsAndWakes(t, past);
+  for (const past of [0, 2 ** 31 - 2, 2 ** 32 - 2, 2 ** 48]) packsAndUnpacks(t, past);
 });
 
-function sleepsAndWakes(t: Test, past: number): void {
+function packsAndUnpacks(t: Test, past: number): void {
   const { streams, write, endTurn } = world();
   streams.resetLog(streams.get('other'), [epoch('e1-é', past + 1, true)], 0, past + 1);
   const before = write('other', ['one', 'two', 'three', 'four']);
@@ -95,8 +95,8 @@ t.test('IdleStreamPacker: expires the entries of a packed stream and then the st
 
 t.test('IdleStreamPacker: compresses a stream that stays idle until its entries are read', async (t) => {
   const { streams, now, write, endTurn, sweep } = world();
-  const said = [1, 2, 3].map((n) => `{"user":"anna","n":${n},"text":"${'and so on, '.repeat(40)}"}`);
-  write('other', said);
+  const payloads = [1, 2, 3].map((n) => `{"user":"anna","n":${n},"text":"${'and so on, '.repeat(40)}"}`);
+  write('other', payloads);
   endTurn();
   const plain = streams.bytes;
   now.ms += 1001;
@@ -108,7 +108,7 @@ t.test('IdleStreamPacker: compresses a stream that stays idle until its entries 
   endTurn();
   t.equal(streams.bytes, small);
   write('other', ['one more']);
-  t.strictSame(texts(streams.find('other')!), [...said.slice(1), 'one more']);
+  t.strictSame(texts(streams.find('other')!), [...payloads.slice(1), 'one more']);
   endTurn();
   now.ms += 1001;
   sweep();
@@ -123,25 +123,25 @@ t.test(
     const { streams, view, write, endTurn } = world();
     const peer = { nodeId: 'b', session: {} as Session | null } as Peer;
     const led = write('mine', ['one']);
-    const lead = new LeaderState('e1-é', 0);
-    Object.assign(led, { lead, checkedViewDigest: view.digest });
-    Object.assign(lead, { ready: true, committed: 1, replicaIds: ['b'], last: new Map([[7, 1]]) });
-    lead.progress = [{ peer, session: peer.session!, sent: 1, acked: 0, purgedOffset: 0, asked: 0 }];
+    const leaderState = new LeaderState('e1-é', 0);
+    Object.assign(led, { leaderState, checkedViewDigest: view.digest });
+    Object.assign(leaderState, { ready: true, committed: 1, replicaIds: ['b'], last: new Map([[7, 1]]) });
+    leaderState.progress = [{ peer, session: peer.session!, sent: 1, acked: 0, purgedOffset: 0, confirmId: 0 }];
     endTurn();
     t.equal(streams.find('mine'), led, 'the stream is not packed before the replica acknowledges');
-    lead.progress[0].acked = 1;
-    const sleep = (): LeaderState => {
+    leaderState.progress[0].acked = 1;
+    const packAndUnpack = (): LeaderState => {
       streams.get('other');
       endTurn();
-      const { lead, checkedViewDigest: seen } = streams.find('mine')!;
-      t.not(lead, led.lead);
-      t.equal(seen, 'first');
-      return lead!;
+      const { leaderState, checkedViewDigest } = streams.find('mine')!;
+      t.not(leaderState, led.leaderState);
+      t.equal(checkedViewDigest, 'first');
+      return leaderState!;
     };
-    const { progress: copies, committed, last, replicaIds: others, epoch } = sleep();
+    const { progress, committed, lastSeqs: last, replicaIds: others, epoch } = packAndUnpack();
     t.strictSame({ committed, others, epoch }, { committed: 1, others: ['b'], epoch: 'e1-é' });
     t.strictSame(last, new Map([[7, 1]]));
-    t.equal(copies[0].peer, peer);
+    t.equal(progress[0].peer, peer);
     endTurn();
     view.digest = 'second';
     t.equal(streams.find('mine')!.checkedViewDigest, '');
@@ -150,9 +150,9 @@ t.test(
 
 t.test('LeaderState: is idle only if nothing is in flight and all replicas are up to date', async (t) => {
   const session = {} as Session;
-  const copy = { peer: { session } as Peer, session, sent: 3, acked: 3, purgedOffset: 0, asked: 0 };
+  const replica = { peer: { session } as Peer, session, sent: 3, acked: 3, purgedOffset: 0, requested: 0 };
   const idle = (more: Partial<LeaderState>): boolean =>
-    Object.assign(new LeaderState('e-1', 3), { ready: true, replicaIds: ['a'], progress: [copy], ...more }).isIdle(3);
+    Object.assign(new LeaderState('e-1', 3), { ready: true, replicaIds: ['a'], progress: [replica], ...more }).isIdle(3);
   t.ok(idle({}));
   const open = new Fifo<UncommittedEntry>();
   open.push({} as UncommittedEntry);
@@ -162,10 +162,10 @@ t.test('LeaderState: is idle only if nothing is in flight and all replicas are u
     { delivering: true },
     { uncommitted: open },
     { pendingDrops: new Map([['b', null]]) },
-    { removals: [{ upTo: 3, done: () => {} }] },
+    { pendingPurges: [{ upTo: 3, done: () => {} }] },
     { progress: [] },
-    { progress: [{ ...copy, acked: 2 }] },
-    { progress: [{ ...copy, session: {} as Session }] },
+    { progress: [{ ...replica, acked: 2 }] },
+    { progress: [{ ...replica, session: {} as Session }] },
   ];
   t.strictSame(busy.map(idle), Array(9).fill(false));
 });

@@ -63,9 +63,9 @@ t.test('EntryLog: behaves like an array under random appends, removals and reads
           }
         } else if (what === 'cut') {
           lastOffset = Math.max(lastOffset - (how[0] as number), list[0]?.offset ?? lastOffset);
-          log.cut(lastOffset);
+          log.truncate(lastOffset);
           list = list.filter(({ offset }) => offset <= lastOffset);
-        } else if (what === 'rest') log.rest();
+        } else if (what === 'rest') log.dropIndexes();
         else {
           log.compress();
           t.equal(log.find(list.at(-1) ?? NOBODY) !== undefined, list.length > 0);
@@ -87,7 +87,7 @@ t.test('EntryLog: behaves like an array under random appends, removals and reads
       }
       const last = new Map<number, number>();
       for (const { key, by, seq } of list) if (key === '') last.set(by, Math.max(last.get(by) ?? 0, seq));
-      t.strictSame(log.lastOfEach(), last);
+      t.strictSame(log.lastSeqByPublisher(), last);
       t.equal(blocks.size, log.size);
       log.clear();
       t.equal(blocks.size, 0);
@@ -98,14 +98,14 @@ t.test('EntryLog: behaves like an array under random appends, removals and reads
 
 t.test('BlockAllocator: reuses freed blocks, never allocates a block twice and releases empty pages', async (t) => {
   const blocks = new BlockAllocator();
-  const take = (count: number): number[] => Array.from({ length: count }, () => blocks.take());
+  const take = (count: number): number[] => Array.from({ length: count }, () => blocks.allocate());
   const pagesOf = (some: readonly number[]): number => new Set(some.map((block) => blocks.bytesOf(block))).size;
   const all = take(3 * 2048);
   t.strictSame([new Set(all).size, pagesOf(all), blocks.size], [6144, 3, 6144 * 132]);
   const [first, second, third] = [0, 1, 2].map((page) => all.slice(page * 2048, (page + 1) * 2048));
   const bytes = blocks.bytesOf(second[0]);
-  blocks.give(first[5]);
-  for (const block of second) blocks.give(block);
+  blocks.release(first[5]);
+  for (const block of second) blocks.release(block);
   t.equal(blocks.size, 4095 * 132);
   const again = take(2049);
   const used = [...first.filter((block) => block !== first[5]), ...third, ...again];
@@ -114,7 +114,7 @@ t.test('BlockAllocator: reuses freed blocks, never allocates a block twice and r
     again.some((block) => blocks.bytesOf(block) === bytes),
     'the empty page was released',
   );
-  for (const block of used) blocks.give(block);
+  for (const block of used) blocks.release(block);
   t.equal(blocks.size, 0);
   t.equal(pagesOf(take(2048)), 1, 'the blocks fit in the one retained page');
 });
