@@ -65,7 +65,7 @@ t.test('entry.websocket.lua: responds to invalid input with a specific error', a
     ['{"op":"publish","channel":"c"}', /publish: "data" must be a string/],
     ['{"op":"publish","channel":"c","data":{}}', /publish: "data" must be a string/],
     ['{"op":"subscribe","channel":"c","since":5}', /subscribe: "since" must be a string/],
-    ['{"op":"subscribe","channel":"c","since":"yesterday"}', /subscribe: since: a position must be a text/],
+    ['{"op":"subscribe","channel":"c","since":"yesterday"}', /subscribe: since: a position must be a string/],
     ['{"op":"publish","channel":"c","data":"","key":{}}', /publish: "key" must be a string/],
     [`{"op":"publish","channel":"c","data":"","key":"${'k'.repeat(2 ** 20)}"}`, /1 to 255 bytes, not 1048576/],
     [`${'['.repeat(5000)}`, /not JSON/],

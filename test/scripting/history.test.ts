@@ -32,7 +32,7 @@ t.test('conn:subscribe: accepts a position and returns the recovery result', asy
     { position: 'a-1:11' },
     'the position includes messages that arrived before the script resumed',
   );
-  t.match(subscribe('{ since = "nonsense" }'), /since: a position must be a text/);
+  t.match(subscribe('{ since = "nonsense" }'), /since: a position must be a string/);
   t.match(subscribe('"room.2", { since = "a-1:8" }'), /since requires exactly one channel/);
   t.match(subscribe('{ since = {} }'), /error: .*since must be a string, not table/);
   t.match(subscribe('{ positions = 1 }'), /error: .*positions must be true or false, not number/);

@@ -146,8 +146,8 @@ export class History {
   }
 
   /** Announces the stream's position to the interested nodes. Called once all replicas have the log that this leader inherited. */
-  leadershipBegan({ name: channel, epochHistory, leaderState, isPresence: hidden }: Stream): void {
-    if (hidden) this.presence.began(channel);
+  leadershipBegan({ name: channel, epochHistory, leaderState, isPresence }: Stream): void {
+    if (isPresence) this.presence.began(channel);
     const frame: StreamPosition = { kind: 'streamPosition', channel, epochHistory, lastOffset: leaderState!.committed };
     for (const peer of this.interestedPeers(channel)) if (peer.session !== null) peer.outbox.sendUnsequenced(frame);
     this.receivers.onStreamPosition(frame);
@@ -311,7 +311,7 @@ export class History {
   missed(channel: string | null, peer: Peer): void {
     this.receivers.check(peer, channel);
   }
-  tellHaves(only: Peer | null): Iterator<null> {
+  reportReplicaState(only: Peer | null): Iterator<null> {
     return this.replica.reportState(only);
   }
 

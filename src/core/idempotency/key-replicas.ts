@@ -211,7 +211,7 @@ export class KeyReplicas {
     return nodeId === this.peers.selfId ? this.boot : (this.peers.find(nodeId)?.record.boot ?? 0);
   }
 
-  /** The ring shares one list among all channels with the same replicas, so their keys share one list of boot IDs. */
+  /** The ring shares one list among all channels with the same replicas, so their keys share one list of instance IDs. */
   private bootsOf(replicas: readonly string[]): readonly number[] {
     const { digest } = this.peers;
     const cached = this.bootLists.get(replicas);

@@ -12,7 +12,7 @@ export interface UsedKey {
 
 export interface StoredKey extends UsedKey {
   readonly expiresAt: number;
-  /** The boot IDs of the replicas that are known to have been sent this key. */
+  /** The instance IDs of the replicas that are known to have been sent this key. */
   replicas: readonly number[];
 }
 

@@ -319,9 +319,9 @@ export class MeshComponents {
   /** What is told before SYNC, in small steps: of histories, and of clients on channels with presence. */
   private besides(only: Peer | null): Iterator<null> | null {
     if (this.history === null) return null;
-    const haves = this.history.tellHaves(only);
+    const haves = this.history.reportReplicaState(only);
     if (!this.tellsPresence) return haves;
-    const roll = this.presence!.roll(only);
+    const roll = this.presence!.sendDigests(only);
     return {
       next() {
         const step = haves.next();

@@ -1,5 +1,5 @@
 /**
- * Tracks local members that the channel's sequencer may not have recorded yet. A subscribe is confirmed only after its member is recorded,
+ * Tracks local members that the channel's leader may not have recorded yet. A subscribe is confirmed only after its member is recorded,
  * so a presence query on any node lists every confirmed subscriber.
  */
 import type { Clock } from '../ports.js';
@@ -41,7 +41,7 @@ export class Confirmations {
     this.pending.get(channel)?.clients.delete(client);
   }
 
-  /** Called when all changes of the channel have been sent to its sequencer. */
+  /** Called when all changes of the channel have been sent to its leader. */
   sent(channel: string): void {
     const pending = this.pending.get(channel);
     if (pending === undefined) return;

@@ -1,7 +1,7 @@
 /**
  * Makes hooks and webhooks converge after a partition. Both sides report events, and when they merge their presence streams are discarded,
- * so the new sequencer cannot know what was reported. Each node therefore remembers the members that it reported. When it stops leading a
- * stream, it asks the sequencer whether the reported events are still part of the stream. If not, the sequencer writes corrections: a leave
+ * so the new leader cannot know what was reported. Each node therefore remembers the members that it reported. When it stops leading a
+ * stream, it asks the leader whether the reported events are still part of the stream. If not, the leader writes corrections: a leave
  * for each reported member that is gone, and a join for each current member.
  */
 import { containsPosition, positionAt } from '../history/position.js';
@@ -16,11 +16,11 @@ export interface CorrectionRequest {
   readonly position: Position;
   /** Some of the members that it reported, or null to ask only whether the position is part of the stream. */
   readonly members: readonly PresenceMember[] | null;
-  /** True in the last request, which makes the sequencer repeat the current members. */
+  /** True in the last request, which makes the leader repeat the current members. */
   readonly last: boolean;
 }
 
-/** `intact`: nothing needs correcting. `proceed`: send the next members. `retry`: the sequencer cannot respond yet. */
+/** `intact`: nothing needs correcting. `proceed`: send the next members. `retry`: the leader cannot respond yet. */
 export type CorrectionResponse = 'intact' | 'proceed' | 'retry';
 
 export interface CorrectionTransport {
@@ -32,7 +32,7 @@ export interface CorrectionTransport {
 interface Reported {
   readonly members: Map<string, PresenceMember>;
   position: Position;
-  /** True while a batch is being delivered. It can arrive after the new sequencer's events, so the correction waits for it. */
+  /** True while a batch is being delivered. It can arrive after the new leader's events, so the correction waits for it. */
   delivering: boolean;
 }
 
@@ -42,7 +42,7 @@ const MAX_ATTEMPTS = 600;
 const MEMBERS_PER_REQUEST = 300;
 
 export class Corrections {
-  /** The number of channels for which the sequencer's response is outstanding. */
+  /** The number of channels for which the leader's response is outstanding. */
   outstanding = 0;
   private readonly reported = new Map<string, Reported>();
 
@@ -51,7 +51,7 @@ export class Corrections {
     private readonly transport: CorrectionTransport,
   ) {}
 
-  /** This node leads the stream and takes over the responsibility for what earlier sequencers reported from it. */
+  /** This node leads the stream and takes over the responsibility for what earlier leaders reported from it. */
   opened({ channel, memberSet, led: { stream, leaderState } }: PresenceLog): void {
     const before = this.reported.get(channel);
     if (before !== undefined && !containsPosition(stream, before.position)) this.handOver(channel, before);

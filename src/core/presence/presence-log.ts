@@ -90,7 +90,7 @@ export class PresenceLog {
     return this.append(writeChange({ event, ...member, clients, users })) && this.snapshotIfDue();
   }
 
-  /** Writes an event for hooks without changing the roster. Returns false as `write` does. */
+  /** Writes an event for hooks without changing the member list. Returns false as `write` does. */
   correct(event: PresenceChangeEntry['event'], { client, user, info }: PresenceMember): boolean {
     const { clients, users } = this.memberSet;
     return this.append(writeCorrection({ event, client, user, info, clients, users })) && this.snapshotIfDue();

@@ -66,7 +66,7 @@ export class Presence {
   readonly herald: PresenceNotifier;
   readonly views: LocalViews;
   readonly corrections: Corrections;
-  readonly recorder: PresenceReconciler;
+  readonly reconciler: PresenceReconciler;
   private readonly confirmations: Confirmations;
   private readonly recordedRequest: JsonRequest<{ channel: string; clients: string[] }, readonly string[]>;
   private readonly correctRequest: JsonRequest<CorrectionRequest, CorrectionResponse>;
@@ -95,10 +95,10 @@ export class Presence {
       isSubscribed: subscriptions.isSubscribed,
     });
     this.recordedRequest = new JsonRequest(rpc, peers, PRESENCE_SYNC, 'recorded', ({ channel, clients }, respond) =>
-      this.whenLeading(channel, () => this.recorder.recorded(channel, clients, respond)),
+      this.whenLeading(channel, () => this.reconciler.recorded(channel, clients, respond)),
     );
     this.correctRequest = new JsonRequest(rpc, peers, PRESENCE_SYNC, 'correct', (request, respond) =>
-      this.whenLeading(request.channel, () => this.recorder.correct(request, respond)),
+      this.whenLeading(request.channel, () => this.reconciler.correct(request, respond)),
     );
     this.localPresence = new LocalPresence({
       confirmations: this.confirmations,
@@ -109,7 +109,7 @@ export class Presence {
       leaderOf: (channel) => this.leaderOf(channel),
       send: (nodeId, frame) => this.send(nodeId, frame),
     });
-    this.recorder = new PresenceReconciler(
+    this.reconciler = new PresenceReconciler(
       {
         clock,
         meter,
@@ -130,7 +130,7 @@ export class Presence {
 
   /** If this node is about to lead the channel's stream, a read waits for that. `then` is called in every case. */
   private whenLeading(channel: string, then: () => void): void {
-    if (this.recorder.leads(channel) || this.leaderOf(channel) !== this.deps.peers.selfId) then();
+    if (this.reconciler.leads(channel) || this.leaderOf(channel) !== this.deps.peers.selfId) then();
     else this.deps.members(presenceStreamOf(channel), 0, then, then);
   }
 
@@ -139,7 +139,7 @@ export class Presence {
     if (leaderId === undefined) return done(clients);
     if (this.deps.peers.find(leaderId)?.features?.has(PRESENCE_SYNC) !== false)
       return this.recordedRequest.send(leaderId, { channel, clients }, (recorded) => done(recorded ?? []));
-    // An older sequencer responds to a read after it has replicated the changes that were sent before it on the same connection.
+    // An older leader responds to a read after it has replicated the changes that were sent before it on the same connection.
     this.deps.members(
       presenceStreamOf(channel),
       0,
@@ -265,19 +265,19 @@ export class Presence {
   }
 
   private handleReport(boot: number, frame: PresenceFrame): void {
-    if (frame.kind === 'presenceUpdate') this.recorder.onPresenceUpdate(boot, frame);
-    else if (frame.kind === 'presenceDigest') this.recorder.onPresenceDigest(boot, frame);
+    if (frame.kind === 'presenceUpdate') this.reconciler.onPresenceUpdate(boot, frame);
+    else if (frame.kind === 'presenceDigest') this.reconciler.onPresenceDigest(boot, frame);
   }
 
   sessionLost(peer: Peer): void {
-    this.recorder.sessionLost(peer.record.boot);
+    this.reconciler.sessionLost(peer.record.boot);
   }
   viewChanged(): void {
-    this.recorder.viewChanged();
+    this.reconciler.viewChanged();
     this.corrections.viewChanged();
   }
   /** Sends digests to one peer in a new session, or to all members in a new view. */
-  roll(only: Peer | null): Iterator<null> {
+  sendDigests(only: Peer | null): Iterator<null> {
     const { inView, selfId } = this.deps.peers;
     const all = (): string[] => [selfId, ...inView.map(({ nodeId }) => nodeId)];
     return this.localPresence.sendDigests(only === null ? all() : [only.nodeId]);
@@ -286,20 +286,20 @@ export class Presence {
   // ── presence streams that this node leads ──
 
   began(name: string): void {
-    this.recorder.schedule(channelOfPresenceStream(name)!);
+    this.reconciler.schedule(channelOfPresenceStream(name)!);
   }
   committed(message: Message): boolean {
     const channel = channelOfPresenceStream(message.channel)!;
     this.herald.committed(channel, message.position!.offset);
-    return this.recorder.committed(channel, message);
+    return this.reconciler.committed(channel, message);
   }
   readonly members = (name: string, limit: number): Uint8Array | null =>
-    this.recorder.members(channelOfPresenceStream(name)!, limit);
+    this.reconciler.members(channelOfPresenceStream(name)!, limit);
 
   counts(): PresenceCounts {
     return {
       clients: this.localPresence.size,
-      ...this.recorder.counts(),
+      ...this.reconciler.counts(),
       telling: this.herald.busy + this.corrections.outstanding,
     };
   }

@@ -99,7 +99,7 @@ const OVERRIDES: Readonly<Record<SafetyRule, (node: MeshComponents) => void>> = 
   },
   'history-barrier': ({ history }) => override(history?.leadership, 'mayStart', alwaysTrue),
   'history-replicate-first': ({ history }) => {
-    override(history?.leader, 'known', () => (stream) => stream.lastOffset);
+    override(history?.leader, 'replicatedOffset', () => (stream) => stream.lastOffset);
     override(history?.replicator, 'appended', (appended) => (stream, lead) => {
       appended(stream, lead);
       if (lead.replicaIds.length > 0) history!.leader.commit(stream);
@@ -133,8 +133,8 @@ const OVERRIDES: Readonly<Record<SafetyRule, (node: MeshComponents) => void>> = 
       (complete) => (recovery, position) => complete(recovery, position, recovery.replay),
     );
   },
-  'presence-roll': ({ presence }) => override(presence?.recorder, 'onRoll', skip),
-  'presence-of-the-dead': ({ presence }) => override(presence?.recorder, 'clearDeadNodes', alwaysTrue),
+  'presence-roll': ({ presence }) => override(presence?.reconciler, 'onPresenceDigest', skip),
+  'presence-of-the-dead': ({ presence }) => override(presence?.reconciler, 'clearDeadNodes', alwaysTrue),
   'list-after-keepers': ({ history }) =>
     override(history?.readHandler, 'replyWhenCommitted', () => (_lead, answer, reply) => reply(answer)),
   'told-to-keepers': ({ history }) => override(history?.internalStreams, 'replicateNotifyOffset', skip),

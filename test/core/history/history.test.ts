@@ -38,7 +38,7 @@ t.test('History: completes in-flight operations in the next session after a sess
   const digest = mesh.digest();
   request();
   stage.sim.cluster.reset(stage.site(0), stage.site(1));
-  stage.until('all is answered', () => events.length === 3, 1000);
+  stage.until('all operations finish', () => events.length === 3, 1000);
   t.strictSame(events.map((text) => text.split(':')[0]).sort(), ['published', 'read', 'subscribed']);
   t.match(
     events.find((text) => text.startsWith('read')),
@@ -51,7 +51,7 @@ t.test('History: completes in-flight operations on the next leader after the lea
   const { stage, channel, events, request } = setup();
   request();
   stage.sim.cluster.crash(stage.site(1), false);
-  stage.until('all is answered', () => events.length === 3);
+  stage.until('all operations finish', () => events.length === 3);
   t.notMatch(events.join(), /problem|unavailable|timeout/);
   const stored = stage.answer<HistoryOutcome>(2, (mesh, done) => mesh.history(channel, {}, done));
   t.strictSame(stored.ok && stored.messages.map(textOf), ['before', 'now']);
@@ -75,8 +75,8 @@ t.test('History: the next leader delivers the entries that were uncommitted when
     () => {},
     () => {},
   );
-  stage.until('it has given the channel up', () => !stage.node(1).mesh.explainHistory(channel)!.leads).release(2, 1);
-  stage.until('it is published', () => results.length > 0);
+  stage.until('the leader steps down', () => !stage.node(1).mesh.explainHistory(channel)!.leads).release(2, 1);
+  stage.until('the publish finishes', () => results.length > 0);
   t.strictSame(listener.got, ['now'], 'the pattern subscriber, which cannot backfill, receives the message');
   t.match(results, [{ success: 1, fail: 0, unconfirmed: [] }]);
 });
@@ -87,19 +87,19 @@ t.test('History: a leader that was stalled confirms its leadership before it rej
   const channel = Array.from({ length: 300 }, (_, i) => `h${i}`).find((name) => replicas(name) === 'n2,n3,n4')!;
   stage.say(4, channel, 'before');
   stage.sim.cluster.stall(stage.site(1), 10_000);
-  stage.until('others go on', () => !replicas(channel).includes('n2')).say(4, channel, 'one');
+  stage.until('another node leads', () => !replicas(channel).includes('n2')).say(4, channel, 'one');
   const since = stage.node(2).mesh.explainHistory(channel)!.position!;
   stage.say(4, channel, 'two');
   // The stalled node is back, but only the fifth node, which is not a replica, can reach it.
   for (const other of [0, 2, 3]) stage.hold(1, other).hold(other, 1);
-  stage.until('it is the sequencer again', () => replicas(channel) === 'n2,n3,n4');
+  stage.until('the stalled node leads again', () => replicas(channel) === 'n2,n3,n4');
   const events: SubscribeOutcome[] = [];
   const subscribe = (): void =>
     stage.node(4).mesh.subscribe(stage.client(4), channel, (outcome) => events.push(outcome), { since });
   stage.sim.time.turn(stage.node(4), subscribe);
   stage.run(100);
   for (const other of [0, 2, 3]) stage.release(1, other).release(other, 1);
-  stage.until('there is an answer', () => events.length > 0);
+  stage.until('the subscribe finishes', () => events.length > 0);
   t.match(events, [{ ok: true, history: { recovered: true, replay: [{ data: bytes('two') }] } }]);
 });
 
@@ -138,7 +138,7 @@ t.test('History: a leaving node waits for the results of its publishes', async (
   stage.run(1000);
   t.notMatch(events.join(), /published|gone/);
   stage.release(2, 1);
-  stage.until('it is gone', () => events.at(-1) === 'gone');
+  stage.until('the node has left', () => events.at(-1) === 'gone');
   t.match(events.join(), /published: to 1, 0 open/);
 });
 

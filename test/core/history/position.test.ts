@@ -8,7 +8,7 @@ import {
   positionIn,
   validatePosition,
 } from '../../../src/core/history/position.js';
-import { epoch } from './kept.js';
+import { epoch } from './fixtures.js';
 
 t.test('positionIn: resolves an offset under any epoch of the same history and rejects other epochs', async (t) => {
   const stream = {

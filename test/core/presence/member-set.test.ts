@@ -3,7 +3,7 @@ import { formatClientId } from '../../../src/core/client-id.js';
 import type { PresenceMember } from '../../../src/core/presence/entry-codec.js';
 import { EMPTY_CHECKSUM, MemberSet } from '../../../src/core/presence/member-set.js';
 
-const member = (boot: number, number, user = 'ann', info = ''): PresenceMember => ({
+const member = (boot: number, number: number, user = 'ann', info = ''): PresenceMember => ({
   client: formatClientId(boot, number),
   user,
   info,

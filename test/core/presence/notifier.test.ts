@@ -9,7 +9,7 @@ import { writeChange } from '../../../src/core/presence/entry-codec.js';
 import { PresenceNotifier } from '../../../src/core/presence/notifier.js';
 import { PresenceLog } from '../../../src/core/presence/presence-log.js';
 import { presenceStreamOf } from '../../../src/core/presence-stream-name.js';
-import { epoch } from '../history/kept.js';
+import { epoch } from '../history/fixtures.js';
 
 /**
  * Creates the notifier of one channel. `world.listens` enables the hook, and `received` lists the clients in its

@@ -7,7 +7,7 @@ import type { StreamRule } from '../../../src/core/history/storage/stream-store.
 import { infoOf, presenceEvent, readEntry, writeChange } from '../../../src/core/presence/entry-codec.js';
 import { PresenceLog } from '../../../src/core/presence/presence-log.js';
 import { parseBigIntJson, stringifyBigIntJson } from '../../../src/core/util/bigint-json.js';
-import { testStore, entry, epoch } from '../history/kept.js';
+import { testStore, entry, epoch } from '../history/fixtures.js';
 
 const member = (n: number, info = '') => ({ client: formatClientId(1, n), user: `user ${n}`, info });
 
@@ -29,7 +29,7 @@ function stream() {
     streams.resetLog(stream, epochHistory, stream.lastOffset, stream.lastOffset + 1);
     const leaderState = new LeaderState(name, stream.lastOffset);
     stream.leaderState = leaderState;
-    const presenceLog = new PresenceLog('c', { stream, leaderState: lead }, { write });
+    const presenceLog = new PresenceLog('c', { stream, leaderState }, { write });
     presenceLog.refreshSnapshot();
     return presenceLog;
   };

@@ -8,10 +8,10 @@ import { type PresenceMember, readEntry } from '../../../src/core/presence/entry
 import { addToChecksum, EMPTY_CHECKSUM } from '../../../src/core/presence/member-set.js';
 import type { NodeDigests } from '../../../src/core/presence/node-digests.js';
 import { PresenceReconciler, type ReconcilerLimits } from '../../../src/core/presence/reconciler.js';
-import { testStore, entry, epoch } from '../history/kept.js';
+import { testStore, entry, epoch } from '../history/fixtures.js';
 import { testClock } from '../test-clock.js';
 
-const member = (boot: number, number, info = ''): PresenceMember => ({
+const member = (boot: number, number: number, info = ''): PresenceMember => ({
   client: formatClientId(boot, number),
   user: `${boot}.${number}`,
   info,

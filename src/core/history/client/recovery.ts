@@ -195,7 +195,7 @@ export class RecoveryCoordinator {
 
   private readMore(recovery: Recovery, after: Since): void {
     const { name, subscriber, since } = recovery;
-    // Presence streams are consumed by the node itself, and their sequencer decides how much they retain.
+    // Presence streams are consumed by the node itself, and their leader decides how much they retain.
     const isPresence = channelOfPresenceStream(name) !== null;
     this.read(name, after, (response) => {
       if (recovery.finished) return;

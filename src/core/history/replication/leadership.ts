@@ -21,7 +21,7 @@ interface PendingFetch {
   readonly session: Session;
   /** The last offset that the previous leader delivered. */
   readonly delivered: number;
-  /** The highest offset of all copies if they have diverged, otherwise null. */
+  /** The highest offset of all logs if they have diverged, otherwise null. */
   readonly divergedOffset: number | null;
   /** The offset of the first of `entries`. */
   first: number;
@@ -120,7 +120,7 @@ export class Leadership {
     }
     const all = [stream, ...(stream.replicaReports?.values() ?? [])];
     const divergedOffset = all.every((range) => isPrefix(range, best)) ? null : Math.max(...all.map((range) => range.lastOffset));
-    // If the copies have diverged, `best` is the longest one on this node's branch, and its entries are retained.
+    // If the logs have diverged, `best` is the longest one on this node's branch, and its entries are retained.
     if (divergedOffset !== null && (from === null || stream.isPresence))
       return this.begin(stream, { reset: 'diverged', lastOffset: divergedOffset });
     const delivered = this.deliveredOf(stream, best);
@@ -220,7 +220,7 @@ export class Leadership {
       from: lastOffset + 1,
       unverified,
     };
-    // After a partition, the entries of one branch stay readable. They move to the root epoch because every older position, even one
+    // After a partition, the entries of one branch stay readable. They move to the new epoch because every older position, even one
     // in the common prefix, is followed by messages of the discarded branch and must not be reported as recovered.
     if (reset === 'diverged' && !stream.isPresence) {
       const purgedOffset = Math.max(

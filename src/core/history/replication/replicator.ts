@@ -151,7 +151,7 @@ export class Replicator {
     const base = fits ? Math.min(report.lastOffset, stream.lastOffset) : 0;
     stream.replicaReports?.delete(peer);
     if (stream.replicaReports?.size === 0) stream.replicaReports = null;
-    const replica = { peer, session: peer.session!, sent: stream.lastOffset, acked: 0, purgedOffset: 0, asked: 0 };
+    const replica = { peer, session: peer.session!, sent: stream.lastOffset, acked: 0, purgedOffset: 0, confirmId: 0 };
     leaderState.progress = [...leaderState.progress, replica];
     const first = base > 0 ? base + 1 : stream.firstOffset;
     this.send(

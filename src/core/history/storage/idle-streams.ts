@@ -44,7 +44,7 @@ export class IdleStreamPacker {
    */
   canPack({
     name,
-    isPresence: hidden,
+    isPresence,
     waitingForLeader: parked,
     replicaReports: reports,
     epochHistory,
@@ -52,7 +52,7 @@ export class IdleStreamPacker {
     checkedViewDigest,
     lastOffset,
   }: Stream): boolean {
-    if (hidden || parked !== null || epochHistory.length === 0) return false;
+    if (isPresence || parked !== null || epochHistory.length === 0) return false;
     const { replicas, selfId, digest } = this.deps;
     const isChecked = checkedViewDigest === digest();
     if (leaderState === null) return reports === null && (isChecked || checkedViewDigest === '') && replicas(name)[0] !== selfId;
@@ -129,7 +129,7 @@ export class IdleStreamPacker {
       sent: lastOffset,
       acked: lastOffset,
       purgedOffset,
-      asked: 0,
+      confirmId: 0,
     }));
     stream.leaderState = leaderState;
     // If the replica set is outdated, the digest stays empty and leadership.ts rechecks the replicas.

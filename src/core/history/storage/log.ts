@@ -249,7 +249,7 @@ export class EntryLog {
     this.tail = cursor.address;
   }
 
-  // ── asleep (storage/idle-streams.ts) ──
+  // ── packing (storage/idle-streams.ts) ──
 
   /** Returns a cursor after the last entry, where the caller can store bytes until `open` is called. */
   end(): BlockCursor {

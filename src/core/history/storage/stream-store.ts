@@ -213,12 +213,12 @@ export class StreamStore {
   }
 
   /**
-   * Replaces the lineage with a root epoch and appends the entries after offset `purgedOffset` to it again. The entries keep their order,
+   * Resets the epoch history to one new epoch and appends the entries after offset `purgedOffset` to it again. The entries keep their order,
    * age and idempotency keys, but get new positions.
    */
-  rebase(stream: Stream, root: Epoch, purgedOffset: number): void {
+  rebase(stream: Stream, epoch: Epoch, purgedOffset: number): void {
     const entries = stream.log.from(purgedOffset + 1);
-    this.resetLog(stream, [root], 0, root.from);
+    this.resetLog(stream, [epoch], 0, epoch.from);
     for (const entry of entries) stream.log.push(++stream.lastOffset, entry, entry.at);
     this.entries += entries.length;
   }

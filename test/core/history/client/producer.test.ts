@@ -5,7 +5,7 @@ import { Producer } from '../../../../src/core/history/client/producer.js';
 import type { PublishResult } from '../../../../src/core/message.js';
 import type { Peer } from '../../../../src/core/peers/peer.js';
 import { testClock } from '../../test-clock.js';
-import { stubHistory, testContext } from '../kept.js';
+import { stubHistory, testContext } from '../fixtures.js';
 
 const RULE = { channels: ['*'], size: 10, ttlMs: 1000 };
 

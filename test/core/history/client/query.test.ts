@@ -3,7 +3,7 @@ import type { HistoryQuery } from '../../../../src/core/history/client/query.js'
 import { PagedRead, parseHistoryQuery, validateKey } from '../../../../src/core/history/client/query.js';
 import type { ReadReply, ReadRequest } from '../../../../src/core/history/replication/read-handler.js';
 import type { HistoryOutcome, Message } from '../../../../src/core/message.js';
-import { epoch } from '../kept.js';
+import { epoch } from '../fixtures.js';
 
 t.test('parseHistoryQuery: accepts since, limit and reverse, and treats null as omitted', async (t) => {
   t.strictSame(parseHistoryQuery({}), { reverse: false });

@@ -5,7 +5,7 @@ import { Reader } from '../../../../src/core/history/client/reader.js';
 import type { ReadReply, ReadRequest } from '../../../../src/core/history/replication/read-handler.js';
 import type { Peer } from '../../../../src/core/peers/peer.js';
 import { testClock } from '../../test-clock.js';
-import { stubHistory, testContext } from '../kept.js';
+import { stubHistory, testContext } from '../fixtures.js';
 
 const REPLY: ReadReply = { outcome: 'ok', epochHistory: [], lastOffset: 5, firstOffset: 6, entries: [] };
 const request = (channel: string): ReadRequest => ({

@@ -4,7 +4,7 @@ import type { ReadReply } from '../../../../src/core/history/replication/read-ha
 import type { Message, Position } from '../../../../src/core/message.js';
 import type { Peer } from '../../../../src/core/peers/peer.js';
 import { presenceStreamOf } from '../../../../src/core/presence-stream-name.js';
-import { entry, epoch, readRequest, recordingClock, stubHistory, testContext } from '../kept.js';
+import { entry, epoch, readRequest, recordingClock, stubHistory, testContext } from '../fixtures.js';
 
 const LIMITS = { historyHeld: 3, historyHeldBytes: 1000 };
 
@@ -18,7 +18,7 @@ const SIBLINGS = {
   readRequest,
   deliverInOrder: () => ({ success: 1, fail: 0 }),
   subscriberCount: () => 7,
-  recoveries: { moved: () => {} },
+  recoveries: { positionChanged: () => {} },
 };
 const offsets = (messages: readonly Message[]) => messages.map(({ position }) => position!.offset);
 

@@ -6,7 +6,7 @@ import type { ReadReply } from '../../../../src/core/history/replication/read-ha
 import type { Message, Position, Since, SubscribeOutcome } from '../../../../src/core/message.js';
 import type { Subscriber } from '../../../../src/core/ports.js';
 import { testClock } from '../../test-clock.js';
-import { entry, epoch, readRequest, stubHistory, testContext } from '../kept.js';
+import { entry, epoch, readRequest, stubHistory, testContext } from '../fixtures.js';
 
 const EPOCH_HISTORY = [epoch('a-1')];
 const at = (offset: number): Position => ({ epoch: 'a-1', offset });

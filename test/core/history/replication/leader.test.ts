@@ -8,12 +8,12 @@ import {
 } from '../../../../src/core/history/replication/leader-state.js';
 import type { Stream } from '../../../../src/core/history/storage/stream.js';
 import type { Peer } from '../../../../src/core/peers/peer.js';
-import { testStore, epoch, stubHistory, testContext } from '../kept.js';
+import { testStore, epoch, stubHistory, testContext } from '../fixtures.js';
 
 /** Creates the leader of channel `c`. `all.acked` is the last offset that all other replicas have. */
 function setup(historyQueueBytes = 1e9) {
   const streams = testStore();
-  const all = { ack: 0 as number | null, mine: true, started: 0, appends: 0, during: () => {} };
+  const all = { acked: 0 as number | null, mine: true, started: 0, appends: 0, during: () => {} };
   const delivered: string[] = [];
   const current: { leaderState: LeaderState | null } = { leaderState: null };
   const stream = streams.get('c');
@@ -21,7 +21,7 @@ function setup(historyQueueBytes = 1e9) {
     testContext({ meter: { count: () => void all.appends++, observe: () => {} }, tuning: { historyQueueBytes } }),
     stubHistory({
       streams,
-      replicator: { ackedByAll: () => all.ack, appended: () => {}, removed: () => {} },
+      replicator: { ackedByAll: () => all.acked, appended: () => {}, removed: () => {} },
       leadership: {
         leaderStateOf: (one: Stream) => {
           one.leaderState = current.leaderState;
@@ -74,7 +74,7 @@ function setup(historyQueueBytes = 1e9) {
     stream.leaderState = current.leaderState;
   };
   const ack = (offset: number | null): string[] => {
-    all.ack = offset;
+    all.acked = offset;
     leader.commit(stream);
     return delivered.splice(0);
   };
@@ -83,68 +83,68 @@ function setup(historyQueueBytes = 1e9) {
 }
 
 t.test('Leader: delivers entries in order once all replicas have them and returns their positions', async (t) => {
-  const { append, becomeLeader, acked, responses, current, stream } = setup();
+  const { append, becomeLeader, ack, responses, current, stream } = setup();
   becomeLeader();
   for (const seq of [1, 2, 3]) append(seq, { bytes: seq });
-  t.strictSame([acked(null), responses()], [[], []]);
+  t.strictSame([ack(null), responses()], [[], []]);
   t.strictSame(
-    [acked(2), responses()],
+    [ack(2), responses()],
     [
       ['began', '1: 1', '2: 2'],
       ['1 accepted 1 3', '2 accepted 2 3'],
     ],
   );
-  t.strictSame([acked(2), responses()], [[], []]);
+  t.strictSame([ack(2), responses()], [[], []]);
   current.leaderState!.addPendingDrop('x', null);
-  t.strictSame(acked(3), [], 'nothing is delivered while a drop is pending');
+  t.strictSame(ack(3), [], 'nothing is delivered while a drop is pending');
   current.leaderState!.completeDrop('x');
-  t.strictSame([acked(3), responses()], [['3: 3'], ['3 accepted 3 3']]);
+  t.strictSame([ack(3), responses()], [['3: 3'], ['3 accepted 3 3']]);
   t.equal(stream.lastOffset, 3);
 });
 
 t.test('Leader: detects duplicates by idempotency key, or else by publisher and sequence number', async (t) => {
-  const { append, becomeLeader, acked, responses } = setup();
+  const { append, becomeLeader, ack, responses } = setup();
   becomeLeader();
   append(1, { key: 'k' });
   append(1, { key: 'k', by: 5 });
   append(1, { key: 'k' });
-  acked(1);
+  ack(1);
   t.strictSame(responses(), ['1 known 1 0', '1 accepted 1 3', '1 accepted 1 3'], 'a retry receives the original delivery counts');
   append(2, { key: 'k', by: 5 });
   append(2, { by: 7 });
-  acked(2);
+  ack(2);
   append(2, { by: 7 });
   append(1, { by: 7 });
   t.strictSame(responses(), ['2 known 1 0', '2 accepted 2 3', '2 known 2 0', '1 known 0 0']);
 });
 
 t.test('Leader: reports a duplicate of an inherited entry only after that entry is replicated', async (t) => {
-  const { current, append, becomeLeader, acked, responses } = setup();
+  const { current, append, becomeLeader, ack, responses } = setup();
   becomeLeader();
   append(1, { key: 'k' });
   current.leaderState = new LeaderState('e-2', 1);
   append(1, { key: 'k', by: 5 });
   t.strictSame(responses(), []);
-  acked(1);
+  ack(1);
   t.strictSame(responses(), ['1 known 1 0']);
 });
 
 t.test('Leader: refuses a publish that arrives before its predecessor', async (t) => {
-  const { append, becomeLeader, acked, responses } = setup();
+  const { append, becomeLeader, ack, responses } = setup();
   becomeLeader();
   append(2, { after: 1 });
   append(1);
   append(3, { after: 2 });
   append(2, { after: 1 });
-  acked(5);
+  ack(5);
   t.strictSame(responses(), ['2 refused 0 0', '3 refused 0 0', '1 accepted 1 3', '2 accepted 2 3']);
   append(4, { after: 1 });
-  acked(5);
+  ack(5);
   t.strictSame(responses(), ['4 accepted 3 3'], 'a skipped sequence number is allowed');
 });
 
 t.test('Leader: delivers the entries that the previous leader had not delivered and responds to their retries', async (t) => {
-  const { leader, stream, current, append, becomeLeader, acked, responses } = setup();
+  const { leader, stream, current, append, becomeLeader, ack, responses } = setup();
   becomeLeader();
   for (const seq of [1, 2, 3]) append(seq, { by: 7, bytes: seq });
   const next = new LeaderState('f-1', 3);
@@ -153,9 +153,9 @@ t.test('Leader: delivers the entries that the previous leader had not delivered 
   current.leaderState = next;
   append(3, { by: 7, bytes: 3 });
   append(1, { by: 7, bytes: 1 });
-  t.strictSame([acked(2), responses()], [[], []], 'nothing is delivered until the inherited log is replicated');
+  t.strictSame([ack(2), responses()], [[], []], 'nothing is delivered until the inherited log is replicated');
   t.strictSame(
-    [acked(3), responses()],
+    [ack(3), responses()],
     [
       ['began', '2: 2', '3: 3'],
       ['1 known 1 0', '3 accepted 3 3'],
@@ -164,13 +164,13 @@ t.test('Leader: delivers the entries that the previous leader had not delivered 
 });
 
 t.test('Leader: limits the bytes of uncommitted entries, including 200 bytes of overhead each', async (t) => {
-  const { leader, current, append, becomeLeader, acked, responses } = setup(500);
+  const { leader, current, append, becomeLeader, ack, responses } = setup(500);
   becomeLeader();
   append(1, { bytes: 150 });
   append(2, { bytes: 100 });
   append(3);
   t.strictSame(responses(), ['3 refused 0 0']);
-  acked(1);
+  ack(1);
   append(4, { bytes: 100 });
   t.strictSame(responses(), ['1 accepted 1 3']);
   leader.refuse(current.leaderState!);
@@ -181,14 +181,14 @@ t.test('Leader: limits the bytes of uncommitted entries, including 200 bytes of 
 });
 
 t.test('Leader: parks a publish until it is ready, and refuses it if another node is the leader', async (t) => {
-  const { leader, stream, all, append, becomeLeader, acked, responses } = setup();
+  const { leader, stream, all, append, becomeLeader, ack, responses } = setup();
   append(1);
   append(2);
   t.equal(all.started, 1);
   t.strictSame(responses(), []);
   becomeLeader();
   leader.unpark(stream);
-  acked(2);
+  ack(2);
   t.strictSame(responses(), ['1 accepted 1 3', '2 accepted 2 3']);
   const other = setup();
   other.all.mine = false;
@@ -200,11 +200,11 @@ t.test('Leader: parks a publish until it is ready, and refuses it if another nod
 });
 
 t.test('Leader: retains uncommitted entries and applies the policy of the latest publish', async (t) => {
-  const { stream, all, append, becomeLeader, acked } = setup();
+  const { stream, all, append, becomeLeader, ack } = setup();
   becomeLeader();
   for (const seq of [1, 2, 3, 4]) append(seq, { size: 2 });
   t.strictSame([stream.firstOffset, all.appends], [1, 4]);
-  acked(3);
+  ack(3);
   t.equal(stream.firstOffset, 2, 'the uncommitted entry does not displace a committed one');
   append(5, { size: 9 });
   append(6);
@@ -212,32 +212,32 @@ t.test('Leader: retains uncommitted entries and applies the policy of the latest
 });
 
 t.test('Leader: delivers a message published during a delivery after that delivery', async (t) => {
-  const { all, current, append, becomeLeader, acked } = setup();
+  const { all, current, append, becomeLeader, ack } = setup();
   becomeLeader();
   current.leaderState!.replicaIds = [];
-  all.ack = 9;
+  all.acked = 9;
   all.during = () => {
     all.during = () => {};
     append(2, { bytes: 2 });
   };
   append(1);
-  t.strictSame(acked(9), ['began', '1: 1', '2: 2']);
+  t.strictSame(ack(9), ['began', '1: 1', '2: 2']);
 });
 
 t.test('Leader: refuses a duplicate of an uncommitted entry when that entry is refused', async (t) => {
-  const { leader, current, append, becomeLeader, acked, responses } = setup();
+  const { leader, current, append, becomeLeader, ack, responses } = setup();
   becomeLeader();
   append(1, { key: 'a' });
   append(2, { key: 'b' });
   append(8, { key: 'b', by: 5 });
-  acked(1);
+  ack(1);
   t.strictSame(responses(), ['1 accepted 1 3']);
   leader.refuse(current.leaderState!);
   t.strictSame(responses(), ['2 refused 0 0', '8 refused 0 0']);
 });
 
 t.test('Leader: replicates and limits the entries that it writes itself', async (t) => {
-  const { leader, stream, current, becomeLeader, acked } = setup(250);
+  const { leader, stream, current, becomeLeader, ack } = setup(250);
   becomeLeader();
   const write = (bytes: number): boolean =>
     leader.write(stream, current.leaderState!, new Uint8Array(bytes), { size: 7, ttlMs: 5000 });
@@ -247,17 +247,17 @@ t.test('Leader: replicates and limits the entries that it writes itself', async 
     { key: '', by: 0, seq: 0, binary: false },
     { by: 0, seq: 0 },
   ]);
-  t.strictSame(acked(2), ['began', '1: 3', '2: 60']);
+  t.strictSame(ack(2), ['began', '1: 3', '2: 60']);
   t.ok(write(1));
 });
 
 t.test('Leader: remembers the sequence numbers of departed processes only while their entries are in the log', async (t) => {
-  const { append, becomeLeader, acked, responses, current } = setup();
+  const { append, becomeLeader, ack, responses, current } = setup();
   becomeLeader();
   append(1, { by: 1, size: 3 });
   for (let by = 3; by < 100; by++) {
     append(1, { by, size: 3 });
-    acked(by - 1);
+    ack(by - 1);
   }
   t.strictSame([...current.leaderState!.lastSeqs!.keys()], [1, 96, 97, 98, 99]);
   responses();
@@ -267,7 +267,7 @@ t.test('Leader: remembers the sequence numbers of departed processes only while 
 });
 
 t.test('Leader: completes a purge when all replicas acknowledge it, and keeps uncommitted entries and sequence numbers', async (t) => {
-  const { leader, stream, append, becomeLeader, acked, responses, current } = setup();
+  const { leader, stream, append, becomeLeader, ack, responses, current } = setup();
   becomeLeader();
   const { leaderState: active } = current;
   const progress = { purgedOffset: 0 } as ReplicaProgress;
@@ -275,18 +275,18 @@ t.test('Leader: completes a purge when all replicas acknowledge it, and keeps un
   const removed: boolean[] = [];
   const remove = (): void => leader.remove(stream, active!, active!.committed, (purged) => removed.push(purged));
   for (const seq of [1, 2, 3]) append(seq);
-  acked(2);
+  ack(2);
   responses();
   active!.lastSeqs = null;
   remove();
   t.strictSame([stream.firstOffset, stream.lastOffset, removed], [3, 3, []]);
-  t.strictSame([acked(3), removed], [['3: 1'], []], 'the purge waits for the replica');
+  t.strictSame([ack(3), removed], [['3: 1'], []], 'the purge waits for the replica');
   progress.purgedOffset = 2;
   active!.addPendingDrop('x', null);
-  acked(3);
+  ack(3);
   t.strictSame(removed, [], 'the purge waits for the pending drop');
   active!.completeDrop('x');
-  acked(3);
+  ack(3);
   t.strictSame(removed, [true]);
   responses();
   append(2);

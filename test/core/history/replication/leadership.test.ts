@@ -6,7 +6,7 @@ import type { LeaderState } from '../../../../src/core/history/replication/leade
 import { Leadership } from '../../../../src/core/history/replication/leadership.js';
 import type { Stream } from '../../../../src/core/history/storage/stream.js';
 import type { Peer } from '../../../../src/core/peers/peer.js';
-import { testStore, epoch, recordingClock, stubHistory, testContext } from '../kept.js';
+import { testStore, epoch, recordingClock, stubHistory, testContext } from '../fixtures.js';
 
 const entry: StoredEntry = { key: '', by: 1, seq: 1, binary: false, data: new Uint8Array(1), ageMs: 0, headers: '' };
 
@@ -31,9 +31,9 @@ function setup(atOnce = 100) {
   const calls: string[] = [];
   const replicator = {
     setReplicas: () => {},
-    viewChanged: () => void calls.push('the view'),
+    viewChanged: () => void calls.push('viewChanged'),
     sessionLost: ({ nodeId }: Peer) => void calls.push(`lost ${nodeId}`),
-    dropReplica: (_stream: Stream, _lead: LeaderState, nodeId: string) => void calls.push(`take back ${nodeId}`),
+    dropReplica: (_stream: Stream, _lead: LeaderState, nodeId: string) => void calls.push(`drop ${nodeId}`),
   };
   const leadership = new Leadership(
     testContext({
@@ -194,7 +194,7 @@ t.test('Leadership: prefers the log with older entries if two logs end at the sa
   t.strictSame(fetches, ['b c']);
 });
 
-t.test('Succession: pulls one of two diverged copies and moves its entries to a root epoch after both', async (t) => {
+t.test('Leadership: fetches one of two diverged logs and moves its entries to a new epoch after both', async (t) => {
   const { view, leadership, counted, a, b, report, fetchResponse, describe } = setup();
   view.synced = false;
   report(a, 6, [epoch('e-1'), epoch('f-1', 4)]);
@@ -245,7 +245,7 @@ t.test('Leadership: truncates uncommitted entries when it steps down and recheck
   view.mine = false;
   calls.length = 0;
   leadership.viewChanged();
-  t.strictSame([leadership.leading, ...calls], [0, 'the view', 'unpark', 'unpark']);
+  t.strictSame([leadership.leading, ...calls], [0, 'viewChanged', 'unpark', 'unpark']);
   t.equal(describe(), 'waits 1 to 5: e-1@1 z-1@6');
   leadership.check();
   t.equal(describe(), 'waits 1 to 5: e-1@1 z-1@6');
@@ -282,7 +282,7 @@ t.test(
     Object.assign(view, { digest: 'next', differ: true });
     leadership.leaderStateOf(stream);
     t.equal(describe(), 'leads 6 to 5: z-2@6');
-    t.strictSame([refused, calls], [['refused'], ['take back b', 'commit', 'commit']]);
+    t.strictSame([refused, calls], [['refused'], ['drop b', 'commit', 'commit']]);
   },
 );
 

@@ -8,7 +8,7 @@ import {
   type ReadRequest,
 } from '../../../../src/core/history/replication/read-handler.js';
 import type { Peer } from '../../../../src/core/peers/peer.js';
-import { testStore, epoch, stubHistory, testContext } from '../kept.js';
+import { testStore, epoch, stubHistory, testContext } from '../fixtures.js';
 
 const REFUSED = { outcome: 'refused', epoch: '', offset: 0, success: 0, fail: 0, unconfirmed: [] } as const;
 const entry = { key: '', by: 0, seq: 0, binary: false, data: new Uint8Array(1), ageMs: 0, headers: '' };

@@ -6,7 +6,7 @@ import { InternalStreams } from '../../../../src/core/history/internal-streams.j
 import { LeaderState } from '../../../../src/core/history/replication/leader-state.js';
 import { chunks, Replica } from '../../../../src/core/history/replication/replica.js';
 import type { Peer } from '../../../../src/core/peers/peer.js';
-import { testStore, entry, epoch, stubHistory, testContext } from '../kept.js';
+import { testStore, entry, epoch, stubHistory, testContext } from '../fixtures.js';
 
 /** Creates a replica. Node `b` leads the channels that start with `b`, and node `a` leads the others. */
 function setup() {

@@ -5,7 +5,7 @@ import { LeaderState } from '../../../../src/core/history/replication/leader-sta
 import { Replicator } from '../../../../src/core/history/replication/replicator.js';
 import type { Stream } from '../../../../src/core/history/storage/stream.js';
 import type { Peer } from '../../../../src/core/peers/peer.js';
-import { testStore, entry, epoch, stubHistory, testContext } from '../kept.js';
+import { testStore, entry, epoch, stubHistory, testContext } from '../fixtures.js';
 
 /**
  * Creates a leader with peers `a` and `b`, of which those in `synced` have reported their logs. Each peer allows two

@@ -7,7 +7,7 @@ import type {
   Replicate,
 } from '../../../../src/core/frames/history.js';
 import { isValidHistoryFrame } from '../../../../src/core/history/replication/validate-frame.js';
-import { epoch } from '../kept.js';
+import { epoch } from '../fixtures.js';
 
 const log = {
   channel: 'c',

@@ -5,7 +5,7 @@ import { StreamStore } from '../../../../src/core/history/storage/stream-store.j
 import { DEFAULTS } from '../../../../src/core/mesh-options.js';
 import type { Peer, Session } from '../../../../src/core/peers/peer.js';
 import { Fifo } from '../../../../src/core/util/fifo.js';
-import { entry, epoch } from '../kept.js';
+import { entry, epoch } from '../fixtures.js';
 
 const REPLICAS = { mine: ['a', 'b'], other: ['b', 'a'] };
 
@@ -150,7 +150,7 @@ t.test(
 
 t.test('LeaderState: is idle only if nothing is in flight and all replicas are up to date', async (t) => {
   const session = {} as Session;
-  const replica = { peer: { session } as Peer, session, sent: 3, acked: 3, purgedOffset: 0, requested: 0 };
+  const replica = { peer: { session } as Peer, session, sent: 3, acked: 3, purgedOffset: 0, confirmId: 0 };
   const idle = (more: Partial<LeaderState>): boolean =>
     Object.assign(new LeaderState('e-1', 3), { ready: true, replicaIds: ['a'], progress: [replica], ...more }).isIdle(3);
   t.ok(idle({}));

@@ -3,10 +3,10 @@ import { LeaderState } from '../../../../src/core/history/replication/leader-sta
 import { FOREVER, type StreamLimits, StreamStore } from '../../../../src/core/history/storage/stream-store.js';
 import { DEFAULTS } from '../../../../src/core/mesh-options.js';
 import { testClock } from '../../test-clock.js';
-import { epoch } from '../kept.js';
+import { epoch } from '../fixtures.js';
 
 const RULE = { size: 10, ttlMs: 60_000 };
-const DEPS = { selfId: 'a', digest: () => '', replicas: () => ['b', 'a'], isHeard: (name: string) => name === 'heard' };
+const DEPS = { selfId: 'a', digest: () => '', replicas: () => ['b', 'a'], hasSubscribers: (name: string) => name === 'heard' };
 
 function setup(some: Partial<StreamLimits> = {}) {
   const { clock, pass: run } = testClock();
@@ -168,7 +168,7 @@ t.test('StreamStore: keeps the object of a dropped stream that is still in use, 
     streams.release(stream);
     t.equal(streams.find(name), undefined);
   }
-  t.strictSame(dropped, ['lead', 'lead', 'replicaReports', 'replicaReports', 'waitingForLeader', 'waitingForLeader']);
+  t.strictSame(dropped, ['leaderState', 'leaderState', 'replicaReports', 'replicaReports', 'waitingForLeader', 'waitingForLeader']);
 });
 
 t.test('StreamStore: drops the oldest streams, except presence streams, if names alone exceed the memory limit', async (t) => {

@@ -28,7 +28,7 @@ const STOPPED_CLOCK: Clock = { now: () => 0, after: () => () => {}, defer: () =>
  */
 export function testStore(clock = STOPPED_CLOCK): StreamStore {
   const limits = { ...DEFAULTS, historyBytes: 1e9, historyMetaTtlMs: 1e9, historyAwakeMs: 1e9, historyRecent: 0 };
-  const deps = { selfId: 'me', digest: () => '', replicas: () => ['me'], isHeard: () => false };
+  const deps = { selfId: 'me', digest: () => '', replicas: () => ['me'], hasSubscribers: () => false };
   return new StreamStore(clock, { count: () => {}, observe: () => {} }, limits, () => null, deps);
 }
 
