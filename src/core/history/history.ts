@@ -336,7 +336,8 @@ export class History {
         return this.replica.onDropReplica(peer, frame);
       case 'dropReplicaAck': {
         const stream = this.streams.find(frame.channel);
-        if (stream?.leaderState?.epoch === frame.epoch) this.replicator.onDropReplicaAck(stream, stream.leaderState, peer);
+        if (stream?.leaderState?.epoch === frame.epoch)
+          this.replicator.onDropReplicaAck(stream, stream.leaderState, peer);
         return;
       }
       case 'fetchLog':

@@ -44,10 +44,13 @@ export class PolicyMismatchDetector {
     this.differed = differs;
     const members = this.history.peers.inView.filter((peer) => this.hasMismatch(peer)).map(({ nodeId }) => nodeId);
     if (differs)
-      this.context.log.error('history settings differ between members; recovery is disabled until all nodes have the same history setting', {
-        event: 'rules_differ',
-        members,
-      });
+      this.context.log.error(
+        'history settings differ between members; recovery is disabled until all nodes have the same history setting',
+        {
+          event: 'rules_differ',
+          members,
+        },
+      );
     else this.context.log.info('all members have the same history settings');
     this.history.leadership.rulesChanged();
   }

@@ -15,7 +15,12 @@ export class HistoryPolicies {
 
   constructor(rules: readonly HistoryRule[]) {
     this.patterns = rules.flatMap((rule) => rule.channels.map((text) => ({ pattern: new Pattern(text), rule })));
-    const canonical = rules.map(({ channels, size, ttlMs, presence }) => [channels, size, ttlMs, ...(presence ? [1] : [])]);
+    const canonical = rules.map(({ channels, size, ttlMs, presence }) => [
+      channels,
+      size,
+      ttlMs,
+      ...(presence ? [1] : []),
+    ]);
     const { a, b } = hash128(JSON.stringify(canonical));
     this.hash = rules.length === 0 ? '' : `${a.toString(36)}${b.toString(36)}`;
   }

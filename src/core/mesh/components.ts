@@ -289,7 +289,7 @@ export class MeshComponents {
       {
         boot: context.boot,
         peers,
-        seats: {
+        subscriptions: {
           channelsOf: (subscriber) => subscribers.channelsOf(subscriber),
           isSubscribed: (subscriber, name) => subscribers.isSubscribed(subscriber, name),
           subscribe: (subscriber, name, since, done) => history.subscribe(subscriber, name, since, false, done),
@@ -298,7 +298,7 @@ export class MeshComponents {
           },
         },
         newClientId: () => this.mesh.newClientId(),
-        asks: this.asks,
+        rpc: this.asks,
         streams: history.internalStreams,
         confirmed: (name) => {
           const channel = channels.find(name);

@@ -223,7 +223,8 @@ export class LocalPresence {
     this.flush();
     const digest = this.deps.digest();
     const byNode = new Map<string, PresenceDigestEntry[]>(nodeIds.map((nodeId) => [nodeId, []]));
-    for (const [channel, { sum }] of this.channels) byNode.get(this.deps.leaderOf(channel) ?? '')?.push({ channel, sum });
+    for (const [channel, { sum }] of this.channels)
+      byNode.get(this.deps.leaderOf(channel) ?? '')?.push({ channel, sum });
     for (const [nodeId, entries] of byNode) {
       for (let i = 0; i === 0 || i < entries.length; i += FRAME_CHANNELS) {
         const more = i + FRAME_CHANNELS < entries.length;

@@ -3,7 +3,7 @@
  * first change or with a snapshot, and periodic snapshots allow older entries to be trimmed.
  */
 import type { InternalStreams, LedStream } from '../history/internal-streams.js';
-import { MAX_EPOCHS, epochIndexAt } from '../history/position.js';
+import { epochIndexAt, MAX_EPOCHS } from '../history/position.js';
 import { FOREVER } from '../history/storage/stream-store.js';
 import {
   type PresenceChangeEntry,
@@ -104,7 +104,10 @@ export class PresenceLog {
   }
 
   private snapshotIfDue(): boolean {
-    return this.led.stream.lastOffset - this.snapshotEnd < SNAPSHOT_INTERVAL + 2 * this.memberSet.clients || this.appendSnapshot();
+    return (
+      this.led.stream.lastOffset - this.snapshotEnd < SNAPSHOT_INTERVAL + 2 * this.memberSet.clients ||
+      this.appendSnapshot()
+    );
   }
 
   private append(data: Uint8Array): boolean {
@@ -134,7 +137,8 @@ export class PresenceLog {
    */
   refreshSnapshot(): void {
     const { epochHistory } = this.led.stream;
-    if (this.memberSet.clients > 0 && epochIndexAt(epochHistory, this.floor) < epochHistory.length - OLD_EPOCHS) this.appendSnapshot();
+    if (this.memberSet.clients > 0 && epochIndexAt(epochHistory, this.floor) < epochHistory.length - OLD_EPOCHS)
+      this.appendSnapshot();
   }
 
   /** Called when an entry is committed. */

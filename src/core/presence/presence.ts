@@ -41,16 +41,21 @@ export interface PresenceCounts {
 export interface PresenceDeps {
   readonly boot: number;
   readonly peers: PeerTable;
-  readonly asks: PeerRpc;
+  readonly rpc: PeerRpc;
   readonly streams: InternalStreams;
   /** Members of the channel were recorded, so subscribes that waited for them can be confirmed. */
   confirmed(channel: string): void;
-  readonly seats: PresenceSubscriptions;
+  readonly subscriptions: PresenceSubscriptions;
   newClientId(): string;
   /** Returns true if presence is enabled for the channel. */
   has(channel: string): boolean;
   /** Requests the member list from the leader of the presence stream. */
-  members(name: string, limit: number, done: (position: Position, snapshot: Uint8Array) => void, failed: () => void): void;
+  members(
+    name: string,
+    limit: number,
+    done: (position: Position, snapshot: Uint8Array) => void,
+    failed: () => void,
+  ): void;
 }
 
 /** Access to local subscriptions (routing/subscription-registry.ts) and recoveries (history/client/recovery.ts). */
@@ -81,7 +86,7 @@ export class Presence {
     private readonly deps: PresenceDeps,
     { clock, log, meter, tuning }: CoreContext,
   ) {
-    const { peers, streams, asks: rpc, seats: subscriptions } = deps;
+    const { peers, streams, rpc, subscriptions } = deps;
     this.clock = clock;
     this.tuning = tuning;
     const defer = (fn: () => void): void => clock.defer(fn);
@@ -205,7 +210,7 @@ export class Presence {
    * counted as a drop.
    */
   set(subscriber: Subscriber, identity: PresenceIdentity | null, channel?: string): void {
-    const { seats: subscriptions, has } = this.deps;
+    const { subscriptions, has } = this.deps;
     const channels = channel === undefined ? subscriptions.channelsOf(subscriber) : [channel];
     const shown = channels.filter((name) => has(name) && subscriptions.isSubscribed(subscriber, name));
     if (channel === undefined) this.localPresence.setIdentity(subscriber, identity, shown);
@@ -236,7 +241,7 @@ export class Presence {
     changed: (change: PresenceChangeEntry) => void,
     began: (outcome: PresenceOutcome) => void,
   ): Cancel {
-    const { seats: subscriptions, newClientId } = this.deps;
+    const { subscriptions, newClientId } = this.deps;
     const watcherDeps = {
       ...subscriptions,
       clientId: newClientId(),

@@ -96,16 +96,20 @@ export class PresenceReconciler {
   private handleUpdate(boot: number, report: NodeDigest, update: MemberUpdate): void {
     if (!this.reports.isCurrent(boot, report)) return;
     const presenceLog = this.logOf(update.channel);
-    if (presenceLog === null) this.deps.streams.acquire(presenceStreamOf(update.channel), () => this.handleUpdate(boot, report, update));
+    if (presenceLog === null)
+      this.deps.streams.acquire(presenceStreamOf(update.channel), () => this.handleUpdate(boot, report, update));
     else if (!this.apply(presenceLog, boot, update)) report.resyncing.delete(update.channel);
     else if (presenceLog.memberSet.checksumOf(boot) !== update.sum) this.resync(boot, report, update.channel);
   }
 
   private apply(presenceLog: PresenceLog, boot: number, { rows, gone, whole }: MemberUpdate): boolean {
-    if (!rows.every((row) => this.join(presenceLog, row)) || !gone.every((client) => this.leave(presenceLog, client))) return false;
+    if (!rows.every((row) => this.join(presenceLog, row)) || !gone.every((client) => this.leave(presenceLog, client)))
+      return false;
     if (!whole) return true;
     const listed = new Set(rows.map(({ client }) => client));
-    return [...presenceLog.memberSet.of(boot)].every(({ client }) => listed.has(client) || this.leave(presenceLog, client));
+    return [...presenceLog.memberSet.of(boot)].every(
+      ({ client }) => listed.has(client) || this.leave(presenceLog, client),
+    );
   }
 
   private resync(boot: number, { resyncing }: NodeDigest, channel: string): void {
@@ -119,7 +123,8 @@ export class PresenceReconciler {
   onPresenceDigest(boot: number, frame: PresenceDigest): void {
     if (!this.reports.onPresenceDigest(boot, frame)) return;
     for (const channel of this.reports.of(boot).sums.keys()) this.schedule(channel);
-    for (const [channel, { memberSet }] of this.logs) if (memberSet.checksumOf(boot) !== EMPTY_CHECKSUM) this.schedule(channel);
+    for (const [channel, { memberSet }] of this.logs)
+      if (memberSet.checksumOf(boot) !== EMPTY_CHECKSUM) this.schedule(channel);
   }
 
   /** Discards the process's report. Its members stay listed until it reports again or is declared dead. */
@@ -159,7 +164,8 @@ export class PresenceReconciler {
       this.pending.delete(channel);
       const presenceLog = this.logOf(channel);
       if (presenceLog !== null) this.reconcile(presenceLog);
-      else if (this.isReported(channel)) this.deps.streams.acquire(presenceStreamOf(channel), () => this.schedule(channel));
+      else if (this.isReported(channel))
+        this.deps.streams.acquire(presenceStreamOf(channel), () => this.schedule(channel));
     }
     this.budget = Number.POSITIVE_INFINITY;
     if (this.pending.size > 0) this.stepSoon(0);
@@ -172,7 +178,8 @@ export class PresenceReconciler {
 
   /** Removes the members whose node is no longer in the view. Returns false if the log cannot take more entries now. */
   clearDeadNodes(presenceLog: PresenceLog): boolean {
-    for (const boot of presenceLog.memberSet.boots()) if (!this.deps.isAlive(boot) && !this.clear(presenceLog, boot)) return false;
+    for (const boot of presenceLog.memberSet.boots())
+      if (!this.deps.isAlive(boot) && !this.clear(presenceLog, boot)) return false;
     return true;
   }
 

@@ -19,7 +19,9 @@ function setup(tuning: Partial<Tuning> = {}) {
   /** Starts all three operations in one tick. */
   const request = (): void => {
     const published = ({ success, unconfirmed, problem }: PublishResult): void =>
-      void events.push(`published: ${problem === undefined ? `to ${success}` : 'a problem'}, ${unconfirmed.length} open`);
+      void events.push(
+        `published: ${problem === undefined ? `to ${success}` : 'a problem'}, ${unconfirmed.length} open`,
+      );
     const read = (outcome: HistoryOutcome): void =>
       void events.push(`read: ${outcome.ok ? outcome.messages.map(textOf) : outcome.reason}`);
     const subscribed = (outcome: SubscribeOutcome): void =>
@@ -57,29 +59,32 @@ t.test('History: completes in-flight operations on the next leader after the lea
   t.strictSame(stored.ok && stored.messages.map(textOf), ['before', 'now']);
 });
 
-t.test('History: the next leader delivers the entries that were uncommitted when the leader stepped down', async (t) => {
-  const { stage, channel } = setup();
-  const { cluster } = stage.sim;
-  const listener = stage.client(0);
-  stage.join(0, listener, patternName('h*'));
-  // The other replica receives the entry, but its acknowledgement does not reach the leader.
-  cluster.hold(stage.site(2), stage.site(1), ['data']);
-  const results: PublishResult[] = [];
-  stage.sim.time.turn(stage.node(0), () => {
-    stage.node(0).mesh.publish(channel, bytes('now'), false, (result) => void results.push(result));
-  });
-  stage.run(20);
-  t.strictSame(listener.got, []);
-  cluster.leave(
-    stage.site(1),
-    () => {},
-    () => {},
-  );
-  stage.until('the leader steps down', () => !stage.node(1).mesh.explainHistory(channel)!.leads).release(2, 1);
-  stage.until('the publish finishes', () => results.length > 0);
-  t.strictSame(listener.got, ['now'], 'the pattern subscriber, which cannot backfill, receives the message');
-  t.match(results, [{ success: 1, fail: 0, unconfirmed: [] }]);
-});
+t.test(
+  'History: the next leader delivers the entries that were uncommitted when the leader stepped down',
+  async (t) => {
+    const { stage, channel } = setup();
+    const { cluster } = stage.sim;
+    const listener = stage.client(0);
+    stage.join(0, listener, patternName('h*'));
+    // The other replica receives the entry, but its acknowledgement does not reach the leader.
+    cluster.hold(stage.site(2), stage.site(1), ['data']);
+    const results: PublishResult[] = [];
+    stage.sim.time.turn(stage.node(0), () => {
+      stage.node(0).mesh.publish(channel, bytes('now'), false, (result) => void results.push(result));
+    });
+    stage.run(20);
+    t.strictSame(listener.got, []);
+    cluster.leave(
+      stage.site(1),
+      () => {},
+      () => {},
+    );
+    stage.until('the leader steps down', () => !stage.node(1).mesh.explainHistory(channel)!.leads).release(2, 1);
+    stage.until('the publish finishes', () => results.length > 0);
+    t.strictSame(listener.got, ['now'], 'the pattern subscriber, which cannot backfill, receives the message');
+    t.match(results, [{ success: 1, fail: 0, unconfirmed: [] }]);
+  },
+);
 
 t.test('History: a leader that was stalled confirms its leadership before it rejects a position', async (t) => {
   const stage = new KeptStage({ nodes: 5, tuning: { profile: 'local', redialMinMs: 1 } }).ready();
@@ -103,26 +108,23 @@ t.test('History: a leader that was stalled confirms its leadership before it rej
   t.match(events, [{ ok: true, history: { recovered: true, replay: [{ data: bytes('two') }] } }]);
 });
 
-t.test(
-  'History: backfills messages that were lost with a session or dropped by a full queue',
-  async (t) => {
-    const { stage, channel } = setup({ replicas: 1, queueFrames: 3 });
-    const client = stage.client(0);
-    stage.join(0, client, channel);
-    const publish = (...texts: string[]): void =>
-      stage.sim.time.turn(stage.node(1), () => {
-        for (const text of texts) stage.node(1).mesh.publish(channel, bytes(text), false, null);
-      });
-    publish('one');
-    stage.sim.cluster.reset(stage.site(0), stage.site(1));
-    t.strictSame(client.got, [], 'the message was lost in transit');
-    stage.run(1000);
-    t.strictSame(client.got, ['one']);
-    publish('two', 'three', 'four', 'five', 'six');
-    stage.run(100);
-    t.strictSame(client.got.slice(1), ['two', 'three', 'four', 'five', 'six']);
-  },
-);
+t.test('History: backfills messages that were lost with a session or dropped by a full queue', async (t) => {
+  const { stage, channel } = setup({ replicas: 1, queueFrames: 3 });
+  const client = stage.client(0);
+  stage.join(0, client, channel);
+  const publish = (...texts: string[]): void =>
+    stage.sim.time.turn(stage.node(1), () => {
+      for (const text of texts) stage.node(1).mesh.publish(channel, bytes(text), false, null);
+    });
+  publish('one');
+  stage.sim.cluster.reset(stage.site(0), stage.site(1));
+  t.strictSame(client.got, [], 'the message was lost in transit');
+  stage.run(1000);
+  t.strictSame(client.got, ['one']);
+  publish('two', 'three', 'four', 'five', 'six');
+  stage.run(100);
+  t.strictSame(client.got.slice(1), ['two', 'three', 'four', 'five', 'six']);
+});
 
 t.test('History: a leaving node waits for the results of its publishes', async (t) => {
   const { stage, events, request } = setup();
@@ -186,38 +188,32 @@ t.test('History: a single node stores history and can leave immediately', async 
   t.strictSame(seen, [true, 'gone'], 'the node does not wait for a transfer');
 });
 
-t.test(
-  'History: a single node delivers a publish made from a publish callback without delay',
-  async (t) => {
-    const stage = new KeptStage({ nodes: 1 }).ready();
-    const { mesh } = stage.node(0);
-    const client = stage.client(0);
-    stage.join(0, client, 'h');
-    const began = stage.now;
-    const publish = (left: number): void => {
-      if (left > 0) mesh.publish('h', bytes(`${left}`), false, () => publish(left - 1));
-    };
-    stage.sim.time.turn(stage.node(0), () => publish(5));
-    t.strictSame([client.got, stage.now - began], [['5', '4', '3', '2', '1'], 0]);
-  },
-);
+t.test('History: a single node delivers a publish made from a publish callback without delay', async (t) => {
+  const stage = new KeptStage({ nodes: 1 }).ready();
+  const { mesh } = stage.node(0);
+  const client = stage.client(0);
+  stage.join(0, client, 'h');
+  const began = stage.now;
+  const publish = (left: number): void => {
+    if (left > 0) mesh.publish('h', bytes(`${left}`), false, () => publish(left - 1));
+  };
+  stage.sim.time.turn(stage.node(0), () => publish(5));
+  t.strictSame([client.got, stage.now - began], [['5', '4', '3', '2', '1'], 0]);
+});
 
-t.test(
-  'History: rejects recoveries beyond the subscription limit',
-  async (t) => {
-    const stage = new KeptStage({ nodes: 1 }).ready();
-    const { mesh } = stage.node(0);
-    const client = stage.client(0, { maxSubscriptions: 100, hasRoom: () => true });
-    const outcomes = { ok: 0, limit: 0 };
-    const count = (outcome: SubscribeOutcome): void => void outcomes[outcome.ok ? 'ok' : (outcome.reason as 'limit')]++;
-    stage.sim.time.turn(stage.node(0), () => {
-      for (let i = 0; i < 5000; i++) mesh.subscribe(client, `h${i}`, count, { since: { epoch: '', offset: 0 } });
-      mesh.subscribe(client, 'another', count);
-    });
-    stage.run(1000);
-    t.strictSame([outcomes, mesh.channelsOf(client).length], [{ ok: 100, limit: 4901 }, 100]);
-  },
-);
+t.test('History: rejects recoveries beyond the subscription limit', async (t) => {
+  const stage = new KeptStage({ nodes: 1 }).ready();
+  const { mesh } = stage.node(0);
+  const client = stage.client(0, { maxSubscriptions: 100, hasRoom: () => true });
+  const outcomes = { ok: 0, limit: 0 };
+  const count = (outcome: SubscribeOutcome): void => void outcomes[outcome.ok ? 'ok' : (outcome.reason as 'limit')]++;
+  stage.sim.time.turn(stage.node(0), () => {
+    for (let i = 0; i < 5000; i++) mesh.subscribe(client, `h${i}`, count, { since: { epoch: '', offset: 0 } });
+    mesh.subscribe(client, 'another', count);
+  });
+  stage.run(1000);
+  t.strictSame([outcomes, mesh.channelsOf(client).length], [{ ok: 100, limit: 4901 }, 100]);
+});
 
 t.test('History: runs no timers after the node has stopped', async (t) => {
   const stage = new KeptStage({ nodes: 1 }).ready();

@@ -49,23 +49,23 @@ t.test('isPrefix: requires the last epoch to be in the other log and to be no lo
   t.notOk(isPrefix(a(41), TWO));
   t.ok(isPrefix(TWO, TWO));
   t.notOk(isPrefix(TWO, a(60)));
-  t.notOk(isPrefix({ epochHistory: [epoch('a-1', 2)], lastOffset: 9 }, TWO), 'the epoch has the same name but a different first offset');
+  t.notOk(
+    isPrefix({ epochHistory: [epoch('a-1', 2)], lastOffset: 9 }, TWO),
+    'the epoch has the same name but a different first offset',
+  );
   t.ok(
     isPrefix({ epochHistory: [epoch('a-1', 1), epoch('c-1', 41)], lastOffset: 40 }, TWO),
     'an empty epoch is ignored',
   );
 });
 
-t.test(
-  'continued: replaces empty epochs except the first and keeps at most eight',
-  async (t) => {
-    const names = (lastOffset: number, epochHistory = TWO.epochHistory) =>
-      continued(epochHistory, lastOffset, epoch('n-1', lastOffset + 1)).map((one) => one.epoch);
-    t.strictSame(names(60), ['a-1', 'b-1', 'n-1']);
-    t.strictSame(names(41), ['a-1', 'b-1', 'n-1']);
-    t.strictSame(names(40), ['a-1', 'n-1']);
-    t.strictSame(names(0), ['a-1', 'n-1']);
-    const many = Array.from({ length: 8 }, (_, i) => epoch(`e-${i}`, i + 1));
-    t.strictSame(names(8, many), [...many.slice(1).map((one) => one.epoch), 'n-1']);
-  },
-);
+t.test('continued: replaces empty epochs except the first and keeps at most eight', async (t) => {
+  const names = (lastOffset: number, epochHistory = TWO.epochHistory) =>
+    continued(epochHistory, lastOffset, epoch('n-1', lastOffset + 1)).map((one) => one.epoch);
+  t.strictSame(names(60), ['a-1', 'b-1', 'n-1']);
+  t.strictSame(names(41), ['a-1', 'b-1', 'n-1']);
+  t.strictSame(names(40), ['a-1', 'n-1']);
+  t.strictSame(names(0), ['a-1', 'n-1']);
+  const many = Array.from({ length: 8 }, (_, i) => epoch(`e-${i}`, i + 1));
+  t.strictSame(names(8, many), [...many.slice(1).map((one) => one.epoch), 'n-1']);
+});

@@ -61,100 +61,96 @@ t.test('LocalPresence: sends a single join immediately and batches a burst of jo
   t.strictSame(new Set(updates.map(({ rows }) => rows)), new Set([4]));
 });
 
-t.test(
-  'LocalPresence: splits full lists and digests into frames of limited size',
-  async (t) => {
-    const frames: PresenceFrame[] = [];
-    const localPresence = new LocalPresence({
-      confirmations,
-      log: quiet,
-      meter: { count: () => {} },
-      leaderOf: (channel) => (channel === 'elsewhere' ? 'n2' : 'n1'),
-      send: (nodeId, frame) => void (nodeId === 'n1' && frames.push(frame)),
-      digest: () => 'view',
-      clock: { now: () => 0, defer: () => {}, after: () => () => {} },
-    });
-    const join = (channel: string, id: string): void =>
-      localPresence.joined(channel, { id, presence: { user: id, info: '' } } as Subscriber);
-    for (let i = 0; i < 700; i++) join('wide', `${i}`);
-    for (let i = 0; i < 300; i++) join('even', `${i}`);
-    for (let i = 0; i < 600; i++) join(`c-${i}`, 'one');
-    join('elsewhere', 'one');
-    t.equal(localPresence.size, 1601);
-    localPresence.onPresenceResync('n1', ['wide', 'even', 'unknown']);
-    const updateFrames = frames.splice(0).flatMap((frame) => (frame.kind === 'presenceUpdate' ? [frame] : []));
-    t.strictSame(
-      updateFrames.map(({ channel, rows, gone, whole, more }) => [channel, rows.length, gone.length, whole, more].join(' ')),
-      [
-        'wide 300 0 true true',
-        'wide 300 0 true true',
-        'wide 100 0 true false',
-        'even 300 0 true false',
-        'unknown 0 0 true false',
-      ],
-    );
-    t.equal(new Set(updateFrames.flatMap(({ rows }) => rows.map(({ client }) => client))).size, 700);
-    for (const _ of localPresence.sendDigests(['n1']));
-    t.equal(frames[0].kind, 'presenceUpdate', 'pending changes are sent before the checksums');
-    const digests = frames.flatMap((frame) => (frame.kind === 'presenceDigest' ? [frame] : []));
-    t.strictSame(
-      digests.map(({ digest, entries, first, more }) => [digest, entries.length, first, more].join(' ')),
-      ['view 500 true true', 'view 102 false false'],
-    );
-    t.equal(new Map(digests.flatMap(({ entries }) => entries.map(({ channel, sum }) => [channel, sum]))).size, 602);
-  },
-);
+t.test('LocalPresence: splits full lists and digests into frames of limited size', async (t) => {
+  const frames: PresenceFrame[] = [];
+  const localPresence = new LocalPresence({
+    confirmations,
+    log: quiet,
+    meter: { count: () => {} },
+    leaderOf: (channel) => (channel === 'elsewhere' ? 'n2' : 'n1'),
+    send: (nodeId, frame) => void (nodeId === 'n1' && frames.push(frame)),
+    digest: () => 'view',
+    clock: { now: () => 0, defer: () => {}, after: () => () => {} },
+  });
+  const join = (channel: string, id: string): void =>
+    localPresence.joined(channel, { id, presence: { user: id, info: '' } } as Subscriber);
+  for (let i = 0; i < 700; i++) join('wide', `${i}`);
+  for (let i = 0; i < 300; i++) join('even', `${i}`);
+  for (let i = 0; i < 600; i++) join(`c-${i}`, 'one');
+  join('elsewhere', 'one');
+  t.equal(localPresence.size, 1601);
+  localPresence.onPresenceResync('n1', ['wide', 'even', 'unknown']);
+  const updateFrames = frames.splice(0).flatMap((frame) => (frame.kind === 'presenceUpdate' ? [frame] : []));
+  t.strictSame(
+    updateFrames.map(({ channel, rows, gone, whole, more }) =>
+      [channel, rows.length, gone.length, whole, more].join(' '),
+    ),
+    [
+      'wide 300 0 true true',
+      'wide 300 0 true true',
+      'wide 100 0 true false',
+      'even 300 0 true false',
+      'unknown 0 0 true false',
+    ],
+  );
+  t.equal(new Set(updateFrames.flatMap(({ rows }) => rows.map(({ client }) => client))).size, 700);
+  for (const _ of localPresence.sendDigests(['n1']));
+  t.equal(frames[0].kind, 'presenceUpdate', 'pending changes are sent before the checksums');
+  const digests = frames.flatMap((frame) => (frame.kind === 'presenceDigest' ? [frame] : []));
+  t.strictSame(
+    digests.map(({ digest, entries, first, more }) => [digest, entries.length, first, more].join(' ')),
+    ['view 500 true true', 'view 102 false false'],
+  );
+  t.equal(new Map(digests.flatMap(({ entries }) => entries.map(({ channel, sum }) => [channel, sum]))).size, 602);
+});
 
-t.test(
-  'LocalPresence: applies identity changes, hides a null identity and omits invalid fields',
-  async (t) => {
-    const updates: string[] = [];
-    const counted: string[] = [];
-    const localPresence = new LocalPresence({
-      confirmations,
-      log: quiet,
-      meter: { count: (name, _by, label) => void counted.push(`${name}/${label}`) },
-      leaderOf: () => 'n1',
-      send: (_, frame) => {
-        if (frame.kind !== 'presenceUpdate') return;
-        updates.push(
-          [
-            frame.channel,
-            ...frame.rows.map(({ user, info }) => `${user}/${info}`),
-            ...frame.gone.map((id) => `-${id}`),
-          ].join(' '),
-        );
-      },
-      digest: () => '',
-      clock: { now: () => 0, defer: () => {}, after: () => () => {} },
-    });
-    const client = { id: '1', presence: { user: 'ann', info: '' } } as Subscriber;
-    const flushed = (): string[] => {
-      for (const channel of ['a', 'b']) localPresence.flushChannel(channel);
-      return updates.splice(0);
-    };
-    localPresence.joined('a', client);
-    t.strictSame(flushed(), ['a ann/']);
-    localPresence.setIdentity(client, { user: 'ann', info: '' }, ['a']);
-    t.strictSame(flushed(), [], 'an unchanged identity sends nothing');
-    localPresence.setIdentity(client, { user: 'ann', info: 'away' }, ['a']);
-    localPresence.joined('b', client);
-    t.strictSame(flushed(), ['a ann/away', 'b ann/away']);
-    localPresence.setIdentityOn(client, null, ['a']);
-    t.strictSame([flushed(), localPresence.size], [['a -1'], 1]);
-    localPresence.setIdentity(client, null, []);
-    localPresence.left('b', client);
-    localPresence.joined('b', client);
-    t.strictSame([flushed(), localPresence.size], [['b -1'], 0]);
-    t.strictSame(counted, []);
-    for (const identity of [
-      { user: 'u'.repeat(256), info: '' },
-      { user: '', info: 'é'.repeat(513) },
-      { user: '\ud800', info: '' },
-    ])
-      localPresence.setIdentity(client, identity, ['b']);
-    localPresence.setIdentity(client, { user: 'u'.repeat(255), info: 'i'.repeat(1024) }, ['a']);
-    t.strictSame(counted, Array(3).fill('drops_total/presence_too_large'));
-    t.strictSame(flushed(), [`a ${'u'.repeat(255)}/${'i'.repeat(1024)}`, 'b /']);
-  },
-);
+t.test('LocalPresence: applies identity changes, hides a null identity and omits invalid fields', async (t) => {
+  const updates: string[] = [];
+  const counted: string[] = [];
+  const localPresence = new LocalPresence({
+    confirmations,
+    log: quiet,
+    meter: { count: (name, _by, label) => void counted.push(`${name}/${label}`) },
+    leaderOf: () => 'n1',
+    send: (_, frame) => {
+      if (frame.kind !== 'presenceUpdate') return;
+      updates.push(
+        [
+          frame.channel,
+          ...frame.rows.map(({ user, info }) => `${user}/${info}`),
+          ...frame.gone.map((id) => `-${id}`),
+        ].join(' '),
+      );
+    },
+    digest: () => '',
+    clock: { now: () => 0, defer: () => {}, after: () => () => {} },
+  });
+  const client = { id: '1', presence: { user: 'ann', info: '' } } as Subscriber;
+  const flushed = (): string[] => {
+    for (const channel of ['a', 'b']) localPresence.flushChannel(channel);
+    return updates.splice(0);
+  };
+  localPresence.joined('a', client);
+  t.strictSame(flushed(), ['a ann/']);
+  localPresence.setIdentity(client, { user: 'ann', info: '' }, ['a']);
+  t.strictSame(flushed(), [], 'an unchanged identity sends nothing');
+  localPresence.setIdentity(client, { user: 'ann', info: 'away' }, ['a']);
+  localPresence.joined('b', client);
+  t.strictSame(flushed(), ['a ann/away', 'b ann/away']);
+  localPresence.setIdentityOn(client, null, ['a']);
+  t.strictSame([flushed(), localPresence.size], [['a -1'], 1]);
+  localPresence.setIdentity(client, null, []);
+  localPresence.left('b', client);
+  localPresence.joined('b', client);
+  t.strictSame([flushed(), localPresence.size], [['b -1'], 0]);
+  t.strictSame(counted, []);
+  for (const identity of [
+    { user: 'u'.repeat(256), info: '' },
+    { user: '', info: 'é'.repeat(513) },
+    { user: '\ud800', info: '' },
+  ])
+    localPresence.setIdentity(client, identity, ['b']);
+  localPresence.setIdentity(client, { user: 'u'.repeat(255), info: 'i'.repeat(1024) }, ['a']);
+  t.strictSame(counted, Array(3).fill('drops_total/presence_too_large'));
+  t.strictSame(flushed(), [`a ${'u'.repeat(255)}/${'i'.repeat(1024)}`, 'b /']);
+});

@@ -7,7 +7,15 @@ t.test('NodeDigest: returns a multi-frame list when its last frame arrives', asy
   const report = new NodeDigests().of(1);
   report.resyncing.add('c');
   const update = (client: string, more: boolean, sum = 5) =>
-    report.onPresenceUpdate({ kind: 'presenceUpdate', channel: 'c', rows: [row(client)], gone: [], sum, whole: true, more });
+    report.onPresenceUpdate({
+      kind: 'presenceUpdate',
+      channel: 'c',
+      rows: [row(client)],
+      gone: [],
+      sum,
+      whole: true,
+      more,
+    });
   t.strictSame([update('1', true), update('2', true)], [null, null]);
   t.ok(report.resyncing.has('c'));
   t.strictSame(update('3', false)?.rows, [row('1'), row('2'), row('3')]);

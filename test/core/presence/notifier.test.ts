@@ -80,7 +80,7 @@ t.test('PresenceNotifier: delivers only the events that occur while a hook is ac
   t.strictSame(counted, [], 'no notification is dropped');
 });
 
-t.test('PresenceNotifier: resumes from the previous leader\'s offset in batches of 100', async (t) => {
+t.test("PresenceNotifier: resumes from the previous leader's offset in batches of 100", async (t) => {
   const { notifier, stream, presenceLog, counted, write, turn, world, received, sizes } = setup();
   world.listens = true;
   for (let i = 1; i <= 255; i++) write(`${i}`);

@@ -7,7 +7,7 @@ import type { StreamRule } from '../../../src/core/history/storage/stream-store.
 import { infoOf, presenceEvent, readEntry, writeChange } from '../../../src/core/presence/entry-codec.js';
 import { PresenceLog } from '../../../src/core/presence/presence-log.js';
 import { parseBigIntJson, stringifyBigIntJson } from '../../../src/core/util/bigint-json.js';
-import { testStore, entry, epoch } from '../history/fixtures.js';
+import { entry, epoch, testStore } from '../history/fixtures.js';
 
 const member = (n: number, info = '') => ({ client: formatClientId(1, n), user: `user ${n}`, info });
 
@@ -67,30 +67,34 @@ t.test('PresenceLog: the size of the stream depends on the member count and not 
   t.strictSame([...takeOver().memberSet.all()], [member(1)]);
 });
 
-t.test('PresenceLog: writes a snapshot after 16 entries plus two per member and trims once it is committed', async (t) => {
-  const { stream: one, takeOver, lists } = stream();
-  const presenceLog = takeOver();
-  presenceLog.write('join', member(1));
-  const churn = (upTo: number): number => {
-    while (one.lastOffset < upTo) presenceLog.write(presenceLog.memberSet.clients === 1 ? 'join' : 'leave', member(2));
-    return one.maxEntries;
-  };
-  t.strictSame([churn(5), churn(16), churn(18)], [16, 16, 18], 'all entries are retained, with a minimum size of 16');
-  t.strictSame(lists(), []);
-  churn(19);
-  t.strictSame(lists(), ['20: 1']);
-  t.equal(churn(30), 30, 'nothing is trimmed before the snapshot is committed');
-  presenceLog.committed(19);
-  t.equal(churn(31), 31);
-  presenceLog.committed(20);
-  t.equal(churn(37), 18);
-  t.strictSame(lists(), ['20: 1']);
-  one.notifyOffset = 10;
-  t.equal(churn(38), 30, 'entries that hooks have not received are retained');
-  t.strictSame(lists(), ['20: 1', '39: 1']);
-  presenceLog.write('leave', member(1));
-  t.equal(one.ttlMs, 300_000, 'an empty channel has a finite TTL');
-});
+t.test(
+  'PresenceLog: writes a snapshot after 16 entries plus two per member and trims once it is committed',
+  async (t) => {
+    const { stream: one, takeOver, lists } = stream();
+    const presenceLog = takeOver();
+    presenceLog.write('join', member(1));
+    const churn = (upTo: number): number => {
+      while (one.lastOffset < upTo)
+        presenceLog.write(presenceLog.memberSet.clients === 1 ? 'join' : 'leave', member(2));
+      return one.maxEntries;
+    };
+    t.strictSame([churn(5), churn(16), churn(18)], [16, 16, 18], 'all entries are retained, with a minimum size of 16');
+    t.strictSame(lists(), []);
+    churn(19);
+    t.strictSame(lists(), ['20: 1']);
+    t.equal(churn(30), 30, 'nothing is trimmed before the snapshot is committed');
+    presenceLog.committed(19);
+    t.equal(churn(31), 31);
+    presenceLog.committed(20);
+    t.equal(churn(37), 18);
+    t.strictSame(lists(), ['20: 1']);
+    one.notifyOffset = 10;
+    t.equal(churn(38), 30, 'entries that hooks have not received are retained');
+    t.strictSame(lists(), ['20: 1', '39: 1']);
+    presenceLog.write('leave', member(1));
+    t.equal(one.ttlMs, 300_000, 'an empty channel has a finite TTL');
+  },
+);
 
 t.test('PresenceLog: splits a large snapshot and ignores an incomplete one', async (t) => {
   const { stream: one, room, takeOver, lists } = stream();
@@ -113,21 +117,25 @@ t.test('PresenceLog: splits a large snapshot and ignores an incomplete one', asy
   t.strictSame([...takeOver().memberSet.all()].length, 299);
 });
 
-t.test(
-  'Presence entries: an event has its channel and ID, and info is parsed as JSON',
-  async (t) => {
-    t.strictSame(
-      ['', '{"age":7}', 'away'].map((info) => infoOf(info)),
-      [null, { age: 7 }, 'away'],
-    );
-    const exact = '{"ids":[12345678901234567891,-9007199254740993,7],"__proto__":"12345678901234567891","x":1.5}';
-    const value = infoOf(exact, parseBigIntJson) as { ids: unknown[] };
-    t.strictSame(value.ids, [12345678901234567891n, -9007199254740993n, 7]);
-    t.equal(stringifyBigIntJson(value), exact, 'long integers keep their digits');
-    const data = writeChange({ event: 'join', ...member(1, 'x'), clients: 1, users: 1 });
-    const received = (channel: string) =>
-      presenceEvent({ channel, data, binary: false, position: { epoch: 'e-1', offset: 4 } });
-    t.strictSame(received('presence c'), { event: 'join', ...member(1, 'x'), clients: 1, users: 1, channel: 'c', id: 'e-1:4' });
-    t.equal(received('c'), null);
-  },
-);
+t.test('Presence entries: an event has its channel and ID, and info is parsed as JSON', async (t) => {
+  t.strictSame(
+    ['', '{"age":7}', 'away'].map((info) => infoOf(info)),
+    [null, { age: 7 }, 'away'],
+  );
+  const exact = '{"ids":[12345678901234567891,-9007199254740993,7],"__proto__":"12345678901234567891","x":1.5}';
+  const value = infoOf(exact, parseBigIntJson) as { ids: unknown[] };
+  t.strictSame(value.ids, [12345678901234567891n, -9007199254740993n, 7]);
+  t.equal(stringifyBigIntJson(value), exact, 'long integers keep their digits');
+  const data = writeChange({ event: 'join', ...member(1, 'x'), clients: 1, users: 1 });
+  const received = (channel: string) =>
+    presenceEvent({ channel, data, binary: false, position: { epoch: 'e-1', offset: 4 } });
+  t.strictSame(received('presence c'), {
+    event: 'join',
+    ...member(1, 'x'),
+    clients: 1,
+    users: 1,
+    channel: 'c',
+    id: 'e-1:4',
+  });
+  t.equal(received('c'), null);
+});

@@ -8,7 +8,7 @@ import { type PresenceMember, readEntry } from '../../../src/core/presence/entry
 import { addToChecksum, EMPTY_CHECKSUM } from '../../../src/core/presence/member-set.js';
 import type { NodeDigests } from '../../../src/core/presence/node-digests.js';
 import { PresenceReconciler, type ReconcilerLimits } from '../../../src/core/presence/reconciler.js';
-import { testStore, entry, epoch } from '../history/fixtures.js';
+import { entry, epoch, testStore } from '../history/fixtures.js';
 import { testClock } from '../test-clock.js';
 
 const member = (boot: number, number: number, info = ''): PresenceMember => ({
@@ -96,52 +96,52 @@ function setup(limits: Partial<ReconcilerLimits> = {}) {
 }
 const [a, b, c] = [member(1, 1), member(1, 2), member(2, 1)];
 
+t.test('PresenceReconciler: writes each change once and requests a resync if the checksum differs', async (t) => {
+  const { reconciler, update, run, resyncs, list } = setup();
+  update(1, [a]);
+  update(1, [a]);
+  update(1, [{ ...a, info: '!' }]);
+  t.strictSame([run(), resyncs()], [['join 1.1', 'update 1.1!'], []]);
+  update(1, [], { gone: [a], sum: sumOf([b]) });
+  t.strictSame([run(), resyncs()], [['leave 1.1!'], ['1 c']]);
+  update(1, [], { sum: sumOf([b]) });
+  t.strictSame(resyncs(), [], 'the resync is requested once');
+  update(1, [b], { whole: true });
+  update(2, [c]);
+  t.strictSame([run(), resyncs()], [['join 1.2', 'join 2.1'], []]);
+  t.strictSame(reconciler.counts(), { recorded: 1, members: 2 });
+  t.match(list(), { members: [b, c], more: false, clients: 2, users: 2 });
+  t.match(list(1), { members: [b], more: true, clients: 2 });
+  t.match(list(0), { members: [], more: true, clients: 2 });
+  update(1, [a], { whole: true });
+  t.strictSame(run(), ['join 1.1', 'leave 1.2'], 'a member missing from the full list leaves');
+});
+
 t.test(
-  'PresenceReconciler: writes each change once and requests a resync if the checksum differs',
+  'PresenceReconciler: applies digests of the current view and removes the members of dead processes',
   async (t) => {
-    const { reconciler, update, run, resyncs, list } = setup();
+    const { reconciler, state, update, sendDigest, run, resyncs } = setup();
     update(1, [a]);
-    update(1, [a]);
-    update(1, [{ ...a, info: '!' }]);
-    t.strictSame([run(), resyncs()], [['join 1.1', 'update 1.1!'], []]);
-    update(1, [], { gone: [a], sum: sumOf([b]) });
-    t.strictSame([run(), resyncs()], [['leave 1.1!'], ['1 c']]);
-    update(1, [], { sum: sumOf([b]) });
-    t.strictSame(resyncs(), [], 'the resync is requested once');
-    update(1, [b], { whole: true });
     update(2, [c]);
-    t.strictSame([run(), resyncs()], [['join 1.2', 'join 2.1'], []]);
-    t.strictSame(reconciler.counts(), { recorded: 1, members: 2 });
-    t.match(list(), { members: [b, c], more: false, clients: 2, users: 2 });
-    t.match(list(1), { members: [b], more: true, clients: 2 });
-    t.match(list(0), { members: [], more: true, clients: 2 });
-    update(1, [a], { whole: true });
-    t.strictSame(run(), ['join 1.1', 'leave 1.2'], 'a member missing from the full list leaves');
+    run();
+    sendDigest(1, { c: sumOf([a]) });
+    sendDigest(2, {});
+    t.strictSame([run(), resyncs()], [['leave 2.1'], []]);
+    sendDigest(1, { c: sumOf([a, b]), other: sumOf([a]) });
+    t.strictSame([run(), resyncs()], [[], ['1 c', '1 other']]);
+    sendDigest(1, {}, 'next');
+    t.strictSame([run(), resyncs()], [[], []], 'a digest for a future view is not applied yet');
+    state.digest = 'next';
+    reconciler.viewChanged();
+    t.strictSame(run(), ['leave 1.1']);
+    t.strictSame(reconciler.counts(), { recorded: 0, members: 0 });
+    update(2, [c]);
+    run();
+    state.living = [1];
+    reconciler.viewChanged();
+    t.strictSame(run(), ['leave 2.1'], 'the members of a dead process leave');
   },
 );
-
-t.test('PresenceReconciler: applies digests of the current view and removes the members of dead processes', async (t) => {
-  const { reconciler, state, update, sendDigest, run, resyncs } = setup();
-  update(1, [a]);
-  update(2, [c]);
-  run();
-  sendDigest(1, { c: sumOf([a]) });
-  sendDigest(2, {});
-  t.strictSame([run(), resyncs()], [['leave 2.1'], []]);
-  sendDigest(1, { c: sumOf([a, b]), other: sumOf([a]) });
-  t.strictSame([run(), resyncs()], [[], ['1 c', '1 other']]);
-  sendDigest(1, {}, 'next');
-  t.strictSame([run(), resyncs()], [[], []], 'a digest for a future view is not applied yet');
-  state.digest = 'next';
-  reconciler.viewChanged();
-  t.strictSame(run(), ['leave 1.1']);
-  t.strictSame(reconciler.counts(), { recorded: 0, members: 0 });
-  update(2, [c]);
-  run();
-  state.living = [1];
-  reconciler.viewChanged();
-  t.strictSame(run(), ['leave 2.1'], 'the members of a dead process leave');
-});
 
 t.test('PresenceReconciler: limits the channels visited and the changes written per tick', async (t) => {
   const { reconciler, state, update, run } = setup({ walkChannels: 4 });
@@ -224,24 +224,27 @@ t.test('PresenceReconciler: requests another resync after a refused write', asyn
   t.strictSame([run(2), resyncs()], [[], ['1 c']]);
 });
 
-t.test('PresenceReconciler: forgets a resync request with its session and applies an early digest when its view arrives', async (t) => {
-  const { reconciler, state, update, sendDigest, run, resyncs } = setup();
-  update(2, [c]);
-  update(1, [a], { sum: sumOf([a, b]) });
-  reconciler.sessionLost(1);
-  update(1, [a], { sum: sumOf([a, b]) });
-  t.strictSame(resyncs(), ['1 c', '1 c']);
-  run();
-  sendDigest(2, {});
-  t.strictSame(run(), ['leave 2.1']);
-  sendDigest(1, { other: sumOf([b]) }, 'next');
-  run();
-  t.strictSame(resyncs(), []);
-  state.digest = 'next';
-  reconciler.viewChanged();
-  run();
-  t.strictSame(resyncs(), ['1 other']);
-});
+t.test(
+  'PresenceReconciler: forgets a resync request with its session and applies an early digest when its view arrives',
+  async (t) => {
+    const { reconciler, state, update, sendDigest, run, resyncs } = setup();
+    update(2, [c]);
+    update(1, [a], { sum: sumOf([a, b]) });
+    reconciler.sessionLost(1);
+    update(1, [a], { sum: sumOf([a, b]) });
+    t.strictSame(resyncs(), ['1 c', '1 c']);
+    run();
+    sendDigest(2, {});
+    t.strictSame(run(), ['leave 2.1']);
+    sendDigest(1, { other: sumOf([b]) }, 'next');
+    run();
+    t.strictSame(resyncs(), []);
+    state.digest = 'next';
+    reconciler.viewChanged();
+    run();
+    t.strictSame(resyncs(), ['1 other']);
+  },
+);
 
 t.test('PresenceReconciler: discards the updates of a process whose session is lost during a takeover', async (t) => {
   const { reconciler, state, acquisitions, update, run } = setup();
@@ -257,40 +260,42 @@ t.test('PresenceReconciler: discards the updates of a process whose session is l
   t.strictSame([...reports.all()], []);
 });
 
-t.test('PresenceReconciler: takes over a stream only if it has reported members, and then rebuilds its log', async (t) => {
-  const { reconciler, state, acquisitions, opened, update, sendDigest, run, resyncs, list } = setup({ walkChannels: 4 });
-  update(1, [a]);
-  update(2, [c], { channel: 'd' });
-  run();
-  state.leads = false;
-  reconciler.schedule('c');
-  reconciler.schedule('empty');
-  run();
-  t.equal(acquisitions.length, 1);
-  state.leads = true;
-  t.match(list(), { members: [a], clients: 1 });
-  t.strictSame([opened, reconciler.counts()], [['c', 'd', 'c'], { recorded: 2, members: 2 }]);
-  sendDigest(1, { c: sumOf([a, b]) });
-  run();
-  t.strictSame(resyncs(), ['1 c']);
-  state.living = [];
-  reconciler.viewChanged();
-  t.match(list(), { members: [], clients: 0 }, 'a query does not list the members of dead processes');
-  t.strictSame(run(), ['leave 1.1', 'leave 2.1']);
-});
-
 t.test(
-  'PresenceReconciler: suppresses events above the member limit and limits the size of a list',
+  'PresenceReconciler: takes over a stream only if it has reported members, and then rebuilds its log',
   async (t) => {
-    const { reconciler, entries, counted, update, list } = setup({ presenceChangesUpTo: 1, presenceListed: 9 });
-    const forwarded = (): boolean[] => entries.map((entry) => reconciler.committed('c', entry));
-    for (const one of [a, b, c]) update(one === c ? 2 : 1, [one]);
-    t.strictSame(forwarded(), [true, true, false]);
-    t.equal(counted.at(-1), 'presence_withheld_total 1');
-    update(1, [], { gone: [a, b], sum: 0 });
-    t.strictSame(forwarded(), Array(5).fill(true), 'events resume below the limit');
-    const large = [1, 2, 3].map((number) => member(1, number, 'x'.repeat(1_200_000)));
-    update(1, large);
-    t.match(list(), { members: { length: 3 }, more: true, clients: 4 });
+    const { reconciler, state, acquisitions, opened, update, sendDigest, run, resyncs, list } = setup({
+      walkChannels: 4,
+    });
+    update(1, [a]);
+    update(2, [c], { channel: 'd' });
+    run();
+    state.leads = false;
+    reconciler.schedule('c');
+    reconciler.schedule('empty');
+    run();
+    t.equal(acquisitions.length, 1);
+    state.leads = true;
+    t.match(list(), { members: [a], clients: 1 });
+    t.strictSame([opened, reconciler.counts()], [['c', 'd', 'c'], { recorded: 2, members: 2 }]);
+    sendDigest(1, { c: sumOf([a, b]) });
+    run();
+    t.strictSame(resyncs(), ['1 c']);
+    state.living = [];
+    reconciler.viewChanged();
+    t.match(list(), { members: [], clients: 0 }, 'a query does not list the members of dead processes');
+    t.strictSame(run(), ['leave 1.1', 'leave 2.1']);
   },
 );
+
+t.test('PresenceReconciler: suppresses events above the member limit and limits the size of a list', async (t) => {
+  const { reconciler, entries, counted, update, list } = setup({ presenceChangesUpTo: 1, presenceListed: 9 });
+  const forwarded = (): boolean[] => entries.map((entry) => reconciler.committed('c', entry));
+  for (const one of [a, b, c]) update(one === c ? 2 : 1, [one]);
+  t.strictSame(forwarded(), [true, true, false]);
+  t.equal(counted.at(-1), 'presence_withheld_total 1');
+  update(1, [], { gone: [a, b], sum: 0 });
+  t.strictSame(forwarded(), Array(5).fill(true), 'events resume below the limit');
+  const large = [1, 2, 3].map((number) => member(1, number, 'x'.repeat(1_200_000)));
+  update(1, large);
+  t.match(list(), { members: { length: 3 }, more: true, clients: 4 });
+});

@@ -55,7 +55,8 @@ export function parseHistoryQuery(input: {
 }
 
 /** Formats a value for an error message. Objects are not converted, because their `toString` may not be callable. */
-const describeValue = (value: unknown): string => (typeof value === 'object' ? 'an object' : String(value).slice(0, 24));
+const describeValue = (value: unknown): string =>
+  typeof value === 'object' ? 'an object' : String(value).slice(0, 24);
 
 const DEFAULT_LIMIT = 100;
 
@@ -129,7 +130,10 @@ export class PagedRead {
       if (!this.newest && this.isFull) return;
       this.found.push(message);
       this.bytes += bytesOf(message);
-      while (this.newest && (this.found.length > this.maxMessages || (this.found.length > 1 && this.bytes > this.maxBytes)))
+      while (
+        this.newest &&
+        (this.found.length > this.maxMessages || (this.found.length > 1 && this.bytes > this.maxBytes))
+      )
         this.bytes -= bytesOf(this.found.shift()!);
     }
   }

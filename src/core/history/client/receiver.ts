@@ -9,7 +9,14 @@ import type { Peer } from '../../peers/peer.js';
 import type { Delivered } from '../../ports.js';
 import { channelOfPresenceStream } from '../../presence-stream-name.js';
 import type { History } from '../history.js';
-import { containsPosition, type EpochHistory, epochIndex, formatPosition, epochIndexAt, positionAt } from '../position.js';
+import {
+  containsPosition,
+  type EpochHistory,
+  epochIndex,
+  epochIndexAt,
+  formatPosition,
+  positionAt,
+} from '../position.js';
 import type { ReadReply } from '../replication/read-handler.js';
 import { messagesOf } from '../replication/read-handler.js';
 
@@ -147,7 +154,10 @@ export class StreamReceiver {
   private buffer(message: Message): void {
     this.buffered.push(message);
     this.bufferedBytes += bytesOf(message);
-    if (this.buffered.length > this.context.tuning.historyHeld || this.bufferedBytes > this.context.tuning.historyHeldBytes) {
+    if (
+      this.buffered.length > this.context.tuning.historyHeld ||
+      this.bufferedBytes > this.context.tuning.historyHeldBytes
+    ) {
       // Keep the buffered messages, and restart the channel at the oldest of them.
       this.skipTo(null, 'the buffer limit was exceeded while missing messages were being backfilled');
       this.drain();

@@ -19,7 +19,7 @@ import type { SubscriptionRegistry } from '../../routing/subscription-registry.j
 import type { History } from '../history.js';
 import { type EpochHistory, positionAt, positionIn } from '../position.js';
 import { exceedsSize, messagesOf, type ReadReply } from '../replication/read-handler.js';
-import { RecoveryLimiter, BUFFER_POLL_MS } from './recovery-limiter.js';
+import { BUFFER_POLL_MS, RecoveryLimiter } from './recovery-limiter.js';
 
 /** A streamed replay is abandoned when the subscriber's send buffer stays full for this long. */
 const STALL_TIMEOUT_MS = 60_000;

@@ -125,17 +125,12 @@ export class LeaderState {
 
   /** Returns true if nothing is in flight and all replicas have acknowledged `lastOffset`. */
   isIdle(lastOffset: number): boolean {
-    const {
-      ready,
-      isDirty,
-      delivering,
-      uncommitted,
-      pendingDrops,
-      progress,
-      replicaIds,
-      pendingPurges,
-    } = this;
-    if (!ready || isDirty || delivering || uncommitted.length > 0 || pendingDrops.size > 0 || pendingPurges.length > 0) return false;
-    return progress.length === replicaIds.length && progress.every((replica) => isSessionCurrent(replica) && replica.acked === lastOffset);
+    const { ready, isDirty, delivering, uncommitted, pendingDrops, progress, replicaIds, pendingPurges } = this;
+    if (!ready || isDirty || delivering || uncommitted.length > 0 || pendingDrops.size > 0 || pendingPurges.length > 0)
+      return false;
+    return (
+      progress.length === replicaIds.length &&
+      progress.every((replica) => isSessionCurrent(replica) && replica.acked === lastOffset)
+    );
   }
 }

@@ -82,7 +82,13 @@ export class Leader {
     );
   }
 
-  private accept(stream: Stream, leaderState: LeaderState, peer: Peer | null, request: AppendRequest, respond: AppendCallback): void {
+  private accept(
+    stream: Stream,
+    leaderState: LeaderState,
+    peer: Peer | null,
+    request: AppendRequest,
+    respond: AppendCallback,
+  ): void {
     const by = peer?.record.boot ?? this.context.boot;
     const { seq, after, key } = request;
     leaderState.lastSeqs ??= stream.log.lastSeqByPublisher();
@@ -134,7 +140,9 @@ export class Leader {
   }
 
   private isFull(leaderState: LeaderState): boolean {
-    return leaderState.uncommitted.length >= MAX_UNCOMMITTED || this.uncommittedBytes > this.context.tuning.historyQueueBytes;
+    return (
+      leaderState.uncommitted.length >= MAX_UNCOMMITTED || this.uncommittedBytes > this.context.tuning.historyQueueBytes
+    );
   }
 
   private add(stream: Stream, leaderState: LeaderState, entry: StoredEntry, respond: AppendCallback): void {
@@ -227,7 +235,8 @@ export class Leader {
   /** Completes the purges that all replicas have acknowledged. */
   private completePurges(stream: Stream, leaderState: LeaderState): void {
     if (leaderState.pendingPurges.length === 0 || this.replicatedOffset(stream, leaderState) === null) return;
-    const isComplete = ({ upTo }: PendingPurge): boolean => leaderState.progress.every(({ purgedOffset }) => purgedOffset >= upTo);
+    const isComplete = ({ upTo }: PendingPurge): boolean =>
+      leaderState.progress.every(({ purgedOffset }) => purgedOffset >= upTo);
     const completed = leaderState.pendingPurges.filter(isComplete);
     leaderState.pendingPurges = leaderState.pendingPurges.filter((purge) => !completed.includes(purge));
     for (const { done } of completed) done(true);
@@ -237,7 +246,11 @@ export class Leader {
 
   /** Refuses all uncommitted entries and pending purges, so that their senders retry. */
   refuse(leaderState: LeaderState): void {
-    for (let pending = leaderState.uncommitted.shift(); pending !== undefined; pending = leaderState.uncommitted.shift()) {
+    for (
+      let pending = leaderState.uncommitted.shift();
+      pending !== undefined;
+      pending = leaderState.uncommitted.shift()
+    ) {
       this.uncommittedBytes -= uncommittedBytesOf(pending.entry);
       pending.respondToPublisher(REFUSED);
       pending.respondToDuplicates(REFUSED);

@@ -119,7 +119,9 @@ export class Leadership {
       from = peer;
     }
     const all = [stream, ...(stream.replicaReports?.values() ?? [])];
-    const divergedOffset = all.every((range) => isPrefix(range, best)) ? null : Math.max(...all.map((range) => range.lastOffset));
+    const divergedOffset = all.every((range) => isPrefix(range, best))
+      ? null
+      : Math.max(...all.map((range) => range.lastOffset));
     // If the logs have diverged, `best` is the longest one on this node's branch, and its entries are retained.
     if (divergedOffset !== null && (from === null || stream.isPresence))
       return this.begin(stream, { reset: 'diverged', lastOffset: divergedOffset });
@@ -140,7 +142,8 @@ export class Leadership {
     const isOf = (boot: number, { epochHistory }: LogRange): boolean =>
       epoch.startsWith(epochPrefixOf(boot)) && epochHistory.at(-1)?.epoch === epoch;
     if (isOf(this.context.boot, stream)) return stream.lastOffset;
-    for (const [peer, report] of stream.replicaReports ?? []) if (isOf(peer.record.boot, report)) return report.lastOffset;
+    for (const [peer, report] of stream.replicaReports ?? [])
+      if (isOf(peer.record.boot, report)) return report.lastOffset;
     // The log may have grown since it was reported, so no finite offset is safe.
     return Number.POSITIVE_INFINITY;
   }
@@ -259,7 +262,8 @@ export class Leadership {
   }
 
   rulesChanged(): void {
-    for (const stream of this.streams.awake()) if (stream.leaderState !== null) this.checkRules(stream, stream.leaderState);
+    for (const stream of this.streams.awake())
+      if (stream.leaderState !== null) this.checkRules(stream, stream.leaderState);
     this.recheckAll();
   }
 
@@ -304,8 +308,10 @@ export class Leadership {
   private reconcileReport(stream: Stream, leaderState: LeaderState, peer: Peer, report: ReplicaStateEntry): void {
     if (isPrefix(report, stream)) {
       stream.notifyOffset = laterNotifyOffset(stream.notifyOffset, report.notifyOffset);
-      if (report.purgedOffset > stream.purgedOffset) this.history.leader.remove(stream, leaderState, report.purgedOffset);
-      if (!leaderState.replicaIds.includes(peer.nodeId)) this.history.replicator.dropReplica(stream, leaderState, peer.nodeId);
+      if (report.purgedOffset > stream.purgedOffset)
+        this.history.leader.remove(stream, leaderState, report.purgedOffset);
+      if (!leaderState.replicaIds.includes(peer.nodeId))
+        this.history.replicator.dropReplica(stream, leaderState, peer.nodeId);
       return;
     }
     this.stepDown(stream, leaderState);

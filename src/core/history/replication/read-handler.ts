@@ -62,7 +62,8 @@ export class ReadHandler {
     this.streams.trim(stream);
     if (request.what === 'members') this.members(stream, leaderState, request.limit, reply);
     else if (request.what === 'remove') this.remove(stream, leaderState, reply);
-    else if (isConfirmed || !this.isUnknownPosition(stream, leaderState, request)) reply(this.buildResponse(stream, leaderState, request));
+    else if (isConfirmed || !this.isUnknownPosition(stream, leaderState, request))
+      reply(this.buildResponse(stream, leaderState, request));
     else {
       this.history.replicator.confirmLeadership(stream, leaderState);
       this.park(stream, request, reply);
@@ -82,7 +83,11 @@ export class ReadHandler {
    * while this process was stalled, so the caller must confirm leadership with the replicas before it rejects the
    * position.
    */
-  private isUnknownPosition({ epochHistory }: Stream, leaderState: LeaderState, { what, epoch, offset }: ReadRequest): boolean {
+  private isUnknownPosition(
+    { epochHistory }: Stream,
+    leaderState: LeaderState,
+    { what, epoch, offset }: ReadRequest,
+  ): boolean {
     if (what !== 'after' || epoch === '' || leaderState.replicaIds.length === 0) return false;
     return positionIn({ epochHistory, lastOffset: leaderState.committed }, { epoch, offset }) === null;
   }

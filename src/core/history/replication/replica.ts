@@ -118,7 +118,10 @@ export class Replica {
     // A former leader finished notifying hooks after the transfer. That is a fact, so rule H3 does not apply.
     const report = stream.replicaReports?.get(peer);
     if (report !== undefined)
-      stream.replicaReports!.set(peer, { ...report, notifyOffset: laterNotifyOffset(report.notifyOffset, notifyOffset) });
+      stream.replicaReports!.set(peer, {
+        ...report,
+        notifyOffset: laterNotifyOffset(report.notifyOffset, notifyOffset),
+      });
     if (containsPosition(stream, { epoch, offset: notifyOffset - 1 }))
       stream.notifyOffset = laterNotifyOffset(stream.notifyOffset, notifyOffset);
   }

@@ -37,7 +37,8 @@ export class Replicator {
     leaderState.progress = before.filter(
       ({ peer }) => others.includes(peer.nodeId) && this.history.peers.find(peer.nodeId) === peer,
     );
-    for (const { peer } of before) if (!others.includes(peer.nodeId)) this.dropReplica(stream, leaderState, peer.nodeId);
+    for (const { peer } of before)
+      if (!others.includes(peer.nodeId)) this.dropReplica(stream, leaderState, peer.nodeId);
     for (const [peer] of stream.replicaReports ?? []) {
       if (!others.includes(peer.nodeId) && peer.nodeId !== this.context.selfId)
         this.dropReplica(stream, leaderState, peer.nodeId);
@@ -45,7 +46,8 @@ export class Replicator {
     for (const nodeId of leaderState.pendingDrops.keys()) {
       if (others.includes(nodeId) || !this.history.peers.find(nodeId)?.inView) leaderState.completeDrop(nodeId);
     }
-    for (const nodeId of others) if (!this.isSyncing(leaderState, nodeId)) this.scheduleFullSync(stream, leaderState, nodeId);
+    for (const nodeId of others)
+      if (!this.isSyncing(leaderState, nodeId)) this.scheduleFullSync(stream, leaderState, nodeId);
   }
 
   private isSyncing(leaderState: LeaderState, nodeId: string): boolean {
@@ -119,7 +121,8 @@ export class Replicator {
         continue;
       }
       pendingWork.delete(stream);
-      if (leaderState?.replicaIds.includes(nodeId) && !this.isSyncing(leaderState, nodeId)) this.sendFullSync(stream, leaderState, peer);
+      if (leaderState?.replicaIds.includes(nodeId) && !this.isSyncing(leaderState, nodeId))
+        this.sendFullSync(stream, leaderState, peer);
     }
   }
 
@@ -147,7 +150,10 @@ export class Replicator {
   private sendFullSync(stream: Stream, leaderState: LeaderState, peer: Peer): void {
     const report = stream.replicaReports?.get(peer);
     const fits =
-      report !== undefined && isPrefix(report, stream) && report.lastOffset + 1 >= stream.firstOffset && report.lastOffset > 0;
+      report !== undefined &&
+      isPrefix(report, stream) &&
+      report.lastOffset + 1 >= stream.firstOffset &&
+      report.lastOffset > 0;
     const base = fits ? Math.min(report.lastOffset, stream.lastOffset) : 0;
     stream.replicaReports?.delete(peer);
     if (stream.replicaReports?.size === 0) stream.replicaReports = null;
@@ -205,13 +211,15 @@ export class Replicator {
 
   /** Sends the purge offset to the replicas. A replica that is not synced yet receives it with its full sync. */
   removed(stream: Stream, leaderState: LeaderState): void {
-    for (const replica of leaderState.progress) if (isSessionCurrent(replica)) this.sendEmptyAppend(stream, leaderState, replica);
+    for (const replica of leaderState.progress)
+      if (isSessionCurrent(replica)) this.sendEmptyAppend(stream, leaderState, replica);
   }
 
   /** Asks the replicas whether they still accept this leader. */
   confirmLeadership(stream: Stream, leaderState: LeaderState): void {
     for (const replica of leaderState.progress)
-      if (isSessionCurrent(replica) && replica.confirmId === 0) replica.confirmId = this.sendEmptyAppend(stream, leaderState, replica);
+      if (isSessionCurrent(replica) && replica.confirmId === 0)
+        replica.confirmId = this.sendEmptyAppend(stream, leaderState, replica);
   }
 
   private sendEmptyAppend(stream: Stream, leaderState: LeaderState, replica: ReplicaProgress): number {
@@ -289,7 +297,8 @@ export class Replicator {
   /** Schedules a full sync of the peer's streams, because frames in flight may have been lost. */
   sessionLost(peer: Peer, streams: Iterable<Stream>): void {
     for (const stream of streams)
-      if (stream.leaderState?.replicaIds.includes(peer.nodeId)) this.scheduleFullSync(stream, stream.leaderState, peer.nodeId);
+      if (stream.leaderState?.replicaIds.includes(peer.nodeId))
+        this.scheduleFullSync(stream, stream.leaderState, peer.nodeId);
   }
 
   /** Discards the pending work for members that have left. */

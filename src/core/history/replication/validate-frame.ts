@@ -28,13 +28,16 @@ export function isValidHistoryFrame(frame: ReplicaState | HistoryDataFrame): boo
       return frame.entries.every((report) => report.epochHistory.length > 0 && isLogRange(report));
     case 'replicate':
       return (
-        isOffset(frame.from) && isEpochHistory(frame.epochHistory) && (frame.base === 0 || frame.from === frame.base + 1)
+        isOffset(frame.from) &&
+        isEpochHistory(frame.epochHistory) &&
+        (frame.base === 0 || frame.from === frame.base + 1)
       );
     case 'fetchLogResponse':
       return isOffset(frame.firstOffset) && isLogRange(frame);
     case 'readAnswer':
       return (
-        frame.outcome === 'refused' || (frame.epochHistory.length > 0 && isOffset(frame.firstOffset) && isLogRange(frame))
+        frame.outcome === 'refused' ||
+        (frame.epochHistory.length > 0 && isOffset(frame.firstOffset) && isLogRange(frame))
       );
     case 'streamPosition':
       return frame.epochHistory.length > 0 && isLogRange(frame);

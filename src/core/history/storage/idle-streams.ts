@@ -55,7 +55,8 @@ export class IdleStreamPacker {
     if (isPresence || parked !== null || epochHistory.length === 0) return false;
     const { replicas, selfId, digest } = this.deps;
     const isChecked = checkedViewDigest === digest();
-    if (leaderState === null) return reports === null && (isChecked || checkedViewDigest === '') && replicas(name)[0] !== selfId;
+    if (leaderState === null)
+      return reports === null && (isChecked || checkedViewDigest === '') && replicas(name)[0] !== selfId;
     if (!isChecked || !leaderState.isIdle(lastOffset)) return false;
     // Reports from current replicas are superseded by their progress and can be discarded.
     for (const peer of reports?.keys() ?? []) if (!leaderState.replicaIds.includes(peer.nodeId)) return false;
@@ -133,7 +134,8 @@ export class IdleStreamPacker {
     }));
     stream.leaderState = leaderState;
     // If the replica set is outdated, the digest stays empty and leadership.ts rechecks the replicas.
-    const isCurrent = replicaSet.digest === this.deps.digest() && this.current.get(this.deps.replicas(stream.name)) === replicaSet;
+    const isCurrent =
+      replicaSet.digest === this.deps.digest() && this.current.get(this.deps.replicas(stream.name)) === replicaSet;
     if (isCurrent && leaderState.isIdle(lastOffset)) stream.checkedViewDigest = replicaSet.digest;
     if (--replicaSet.packedStreams === 0 && !isCurrent) this.replicaSets.delete(replicaSet.number);
   }
@@ -160,7 +162,8 @@ export class IdleStreamPacker {
 
   /** Marks all replica sets as outdated, so that packed streams are rechecked when they are unpacked. */
   invalidateReplicaSets(): void {
-    for (const { number, packedStreams } of this.current.values()) if (packedStreams === 0) this.replicaSets.delete(number);
+    for (const { number, packedStreams } of this.current.values())
+      if (packedStreams === 0) this.replicaSets.delete(number);
     this.current = new Map();
   }
 }

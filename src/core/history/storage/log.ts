@@ -144,7 +144,8 @@ export class EntryLog {
   /** Returns the highest sequence number of each process that published without an idempotency key. */
   lastSeqByPublisher(): Map<number, number> {
     const last = new Map<number, number>();
-    for (const { key, by, seq } of this.entriesWithoutData()) if (key === '') last.set(by, Math.max(last.get(by) ?? 0, seq));
+    for (const { key, by, seq } of this.entriesWithoutData())
+      if (key === '') last.set(by, Math.max(last.get(by) ?? 0, seq));
     return last;
   }
 

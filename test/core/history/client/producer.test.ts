@@ -1,4 +1,3 @@
-
 import t from 'tap';
 import type { Append } from '../../../../src/core/frames/history.js';
 import { Producer } from '../../../../src/core/history/client/producer.js';
@@ -51,7 +50,7 @@ t.test('Producer: limits pending publishes by count and by bytes', async (t) => 
   t.equal(producer.waiting, 3);
 });
 
-t.test('Producer: resends a channel\'s publishes in order after a refusal', async (t) => {
+t.test("Producer: resends a channel's publishes in order after a refusal", async (t) => {
   const { sent, results, publish, respond, run } = setup();
   for (let i = 0; i < 2; i++) publish();
   respond(sent[0], 'refused');

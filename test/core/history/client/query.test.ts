@@ -57,7 +57,13 @@ function runQuery(query: HistoryQuery, maxBytes = 1e6) {
     const length = isKnown ? Math.max(0, Math.min(limit, PAGE_SIZE, LAST_OFFSET - first + 1)) : 0;
     const messages = Array.from({ length }, (_, i) => message(first + i));
     const outcome = isKnown ? 'ok' : 'unknown_epoch';
-    done({ outcome, epochHistory: EPOCH_HISTORY, lastOffset: LAST_OFFSET, first, entries: messages } as unknown as ReadReply);
+    done({
+      outcome,
+      epochHistory: EPOCH_HISTORY,
+      lastOffset: LAST_OFFSET,
+      first,
+      entries: messages,
+    } as unknown as ReadReply);
   };
   const { epoch, offset } = query.since ?? { epoch: '', offset: 0 };
   const what = offset < 0 ? 'newest' : query.since ? 'after' : 'head';
@@ -94,14 +100,11 @@ t.test('PagedRead: returns only the current position if the limit is 0', async (
   );
 });
 
-t.test(
-  'PagedRead: returns the messages right after a position, or the newest of them in reverse order',
-  async (t) => {
-    t.strictSame(runQuery({ since, limit: 20 }).offsets, range(41, 60));
-    t.strictSame(runQuery({ since, limit: 20, reverse: true }).offsets, range(111, 130).reverse());
-    t.strictSame(runQuery({ since: { epoch: 'b-1', offset: LAST_OFFSET } }).offsets, []);
-  },
-);
+t.test('PagedRead: returns the messages right after a position, or the newest of them in reverse order', async (t) => {
+  t.strictSame(runQuery({ since, limit: 20 }).offsets, range(41, 60));
+  t.strictSame(runQuery({ since, limit: 20, reverse: true }).offsets, range(111, 130).reverse());
+  t.strictSame(runQuery({ since: { epoch: 'b-1', offset: LAST_OFFSET } }).offsets, []);
+});
 
 t.test('PagedRead: treats a negative offset as a position relative to the end', async (t) => {
   const before = { epoch: '', offset: -30 };

@@ -1,4 +1,3 @@
-
 import t from 'tap';
 import type { Read } from '../../../../src/core/frames/history.js';
 import { Reader } from '../../../../src/core/history/client/reader.js';
@@ -72,24 +71,21 @@ t.test('Reader: sends identical requests of one tick once and responds to each c
   t.equal(sent.length, 3, 'a request in a later tick is sent separately');
 });
 
-t.test(
-  'Reader: retries a refused request and returns null after the timeout',
-  async (t) => {
-    const { reader, sent, read, run, respond, requested } = setup();
-    read('a');
-    run(10);
-    respond(sent[0], 'refused');
-    t.strictSame(run(19), []);
-    t.equal(sent.length, 1);
-    run(1);
-    t.strictSame(requested(), ['x a', 'x a']);
-    t.strictSame(run(960), []);
-    t.strictSame(run(40), ['a nothing']);
-    t.equal(reader.waiting, 0);
-    respond(sent[1]);
-    t.strictSame(run(100), []);
-  },
-);
+t.test('Reader: retries a refused request and returns null after the timeout', async (t) => {
+  const { reader, sent, read, run, respond, requested } = setup();
+  read('a');
+  run(10);
+  respond(sent[0], 'refused');
+  t.strictSame(run(19), []);
+  t.equal(sent.length, 1);
+  run(1);
+  t.strictSame(requested(), ['x a', 'x a']);
+  t.strictSame(run(960), []);
+  t.strictSame(run(40), ['a nothing']);
+  t.equal(reader.waiting, 0);
+  respond(sent[1]);
+  t.strictSame(run(100), []);
+});
 
 t.test('Reader: resends a request when the leader or its session changes', async (t) => {
   const { reader, peers, at, sent, read, run, respond, requested, responses } = setup();

@@ -82,7 +82,7 @@ t.test(
   },
 );
 
-t.test('StreamReceiver: returns the backfill\'s delivery counts when the same message later arrives live', async (t) => {
+t.test("StreamReceiver: returns the backfill's delivery counts when the same message later arrives live", async (t) => {
   const { receiver, delivered, respond } = setup();
   receiver.backfill();
   respond(2, 3);
@@ -91,7 +91,11 @@ t.test('StreamReceiver: returns the backfill\'s delivery counts when the same me
     Array(2).fill({ success: 1, fail: 0 }),
   );
   receiver.receive(message(4));
-  t.strictSame(receiver.receive(message(3)), { success: 0, fail: 0 }, 'the counts are discarded after the next live message');
+  t.strictSame(
+    receiver.receive(message(3)),
+    { success: 0, fail: 0 },
+    'the counts are discarded after the next live message',
+  );
   t.strictSame(offsets(delivered), [1, 2, 3, 4]);
 });
 
@@ -147,24 +151,21 @@ t.test('StreamReceiver: records recent messages during a recovery, up to the lim
   t.strictSame(offsets(receiver.recent!), [9, 10], 'exactly the byte limit is allowed');
 });
 
-t.test(
-  'StreamReceiver: raises a gap and continues from the leader\'s last offset if a backfill fails',
-  async (t) => {
-    const delays: number[] = [];
-    const { receiver, delivered, requested, counted, gaps } = setup((ms) => void delays.push(ms));
-    const epochHistory = [epoch('a-1')];
-    for (const offset of [4, 8]) receiver.receive(message(offset));
-    requested.shift()!.done({ outcome: 'too_old', epochHistory, lastOffset: 7, firstOffset: 8, entries: [] });
-    t.match(gaps, [/no longer contains the last delivered position \(too_old\)/]);
-    t.strictSame(counted, ['1 reset']);
-    t.strictSame(offsets(delivered), [1, 8]);
-    t.strictSame(receiver.position, { epoch: 'a-1', offset: 8 });
-    t.strictSame(delays, [], 'no retry is scheduled');
-    receiver.receive(message(20));
-    requested.shift()!.done({ outcome: 'too_old', epochHistory, lastOffset: 15, firstOffset: 16, entries: [] });
-    t.strictSame(delays, [50], 'the remaining gap is retried');
-  },
-);
+t.test("StreamReceiver: raises a gap and continues from the leader's last offset if a backfill fails", async (t) => {
+  const delays: number[] = [];
+  const { receiver, delivered, requested, counted, gaps } = setup((ms) => void delays.push(ms));
+  const epochHistory = [epoch('a-1')];
+  for (const offset of [4, 8]) receiver.receive(message(offset));
+  requested.shift()!.done({ outcome: 'too_old', epochHistory, lastOffset: 7, firstOffset: 8, entries: [] });
+  t.match(gaps, [/no longer contains the last delivered position \(too_old\)/]);
+  t.strictSame(counted, ['1 reset']);
+  t.strictSame(offsets(delivered), [1, 8]);
+  t.strictSame(receiver.position, { epoch: 'a-1', offset: 8 });
+  t.strictSame(delays, [], 'no retry is scheduled');
+  receiver.receive(message(20));
+  requested.shift()!.done({ outcome: 'too_old', epochHistory, lastOffset: 15, firstOffset: 16, entries: [] });
+  t.strictSame(delays, [50], 'the remaining gap is retried');
+});
 
 t.test(
   'StreamReceiver: delivers the buffered messages of a reset channel even if the leader is further ahead',
@@ -217,7 +218,11 @@ t.test('StreamReceiver: backfills if it is behind the position that the leader a
   respond(2);
   const next = { ...message(3), position: { epoch: 'b-1', offset: 3 } };
   receiver.onLeaderPosition(epochHistory, 2);
-  t.strictSame(receiver.receive({ ...next, position: { epoch: 'b-1', offset: 4 } }), { success: 7, fail: 0 }, 'an early message is buffered');
+  t.strictSame(
+    receiver.receive({ ...next, position: { epoch: 'b-1', offset: 4 } }),
+    { success: 7, fail: 0 },
+    'an early message is buffered',
+  );
   t.equal(requested.length, 1);
   t.strictSame(receiver.receive(message(3)), { success: 7, fail: 0 }, 'the offset belongs to another epoch');
   t.strictSame(receiver.receive(next), { success: 1, fail: 0 });

@@ -1,4 +1,3 @@
-
 import t from 'tap';
 import { StreamReceiver } from '../../../../src/core/history/client/receiver.js';
 import { RecoveryCoordinator } from '../../../../src/core/history/client/recovery.js';
@@ -76,7 +75,8 @@ function setup(limits = { historyHeld: 5, historyHeldBytes: 1000 }) {
   const subscriber = { id: '1', onMessage: () => true };
   const subscribe = (since: Since | null, degraded = false): void =>
     recoveries.subscribe(subscriber, 'c', since, degraded, (outcome) => outcomes.push(outcome));
-  const acknowledge = (outcome: SubscribeOutcome = { ok: true, degraded: false }): void => pendingAcks.shift()!(outcome);
+  const acknowledge = (outcome: SubscribeOutcome = { ok: true, degraded: false }): void =>
+    pendingAcks.shift()!(outcome);
   const respond = (first: number, count: number, lastOffset: number, outcome: ReadReply['outcome'] = 'ok'): void =>
     reads.shift()!.done({
       outcome,
@@ -112,33 +112,33 @@ function setup(limits = { historyHeld: 5, historyHeldBytes: 1000 }) {
   };
 }
 
+t.test('RecoveryCoordinator: reads all missed messages in pages after the interest is acknowledged', async (t) => {
+  const { recoveries, subscribed, reads, counted, subscribe, acknowledge, respond, results, released } = setup();
+  subscribe(at(3));
+  t.strictSame([reads.length, recoveries.waiting], [0, 1]);
+  acknowledge();
+  t.strictSame(reads[0].after, at(3));
+  respond(4, 2, 7);
+  t.strictSame(reads[0].after, at(5));
+  t.strictSame([results(), subscribed.size], [[], 0]);
+  respond(6, 2, 7);
+  t.strictSame(results(), [[7, true, null, [4, 5, 6, 7]]]);
+  t.strictSame([subscribed.size, counted, released(), recoveries.waiting], [1, ['recovered'], 1, 0]);
+});
+
 t.test(
-  'RecoveryCoordinator: reads all missed messages in pages after the interest is acknowledged',
+  'RecoveryCoordinator: adds messages that arrive during the read to the replay without gaps or duplicates',
   async (t) => {
-    const { recoveries, subscribed, reads, counted, subscribe, acknowledge, respond, results, released } = setup();
+    const { receiver, subscribe, acknowledge, respond, live, results } = setup();
+    receiver.begin(EPOCH_HISTORY, 5);
     subscribe(at(3));
-    t.strictSame([reads.length, recoveries.waiting], [0, 1]);
     acknowledge();
-    t.strictSame(reads[0].after, at(3));
-    respond(4, 2, 7);
-    t.strictSame(reads[0].after, at(5));
-    t.strictSame([results(), subscribed.size], [[], 0]);
-    respond(6, 2, 7);
+    live(6, 7);
+    respond(4, 3, 6);
     t.strictSame(results(), [[7, true, null, [4, 5, 6, 7]]]);
-    t.strictSame([subscribed.size, counted, released(), recoveries.waiting], [1, ['recovered'], 1, 0]);
+    t.equal(receiver.recent, null);
   },
 );
-
-t.test('RecoveryCoordinator: adds messages that arrive during the read to the replay without gaps or duplicates', async (t) => {
-  const { receiver, subscribe, acknowledge, respond, live, results } = setup();
-  receiver.begin(EPOCH_HISTORY, 5);
-  subscribe(at(3));
-  acknowledge();
-  live(6, 7);
-  respond(4, 3, 6);
-  t.strictSame(results(), [[7, true, null, [4, 5, 6, 7]]]);
-  t.equal(receiver.recent, null);
-});
 
 t.test('RecoveryCoordinator: waits until the receiver has reached the end of the replay', async (t) => {
   const { receiver, subscribe, acknowledge, respond, live, results } = setup();
@@ -168,8 +168,14 @@ t.test('RecoveryCoordinator: subscribes from the current position if the replay 
   };
   t.strictSame(missed(5), [[8, true, null, [4, 5, 6, 7, 8]], 'recovered']);
   t.strictSame(missed(6), [[9, false, 'held_too_much', []], 'held_too_much']);
-  t.strictSame(missed(5, 'ok', { historyHeld: 9, historyHeldBytes: 49 }), [[8, false, 'held_too_much', []], 'held_too_much']);
-  t.strictSame(missed(5, 'ok', { historyHeld: 9, historyHeldBytes: 50 }), [[8, true, null, [4, 5, 6, 7, 8]], 'recovered']);
+  t.strictSame(missed(5, 'ok', { historyHeld: 9, historyHeldBytes: 49 }), [
+    [8, false, 'held_too_much', []],
+    'held_too_much',
+  ]);
+  t.strictSame(missed(5, 'ok', { historyHeld: 9, historyHeldBytes: 50 }), [
+    [8, true, null, [4, 5, 6, 7, 8]],
+    'recovered',
+  ]);
   t.strictSame(missed(0, 'too_old'), [[3, false, 'too_old', []], 'too_old']);
 });
 
@@ -194,14 +200,17 @@ t.test('RecoveryCoordinator: subscribes after a read timeout only if the positio
   t.equal(reads.length, 0);
 });
 
-t.test('RecoveryCoordinator: rejects a subscriber that is ahead of its node if the leader is unavailable', async (t) => {
-  const { receiver, subscribe, acknowledge, reads, results } = setup();
-  receiver.begin(EPOCH_HISTORY, 5);
-  subscribe(at(9));
-  acknowledge();
-  reads[0].done(null);
-  t.strictSame(results(), ['timeout']);
-});
+t.test(
+  'RecoveryCoordinator: rejects a subscriber that is ahead of its node if the leader is unavailable',
+  async (t) => {
+    const { receiver, subscribe, acknowledge, reads, results } = setup();
+    receiver.begin(EPOCH_HISTORY, 5);
+    subscribe(at(9));
+    acknowledge();
+    reads[0].done(null);
+    t.strictSame(results(), ['timeout']);
+  },
+);
 
 t.test('RecoveryCoordinator: fails if the stream is reset during the recovery', async (t) => {
   const { receiver, backfills, reads, subscribe, acknowledge, respond, results } = setup();

@@ -1,4 +1,3 @@
-
 import t from 'tap';
 import { Leader } from '../../../../src/core/history/replication/leader.js';
 import {
@@ -8,7 +7,7 @@ import {
 } from '../../../../src/core/history/replication/leader-state.js';
 import type { Stream } from '../../../../src/core/history/storage/stream.js';
 import type { Peer } from '../../../../src/core/peers/peer.js';
-import { testStore, epoch, stubHistory, testContext } from '../fixtures.js';
+import { epoch, stubHistory, testContext, testStore } from '../fixtures.js';
 
 /** Creates the leader of channel `c`. `all.acked` is the last offset that all other replicas have. */
 function setup(historyQueueBytes = 1e9) {
@@ -109,7 +108,11 @@ t.test('Leader: detects duplicates by idempotency key, or else by publisher and 
   append(1, { key: 'k', by: 5 });
   append(1, { key: 'k' });
   ack(1);
-  t.strictSame(responses(), ['1 known 1 0', '1 accepted 1 3', '1 accepted 1 3'], 'a retry receives the original delivery counts');
+  t.strictSame(
+    responses(),
+    ['1 known 1 0', '1 accepted 1 3', '1 accepted 1 3'],
+    'a retry receives the original delivery counts',
+  );
   append(2, { key: 'k', by: 5 });
   append(2, { by: 7 });
   ack(2);
@@ -143,25 +146,28 @@ t.test('Leader: refuses a publish that arrives before its predecessor', async (t
   t.strictSame(responses(), ['4 accepted 3 3'], 'a skipped sequence number is allowed');
 });
 
-t.test('Leader: delivers the entries that the previous leader had not delivered and responds to their retries', async (t) => {
-  const { leader, stream, current, append, becomeLeader, ack, responses } = setup();
-  becomeLeader();
-  for (const seq of [1, 2, 3]) append(seq, { by: 7, bytes: seq });
-  const next = new LeaderState('f-1', 3);
-  Object.assign(next, { others: ['other'] });
-  leader.resume(stream, next, 1);
-  current.leaderState = next;
-  append(3, { by: 7, bytes: 3 });
-  append(1, { by: 7, bytes: 1 });
-  t.strictSame([ack(2), responses()], [[], []], 'nothing is delivered until the inherited log is replicated');
-  t.strictSame(
-    [ack(3), responses()],
-    [
-      ['began', '2: 2', '3: 3'],
-      ['1 known 1 0', '3 accepted 3 3'],
-    ],
-  );
-});
+t.test(
+  'Leader: delivers the entries that the previous leader had not delivered and responds to their retries',
+  async (t) => {
+    const { leader, stream, current, append, becomeLeader, ack, responses } = setup();
+    becomeLeader();
+    for (const seq of [1, 2, 3]) append(seq, { by: 7, bytes: seq });
+    const next = new LeaderState('f-1', 3);
+    Object.assign(next, { others: ['other'] });
+    leader.resume(stream, next, 1);
+    current.leaderState = next;
+    append(3, { by: 7, bytes: 3 });
+    append(1, { by: 7, bytes: 1 });
+    t.strictSame([ack(2), responses()], [[], []], 'nothing is delivered until the inherited log is replicated');
+    t.strictSame(
+      [ack(3), responses()],
+      [
+        ['began', '2: 2', '3: 3'],
+        ['1 known 1 0', '3 accepted 3 3'],
+      ],
+    );
+  },
+);
 
 t.test('Leader: limits the bytes of uncommitted entries, including 200 bytes of overhead each', async (t) => {
   const { leader, current, append, becomeLeader, ack, responses } = setup(500);
@@ -251,49 +257,63 @@ t.test('Leader: replicates and limits the entries that it writes itself', async 
   t.ok(write(1));
 });
 
-t.test('Leader: remembers the sequence numbers of departed processes only while their entries are in the log', async (t) => {
-  const { append, becomeLeader, ack, responses, current } = setup();
-  becomeLeader();
-  append(1, { by: 1, size: 3 });
-  for (let by = 3; by < 100; by++) {
-    append(1, { by, size: 3 });
-    ack(by - 1);
-  }
-  t.strictSame([...current.leaderState!.lastSeqs!.keys()], [1, 96, 97, 98, 99]);
-  responses();
-  append(1, { by: 1 });
-  append(1, { by: 99 });
-  t.strictSame(responses(), ['1 known 0 0', '1 known 98 0'], 'retries from current and recent members are still detected');
-});
+t.test(
+  'Leader: remembers the sequence numbers of departed processes only while their entries are in the log',
+  async (t) => {
+    const { append, becomeLeader, ack, responses, current } = setup();
+    becomeLeader();
+    append(1, { by: 1, size: 3 });
+    for (let by = 3; by < 100; by++) {
+      append(1, { by, size: 3 });
+      ack(by - 1);
+    }
+    t.strictSame([...current.leaderState!.lastSeqs!.keys()], [1, 96, 97, 98, 99]);
+    responses();
+    append(1, { by: 1 });
+    append(1, { by: 99 });
+    t.strictSame(
+      responses(),
+      ['1 known 0 0', '1 known 98 0'],
+      'retries from current and recent members are still detected',
+    );
+  },
+);
 
-t.test('Leader: completes a purge when all replicas acknowledge it, and keeps uncommitted entries and sequence numbers', async (t) => {
-  const { leader, stream, append, becomeLeader, ack, responses, current } = setup();
-  becomeLeader();
-  const { leaderState: active } = current;
-  const progress = { purgedOffset: 0 } as ReplicaProgress;
-  active!.progress = [progress];
-  const removed: boolean[] = [];
-  const remove = (): void => leader.remove(stream, active!, active!.committed, (purged) => removed.push(purged));
-  for (const seq of [1, 2, 3]) append(seq);
-  ack(2);
-  responses();
-  active!.lastSeqs = null;
-  remove();
-  t.strictSame([stream.firstOffset, stream.lastOffset, removed], [3, 3, []]);
-  t.strictSame([ack(3), removed], [['3: 1'], []], 'the purge waits for the replica');
-  progress.purgedOffset = 2;
-  active!.addPendingDrop('x', null);
-  ack(3);
-  t.strictSame(removed, [], 'the purge waits for the pending drop');
-  active!.completeDrop('x');
-  ack(3);
-  t.strictSame(removed, [true]);
-  responses();
-  append(2);
-  t.strictSame(responses(), ['2 known 0 0'], 'a retry of a purged entry is still a duplicate');
-  removed.length = 0;
-  for (let i = 0; i < 4097; i++) remove();
-  t.strictSame(removed, [false], 'the number of pending purges is limited');
-  leader.refuse(active!);
-  t.strictSame([removed.length, removed.includes(true)], [4097, false], 'pending purges fail when the leader steps down');
-});
+t.test(
+  'Leader: completes a purge when all replicas acknowledge it, and keeps uncommitted entries and sequence numbers',
+  async (t) => {
+    const { leader, stream, append, becomeLeader, ack, responses, current } = setup();
+    becomeLeader();
+    const { leaderState: active } = current;
+    const progress = { purgedOffset: 0 } as ReplicaProgress;
+    active!.progress = [progress];
+    const removed: boolean[] = [];
+    const remove = (): void => leader.remove(stream, active!, active!.committed, (purged) => removed.push(purged));
+    for (const seq of [1, 2, 3]) append(seq);
+    ack(2);
+    responses();
+    active!.lastSeqs = null;
+    remove();
+    t.strictSame([stream.firstOffset, stream.lastOffset, removed], [3, 3, []]);
+    t.strictSame([ack(3), removed], [['3: 1'], []], 'the purge waits for the replica');
+    progress.purgedOffset = 2;
+    active!.addPendingDrop('x', null);
+    ack(3);
+    t.strictSame(removed, [], 'the purge waits for the pending drop');
+    active!.completeDrop('x');
+    ack(3);
+    t.strictSame(removed, [true]);
+    responses();
+    append(2);
+    t.strictSame(responses(), ['2 known 0 0'], 'a retry of a purged entry is still a duplicate');
+    removed.length = 0;
+    for (let i = 0; i < 4097; i++) remove();
+    t.strictSame(removed, [false], 'the number of pending purges is limited');
+    leader.refuse(active!);
+    t.strictSame(
+      [removed.length, removed.includes(true)],
+      [4097, false],
+      'pending purges fail when the leader steps down',
+    );
+  },
+);

@@ -1,4 +1,3 @@
-
 import t from 'tap';
 import type { StoredEntry } from '../../../../src/core/frames/history.js';
 import type { Frame } from '../../../../src/core/frames/index.js';
@@ -6,7 +5,7 @@ import type { LeaderState } from '../../../../src/core/history/replication/leade
 import { Leadership } from '../../../../src/core/history/replication/leadership.js';
 import type { Stream } from '../../../../src/core/history/storage/stream.js';
 import type { Peer } from '../../../../src/core/peers/peer.js';
-import { testStore, epoch, recordingClock, stubHistory, testContext } from '../fixtures.js';
+import { epoch, recordingClock, stubHistory, testContext, testStore } from '../fixtures.js';
 
 const entry: StoredEntry = { key: '', by: 1, seq: 1, binary: false, data: new Uint8Array(1), ageMs: 0, headers: '' };
 
@@ -105,7 +104,23 @@ function setup(atOnce = 100) {
     streams.store(stream, Array(count).fill(entry));
     return stream;
   };
-  return { leadership, streams, view, a, b, nodes, fetches, later, refused, calls, counted, report, fetchResponse, describe, hold };
+  return {
+    leadership,
+    streams,
+    view,
+    a,
+    b,
+    nodes,
+    fetches,
+    later,
+    refused,
+    calls,
+    counted,
+    report,
+    fetchResponse,
+    describe,
+    hold,
+  };
 }
 
 t.test('Leadership: continues its own log in a new epoch if no other log is longer', async (t) => {
@@ -232,7 +247,11 @@ t.test('Leadership: ignores a late report of a prefix, fetches an extension and 
   };
   t.strictSame(begun(4), ['leads 1 to 5: e-1@1 z-1@6']);
   t.strictSame(begun(7, [epoch('e-1'), epoch('x-1', 4)]), ['leads 8 to 12: z-2@8', 'refused']);
-  t.strictSame(begun(9, [epoch('e-1'), epoch('z-1', 6), epoch('x-1', 8)]), ['waits 1 to 5: e-1@1 z-1@6', 'a c', 'refused']);
+  t.strictSame(begun(9, [epoch('e-1'), epoch('z-1', 6), epoch('x-1', 8)]), [
+    'waits 1 to 5: e-1@1 z-1@6',
+    'a c',
+    'refused',
+  ]);
 });
 
 t.test('Leadership: truncates uncommitted entries when it steps down and rechecks streams in batches', async (t) => {
@@ -271,20 +290,17 @@ t.test('Leadership: resets the history when a policy mismatch starts and when it
   t.strictSame(counted, ['history_handovers_total', 'rules', 'rules']);
 });
 
-t.test(
-  'Leadership: resets the history and drops former replicas if policies differ in a new view',
-  async (t) => {
-    const { leadership, view, refused, calls, hold, describe } = setup();
-    const stream = hold(5);
-    const leaderState = leadership.leaderStateOf(stream)!;
-    leaderState.replicaIds = ['a', 'b'];
-    calls.length = 0;
-    Object.assign(view, { digest: 'next', differ: true });
-    leadership.leaderStateOf(stream);
-    t.equal(describe(), 'leads 6 to 5: z-2@6');
-    t.strictSame([refused, calls], [['refused'], ['drop b', 'commit', 'commit']]);
-  },
-);
+t.test('Leadership: resets the history and drops former replicas if policies differ in a new view', async (t) => {
+  const { leadership, view, refused, calls, hold, describe } = setup();
+  const stream = hold(5);
+  const leaderState = leadership.leaderStateOf(stream)!;
+  leaderState.replicaIds = ['a', 'b'];
+  calls.length = 0;
+  Object.assign(view, { digest: 'next', differ: true });
+  leadership.leaderStateOf(stream);
+  t.equal(describe(), 'leads 6 to 5: z-2@6');
+  t.strictSame([refused, calls], [['refused'], ['drop b', 'commit', 'commit']]);
+});
 
 t.test('Leadership: creates a new stream only when a request is waiting', async (t) => {
   const { leadership, streams, counted, describe } = setup();

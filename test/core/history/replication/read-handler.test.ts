@@ -1,4 +1,3 @@
-
 import t from 'tap';
 import { PolicyMismatchDetector } from '../../../../src/core/history/policy-check.js';
 import { LeaderState, UncommittedEntry } from '../../../../src/core/history/replication/leader-state.js';
@@ -8,7 +7,7 @@ import {
   type ReadRequest,
 } from '../../../../src/core/history/replication/read-handler.js';
 import type { Peer } from '../../../../src/core/peers/peer.js';
-import { testStore, epoch, stubHistory, testContext } from '../fixtures.js';
+import { epoch, stubHistory, testContext, testStore } from '../fixtures.js';
 
 const REFUSED = { outcome: 'refused', epoch: '', offset: 0, success: 0, fail: 0, unconfirmed: [] } as const;
 const entry = { key: '', by: 0, seq: 0, binary: false, data: new Uint8Array(1), ageMs: 0, headers: '' };
@@ -16,7 +15,13 @@ const entry = { key: '', by: 0, seq: 0, binary: false, data: new Uint8Array(1), 
 /** Creates the leader of `c`, with seven entries of which six are committed. Epoch `b-1` starts at offset 4. */
 function setup() {
   const time = { now: 0 };
-  const state = { mine: true, leads: true, differs: false, snapshot: new Uint8Array(3) as Uint8Array | null, confirmations: 0 };
+  const state = {
+    mine: true,
+    leads: true,
+    differs: false,
+    snapshot: new Uint8Array(3) as Uint8Array | null,
+    confirmations: 0,
+  };
   const clock = { now: () => time.now, after: () => () => {}, defer: () => {} };
   const streams = testStore(clock);
   const stream = streams.get('c');
@@ -85,7 +90,12 @@ t.test('ReadHandler: returns only committed entries for after, newest and head r
 t.test('ReadHandler: returns the reason why a position cannot be recovered', async (t) => {
   const { state, stream, epochHistory, read } = setup();
   const after = (...positions: string[]): string[] => positions.map((position) => read('after', position));
-  t.strictSame(after('x-1:2', 'a-1:4', 'b-1:2', 'b-1:7'), ['unknown_epoch', 'unknown_epoch', 'unknown_epoch', 'future']);
+  t.strictSame(after('x-1:2', 'a-1:4', 'b-1:2', 'b-1:7'), [
+    'unknown_epoch',
+    'unknown_epoch',
+    'unknown_epoch',
+    'future',
+  ]);
   t.equal(read('after', 'b-1:3'), '4 to 6 of 6', 'the offset just before an epoch is valid in that epoch');
   stream.log.shift();
   t.strictSame(after(':0', 'a-1:0', 'a-1:1'), ['too_old', 'too_old', '2 to 6 of 6']);
@@ -95,7 +105,11 @@ t.test('ReadHandler: returns the reason why a position cannot be recovered', asy
   stream.epochHistory = [epochHistory[0], { ...epochHistory[1], unverified: true }];
   t.strictSame(after('a-1:2', 'b-1:5'), ['rules_differ', 'rules_differ']);
   stream.epochHistory = [{ ...epochHistory[0], unverified: true }, epochHistory[1]];
-  t.strictSame(after('a-1:2', 'b-1:5'), ['rules_differ', '6 to 6 of 6'], 'positions after the unverified epoch are recoverable');
+  t.strictSame(
+    after('a-1:2', 'b-1:5'),
+    ['rules_differ', '6 to 6 of 6'],
+    'positions after the unverified epoch are recoverable',
+  );
 });
 
 t.test('ReadHandler: confirms leadership before it rejects an unknown position', async (t) => {
@@ -179,7 +193,11 @@ t.test(
     detector.onHistoryRules(peer(b), 'mine');
     t.strictSame(logged.splice(0), ['all members have the same history settings', 'changed: false']);
     detector.sessionLost(peer(a));
-    t.strictSame(logged.splice(0), ['other rules: a', 'changed: true'], 'a peer that announced a view without a hash has no policies');
+    t.strictSame(
+      logged.splice(0),
+      ['other rules: a', 'changed: true'],
+      'a peer that announced a view without a hash has no policies',
+    );
     a.session = null;
     detector.sessionLost(peer(a));
     t.equal(logged.at(-1), 'changed: false');

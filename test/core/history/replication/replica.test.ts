@@ -1,4 +1,3 @@
-
 import t from 'tap';
 import type { ReplicaState, Replicate } from '../../../../src/core/frames/history.js';
 import type { Frame } from '../../../../src/core/frames/index.js';
@@ -6,7 +5,7 @@ import { InternalStreams } from '../../../../src/core/history/internal-streams.j
 import { LeaderState } from '../../../../src/core/history/replication/leader-state.js';
 import { chunks, Replica } from '../../../../src/core/history/replication/replica.js';
 import type { Peer } from '../../../../src/core/peers/peer.js';
-import { testStore, entry, epoch, stubHistory, testContext } from '../fixtures.js';
+import { entry, epoch, stubHistory, testContext, testStore } from '../fixtures.js';
 
 /** Creates a replica. Node `b` leads the channels that start with `b`, and node `a` leads the others. */
 function setup() {
@@ -83,7 +82,11 @@ t.test('Replica: starts a log with a full sync and rejects entries that do not c
   t.strictSame(acks(), ['a: 2 to 3 true', 'a: 4 to 5 false', 'b: 6 to 6 false']);
   t.ok(flushes() > 0);
   t.equal(store('a', 1, { epochHistory: [epoch('e-1'), epoch('f-1', 4)], base: 3, from: 4 }), '1 to 4');
-  t.equal(store('a', 1, { epochHistory: [epoch('f-1')], base: 9, from: 10 }), '1 to 4', 'a base beyond the end of the log is rejected');
+  t.equal(
+    store('a', 1, { epochHistory: [epoch('f-1')], base: 9, from: 10 }),
+    '1 to 4',
+    'a base beyond the end of the log is rejected',
+  );
   t.strictSame(closed, ['c', 'c']);
 });
 
@@ -175,7 +178,11 @@ t.test('Replica: keeps the notification offset of retained entries in a full syn
   t.equal(stream.notifyOffset, 3, 'the later notification offset wins');
   store('a', 1, { epochHistory: [epoch('e-1'), epoch('f-1', 6)], from: 2, base: 1, notifyOffset: 1 });
   t.equal(stream.notifyOffset, 2, 'the offset does not cover replaced entries');
-  t.equal(store('a', 0, { epochHistory: [epoch('e-1')], from: 4, base: 3 }), '1 to 2', 'a base beyond the end of the log is rejected');
+  t.equal(
+    store('a', 0, { epochHistory: [epoch('e-1')], from: 4, base: 3 }),
+    '1 to 2',
+    'a base beyond the end of the log is rejected',
+  );
   t.equal(store('a', 0, { channel: 'd', epochHistory: [epoch('e-1')], from: 2, base: 1 }), 'nothing');
   t.strictSame(acks(), ['a: 1 to 3 true', 'a: 4 to 5 false']);
 });
@@ -197,7 +204,11 @@ t.test('Replica: passes the notification offset between former leaders, the lead
     replica.onNotifyOffset(peerOf(by)!, { kind: 'notifyOffset', channel: 'c', epoch: name, notifyOffset });
     return stream.notifyOffset;
   };
-  t.strictSame([notify('a', 4), notify('a', 5, 'x-1'), notify('a', 3)], [4, 4, 3], 'the offset from the leader is authoritative');
+  t.strictSame(
+    [notify('a', 4), notify('a', 5, 'x-1'), notify('a', 3)],
+    [4, 4, 3],
+    'the offset from the leader is authoritative',
+  );
   t.strictSame(
     [notify('b', 5), notify('b', 4), notify('b', 8), notify('b', 6, 'x-1')],
     [5, 5, 5, 5],

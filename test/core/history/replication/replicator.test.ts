@@ -1,11 +1,10 @@
-
 import t from 'tap';
 import type { Frame } from '../../../../src/core/frames/index.js';
 import { LeaderState } from '../../../../src/core/history/replication/leader-state.js';
 import { Replicator } from '../../../../src/core/history/replication/replicator.js';
 import type { Stream } from '../../../../src/core/history/storage/stream.js';
 import type { Peer } from '../../../../src/core/peers/peer.js';
-import { testStore, entry, epoch, stubHistory, testContext } from '../fixtures.js';
+import { entry, epoch, stubHistory, testContext, testStore } from '../fixtures.js';
 
 /**
  * Creates a leader with peers `a` and `b`, of which those in `synced` have reported their logs. Each peer allows two
@@ -110,28 +109,31 @@ t.test('Replicator: sends a full sync after the sync barrier and then only new e
   t.strictSame(takeSent(), ['a: notifyOffset 0']);
 });
 
-t.test('Replicator: sends only the missing entries to a replica that has a prefix, and otherwise the full log', async (t) => {
-  const after = (lastOffset: number, name = 'e-1', gone = 0): string[] => {
-    const { replicator, createStream, peer, takeSent } = setup('a');
-    const { stream, leaderState } = createStream('c', 5);
-    for (let i = 0; i < gone; i++) stream.log.shift();
-    stream.replicaReports = new Map([
-      [
-        peer('a'),
-        { channel: 'c', epochHistory: [epoch(name)], lastOffset, firstOffset: 1, notifyOffset: 0, purgedOffset: 0 },
-      ],
-    ]);
-    replicator.setReplicas(stream, leaderState, ['a']);
-    t.equal(stream.replicaReports, null);
-    return takeSent();
-  };
-  t.strictSame(after(3), ['a: c full sync after 3, 4 to 5']);
-  t.strictSame(after(5), ['a: c full sync after 5, 6 to 5']);
-  t.strictSame(after(3, 'x-1'), ['a: c full sync after 0, 1 to 5']);
-  t.strictSame(after(0), ['a: c full sync after 0, 1 to 5']);
-  t.strictSame(after(2, 'e-1', 2), ['a: c full sync after 2, 3 to 5']);
-  t.strictSame(after(1, 'e-1', 2), ['a: c full sync after 0, 3 to 5'], 'the missing entries have been trimmed');
-});
+t.test(
+  'Replicator: sends only the missing entries to a replica that has a prefix, and otherwise the full log',
+  async (t) => {
+    const after = (lastOffset: number, name = 'e-1', gone = 0): string[] => {
+      const { replicator, createStream, peer, takeSent } = setup('a');
+      const { stream, leaderState } = createStream('c', 5);
+      for (let i = 0; i < gone; i++) stream.log.shift();
+      stream.replicaReports = new Map([
+        [
+          peer('a'),
+          { channel: 'c', epochHistory: [epoch(name)], lastOffset, firstOffset: 1, notifyOffset: 0, purgedOffset: 0 },
+        ],
+      ]);
+      replicator.setReplicas(stream, leaderState, ['a']);
+      t.equal(stream.replicaReports, null);
+      return takeSent();
+    };
+    t.strictSame(after(3), ['a: c full sync after 3, 4 to 5']);
+    t.strictSame(after(5), ['a: c full sync after 5, 6 to 5']);
+    t.strictSame(after(3, 'x-1'), ['a: c full sync after 0, 1 to 5']);
+    t.strictSame(after(0), ['a: c full sync after 0, 1 to 5']);
+    t.strictSame(after(2, 'e-1', 2), ['a: c full sync after 2, 3 to 5']);
+    t.strictSame(after(1, 'e-1', 2), ['a: c full sync after 0, 3 to 5'], 'the missing entries have been trimmed');
+  },
+);
 
 t.test('Replicator: reports the lowest acknowledged offset and repeats the full sync after a rejection', async (t) => {
   const { replicator, createStream, add, ack, takeSent } = setup('a', 'b');
@@ -153,24 +155,27 @@ t.test('Replicator: reports the lowest acknowledged offset and repeats the full 
   t.equal(replicator.ackedByAll(stream, leaderState), 2);
 });
 
-t.test('Replicator: does not treat the acknowledgement of an earlier frame as a confirmation of leadership', async (t) => {
-  const { replicator, createStream, add, peer, ack, takeSent } = setup('a', 'b');
-  const { stream, leaderState } = createStream('c', 1);
-  replicator.setReplicas(stream, leaderState, ['a', 'b']);
-  for (const nodeId of ['a', 'b']) ack(nodeId);
-  add(stream, 1);
-  replicator.appended(stream, leaderState);
-  replicator.flush();
-  takeSent();
-  replicator.confirmLeadership(stream, leaderState);
-  replicator.confirmLeadership(stream, leaderState);
-  t.strictSame(takeSent(), ['a: c more, 3 to 2', 'b: c more, 3 to 2'], 'each replica is asked once');
-  const isConfirming = [2, 3].map((id) => {
-    replicator.onReplicateAck(peer('a'), { kind: 'replicateAck', first: id, last: id, fits: true });
-    return leaderState.isConfirming;
-  });
-  t.strictSame(isConfirming, [true, false]);
-});
+t.test(
+  'Replicator: does not treat the acknowledgement of an earlier frame as a confirmation of leadership',
+  async (t) => {
+    const { replicator, createStream, add, peer, ack, takeSent } = setup('a', 'b');
+    const { stream, leaderState } = createStream('c', 1);
+    replicator.setReplicas(stream, leaderState, ['a', 'b']);
+    for (const nodeId of ['a', 'b']) ack(nodeId);
+    add(stream, 1);
+    replicator.appended(stream, leaderState);
+    replicator.flush();
+    takeSent();
+    replicator.confirmLeadership(stream, leaderState);
+    replicator.confirmLeadership(stream, leaderState);
+    t.strictSame(takeSent(), ['a: c more, 3 to 2', 'b: c more, 3 to 2'], 'each replica is asked once');
+    const isConfirming = [2, 3].map((id) => {
+      replicator.onReplicateAck(peer('a'), { kind: 'replicateAck', first: id, last: id, fits: true });
+      return leaderState.isConfirming;
+    });
+    t.strictSame(isConfirming, [true, false]);
+  },
+);
 
 t.test('Replicator: limits the concurrent full syncs per replica', async (t) => {
   const { replicator, createStream, ack, takeSent } = setup('a');
@@ -186,51 +191,58 @@ t.test('Replicator: limits the concurrent full syncs per replica', async (t) => 
   t.strictSame(first(takeSent()), ['a: g']);
 });
 
-t.test('Replicator: asks a former replica to drop its log, and repeats the request until the log is gone', async (t) => {
-  const { replicator, nodes, createStream, peer, ack, takeSent, counts } = setup('a', 'b');
-  const { stream, leaderState } = createStream('c', 1);
-  replicator.setReplicas(stream, leaderState, ['a']);
-  ack('a');
-  takeSent();
-  replicator.setReplicas(stream, leaderState, ['b']);
-  t.strictSame(takeSent(), ['a: dropReplica', 'b: c full sync after 0, 1 to 1']);
-  t.strictSame([...leaderState.pendingDrops.keys()], ['a']);
-  const report = {
-    channel: 'c',
-    epochHistory: [epoch('e-1')],
-    lastOffset: 1,
-    firstOffset: 1,
-    notifyOffset: 0,
-    purgedOffset: 0,
-  };
-  stream.replicaReports = new Map([[peer('a'), report]]);
-  replicator.onDropReplicaAck(stream, leaderState, peer('a'));
-  t.strictSame([leaderState.pendingDrops.size, stream.replicaReports, counts()[0]], [0, null, 2]);
-  replicator.onDropReplicaAck(stream, leaderState, peer('a'));
-  t.equal(counts()[0], 2);
-  replicator.dropReplica(stream, leaderState, 'a');
-  t.strictSame(takeSent(), ['a: dropReplica']);
-  nodes.get('a')!.session = {};
-  stream.replicaReports = new Map([[peer('a'), report]]);
-  replicator.synced('a');
-  t.strictSame(takeSent(), ['a: dropReplica'], 'the request is repeated while the peer reports a log');
-  const other = createStream('d', 1);
-  replicator.setReplicas(other.stream, other.leaderState, ['a']);
-  t.strictSame([takeSent(), leaderState.pendingDrops.size], [['a: d full sync after 0, 1 to 1'], 1], 'the request is sent once per session');
-  stream.replicaReports = null;
-  replicator.synced('a');
-  t.equal(leaderState.pendingDrops.size, 0, 'the drop completes if the peer reports no log');
-  replicator.dropReplica(stream, leaderState, 'a');
-  nodes.get('a')!.inView = false;
-  replicator.setReplicas(stream, leaderState, ['b']);
-  t.equal(leaderState.pendingDrops.size, 0, 'the drop completes if the peer leaves the view');
-  replicator.dropReplica(stream, leaderState, 'a');
-  t.strictSame([takeSent(), leaderState.pendingDrops.size], [['a: dropReplica'], 0]);
-  nodes.get('a')!.inView = true;
-  stream.replicaReports = new Map([[peer('a'), report]]);
-  replicator.setReplicas(stream, leaderState, ['b']);
-  t.strictSame(takeSent(), ['a: dropReplica'], 'a reported log is dropped');
-});
+t.test(
+  'Replicator: asks a former replica to drop its log, and repeats the request until the log is gone',
+  async (t) => {
+    const { replicator, nodes, createStream, peer, ack, takeSent, counts } = setup('a', 'b');
+    const { stream, leaderState } = createStream('c', 1);
+    replicator.setReplicas(stream, leaderState, ['a']);
+    ack('a');
+    takeSent();
+    replicator.setReplicas(stream, leaderState, ['b']);
+    t.strictSame(takeSent(), ['a: dropReplica', 'b: c full sync after 0, 1 to 1']);
+    t.strictSame([...leaderState.pendingDrops.keys()], ['a']);
+    const report = {
+      channel: 'c',
+      epochHistory: [epoch('e-1')],
+      lastOffset: 1,
+      firstOffset: 1,
+      notifyOffset: 0,
+      purgedOffset: 0,
+    };
+    stream.replicaReports = new Map([[peer('a'), report]]);
+    replicator.onDropReplicaAck(stream, leaderState, peer('a'));
+    t.strictSame([leaderState.pendingDrops.size, stream.replicaReports, counts()[0]], [0, null, 2]);
+    replicator.onDropReplicaAck(stream, leaderState, peer('a'));
+    t.equal(counts()[0], 2);
+    replicator.dropReplica(stream, leaderState, 'a');
+    t.strictSame(takeSent(), ['a: dropReplica']);
+    nodes.get('a')!.session = {};
+    stream.replicaReports = new Map([[peer('a'), report]]);
+    replicator.synced('a');
+    t.strictSame(takeSent(), ['a: dropReplica'], 'the request is repeated while the peer reports a log');
+    const other = createStream('d', 1);
+    replicator.setReplicas(other.stream, other.leaderState, ['a']);
+    t.strictSame(
+      [takeSent(), leaderState.pendingDrops.size],
+      [['a: d full sync after 0, 1 to 1'], 1],
+      'the request is sent once per session',
+    );
+    stream.replicaReports = null;
+    replicator.synced('a');
+    t.equal(leaderState.pendingDrops.size, 0, 'the drop completes if the peer reports no log');
+    replicator.dropReplica(stream, leaderState, 'a');
+    nodes.get('a')!.inView = false;
+    replicator.setReplicas(stream, leaderState, ['b']);
+    t.equal(leaderState.pendingDrops.size, 0, 'the drop completes if the peer leaves the view');
+    replicator.dropReplica(stream, leaderState, 'a');
+    t.strictSame([takeSent(), leaderState.pendingDrops.size], [['a: dropReplica'], 0]);
+    nodes.get('a')!.inView = true;
+    stream.replicaReports = new Map([[peer('a'), report]]);
+    replicator.setReplicas(stream, leaderState, ['b']);
+    t.strictSame(takeSent(), ['a: dropReplica'], 'a reported log is dropped');
+  },
+);
 
 t.test('Replicator: repeats the full sync after a session is lost', async (t) => {
   const { replicator, nodes, createStream, peer, ack, takeSent } = setup('a');
@@ -246,25 +258,28 @@ t.test('Replicator: repeats the full sync after a session is lost', async (t) =>
   t.strictSame(takeSent(), ['a: c full sync after 0, 1 to 2']);
 });
 
-t.test('Replicator: splits a large log into frames and resyncs a replica whose next entry has been trimmed', async (t) => {
-  const { replicator, nodes, createStream, add, ack, takeSent } = setup('a', 'b');
-  const { stream, leaderState } = createStream('c', 0);
-  add(stream, 3, 2_000_000);
-  replicator.setReplicas(stream, leaderState, ['a', 'b']);
-  const pieces = (nodeId: string): string[] =>
-    ['full sync after 0, 1 to 1', 'more, 2 to 2', 'more, 3 to 3'].map((piece) => `${nodeId}: c ${piece}`);
-  t.strictSame(takeSent(), [...pieces('a'), ...pieces('b')]);
-  ack('a');
-  ack('b');
-  t.equal(replicator.ackedByAll(stream, leaderState), 3);
-  nodes.get('b')!.session = null;
-  add(stream, 3);
-  replicator.appended(stream, leaderState);
-  while (stream.firstOffset < 5) stream.log.shift();
-  replicator.flush();
-  t.strictSame(takeSent(), ['a: c full sync after 0, 5 to 6']);
-  add(stream, 1);
-  replicator.appended(stream, leaderState);
-  replicator.flush();
-  t.strictSame(takeSent(), ['a: c more, 7 to 7'], 'b has no session');
-});
+t.test(
+  'Replicator: splits a large log into frames and resyncs a replica whose next entry has been trimmed',
+  async (t) => {
+    const { replicator, nodes, createStream, add, ack, takeSent } = setup('a', 'b');
+    const { stream, leaderState } = createStream('c', 0);
+    add(stream, 3, 2_000_000);
+    replicator.setReplicas(stream, leaderState, ['a', 'b']);
+    const pieces = (nodeId: string): string[] =>
+      ['full sync after 0, 1 to 1', 'more, 2 to 2', 'more, 3 to 3'].map((piece) => `${nodeId}: c ${piece}`);
+    t.strictSame(takeSent(), [...pieces('a'), ...pieces('b')]);
+    ack('a');
+    ack('b');
+    t.equal(replicator.ackedByAll(stream, leaderState), 3);
+    nodes.get('b')!.session = null;
+    add(stream, 3);
+    replicator.appended(stream, leaderState);
+    while (stream.firstOffset < 5) stream.log.shift();
+    replicator.flush();
+    t.strictSame(takeSent(), ['a: c full sync after 0, 5 to 6']);
+    add(stream, 1);
+    replicator.appended(stream, leaderState);
+    replicator.flush();
+    t.strictSame(takeSent(), ['a: c more, 7 to 7'], 'b has no session');
+  },
+);

@@ -48,9 +48,12 @@ function world() {
 
 const texts = (stream: Stream): string[] => stream.log.from(0).map(({ data }) => Buffer.from(data).toString());
 
-t.test('IdleStreamPacker: packs a stream at the end of the tick and restores its entries and epoch history', async (t) => {
-  for (const past of [0, 2 ** 31 - 2, 2 ** 32 - 2, 2 ** 48]) packsAndUnpacks(t, past);
-});
+t.test(
+  'IdleStreamPacker: packs a stream at the end of the tick and restores its entries and epoch history',
+  async (t) => {
+    for (const past of [0, 2 ** 31 - 2, 2 ** 32 - 2, 2 ** 48]) packsAndUnpacks(t, past);
+  },
+);
 
 function packsAndUnpacks(t: Test, past: number): void {
   const { streams, write, endTurn } = world();
@@ -117,42 +120,41 @@ t.test('IdleStreamPacker: compresses a stream that stays idle until its entries 
   t.equal(streams.entries, 0);
 });
 
-t.test(
-  'IdleStreamPacker: restores the leader state and forces a recheck if the view has changed',
-  async (t) => {
-    const { streams, view, write, endTurn } = world();
-    const peer = { nodeId: 'b', session: {} as Session | null } as Peer;
-    const led = write('mine', ['one']);
-    const leaderState = new LeaderState('e1-é', 0);
-    Object.assign(led, { leaderState, checkedViewDigest: view.digest });
-    Object.assign(leaderState, { ready: true, committed: 1, replicaIds: ['b'], last: new Map([[7, 1]]) });
-    leaderState.progress = [{ peer, session: peer.session!, sent: 1, acked: 0, purgedOffset: 0, confirmId: 0 }];
+t.test('IdleStreamPacker: restores the leader state and forces a recheck if the view has changed', async (t) => {
+  const { streams, view, write, endTurn } = world();
+  const peer = { nodeId: 'b', session: {} as Session | null } as Peer;
+  const led = write('mine', ['one']);
+  const leaderState = new LeaderState('e1-é', 0);
+  Object.assign(led, { leaderState, checkedViewDigest: view.digest });
+  Object.assign(leaderState, { ready: true, committed: 1, replicaIds: ['b'], last: new Map([[7, 1]]) });
+  leaderState.progress = [{ peer, session: peer.session!, sent: 1, acked: 0, purgedOffset: 0, confirmId: 0 }];
+  endTurn();
+  t.equal(streams.find('mine'), led, 'the stream is not packed before the replica acknowledges');
+  leaderState.progress[0].acked = 1;
+  const packAndUnpack = (): LeaderState => {
+    streams.get('other');
     endTurn();
-    t.equal(streams.find('mine'), led, 'the stream is not packed before the replica acknowledges');
-    leaderState.progress[0].acked = 1;
-    const packAndUnpack = (): LeaderState => {
-      streams.get('other');
-      endTurn();
-      const { leaderState, checkedViewDigest } = streams.find('mine')!;
-      t.not(leaderState, led.leaderState);
-      t.equal(checkedViewDigest, 'first');
-      return leaderState!;
-    };
-    const { progress, committed, lastSeqs: last, replicaIds: others, epoch } = packAndUnpack();
-    t.strictSame({ committed, others, epoch }, { committed: 1, others: ['b'], epoch: 'e1-é' });
-    t.strictSame(last, new Map([[7, 1]]));
-    t.equal(progress[0].peer, peer);
-    endTurn();
-    view.digest = 'second';
-    t.equal(streams.find('mine')!.checkedViewDigest, '');
-  },
-);
+    const { leaderState, checkedViewDigest } = streams.find('mine')!;
+    t.not(leaderState, led.leaderState);
+    t.equal(checkedViewDigest, 'first');
+    return leaderState!;
+  };
+  const { progress, committed, lastSeqs: last, replicaIds: others, epoch } = packAndUnpack();
+  t.strictSame({ committed, others, epoch }, { committed: 1, others: ['b'], epoch: 'e1-é' });
+  t.strictSame(last, new Map([[7, 1]]));
+  t.equal(progress[0].peer, peer);
+  endTurn();
+  view.digest = 'second';
+  t.equal(streams.find('mine')!.checkedViewDigest, '');
+});
 
 t.test('LeaderState: is idle only if nothing is in flight and all replicas are up to date', async (t) => {
   const session = {} as Session;
   const replica = { peer: { session } as Peer, session, sent: 3, acked: 3, purgedOffset: 0, confirmId: 0 };
   const idle = (more: Partial<LeaderState>): boolean =>
-    Object.assign(new LeaderState('e-1', 3), { ready: true, replicaIds: ['a'], progress: [replica], ...more }).isIdle(3);
+    Object.assign(new LeaderState('e-1', 3), { ready: true, replicaIds: ['a'], progress: [replica], ...more }).isIdle(
+      3,
+    );
   t.ok(idle({}));
   const open = new Fifo<UncommittedEntry>();
   open.push({} as UncommittedEntry);

@@ -6,7 +6,12 @@ import { testClock } from '../../test-clock.js';
 import { epoch } from '../fixtures.js';
 
 const RULE = { size: 10, ttlMs: 60_000 };
-const DEPS = { selfId: 'a', digest: () => '', replicas: () => ['b', 'a'], hasSubscribers: (name: string) => name === 'heard' };
+const DEPS = {
+  selfId: 'a',
+  digest: () => '',
+  replicas: () => ['b', 'a'],
+  hasSubscribers: (name: string) => name === 'heard',
+};
 
 function setup(some: Partial<StreamLimits> = {}) {
   const { clock, pass: run } = testClock();
@@ -168,16 +173,26 @@ t.test('StreamStore: keeps the object of a dropped stream that is still in use, 
     streams.release(stream);
     t.equal(streams.find(name), undefined);
   }
-  t.strictSame(dropped, ['leaderState', 'leaderState', 'replicaReports', 'replicaReports', 'waitingForLeader', 'waitingForLeader']);
+  t.strictSame(dropped, [
+    'leaderState',
+    'leaderState',
+    'replicaReports',
+    'replicaReports',
+    'waitingForLeader',
+    'waitingForLeader',
+  ]);
 });
 
-t.test('StreamStore: drops the oldest streams, except presence streams, if names alone exceed the memory limit', async (t) => {
-  const { streams, add, stored, counted } = setup({ historyBytes: 20_000 });
-  streams.applyRule(streams.get('people'), { size: 10, ttlMs: FOREVER });
-  add('people', 1);
-  for (let i = 0; i < 300; i++) add(`c${i}`, 1);
-  t.strictSame(['people', 'c0', 'c299'].map(stored), ['1 to 1', 'nothing', '2 to 1']);
-  t.ok(streams.bytes <= 20_000);
-  t.ok(streams.size > 100);
-  t.equal(counted.length, 600);
-});
+t.test(
+  'StreamStore: drops the oldest streams, except presence streams, if names alone exceed the memory limit',
+  async (t) => {
+    const { streams, add, stored, counted } = setup({ historyBytes: 20_000 });
+    streams.applyRule(streams.get('people'), { size: 10, ttlMs: FOREVER });
+    add('people', 1);
+    for (let i = 0; i < 300; i++) add(`c${i}`, 1);
+    t.strictSame(['people', 'c0', 'c299'].map(stored), ['1 to 1', 'nothing', '2 to 1']);
+    t.ok(streams.bytes <= 20_000);
+    t.ok(streams.size > 100);
+    t.equal(counted.length, 600);
+  },
+);
