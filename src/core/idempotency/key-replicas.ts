@@ -61,7 +61,7 @@ export class KeyReplicas {
       respond(true);
     });
     this.commitRequest = new JsonRequest(asks, peers, IDEMPOTENCY, 'commit', (keys, respond) => {
-      for (const used of keys) store.commit(used, used.ttlMs, this.bootsOf(this.of(used.channel)));
+      for (const used of keys) store.commit(used, used.ttlMs, this.instanceIdsOf(this.of(used.channel)));
       respond(true);
     });
   }
@@ -91,20 +91,20 @@ export class KeyReplicas {
   /** Calls `done` once, possibly at once, with one verdict for each key, or with null if no majority responded. */
   reserve(replicas: readonly string[], claim: Claim, done: (verdicts: Verdict[] | null) => void): void {
     const responses: Verdict[][] = [];
-    let open = replicas.length;
-    let patient = true;
+    let pending = replicas.length;
+    let waitForAll = true;
     let finished = false;
     let cancel: Cancel = ignore;
     const decide = (): void => {
       const hasMajority = 2 * responses.length > replicas.length;
-      if (finished || (open > 0 && (patient || !hasMajority))) return;
+      if (finished || (pending > 0 && (waitForAll || !hasMajority))) return;
       finished = true;
       cancel();
       done(hasMajority ? claim.keys.map((_, i) => combine(responses.map((verdicts) => verdicts[i]))) : null);
     };
     for (const nodeId of replicas) {
       this.reserveRequest.send(nodeId, claim, (verdicts) => {
-        open--;
+        pending--;
         if (verdicts !== null) responses.push(verdicts);
         decide();
       });
@@ -112,7 +112,7 @@ export class KeyReplicas {
     decide();
     if (finished) return;
     cancel = timeoutAfterIo(this.ports.clock, STRAGGLER_MS, () => {
-      patient = false;
+      waitForAll = false;
       decide();
     });
   }
@@ -165,9 +165,9 @@ export class KeyReplicas {
     if (this.stopped) return;
     const { clock } = this.ports;
     const { batches, finished } = this.nextBatches(keys);
-    let open = batches.size + 1;
+    let pending = batches.size + 1;
     const proceed = (): void => {
-      if (--open > 0) return;
+      if (--pending > 0) return;
       if (!finished) clock.after(0, () => this.transfer(keys));
       else if (this.stale) clock.after(TRANSFER_RETRY_MS, () => this.startTransfer());
       else this.transferring = false;
@@ -194,7 +194,7 @@ export class KeyReplicas {
       if (next.done) return { batches, finished: true };
       const stored = next.value;
       const replicas = this.of(stored.channel);
-      const boots = this.bootsOf(replicas);
+      const boots = this.instanceIdsOf(replicas);
       if (stored.replicas.some((boot) => !boots.includes(boot)))
         stored.replicas = stored.replicas.filter((boot) => boots.includes(boot));
       replicas.forEach((nodeId, at) => {
@@ -212,7 +212,7 @@ export class KeyReplicas {
   }
 
   /** The ring shares one list among all channels with the same replicas, so their keys share one list of instance IDs. */
-  private bootsOf(replicas: readonly string[]): readonly number[] {
+  private instanceIdsOf(replicas: readonly string[]): readonly number[] {
     const { digest } = this.peers;
     const cached = this.bootLists.get(replicas);
     if (cached?.digest === digest) return cached.boots;

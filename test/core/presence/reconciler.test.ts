@@ -61,7 +61,7 @@ function setup(limits: Partial<ReconcilerLimits> = {}) {
       streams: {
         led,
         write,
-        seek: (_: string, then: () => void) => void acquisitions.push(then),
+        acquire: (_: string, then: () => void) => void acquisitions.push(then),
       } as unknown as InternalStreams,
       digest: () => state.digest,
       isAlive: (boot) => state.living.includes(boot),

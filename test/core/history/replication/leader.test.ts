@@ -153,7 +153,7 @@ t.test(
     becomeLeader();
     for (const seq of [1, 2, 3]) append(seq, { by: 7, bytes: seq });
     const next = new LeaderState('f-1', 3);
-    Object.assign(next, { others: ['other'] });
+    next.replicaIds = ['other'];
     leader.resume(stream, next, 1);
     current.leaderState = next;
     append(3, { by: 7, bytes: 3 });

@@ -126,7 +126,7 @@ t.test('IdleStreamPacker: restores the leader state and forces a recheck if the 
   const led = write('mine', ['one']);
   const leaderState = new LeaderState('e1-é', 0);
   Object.assign(led, { leaderState, checkedViewDigest: view.digest });
-  Object.assign(leaderState, { ready: true, committed: 1, replicaIds: ['b'], last: new Map([[7, 1]]) });
+  Object.assign(leaderState, { ready: true, committed: 1, replicaIds: ['b'], lastSeqs: new Map([[7, 1]]) });
   leaderState.progress = [{ peer, session: peer.session!, sent: 1, acked: 0, purgedOffset: 0, confirmId: 0 }];
   endTurn();
   t.equal(streams.find('mine'), led, 'the stream is not packed before the replica acknowledges');
