@@ -160,7 +160,7 @@ export class Deduplicator {
     if (refusal !== null) this.fail(item, refusal);
   }
 
-  /** Fails the publishes with a key whose time is over. Those without a key are sent when they reach the head of the queue. */
+  /** Fails the publishes with a key that have timed out. Those without a key are sent when they reach the head of the queue. */
   private expire(channel: string, queue: QueuedPublish[]): void {
     const now = this.ports.clock.now();
     const firstInTime = queue.findIndex(({ key, deadline }) => key !== undefined && deadline > now);

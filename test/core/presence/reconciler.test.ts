@@ -59,7 +59,7 @@ function setup(limits: Partial<ReconcilerLimits> = {}) {
       clock,
       meter,
       streams: {
-        led,
+        ledStream: led,
         write,
         acquire: (_: string, then: () => void) => void acquisitions.push(then),
       } as unknown as InternalStreams,

@@ -1,5 +1,5 @@
 /**
- * Limits the concurrent recoveries of each subscriber, and starts none while its send buffer is full. This bounds the
+ * Limits the concurrent recoveries of each subscriber, and starts none while its send buffer is full. This limits the
  * memory used however many channels it recovers. Subscribers without `hasRoom` are not limited.
  */
 import type { Clock, Subscriber } from '../../ports.js';

@@ -1,6 +1,6 @@
 /**
  * Sends the leader's streams to the other replicas. A replica gets a full sync in each new session and then the new
- * entries. A former replica is told to drop its log (rule H4). A full sync waits for the replica's sync barrier: by
+ * entries. A former replica is asked to drop its log (rule H4). A full sync waits for the replica's sync barrier: by
  * then the replica has reported its log, so only the missing entries are sent.
  */
 
