@@ -1,108 +1,134 @@
-/**
- * `npm run bench [-- --quick] [-- --rounds=N] [-- NAME…]`: runs every claim of this folder in a process of its own, one after the other,
- * and prints both sides and their ratio beside the ratio that was recorded last (results.json). `--record` takes over the new ones,
- * writes RESULTS.md and draws docs/figures; claims that were not run keep what was recorded of them.
- * Ends with 1 when a claim fails to run; a ratio that slipped by more than SLIP is marked.
- */
-import { spawn } from 'node:child_process';
-import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { format } from './lib/compare.mjs';
-import { watchNeighbours } from './lib/neighbours.mjs';
-import { drawPictures } from './lib/pictures.mjs';
-import { resultsText, revision } from './lib/results.mjs';
+/** Runs benchmark scenarios and optionally records their results. See README.md in this folder. */
+import { execFileSync, fork } from 'node:child_process';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import { cpus, totalmem } from 'node:os';
+import { dirname, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { parseArgs } from 'node:util';
+import { watchBackgroundLoad } from './lib/background-load.mjs';
+import { format, median, ratios } from './lib/measure.mjs';
+import { renderChart, renderPage } from './lib/report.mjs';
+import { SCENARIOS } from './scenarios/index.mjs';
 
-const here = new URL('.', import.meta.url);
-const RECORD = new URL('results.json', here);
-/** A claim that takes longer hangs. */
-const LIMIT_MS = 15 * 60_000;
-/**
- * What --quick leaves out: it takes longer than the whole of it may, or says nothing without its warm-up (latency), or little beside
- * what is run (gateway, lua-json-echo).
- */
-const LEFT_OUT = [
-  ...'soak storm nodes peers detection redis centrifuge subscribe-storm latency gateway lua-json-echo'.split(' '),
-  ...'history history-memory presence-storm redis-cluster'.split(' '),
-];
+const RESULTS = new URL('results.json', import.meta.url);
+const TIMEOUT_MS = 30 * 60_000;
+/** A ratio below this fraction of the recorded one is reported as a regression. */
+const REGRESSION = 0.85;
 
-const args = process.argv.slice(2);
-const quick = args.includes('--quick');
-/** A ratio that is lower than the recorded one by this part of it has slipped; one short round differs by more than the median of three. */
-const SLIP = quick ? 0.3 : 0.15;
-const names = args.filter((arg) => !arg.startsWith('--'));
-/** What each claim is told. */
-const flags = args.filter((arg) => /^--(quick$|rounds=)/.test(arg));
-
-function claims() {
-  const all = readdirSync(here)
-    .filter((file) => /^(?!run\.).*\.mjs$/.test(file))
-    .map((file) => file.slice(0, -4));
-  if (names.length > 0) return all.filter((name) => names.includes(name));
-  return quick ? all.filter((name) => !LEFT_OUT.includes(name)) : all;
+function fail(message) {
+  console.error(message);
+  process.exit(2);
 }
 
-/** Runs one claim; its last line of output is its result, or several of them in a list. */
-function run(name) {
-  const child = spawn(process.execPath, [new URL(`${name}.mjs`, here).pathname, ...flags], {
-    stdio: ['ignore', 'pipe', 'inherit'],
-  });
-  let output = '';
-  child.stdout.on('data', (chunk) => {
-    output += chunk;
-    process.stdout.write(chunk);
-  });
-  const timer = setTimeout(() => child.kill(), LIMIT_MS);
-  return new Promise((resolve) => {
-    child.once('exit', (code) => {
-      clearTimeout(timer);
-      try {
-        resolve([JSON.parse(output.trim().split('\n').at(-1))].flat());
-      } catch {
-        console.error(`${name} ended with ${code} and without a result`);
-        process.exitCode = 1;
-        resolve([]);
-      }
-    });
-  });
-}
-
-const recorded = existsSync(RECORD) ? JSON.parse(readFileSync(RECORD, 'utf8')) : {};
-const rows = [];
-for (const name of claims()) {
-  console.log(`\n== ${name}`);
-  const began = performance.now();
-  const neighbours = watchNeighbours();
-  const results = await run(name);
-  const others = Math.round(neighbours() * 100);
-  for (const result of results) rows.push({ ...result, others });
-  console.log(`  ${((performance.now() - began) / 1000).toFixed(0)} s; other programs had ${others} % of the machine`);
-}
-
-console.log('\nclaim; ours; the other side; ratio; recorded');
-for (const { claim, ours, baseline, ratio, unit, missing } of rows) {
-  if (missing) {
-    console.log(`? ${claim}\n      not measured: ${missing}`);
-    continue;
+function readArguments() {
+  const flags = ['quick', 'only-lumesh', 'record', 'report', 'list', 'child'].map((name) => [
+    name,
+    { type: 'boolean' },
+  ]);
+  try {
+    return parseArgs({ options: { ...Object.fromEntries(flags), rounds: { type: 'string' } }, allowPositionals: true });
+  } catch (error) {
+    return fail(error.message);
   }
-  const before = recorded[claim]?.ratio;
-  const slipped = before !== undefined && ratio < before * (1 - SLIP);
-  console.log(
-    `${slipped ? '! ' : '  '}${claim}\n      ${format(ours)} against ${format(baseline)} ${unit}   ratio ${ratio.toFixed(2)}${
-      before === undefined ? '' : `   recorded ${before.toFixed(2)}${slipped ? ' SLIPPED' : ''}`
-    }`,
-  );
 }
-if (args.includes('--record')) {
-  const measured = {
-    on: new Date().toISOString().slice(0, 10),
-    at: revision(),
-    rounds: flags.join(' ').replaceAll('--', '') || 'full',
+
+/** Alternates between the systems in each round, so that background load affects all of them alike. */
+async function measure(scenario) {
+  const versions = [];
+  const systems = scenario.systems.filter(({ name, version }) => {
+    if (options['only-lumesh']) return name === 'lumesh';
+    const installed = version?.();
+    if (installed) versions.push(installed);
+    else if (version) console.log(`  ${name} is not installed and is skipped`);
+    return !version || installed;
+  });
+  const rounds = Number(options.rounds ?? (options.quick ? 1 : (scenario.rounds ?? 3)));
+  const runs = systems.map(() => []);
+  for (let round = 1; round <= rounds; round++) {
+    for (const [i, { name, start }] of systems.entries()) {
+      const result = await scenario.run(start, name);
+      runs[i].push(result);
+      const text = Object.entries(result).map(([key, value]) => `${key} ${format(value)}`);
+      console.log(`  round ${round}, ${name}: ${text.join(', ')}`);
+    }
+  }
+  const medians = (key) => systems.map(({ name }, i) => [name, median(runs[i].map((result) => result[key]))]);
+  const keys = Object.keys(scenario.metrics).filter((key) => key in runs[0][0]);
+  return { rounds, versions, values: Object.fromEntries(keys.map((key) => [key, Object.fromEntries(medians(key))])) };
+}
+
+/** Measures a scenario in a new process, so that it inherits no heap or sockets. Resolves with null on failure. */
+function measureInChild(name) {
+  const flags = Object.entries(options).map(([key, value]) => (value === true ? `--${key}` : `--${key}=${value}`));
+  const child = fork(fileURLToPath(import.meta.url), ['--child', ...flags, name], { timeout: TIMEOUT_MS });
+  let result = null;
+  child.once('message', (message) => {
+    result = message;
+  });
+  return new Promise((resolve) => child.once('close', () => resolve(result)));
+}
+
+function printSummary(scenario, { values }, recorded) {
+  for (const [key, bySystem] of Object.entries(values)) {
+    const metric = scenario.metrics[key];
+    console.log(`  ${metric.label}: ${format(bySystem.lumesh)}`);
+    const before = ratios(metric, recorded?.values[key] ?? {});
+    for (const { system, ratio } of ratios(metric, bySystem)) {
+      const old = before.find((entry) => entry.system === system)?.ratio;
+      const change = old ? `, recorded ${old.toFixed(2)}${ratio < old * REGRESSION ? ' REGRESSION' : ''}` : '';
+      console.log(`    ${system}: ${format(bySystem[system])}, ratio ${ratio.toFixed(2)}${change}`);
+    }
+  }
+}
+
+async function describeEnvironment() {
+  const { uws } = await import('../dist/src/gateway/uws.js');
+  uws();
+  const binary = Object.keys(createRequire(import.meta.url).cache).find((path) => /uws.*\.node$/.test(path));
+  const versionOf = (path) => JSON.parse(readFileSync(path, 'utf8')).version;
+  const hardware = `${cpus().length} cores (${cpus()[0].model.trim()}), ${Math.round(totalmem() / 2 ** 30)} GB, Linux`;
+  const git = ['describe', '--always', '--dirty', '--exclude=*'];
+  return {
+    release: versionOf(new URL('../package.json', import.meta.url)),
+    commit: execFileSync('git', git, { cwd: new URL('.', import.meta.url), encoding: 'utf8' }).trim(),
+    machine: `${hardware}, Node.js ${process.versions.node}, uWebSockets.js ${versionOf(join(dirname(binary), 'package.json'))}`,
   };
-  // A whole run forgets claims that are no longer made.
-  const kept = quick || names.length > 0 ? recorded : {};
-  for (const { claim, ours, baseline, ratio, unit, missing, others } of rows) {
-    kept[claim] = missing ? { missing, ...measured } : { ours, baseline, ratio, unit, ...measured, others };
-  }
-  writeFileSync(RECORD, `${JSON.stringify(kept, null, 2)}\n`);
-  writeFileSync(new URL('RESULTS.md', here), resultsText(kept));
-  drawPictures(kept);
 }
+
+function writeReport(results) {
+  writeFileSync(new URL('../docs/performance.md', import.meta.url), renderPage(SCENARIOS, results));
+  writeFileSync(new URL('../docs/figures/performance.svg', import.meta.url), renderChart(SCENARIOS, results));
+}
+
+async function runAll() {
+  const results = JSON.parse(readFileSync(RESULTS, 'utf8'));
+  if (options.report) return writeReport(results);
+  const environment = options.record ? await describeEnvironment() : null;
+  for (const name of names.length > 0 ? names : Object.keys(SCENARIOS)) {
+    console.log(`${name}: ${SCENARIOS[name].title}`);
+    const backgroundLoad = watchBackgroundLoad();
+    const result = await measureInChild(name);
+    if (result === null) {
+      console.error(`scenario ${name} failed`);
+      process.exitCode = 1;
+      continue;
+    }
+    printSummary(SCENARIOS[name], result, results[name]);
+    if (environment === null) continue;
+    results[name] = { ...environment, backgroundPercent: Math.round(backgroundLoad() * 100), ...result };
+    writeFileSync(RESULTS, `${JSON.stringify(results, null, 2)}\n`);
+    writeReport(results);
+  }
+}
+
+const { values: options, positionals: names } = readArguments();
+const unknown = names.find((name) => !Object.hasOwn(SCENARIOS, name));
+if (unknown) fail(`unknown scenario ${unknown}; use --list to see the names`);
+if (options.rounds !== undefined && !/^[1-9]\d*$/.test(options.rounds)) fail('--rounds must be a positive integer');
+if (options.record && (options.quick || options['only-lumesh']))
+  fail('--record needs a full run; remove --quick and --only-lumesh');
+
+if (options.list) for (const [name, { title }] of Object.entries(SCENARIOS)) console.log(`${name.padEnd(22)}${title}`);
+else if (options.child) process.send(await measure(SCENARIOS[names[0]]), () => process.exit());
+else await runAll();

@@ -1,17 +1,17 @@
-/** Centrifugo's client protocol in JSON, spoken by hand on a WebSocket, to Centrifugo and to the door of lumesh. */
+/** A minimal client for the Centrifuge JSON protocol, used against both Centrifugo and lumesh. */
 import { textFrame } from './websocket.mjs';
 
 const PATH = '/connection/websocket';
 const QUOTE = 34;
-/** The answer to a ping, which is `{}` as well. */
+/** Both ping and pong are `{}`. */
 const PONG = textFrame('{}');
 
 export const centrifugeAddress = (port, tls = false) => ({ port, path: PATH, tls });
 
-/** Commands of one frame when much is subscribed: Centrifugo takes 64 KB. */
+/** Commands per frame, which keeps frames under Centrifugo's 64 KB limit. */
 const COMMANDS = 500;
 
-/** Connects and subscribes to all; from then on `client.onMessage` gets what is between the quotes of each publication's data. */
+/** Connects and subscribes. `client.onMessage` then receives each publication's data without its quotes. */
 export function subscribeCentrifuge(client, channels) {
   return new Promise((resolve, reject) => {
     const head = `{"push":{"channel":"${channels[0]}","pub":{"data":"`.length;
@@ -19,7 +19,7 @@ export function subscribeCentrifuge(client, channels) {
     const tail = '"}}}\n'.length;
     client.onFrame = (_client, buffer, from, end) => {
       if (end - from === 2) return client.write(PONG);
-      // A frame has one publication or several, each on a line of its own.
+      // A frame contains one or more publications, one per line.
       for (let at = from; at < end; ) {
         const start = at + head;
         let over = start;

@@ -1,16 +1,16 @@
 /**
- * Publishes to Centrifugo over its gRPC API: many in one Batch, whose commands are carried out one after the other. Channels are shared
- * out over some lanes with one batch under way on each, so that a channel's messages stay in order and Redis has several at once.
+ * Publishes to Centrifugo in gRPC batches. Channels are partitioned into lanes with one batch in flight each, which
+ * preserves order within a channel and still allows concurrency.
  */
 import { connect } from 'node:http2';
 
 const LANES = 16;
 const BATCH = '/centrifugal.centrifugo.api.CentrifugoApi/Batch';
-/** The answer to each publish: Reply { publish: {} }. */
+/** The expected reply to each publish: Reply { publish: {} }. */
 const DONE = Buffer.from([0x0a, 0x02, 0x22, 0x00]);
 const HEAD = 5;
 
-/** A field of bytes or of a message. */
+/** Encodes a length-delimited protobuf field. */
 function field(number, bytes) {
   const head = [(number << 3) | 2];
   let { length } = bytes;
@@ -18,7 +18,7 @@ function field(number, bytes) {
   return Buffer.concat([Buffer.from([...head, length]), bytes]);
 }
 
-/** BatchRequest { commands: [{ publish: { channel, data } }] }: one of them. */
+/** Encodes one command of BatchRequest { commands: [{ publish: { channel, data } }] }. */
 const commandOf = (channel, data) =>
   field(1, field(4, Buffer.concat([field(1, Buffer.from(channel)), field(2, data)])));
 

@@ -1,7 +1,7 @@
-/** The raw side of a PublishStream: an HTTP/2 stream, and messages as bytes. */
+/** A minimal PublishStream client on a raw HTTP/2 stream. */
 import { connect } from 'node:http2';
 
-/** A stream on a connection of its own. */
+/** Opens a stream on a new connection. */
 export function publishStream(port) {
   const session = connect(`http://127.0.0.1:${port}`);
   session.on('error', () => {});
@@ -14,7 +14,7 @@ export function publishStream(port) {
   return stream.on('error', () => {});
 }
 
-/** A length as protobuf writes it, up to 16,383. */
+/** Encodes a protobuf varint of up to 16,383. */
 const varint = (length) => (length < 128 ? [length] : [0x80 | (length & 0x7f), length >> 7]);
 
 /** A framed PublishRequest { channel, data, id: 1 }. */
@@ -31,7 +31,7 @@ export function publishRequest(channel, data) {
   return Buffer.concat([head, body]);
 }
 
-/** The message of a PublishReply's error; null where it has none. */
+/** Returns the error message of a PublishReply, or null. */
 export function errorOf(reply) {
   for (let at = 0; at < reply.length; ) {
     const tag = reply[at++];
@@ -41,7 +41,7 @@ export function errorOf(reply) {
       value += (byte & 0x7f) * 2 ** shift;
       if (byte < 0x80) break;
     }
-    // Field 5, of bytes; numbers have no more to them.
+    // Field 5 is the error.
     if (tag === 0x2a) return reply.toString('utf8', at, at + value);
     if ((tag & 7) === 2) at += value;
   }

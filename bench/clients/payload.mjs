@@ -1,6 +1,6 @@
 /**
- * Payloads that prove their own delivery: fixed size, printable, with a sequence number in front. A receiver checks that each
- * number is one more than the last, which finds what is lost, doubled, changed in order or cut.
+ * Fixed-size printable payloads that start with a sequence number, so that receivers can detect loss, duplication and
+ * reordering.
  */
 const DIGITS = 10;
 

@@ -1,4 +1,4 @@
-/** A subscriber of Redis Pub/Sub (RESP2) that costs next to nothing, with the calls of RawClient (websocket.mjs). */
+/** A minimal Redis Pub/Sub (RESP2) subscriber with the interface of RawClient (websocket.mjs). */
 import { connect } from 'node:net';
 
 const READ_BUFFER = Buffer.allocUnsafe(1 << 18);
@@ -6,11 +6,11 @@ const DOLLAR = 36;
 const CR = 13;
 
 export class RedisClient {
-  note = 0;
+  lastNumber = 0;
   onClose = () => {};
   #socket;
   #rest = null;
-  /** What each message of its channel begins with, up to the payload's length; null before it is subscribed. */
+  /** The bytes that precede the payload length in each message, or null before subscribing. */
   #head = null;
   #receive = null;
   #subscribed = () => {};
@@ -29,7 +29,7 @@ export class RedisClient {
     });
   }
 
-  /** To one channel; resolves when the server has said that it is. */
+  /** Subscribes to one channel and resolves on confirmation. */
   subscribe(channel) {
     this.#socket.write(`SUBSCRIBE ${channel}\r\n`);
     this.#head = `*3\r\n$7\r\nmessage\r\n$${channel.length}\r\n${channel}\r\n$`.length;
@@ -38,7 +38,7 @@ export class RedisClient {
     });
   }
 
-  /** `receive` is called for each message with the client, the buffer (lent) and where the payload begins and ends. */
+  /** Calls `receive(client, buffer, start, end)` for each message. The buffer is valid only during the call. */
   listen(receive) {
     this.#receive = receive;
   }
@@ -58,7 +58,7 @@ export class RedisClient {
     this.#rest = at < end ? Buffer.from(bytes.subarray(at, end)) : null;
   }
 
-  /** "*3 … subscribe … :1": as long as a message's head, but for the two letters more of its kind. */
+  /** Parses the subscribe confirmation, whose prefix is two bytes longer than that of a message. */
   #confirmed(bytes, end) {
     const text = bytes.latin1Slice(0, end);
     if (text.startsWith('-')) throw new Error(text);
@@ -73,7 +73,8 @@ export class RedisClient {
     for (;;) {
       let digit = at + this.#head;
       if (digit >= end) return at;
-      if (bytes[digit - 1] !== DOLLAR) throw new Error(`no message: ${bytes.latin1Slice(at, end)}`);
+      if (bytes[digit - 1] !== DOLLAR)
+        throw new Error(`expected a Pub/Sub message, received ${bytes.latin1Slice(at, end)}`);
       let length = 0;
       while (digit < end && bytes[digit] !== CR) length = length * 10 + bytes[digit++] - 48;
       const start = digit + 2;
@@ -85,8 +86,8 @@ export class RedisClient {
 }
 
 /**
- * Publishes many at once. Answers are counted; with `countsAll` they are the receivers of all nodes, and added up as `success`
- * (a node of a Redis Cluster tells its own only).
+ * Opens a pipelining publisher. With `countsAll`, it sums the receiver counts in `success`. Redis Cluster reports only
+ * local receivers.
  */
 export function openPublisher(port, countsAll) {
   const publisher = countsAll ? { answered: 0, success: 0, fail: 0 } : {};

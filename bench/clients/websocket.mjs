@@ -1,7 +1,6 @@
 /**
- * WebSocket clients that cost next to nothing, so that a benchmark measures the server: a raw socket, frames written and read
- * by hand, one read buffer for all of them. Servers send unmasked frames; what clients send is masked with zeros, which the
- * protocol allows and which leaves the payload as it is.
+ * A minimal WebSocket client that uses little CPU, so that benchmarks measure the server. All clients share one read
+ * buffer, and frames are masked with zeros, which leaves the payload unchanged.
  */
 import { connect } from 'node:net';
 import { connect as connectSecurely } from 'node:tls';
@@ -16,22 +15,22 @@ const PING = 9;
 const PONG = 10;
 
 export class RawClient {
-  /** Set by the user: called for each message with the client, the buffer (lent) and where the payload begins and ends. */
+  /** Called with (client, buffer, start, end) for each message. The buffer is valid only during the call. */
   onMessage = null;
-  /** Set where a protocol lies between frames and messages: called for each text or binary frame, calls onMessage. */
+  /** Optional parser for a protocol on top of WebSocket. It receives each data frame and calls onMessage. */
   onFrame = null;
   onClose = (_client, _code) => {};
-  /** For the user's own notes. */
-  note = 0;
+  /** The last sequence number received, maintained by the caller. */
+  lastNumber = 0;
   #socket;
   #rest = EMPTY;
-  /** How much of the next read is joined to the rest: no more than the frame wants that began there, because joining copies. */
-  #lacks = 0;
+  /** Bytes missing from the partial frame. Only this much of the next read is copied. */
+  #missingBytes = 0;
   #upgraded = null;
-  /** Frames that came before anybody listened. */
+  /** Frames received before a listener was set. */
   #early = [];
 
-  /** Opens a connection, with `tls` to any certificate; `prepare` is called with the client before the first byte is read. */
+  /** Opens a connection, accepting any TLS certificate. `prepare` is called with the client before the first read. */
   static open({ port, host = '127.0.0.1', path = '/', headers = {}, tls = false }, prepare = () => {}) {
     return new Promise((resolve, reject) => {
       const client = new RawClient();
@@ -65,7 +64,7 @@ export class RawClient {
   #read(buffer, size) {
     let at = 0;
     while (this.#rest.length > 0 && at < size) {
-      const stop = Math.min(size, at + this.#lacks);
+      const stop = Math.min(size, at + this.#missingBytes);
       const joined = Buffer.concat([this.#rest, buffer.subarray(at, stop)]);
       at = stop;
       this.#take(joined, 0, joined.length);
@@ -73,7 +72,7 @@ export class RawClient {
     if (at < size) this.#take(buffer, at, size);
   }
 
-  /** Handles what is whole, and keeps the rest until the next read. */
+  /** Handles complete frames and buffers the remainder. */
   #take(bytes, from, end) {
     const at = this.#upgraded ? this.#upgrade(bytes, from, end) : this.#frames(bytes, from, end);
     this.#rest = at < end ? Buffer.from(bytes.subarray(at, end)) : EMPTY;
@@ -81,7 +80,7 @@ export class RawClient {
 
   #upgrade(bytes, from, end) {
     const head = bytes.subarray(0, end).indexOf('\r\n\r\n', from);
-    this.#lacks = Number.POSITIVE_INFINITY;
+    this.#missingBytes = Number.POSITIVE_INFINITY;
     if (head < 0) return from;
     const status = bytes.toString('latin1', from, from + 12);
     if (!status.endsWith('101')) throw new Error(`upgrade refused: ${bytes.toString('latin1', from, end)}`);
@@ -90,7 +89,7 @@ export class RawClient {
     return this.#frames(bytes, head + 4, end);
   }
 
-  /** Hands over each whole frame, and returns where the first one begins that is not. */
+  /** Dispatches complete frames and returns the offset of the first incomplete one. */
   #frames(bytes, from, end) {
     let at = from;
     while (end - at >= 2) {
@@ -107,14 +106,14 @@ export class RawClient {
         length = bytes.readUInt32BE(at + 6);
       }
       if (end - start < length) {
-        this.#lacks = start + length - end;
+        this.#missingBytes = start + length - end;
         return at;
       }
       at = start + length;
       if (opcode <= BINARY) this.#frame(bytes, start, at);
       else this.#control(opcode, bytes.subarray(start, at));
     }
-    this.#lacks = 1;
+    this.#missingBytes = 1;
     return at;
   }
 
@@ -124,7 +123,7 @@ export class RawClient {
     else receive(this, bytes, start, end);
   }
 
-  /** Sets onMessage, and hands over what came before. */
+  /** Sets onMessage and replays earlier frames. */
   listen(onMessage) {
     this.onMessage = onMessage;
     for (const bytes of this.#early.splice(0)) this.#frame(bytes, 0, bytes.length);
@@ -138,7 +137,7 @@ export class RawClient {
     }
   }
 
-  /** Sends a ready-made frame (or several, joined). */
+  /** Sends one or more encoded frames. */
   write(frames) {
     this.#socket.write(frames);
   }
@@ -156,25 +155,25 @@ export class RawClient {
   }
 }
 
-/** A client of a system's address: over WebSocket, unless it names another kind. */
+/** Connects to a system's address with its client class, which defaults to WebSocket. */
 export const openClient = (address) => (address.Client ?? RawClient).open(address);
 
-/** A whole client frame around `payload`. */
+/** Encodes a client frame. */
 export function frame(payload, opcode = TEXT) {
-  const bytes = headed(payload.length, opcode);
+  const bytes = allocateFrame(payload.length, opcode);
   payload.copy(bytes, bytes.length - payload.length);
   return bytes;
 }
 
-/** A text frame around ASCII text. */
+/** Encodes a text frame with ASCII content. */
 export function textFrame(text) {
-  const bytes = headed(text.length, TEXT);
+  const bytes = allocateFrame(text.length, TEXT);
   bytes.latin1Write(text, bytes.length - text.length);
   return bytes;
 }
 
-/** A client frame whose payload is still to be written, at its end. */
-function headed(length, opcode) {
+/** Allocates a client frame and writes its header. */
+function allocateFrame(length, opcode) {
   const head = length < 126 ? 6 : length < 65536 ? 8 : 14;
   const bytes = Buffer.allocUnsafe(head + length);
   bytes.fill(0, 0, head);
@@ -190,5 +189,5 @@ function headed(length, opcode) {
   return bytes;
 }
 
-/** Socket.IO's answer to its ping. */
+/** The Socket.IO pong. */
 export const PONG_TEXT = frame(Buffer.from('3'));

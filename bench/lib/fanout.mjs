@@ -1,23 +1,20 @@
-/**
- * One channel, many subscribers, publishing at full speed: the publisher keeps `window` messages under way that not every
- * subscriber has yet. Every delivery is checked.
- */
+/** Saturates one channel with `window` messages in flight. Every delivery is verified. */
 
 import { numberAt } from '../clients/payload.mjs';
 import { openClient } from '../clients/websocket.mjs';
 
-/** The first moments belong to the compiler. */
+/** Warm-up time for the JIT compiler. */
 export const WARM_UP_MS = 1000;
 
-/** Subscribers of one channel, with what they got. */
+/** The subscribers of one channel and their delivery counts. */
 export class Audience {
   delivered = 0;
   wrong = 0;
-  /** Called whenever something arrived. */
+  /** Called after each delivery. */
   onProgress = () => {};
   #clients = [];
 
-  /** `subscribe(client)` asks the server; resolves when the server has said yes. */
+  /** Opens `count` clients. `subscribe(client)` must resolve on the server's acknowledgment. */
   static async open(count, address, subscribe) {
     const audience = new Audience();
     for (let i = 0; i < count; i += 50) {
@@ -30,12 +27,12 @@ export class Audience {
   async #add(address, subscribe) {
     const client = await openClient(address);
     await subscribe(client);
-    client.note = -1;
-    client.listen((who, buffer, start) => {
+    client.lastNumber = -1;
+    client.listen((receiver, buffer, start) => {
       const number = numberAt(buffer, start);
-      // Each message once and in order, from wherever this run begins.
-      if (who.note >= 0 && number !== who.note + 1) this.wrong++;
-      who.note = number;
+      // After the first message, sequence numbers must be consecutive.
+      if (receiver.lastNumber >= 0 && number !== receiver.lastNumber + 1) this.wrong++;
+      receiver.lastNumber = number;
       this.delivered++;
       this.onProgress();
     });
@@ -57,10 +54,7 @@ export class Audience {
   }
 }
 
-/**
- * Publishes for `seconds`. `publish(n)` sends message number n (it may be batched by the caller until `flush`). Returns
- * deliveries per second, and per second of the servers' CPU.
- */
+/** Publishes for `seconds` and returns delivery rates. `publish(n)` may buffer message n until `flush`. */
 export async function saturate({ audience, publish, flush, window, seconds, servers, warmUpMs = WARM_UP_MS }) {
   let next = audience.next ?? 0;
   const first = next;
@@ -109,7 +103,7 @@ export async function saturate({ audience, publish, flush, window, seconds, serv
   const expected = (next - first) * audience.size;
   const missing = expected - (audience.delivered - base);
   if (missing !== 0 || audience.wrong > 0) {
-    throw new Error(`not every delivery was right: ${missing} missing, ${audience.wrong} wrong`);
+    throw new Error(`delivery check failed: ${missing} missing, ${audience.wrong} out of order or corrupt`);
   }
   return {
     'deliveries/s': deliveries / elapsed,
@@ -118,12 +112,14 @@ export async function saturate({ audience, publish, flush, window, seconds, serv
   };
 }
 
-/** Where a publisher is told counts, they must be the truth. */
+/** Verifies that the publisher's counts, if it has any, match the deliveries. */
 export async function checkCounts(publisher, delivered) {
   if (publisher.answered === undefined) return;
   await until(() => publisher.success >= delivered, 2000);
   if (publisher.success !== delivered || publisher.fail !== 0) {
-    throw new Error(`counts say ${publisher.success} and ${publisher.fail} failed, ${delivered} were delivered`);
+    throw new Error(
+      `publishes reported ${publisher.success} successes and ${publisher.fail} failures, but ${delivered} messages were delivered`,
+    );
   }
 }
 
@@ -131,7 +127,7 @@ export function sleep(ms) {
   return new Promise((resolve) => setTimeout(resolve, ms));
 }
 
-/** Resolves when `done()`, or after `ms`: what is missing then is for the caller to say. */
+/** Resolves when `done()` is true or after `ms`. The caller must check for a timeout. */
 export async function until(done, ms) {
   const end = performance.now() + ms;
   while (!done() && performance.now() < end) await sleep(20);

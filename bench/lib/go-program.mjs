@@ -1,6 +1,6 @@
 /**
- * Peers written in Go, in the newest version that was tried: built by `go install` the first time, which takes some minutes, into a
- * folder of the user's cache. Without Go, what is on the PATH is taken.
+ * Builds pinned versions of Go programs with `go install` and caches them. Falls back to PATH if the build is not
+ * possible.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
@@ -11,7 +11,7 @@ const CACHE = join(process.env.XDG_CACHE_HOME ?? join(homedir(), '.cache'), 'lum
 
 const has = (command, ...args) => spawnSync(command, args).status === 0;
 
-/** The program's path, or its name where it is on the PATH; null where there is none. */
+/** Returns the command that runs the program, or null if it is unavailable. */
 export function goProgram(name, module, version) {
   const folder = join(CACHE, `${name}-${version}`);
   const path = join(folder, name);

@@ -1,14 +1,14 @@
-/** Publishes on one gRPC stream, many under way at a time, each answer read. */
+/** Publishes on one gRPC stream with many messages in flight, and checks every response. */
 import { errorOf, publishStream } from '../clients/grpc.mjs';
-import { quick } from './compare.mjs';
+import { quick } from './measure.mjs';
 
 const WINDOW = quick ? 256 : 4096;
-/** While channels and code are cold: a publish that waits for two seconds fails. */
+/** A smaller window for warm-up, when a large one would cause publish timeouts. */
 export const COLD_WINDOW = 64;
 const BATCH = 64;
 
-/** Publishes `requests`, over and over, until `isEnough(sent)`, and waits for every answer. Returns the answers per second. */
-export function flooding(port, requests, isEnough, window = WINDOW) {
+/** Publishes `requests` repeatedly until `isEnough(sent)`, and returns the responses per second. */
+export function publishAll(port, requests, isEnough, window = WINDOW) {
   const stream = publishStream(port);
   let sent = 0;
   let answered = 0;

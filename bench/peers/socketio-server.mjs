@@ -1,4 +1,4 @@
-/** Socket.IO with the Redis adapter, one process of a cluster. `process.argv[2]` is the port of Redis. */
+/** One Socket.IO server with the Redis adapter. The first argument is the Redis port. */
 
 import { createServer } from 'node:http';
 import { createAdapter } from '@socket.io/redis-adapter';

@@ -1,4 +1,4 @@
-/** A plain server on the `ws` package, as many are written: a set of sockets per channel, a loop that sends. */
+/** A typical server on the `ws` package, with a set of sockets per channel and a send loop. */
 import { WebSocketServer } from 'ws';
 
 const channels = new Map();

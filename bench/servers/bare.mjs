@@ -1,7 +1,6 @@
 /**
- * The limit: uWebSockets.js with nothing around it. Text "s CHANNEL" subscribes and is answered "ok"; a binary frame (one byte
- * for the channel's length, channel, payload) is published, collected within the event-loop turn and published at its end,
- * which is the cheapest way there is.
+ * A minimal uWebSockets.js server, as a baseline. The text message "s CHANNEL" subscribes. A binary frame (channel
+ * length, channel, payload) is published at the end of the tick, which is the cheapest method.
  */
 import { uws } from '../../dist/src/gateway/uws.js';
 

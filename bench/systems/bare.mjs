@@ -1,14 +1,11 @@
-/** Bare uWebSockets.js, one process: the limit. The server is bench/servers/bare.mjs. */
+/** The single-process uWebSockets.js baseline (servers/bare.mjs). */
 import { BINARY, frame, RawClient } from '../clients/websocket.mjs';
 import { startScript } from '../lib/process.mjs';
 
 export const startBare = async () =>
   plainSystem('bare uWebSockets.js', await startScript(new URL('../servers/bare.mjs', import.meta.url)));
 
-/** The same among peers (today.mjs) that have two nodes: what the sockets alone cost. */
-export const BARE_ON_ONE = { name: 'bare uWebSockets.js on one', start: () => startBare(), version: () => 'installed' };
-
-/** A server of one process with the protocol of bench/servers/bare.mjs. */
+/** Wraps a single-process server that uses the protocol of servers/bare.mjs. */
 export function plainSystem(name, { server, port }) {
   return {
     name,
@@ -24,7 +21,7 @@ export function plainSystem(name, { server, port }) {
   };
 }
 
-/** Publishes as one byte for the channel's length, the channel, the payload. There are no answers: nothing is counted there. */
+/** Opens a publisher, which receives no responses. */
 async function openPublisher(port) {
   const client = await RawClient.open({ port });
   let batch = [];

@@ -1,6 +1,6 @@
 /**
- * Centrifugo with Redis, `count` nodes and one redis-server (whose CPU is counted as well), and the door of lumesh for its clients.
- * Back ends publish to Centrifugo over gRPC, in batches, which is its fastest way.
+ * Starts Centrifugo with Redis, or lumesh's Centrifuge adapter. Centrifugo's publishers use gRPC batches, its fastest
+ * API.
  */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -11,15 +11,15 @@ import { accepts, freePort, startProgram, temporaryFolder } from '../lib/process
 import { startLumesh } from './lumesh.mjs';
 import { redisVersion, startRedis } from './redis.mjs';
 
-/** Built this way the program does not know its own version. */
+/** A binary built with `go install` does not report its version. */
 const VERSION = 'v6.9.1';
 const program = () => goProgram('centrifugo', 'github.com/centrifugal/centrifugo/v6', VERSION);
 
-/** Null without it, or without redis-server. */
+/** Returns null unless both Centrifugo and redis-server are available. */
 export const centrifugoVersion = () =>
   program() && redisVersion() ? `Centrifugo ${VERSION}, redis ${redisVersion()}` : null;
 
-/** `tls`: certificate and key of the clients' port. */
+/** `tls` holds the certificate and key for the client port. */
 export async function startCentrifugo(count = 1, { tls = null } = {}) {
   const redis = await startRedis(1);
   const folder = temporaryFolder();
@@ -62,8 +62,8 @@ const configOf = (port, grpc, redis, tls) => ({
   log: { level: 'warn' },
 });
 
-/** The door of `count` nodes of one mesh. */
-export async function startCentrifugeDoor(count = 1) {
+/** Starts `count` lumesh nodes with a Centrifuge listener. */
+export async function startCentrifugeAdapter(count = 1) {
   const lumesh = await startLumesh(count, {}, { protocol: 'centrifuge' });
   return {
     ...lumesh,

@@ -1,4 +1,4 @@
-/** lumesh as it ships: real nodes with the default Lua entry; back ends publish over the WebSocket API, with counts. */
+/** Starts real lumesh nodes with the default Lua script. Publishers use the WebSocket API. */
 import { fileURLToPath } from 'node:url';
 import { RawClient, textFrame } from '../clients/websocket.mjs';
 import { accepts, freePort, startProgram } from '../lib/process.mjs';
@@ -6,7 +6,10 @@ import { accepts, freePort, startProgram } from '../lib/process.mjs';
 const MAIN = process.env.BENCH_MAIN ?? fileURLToPath(new URL('../../dist/main.js', import.meta.url));
 const FOLDER = fileURLToPath(new URL('../..', import.meta.url));
 
-/** Starts `count` nodes of one mesh; resolves when all are ready. `settings` are more of `--set`, `server` more of the clients' server. */
+/**
+ * Starts a cluster and resolves when it is ready. `settings` are passed with `--set`, and `server` extends the client
+ * listener's settings.
+ */
 export async function startLumesh(count = 1, settings = {}, server = {}) {
   const seeds = [];
   const servers = [];
@@ -35,7 +38,7 @@ export async function startLumesh(count = 1, settings = {}, server = {}) {
     const nodeArgs = process.env.BENCH_NODE_ARGS?.split(' ') ?? [];
     servers.push(await startProgram(process.execPath, [...nodeArgs, MAIN, 'start', ...sets], null, { cwd: FOLDER }));
     await ready(api);
-    // Clients are let in a moment after the mesh is ready.
+    // The client port opens shortly after the node reports ready.
     await accepts(client);
     seeds.push(`127.0.0.1:${peers}`);
     clients.push(client);
@@ -48,7 +51,7 @@ export async function startLumesh(count = 1, settings = {}, server = {}) {
     servers,
     apis,
     grpcs,
-    /** Ports of the Redis door. */
+    /** Ports of the Redis listeners. */
     redis: redises,
     address: (node = 0) => ({ port: clients[node % count], tls: 'tls' in server }),
     subscribe,
@@ -67,7 +70,7 @@ async function ready(api) {
   throw new Error(`the node with API port ${api} did not become ready`);
 }
 
-/** To a channel or a list of them, through the default Lua entry; resolves when the mesh has acknowledged. */
+/** Subscribes to a channel or a list of channels in one message, and resolves on the acknowledgment. */
 function subscribe(client, channel) {
   return new Promise((resolve, reject) => {
     client.onMessage = (_client, buffer, start, end) => {
@@ -79,7 +82,10 @@ function subscribe(client, channel) {
   });
 }
 
-/** An answer is read as bytes: `{"E":null,"r":{"s":1,"f":0},"i":7}`. Parsing JSON would cost the client more than its sending. */
+/**
+ * Responses such as `{"E":null,"r":{"s":1,"f":0},"i":7}` are matched as bytes, because JSON.parse would dominate the
+ * client's CPU time.
+ */
 const COUNTS = Buffer.from('{"E":null,"r":{"s":');
 const FAIL = Buffer.from(',"f":');
 
@@ -99,7 +105,7 @@ function numberIn(buffer, at) {
   return number;
 }
 
-/** A back end on the WebSocket API. Each answer is counted and its counts are added up. With `json` a payload is a string in JSON. */
+/** Opens a WebSocket API publisher that sums the delivery counts. With `json`, payloads are JSON strings. */
 async function openPublisher(api, { json = false } = {}) {
   const client = await RawClient.open({ port: api, path: '/ws/v1' });
   const publisher = { answered: 0, success: 0, fail: 0, onAnswer: () => {}, close: () => client.close() };

@@ -1,7 +1,4 @@
-/**
- * nats-server, a cluster of `count`: subscribers over its WebSocket port, publishers over its own TCP
- * protocol. The protocol is spoken by hand on both. Missing: returns null.
- */
+/** Starts a NATS cluster. Subscribers use its WebSocket port, and publishers use its TCP protocol. */
 import { spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
@@ -17,7 +14,7 @@ export const natsVersion = () => {
   return path && spawnSync(path, ['--version'], { encoding: 'utf8' }).stdout.trim();
 };
 
-/** `tls`: certificate and key of the WebSocket port. */
+/** `tls` holds the certificate and key for the WebSocket port. */
 export async function startNats(count = 1, { tls = null } = {}) {
   const secure = tls ? `tls { cert_file: "${tls.cert}", key_file: "${tls.key}" }` : 'no_tls: true';
   const folder = temporaryFolder();
@@ -49,7 +46,7 @@ cluster { name: bench, host: 127.0.0.1, port: ${cluster}, routes: [${routes.join
     subscribe: (client, channel) => subscribeAll(client, [channel]),
     subscribeAll,
     publisher: (node = 0) => openPublisher(nodes[node % count].port),
-    /** Interest travels to the other servers on its own; NATS says nothing when it has arrived. */
+    /** Waits for subscriptions to propagate, which NATS does not acknowledge. */
     settle: () => new Promise((resolve) => setTimeout(resolve, 500)),
     stop: () => Promise.all(servers.map((server) => server.stop())),
   };
@@ -57,13 +54,12 @@ cluster { name: bench, host: 127.0.0.1, port: ${cluster}, routes: [${routes.join
 
 const CONNECT = 'CONNECT {"verbose":false,"pedantic":false,"headers":false}\r\n';
 
-/** Subscriptions of one client have different numbers, equally long. */
+/** Subscription IDs start here so that they all have the same length. */
 const FIRST_ID = 100_000;
 
 /**
- * Resolves when the server has answered the PING behind the SUB. From then on `client.onMessage` is called once per message,
- * as with the other systems: a WebSocket frame of NATS holds any part of the stream "MSG channel 100000 64\r\n…\r\n". The channels'
- * names must be equally long.
+ * Subscribes and resolves on the PONG that follows. Then calls `client.onMessage` once per message, although NATS
+ * frames can split or combine messages. All channel names must have the same length.
  */
 function subscribeAll(client, channels) {
   return new Promise((resolve) => {
@@ -72,7 +68,7 @@ function subscribeAll(client, channels) {
     const parse = (buffer, from, end) => {
       let at = from;
       while (at < end) {
-        // "PING\r\n", "PONG\r\n", "INFO …\r\n", or a message whose head has the fixed prefix and two or three digits.
+        // The next item is PING, PONG, INFO or a message with a fixed-length prefix.
         if (buffer[at] !== 77) {
           const line = buffer.indexOf('\r\n', at);
           if (line < 0 || line >= end) break;

@@ -1,13 +1,10 @@
-/**
- * Redis Pub/Sub, spoken by the same clients to redis-server (Debian's package; three or more form a Redis Cluster) and to the
- * Redis door of lumesh.
- */
+/** Starts redis-server, a Redis Cluster or lumesh's Redis adapter, all for the same clients. */
 import { spawnSync } from 'node:child_process';
 import { openPublisher, RedisClient } from '../clients/redis.mjs';
 import { freePort, startProgram, temporaryFolder } from '../lib/process.mjs';
 import { startLumesh } from './lumesh.mjs';
 
-/** The bound for slow clients, the same for all. */
+/** The slow-consumer limit for all systems. */
 const BUFFER = 64 << 20;
 
 export const redisVersion = () => {
@@ -26,13 +23,13 @@ function system(name, { servers, ports, countsAll, stop }) {
   };
 }
 
-/** The Redis door of `count` nodes of one mesh. */
-export async function startRedisDoor(count = 1) {
+/** Starts `count` lumesh nodes with a Redis listener. */
+export async function startRedisAdapter(count = 1) {
   const { servers, redis, stop } = await startLumesh(count, { 'api.maxBackpressureBytes': BUFFER });
   return system('lumesh', { servers, ports: redis, countsAll: true, stop });
 }
 
-/** One redis-server, or a Redis Cluster of `count`. */
+/** Starts one redis-server, or a Redis Cluster of `count` nodes. */
 export async function startRedis(count = 1) {
   const ports = [];
   const servers = [];
@@ -45,12 +42,12 @@ export async function startRedis(count = 1) {
     servers.push(await startProgram('redis-server', args.map(String), isReady, { cwd: temporaryFolder() }));
     ports.push(port);
   }
-  if (count > 1) await unite(ports);
+  if (count > 1) await formCluster(ports);
   const stop = () => Promise.all(servers.map((server) => server.stop()));
   return system('Redis', { servers, ports, countsAll: count === 1, stop });
 }
 
-async function unite(ports) {
+async function formCluster(ports) {
   const cli = (...args) => spawnSync('redis-cli', args.map(String), { encoding: 'utf8' }).stdout;
   const nodes = ports.map((port) => `127.0.0.1:${port}`);
   const made = cli('--cluster', 'create', ...nodes, '--cluster-replicas', 0, '--cluster-yes');
@@ -58,5 +55,5 @@ async function unite(ports) {
     if (ports.every((port) => /cluster_state:ok/.test(cli('-p', port, 'cluster', 'info')))) return;
     await new Promise((resolve) => setTimeout(resolve, 100));
   }
-  throw new Error(`no Redis Cluster came about:\n${made}`);
+  throw new Error(`cannot form a Redis Cluster:\n${made}`);
 }

@@ -1,7 +1,4 @@
-/**
- * Socket.IO 4 with the Redis adapter, `count` processes and one redis-server (whose CPU is counted as well). Its protocol is
- * spoken by hand on a WebSocket.
- */
+/** Starts `count` Socket.IO 4 servers with the Redis adapter, and implements a minimal client. */
 import { existsSync, readFileSync } from 'node:fs';
 import { frame, PONG_TEXT, RawClient } from '../clients/websocket.mjs';
 import { startScript } from '../lib/process.mjs';
@@ -49,7 +46,7 @@ export async function startSocketio(count = 1) {
   };
 }
 
-/** The engine's "0{…}", answered with "40", answered with "40{…}". */
+/** Performs the handshake: receives "0{…}", sends "40" and receives "40{…}". */
 function connected(client) {
   return new Promise((resolve) => {
     client.listen((_client, buffer, start) => {
@@ -65,7 +62,7 @@ async function join(client, channel) {
     client.onMessage = resolve;
     client.send(`42["s","${channel}"]`);
   });
-  // Messages look like 42["m","…"]; the user wants what is between the quotes.
+  // Extract the quoted payload from 42["m","…"].
   client.onFrame = (_client, buffer, start, end) => {
     if (buffer[start] === 50) client.write(PONG_TEXT);
     else client.onMessage(client, buffer, start + 8, end - 2);

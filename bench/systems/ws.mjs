@@ -1,4 +1,4 @@
-/** A plain server on the `ws` package (bench/peers/ws-server.mjs), one process, with bare.mjs' protocol. */
+/** Starts the single-process `ws` server (peers/ws-server.mjs). */
 import { existsSync, readFileSync } from 'node:fs';
 import { startScript } from '../lib/process.mjs';
 import { plainSystem } from './bare.mjs';

@@ -3,7 +3,7 @@
  * checks.
  *
  * New input is handled immediately for one time slice. A connection with work left joins the run queue, which is served
- * last in each tick. The queue gets a quarter of the time that the other connections used, or twice its previous time
+ * last in each tick. The queue gets 25% of the time that the other connections used, or twice its previous time
  * if there were no others. All connections wait while the output throttle is full.
  */
 import { ENDLESS, type OutputThrottle } from '../core/ports.js';

@@ -16,7 +16,7 @@ export interface SendLimit {
   readonly skip?: boolean;
 }
 
-/** Returns the limit for clients of the API, which are always disconnected when they are too slow. */
+/** Returns the limit for API clients, which are always disconnected when they are too slow. */
 export function apiSendLimit({ maxBackpressureBytes }: { readonly maxBackpressureBytes: number }): SendLimit {
   return { maxBytes: maxBackpressureBytes, reason: 'slow_back_end' };
 }

@@ -75,7 +75,7 @@ export interface Listening {
 }
 
 /**
- * Headers that exceed maxHeaderBytes by up to this much get a 431. Beyond that, uWebSockets.js closes the connection.
+ * Headers that exceed maxHeaderBytes by up to this much get a 431. Above it, uWebSockets.js closes the connection.
  */
 const HEADER_SLACK_BYTES = 4096;
 /** How long a drain waits for clients to complete the close handshake. */
