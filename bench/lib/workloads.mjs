@@ -29,7 +29,7 @@ export async function using(start, run) {
 }
 
 /** Publishes on the first node to `subscribers` clients on `node`, with `window` messages of `size` bytes in flight. */
-export function fanOut(start, { subscribers = 500, window = 512, node = 0, size = SIZE, warmUpMs } = {}) {
+export function fanOut(start, { subscribers = quick ? 20 : 500, window = 512, node = 0, size = SIZE, warmUpMs } = {}) {
   return using(start, async (system) => {
     const audience = await Audience.open(subscribers, system.address(node), (client) => system.subscribe(client, 'c'));
     await system.settle?.();
@@ -77,7 +77,7 @@ async function connectAndClose(system, count, nodes) {
 }
 
 /** Subscribes each connection to `each` separate channels, then publishes to random channels. */
-export function manySubscriptions(start, { connections = 100, each = 1000, nodes = 2 } = {}) {
+export function manySubscriptions(start, { connections = 100, each = quick ? 20 : 1000, nodes = 2 } = {}) {
   return using(start, async (system) => {
     const { clients, figures } = await subscribeInBulk(system, { count: connections, each, nodes });
     const result = await publishToRandomChannels(system, clients, { channels: connections * each });

@@ -21,7 +21,13 @@ async function largeMessages(start) {
   for (const kilobytes of [16, 64]) {
     const size = kilobytes * 1024;
     // The message rate is low, so the JIT compiler needs a longer warm-up.
-    const load = { node: 1, subscribers: 100, size, window: 512 / kilobytes, warmUpMs: quick ? 500 : 5000 };
+    const load = {
+      node: 1,
+      subscribers: quick ? 10 : 100,
+      size,
+      window: 512 / kilobytes,
+      warmUpMs: quick ? 500 : 5000,
+    };
     result[`${kilobytes} KB`] = ((await fanOut(() => start(2), load))[COST] / size) * 1e3;
   }
   return result;

@@ -1,4 +1,4 @@
-/** The channels that one connection receives through a view of its own instead of the frames that all subscribers share. */
+/** The channels for which one connection needs its own encoding or filter, instead of the shared frames. */
 import type { ChannelView } from '../core/connection.js';
 import type { Message } from '../core/message.js';
 

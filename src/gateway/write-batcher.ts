@@ -1,6 +1,6 @@
 /**
  * Defers sends, topic publishes and closes to the end of the event-loop iteration (tick). Each socket then gets one
- * write, and a script never receives `closed` during one of its own calls. Publishing to a topic from inside a socket's
+ * write, and a script never receives `closed` during one of its calls. Publishing to a topic from inside a socket's
  * read handler, or sending each message separately, costs several times more per delivery.
  */
 import type { Message } from '../core/message.js';

@@ -2,7 +2,7 @@
  * The end of an event-loop turn: what was decided in it leaves, in the order in which it must be heard. A new view is
  * announced before the acknowledgement of somebody else's, acknowledgements before what they allow.
  * Counts leave one turn later, when the sockets have been written: sent before, they wake the publisher's node while this one
- * still writes, and on a busy machine the clients wait for both (bench/PROFILE.md).
+ * still writes, and on a busy machine the clients wait for both.
  */
 
 import type { Membership } from '../membership/membership.js';
