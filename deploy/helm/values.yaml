@@ -67,6 +67,38 @@ resources:
   requests: { cpu: "1", memory: 512Mi }
   limits: { memory: 1Gi }
 
+# An Ingress for one client listener. `hosts` is required if it is enabled. `port` defaults to the first listener, and
+# `tls` has the format of the Ingress field. Most controllers need an annotation that raises their read timeout
+# (docs/proxies.md).
+ingress:
+  enabled: false
+  className: ""
+  annotations: {}
+  hosts: []
+  path: /
+  port: 0
+  tls: []
+
+# A ServiceMonitor for the Prometheus Operator, which scrapes every node. `labels` must match the operator's selector.
+# `tlsConfig` is used if the API has TLS.
+serviceMonitor:
+  enabled: false
+  interval: 15s
+  labels: {}
+  tlsConfig: {}
+
+# Additional environment variables of the container, in the format of its `env` and `envFrom` fields. Settings can
+# refer to them as ${NAME}.
+env: []
+envFrom: []
+
+# Additional volumes of the pod and their mounts in the container, for example for TLS certificates.
+volumes: []
+volumeMounts: []
+
+# Additional annotations of the pods.
+podAnnotations: {}
+
 # Additional pod spec fields, such as nodeSelector, tolerations, imagePullSecrets or priorityClassName. They override
 # the chart's own values, such as securityContext.
 pod: {}

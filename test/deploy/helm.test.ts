@@ -79,6 +79,42 @@ function rendered(): void {
     );
   });
 
+  t.test('Helm chart: adds environment variables, volumes, annotations, an Ingress and a ServiceMonitor', async (t) => {
+    const set = (...values: string[]) => helm('template', 'x', chart, ...SECRETS, '--set', values.join());
+    const { ok, out } = set(
+      'env[0].name=TZ,env[0].value=UTC,envFrom[0].secretRef.name=keys',
+      'volumes[0].name=tls,volumes[0].secret.secretName=tls,volumeMounts[0].name=tls,volumeMounts[0].mountPath=/tls',
+      'podAnnotations.team=chat',
+      'ingress.enabled=true,ingress.hosts={*.example.com},ingress.port=6791,ingress.tls[0].secretName=tls',
+      'serviceMonitor.enabled=true,serviceMonitor.labels.release=prometheus',
+    );
+    t.ok(ok, out);
+    const objects = parseAllDocuments(out).map((document) => document.toJS());
+    const find = (kind: string) => objects.find((object) => object.kind === kind);
+    const { metadata, spec } = find('StatefulSet').spec.template;
+    const [container] = spec.containers;
+    t.match(metadata.annotations, { team: 'chat', 'prometheus.io/scrape': 'true' });
+    t.strictSame(container.env.at(-1), { name: 'TZ', value: 'UTC' });
+    t.strictSame(container.envFrom, [{ secretRef: { name: 'keys' } }]);
+    t.strictSame(container.volumeMounts.at(-1), { name: 'tls', mountPath: '/tls' });
+    t.strictSame(spec.volumes.at(-1), { name: 'tls', secret: { secretName: 'tls' } });
+    const [rule] = find('Ingress').spec.rules;
+    t.equal(rule.host, '*.example.com');
+    t.strictSame(rule.http.paths[0].backend, { service: { name: 'x', port: { number: 6791 } } });
+    const monitor = find('ServiceMonitor');
+    t.equal(monitor.metadata.labels.release, 'prometheus');
+    const selector = Object.entries(monitor.spec.selector.matchLabels);
+    const selected = objects.filter(
+      ({ kind, metadata }) => kind === 'Service' && selector.every(([name, value]) => metadata.labels[name] === value),
+    );
+    t.strictSame(selected.map(nameOf), ['Service x-nodes']);
+    t.match(set('ingress.enabled=true'), { ok: false, out: /ingress\.hosts/ });
+    t.match(set('ingress.enabled=true,ingress.hosts={a},ingress.port=6789'), {
+      ok: false,
+      out: /ingress\.port is 6789/,
+    });
+  });
+
   t.test('Helm chart: merges user values with its defaults and rejects changes to fixed settings', async (t) => {
     const set = (...values: string[]) => helm('template', 'x', chart, ...SECRETS, '--set', values.join());
     const { ok, out } = set(

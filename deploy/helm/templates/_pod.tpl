@@ -28,6 +28,13 @@ containers:
         valueFrom: { fieldRef: { fieldPath: status.podIP } }
       - name: LUMESH_CLUSTER_ADVERTISE
         value: "[$(POD_IP)]:6788"
+      {{- with .Values.env }}
+      {{- toYaml . | nindent 6 }}
+      {{- end }}
+    {{- with .Values.envFrom }}
+    envFrom:
+      {{- toYaml . | nindent 6 }}
+    {{- end }}
     ports:
       {{- range .Values.config.servers }}
       - { name: clients-{{ .port }}, containerPort: {{ .port }} }
@@ -61,6 +68,9 @@ containers:
       {{- if .Values.scripts }}
       - { name: scripts, mountPath: /scripts, readOnly: true }
       {{- end }}
+      {{- with .Values.volumeMounts }}
+      {{- toYaml . | nindent 6 }}
+      {{- end }}
 volumes:
   - name: config
     configMap: { name: {{ .Release.Name }} }
@@ -69,5 +79,8 @@ volumes:
   {{- if .Values.scripts }}
   - name: scripts
     configMap: { name: {{ .Release.Name }}-scripts }
+  {{- end }}
+  {{- with .Values.volumes }}
+  {{- toYaml . | nindent 2 }}
   {{- end }}
 {{- end }}

@@ -15,12 +15,11 @@ spec:
     metadata:
       labels: { app: {{ .Release.Name }} }
       annotations:
-        prometheus.io/scrape: "true"
-        prometheus.io/port: "6789"
-        prometheus.io/path: /metrics
+        {{- $annotations := dict "prometheus.io/scrape" "true" "prometheus.io/port" "6789" "prometheus.io/path" "/metrics" }}
         {{- if dig "api" "tls" "cert" "" .Values.config }}
-        prometheus.io/scheme: https
+        {{- $_ := set $annotations "prometheus.io/scheme" "https" }}
         {{- end }}
+        {{- mustMergeOverwrite $annotations .Values.podAnnotations | toYaml | nindent 8 }}
         checksum/settings: {{ include "lumesh.settings" . | sha256sum }}
     spec:
       {{- mustMergeOverwrite (include "lumesh.pod" . | fromYaml) (deepCopy .Values.pod) | toYaml | nindent 6 }}

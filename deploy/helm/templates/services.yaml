@@ -4,7 +4,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ .Release.Name }}-nodes
-  labels: { app: {{ .Release.Name }} }
+  labels: { app: {{ .Release.Name }}{{ if .Values.serviceMonitor.enabled }}, lumesh/service: nodes, lumesh/job: lumesh{{ end }} }
 spec:
   clusterIP: None
   publishNotReadyAddresses: true

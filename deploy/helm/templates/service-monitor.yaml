@@ -1,0 +1,25 @@
+{{- if .Values.serviceMonitor.enabled }}
+apiVersion: monitoring.coreos.com/v1
+kind: ServiceMonitor
+metadata:
+  name: {{ .Release.Name }}
+  labels:
+    {{- mustMergeOverwrite (dict "app" .Release.Name) .Values.serviceMonitor.labels | toYaml | nindent 4 }}
+spec:
+  # Selects only the headless Service, so that each node is scraped once, whether or not it is ready.
+  selector:
+    matchLabels: { app: {{ .Release.Name }}, lumesh/service: nodes }
+  # The bundled alerts expect the job name `lumesh`.
+  jobLabel: lumesh/job
+  endpoints:
+    - port: api
+      path: /metrics
+      interval: {{ .Values.serviceMonitor.interval | quote }}
+      {{- if dig "api" "tls" "cert" "" .Values.config }}
+      scheme: https
+      {{- with .Values.serviceMonitor.tlsConfig }}
+      tlsConfig:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+      {{- end }}
+{{- end }}
