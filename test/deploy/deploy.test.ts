@@ -168,8 +168,8 @@ t.test('Dockerfile: copies every run-time file of the package', async (t) => {
   const read = (path: string) => readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8');
   const copied = [...read('Dockerfile').matchAll(/^COPY .*\.\/(\S+)$/gm)].map(([, path]) => path);
   const { files } = JSON.parse(read('package.json')) as { files: string[] };
-  // The image needs neither the documentation and examples nor bin, which is for npx.
-  for (const path of files.filter((path) => !/^(!|bin$|docs|deploy|examples)|\.md$/.test(path))) {
+  // The image does not need the documentation and examples.
+  for (const path of files.filter((path) => !/^(!|docs|deploy|examples|docker-compose)|\.md$/.test(path))) {
     t.ok(copied.includes(path.replace(/\/\*\.\w+$/, '')), `${path} is copied into the image`);
   }
 });

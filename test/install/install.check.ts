@@ -1,0 +1,140 @@
+/**
+ * Installs lumesh outside the checkout in each documented way and uses it. These tests download packages from the npm
+ * registry, so `npm run test:install` runs them and `npm test` does not. They install the last commit.
+ */
+import { execFile, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { basename, join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { fileURLToPath, pathToFileURL } from 'node:url';
+import { promisify } from 'node:util';
+import t, { type Test } from 'tap';
+
+const root = fileURLToPath(new URL('../..', import.meta.url));
+const { version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
+
+/** A user's environment: without tap's loaders and without the variables that `npm run` sets for this checkout. */
+const EXCLUDED = /^(npm_(?!config_(registry|cache|cafile)$)|NODE_OPTIONS|_?TAP)/;
+const env = {
+  ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !EXCLUDED.test(name))),
+  npm_config_prefer_offline: 'true',
+  npm_config_audit: 'false',
+  npm_config_fund: 'false',
+};
+
+async function run(cwd: string, command: string, ...args: string[]): Promise<string> {
+  return (await promisify(execFile)(command, args, { cwd, env })).stdout.trim();
+}
+
+function temporaryFolder(t: Test): string {
+  const folder = mkdtempSync(join(tmpdir(), 'lumesh-install-'));
+  t.teardown(() => rmSync(folder, { recursive: true }));
+  return folder;
+}
+
+/** Starts a node with `command`, subscribes over SSE, publishes over HTTP, and expects the message. */
+async function deliversMessage(t: Test, cwd: string, [command, ...args]: readonly string[]): Promise<void> {
+  const ports = ['cluster.port', 'api.port', 'api.grpcPort', 'api.redisPort', 'servers.0.port', 'servers.1.port'];
+  const settings = [...ports.map((name) => `${name}=0`), 'logging.format=json'].flatMap((one) => ['--set', one]);
+  const node = spawn(command, [...args, ...settings], { cwd, env, stdio: ['ignore', 'pipe', 'inherit'] });
+  const exited = once(node, 'exit');
+  try {
+    let ready: { api: string; clients: string[] } | undefined;
+    for await (const line of createInterface({ input: node.stdout })) {
+      const entry = JSON.parse(line);
+      if (entry.msg !== 'ready') continue;
+      ready = entry;
+      break;
+    }
+    if (ready === undefined) throw new Error('the node exited before it was ready');
+    const url = (address: string): string => `http://127.0.0.1:${address.split(':').at(-1)}`;
+    const events = await fetch(`${url(ready.clients[0])}/sse?channel=news`);
+    const body = JSON.stringify({ channel: 'news', data: 'hello' });
+    const headers = { 'content-type': 'application/json' };
+    const published = await fetch(`${url(ready.api)}/v1/publish`, { method: 'POST', headers, body });
+    t.match(await published.json(), { delivered: 1, failed: 0 });
+    let received = '';
+    for await (const chunk of events.body!.pipeThrough(new TextDecoderStream())) {
+      received += chunk;
+      if (received.includes('hello')) break;
+    }
+    t.match(received, /data: ?hello/);
+    for (const path of ['/', '/centrifuge.js']) t.equal((await fetch(url(ready.api) + path)).status, 200, path);
+  } finally {
+    node.kill('SIGKILL');
+    await exited;
+  }
+}
+
+const PROGRAM = `
+import { createNode } from 'lumesh';
+const api = { port: 0, grpcPort: 0, redisPort: 0 };
+const node = await createNode({ cluster: { port: 0 }, api, servers: [{ port: 0 }], logging: { level: 'error' } });
+await node.subscribe('news', (message) => console.log(message.text()));
+await node.publish('news', 'hello');
+await node.close();
+`;
+
+async function worksAsDependency(t: Test, specifier: string): Promise<void> {
+  const project = temporaryFolder(t);
+  writeFileSync(join(project, 'package.json'), '{ "type": "module" }');
+  writeFileSync(join(project, 'program.js'), PROGRAM);
+  await run(project, 'npm', 'install', specifier);
+  const command = join(project, 'node_modules/.bin/lumesh');
+  t.equal(await run(project, command, '--version'), version);
+  await deliversMessage(t, project, [command, 'start']);
+  t.equal(await run(project, process.execPath, 'program.js'), 'hello');
+  t.ok(existsSync(join(project, 'node_modules/lumesh/dist/src/index.d.ts')), 'the type declarations are installed');
+}
+
+/** Runs the Dockerfile's instructions with one folder for each stage. This machine stands in for the base image. */
+async function replayDockerfile(context: string, folder: string): Promise<{ image: string; command: string[] }> {
+  const allowed = [...readFileSync(join(context, '.dockerignore'), 'utf8').matchAll(/^!(.+)$/gm)].map(
+    ([, name]) => name,
+  );
+  const text = readFileSync(join(context, 'Dockerfile'), 'utf8').replaceAll('\\\n', '');
+  const command: string[] = [];
+  let stage = '';
+  for (const [, instruction, rest] of text.matchAll(/^([A-Z]+) (.*)$/gm)) {
+    if (instruction === 'FROM') {
+      stage = join(folder, / AS (\w+)/.exec(rest)?.[1] ?? 'image');
+      for (const path of ['app', 'usr/local/bin']) mkdirSync(join(stage, path), { recursive: true });
+    } else if (instruction === 'COPY') {
+      const paths = rest.split(' ');
+      const from = paths[0].startsWith('--from=') ? join(folder, paths.shift()!.slice('--from='.length)) : context;
+      const target = paths.pop()!;
+      for (const path of paths) {
+        if (from === context && !allowed.includes(path)) throw new Error(`.dockerignore excludes ${path}`);
+        const to = join(stage, 'app', target, target.endsWith('/') ? basename(path) : '');
+        cpSync(join(from, path), to, { recursive: true, verbatimSymlinks: true });
+      }
+    } else if (instruction === 'RUN') {
+      await run(join(stage, 'app'), 'sh', '-ec', rest.replace(/ \/(app|usr)\//g, ` ${stage}/$1/`));
+    } else if (instruction === 'ENTRYPOINT' || instruction === 'CMD') command.push(...JSON.parse(rest));
+    else if (!/^(WORKDIR \/app$|ENV|EXPOSE|USER|HEALTHCHECK)/.test(`${instruction} ${rest}`))
+      throw new Error(`cannot replay ${instruction} ${rest}`);
+  }
+  return { image: stage, command };
+}
+
+const clone = temporaryFolder(t);
+await run(clone, 'git', 'clone', '--quiet', root, '.');
+
+t.test('Install: the package works when installed from a git URL', async (t) => {
+  await worksAsDependency(t, `git+${pathToFileURL(clone)}`);
+});
+
+t.test('Install: the package works when installed from the tarball of npm pack', async (t) => {
+  await run(clone, 'npm', 'ci');
+  await run(clone, 'npm', 'pack');
+  await worksAsDependency(t, join(clone, readdirSync(clone).find((name) => name.endsWith('.tgz'))!));
+});
+
+t.test('Install: the steps of the Dockerfile produce a working image with the command and the license', async (t) => {
+  const { image, command } = await replayDockerfile(clone, temporaryFolder(t));
+  t.equal(await run(image, join(image, 'usr/local/bin/lumesh'), '--version'), version);
+  t.equal(readFileSync(join(image, 'app/LICENSE'), 'utf8'), readFileSync(join(root, 'LICENSE'), 'utf8'));
+  await deliversMessage(t, join(image, 'app'), command);
+});
