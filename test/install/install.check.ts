@@ -41,7 +41,7 @@ async function deliversMessage(t: Test, cwd: string, [command, ...args]: readonl
   const node = spawn(command, [...args, ...settings], { cwd, env, stdio: ['ignore', 'pipe', 'inherit'] });
   const exited = once(node, 'exit');
   try {
-    let ready: { api: string; clients: string[] } | undefined;
+    let ready: { api: number; clients: string[] } | undefined;
     for await (const line of createInterface({ input: node.stdout })) {
       const entry = JSON.parse(line);
       if (entry.msg !== 'ready') continue;
@@ -49,7 +49,7 @@ async function deliversMessage(t: Test, cwd: string, [command, ...args]: readonl
       break;
     }
     if (ready === undefined) throw new Error('the node exited before it was ready');
-    const url = (address: string): string => `http://127.0.0.1:${address.split(':').at(-1)}`;
+    const url = (address: string | number): string => `http://127.0.0.1:${String(address).split(':').at(-1)}`;
     const events = await fetch(`${url(ready.clients[0])}/sse?channel=news`);
     const body = JSON.stringify({ channel: 'news', data: 'hello' });
     const headers = { 'content-type': 'application/json' };

@@ -126,6 +126,6 @@ t.test('Package: type-checks and runs in an empty project', async (t) => {
       ),
     )
     // Files for contributors are not shipped.
-    .filter((path) => !/^(test\/|RELEASING)/.test(path) && !existsSync(join(installed, path)));
+    .filter((path) => !path.startsWith('test/') && !existsSync(join(installed, path)));
   t.strictSame(dead, [], 'all links in the shipped documents resolve');
 });
