@@ -48,12 +48,12 @@ export function loadFirst(releases: readonly string[]): typeof Library {
   throw new MeshError('invalid_argument', unsupportedMessage());
 }
 
-/** Describes this system and the supported ones. */
+/** Returns the fix, followed by a description of this system. */
 function unsupportedMessage(): string {
   const here = `Node.js ${process.versions.node} on ${process.platform} ${process.arch}, ${libc()}`;
   return (
-    `uWebSockets.js has no binary for ${here}. It runs on Node.js 20 and 22 with glibc 2.27 or newer, and on ` +
-    'Node.js 22, 24 and 26 with glibc 2.38 or newer (Debian 13, Ubuntu 24.04). Run `npm ci` again after changing the Node.js version'
+    'use Node.js 20 or 22 with glibc 2.27 or later, or Node.js 24 or 26 with glibc 2.38 or later (Debian 13, Ubuntu 24.04), ' +
+    `and then install lumesh again (npm ci): uWebSockets.js has no binary for ${here}`
   );
 }
 

@@ -15,5 +15,5 @@ t.test('uws: describes this system and the supported ones if no release loads', 
     `no binary for Node\\.js ${process.versions.node.replaceAll('.', '\\.')} on ${process.platform} `,
   );
   t.throws(() => loadFirst(['uWebSockets.js-of-the-future']), { message: here });
-  t.throws(() => loadFirst([]), { message: /It runs on Node\.js 20 and 22 .*, 24 and 26 with glibc 2\.38/ });
+  t.throws(() => loadFirst([]), { message: /^use Node\.js 20 or 22 .* 24 or 26 with glibc 2\.38/ });
 });
