@@ -1,6 +1,6 @@
 /**
- * Batches: frames in order ↔ the bytes of one gRPC message. BatchWriter collects the frames for one lane until the stream
- * can take them; readBatch takes a peer's batch apart and refuses whatever is not of that lane.
+ * Encodes and decodes batches. A batch is an ordered list of frames in one gRPC message. BatchWriter buffers the frames
+ * of one lane until the stream is writable, and readBatch decodes and validates a peer's batch.
  */
 
 import { BUSY, busySize, decodeFast, encodeFast, hasFastCodec } from './fast-codec.js';
@@ -8,30 +8,32 @@ import { KIND_OF, KINDS, laneOfNumber, type WireFrame, type WireLane } from './f
 import { ByteReader, MalformedBatch, UnknownEnumValue, varintLength, writeVarint } from './protobuf.js';
 import type { ChannelInterner } from './string-interner.js';
 
-/** Tag of `Batch.frames`. */
+/** The tag of `Batch.frames`. */
 const FRAMES = 0x0a;
 const SMALLEST_SLAB = 4096;
 
 export class BatchWriter {
-  /** Written to front to back and cut into batches; never written over, so a batch is a view of it and is not copied. */
+  /**
+   * The output buffer. It is filled sequentially and never overwritten, so batches are views of it and need no copy.
+   */
   private slab = Buffer.allocUnsafeSlow(0);
   private start = 0;
   private at = 0;
   private batches: Buffer[] = [];
   private cutBytes = 0;
 
-  /** `maxBatchBytes`: a batch is cut before it grows over this, unless a single frame is larger. */
+  /** A batch exceeds `maxBatchBytes` only if it consists of a single larger frame. */
   constructor(
     readonly maxBatchBytes: number,
     readonly maxFrameBytes: number,
   ) {}
 
-  /** Bytes that wait to be taken. */
+  /** The number of buffered bytes. */
   get bytes(): number {
     return this.cutBytes + this.at - this.start;
   }
 
-  /** Adds a frame behind the others. False: it is over the bound and was not taken. */
+  /** Appends a frame. Returns false if the frame exceeds `maxFrameBytes`. */
   add(frame: WireFrame): boolean {
     switch (frame.kind) {
       case 'publish':
@@ -48,7 +50,7 @@ export class BatchWriter {
       }
       default: {
         const kind = KIND_OF.get(frame.kind);
-        if (kind === undefined) throw new Error(`proto/peer.proto has no message for the frame "${frame.kind}"`);
+        if (kind === undefined) throw new Error(`cannot encode frame "${frame.kind}": proto/peer.proto has no message for it`);
         const message = kind.encode(frame);
         if (!this.open(kind.number, message.length)) return false;
         this.slab.set(message, this.at);
@@ -58,7 +60,7 @@ export class BatchWriter {
     }
   }
 
-  /** Ends the batch here: what is added later is another gRPC message. */
+  /** Ends the current batch, so that later frames go into another gRPC message. */
   cut(): void {
     if (this.at === this.start) return;
     this.batches.push(this.slab.subarray(this.start, this.at));
@@ -66,7 +68,7 @@ export class BatchWriter {
     this.start = this.at;
   }
 
-  /** The oldest batch, or null when nothing waits. */
+  /** Removes and returns the oldest batch, or returns null if nothing is buffered. */
   take(): Buffer | null {
     if (this.batches.length === 0) this.cut();
     const batch = this.batches.shift();
@@ -75,7 +77,10 @@ export class BatchWriter {
     return batch;
   }
 
-  /** Makes room for a frame's message of `size` bytes and writes what stands before it. */
+  /**
+   * Reserves space for a message of `size` bytes and writes its tags and lengths. Returns false if the frame is too
+   * large.
+   */
   private open(number: number, size: number): boolean {
     const tag = number * 8 + 2;
     const frameSize = varintLength(tag) + varintLength(size) + size;
@@ -91,7 +96,10 @@ export class BatchWriter {
     return true;
   }
 
-  /** A new slab, twice as large while batches fill it, up to the largest batch: 500 quiet peers cost little, a busy one is served in large pieces. */
+  /**
+   * Allocates a new slab. The size doubles, up to `maxBatchBytes`, while batches fill it, so idle peers use little
+   * memory.
+   */
   private renew(room: number): void {
     const filled = this.at - this.start > this.slab.length / 2;
     const size = filled ? this.slab.length * 2 : this.slab.length;
@@ -117,7 +125,7 @@ export function readBatch(bytes: Buffer, lane: WireLane, names: ChannelInterner,
       continue;
     }
     const stop = reader.span();
-    if (stop - reader.at > maxFrameBytes) throw new MalformedBatch(`a frame of ${stop - reader.at} bytes`);
+    if (stop - reader.at > maxFrameBytes) throw new MalformedBatch(`frame of ${stop - reader.at} bytes exceeds the limit of ${maxFrameBytes}`);
     reader.end = stop;
     readFrame(reader, lane, names, frames);
     reader.at = stop;
@@ -126,18 +134,18 @@ export function readBatch(bytes: Buffer, lane: WireLane, names: ChannelInterner,
   return frames;
 }
 
-/** Reads one frame, which is one field: its number names the kind. */
+/** Reads one frame. A frame has a single field, whose number identifies its kind. */
 function readFrame(reader: ByteReader, lane: WireLane, names: ChannelInterner, into: WireFrame[]): void {
   const tag = reader.varint();
   const number = tag >>> 3;
-  if ((tag & 7) !== 2) throw new MalformedBatch(`frame ${number} is no message`);
-  if (reader.span() !== reader.end) throw new MalformedBatch(`frame ${number} does not fill its frame`);
+  if ((tag & 7) !== 2) throw new MalformedBatch(`frame ${number} is not a protobuf message`);
+  if (reader.span() !== reader.end) throw new MalformedBatch(`frame ${number} has trailing bytes`);
   const kind = KINDS[number];
-  // Of a newer version: what it does not have to know, this node steps over.
+  // The frame probably comes from a newer version.
   if (kind === undefined) return;
-  // The links' word that a lane ends comes last on that lane; a relay travels on the lane of the frames in it.
+  // A closing frame can end any lane, and a relay frame uses the lane of the frames that it contains.
   const onEither = kind.name === 'closing' || (kind.name === 'relay' && lane !== 'link');
-  if (laneOfNumber(number) !== lane && !onEither) throw new MalformedBatch(`a ${kind.name} frame on the ${lane} lane`);
+  if (laneOfNumber(number) !== lane && !onEither) throw new MalformedBatch(`unexpected ${kind.name} frame on the ${lane} lane`);
   try {
     if (hasFastCodec(number)) into.push(decodeFast(number, reader, names));
     else into.push(kind.decode(reader.bytes.subarray(reader.at, reader.end)));

@@ -1,20 +1,23 @@
-/** The busy frames of channels with history ↔ bytes, by hand, as fast-codec.ts does it for all others: a publish there is six of them. */
+/**
+ * Hand-written codecs for the hot-path history frames. A publish to a channel with history needs six of them. See
+ * fast-codec.ts.
+ */
 import { utf8Length } from '../core/channel-name.js';
 import type { Append, Appended, Epoch, Replicate, ReplicateAck, StoredEntry } from '../core/frames/history.js';
 import * as to from './protobuf.js';
 import { type ByteReader, MalformedBatch, UnknownEnumValue, writeVarint } from './protobuf.js';
 import type { ChannelInterner } from './string-interner.js';
 
-/** Their numbers in `Frame`. */
+/** The field numbers in `Frame`. */
 export const HISTORY = { append: 9, appended: 10, replicate: 11, replicateAck: 12 } as const;
 export type HistoryFrame = Append | Appended | Replicate | ReplicateAck;
 
 const OUTCOMES = ['accepted', 'known', 'refused'] as const;
 const NOTHING: Uint8Array = new Uint8Array(0);
 
-// ── sizes ──
+// Sizes
 
-/** Bytes of the frame's message. */
+/** Returns the encoded size of the frame's message. */
 export function historySize(frame: HistoryFrame): number {
   switch (frame.kind) {
     case 'append':
@@ -81,9 +84,9 @@ function epochSize({ epoch, from, unverified }: Epoch): number {
   return to.textSize(epoch) + to.numberSize(from) + to.flagSize(unverified);
 }
 
-// ── writing ──
+// Encoding
 
-/** Writes the frame's message at `start`, where historySize bytes are free, and returns the place after it. */
+/** Writes the frame's message at `start` and returns the end offset. The buffer must have `historySize` bytes free. */
 export function writeHistory(bytes: Buffer, start: number, frame: HistoryFrame): number {
   let at = start;
   switch (frame.kind) {
@@ -149,9 +152,9 @@ function writeEntry(bytes: Buffer, start: number, { key, binary, data, ageMs, by
   return to.putText(bytes, at, to.BYTES_7, headers);
 }
 
-// ── reading ──
+// Decoding
 
-/** Reads the message of a frame, which ends at `from.end`. */
+/** Decodes a frame's message, which ends at `from.end`. */
 export function readHistory(number: number, from: ByteReader, names: ChannelInterner): HistoryFrame {
   switch (number) {
     case HISTORY.append:
@@ -190,7 +193,7 @@ function readAppend(from: ByteReader, names: ChannelInterner): Append {
     else if (tag === to.BYTES_10) headers = from.text();
     else from.skip(tag);
   }
-  if (channel === '') throw new MalformedBatch('an append without a channel');
+  if (channel === '') throw new MalformedBatch('append frame has no channel');
   return { kind: 'append', id, channel, key, binary, data, seq, after, size, ttlMs, headers };
 }
 
@@ -234,7 +237,7 @@ function readStore(from: ByteReader, names: ChannelInterner): Replicate {
     if (tag === to.BYTES_1) channel = names.next(from);
     else if (tag === to.BYTES_2) epoch = names.epochs.next(from);
     else if (tag === to.VARINT_3) first = from.varint();
-    // Most are of one entry, and the first push to an empty array makes room for 17.
+    // Most frames have one entry, and the first push to an empty array would allocate room for 17.
     else if (tag === to.BYTES_4 && entries === null) entries = [readEntry(from, from.span())];
     else if (tag === to.BYTES_4) entries!.push(readEntry(from, from.span()));
     else if (tag === to.BYTES_5) epochHistory.push(readEpoch(from, from.span()));
@@ -283,7 +286,7 @@ function readEntry(from: ByteReader, stop: number): StoredEntry {
     else if (tag === to.BYTES_7) headers = from.text();
     else from.skip(tag);
   }
-  if (from.at !== stop) throw new MalformedBatch('an entry goes over its end');
+  if (from.at !== stop) throw new MalformedBatch('history entry exceeds its declared length');
   return { key, by, seq, binary, data, ageMs, headers };
 }
 
@@ -298,7 +301,7 @@ function readEpoch(from: ByteReader, stop: number): Epoch {
     else if (tag === to.VARINT_3) unverified = from.varint() !== 0;
     else from.skip(tag);
   }
-  if (from.at !== stop) throw new MalformedBatch('an epoch goes over its end');
+  if (from.at !== stop) throw new MalformedBatch('epoch exceeds its declared length');
   return { epoch, from: start, unverified };
 }
 

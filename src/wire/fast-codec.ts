@@ -1,7 +1,7 @@
 /**
- * The busy frames of the data lane ↔ bytes, by hand: publishes, their counts, and what one node asks of another. Field
- * numbers are those of proto/peer.proto; test/wire compares each with the library's codec. A payload is copied once when it
- * is written and not at all when it is read (it is a view of the batch, which nobody else keeps).
+ * Hand-written codecs for the hot-path data frames: publishes, their acknowledgements, requests and responses. Field
+ * numbers match proto/peer.proto, and the tests compare each codec with the protobuf library. A payload is copied once
+ * when it is encoded. A decoded payload is a view of the batch buffer, which is never reused.
  */
 import type { Publish, PublishAck, RpcRequest, RpcResponse } from '../core/frames/index.js';
 import { HISTORY, type HistoryFrame, historySize, readHistory, writeHistory } from './fast-codec-history.js';
@@ -30,7 +30,7 @@ import {
 } from './protobuf.js';
 import type { ChannelInterner } from './string-interner.js';
 
-/** The frames that are written here, with their numbers in `Frame`; all other kinds go by reflection (frame-registry.ts). */
+/** The field numbers in `Frame` of the hand-coded frames. All other kinds use reflection (frame-registry.ts). */
 export const BUSY = { publish: 1, publishAck: 2, rpcRequest: 3, rpcResponse: 4, ...HISTORY } as const;
 export type BusyFrame = Publish | PublishAck | RpcRequest | RpcResponse | HistoryFrame;
 
@@ -38,7 +38,7 @@ const BY_HAND: boolean[] = [];
 for (const number of Object.values(BUSY)) BY_HAND[number] = true;
 export const hasFastCodec = (number: number): boolean => BY_HAND[number] === true;
 
-/** Bytes of the frame's message. */
+/** Returns the encoded size of the frame's message. */
 export function busySize(frame: BusyFrame): number {
   switch (frame.kind) {
     case 'publish':
@@ -62,7 +62,7 @@ export function busySize(frame: BusyFrame): number {
   }
 }
 
-/** Writes the frame's message at `at`, where busySize bytes are free, and returns the place after it. */
+/** Writes the frame's message at `start` and returns the end offset. The buffer must have `fastSize` bytes free. */
 export function encodeFast(bytes: Buffer, start: number, frame: BusyFrame): number {
   let at = start;
   switch (frame.kind) {
@@ -92,7 +92,7 @@ export function encodeFast(bytes: Buffer, start: number, frame: BusyFrame): numb
 
 const NOTHING: Uint8Array = new Uint8Array(0);
 
-/** Reads the message of a frame, which ends at `from.end`. */
+/** Decodes a frame's message, which ends at `from.end`. */
 export function decodeFast(number: number, from: ByteReader, names: ChannelInterner): BusyFrame {
   switch (number) {
     case BUSY.publish:
@@ -127,7 +127,7 @@ function readPublish(from: ByteReader, names: ChannelInterner): Publish {
     else if (tag === BYTES_7) headers = from.text();
     else from.skip(tag);
   }
-  if (channel === '') throw new MalformedBatch('a publish without a channel');
+  if (channel === '') throw new MalformedBatch('publish frame has no channel');
   return { kind: 'publish', seq, channel, binary, data, epoch, offset, headers };
 }
 
@@ -140,11 +140,11 @@ function readDelivered(from: ByteReader): PublishAck {
     else if (tag === BYTES_2) {
       const stop = from.span();
       while (from.at < stop) counts.push(from.varint());
-      if (from.at > stop) throw new MalformedBatch('counts are cut off');
+      if (from.at > stop) throw new MalformedBatch('publishAck counts are truncated');
     } else if (tag === VARINT_2) counts.push(from.varint());
     else from.skip(tag);
   }
-  if (counts.length % 3 !== 0) throw new MalformedBatch(`${counts.length} counts are no triples`);
+  if (counts.length % 3 !== 0) throw new MalformedBatch(`publishAck has ${counts.length} counts; expected a multiple of 3`);
   return { kind: 'publishAck', seq, counts };
 }
 

@@ -1,14 +1,13 @@
 /**
- * The kinds of frames, read from proto/peer.proto: which number each has on the wire, on which lane it travels, and a codec
- * for it by reflection. A new frame is a new message in the proto file and nothing here. The few kinds that are as many as
- * the messages that a mesh carries are written by hand, in fast-codec.ts.
+ * Loads the frame kinds from proto/peer.proto, with the field number, lane and reflection-based codec of each. Adding a
+ * frame requires no change to this file. The hot-path frames have hand-written codecs in fast-codec.ts.
  */
 import { loadSync, type MessageTypeDefinition } from '@grpc/proto-loader';
 import type { Frame, Relay } from '../core/frames/index.js';
 import { packagePath } from '../runtime/package-path.js';
 import { MalformedBatch, UnknownEnumValue } from './protobuf.js';
 
-/** What the links say to each other before a link is open, and last. The core never sees these. */
+/** The frames that open and close a link. The transport does not pass them to the core. */
 export type LinkFrame =
   | {
       readonly kind: 'greeting';
@@ -34,13 +33,13 @@ export interface Kind {
   readonly name: WireFrame['kind'];
   readonly number: number;
   readonly lane: WireLane;
-  /** The frame's message, without the frame around it. */
+  /** Encodes the frame's message without the enclosing `Frame`. */
   encode(frame: WireFrame): Buffer;
-  /** Throws MalformedBatch when a part is missing, cut off or of no known value. */
+  /** Throws MalformedBatch if a field is missing or truncated, or has an unknown enum value. */
   decode(bytes: Buffer): WireFrame;
 }
 
-/** A field of a message, as proto-loader describes it. */
+/** A field descriptor from proto-loader. */
 interface Field {
   readonly name: string;
   readonly number: number;
@@ -61,7 +60,7 @@ const definitions = loadSync(PROTO_FILE, { longs: Number, enums: String, default
 
 const CHECKS = new Map<string, (value: Value) => void>();
 
-/** Number of a frame's field → its kind, and name → kind. */
+/** The frame kinds, indexed by field number and by name. */
 export const KINDS: readonly (Kind | undefined)[] = [];
 export const KIND_OF: ReadonlyMap<string, Kind> = new Map();
 for (const field of messageType('Frame').field) {
@@ -71,16 +70,16 @@ for (const field of messageType('Frame').field) {
 }
 
 /**
- * Protobuf's library writes the code for a type when the first message of it comes: 1 ms each. Done before this node joins, no channel
- * waits for it.
+ * Compiles all codecs before the node joins. The protobuf library would otherwise compile each on first use and delay
+ * that frame.
  */
 export function prepareCodecs(): void {
-  // Enumerations have no codec.
+  // Enums have no codec.
   const codecs = Object.values(definitions) as Partial<MessageTypeDefinition<object, object>>[];
   for (const { serialize, deserialize } of codecs) if (serialize) deserialize?.(serialize({}));
 }
 
-/** Where a frame's number belongs; stated in peer.proto. */
+/** Returns the lane for a frame number, as specified in peer.proto. */
 export function laneOfNumber(number: number): WireLane {
   if (number < 16 || number >= 64) return 'data';
   return number < 48 ? 'control' : 'link';
@@ -111,7 +110,7 @@ function kindOf(field: Field): Kind {
   };
 }
 
-/** A relayed frame is a `Frame` on the wire: an object whose one field is named after its kind. */
+/** Wraps each relayed frame in a `Frame`, an object with one field that is named after the kind. */
 function wrapRelay(relay: Relay): object {
   return { ...relay, frames: relay.frames.map((frame) => ({ [frame.kind]: frame })) };
 }
@@ -122,7 +121,7 @@ function unwrapRelay(relay: Value): void {
     const name = Object.keys(wrapped)[0];
     const kind = KIND_OF.get(name);
     if (kind === undefined) return [];
-    if (kind.lane !== relay.lane || name === 'relay') throw new MalformedBatch(`relay: a ${name} frame in it`);
+    if (kind.lane !== relay.lane || name === 'relay') throw new MalformedBatch(`unexpected ${name} frame inside a relay frame`);
     const frame = wrapped[name] as Value;
     if (!isUnderstood(CHECKS.get(name)!, frame)) return [];
     frame.kind = name;
@@ -145,7 +144,10 @@ function messageType(name: string): Message {
   return definitions[`${PACKAGE}.${name}`].type as Message;
 }
 
-/** Protobuf lets a sender leave out messages and send unknown enum values; a frame with either would not be of its type. */
+/**
+ * Builds a validator for a message. Protobuf allows missing nested messages and unknown enum values, but the frame
+ * types do not.
+ */
 function checkOf(message: Message, path: string): (value: Value) => void {
   const checks = message.field.flatMap((field) => {
     const where = `${path}.${field.name}`;
@@ -171,7 +173,7 @@ function checkOfField(field: Field, within: Message, where: string): ((value: un
       if (typeof value !== 'string') throw new UnknownEnumValue(where, value);
     };
   }
-  // A relayed Frame is checked by its own kind, when its kind is known.
+  // unwrapRelay validates a relayed Frame once its kind is known.
   if (field.type !== 'TYPE_MESSAGE' || field.typeName === 'Frame') return null;
   const nested = within.nestedType.find((type) => type.name === field.typeName) ?? messageType(field.typeName);
   const check = checkOf(nested, where);

@@ -1,10 +1,10 @@
 /**
- * Protobuf's primitives by hand: varints, lengths, text. Used for the frames that are too many to go through a library
- * (fast-codec.ts); everything here is synchronous and allocates nothing.
+ * Protobuf primitives (varints, lengths and strings) for the hand-written codecs in fast-codec.ts. They avoid
+ * intermediate allocations.
  */
 import { utf8Length } from '../core/channel-name.js';
 
-/** Bytes that are not what peer.proto says. The link that they came from ends. */
+/** Thrown for bytes that do not conform to peer.proto. The link that received them is closed. */
 export class MalformedBatch extends Error {
   constructor(message: string) {
     super(message);
@@ -12,11 +12,11 @@ export class MalformedBatch extends Error {
   }
 }
 
-/** Protobuf's wire types, the low three bits of a tag. */
+/** Protobuf wire types, which are the low three bits of a tag. */
 const VARINT = 0;
 const BYTES = 2;
 
-/** Bytes that `value` (0 … 2^53-1) takes as a varint. */
+/** Returns the size of `value` (0 to 2^53-1) as a varint. */
 export function varintLength(value: number): number {
   if (value < 0x80) return 1;
   if (value < 0x4000) return 2;
@@ -27,7 +27,7 @@ export function varintLength(value: number): number {
   return length;
 }
 
-/** Writes `value` (0 … 2^53-1) at `at` and returns the place after it. */
+/** Writes `value` (0 to 2^53-1) at `at` and returns the end offset. */
 export function writeVarint(bytes: Uint8Array, at: number, value: number): number {
   let rest = value;
   let to = at;
@@ -43,9 +43,9 @@ export function writeVarint(bytes: Uint8Array, at: number, value: number): numbe
   return to;
 }
 
-/** Writes `text`, of which `length` is the size in UTF-8, and returns the place after it. */
+/** Writes `text`, whose UTF-8 size is `length`, and returns the end offset. */
 export function writeText(bytes: Buffer, at: number, text: string, length: number): number {
-  // Short ASCII, nearly every channel: a loop beats the call into the runtime.
+  // For short ASCII strings, such as most channel names, a loop is faster than a native call.
   if (length === text.length && length < 48) {
     for (let i = 0; i < length; i++) bytes[at + i] = text.charCodeAt(i);
     return at + length;
@@ -53,10 +53,10 @@ export function writeText(bytes: Buffer, at: number, text: string, length: numbe
   return at + bytes.write(text, at, length, 'utf8');
 }
 
-/** Reads one batch, or one message in it, from front to back. Every read is checked against the end. */
+/** Reads a batch, or one message in it, sequentially. Every read is bounds-checked. */
 export class ByteReader {
   at: number;
-  /** What `bytes` is a part of: kept, because asking a Buffer for it is a call into V8. */
+  /** The ArrayBuffer behind `bytes`. It is cached because reading `bytes.buffer` is a native call. */
   private readonly memory: ArrayBufferLike;
 
   constructor(
@@ -68,35 +68,38 @@ export class ByteReader {
     this.memory = bytes.buffer;
   }
 
-  /** An unsigned number up to 2^53-1; larger ones are nothing that a node sends. */
+  /** Reads an unsigned integer up to 2^53-1. Nodes never send larger values. */
   varint(): number {
     const { bytes, end } = this;
-    // Tags, and most lengths.
+    // Tags and most lengths fit in one byte.
     if (this.at < end && bytes[this.at] < 0x80) return bytes[this.at++];
     let value = 0;
     let scale = 1;
     for (let i = 0; i < 10; i++) {
-      if (this.at >= end) throw new MalformedBatch('a number is cut off');
+      if (this.at >= end) throw new MalformedBatch('varint is truncated');
       const byte = bytes[this.at++];
       value += (byte & 0x7f) * scale;
       if (byte < 0x80) {
-        if (value > Number.MAX_SAFE_INTEGER) throw new MalformedBatch('a number is over 2^53');
+        if (value > Number.MAX_SAFE_INTEGER) throw new MalformedBatch('varint exceeds 2^53-1');
         return value;
       }
       scale *= 0x80;
     }
-    throw new MalformedBatch('a number has more than 10 bytes');
+    throw new MalformedBatch('varint is longer than 10 bytes');
   }
 
-  /** Reads a length and returns the place where its bytes end; they begin at `at`. */
+  /** Reads a length prefix and returns the end offset of the field. The field starts at `at`. */
   span(): number {
     const length = this.varint();
     const stop = this.at + length;
-    if (stop > this.end) throw new MalformedBatch(`${length} bytes are announced, ${this.end - this.at} are left`);
+    if (stop > this.end) throw new MalformedBatch(`field declares ${length} bytes, but only ${this.end - this.at} remain`);
     return stop;
   }
 
-  /** The next bytes with a length before them, as a view: nothing is copied. Not of Node's kind, which takes three times as long to make. */
+  /**
+   * Reads a length-prefixed field without copying it. The result is a plain Uint8Array, which is cheaper to create than
+   * a Buffer.
+   */
   view(): Uint8Array {
     const stop = this.span();
     const view = new Uint8Array(this.memory, this.bytes.byteOffset + this.at, stop - this.at);
@@ -111,15 +114,15 @@ export class ByteReader {
     return text;
   }
 
-  /** Steps over a field that this version does not know. */
+  /** Skips an unknown field. */
   skip(tag: number): void {
     const type = tag & 7;
     if (type === VARINT) this.varint();
     else if (type === BYTES) this.at = this.span();
     else if (type === 5) this.at += 4;
     else if (type === 1) this.at += 8;
-    else throw new MalformedBatch(`wire type ${type} is none that nodes use`);
-    if (this.at > this.end) throw new MalformedBatch('a field is cut off');
+    else throw new MalformedBatch(`unsupported wire type ${type}`);
+    if (this.at > this.end) throw new MalformedBatch('field is truncated');
   }
 }
 
@@ -130,9 +133,8 @@ export class UnknownEnumValue extends MalformedBatch {
   }
 }
 
-/** Fields of messages → bytes, for the frames that are written by hand (fast-codec.ts, fast-codec-history.ts). Numbers are those of proto/peer.proto. */
 
-/** Tags of fields: number * 8 + wire type. */
+/** Field tags for the hand-written codecs: field number * 8 + wire type. */
 export const VARINT_1 = 0x08;
 export const VARINT_2 = 0x10;
 export const VARINT_3 = 0x18;
@@ -152,12 +154,12 @@ export const BYTES_5 = 0x2a;
 export const BYTES_7 = 0x3a;
 export const BYTES_10 = 0x52;
 
-// A field of its default value is left out, as protobuf does.
+// As in proto3, a field with its default value is omitted.
 export const numberSize = (value: number) => (value === 0 ? 0 : 1 + varintLength(value));
 export const flagSize = (value: boolean) => (value ? 2 : 0);
 export const bytesSize = (length: number) => (length === 0 ? 0 : elementSize(length));
 export const textSize = (text: string) => bytesSize(utf8Length(text));
-/** One of a list is written also when it is empty. */
+/** An element of a repeated field is written even if it is empty. */
 export const elementSize = (length: number) => 1 + varintLength(length) + length;
 
 export function putNumber(bytes: Buffer, at: number, tag: number, value: number): number {
@@ -200,7 +202,7 @@ export function putPacked(bytes: Buffer, at: number, tag: number, values: readon
   return to;
 }
 
-/** One of a list. */
+/** Writes one element of a repeated string field. */
 export function putElement(bytes: Buffer, at: number, tag: number, text: string): number {
   const length = utf8Length(text);
   bytes[at] = tag;

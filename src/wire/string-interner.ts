@@ -1,24 +1,24 @@
 /**
- * Texts as they come again and again, from one peer or from back ends: channels and epochs. Each is decoded and checked once and then
- * found by its bytes: no text decoding per message, and the same string object each time, whose hash the engine has already computed
- * for the maps that it is looked up in.
+ * Interns recurring strings from a peer or a backend, such as channel names and epochs. Each string is decoded and
+ * validated once and then looked up by its bytes. Returning the same string object also lets V8 reuse its hash in later
+ * map lookups.
  */
 import { validateChannelName } from '../core/channel-name.js';
 import { channelOfPresenceStream } from '../core/presence-stream-name.js';
 import { type ByteReader, MalformedBatch } from './protobuf.js';
 
-/** Power of two. 4096 names of 1,024 bytes at most are 4 MB. */
+/** Must be a power of two. With the length limit below, the cache holds at most 4 MiB. */
 const SLOTS = 4096;
-/** Longer texts are none that come again. */
+/** Longer strings are unlikely to recur and are not cached. */
 const LONGEST = 1024;
 
 export class StringInterner {
   private readonly slots: (string | undefined)[] = new Array(SLOTS);
 
-  /** `problemOf` says why a text cannot be one of these; null: it can. */
+  /** `validate` returns an error message for an invalid string, or null for a valid one. */
   constructor(private readonly problemOf: (text: string) => string | null) {}
 
-  /** The text in `bytes` from `start` to `end`. Throws MalformedBatch for what cannot be one. */
+  /** Returns the string in `bytes` from `start` to `end`. Throws MalformedBatch if it is invalid. */
   read(bytes: Buffer, start: number, end: number): string {
     let hash = 0x811c9dc5;
     for (let i = start; i < end; i++) hash = Math.imul(hash ^ bytes[i], 0x01000193);
@@ -28,12 +28,12 @@ export class StringInterner {
     const text = bytes.toString('utf8', start, end);
     const problem = this.problemOf(text);
     if (problem !== null) throw new MalformedBatch(problem);
-    // A character for each byte: it is ASCII, and `same` can compare it.
+    // Only strings with one character per byte are cached, because `same` compares characters with bytes.
     if (text.length === end - start && text.length <= LONGEST) this.slots[slot] = text;
     return text;
   }
 
-  /** The next text of a message. */
+  /** Reads the next length-prefixed string. */
   next(from: ByteReader): string {
     const stop = from.span();
     const text = this.read(from.bytes, from.at, stop);
@@ -42,7 +42,7 @@ export class StringInterner {
   }
 }
 
-/** Channels, and the hidden ones of their presence. */
+/** Interns the names of channels and presence streams. */
 export class ChannelInterner extends StringInterner {
   readonly epochs = new StringInterner(() => null);
 

@@ -1,11 +1,11 @@
-/** Texts as the bytes that they are on a wire, where something may be lost on the way. */
+/** Text conversions at protocol boundaries, where a plain conversion could lose or corrupt data. */
 import { isUtf8 } from 'node:buffer';
 import protobuf from 'protobufjs/minimal.js';
 import { MalformedBatch } from './protobuf.js';
 
 /**
- * For protobuf's library in the place of a message's bytes. Texts are UTF-8, and the library reads other bytes as U+FFFD and says
- * nothing, so that two channels, keys or users would become one. This throws MalformedBatch instead.
+ * A protobuf reader that throws MalformedBatch for invalid UTF-8. The default reader silently substitutes U+FFFD, which
+ * could make two different channels, keys or users equal.
  */
 class StrictReader extends protobuf.BufferReader {
   override string(): string {
@@ -13,21 +13,24 @@ class StrictReader extends protobuf.BufferReader {
     const text = super.string();
     if (text.includes('\ufffd')) {
       this.pos = begin;
-      if (!isUtf8(this.bytes())) throw new MalformedBatch('a text is not UTF-8');
+      if (!isUtf8(this.bytes())) throw new MalformedBatch('a string field contains invalid UTF-8');
     }
     return text;
   }
 }
 
-/** What a codec of the library reads; it takes a reader as well, which its types leave out. */
+/**
+ * Runs a protobuf decoder with UTF-8 validation. The library accepts a reader in place of a buffer, although its types
+ * do not say so.
+ */
 export function readStrictly<T>(read: (bytes: Buffer) => T, bytes: Buffer): T {
   return read(new StrictReader(bytes) as unknown as Buffer);
 }
 
-/** Of the reason in a WebSocket's close frame, which has 125 bytes with the code (RFC 6455, 5.5). */
+/** A WebSocket close frame has at most 125 bytes, including the two-byte code (RFC 6455, section 5.5). */
 const MAX_REASON_BYTES = 123;
 
-/** As much of a close frame's reason as fits, without cutting a character in two. Half of a surrogate pair is U+FFFD. */
+/** Truncates a close reason to the limit at a character boundary. An unpaired surrogate becomes U+FFFD. */
 export function closeReason(text: string): Buffer {
   const bytes = Buffer.from(text);
   let end = Math.min(bytes.length, MAX_REASON_BYTES);
@@ -37,10 +40,10 @@ export function closeReason(text: string): Buffer {
 
 const BASE64 = /^[A-Za-z0-9+/]*={0,2}$/;
 
-/** A single character behind whole groups of four encodes no byte. */
+/** Returns true for valid base64. A single character after the last group of four encodes no byte and is invalid. */
 export const isBase64 = (text: string): boolean => BASE64.test(text) && text.replace(/=+$/, '').length % 4 !== 1;
 
-/** What an HTTP parser gives with a character for each byte: people write UTF-8 there. Other bytes stay as they are. */
+/** Decodes a Latin-1 string from the HTTP parser as UTF-8. Returns it unchanged if its bytes are not valid UTF-8. */
 export function textOfHead(head: string): string {
   if (!/[\x80-\xff]/.test(head)) return head;
   const bytes = Buffer.from(head, 'latin1');

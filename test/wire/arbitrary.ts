@@ -1,4 +1,4 @@
-/** Random frames of every kind, made from proto/peer.proto itself, so that a new kind is tested without a word here. */
+/** Generates random frames from proto/peer.proto, so that new frame kinds are tested automatically. */
 import { loadSync } from '@grpc/proto-loader';
 import type { Frame } from '../../src/core/frames/index.js';
 import { KIND_OF, PROTO_FILE, type WireLane } from '../../src/wire/frame-registry.js';
@@ -18,17 +18,20 @@ interface Message {
 
 export const definitions = loadSync(PROTO_FILE, { longs: Number, enums: String, defaults: true, arrays: true });
 const typeOf = (name: string) => definitions[`lumesh.peer.${name}`].type as Message;
-/** Frame kind → name of its message. */
+/** Maps each frame kind to its message name. */
 export const MESSAGE_OF = new Map(typeOf('Frame').field.map((field) => [field.name, field.typeName]));
 
-// No NUL at the ends and the like: any text that UTF-8 can carry.
+// Any text that can be encoded as UTF-8.
 const text = fc.string({ unit: 'grapheme', maxLength: 40 });
 const channel = fc
   .string({ unit: 'grapheme', minLength: 1, maxLength: 60 })
   .map((name) => name.replace(/[\s\p{C}]/gu, '.'))
   .filter((name) => Buffer.byteLength(name) <= 255);
 const bytes = fc.uint8Array({ maxLength: 300 }).map((array) => Buffer.from(array));
-/** Numbers of frames, offsets and bytes grow for as long as a node runs: past 31 and 32 bits, and on towards 53. */
+/**
+ * Sequence numbers, offsets and byte counts grow while a node runs, so the tests cover the 31-, 32- and 48-bit
+ * boundaries.
+ */
 const grown = fc
   .tuple(fc.constantFrom(31, 32, 48), fc.integer({ min: -2, max: 2 }))
   .map(([bits, more]) => 2 ** bits + more);
@@ -85,7 +88,7 @@ function ofKind(kind: string): fc.Arbitrary<Frame> {
   return fc.tuple(large, triples).map(([seq, counts]) => ({ kind: 'publishAck', seq, counts: counts.flat() }));
 }
 
-/** Any frame of a lane. */
+/** Generates frames of any kind that belongs to the lane. */
 export function ofLane(lane: WireLane, except = ''): fc.Arbitrary<Frame> {
   const kinds = [...KIND_OF.values()].filter((kind) => kind.lane === lane && kind.name !== except);
   return fc.oneof(...kinds.map((kind) => ofKind(kind.name)));

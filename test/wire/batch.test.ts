@@ -21,11 +21,11 @@ function write(frames: readonly Frame[], maxBatchBytes = 65536, maxFrameBytes = 
 }
 
 const read = (bytes: Buffer, lane: WireLane) => readBatch(bytes, lane, new ChannelInterner(), 1 << 20);
-/** A frame as protobuf's library takes and gives it. */
+/** Converts a frame to the form that the protobuf library uses. */
 const wrapped = (frame: Frame): object => ({
   [frame.kind]: frame.kind === 'relay' ? { ...frame, frames: frame.frames.map(wrapped) } : frame,
 });
-/** Bytes are bytes, of whatever kind of array. */
+/** Converts all byte arrays to plain arrays, so that a Buffer and a Uint8Array compare as equal. */
 const plain = (value: unknown): unknown => {
   if (value instanceof Uint8Array) return [...value];
   if (Array.isArray(value)) return value.map(plain);
@@ -33,7 +33,7 @@ const plain = (value: unknown): unknown => {
   return Object.fromEntries(Object.entries(value).map(([key, one]) => [key, plain(one)]));
 };
 
-t.test('frames of every kind come back as they were sent, in order', async (t) => {
+t.test('Batch: frames of every kind survive a round trip in order', async (t) => {
   for (const lane of LANES) {
     const names = new ChannelInterner();
     fc.assert(
@@ -45,7 +45,7 @@ t.test('frames of every kind come back as they were sent, in order', async (t) =
   }
 });
 
-t.test('a relay travels on the lane of the frames in it', async (t) => {
+t.test('Batch: a relay frame is accepted on the lane of the frames that it contains', async (t) => {
   const frames: Frame[] = [{ kind: 'canary', id: 7 }];
   for (const lane of ['control', 'data'] as const) {
     const relay: Frame = { kind: 'relay', from: 'a', to: 'b', lane, frames: lane === 'data' ? frames : [] };
@@ -53,7 +53,7 @@ t.test('a relay travels on the lane of the frames in it', async (t) => {
   }
 });
 
-t.test('a key with half a surrogate pair, which has no UTF-8, does not break the frames around it', async (t) => {
+t.test('BatchWriter: an unpaired surrogate in a key does not corrupt the surrounding frames', async (t) => {
   const more = {
     id: 1,
     channel: 'c',
@@ -73,19 +73,19 @@ t.test('a key with half a surrogate pair, which has no UTF-8, does not break the
   ]);
 });
 
-t.test('batches are cut at frame borders and stay under their bound', async (t) => {
+t.test('BatchWriter: splits batches at frame boundaries to stay within maxBatchBytes', async (t) => {
   fc.assert(
     fc.property(fc.array(ofLane('data'), { maxLength: 60 }), fc.integer({ min: 64, max: 900 }), (frames, bound) => {
       const batches = write(frames, bound);
       t.strictSame(plain(batches.flatMap((batch) => read(batch, 'data'))), plain(frames));
       for (const batch of batches) {
-        if (batch.length > bound) t.equal(read(batch, 'data').length, 1, 'only a frame that is larger by itself');
+        if (batch.length > bound) t.equal(read(batch, 'data').length, 1, 'an oversized batch contains a single frame');
       }
     }),
   );
 });
 
-t.test('protobuf’s own library reads what we write', async (t) => {
+t.test('BatchWriter: the protobuf library decodes its output', async (t) => {
   for (const lane of LANES) {
     fc.assert(
       fc.property(ofLane(lane), (frame) => {
@@ -98,7 +98,7 @@ t.test('protobuf’s own library reads what we write', async (t) => {
   }
 });
 
-t.test('we read what protobuf’s own library writes', async (t) => {
+t.test('readBatch: decodes the output of the protobuf library', async (t) => {
   for (const lane of LANES) {
     fc.assert(
       fc.property(fc.array(ofLane(lane), { maxLength: 10 }), (frames) => {
@@ -109,15 +109,15 @@ t.test('we read what protobuf’s own library writes', async (t) => {
   }
 });
 
-t.test('fields of a later version are stepped over', async (t) => {
-  // Ping { seq = 5 } with the unknown fields 9 (number), 10 (bytes), 11 (32 bits) and 12 (64 bits).
+t.test('readBatch: skips unknown fields', async (t) => {
+  // A Publish with seq = 5 and the unknown fields 9 (varint), 10 (bytes), 11 (32 bits) and 12 (64 bits).
   const later = [0x48, 1, 0x52, 2, 7, 7, 0x5d, 1, 2, 3, 4, 0x61, 1, 2, 3, 4, 5, 6, 7, 8];
   const publish = Buffer.from([0x08, 5, ...later, 0x12, 1, 0x63]);
   const batch = Buffer.from([0x0a, publish.length + 2, 0x0a, publish.length, ...publish]);
   t.match(read(batch, 'data'), [{ kind: 'publish', seq: 5, channel: 'c' }]);
 });
 
-t.test('a cut-off batch is malformed, wherever it is cut, and never anything else', async (t) => {
+t.test('readBatch: throws MalformedBatch for a batch that is truncated at any position', async (t) => {
   fc.assert(
     fc.property(ofLane('data'), fc.nat(), (frame, place) => {
       const [batch] = write([frame]);
@@ -127,7 +127,7 @@ t.test('a cut-off batch is malformed, wherever it is cut, and never anything els
   );
 });
 
-t.test('random and damaged bytes give frames or MalformedBatch, never another error', async (t) => {
+t.test('readBatch: throws only MalformedBatch for random or corrupted bytes', async (t) => {
   const safely = (bytes: Buffer, lane: WireLane) => {
     try {
       read(bytes, lane);
@@ -151,7 +151,7 @@ t.test('random and damaged bytes give frames or MalformedBatch, never another er
   }
 });
 
-t.test('what a node would not send is refused with words that name it', async (t) => {
+t.test('readBatch: rejects an invalid frame with a message that names the fault', async (t) => {
   const one = (frame: object) => library.serialize({ frames: [frame] });
   const cases: [string, Buffer, WireLane, RegExp][] = [
     ['a frame of another lane', one({ ping: { seq: 1 } }), 'data', /a ping frame on the data lane/],
@@ -172,13 +172,13 @@ t.test('what a node would not send is refused with words that name it', async (t
   t.throws(() => read(unknownState, 'control'), { message: /hello\.self\.state has the unknown value 77/ });
 });
 
-t.test('a frame of an unknown number is stepped over: a newer node may send one', async (t) => {
+t.test('readBatch: skips and reports a frame with an unknown number', async (t) => {
   const unknown = Buffer.from([0x0a, 3, 0xf2, 0x03, 0]);
   const [known] = write([{ kind: 'canary', id: 7 }]);
   t.strictSame(read(Buffer.concat([unknown, known, unknown]), 'data'), [{ kind: 'canary', id: 7 }]);
 });
 
-t.test('a frame over the bound is not taken, and one that arrives is refused', async (t) => {
+t.test('Batch: the writer and the reader both reject a frame over maxFrameBytes', async (t) => {
   const writer = new BatchWriter(1000, 500);
   const publish = {
     kind: 'publish',
@@ -197,7 +197,7 @@ t.test('a frame over the bound is not taken, and one that arrives is refused', a
   t.throws(() => readBatch(batch, 'data', new ChannelInterner(), 500), { message: /a frame of \d+ bytes/ });
 });
 
-t.test('a frame as large as a payload may be travels alone in its batch', async (t) => {
+t.test('BatchWriter: puts a frame larger than maxBatchBytes in its own batch', async (t) => {
   const data = Buffer.alloc(300_000, 7);
   const small = {
     kind: 'publish',
@@ -217,7 +217,7 @@ t.test('a frame as large as a payload may be travels alone in its batch', async 
   );
 });
 
-t.test('a cut separates what was added before from what comes after', async (t) => {
+t.test('BatchWriter: cut() starts a new batch', async (t) => {
   const writer = new BatchWriter(1000, 500);
   writer.add({ kind: 'canary', id: 1 });
   writer.cut();
@@ -229,7 +229,7 @@ t.test('a cut separates what was added before from what comes after', async (t) 
   t.equal(writer.bytes, 0);
 });
 
-t.test('the same channel comes back as the same text, also when two share a slot', async (t) => {
+t.test('ChannelInterner: returns the correct name when two names share a slot', async (t) => {
   const names = new ChannelInterner();
   for (let round = 0; round < 2; round++) {
     for (let i = 0; i < 10_000; i++) {
@@ -239,7 +239,7 @@ t.test('the same channel comes back as the same text, also when two share a slot
   }
 });
 
-t.test('publishes on the hidden channel of a presence pass', async (t) => {
+t.test('readBatch: accepts a publish on a presence stream', async (t) => {
   const name = presenceStreamOf('here.a');
   const data = Buffer.from('x');
   const [batch] = write([

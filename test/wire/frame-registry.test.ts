@@ -9,7 +9,7 @@ const FRAMES = ['frames/index.ts', 'frames/history.ts', 'frames/presence.ts'].ma
   fileURLToPath(new URL(`../../src/core/${name}`, import.meta.url)),
 );
 
-/** Interface name → its fields' names, those of the interface that it extends included. */
+/** Returns the field names of each frame interface, including inherited fields. */
 function interfaces(): Map<string, { kind: string | null; fields: string[] }> {
   const tree = ts.createSourceFile(
     'frames/index.ts',
@@ -37,24 +37,24 @@ function interfaces(): Map<string, { kind: string | null; fields: string[] }> {
 const fieldsOf = (message: string) =>
   (definitions[`lumesh.peer.${message}`].type as { field: { name: string }[] }).field.map((field) => field.name);
 
-t.test('every frame of core/frames/index.ts has its message in proto/peer.proto, with the same fields', async (t) => {
+t.test('peer.proto: every core frame has a message with the same fields', async (t) => {
   const kinds = new Set<string>();
   for (const [name, { kind, fields }] of interfaces()) {
     if (kind === null) continue;
     kinds.add(kind);
     const message = MESSAGE_OF.get(kind);
     if (message === undefined) {
-      t.fail(`${name} has no message in proto/peer.proto: add one, and a field "${kind}" to Frame there`);
+      t.fail(`${name} has no message in proto/peer.proto; add one, and add the field "${kind}" to Frame`);
       continue;
     }
-    t.strictSame(fieldsOf(message).sort(), fields.sort(), `${name}: the fields of frames/index.ts and of the message`);
+    t.strictSame(fieldsOf(message).sort(), fields.sort(), `${name} has the same fields as its message`);
   }
   for (const kind of KIND_OF.values()) {
-    if (kind.lane !== 'link') t.ok(kinds.has(kind.name), `${kind.name} of peer.proto is a frame of the core`);
+    if (kind.lane !== 'link') t.ok(kinds.has(kind.name), `${kind.name} in peer.proto has a core frame type`);
   }
 });
 
-t.test('the records within frames have the same fields, too', async (t) => {
+t.test('peer.proto: nested records have the same fields as their interfaces', async (t) => {
   for (const [name, { kind, fields }] of interfaces()) {
     if (kind !== null || definitions[`lumesh.peer.${name}`] === undefined) continue;
     t.strictSame(fieldsOf(name).sort(), fields.sort(), name);

@@ -1,6 +1,6 @@
 /**
- * News about members that waits to be passed on: the newest record per name, each sent a logarithmic number of times, the
- * least often sent first, and never more bytes in a frame than fit (SWIM section 4.1). Bounded: one entry per name.
+ * The queue of membership updates to disseminate (SWIM section 4.1). It holds only the newest record of each node. Each
+ * update is retransmitted a logarithmic number of times, and updates with the fewest transmissions are sent first.
  */
 import { utf8Length } from '../channel-name.js';
 import type { MemberRecord } from '../frames/index.js';
@@ -8,30 +8,30 @@ import type { MemberRecord } from '../frames/index.js';
 interface News {
   readonly record: MemberRecord;
   readonly bytes: number;
-  /** Times it was sent so far. */
+  /** The number of transmissions so far. */
   sent: number;
 }
 
-/** Bytes of a record's numbers, tags and lengths on the wire, at most. */
+/** An upper bound for the encoded size of a record's numbers, tags and lengths. */
 const RECORD_OVERHEAD = 48;
 
 export class GossipQueue {
-  /** In the order in which they came; `take` keeps those sent least often in front. */
+  /** The updates in insertion order. `take` sorts them by transmission count. */
   private news = new Map<string, News>();
 
   get size(): number {
     return this.news.size;
   }
 
-  /** Newer news of a name replaces the older. */
+  /** Queues an update, replacing any earlier update for the same node. */
   add(record: MemberRecord): void {
     this.news.delete(record.nodeId);
     this.news.set(record.nodeId, { record, bytes: recordBytes(record), sent: 0 });
   }
 
   /**
-   * What to send along with a frame now: at most `maxBytes` (but at least one entry), preferring what was sent least often and
-   * is newest. Each entry taken counts as sent once, and is forgotten after `limit` times.
+   * Returns up to `maxBytes` of updates to piggyback on a frame, but at least one. Prefers the least transmitted
+   * updates, then the newest. An update is removed after `limit` transmissions.
    */
   take(maxBytes: number, limit: number): MemberRecord[] {
     if (this.news.size === 0) return [];
@@ -49,7 +49,7 @@ export class GossipQueue {
   }
 }
 
-/** How often each piece of news is sent in a mesh of so many members. */
+/** Returns the retransmit limit for a mesh of the given size. */
 export function retransmits(multiplier: number, members: number): number {
   return Math.ceil(multiplier * Math.log10(members + 1));
 }

@@ -1,6 +1,7 @@
 /**
- * Spreads news about members: along with probes, to a few random members per interval while there is news, and by exchanging
- * the whole table with one random member now and then, which heals whatever got lost. At rest it sends nothing but that.
+ * Disseminates membership updates in three ways: piggybacked on probes, gossiped to a few random members per interval,
+ * and by a periodic push/pull of the full state with one random member, which repairs lost updates. With no updates
+ * queued, only the push/pull runs.
  */
 import type { MemberRecord, MembershipFrame } from '../frames/index.js';
 import type { Cancel, Clock, Random } from '../ports.js';
@@ -45,7 +46,7 @@ export class Gossiper {
     this.arm();
   }
 
-  /** News to send along with a frame. */
+  /** Returns the updates to piggyback on a frame. */
   take(): MemberRecord[] {
     const limit = retransmits(this.timings.retransmitMultiplier, this.deps.others().length + 1);
     return this.queue.take(this.timings.gossipBytes, limit);
@@ -60,7 +61,10 @@ export class Gossiper {
     });
   }
 
-  /** A member without a session costs no transmission: the next one gets its frame. */
+  /**
+   * Runs one gossip round. If a member has no session, its updates go to the next member, so that no transmission is
+   * wasted.
+   */
   private gossip(): void {
     let left = this.timings.gossipFanout;
     let updates: readonly MemberRecord[] = [];

@@ -1,20 +1,20 @@
 /**
- * The join gate (rule 12): from the first dial to "ready". A node that is not through it neither takes clients nor publishes
- * nor acknowledges, because nobody would know that it must be sent to. Above all it decides when a node may begin a mesh alone:
- * only when it could ask everywhere, and nobody was there.
+ * Decides when a joining node becomes ready (rule 12). Until then the node does not accept clients, publish or
+ * acknowledge, because other members would not know to send to it. In particular, a node may bootstrap a new mesh only
+ * after it has tried every seed and found no other node.
  */
 import type { Tuning } from '../mesh-options.js';
 import type { Clock, DialEnd } from '../ports.js';
 import type { Seeds } from './seeds.js';
 
-/** The members that a joining node has met (peers/peer-table.ts). */
+/** The part of PeerTable that the join gate reads. */
 export interface Met {
   readonly inView: readonly {
     readonly nodeId: string;
     readonly record: { readonly address: string };
-    /** Null while there is no session with it. */
+    /** Null while the peer has no session. */
     readonly session: { readonly peerReady: boolean } | null;
-    /** Digest of this node's view that it acknowledged last. */
+    /** The last digest of this node's view that the peer acknowledged. */
     readonly acked: string;
   }[];
   readonly digest: string;
@@ -27,19 +27,22 @@ export interface JoinGateDeps {
   readonly peers: Met;
   readonly seeds: Pick<Seeds, 'count' | 'addresses' | 'problems'>;
   readonly clock: Clock;
-  /** host:port where this node awaits peers. */
+  /** This node's advertised host:port. */
   readonly selfAddress: string;
-  /** Why the last dial of that address failed; null when none has. */
+  /** Returns the cause of the last failed dial to the address, or null if none has failed. */
   failureAt(address: string): string | null;
-  /** Takes back what the members acknowledged and announces the view anew: with each answer comes all that its sender has learned. */
+  /**
+   * Clears the members' acknowledgements and announces the view again. Each response carries the records that its
+   * sender has learned.
+   */
   askAgain(): void;
 }
 
-/** How the last dial of a seed's address ended. */
+/** The result of the last dial to a seed address. */
 interface Answer {
   readonly end: DialEnd;
   readonly why: string;
-  /** Time waited (see `tick`) when a dial first ended so that nobody is there; the dials since ended so as well. */
+  /** The value of `waitedMs` since which every dial has found no other node at the address. */
   readonly nobodySince: number;
 }
 
@@ -50,9 +53,9 @@ export class JoinGate {
   private readonly answers = new Map<string, Answer>();
   private tickedAt = 0;
   private waitedMs = 0;
-  /** Of the last call, when that was late. */
+  /** The time to credit at the next tick if the last tick was late. */
   private owedMs = 0;
-  /** Its patience with others that are joining as well is over, and they were asked once more what they know. */
+  /** True once the wait for other joining nodes has ended and they have been asked for their records again. */
   private askedAgain = false;
 
   constructor(
@@ -65,7 +68,7 @@ export class JoinGate {
     this.tickedAt = this.deps.clock.now();
   }
 
-  /** `why` in words, where there is more to say. */
+  /** Records the result of a dial. `why` is an optional description of the cause. */
   dialEnded(address: string, end: DialEnd, why: string): void {
     const isSelf = address === this.deps.selfAddress && NOT_REACHED.has(end);
     const before = this.answers.get(address);
@@ -73,16 +76,16 @@ export class JoinGate {
     const since = before !== undefined && NOBODY.has(before.end) ? before.nobodySince : this.waitedMs;
     const answer = isSelf || end === 'self' ? ({ end: 'self', why: '' } as const) : { end, why };
     this.answers.set(address, { ...answer, nobodySince: nobody ? since : Infinity });
-    // What no seed stands for any more is of no interest; it may come back.
+    // Forget addresses that no seed resolves to. If one returns, it starts with no result.
     const known = this.deps.seeds.addresses();
     if (this.answers.size <= known.length) return;
     for (const other of this.answers.keys()) if (!known.includes(other)) this.answers.delete(other);
   }
 
   /**
-   * Called every `watchMs`; the time between two calls is waited for others. Not so when the call is late by as much again: this
-   * process was stopped or blocked, and what arrived meanwhile, unread yet, may be what it waits for. Where all calls are late,
-   * because it is always busy, `watchMs` of each counts at the next one.
+   * Adds the time since the last call to the time waited. Called every `watchMs`. An interval of twice that or more is
+   * not counted, because the process was stalled and the awaited response may still be unread. If every call is late,
+   * each counts as `watchMs` at the next call.
    */
   tick(): void {
     const now = this.deps.clock.now();
@@ -99,12 +102,18 @@ export class JoinGate {
     this.deps.askAgain();
   }
 
-  /** Through the gate, or met by somebody who is: what this node holds for the view is then no view of a mesh of its own. */
+  /**
+   * Returns true if this node is ready or has a session with a ready node, so that its view describes an established
+   * mesh.
+   */
   knowsMesh(): boolean {
     return this.open || this.deps.peers.inView.some(({ session }) => session?.peerReady);
   }
 
-  /** Addresses whose first dial has not come to an end. Those of members are not needed: sessions with them are waited for anyway. */
+  /**
+   * Returns the seed addresses whose first dial has not finished. Members are excluded, because the gate waits for
+   * their sessions anyway.
+   */
   private silent(): string[] {
     return this.deps.seeds.addresses().filter((address) => !this.answers.has(address) && !this.isMember(address));
   }
@@ -112,7 +121,7 @@ export class JoinGate {
     return this.deps.peers.inView.some(({ record }) => record.address === address);
   }
 
-  /** How long to wait for somebody who is ready: shorter when all seeds have said for sure who is there, or that nobody is. */
+  /** Returns how long to wait for a ready node. The wait is shorter if every seed gave a definite result. */
   private patience(): number {
     const { seeds } = this.deps;
     const sure = seeds
@@ -121,7 +130,7 @@ export class JoinGate {
     return sure && seeds.problems().length === 0 ? this.limits.seedsRefusedMs : this.limits.seedsUnreachableMs;
   }
 
-  /** A dial of that seed may still bring something: nobody has been met yet. */
+  /** Returns true if the seed is worth dialing again because no other node has been found. */
   needs(address: string): boolean {
     const { peers, seeds } = this.deps;
     if (peers.inView.length > 0 || !seeds.addresses().includes(address)) return false;
@@ -135,7 +144,7 @@ export class JoinGate {
     return seeds.addresses().filter((address) => this.answers.get(address)?.end === 'refused');
   }
 
-  /** Why it stays closed, in words; empty when this node may open it. */
+  /** Returns the reasons why the node is not ready, or an empty array if the gate may open. */
   reasons(): string[] {
     return [...this.obstacles()];
   }
@@ -145,70 +154,75 @@ export class JoinGate {
   }
 
   private *obstacles(): Generator<string, void> {
-    if (!this.started) return yield 'this node is being built, it has not begun to look for the mesh';
+    if (!this.started) return yield 'this node is starting and has not contacted its seeds yet';
     yield* this.seedReasons();
     const { peers } = this.deps;
     for (const peer of peers.inView) {
       const { nodeId, record } = peer;
       if (peer.session === null) yield this.unreached(nodeId, record.address);
-      else if (peer.acked !== peers.digest) yield `member ${nodeId} did not acknowledge this node's view yet`;
+      else if (peer.acked !== peers.digest) yield `member ${nodeId} has not acknowledged this node's view yet`;
     }
   }
 
-  /** Neither side of a pair has come through to the other so far. */
+  /** Describes a member with which no connection has succeeded in either direction. */
   private unreached(nodeId: string, address: string): string {
     const failure = this.deps.failureAt(address);
     if (failure === null) return `no session with member ${nodeId} at ${address} yet`;
     const { selfAddress } = this.deps;
-    return `no session with member ${nodeId}: ${address} does not answer this node (${failure}), and it has not reached this node at ${selfAddress}; one of them must be open to the other (cluster.advertise, firewalls)`;
+    return `no session with member ${nodeId}: cannot connect to ${address} (${failure}), and the member has not connected to this node at ${selfAddress}; one address must be reachable (check cluster.advertise and firewalls)`;
   }
 
   /**
-   * The seed phase: each seed has answered or failed, and somebody was met who is ready and so knows everybody. Where all
-   * are joining, they wait a while before they begin a mesh together, since one of them may be about to find the mesh that
-   * is there already, and then hear each other once more.
+   * Yields the reasons why seed discovery is incomplete. It is complete when every seed has responded or failed and a
+   * ready node, which knows all members, has been found. If all known nodes are joining, one of them may be about to
+   * find an existing mesh, so they wait and exchange records once more before they bootstrap together.
    */
   private *seedReasons(): Generator<string, void> {
     const { inView } = this.deps.peers;
     if (inView.length === 0) return yield* this.aloneReasons();
     const silent = this.silent();
-    if (silent.length > 0) return yield `no answer from seed ${silent.join(', ')} yet`;
+    if (silent.length > 0) return yield `no response from seed ${silent.join(', ')} yet`;
     if (this.deps.seeds.count === 0 || this.knowsMesh()) return;
     const doubts = this.doubts();
     if (doubts.length > 0) return yield* doubts;
-    // One of them may have found the mesh since it acknowledged this view, and be unable to say so by now.
-    if (!this.askedAgain) yield 'everybody met so far is joining as well';
+    // Another node may have found the mesh after it acknowledged this view, and may since have become unreachable.
+    if (!this.askedAgain) yield 'all known nodes are also joining';
   }
 
-  /** A node begins alone without seeds, or when every one of them was asked for a while and nobody was there. */
+  /**
+   * Yields the reasons not to bootstrap alone. A node bootstraps if it has no seeds, or if no seed has had another node
+   * for `seedsRefusedMs`.
+   */
   private *aloneReasons(): Generator<string, void> {
     const { seeds } = this.deps;
-    if (this.limits.beginAlone === 'never') yield 'no other node was met yet (cluster.bootstrap is never)';
+    if (this.limits.beginAlone === 'never') yield 'no other node has been found yet (cluster.bootstrap is never)';
     yield* this.doubts();
     for (const address of seeds.addresses()) {
       const answer = this.answers.get(address) ?? UNASKED;
       const { end, why, nobodySince } = answer;
       if (this.waitedMs - nobodySince >= this.limits.seedsRefusedMs) continue;
       if (NOT_REACHED.has(end) && this.mustBegin()) continue;
-      if (answer === UNASKED) yield `seed ${address} has not answered yet`;
+      if (answer === UNASKED) yield `seed ${address} has not responded yet`;
       else if (!REFUSALS.has(end)) yield `seed ${address} ${STATES[end]}${why === '' ? '' : `: ${why}`}`;
     }
   }
 
-  /** What says that there may be a mesh that this node cannot see: seeds that refuse it, and names that stand for nothing yet. */
+  /**
+   * Returns the signs of a mesh that this node cannot see: seeds that reject it and seed names that have not resolved.
+   */
   private doubts(): string[] {
     const { seeds } = this.deps;
     const doubts: string[] = [];
     for (const address of seeds.addresses()) {
       const answer = this.answers.get(address);
       if (answer === undefined || !REFUSALS.has(answer.end) || this.isMember(address)) continue;
-      doubts.push(`seed ${address} refuses this node: ${answer.why || 'see the log'}`);
+      doubts.push(`seed ${address} rejected this node: ${answer.why || 'see the log'}`);
     }
     if (!this.mustBegin()) doubts.push(...seeds.problems());
     return doubts;
   }
 
-  /** The operator said that this node is the first: what does not answer for long enough is not there. */
+  /** Returns true if `cluster.bootstrap` is `always` and the timeout for unreachable seeds has passed. */
   private mustBegin(): boolean {
     return this.limits.beginAlone === 'always' && this.waitedMs >= this.limits.seedsUnreachableMs;
   }
@@ -216,24 +230,24 @@ export class JoinGate {
 
 const UNASKED: Answer = { end: 'unreachable', why: '', nobodySince: Infinity };
 
-/** Ends of a dial that say for sure that nobody else is there, … */
+/** Dial results that prove that no other node is at the address. */
 const NOBODY: ReadonlySet<DialEnd> = new Set<DialEnd>(['refused', 'self']);
-/** … or who is; */
+/** Dial results that show definitely whether a node is at the address. */
 const ANSWERS: ReadonlySet<DialEnd> = new Set<DialEnd>([...NOBODY, 'open', 'redirect', 'accused']);
-/** that say nothing; */
+/** Dial results in which no node was reached. */
 const NOT_REACHED: ReadonlySet<DialEnd> = new Set<DialEnd>(['unreachable', 'reset', 'refused']);
-/** and that prove a mesh which does not want this node. */
+/** Dial results that prove that a mesh exists and rejects this node. */
 const REFUSALS: ReadonlySet<DialEnd> = new Set<DialEnd>(['denied', 'rejected']);
 
 const STATES: Readonly<Record<DialEnd, string>> = {
-  refused: 'refuses connections, perhaps not for long',
-  self: 'is this node itself; others may follow',
-  unreachable: 'does not answer',
-  reset: 'broke the connection',
-  ended: 'ended the connection',
-  open: 'was met, and is gone',
+  refused: 'refused the connection; retrying',
+  self: 'is this node; waiting for other nodes',
+  unreachable: 'is unreachable',
+  reset: 'reset the connection',
+  ended: 'closed the connection',
+  open: 'was connected but has disconnected',
   redirect: 'answered',
-  accused: 'answered, and knows an earlier process of this name',
-  denied: 'refuses this node',
-  rejected: 'refuses this node',
+  accused: 'responded and knows an earlier process with this node ID',
+  denied: 'rejected this node',
+  rejected: 'rejected this node',
 };

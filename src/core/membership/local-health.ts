@@ -1,42 +1,42 @@
 /**
- * Lifeguard's local health: how far this node should distrust its own judgement of others. A node that is itself slow (missed
- * acknowledgements, missing nacks, a blocked event loop) probes more slowly and waits longer before it suspects anybody
- * (Dadgar, Phillips, Currey, Lifeguard, 2017, section IV-A). A judge with one number as its state.
+ * Lifeguard's local health multiplier (Dadgar, Phillips and Currey, 2017, section IV-A). A node that appears to be slow
+ * itself, because of missed acks, missed nacks or event-loop delay, probes less often and waits longer before it
+ * suspects other members.
  */
 
-/** The worst score; probe intervals and timeouts are stretched by at most this + 1. */
+/** The maximum score. Probe intervals and timeouts are multiplied by the score plus 1. */
 const WORST = 8;
 
 export class LocalHealth {
   private score = 0;
 
-  /** `lateMs`: event-loop delay from which on one's own timeouts prove nothing about others. */
+  /** `lateMs` is the event-loop delay at which this node's timeouts become unreliable. */
   constructor(private readonly lateMs: number) {}
 
-  /** Factor for probe intervals and timeouts: 1 when healthy. */
+  /** The multiplier for probe intervals and timeouts, which is 1 for a healthy node. */
   get stretch(): number {
     return this.score + 1;
   }
 
-  /** A probe was answered in time. */
+  /** Records a successful probe. */
   answered(): void {
     this.add(-1);
   }
 
   /**
-   * A probe was not answered. Helpers that promised to say "not reached" but kept silent accuse this node rather than the
-   * target; with nobody to ask, the doubt stays here too.
+   * Records a failed probe. Each missed nack from an indirect prober suggests that this node is at fault and raises the
+   * score. If there were no indirect probers, the score rises by 1.
    */
   unanswered(helpers: number, nacks: number): void {
     this.add(helpers === 0 ? 1 : Math.max(0, helpers - nacks));
   }
 
-  /** A member had to refute what was said about it by or to this node: somebody, perhaps this node, is slow. */
+  /** Records that this node had to refute a suspicion about itself. */
   refuted(): void {
     this.add(1);
   }
 
-  /** The event loop was blocked for so long at worst since the last report. */
+  /** Records the longest event-loop delay since the last report. */
   loopDelay(ms: number): void {
     if (ms >= this.lateMs) this.add(ms >= 2 * this.lateMs ? 2 : 1);
   }

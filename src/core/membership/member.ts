@@ -1,20 +1,21 @@
 /**
- * One member's record: who it is, and which of two records about the same name is the newer truth. The whole precedence of
- * alive, suspect, dead, left, incarnation and generation is the one function `precedence`; membership.ts applies it.
+ * Compares member records. `precedence` defines which of two records for the same node ID wins, and membership.ts
+ * applies it.
  */
 import type { Identity, MemberRecord } from '../frames/index.js';
 
 /**
- * Positive when `a` overrides `b`, negative when `b` overrides `a`, 0 when they say the same. A total order of the records
- * of one nodeId, so that any order of gossip ends in the same table (SWIM section 4.2, with `gen` above it):
+ * Returns a positive number if `a` overrides `b`, a negative number if `b` overrides `a`, and 0 if they are equivalent.
+ * This is a total order, so any gossip order produces the same table (SWIM section 4.2, extended with generations). The
+ * criteria are:
  *
- *  1. The higher generation. Only the node itself raises its own: to refute its death, or to outrank an earlier process of
- *     its name. So a death is final for (nodeId, boot, gen), and a restarted node replaces what it was.
- *  2. Of two processes of one name and generation, the higher boot: arbitrary, but the same choice everywhere. The one
- *     that is outranked learns of it and raises its generation.
- *  3. left over dead over living: the end of an identity is not undone, and who said goodbye did not die.
- *  4. Living: the higher incarnation; at the same incarnation leaving over full and suspect over alive, since only the
- *     member itself takes either back, with a higher incarnation.
+ * - The higher generation wins. Only a node raises its own generation, to refute its death or to supersede an earlier
+ *   process. A death is therefore final for (nodeId, boot, gen).
+ * - The higher instance ID (`boot`) wins. The choice is arbitrary but equal on all nodes, and the loser raises its
+ *   generation.
+ * - `left` overrides `dead`, which overrides the live states.
+ * - Among live records, the higher incarnation wins. At the same incarnation, `leaving` overrides `full` and `suspect`
+ *   overrides `alive`, because only the member itself can revert either, with a higher incarnation.
  */
 export function precedence(a: MemberRecord, b: MemberRecord): number {
   if (a.gen !== b.gen) return serialCompare(a.gen, b.gen);
@@ -29,37 +30,40 @@ export function precedence(a: MemberRecord, b: MemberRecord): number {
 }
 
 /**
- * Generations and incarnations go round, as serial numbers do (RFC 1982): none is the last, so whatever somebody says of a member, the
- * member itself can contradict it.
+ * Generations and incarnations wrap around like serial numbers (RFC 1982). There is no highest value, so a member can
+ * refute any record.
  */
 const ROUND = 2 ** 52;
 
-/** The generation or incarnation that comes so many after `count`. */
+/** Adds `by` to a generation or incarnation, with wraparound. */
 export function serialAdd(count: number, by = 1): number {
   return (count + by) % ROUND;
 }
 
-/** Positive when `a` is the newer one of two generations or incarnations, negative when `b` is. */
+/**
+ * Compares two generations or incarnations. Returns a positive number if `a` is newer and a negative number if `b` is.
+ */
 export function serialCompare(a: number, b: number): number {
   const by = (a % ROUND) - (b % ROUND);
   return Math.abs(by) > ROUND / 2 ? -by : by;
 }
 
 /**
- * A process that finds its name used before starts that many generations above the earlier one, which raises its own by one for
- * each refuted death: when that one was only frozen and wakes, it does not outrank its successor.
+ * A process starts this many generations above an earlier process with the same node ID. Refuting a death adds only 1,
+ * so an earlier process that was paused and resumes cannot override its successor.
  */
 export const RESTART_GENERATION_STEP = 1000;
 
 /**
- * `record` tells of the death of a member that nobody here suspects. Who comes back from the other side of a partition says so of everybody:
- * while there is a session with the member, it is told, and goes on under its next generation before anybody here lets go of it.
+ * Returns true if `record` declares a member dead that this node considers alive. After a partition, each side reports
+ * the other side as dead. If the member has a session, it is sent the record instead, so that it can refute it before
+ * it is removed.
  */
 export function isUnconfirmedDeath(record: MemberRecord, known: MemberRecord): boolean {
   return record.state === 'dead' && known.state === 'alive' && sameIdentity(record, known);
 }
 
-/** Neither dead nor left: it belongs to the view. */
+/** Returns true if the member is alive or suspect, and therefore belongs to the view. */
 export function isLive(member: MemberRecord): boolean {
   return member.state === 'alive' || member.state === 'suspect';
 }
@@ -68,7 +72,7 @@ export function sameIdentity(a: Identity, b: Identity): boolean {
   return a.nodeId === b.nodeId && a.boot === b.boot && a.gen === b.gen;
 }
 
-/** Order of code units, the same on every machine. */
+/** Compares node IDs by UTF-16 code unit, which does not depend on the locale. */
 export function byNodeId(a: { readonly nodeId: string }, b: { readonly nodeId: string }): number {
   return a.nodeId < b.nodeId ? -1 : a.nodeId > b.nodeId ? 1 : 0;
 }

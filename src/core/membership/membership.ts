@@ -1,7 +1,7 @@
 /**
- * Who belongs to the mesh, as this node sees it: the table of members, and what changes it (news, probes, lost links). The
- * view that follows from it is peers/view.ts. SWIM with Lifeguard; docs/routing.md "Identity and view" and rules 11, 12 and
- * 18. Which record wins is member.ts; sessions and announcements are the mesh's.
+ * Maintains this node's member table with SWIM and the Lifeguard extensions (rules 11, 12 and 18 in
+ * docs/internals/routing.md). Gossip, probes and lost links update the table. member.ts defines which record wins, and
+ * peers/view.ts derives the view.
  */
 import type { Identity, MemberRecord, MembershipFrame } from '../frames/index.js';
 import type { Clock, LinkEnd, Log, Meter, Random } from '../ports.js';
@@ -28,27 +28,33 @@ export interface MembershipDeps {
   readonly random: Random;
   readonly log: Log;
   readonly meter: Meter;
-  /** On that member's control stream; false when there is no session with it. */
+  /** Sends a frame on the member's control lane. Returns false if the member has no session. */
   send(nodeId: string, frame: MembershipFrame): boolean;
   /**
-   * Records have changed. Called at the end of the turn, once for all that happened in it. `returned`: names that came back
-   * from the dead in it, as the same process.
+   * Called once at the end of an event-loop iteration in which records changed. `returned` lists the processes that
+   * refuted their death.
    */
   changed(returned: ReadonlySet<string>): void;
-  /** Somebody who was never a member here is dead. */
+  /** Called when a node that was never in this table is reported dead. */
   heardOfEnd(record: MemberRecord): void;
-  /** This node has passed its join gate. */
+  /** Returns true if this node has passed its join gate. */
   isReady(): boolean;
-  /** Another living process has this node's name, and outranks it: this one is to end. May be called again. */
+  /**
+   * Called when another live process with this node ID has superseded this one, which must then stop. It may be called
+   * repeatedly.
+   */
   replaced(by: MemberRecord): void;
 }
 
-/** Ends of members that `records` tells of, newest first, so that both sides of a healed partition learn what was said of them. */
+/**
+ * Maximum number of tombstones in `records`. They let both sides of a healed partition learn that they were declared
+ * dead.
+ */
 const TOLD_TOMBSTONES = 128;
 
 export class Membership {
   private me: MemberRecord;
-  /** Live members, oneself included until it has left. */
+  /** The live members, including this node until it has left. */
   private readonly table = new Map<string, MemberRecord>();
   private readonly byBoot = new Map<number, string>();
   private readonly tombstones: Tombstones;
@@ -56,14 +62,14 @@ export class Membership {
   private readonly health: LocalHealth;
   private readonly prober: Prober;
   private readonly spread: Gossiper;
-  /** When the record of each name that is known last changed, in changes of this table. */
+  /** The change number at which each known node's record last changed. */
   private readonly changedAt = new Map<string, number>();
   private changeNumber = 0;
   private lastTold: { since: number; at: number; records: readonly MemberRecord[] } = { since: 0, at: 0, records: [] };
   private changing = false;
-  /** Names that came back from the dead in this turn, as the same process. */
+  /** The node IDs of the processes that refuted their death in this event-loop iteration. */
   private returned = new Set<string>();
-  /** Names of `table` but one's own; null when it must be made again. */
+  /** Caches the node IDs of the other live members. Null if the cache is invalid. */
   private otherNames: readonly string[] | null = null;
 
   constructor(
@@ -94,7 +100,7 @@ export class Membership {
     });
   }
 
-  /** Says where the HTTP API listens; before `start`, because a port may be known only once it is bound. */
+  /** Sets the address of the HTTP API, which may be known only after its port is bound. Call this before `start`. */
   apiAt(address: string): void {
     this.me = { ...this.me, api: address };
     this.keep(this.me);
@@ -115,29 +121,32 @@ export class Membership {
     return this.me;
   }
 
-  /** Members that are not dead and have not left, this node included until it has. */
+  /** Returns the live members, including this node until it has left. */
   live(): Iterable<MemberRecord> {
     return this.table.values();
   }
-  /** The newest record of that name, dead or left ones included; ahead of the view by at most one turn. */
+  /** Returns a node's latest record, including a tombstone. It can be one event-loop iteration ahead of the view. */
   member(nodeId: string): MemberRecord | undefined {
     return this.table.get(nodeId) ?? this.tombstones.get(nodeId);
   }
-  /** The live member that is this process. */
+  /** Returns the live member with the given instance ID. */
   memberByBoot(boot: number): MemberRecord | undefined {
     const nodeId = this.byBoot.get(boot);
     return nodeId === undefined ? undefined : this.table.get(nodeId);
   }
 
-  /** All live members and the newest tombstones: what HELLO, ACCEPT, REJECT, ANN and a state exchange tell. */
+  /** Returns all live members and the newest tombstones, for handshakes, announcements and push/pull. */
   records(): MemberRecord[] {
     return [...this.table.values(), ...this.tombstones.newest(TOLD_TOMBSTONES)];
   }
-  /** Counts the changes of the table, suspicions included. */
+  /** Returns the number of changes to the table, including suspicions. */
   changeCount(): number {
     return this.changeNumber;
   }
-  /** Those of `records` that changed since the count was `count`. All peers are asked about at once, mostly with one count. */
+  /**
+   * Returns the records that changed after change number `count`. The result is cached, because most peers need the
+   * same one.
+   */
   recordsSince(count: number): readonly MemberRecord[] {
     if (count === 0) return this.records();
     if (this.lastTold.since !== count || this.lastTold.at !== this.changeNumber) {
@@ -149,11 +158,11 @@ export class Membership {
     const changed = [...this.changedAt].filter(([, at]) => at > count);
     return changed.map(([nodeId]) => this.member(nodeId)!);
   }
-  /** Members that ended within the last `ms`. */
+  /** Returns the members that died or left within the last `ms`. */
   endedWithin(ms: number, limit: number): Ended[] {
     return this.tombstones.ended(this.deps.clock.now() - ms, limit);
   }
-  /** Why that member is gone, for people; empty when it is not. */
+  /** Returns a description of why the member was removed, or an empty string if it has no tombstone. */
   whyGone(nodeId: string): string {
     return this.tombstones.why(nodeId);
   }
@@ -161,7 +170,9 @@ export class Membership {
     return this.tombstones.size;
   }
 
-  /** True when that identity may not come in: it ended, or a newer process or generation of its name is known. Answer ACCUSED. */
+  /**
+   * Returns true if the identity has died, left or been superseded. Its handshake must then be rejected as `accused`.
+   */
   isTombstoned(identity: Identity): boolean {
     const known = this.member(identity.nodeId);
     if (known === undefined) return false;
@@ -174,7 +185,7 @@ export class Membership {
     );
   }
 
-  /** Takes in what another node told of members. */
+  /** Merges member records from another node. */
   merge(records: readonly MemberRecord[]): void {
     for (const record of records) {
       if (record.nodeId === this.me.nodeId) this.hearOfMyself(record);
@@ -195,7 +206,10 @@ export class Membership {
     if (frame.kind !== 'gossip') this.prober.received(from, frame);
   }
 
-  /** Who says that this node is suspected may have missed its refutation, which is news for a short time only: it is told again. */
+  /**
+   * Resends this node's record to a member that gossips an outdated suspicion. The member may have missed the
+   * refutation, which is gossiped only briefly.
+   */
   private correct(from: string, updates: readonly MemberRecord[]): void {
     const isOld = (record: MemberRecord) =>
       record.state === 'suspect' && sameIdentity(record, this.me) && precedence(record, this.me) < 0;
@@ -203,8 +217,9 @@ export class Membership {
   }
 
   /**
-   * The link to a member broke or could not be opened. `refused` proves that nobody listens there: suspicion begins at once
-   * and is short, unless somebody else still reaches it. So after a reset both sides should dial, whoever dials usually.
+   * Handles a broken link or a failed dial. A refused connection shows that the port is closed, so it starts a short
+   * suspicion immediately, unless another member can still reach the node. For this reason both sides should dial after
+   * a reset.
    */
   linkLost(nodeId: string, end: LinkEnd): void {
     if (nodeId === this.me.nodeId || !this.table.has(nodeId)) return;
@@ -214,7 +229,9 @@ export class Membership {
     this.prober.askAround(nodeId);
   }
 
-  /** There is a session with that member again. A suspect learns of it at once, so that it can refute. */
+  /**
+   * Handles a new session with a member. A suspect is sent its record immediately, so that it can refute the suspicion.
+   */
   linkRestored(nodeId: string): void {
     this.suspects.reached(nodeId);
     this.prober.linkRestored(nodeId);
@@ -222,24 +239,30 @@ export class Membership {
     if (record?.state === 'suspect') this.deps.send(nodeId, { kind: 'gossip', updates: [record] });
   }
 
-  /** The event loop was blocked for at most so long since the last report. */
+  /** Records the longest event-loop delay since the last report. */
   loopDelay(ms: number): void {
     this.health.loopDelay(ms);
   }
 
-  /** Somebody answered ACCUSED to that identity: if it is still mine, I go on under the next generation. */
+  /** Handles an `accused` rejection. If the identity is still current, this node moves to the next generation. */
   accused(identity: Identity = this.me): void {
     if (sameIdentity(identity, this.me) && isLive(this.me)) this.raise(serialAdd(this.me.gen));
   }
 
-  /** An owner (rule 12, last step but one), or none any more (rule 18, first step); still in the view. False when it was that before. */
+  /**
+   * Makes this node an owner (rule 12) or stops it from being one (rule 18). It stays in the view. Returns false if the
+   * role is unchanged.
+   */
   turnInto(role: MemberRecord['role']): boolean {
     if (this.me.role === role) return false;
     this.become({ ...this.me, role, incarnation: serialAdd(this.me.incarnation) });
     return true;
   }
 
-  /** Rule 18, last step: tells every member and falls silent. Close the links after it. */
+  /**
+   * Tells every member that this node has left and stops the protocol (the last step of rule 18). Close the links
+   * afterwards.
+   */
   left(): void {
     if (!isLive(this.me)) return;
     this.me = { ...this.me, state: 'left' };
@@ -247,7 +270,10 @@ export class Membership {
     for (const nodeId of this.others()) this.deps.send(nodeId, { kind: 'gossip', updates: [this.me] });
   }
 
-  /** Addresses to try again now and then, so that partitions heal: of dead members, and seeds that no live member has. */
+  /**
+   * Returns the addresses to dial periodically so that partitions heal: dead members and seeds, except the addresses of
+   * live members.
+   */
   candidates(seeds: readonly string[] = []): string[] {
     this.tombstones.sweep(this.deps.clock.now());
     const alive = new Set([...this.table.values()].map((member) => member.address));
@@ -267,7 +293,10 @@ export class Membership {
     else if (order === 0 && record.state === 'suspect') this.confirm(record);
   }
 
-  /** News about this very node: refuted with a higher incarnation or, when it is said to be dead, generation. */
+  /**
+   * Handles a record about this node. Refutes a suspicion with a higher incarnation and a death with a higher
+   * generation.
+   */
   private hearOfMyself(record: MemberRecord): void {
     if (!isLive(this.me)) return;
     if (record.boot !== this.me.boot) return this.hearOfNamesake(record);
@@ -280,8 +309,9 @@ export class Membership {
   }
 
   /**
-   * Another process of this name. Who joins is the newer one, and goes above it. Who was ready and is outranked by a living one is
-   * the older one, awake again; but what is said to live at this node's own address is its predecessor, known late.
+   * Handles a record of another process with this node ID. A joining node is the newer process and takes a higher
+   * generation. A ready node that is overridden by a live record is the older process and has been replaced. The
+   * exception is a record with this node's own address, which can only be late gossip about its predecessor.
    */
   private hearOfNamesake(record: MemberRecord): void {
     const above = serialAdd(record.gen, RESTART_GENERATION_STEP);
@@ -294,7 +324,7 @@ export class Membership {
   }
 
   private raise(gen: number): void {
-    this.deps.log.info('this name is known as dead or from an earlier process; going on under a new generation', {
+    this.deps.log.info('this node ID was declared dead or used by an earlier process; continuing with a new generation', {
       gen,
     });
     this.deps.meter.count('refutations_total', 1, 'death');
@@ -325,11 +355,11 @@ export class Membership {
   private expired(nodeId: string, refused: boolean): void {
     const known = this.table.get(nodeId);
     if (known === undefined) return;
-    const why = refused ? 'its process is gone, nobody listens at its address' : 'it did not answer in time';
+    const why = refused ? 'connection refused; the process is not running' : 'no response before the suspicion timeout';
     this.apply({ ...known, state: 'dead', accuser: this.me.nodeId }, known, why);
   }
 
-  /** `record` overrides what is known of that member. */
+  /** Applies a record that overrides the member's known record. */
   private apply(record: MemberRecord, known: MemberRecord | undefined, why = whyGone(record)): void {
     const { nodeId } = record;
     this.suspects.close(nodeId);
@@ -351,9 +381,9 @@ export class Membership {
       this.deps.meter.count('suspicions_total');
       this.deps.log.info('member suspected', { event: 'suspected', member: nodeId, accuser: record.accuser });
     } else if (known?.state === 'suspect' && isLive(record)) {
-      this.deps.log.info('member answered after all', { event: 'cleared', member: nodeId });
+      this.deps.log.info('member suspicion cleared', { event: 'cleared', member: nodeId });
     }
-    // The end of somebody never met is no news to anybody.
+    // Do not gossip the departure of a node that was never a known member.
     if (isLive(record) || known !== undefined) this.spread.add(record);
     this.changes();
   }
@@ -373,7 +403,10 @@ export class Membership {
     return this.otherNames;
   }
 
-  /** Whoever is suspected, or held for dead, is always told so first, and can refute (Lifeguard's buddy system). */
+  /**
+   * Returns the updates to piggyback for a member. A suspect or dead member always gets its own record first, so that
+   * it can refute it (Lifeguard's buddy system).
+   */
   private newsFor(nodeId: string): MemberRecord[] {
     const news = this.spread.take();
     const record = this.member(nodeId);
@@ -387,7 +420,7 @@ export class Membership {
     this.deps.clock.defer(() => this.reportNow());
   }
 
-  /** Reports what changed in this turn already now: before something is said that must not be older than it. */
+  /** Reports this iteration's changes immediately. Call this before sending a frame that must reflect them. */
   reportNow(): void {
     if (!this.changing) return;
     this.changing = false;
@@ -397,7 +430,7 @@ export class Membership {
   }
 }
 
-/** Where others told of it. */
+/** Describes a departure that was learned from another node. */
 function whyGone({ state, accuser }: MemberRecord): string {
-  return state === 'left' ? 'it said goodbye' : `${accuser || 'another node'} found that it does not answer`;
+  return state === 'left' ? 'left gracefully' : `declared dead by ${accuser || 'another node'}`;
 }

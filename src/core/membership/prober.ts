@@ -1,6 +1,6 @@
 /**
- * SWIM's failure detector: probes one member per interval, directly over the control stream, then through others, and says
- * whether it was reached. Also answers and relays the probes of others. What follows from a verdict is membership.ts.
+ * SWIM's failure detector. Probes one member per interval, first directly and then indirectly through other members,
+ * and reports the result to membership.ts. It also answers pings and performs indirect probes for other members.
  */
 import type { MemberRecord, MembershipFrame, Ping, PingAck, PingNack, PingRequest } from '../frames/index.js';
 import type { Cancel, Clock, Random } from '../ports.js';
@@ -11,12 +11,12 @@ import type { Timings } from './timing-profiles.js';
 export interface ProberDeps {
   readonly clock: Clock;
   readonly random: Random;
-  /** False when there is no session with that member. */
+  /** Returns false if the member has no session. */
   send(nodeId: string, frame: MembershipFrame): boolean;
-  /** Names of the live members but oneself. */
+  /** Returns the node IDs of the other live members. */
   others(): readonly string[];
   isOther(nodeId: string): boolean;
-  /** News to send along to that member. */
+  /** Returns the updates to piggyback on a frame to the member. */
   news(nodeId: string): readonly MemberRecord[];
   reached(nodeId: string): void;
   unreached(nodeId: string): void;
@@ -30,34 +30,39 @@ interface Probe {
   nacks: number;
 }
 
-/** A probe that is made for another member. */
+/** An indirect probe that this node performs for another member. */
 interface Errand {
   readonly asker: string;
   readonly askersSeq: number;
   readonly cancelNack: Cancel;
 }
 
-/** A helper says "not reached" after this part of the probe timeout, while the asker still waits. */
+/** The fraction of the probe timeout after which an indirect prober sends a nack, so that the nack arrives in time. */
 const NACK_AFTER = 0.8;
-/** Probes made for others at the same time; one more is declined with a nack. */
+/** Maximum number of concurrent indirect probes for other members. Further requests get a nack. */
 const MAX_ERRANDS = 1024;
-/** How many members are expected to look at a suspect next, beyond their turn, so that it is confirmed or cleared soon. */
+/**
+ * The expected number of members that probe a new suspect out of turn, so that the suspicion is confirmed or refuted
+ * quickly.
+ */
 const EXPECTED_WITNESSES = 6;
 /**
- * Who has probed this node or answered it within so many intervals is there, and is not probed in its turn: one probe of a pair serves
- * both, and a small mesh needs few. Higher: fewer messages in meshes of up to about ten, where a silent member is found later.
+ * A member that sent a ping or an ack within this many intervals is skipped, so one probe serves both nodes of a pair.
+ * A higher value saves messages in meshes of up to about ten members, but detects failures later.
  */
 const HEARD = 3;
-/** So many intervals a new member may take until there is a session with it; before that, no session is no evidence. */
+/** The number of intervals during which a new member's missing session does not count as a failed probe. */
 const GRACE_INTERVALS = 3;
 
 export class Prober {
-  /** Members still to be probed in this round, last first; refilled in random order (SWIM section 4.3). */
+  /**
+   * The members left to probe in this round, taken from the end. Each round has a new random order (SWIM section 4.3).
+   */
   private round: string[] = [];
   private readonly urgent = new Set<string>();
-  /** Members that may have no session yet, and until when. */
+  /** The end of each new member's grace period. */
   private readonly newcomers = new Map<string, number>();
-  /** When members last probed this node or answered it. */
+  /** The time of the last ping or ack from each member. */
   private readonly heard = new Map<string, number>();
   private readonly probes = new Map<number, Probe>();
   private readonly errands = new Map<number, Errand>();
@@ -84,7 +89,7 @@ export class Prober {
     this.probes.clear();
   }
 
-  /** A new member takes a random place in the present round. What was asked of an earlier identity of its name says nothing of it. */
+  /** Inserts a new member at a random position in the round, and cancels any probe of its previous identity. */
   joined(nodeId: string): void {
     this.newcomers.set(nodeId, this.deps.clock.now() + GRACE_INTERVALS * this.timings.probeIntervalMs);
     if (this.current?.target === nodeId) {
@@ -95,22 +100,22 @@ export class Prober {
     this.round.splice(Math.floor(this.deps.random.fraction() * (this.round.length + 1)), 0, nodeId);
   }
 
-  /** What it was asked may have been lost with the link before, and would count as silence: it is asked again. */
+  /** Repeats an unanswered ping, which may have been lost with the previous link. */
   linkRestored(nodeId: string): void {
     if (this.current?.target === nodeId && !this.current.reached) this.ping(nodeId, this.current.seq);
   }
 
-  /** Probes that member next, before its turn. */
+  /** Schedules the member to be probed next, out of turn. */
   probeSoon(nodeId: string): void {
     this.urgent.add(nodeId);
   }
 
-  /** Somebody else suspects it: a few members, chosen by chance, look at once. */
+  /** Handles another node's suspicion. A few randomly chosen members probe the suspect next. */
   suspectedElsewhere(nodeId: string): void {
     if (this.deps.random.fraction() * this.deps.others().length < EXPECTED_WITNESSES) this.urgent.add(nodeId);
   }
 
-  /** Asks others at once whether they reach that member; only a yes has a consequence. */
+  /** Starts an indirect probe immediately. Only a successful result has an effect. */
   askAround(nodeId: string): void {
     const probe = this.begin(nodeId);
     this.indirect(probe);
@@ -131,7 +136,7 @@ export class Prober {
     this.cancelTick = this.deps.clock.after(ms, () => this.tick(this.deps.clock.now() - due));
   }
 
-  /** Judges the last probe and begins the next. `lateMs`: how far behind its time this call is. */
+  /** Evaluates the last probe and starts the next. `lateMs` is how late the timer fired. */
   private tick(lateMs: number): void {
     this.health.loopDelay(lateMs);
     const stalled = lateMs >= this.timings.probeTimeoutMs;
@@ -142,7 +147,7 @@ export class Prober {
     this.tickAfter(this.timings.probeIntervalMs * this.health.stretch);
   }
 
-  /** While this process stood still, answers waited unread: then silence proves nothing. */
+  /** Reports a failed probe, unless this process was stalled and the ack may still be unread. */
   private judge(probe: Probe, stalled: boolean): void {
     this.cancelIndirect();
     this.probes.delete(probe.seq);
@@ -167,7 +172,10 @@ export class Prober {
     return null;
   }
 
-  /** Only answers to its own probes tell a node that was slow that it no longer is, so that one goes on asking. */
+  /**
+   * Returns true if the member can be skipped. An unhealthy node skips none, because only successful probes restore its
+   * local health.
+   */
   private wasHeard(nodeId: string): boolean {
     const at = this.heard.get(nodeId) ?? Number.NEGATIVE_INFINITY;
     return this.health.stretch === 1 && this.deps.clock.now() - at < HEARD * this.timings.probeIntervalMs;
@@ -200,7 +208,7 @@ export class Prober {
     }
   }
 
-  /** Forgets it when its time is over. */
+  /** Returns true during the member's grace period, and removes the entry afterwards. */
   private isNewcomer(nodeId: string): boolean {
     const until = this.newcomers.get(nodeId);
     if (until !== undefined && until > this.deps.clock.now()) return true;

@@ -1,7 +1,7 @@
 /**
- * Where to look for the mesh: the configured seeds, each a host:port whose name may stand for many nodes (a headless service, a
- * Compose service with replicas). Names are looked up for as long as the node lives, because containers move and because two
- * meshes that know nothing of each other meet only through a name that shows both. What became of dialing them is join-gate.ts.
+ * Resolves the configured seeds. Each is a host:port whose name may resolve to many nodes, as with a headless service
+ * or a replicated Compose service. Resolution repeats for the lifetime of the node, because containers move and because
+ * two separate meshes can find each other only through a shared name. join-gate.ts tracks the dial results.
  */
 import type { Tuning } from '../mesh-options.js';
 import type { Cancel, Clock, Random, Resolution, Resolver } from '../ports.js';
@@ -10,18 +10,18 @@ export interface SeedDeps {
   readonly clock: Clock;
   readonly random: Random;
   readonly names: Resolver;
-  /** How far this node has come: `joining` and `alone` look again soon. */
+  /** Returns this node's state. Seeds are resolved more often while it is `joining` or `alone`. */
   state(): 'joining' | 'alone' | 'together';
-  /** Addresses that no seed stood for before; perhaps none: then something else about the seeds has changed. */
+  /** Called after each lookup with the new addresses, which may be none. */
   found(addresses: readonly string[]): void;
 }
 
-/** One configured seed, and what it means as far as this node knows. */
+/** A configured seed and its resolution state. */
 interface Seed {
   readonly text: string;
-  /** From the last look-up that had an answer; a name that fails later goes on to mean the same. */
+  /** The result of the last successful lookup. A failed lookup does not clear it. */
   addresses: readonly string[];
-  /** Look-ups that failed in a row, and why the last one did; '' when none has ended. */
+  /** The number of consecutive failed lookups, and the cause of the last failure. */
   failures: number;
   why: string;
 }
@@ -37,7 +37,7 @@ export class Seeds {
     private readonly deps: SeedDeps,
   ) {}
 
-  /** `seeds`: host:port each. */
+  /** Starts resolving the seeds, each given as host:port. */
   start(seeds: readonly string[]): void {
     this.seeds = [...new Set(seeds)].map((text) => ({ text, addresses: [], failures: 0, why: '' }));
     for (const seed of this.seeds) this.lookUp(seed);
@@ -50,12 +50,12 @@ export class Seeds {
   get count(): number {
     return this.seeds.length;
   }
-  /** All that they stand for now, each once, in the order of the seeds. */
+  /** Returns the distinct resolved addresses in seed order. */
   addresses(): readonly string[] {
     return this.all;
   }
 
-  /** Seeds of which nobody knows yet what they stand for, and why not, in words. */
+  /** Returns a description of each seed that has not resolved yet. */
   problems(): string[] {
     return this.seeds.filter(({ addresses }) => addresses.length === 0).map(problemOf);
   }
@@ -85,7 +85,10 @@ export class Seeds {
     this.deps.found(this.all.filter((address) => !before.has(address)));
   }
 
-  /** Failed look-ups are repeated with growing pauses; with jitter, so that a thousand nodes do not ask a name server at once. */
+  /**
+   * Returns the delay before the next lookup. Failures back off exponentially, and jitter spreads the load on the DNS
+   * server.
+   */
   private pauseAfter({ failures }: Seed): number {
     const { seedsRefusedMs, redialMinMs, redialMaxMs, lookUpMs } = this.limits;
     const state = this.deps.state();
@@ -98,6 +101,6 @@ export class Seeds {
 
 function problemOf({ text, failures, why }: Seed): string {
   const name = text.slice(0, text.lastIndexOf(':'));
-  if (failures === 0) return `seed ${name} is being looked up`;
+  if (failures === 0) return `seed ${name} is being resolved`;
   return `seed ${name} cannot be resolved (${why}), tried ${failures} ${failures === 1 ? 'time' : 'times'}`;
 }

@@ -1,7 +1,6 @@
 /**
- * How long one member stays suspected before it is declared dead. Starts long and shortens with each independent accuser
- * (Lifeguard, section IV-B): alone, a node doubts itself; confirmed by others, it does not. A judge: pass the time, get the
- * moment. membership.ts keeps one per suspected member and sets the timer.
+ * Computes when a suspect is declared dead. The timeout starts at its maximum and shrinks with each independent
+ * confirmation (Lifeguard, section IV-B).
  */
 import type { Cancel, Clock } from '../ports.js';
 import type { Timings } from './timing-profiles.js';
@@ -10,7 +9,7 @@ export class Suspicion {
   private readonly accusers = new Set<string>();
   private readonly shortestMs: number;
   private readonly longestMs: number;
-  /** Accusers beyond the first that bring the time down to the shortest. */
+  /** The number of confirmations that reduce the timeout to its minimum. */
   private readonly enough: number;
   private refusedUntil = Number.POSITIVE_INFINITY;
 
@@ -23,19 +22,21 @@ export class Suspicion {
     const scale = Math.max(1, Math.log10(Math.max(1, members)));
     this.shortestMs = timings.suspicionMultiplier * scale * timings.probeIntervalMs;
     this.longestMs = this.shortestMs * timings.suspicionMaxFactor;
-    // Neither the suspect nor the first accuser can confirm, so a small mesh asks for fewer.
+    // Neither the suspect nor the first accuser can confirm, so a small mesh expects fewer confirmations.
     this.enough = Math.max(0, Math.min(timings.suspicionMultiplier - 2, members - 2));
     this.accusers.add(accuser);
   }
 
-  /** True when this accuser is new and still counts, so that it is worth telling others. */
+  /**
+   * Records a confirmation. Returns true if it is new and shortens the timeout, in which case it should be gossiped.
+   */
   confirm(accuser: string): boolean {
     if (accuser === '' || this.accusers.has(accuser) || this.accusers.size > this.enough) return false;
     this.accusers.add(accuser);
     return true;
   }
 
-  /** The suspect's host refused a connection: nobody listens there. Dead at `deadline` unless somebody still reaches it. */
+  /** Records a refused connection. The suspect is declared dead at `deadline` unless a member reaches it. */
   refused(deadline: number): void {
     this.refusedUntil = Math.min(this.refusedUntil, deadline);
   }
@@ -44,12 +45,12 @@ export class Suspicion {
     return this.refusedUntil !== Number.POSITIVE_INFINITY;
   }
 
-  /** Somebody reached it after all: back to the ordinary time. */
+  /** Restores the normal timeout, because a member has reached the suspect. */
   reached(): void {
     this.refusedUntil = Number.POSITIVE_INFINITY;
   }
 
-  /** The moment at which the suspect is dead. */
+  /** Returns the time at which the suspect is declared dead. */
   deadline(): number {
     const confirmations = this.accusers.size - 1;
     const done = this.enough === 0 ? 1 : Math.log(confirmations + 1) / Math.log(this.enough + 1);
@@ -63,18 +64,21 @@ interface Case {
   cancel: Cancel;
 }
 
-/** The members under suspicion, each with its clock: who accuses them, and when they are dead. The judging is suspicion.ts. */
+/** Runs a Suspicion and its timer for each suspect. */
 export class SuspicionTimers {
   private readonly cases = new Map<string, Case>();
 
-  /** `expired` is called when a member's time in suspicion is over; `refused`: its host says that nobody listens there. */
+  /**
+   * `expired` is called when a suspicion times out. Its `refused` argument is true if the suspect's host refused a
+   * connection.
+   */
   constructor(
     private readonly timings: Timings,
     private readonly clock: Clock,
     private readonly expired: (nodeId: string, refused: boolean) => void,
   ) {}
 
-  /** Begins a suspicion anew, in a mesh of so many members. */
+  /** Starts or restarts a suspicion. `members` is the size of the mesh. */
   open(nodeId: string, accuser: string, members: number): void {
     this.close(nodeId);
     const suspicion = new Suspicion(this.timings, members, accuser, this.clock.now());
@@ -83,7 +87,7 @@ export class SuspicionTimers {
     this.arm(nodeId, opened, this.msLeft(suspicion));
   }
 
-  /** True when this accuser is a new one, worth telling others. */
+  /** Records a confirmation. Returns true if it should be gossiped. */
   confirm(nodeId: string, accuser: string): boolean {
     const open = this.cases.get(nodeId);
     if (open === undefined || !open.suspicion.confirm(accuser)) return false;
@@ -91,7 +95,7 @@ export class SuspicionTimers {
     return true;
   }
 
-  /** Its host says that nobody listens there. */
+  /** Shortens the timeout, because the suspect's host refused a connection. */
   refused(nodeId: string): void {
     const open = this.cases.get(nodeId);
     if (open === undefined) return;
@@ -99,7 +103,7 @@ export class SuspicionTimers {
     this.arm(nodeId, open, this.msLeft(open.suspicion));
   }
 
-  /** Somebody reaches it, so a refusal proves nothing; only the member itself ends the suspicion. */
+  /** Cancels the effect of a refused connection. The suspicion continues until the member itself refutes it. */
   reached(nodeId: string): void {
     const open = this.cases.get(nodeId);
     if (open === undefined) return;
@@ -121,8 +125,8 @@ export class SuspicionTimers {
   }
 
   /**
-   * A timer that fires far behind its time means that this process stood still (SIGSTOP, a long garbage collection): the
-   * suspect's answers may lie unread, so it gets one probe interval more.
+   * Starts the timer. If it fires very late, this process was stalled (by SIGSTOP or garbage collection) and a
+   * refutation may be unread, so the suspect gets one more probe interval.
    */
   private arm(nodeId: string, open: Case, ms: number): void {
     open.cancel();

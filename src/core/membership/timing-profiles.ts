@@ -1,32 +1,39 @@
-/** Timings of failure detection and gossip, as three profiles (`cluster.profile`). What each costs is said at the field. */
+/** The failure detection and gossip timings of the three `cluster.profile` values. */
 
 export interface Timings {
-  /** One member is probed every so often. Lower: silent hosts are found sooner, more control messages. */
+  /** The interval between probes. A lower value detects failures sooner but sends more control messages. */
   readonly probeIntervalMs: number;
-  /** A probe without an answer by then is tried through others. Lower: more false suspicions on slow links. */
+  /**
+   * The time to wait for an ack before probing indirectly. A lower value causes more false suspicions on slow links.
+   */
   readonly probeTimeoutMs: number;
-  /** Members that are asked to probe in one's place. */
+  /** The number of members asked to probe indirectly. */
   readonly indirectProbes: number;
-  /** Shortest time in suspicion = this * max(1, log10(members)) * probeIntervalMs. Higher: fewer false deaths, later true ones. */
+  /**
+   * The minimum suspicion timeout is this * max(1, log10(members)) * probeIntervalMs. A higher value gives fewer false
+   * positives but slower detection.
+   */
   readonly suspicionMultiplier: number;
-  /** Longest time in suspicion, while nobody else confirms it, in shortest times. */
+  /** The timeout of an unconfirmed suspicion, as a multiple of the minimum timeout. */
   readonly suspicionMaxFactor: number;
-  /** Time in suspicion of a member whose host says that nobody listens on its port. Lower: less time for another path to contradict. */
+  /**
+   * The suspicion timeout after a refused connection. A lower value leaves less time for an indirect probe to succeed.
+   */
   readonly refusedMs: number;
-  /** News is sent to `gossipFanout` members every so often, while there is news. */
+  /** The interval at which queued updates are sent to `gossipFanout` members. */
   readonly gossipIntervalMs: number;
   readonly gossipFanout: number;
-  /** Bound of the news in one frame, in bytes. Lower: a burst of joins takes more rounds. */
+  /** Maximum size of the updates in one frame. With a lower value, a burst of joins takes more rounds. */
   readonly gossipBytes: number;
-  /** Each piece of news is sent this * log10(members + 1) times, rounded up. */
+  /** Each update is sent ceil(this * log10(members + 1)) times. */
   readonly retransmitMultiplier: number;
-  /** The whole table is exchanged with one member every so often, so that lost news heals. */
+  /** The interval between push/pull state exchanges, which repair lost updates. */
   readonly stateExchangeMs: number;
-  /** One dead member or seed is dialed again every so often, so that a mesh that was split meets again. Lower: more dials at dead hosts. */
+  /** The interval at which one dead member or seed is dialed to heal a partition. */
   readonly healMs: number;
-  /** Seeds' names are looked up again every so often, so that meshes that never met do. Lower: more for the name server to do. */
+  /** The interval at which seed names are resolved again, so that separate meshes find each other. */
   readonly lookUpMs: number;
-  /** Ends of members are remembered so long, and at most so many of them: their names cannot come back unchanged before. */
+  /** Maximum age and number of tombstones. A removed identity cannot rejoin while its tombstone exists. */
   readonly tombstoneMs: number;
   readonly tombstones: number;
 }
@@ -50,7 +57,7 @@ const lan: Timings = {
 };
 
 export const PROFILES = {
-  /** One host or one rack: a silent member is gone within 3 s. */
+  /** For one host or rack. An unresponsive member is removed within 3 s. */
   local: {
     ...lan,
     probeIntervalMs: 250,
@@ -60,9 +67,9 @@ export const PROFILES = {
     healMs: 2000,
     lookUpMs: 5000,
   },
-  /** One site: a silent member is gone within 10 s at 10 members. */
+  /** For one site. An unresponsive member is removed within 10 s in a mesh of 10. */
   lan,
-  /** Several sites: slow and lossy links do not look like deaths. */
+  /** For several sites. It tolerates slow and lossy links. */
   wan: {
     ...lan,
     probeIntervalMs: 3000,

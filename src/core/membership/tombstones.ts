@@ -1,11 +1,11 @@
 /**
- * The ends of members: the newest record of each name that is dead or left. While it is kept, no record that it overrides
- * gets in (docs/routing.md rule 11), its address is tried again now and then, and the others are told of it. Bounded in number
- * and age, oldest first out.
+ * Stores the last record of each member that died or left. A tombstone blocks older records (rule 11 in
+ * docs/internals/routing.md), is sent to other members, and supplies an address for reconnection attempts. Tombstones
+ * are limited in number and age, and the oldest is evicted first.
  */
 import type { MemberRecord } from '../frames/index.js';
 
-/** A member's end: when this node learned of it, and why it was given up. */
+/** A removed member, with the time at which this node learned of the removal and its cause. */
 export interface Ended {
   readonly record: MemberRecord;
   readonly since: number;
@@ -13,18 +13,20 @@ export interface Ended {
 }
 
 interface Tombstone extends Ended {
-  /** Only who knew the member passes its end on, so that ends do not circulate for ever. */
+  /**
+   * True if the node was a known member. Only these tombstones are passed on, so that they do not circulate forever.
+   */
   readonly known: boolean;
 }
 
 export class Tombstones {
-  /** Oldest first. */
+  /** Ordered from oldest to newest. */
   private readonly stones = new Map<string, Tombstone>();
 
   constructor(
     private readonly keepMs: number,
     private readonly limit: number,
-    /** Nothing is known of that name any more. */
+    /** Called when a tombstone is evicted. */
     private readonly forgotten: (nodeId: string) => void,
   ) {}
 
@@ -32,7 +34,7 @@ export class Tombstones {
     return this.stones.size;
   }
 
-  /** `known`: the member was in this node's table before. `why`: how it ended, for people. */
+  /** Adds a tombstone. `known` is true if the member was in this node's table, and `why` describes the cause. */
   add(record: MemberRecord, now: number, known: boolean, why = ''): void {
     this.stones.delete(record.nodeId);
     this.stones.set(record.nodeId, { record, since: now, known, why });
@@ -43,12 +45,12 @@ export class Tombstones {
     return this.stones.get(nodeId)?.record;
   }
 
-  /** The name lives again, under a record that overrides its end. */
+  /** Removes a tombstone that a live record has overridden. */
   remove(nodeId: string): void {
     this.stones.delete(nodeId);
   }
 
-  /** At most `limit` of those worth telling others, newest first. */
+  /** Returns up to `limit` tombstones of known members, newest first. */
   newest(limit: number): MemberRecord[] {
     return [...this.stones.values()]
       .filter((stone) => stone.known)
@@ -57,7 +59,7 @@ export class Tombstones {
       .map((stone) => stone.record);
   }
 
-  /** Members of this node's time that ended after `since`, newest first, at most `limit`. */
+  /** Returns up to `limit` known members that were removed after `since`, newest first. */
   ended(since: number, limit: number): Ended[] {
     return [...this.stones.values()]
       .filter((stone) => stone.known && stone.since > since)
@@ -69,7 +71,7 @@ export class Tombstones {
     return this.stones.get(nodeId)?.why ?? '';
   }
 
-  /** To be called now and then: in a mesh where nobody ends the last ends would else be remembered for ever. */
+  /** Evicts old and excess tombstones. Call this periodically, so that tombstones also expire when none are added. */
   sweep(now: number): void {
     for (const [nodeId, stone] of this.stones) {
       if (this.stones.size <= this.limit && now - stone.since <= this.keepMs) return;

@@ -1,19 +1,22 @@
-/** A message to each peer in turn whose echo shows that its data link delivers; readiness and `lumesh members` look at it. */
+/**
+ * Sends a canary to each peer in turn. The echo proves that the peer's data lane works. Readiness checks and `lumesh
+ * members` use the result.
+ */
 
 import type { Cancel, Clock } from '../ports.js';
 import type { Peer } from './peer.js';
 import type { PeerTable } from './peer-table.js';
 
-/** The last canary of a session that came back. */
+/** The last canary that was echoed in a session. */
 export interface Echo {
-  /** When, on the clock's scale, ms. */
+  /** The clock time of the echo, in ms. */
   readonly at: number;
   readonly roundTripMs: number;
 }
 
 export class Canaries {
   private lastId = 0;
-  /** The canary under way to each peer. */
+  /** The canary in flight to each peer. */
   private readonly sent = new Map<Peer, { readonly id: number; readonly at: number }>();
   private readonly echoes = new Map<Peer, Echo>();
   private turn = 0;
@@ -25,7 +28,7 @@ export class Canaries {
     private readonly everyMs: number,
   ) {}
 
-  /** One peer at a time, so that the cost does not grow with the mesh. */
+  /** Sends to one peer per interval, so that the cost does not grow with the mesh. */
   start(): void {
     this.stop = this.clock.after(this.everyMs, () => {
       const { inView } = this.peers;
@@ -41,7 +44,7 @@ export class Canaries {
     peer.outbox.sendUnsequenced({ kind: 'canary', id });
   }
 
-  /** Null before the first one of the session. */
+  /** Returns null until the first echo of the current session. */
   lastEcho(peer: Peer): Echo | null {
     return this.echoes.get(peer) ?? null;
   }

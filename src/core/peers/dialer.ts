@@ -1,7 +1,8 @@
 /**
- * Whom to dial, and when: members without a session, seeds while this node joins or is alone, and now and then a dead member
- * or a seed, so that partitions heal. Both sides of a pair dial, the lower node id at once and the other one a little later: the
- * way may be open from one side only, and only a dial shows that nobody listens there any more (membership.ts linkLost).
+ * Schedules dials to members without a session, to seeds while this node is joining or alone, and periodically to a
+ * dead member or a seed so that partitions heal. Both nodes of a pair dial: the lower node ID immediately and the other
+ * after a delay. The network may allow connections in only one direction, and only a dial reveals that a port is closed
+ * (see Membership.linkLost).
  */
 import type { Tuning } from '../mesh-options.js';
 import type { Clock, Random } from '../ports.js';
@@ -9,21 +10,21 @@ import type { Clock, Random } from '../ports.js';
 export interface DialerDeps {
   readonly clock: Clock;
   readonly random: Random;
-  /** This address is worth another dial: a member without session, or a seed that is still needed. */
+  /** Returns true if the address belongs to a member without a session or to a seed that is still needed. */
   wanted(address: string): boolean;
   isDialing(address: string): boolean;
   dial(address: string): void;
-  /** Addresses that may lead to another part of a split mesh. */
+  /** Returns addresses that may lead to the other side of a partition. */
   strays(): readonly string[];
 }
 
-/** Dials of one address that had no success, and whether another is under way. */
+/** The retry state of one address. */
 interface Tries {
   failures: number;
-  /** Why the last one failed; empty when none has. */
+  /** The cause of the last failure, or an empty string if no dial has failed. */
   why: string;
   scheduled: boolean;
-  /** Dials that were asked for although nobody there is a member yet. */
+  /** The number of dials to make even if the address is not wanted. */
   favours: number;
 }
 
@@ -43,7 +44,7 @@ export class Dialer {
     this.stopped = true;
   }
 
-  /** Dials now, or in `delayMs`, and goes on with growing pauses while the address is wanted. */
+  /** Dials after `delayMs` and retries with exponential backoff while the address is wanted. */
   want(address: string, delayMs = 0): void {
     const tries = this.triesOf(address);
     if (tries.scheduled || this.deps.isDialing(address)) return;
@@ -55,13 +56,16 @@ export class Dialer {
     });
   }
 
-  /** Dials once although nobody there is a member: it may be another part of a split mesh, or another mesh. */
+  /**
+   * Dials an address once even though it belongs to no member. It may lead to the other side of a partition or to
+   * another mesh.
+   */
   tryOnce(address: string): void {
     this.triesOf(address).favours = 1;
     this.want(address);
   }
 
-  /** A dial ended; a success is forgotten at once. */
+  /** Records the result of a dial. A success resets the backoff. */
   ended(address: string, success: boolean, why: string): void {
     const tries = this.triesOf(address);
     if (success) {
@@ -79,7 +83,7 @@ export class Dialer {
     this.want(address, pause * (0.75 + this.deps.random.fraction() / 2));
   }
 
-  /** Why the last dial of that address failed; null when none has. */
+  /** Returns the cause of the last failed dial to the address, or null if none has failed. */
   failureAt(address: string): string | null {
     return this.tries.get(address)?.why || null;
   }

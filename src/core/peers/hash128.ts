@@ -1,6 +1,6 @@
 /**
- * A fast 128-bit hash of text for the ring's points and the view's digest. Same text, same hash, on every node of every
- * version: changing it is a change of protocol. Not cryptographic; what it hashes comes from authenticated peers.
+ * A fast 128-bit string hash for ring points and view digests. All versions must compute the same hash, so changing it
+ * breaks the peer protocol. It is not cryptographic.
  */
 
 export interface Hash {
@@ -10,7 +10,10 @@ export interface Hash {
   readonly d: number;
 }
 
-/** Four unsigned 32-bit lanes. Each UTF-16 unit goes through every lane, the end mixes the lanes into each other. */
+/**
+ * Returns four unsigned 32-bit words. Each UTF-16 code unit is mixed into every word, and a final step mixes the words
+ * together.
+ */
 export function hash128(text: string): Hash {
   let a = 0x243f6a88;
   let b = 0x85a308d3;
@@ -34,7 +37,7 @@ function rotate(x: number, by: number): number {
   return (x << by) | (x >>> (32 - by));
 }
 
-/** Every bit of the input changes every bit of the output with a probability near one half (MurmurHash3's finalizer). */
+/** MurmurHash3's finalizer. Each input bit flips each output bit with a probability close to 50%. */
 function avalanche(x: number): number {
   let y = x ^ (x >>> 16);
   y = Math.imul(y, 0x85ebca6b);

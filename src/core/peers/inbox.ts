@@ -1,25 +1,31 @@
-/** What came from one peer over the data lane: the numbering of its publishes, and the counts that it waits for (rules 13, 16). */
+/**
+ * Tracks the publishes received from one peer: their sequence numbers, and the delivery counts to acknowledge (rules 13
+ * and 16).
+ */
 import type { PublishAck } from '../frames/index.js';
 
 export class Inbox {
-  /** Numbering that the peer uses, 0 before the first session, and the last number that arrived. */
+  /** The peer's sequence epoch (0 before the first session) and the last sequence number received. */
   epoch = 0;
   last = 0;
   /**
-   * Numbers up to it arrived in earlier sessions. Who dials says what it has, and gets more in the session before until the new one begins:
-   * that comes again.
+   * The highest sequence number received in earlier sessions. Frames can still arrive on the old session after HELLO
+   * has reported the last number, and the peer resends those frames in the new session.
    */
   private had = 0;
-  /** Counts of the frames up to `last` that were not sent back yet: triples (frames, success, fail). */
+  /** Unsent delivery counts for the frames up to `last`, as (frames, success, fail) triples. */
   private counts: number[] = [];
   private countsFrom = 0;
 
-  /** Nobody waits for these counts any more; sent in the next session, they would be taken for those of its first frames. */
+  /** Discards the unsent counts. In the next session, the peer would apply them to the wrong frames. */
   sessionLost(): void {
     this.counts = [];
   }
 
-  /** The peer says where its numbers go on. */
+  /**
+   * Handles a sequenceStart frame. Returns whether the sequence continues, has skipped numbers or belongs to a new
+   * epoch.
+   */
   numbering(epoch: number, first: number): 'resumed' | 'hole' | 'new' {
     const before = this.epoch;
     const last = this.last;
@@ -30,19 +36,19 @@ export class Inbox {
     return before === epoch ? 'hole' : 'new';
   }
 
-  /** Whether the frame with that number is the next one of this session. */
+  /** Advances the sequence and returns true if `seq` is the next expected number. */
   accepts(seq: number): boolean {
     if (seq !== this.last + 1) return false;
     this.last = seq;
     return true;
   }
 
-  /** The frame that was accepted last had come before. */
+  /** True if the last accepted frame was already received in an earlier session. */
   get isRepeated(): boolean {
     return this.last <= this.had;
   }
 
-  /** Notes the counts of the frame that was accepted last. */
+  /** Records the delivery counts of the last accepted frame. */
   count(success: number, fail: number): void {
     const counts = this.counts;
     const at = counts.length - 3;
@@ -54,7 +60,7 @@ export class Inbox {
     counts.push(1, success, fail);
   }
 
-  /** The counts to send back now; null when there are none. */
+  /** Removes the unsent counts and returns them as a frame, or returns null if there are none. */
   takeCounts(): PublishAck | null {
     if (this.counts.length === 0) return null;
     const frame = { kind: 'publishAck', seq: this.countsFrom, counts: this.counts } as const;

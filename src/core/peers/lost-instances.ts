@@ -1,30 +1,30 @@
 /**
- * Members that this node lost without their goodbye. Such a process may have gone on publishing to others, and this node missed
- * that. When the same process comes back, the numbers of its messages show the hole (frame-dispatcher.ts). When it was restarted in
- * between, only this memory does (docs/routing.md rule 12). One entry per name, bounded.
+ * Remembers processes that left the view without a graceful leave. Such a process may have kept publishing messages
+ * that this node missed. If the same process returns, its sequence numbers reveal the gap (frame-dispatcher.ts). If it
+ * has restarted, only this record does (rule 12 in docs/internals/routing.md).
  */
 import type { Identity } from '../frames/index.js';
 import { setBounded } from '../util/bounded-map.js';
 
-/** Names remembered; the oldest is forgotten first. As many as tombstones (membership/timing-profiles.ts). */
+/** Maximum number of node IDs remembered, equal to the tombstone limit. The oldest is evicted first. */
 const MOST = 4096;
-/** Processes of one name that were lost one after the other, before any of them came back. More say no more than these. */
+/** Maximum number of lost instances remembered for one node ID. More would not change the result. */
 const MOST_LIVES = 4;
 
 export class LostInstances {
-  /** The processes of each name that were lost, the names in the order of their last loss. */
+  /** The lost instance IDs of each node, with the most recently lost node last. */
   private readonly lost = new Map<string, readonly number[]>();
-  /** The process of each name that said goodbye to this node: it left in a view with this node in it. */
+  /** The instance ID of each node that sent this node a goodbye, which proves that this node was in its last view. */
   private readonly parted = new Map<string, number>();
 
-  /** That process is not in the view any more, or this node hears of its end. */
+  /** Records that a process has left the view or was reported dead. */
   ended({ nodeId, boot }: Identity): void {
     if (this.parted.get(nodeId) === boot) return;
     const lives = this.lost.get(nodeId) ?? [];
     if (!lives.includes(boot)) setBounded(this.lost, nodeId, [...lives, boot].slice(-MOST_LIVES), MOST);
   }
 
-  /** It says goodbye; perhaps only now, after others told of it. */
+  /** Records a graceful leave. The goodbye may arrive after gossip has already reported the departure. */
   saidGoodbye({ nodeId, boot }: Identity): void {
     const lives = this.lost.get(nodeId)?.filter((one) => one !== boot) ?? [];
     if (lives.length > 0) this.lost.set(nodeId, lives);
@@ -32,7 +32,9 @@ export class LostInstances {
     setBounded(this.parted, nodeId, boot, MOST);
   }
 
-  /** A session with that process begins. True, once, when it follows another one of its name that was lost. */
+  /**
+   * Called when a session begins. Returns true, once, if the process replaces a lost instance with the same node ID.
+   */
   follows({ nodeId, boot }: Identity): boolean {
     const lives = this.lost.get(nodeId) ?? [];
     this.lost.delete(nodeId);

@@ -1,7 +1,7 @@
 /**
- * What this node has for one peer: control frames, small data frames, and the numbered frames (publishes) that stay here
- * until the peer acknowledged them, so that a session that comes back can go on where it stopped (rules 14 and 16).
- * Everything of one event-loop turn leaves as one batch per lane.
+ * Queues the outgoing frames for one peer: control frames, unsequenced data frames and numbered frames (publishes).
+ * Numbered frames stay queued until the peer acknowledges them, so that a new session can resume where the last one
+ * stopped (rules 14 and 16). The frames of one event-loop iteration are sent as one batch per lane.
  */
 import type { ControlFrame, DataFrame, Dropped, Frame, NumberedFrame } from '../frames/index.js';
 import type { Tuning } from '../mesh-options.js';
@@ -9,82 +9,88 @@ import { bytesOf, type Message, type Position } from '../message.js';
 import type { LinkId, Links } from '../ports.js';
 import type { PublishTracker } from './publish-tracker.js';
 
-/** Where a subscriber count is remembered: a row of the directory, or of a lease. */
+/** A route entry in the directory or in a lease, which stores the peer's last known subscriber count. */
 export interface Counted {
   lastCount: number;
 }
 
-/** So many publishes were refused, on these channels. */
+/** The number of refused publishes and their channels. */
 type Refused = Pick<Dropped, 'count' | 'channels'>;
 
-/** A numbered frame that the peer has not acknowledged. It is made when it is sent, and its number is its place. */
+/**
+ * An unacknowledged numbered frame. The frame is built when it is sent, and its queue position determines its sequence
+ * number.
+ */
 interface InFlight {
   readonly content: Message | Refused;
   pending: PublishTracker | null;
-  /** Null for one that may come again, and is answered with nothing then. */
+  /** Null if the frame may be resent, because the peer acknowledges a duplicate with zero counts. */
   row: Counted | null;
 }
 
 export type OutboxLimits = Pick<Tuning, 'queueBytes' | 'queueFrames'>;
 
-/** Channel names a DROPPED frame carries; beyond it the receiver takes any channel as hit. */
+/**
+ * Maximum number of refused publishes for which a dropped frame lists channels. Without a list, the receiver assumes a
+ * gap on every channel.
+ */
 const NAMED_DROPS = 64;
-/** What a frame costs beside its payload and channel: about what it takes in memory. */
+/** The approximate memory overhead of a frame, in addition to its payload and channel name. */
 const FRAME_BYTES = 64;
-/** One batch carries at most so many numbered frames, and no further one once they are over so many bytes. */
+/** A batch ends when its numbered frames reach either of these limits. */
 const BATCH_FRAMES = 4096;
 const BATCH_BYTES = 1_048_576;
-/** Compact the ring when so many entries in front of it are done. */
+/** Minimum number of finished entries at the front of the queue before it is compacted. */
 const COMPACT = 1024;
 
 const NOWHERE: Position = { epoch: '', offset: 0 };
 
 export class Outbox {
-  /** Bytes of the numbered frames that wait or are not acknowledged. */
+  /** The total size of the queued and unacknowledged numbered frames. */
   bytes = 0;
-  /** Publishes that the peer does not get. */
+  /** The total number of publishes refused for this peer. */
   refused = 0;
-  /** Since when a lane takes nothing, for each lane; null while it does. */
+  /** The time at which each lane became full, or null while it accepts frames. */
   private controlFull: number | null = null;
   private dataFull: number | null = null;
 
   private control: ControlFrame[] = [];
   private loose: DataFrame[] = [];
-  /** Unacknowledged numbered frames; those before `head` are done. `flight[head]` has number `firstSeq`. */
+  /** Unacknowledged numbered frames, starting at `head`. The entry at `head` has the sequence number `firstSeq`. */
   private flight: InFlight[] = [];
   private head = 0;
   private firstSeq = 1;
-  /** Number of the next frame to hand to the link. */
+  /** The sequence number of the next frame to send. */
   private nextToSend = 1;
-  /** Every frame below it is acknowledged or its time is over. */
+  /** Every frame below this sequence number is acknowledged or has timed out. */
   private nextToExpire = 1;
   /**
-   * For each call of `expire`, as long as something is waited for, its time and the last number then: to read the clock at each publish
-   * costs a twentieth of it.
+   * The time and the last sequence number at each call of `expire` while publishes are pending. This avoids reading the
+   * clock for every publish.
    */
   private readonly looks: { readonly at: number; readonly lastSeq: number }[] = [];
-  /** Those that the peer was not told of yet, and their channels. */
+  /** The number and the channels of the refused publishes that have not been reported to the peer. */
   private untold = 0;
   private untoldChannels: string[] = [];
 
   constructor(
     readonly nodeId: string,
-    /** Names this numbering: another process, or the same after it forgot the peer, has another. */
+    /** Identifies this sequence. It changes when the process restarts or creates a new outbox for the peer. */
     readonly epoch: number,
     private readonly limits: OutboxLimits,
     private readonly links: Links,
-    /** Asks for a `flush` at the end of the turn. */
+    /** Schedules a `flush` at the end of the event-loop iteration. */
     private readonly wake: () => void,
   ) {}
 
-  /** Numbered frames that wait or are not acknowledged. */
+  /** The number of queued and unacknowledged numbered frames. */
   get frames(): number {
     return this.flight.length - this.head;
   }
   get lastSeq(): number {
     return this.firstSeq + this.frames - 1;
   }
-  /** Control and small data frames that wait. */
+  /** The number of queued control frames and unsequenced data frames. */
   get waiting(): number {
     return this.control.length + this.loose.length;
   }
@@ -98,7 +104,7 @@ export class Outbox {
     this.wake();
   }
 
-  /** Takes a publish; false when the bound is reached, and then the peer is told how many were refused. */
+  /** Queues a publish. Returns false if the queue is full, in which case the drop is reported to the peer later. */
   publish(message: Message, pending: PublishTracker | null, row: Counted | null): boolean {
     const size = sizeOf(message);
     this.reportDrops();
@@ -117,7 +123,7 @@ export class Outbox {
     return this.frames < this.limits.queueFrames && this.bytes + size <= this.limits.queueBytes;
   }
 
-  /** The peer does not get a publish on that channel, and hears of it by and by. */
+  /** Records a dropped publish, to be reported to the peer later. */
   refuse(channel: string): void {
     this.refused++;
     this.untold++;
@@ -126,8 +132,9 @@ export class Outbox {
   }
 
   /**
-   * Between what was sent before and after them, once half of the queue is free; until then all others are refused, too. A link that
-   * is too slow would else take one for each that it sent, and every one of them would bring a gap.
+   * Queues a dropped frame at the position of the refused publishes, once half of the queue is free. Until then, new
+   * publishes are refused as well. Otherwise a slow link would accept one publish for each one sent, and each would
+   * cause a separate gap.
    */
   reportDrops(): void {
     if (this.untold === 0 || this.frames * 2 > this.limits.queueFrames || this.bytes * 2 > this.limits.queueBytes)
@@ -140,7 +147,7 @@ export class Outbox {
     this.wake();
   }
 
-  /** Hands what waits to the link, as far as its lanes take it. */
+  /** Writes queued frames to the link until its lanes are full. */
   flush(link: LinkId, now: number): void {
     if (this.control.length > 0 && this.controlFull === null) {
       const batch = this.control;
@@ -171,18 +178,21 @@ export class Outbox {
   get takesControl(): boolean {
     return this.controlFull === null;
   }
-  /** The data lane takes more now. */
+  /** True if the data lane accepts more frames. */
   get takesData(): boolean {
     return this.dataFull === null;
   }
 
-  /** Since when a lane takes nothing; null when both do (rule 14). */
+  /** The earliest time at which a lane became full, or null if neither is full (rule 14). */
   get stalledSince(): number | null {
     if (this.controlFull === null) return this.dataFull;
     return this.dataFull === null ? this.controlFull : Math.min(this.controlFull, this.dataFull);
   }
 
-  /** Applies the peer's counts: triples (frames, success, fail) from number `seq` on. False when they do not fit what was sent. */
+  /**
+   * Applies the peer's (frames, success, fail) triples, starting at `seq`. Returns false if they do not match the
+   * frames sent.
+   */
   delivered(seq: number, counts: readonly number[]): boolean {
     if (seq !== this.firstSeq || counts.length % 3 !== 0) return false;
     let frames = 0;
@@ -198,7 +208,9 @@ export class Outbox {
     return true;
   }
 
-  /** The peer answers something that the data lane has carried: where that is still full it is slow, not stalled. */
+  /**
+   * Restarts the stall time when the peer responds to a data frame. A full lane that still makes progress is only slow.
+   */
   answered(now: number): void {
     if (this.dataFull !== null) this.dataFull = now;
   }
@@ -209,7 +221,7 @@ export class Outbox {
     pending?.settle(success, fail, this.nodeId);
   }
 
-  /** Whatever became of the first one, it waits no longer. */
+  /** Removes and returns the oldest numbered frame. */
   private shift(): InFlight {
     const entry = this.flight[this.head];
     this.flight[this.head] = DONE;
@@ -230,8 +242,8 @@ export class Outbox {
   }
 
   /**
-   * Publishes that were there when this was called `timeoutMs` ago are no longer waited for; they stay until acknowledged.
-   * True: others still are.
+   * Times out the publishes that were already queued at a call at least `timeoutMs` ago. Their frames stay queued until
+   * they are acknowledged. Returns true if other publishes are still pending.
    */
   expire(now: number, timeoutMs: number): boolean {
     this.looks.push({ at: now, lastSeq: this.lastSeq });
@@ -262,7 +274,10 @@ export class Outbox {
     this.loose = [];
   }
 
-  /** The session is lost: nobody waits for counts of what it carried, small frames are gone, numbered ones stay for its return. */
+  /**
+   * Reports all pending publishes as unconfirmed and discards the unnumbered frames. Numbered frames stay queued for
+   * the next session.
+   */
   sessionLost(): void {
     this.discardUnnumbered();
     this.controlFull = null;
@@ -273,8 +288,8 @@ export class Outbox {
   }
 
   /**
-   * A session begins whose other side has everything up to `lastReceived` of `lastEpoch`. Says which number comes first now.
-   * When it knows another numbering, what it may have got is unknown and is not sent twice.
+   * Resumes after `lastReceived` and tells the peer the first sequence number. If the peer reports another epoch, it
+   * may already have any of the queued frames, so they are discarded to avoid duplicates.
    */
   sessionBegins(lastEpoch: number, lastReceived: number): void {
     const known = lastEpoch === this.epoch && lastReceived <= this.lastSeq;
@@ -286,7 +301,10 @@ export class Outbox {
     this.wake();
   }
 
-  /** Gives up what waits, when the peer did not come back in time: the next session's NUMBERING tells it (rule 16). */
+  /**
+   * Discards the numbered frames when the peer has not reconnected in time. The next sequenceStart frame reveals the
+   * gap (rule 16).
+   */
   giveUp(): void {
     while (this.frames > 0) this.shift();
     this.compact();

@@ -1,7 +1,7 @@
 /**
- * The other nodes: who is in the present view, which sessions are open, what each announced, and what follows from all of it
- * for routing: whether this node is settled (rule 3), and which members have to be sent to because nothing proves otherwise
- * (rules 6 and 7). The only file that writes on a Peer.
+ * Tracks the other nodes: their membership in the view, their sessions and their announcements. From these it derives
+ * whether every member has acknowledged the view (rule 3) and which members must receive a publish because their
+ * interest is unknown (rules 6 and 7). Only this class modifies a Peer's state.
  */
 import type { MemberRecord } from '../frames/index.js';
 import type { LinkId } from '../ports.js';
@@ -13,7 +13,7 @@ type Writable<T> = { -readonly [K in keyof T]: T[K] };
 const NOBODY: ReadonlySet<string> = new Set();
 
 export class PeerTable {
-  /** Members of the view but this node, by nodeId; some may have no session. */
+  /** The other members of the view, sorted by node ID. Some may have no session. */
   inView: readonly Peer[] = [];
   private readonly byId = new Map<string, Peer>();
   private readonly byLink = new Map<LinkId, Peer>();
@@ -21,7 +21,7 @@ export class PeerTable {
   private mismatchedNow: readonly Peer[] | null = null;
   private settledNow: boolean | null = null;
   private wholeNow: boolean | null = null;
-  /** Grows with everything that `settled`, `unsynced`, `mismatched` and the channels' owners follow from. */
+  /** Increases whenever an input of `isViewAcked`, `unsynced`, `mismatched` or the ring changes. */
   changes = 0;
 
   constructor(
@@ -44,19 +44,19 @@ export class PeerTable {
     return this.byLink.get(link);
   }
 
-  // ── members ──
+  // Members
 
-  /** A process that was not known. What belonged to an earlier one of its name is over. */
+  /** Adds a new process, replacing any earlier process with the same node ID. */
   add(peer: Peer): void {
     const before = this.byId.get(peer.nodeId);
     if (before !== undefined) this.exclude(before);
     this.byId.set(peer.nodeId, peer);
   }
-  /** A newer record of the same process. */
+  /** Stores a newer record of the same process. */
   renew(peer: Writable<Peer>, record: MemberRecord): void {
     peer.record = record;
   }
-  /** It is dead: from now on it is in no view, although its session may still be open. */
+  /** Removes a dead peer from the view. Its session may still be open. */
   exclude(peer: Writable<Peer>): void {
     peer.inView = false;
   }
@@ -65,8 +65,8 @@ export class PeerTable {
   }
 
   /**
-   * Takes over a new view whose members all have a Peer already. `returned`: names of those that were held for dead and are
-   * not. Their clients stayed with them, so they count as met although there was no session since.
+   * Installs a view whose members have all been added. `returned` lists members that were wrongly declared dead. They
+   * still have their clients, so they count as ready even before they have a new session.
    */
   installView(view: View, returned: ReadonlySet<string> = NOBODY): void {
     this.view = view;
@@ -81,7 +81,7 @@ export class PeerTable {
     this.touch();
   }
 
-  // ── sessions ──
+  // Sessions
 
   /** `number`: as in frames/index.ts Hello.session. */
   sessionBegins(peer: Writable<Peer>, session: Session, number: number, features: readonly string[] = []): void {
@@ -93,7 +93,7 @@ export class PeerTable {
     this.byLink.set(session.link, peer);
     this.touch();
   }
-  /** Everything learned through the session goes with it. */
+  /** Clears all state that was learned through the session. */
   sessionLost(peer: Writable<Peer>, now: number): void {
     this.byLink.delete(peer.session!.link);
     peer.session = null;
@@ -103,24 +103,24 @@ export class PeerTable {
     peer.acked = '';
     this.touch();
   }
-  /** Another way to it is tried: the time without a session is counted anew. */
+  /** Restarts the peer's time without a session, because another path is being tried. */
   sessionSought(peer: Writable<Peer>, now: number): void {
     peer.sessionLostAt = now;
   }
-  /** The session has not come back in time. */
+  /** Records that the session was not resumed in time. */
   resumeEnds(peer: Writable<Peer>): void {
     peer.resumable = false;
   }
 
-  // ── announcements ──
+  // Announcements
 
-  /** It is in that view now. What it registered before is no proof for this one. */
+  /** Records the peer's view. Its earlier sync barrier does not apply to the new view. */
   announced(peer: Writable<Peer>, digest: string): void {
     peer.announced = digest;
     peer.synced = '';
     this.touch();
   }
-  /** It has registered all that it wants of the owners in that view. */
+  /** Records that the peer has sent all its registrations for the view. */
   synced(peer: Writable<Peer>, digest: string): void {
     if (peer.announced !== digest) return;
     peer.synced = digest;
@@ -130,13 +130,13 @@ export class PeerTable {
     peer.acked = digest;
     this.touch();
   }
-  /** The members are to acknowledge the present view anew, as if it were another one. */
+  /** Requires every member to acknowledge the current view again. */
   forgetAcks(): void {
     for (const peer of this.inView) writable(peer).acked = '';
     this.touch();
   }
 
-  // ── what follows ──
+  // Derived state
 
   private touch(): void {
     this.changes++;
@@ -146,13 +146,13 @@ export class PeerTable {
     this.wholeNow = null;
   }
 
-  /** Every member of this view acknowledged it (rule 3). */
+  /** Returns true if every member has acknowledged this view (rule 3). */
   isViewAcked(): boolean {
     this.settledNow ??= this.inView.every((peer) => peer.acked === this.view.digest);
     return this.settledNow;
   }
 
-  /** Every member acknowledged this view and has its sync mark, but for those that are joining. */
+  /** Returns true if every member that is not joining has acknowledged this view and sent its sync barrier. */
   isViewSynced(): boolean {
     const { digest } = this;
     this.wholeNow ??= this.inView.every((peer) => peer.isJoining || (peer.acked === digest && peer.synced === digest));
@@ -164,20 +164,25 @@ export class PeerTable {
     return this.inView.filter((peer) => peer.features !== null && !peer.supports(feature));
   }
 
-  /** Members whose sync mark is not this view: they may have interest that this node's directory lacks (rule 6). */
+  /**
+   * Returns the members without a sync barrier for this view. The directory may lack some of their interest (rule 6).
+   */
   unsynced(): readonly Peer[] {
     this.unsyncedNow ??= this.inView.filter((peer) => peer.synced !== this.view.digest);
     return this.unsyncedNow;
   }
 
-  /** Members that announced another view, or none: other nodes may own their interest (rule 7). */
+  /**
+   * Returns the members that have not announced this view. They may have registered their interest with other owners
+   * (rule 7).
+   */
   mismatched(): readonly Peer[] {
     this.mismatchedNow ??= this.inView.filter((peer) => peer.announced !== this.view.digest);
     return this.mismatchedNow;
   }
 }
 
-/** Who joins becomes one before it is ready, and is not ready before this node knows that (rule 12). */
+/** A joining node becomes an owner first, and is not ready until this node has acknowledged that change (rule 12). */
 function isOwner({ record }: Peer): boolean {
   return record.role === 'full';
 }

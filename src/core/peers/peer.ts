@@ -1,50 +1,52 @@
 /**
- * Our side of one other node: its session, what its announcements said, and the two queues. Everybody reads it; only
- * peer-table.ts writes on it, because what follows from all peers together is computed there.
+ * The local state for one other node: its session, its announcements, its inbox and its outbox. Only PeerTable modifies
+ * this state, because it caches results that depend on all peers.
  */
 import type { Identity, MemberRecord } from '../frames/index.js';
 import type { LinkId } from '../ports.js';
 import { Inbox } from './inbox.js';
 import type { Outbox } from './outbox.js';
 
-/** An open session: HELLO and ACCEPT were exchanged on this link. */
+/** An open session, which is a link on which HELLO and ACCEPT have been exchanged. */
 export interface Session {
   readonly link: LinkId;
-  /** The node that relays it (rule 15). */
+  /** The node that relays the session, or null for a direct link (rule 15). */
   readonly relayedBy: string | null;
-  /** The other side had passed its join gate when the session began. */
+  /** True if the peer had passed its join gate when the session began. */
   readonly peerReady: boolean;
-  /** And so had this one: two meshes met, or two halves of one (rule 12). */
+  /**
+   * True if both nodes had passed their join gates, which means that two meshes merged or a partition healed (rule 12).
+   */
   readonly bothReady: boolean;
 }
 
-/** What is to be done for a peer at the end of the turn; only flush-scheduler.ts writes it. */
+/** The work to do for a peer at the end of the event-loop iteration. Only flush-scheduler.ts modifies it. */
 export interface PendingFlush {
-  /** It waits in the list of peers with something to flush. */
+  /** True if the peer is in the list of peers to flush. */
   awake: boolean;
-  /** Counts are owed to it; they leave one turn later. */
+  /** True if delivery counts are due. They are sent one iteration later. */
   counts: boolean;
-  /** It said goodbye, and gets its answer (rule 18). */
+  /** True if the peer's goodbye must be acknowledged (rule 18). */
   goodbye: boolean;
 }
 
 export class Peer {
-  /** In the present view. A member that just left is not, while its session may still be open. */
+  /** True if the peer is in the current view. A member that has just left may still have an open session. */
   readonly inView: boolean = false;
   readonly session: Session | null = null;
-  /** Number of the latest session (frames/index.ts Hello.session), open or lost: only later ones may begin. */
+  /** The number of the latest session, open or lost (Hello.session). A new session must have a higher number. */
   readonly latestSession: number = 0;
   /**
-   * Since it came into the view there was a session with this process, and it was ready or an owner: before that it cannot be
-   * ready (rule 12), so nothing is owed to it.
+   * True if this process has had a session while it was ready or an owner. It cannot have clients before that (rule
+   * 12), so it needs no publishes.
    */
   readonly wasSeenReady: boolean = false;
-  /** A session that was lost may still come back and be sent what waits (rule 16). */
+  /** True while a lost session can still be resumed with the queued frames (rule 16). */
   readonly resumable: boolean = false;
   /** The protocol features that both sides listed for the latest session, or null before the first session. */
   readonly features: ReadonlySet<string> | null = null;
 
-  /** Digest that it announced, that it sent SYNC for, and that it acknowledged of ours, all in this session; empty: none. */
+  /** The digests that the peer announced, synced and acknowledged in this session. An empty string means none. */
   readonly announced: string = '';
   readonly synced: string = '';
   readonly acked: string = '';
@@ -55,18 +57,18 @@ export class Peer {
   constructor(
     readonly record: MemberRecord,
     readonly outbox: Outbox,
-    /** Since when there is no session, ms; meaningless while there is one. */
+    /** The time at which the session was lost, in ms. It has no meaning while a session is open. */
     readonly sessionLostAt: number,
   ) {}
 
   get nodeId(): string {
     return this.record.nodeId;
   }
-  /** A publish may have to go there: who was not met as a ready one or an owner is not ready, so nobody there waits for one (rule 12). */
+  /** True if the peer may have subscribers. A peer that was never seen ready or as an owner has none (rule 12). */
   get isRoutable(): boolean {
     return this.inView && this.wasSeenReady;
   }
-  /** It was never anything but joining: it is not ready, and holds nothing. */
+  /** True if the peer has only been seen joining, so it has no clients and stores no data. */
   get isJoining(): boolean {
     return this.session !== null && !this.wasSeenReady;
   }
@@ -74,7 +76,7 @@ export class Peer {
   supports(feature: string): boolean {
     return this.features?.has(feature) ?? false;
   }
-  /** The process that `outbox` and `inbox` belong to. */
+  /** Returns true if `identity` is the process that `outbox` and `inbox` belong to. */
   is(identity: Identity): boolean {
     return this.record.boot === identity.boot;
   }

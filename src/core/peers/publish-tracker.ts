@@ -1,4 +1,4 @@
-/** A publish that waits for its counts: summed from the acknowledgements of the nodes it was sent to (rule 13). */
+/** Sums the delivery counts of one publish from the acknowledgements of its recipients (rule 13). */
 import type { PublishResult, TraceStep } from '../message.js';
 
 const COMPLETE: readonly string[] = [];
@@ -9,22 +9,27 @@ export class PublishTracker {
   private fail = 0;
   private unconfirmed: string[] | null = null;
 
-  /** Opens with one share for the publishing node itself; `settle` or `unconfirm` once per share. */
+  /**
+   * Starts with one pending result, for the publishing node. Call `settle` or `unconfirm` once for each pending result.
+   */
   constructor(private readonly done: (result: PublishResult) => void) {}
 
-  /** That node was sent to; null: an owner is asked first. */
+  /** Adds a pending result for a recipient, or for a lookup if the node is null. */
   expect(_node: string | null): void {
     this.waiting++;
   }
 
-  /** Its share came back with its counts. */
+  /** Completes a pending result with its delivery counts. */
   settle(success: number, fail: number, _node: string | null): void {
     this.success += success;
     this.fail += fail;
     if (--this.waiting === 0) this.finish();
   }
 
-  /** A node's share will not come; `lastCount` is how many subscribers it had when it last said (rule 13: at least 1). */
+  /**
+   * Completes a pending result without an acknowledgement. The node's last known subscriber count, at least 1, is
+   * counted as failed (rule 13).
+   */
   unconfirm(nodeId: string, lastCount: number): void {
     this.fail += Math.max(1, lastCount);
     this.unconfirmed ??= [];
@@ -37,7 +42,7 @@ export class PublishTracker {
   }
 }
 
-/** A publish whose way is written down, with times: whom it asked, where it was sent, and when each node had delivered it. */
+/** A tracker that also records the time of each lookup, send and acknowledgement. */
 export class TracingPublishTracker extends PublishTracker {
   private readonly began: number;
 

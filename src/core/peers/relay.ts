@@ -1,7 +1,7 @@
 /**
- * Links through a third node (rule 15): when two members cannot reach each other while another one reaches both, their
- * session runs through that one. To session-manager.ts such a link looks like any other; its frames travel as RELAY frames in the
- * sessions with the third node, which passes them on and keeps nothing.
+ * Relays a session through a third node when two members cannot reach each other directly (rule 15). SessionManager
+ * treats a relayed link like any other. Its frames are wrapped in relay frames, which the third node forwards without
+ * storing them.
  */
 import { utf8Length } from '../channel-name.js';
 import type { Frame, Relay, RelayEnd } from '../frames/index.js';
@@ -17,11 +17,11 @@ interface RelayedLink {
   readonly other: string;
 }
 
-/** Pairs of nodes that this one relays for; a further pair is refused. */
+/** Maximum number of relayed directions, two for each pair of nodes. Further pairs are refused. */
 const MAX_PAIRS = 1024;
-/** A RELAY is one frame to the link that it travels on, which takes none over `cluster.maxFrameBytes` (64 KiB at least). */
+/** The target size of a relay frame. It must fit within `cluster.maxFrameBytes`, whose minimum is 64 KiB. */
 const PIECE_BYTES = 32_768;
-/** What an address begins with that leads through another node: `via/THIRD/OTHER`. */
+/** The prefix of a relayed address, which has the form `via/THIRD/OTHER`. */
 const VIA = 'via/';
 
 export function viaAddress(third: string, other: string): string {
@@ -30,21 +30,21 @@ export function viaAddress(third: string, other: string): string {
 
 export class RelayedLinks implements Links {
   private readonly detours = new Map<LinkId, RelayedLink>();
-  /** Who is relayed to whom here: "from>to", both ways. */
+  /** The pairs that this node relays for, keyed by "from>to" in both directions. */
   private readonly pairs = new Map<string, { readonly from: Peer; readonly to: Peer }>();
-  /** Below every id of a real link. */
+  /** Relayed link IDs are negative, so they never collide with direct ones. */
   private lastLink = 0;
 
   constructor(
     private readonly direct: Links,
     private readonly peers: PeerTable,
     private readonly clock: Clock,
-    /** A relayed link that needs more for one peer ends. */
+    /** A relayed link is closed when the next hop's outbox reaches `queueFrames`. */
     private readonly limits: Pick<Tuning, 'queueFrames'>,
     private readonly events: LinkEvents,
   ) {}
 
-  // ── this node as an end of the link ──
+  // Endpoint operations
 
   dial(address: string): LinkId {
     if (!address.startsWith(VIA)) return this.direct.dial(address);
@@ -76,12 +76,12 @@ export class RelayedLinks implements Links {
     detour.via.outbox.sendControl({ kind: 'relayEnd', from: this.peers.selfId, to: detour.other });
   }
 
-  /** The node that a link runs through; null for a direct one. */
+  /** Returns the node that relays a link, or null for a direct link. */
   relayOf(link: LinkId): string | null {
     return this.detours.get(link)?.via.nodeId ?? null;
   }
 
-  // ── frames of others' sessions ──
+  // Incoming relay frames
 
   onRelay(peer: Peer, frame: Relay): void {
     // The decoder skips frames of newer versions, which can leave none.
@@ -89,7 +89,7 @@ export class RelayedLinks implements Links {
     if (frame.to !== this.peers.selfId) return this.passOn(peer, frame);
     let detour = this.find(peer, frame.from);
     if (frame.frames[0]?.kind === 'hello') {
-      if (detour !== undefined) this.end(detour, 'the other side began anew');
+      if (detour !== undefined) this.end(detour, 'the peer started a new relayed session');
       detour = { link: --this.lastLink, via: peer, other: frame.from };
       this.detours.set(detour.link, detour);
       this.events.opened(detour.link, null, frame.from);
@@ -110,10 +110,10 @@ export class RelayedLinks implements Links {
     if (pair?.to.session) pair.to.outbox.sendControl({ kind: 'relayEnd', from, to });
   }
 
-  /** Links through that peer are over; so are those of others that ran through this node to it. */
+  /** Closes the links that the peer relayed, and the links that this node relayed to or from the peer. */
   sessionLost(peer: Peer): void {
     for (const detour of [...this.detours.values()])
-      if (detour.via === peer) this.end(detour, 'lost the relaying node');
+      if (detour.via === peer) this.end(detour, 'lost the session with the relay node');
     for (const [key, { from, to }] of this.pairs) {
       if (from !== peer && to !== peer) continue;
       this.pairs.delete(key);
@@ -121,7 +121,7 @@ export class RelayedLinks implements Links {
     }
   }
 
-  /** Only along direct sessions, so that nothing goes in circles. */
+  /** Forwards a frame. Only direct sessions are used, which prevents loops. */
   private passOn(peer: Peer, frame: Relay): void {
     const to = this.peers.find(frame.to);
     const possible = to?.session && to.session.relayedBy === null && frame.from === peer.nodeId;
@@ -165,7 +165,7 @@ function limitFeatures(relay: Relay, from: Peer, to: Peer): Relay {
   return { ...relay, frames };
 }
 
-/** As many frames together as are small, in order. */
+/** Splits frames, in order, into groups of at most PIECE_BYTES. A larger frame forms its own group. */
 function* pieces(frames: readonly Frame[]): Iterable<readonly Frame[]> {
   let piece: Frame[] = [];
   let bytes = 0;
@@ -182,7 +182,7 @@ function* pieces(frames: readonly Frame[]): Iterable<readonly Frame[]> {
   yield piece;
 }
 
-/** About how many bytes it takes, whatever it is. */
+/** Estimates the encoded size of a value in bytes. */
 function sizeOf(value: unknown): number {
   if (typeof value === 'string') return utf8Length(value);
   if (value instanceof Uint8Array) return value.length;

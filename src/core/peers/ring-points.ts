@@ -1,33 +1,39 @@
 /**
- * The points of all members on the hash ring, sorted. hashring makes the points of each member. It would also sort all of them
- * again for every view, which takes 170 ms for the 300,000 points of 500 members. Here a new ring is merged from the one before
- * it: when few members differ, that is one pass.
+ * Builds the sorted points of the hash ring. The hashring library generates each member's points, but it would sort all
+ * points again for every view, which is too slow for hundreds of members. This module merges a new ring from the
+ * previous one, which takes one pass if few members changed.
  */
 import HashRing from 'hashring';
 import { hash128 } from './hash128.js';
 
 interface Points {
-  /** Ascending. */
+  /** The points in ascending order. */
   readonly values: Uint32Array;
-  /** For each of them, whose it is: an index into the ids. */
+  /** For each point, the index of its member in `ids`. */
   readonly members: Uint32Array;
 }
 
 export interface Continuum extends Points {
-  /** Sorted. */
+  /** The node IDs in sorted order. */
   readonly ids: readonly string[];
 }
 
-/** Virtual nodes per member, four points each. Given explicitly: hashring's own count loses some by rounding at 7, 14, 28 … members. */
+/**
+ * Virtual nodes per member, with four points each. The count is explicit because hashring's default loses some to
+ * rounding at certain cluster sizes, such as 7, 14 and 28.
+ */
 const VNODES = 150;
 
-/** Points per member, and the last continua: both depend on the names alone, so the nodes of one process can share them. */
+/**
+ * Caches of each member's points and of recent rings. They depend only on node IDs, so all nodes in a process can share
+ * them.
+ */
 const pointsOf = new Map<string, Uint32Array>();
 const MAX_POINT_LISTS = 4096;
 const last: Continuum[] = [];
 const MAX_CONTINUA = 4;
 
-/** `ids` sorted. */
+/** Returns the ring points for `ids`, which must be sorted. */
 export function continuumOf(ids: readonly string[]): Continuum {
   const known = last.find((one) => sameList(one.ids, ids));
   if (known) return known;
@@ -37,7 +43,7 @@ export function continuumOf(ids: readonly string[]): Continuum {
   return continuum;
 }
 
-/** The points of `ids` made from the last ring; null when they have too little in common. */
+/** Derives the points from the previous ring. Returns null if more than half of the members are new. */
 function fromLast(ids: readonly string[]): Points | null {
   if (last.length === 0) return null;
   const [before] = last;
@@ -52,7 +58,7 @@ function fromLast(ids: readonly string[]): Points | null {
   return added.length === 0 ? kept : merge(kept, mergeAll(added));
 }
 
-/** The same points under the members' new places; those of members without a place are left out. */
+/** Maps the points to the members' new indexes and omits the points of removed members. */
 function renumber({ values, members }: Points, places: Int32Array): Points {
   const kept = { values: new Uint32Array(values.length), members: new Uint32Array(values.length) };
   let length = 0;
@@ -65,14 +71,14 @@ function renumber({ values, members }: Points, places: Int32Array): Points {
   return { values: kept.values.subarray(0, length), members: kept.members.subarray(0, length) };
 }
 
-/** Merges pairwise. */
+/** Merges sorted point lists pairwise. */
 function mergeAll(lists: readonly Points[]): Points {
   if (lists.length <= 1) return lists[0] ?? { values: new Uint32Array(0), members: new Uint32Array(0) };
   const half = lists.length >> 1;
   return merge(mergeAll(lists.slice(0, half)), mergeAll(lists.slice(half)));
 }
 
-/** Of equal points the one of the lower name comes first, as in hashring's stable sort of sorted names. */
+/** Merges two sorted lists. For equal points the lower node ID comes first, as in hashring's stable sort. */
 function merge(a: Points, b: Points): Points {
   const length = a.values.length + b.values.length;
   const merged = { values: new Uint32Array(length), members: new Uint32Array(length) };
@@ -95,7 +101,7 @@ function isBefore(a: Points, i: number, b: Points, j: number): boolean {
 function memberPoints(id: string, place: number): Points {
   let values = pointsOf.get(id);
   if (values === undefined) {
-    // hashring files servers in a plain object, where a name such as "__proto__" would be lost: hence the slash.
+    // hashring stores servers in a plain object, so the prefix protects names such as "__proto__".
     const name = `/${id}`;
     const alone = new HashRing({ [name]: { vnodes: VNODES } }, ringHash, { 'max cache size': 1 });
     const points = alone.points([name] as unknown as HashRing.Servers) as unknown as Record<string, number[]>;
@@ -113,7 +119,9 @@ function sameList(a: readonly string[], b: readonly string[]): boolean {
 const ringBytes = new Uint8Array(16);
 const ringWords = new DataView(ringBytes.buffer);
 
-/** The 16 bytes that hashring takes four points from; it reads them at once, so one buffer does for all. */
+/**
+ * Returns the 16 bytes from which hashring takes four points. It reads them immediately, so the buffer can be reused.
+ */
 function ringHash(text: string): Buffer {
   const { a, b, c, d } = hash128(text);
   ringWords.setUint32(0, a, true);

@@ -1,28 +1,29 @@
 /**
- * Which members own a channel's interest (docs/routing.md "The ring"): all of them in a small mesh, else the first `replicas`
- * distinct successors of the channel on a consistent hash ring. A Ring never changes; a new view makes a new one.
+ * Maps a channel to the members that own its interest (docs/internals/routing.md). In a small mesh all members are
+ * owners. Otherwise the owners are the channel's first `replicas` distinct successors on a consistent hash ring. A Ring
+ * is immutable, and each view has its own.
  */
 
 import { hash128 } from './hash128.js';
 import { type Continuum, continuumOf } from './ring-points.js';
 
-/** The same on all nodes: it is part of the view's digest. */
+/** The ring parameters. They are part of the view digest and must be equal on all nodes. */
 export interface RingShape {
-  /** Up to so many members, each owns every channel. */
+  /** Maximum mesh size at which every member owns every channel. */
   readonly replicateAllUpTo: number;
-  /** Owners of a channel in a larger mesh. */
+  /** The number of owners per channel in a larger mesh. */
   readonly replicas: number;
 }
 
 export class Ring {
   private continuum: Continuum | null = null;
-  /** The successors of each point of the ring, as far as somebody asked for them: channels are many more. */
+  /** Caches the successors by ring point, because there are far fewer points than channels. */
   private readonly lists = new Map<number, readonly string[]>();
-  /** Many points have the same ones, in the same order: by their names. */
+  /** Interns the successor lists, because many points have the same list. */
   private readonly known = new Map<string, readonly string[]>();
   private readonly all: boolean;
 
-  /** `ids` sorted; only members that may own (not leaving ones). */
+  /** `ids` must be sorted and must not include leaving members. */
   constructor(
     private readonly ids: readonly string[],
     private readonly shape: RingShape,
@@ -30,17 +31,20 @@ export class Ring {
     this.all = ids.length <= Math.max(shape.replicateAllUpTo, shape.replicas);
   }
 
-  /** Nobody may own anything: all members leave. */
+  /** True if there are no owners because all members are joining or leaving. */
   get isEmpty(): boolean {
     return this.ids.length === 0;
   }
 
-  /** Owners in the order in which they should be asked; the same array while every member owns everything. */
+  /** Returns the owners in lookup order. If every member owns every channel, the result is always the same array. */
   owners(channel: string): readonly string[] {
     return this.all ? this.ids : this.replicas(channel);
   }
 
-  /** Keepers of the channel's history, the sequencer first: some of its owners, and in another order for each channel also where all own it. */
+  /**
+   * Returns the replicas of the channel's history, leader first. They are a subset of the owners and always come from
+   * the ring, even if every member owns every channel.
+   */
   replicas(channel: string): readonly string[] {
     this.continuum ??= continuumOf(this.ids);
     const point = pointAfter(this.continuum, hash128(channel).a);
@@ -60,7 +64,7 @@ export class Ring {
   }
 }
 
-/** The first point from `value` on. */
+/** Returns the index of the first point at or after `value`. */
 function pointAfter({ values }: Continuum, value: number): number {
   let low = 0;
   let high = values.length;
@@ -72,7 +76,7 @@ function pointAfter({ values }: Continuum, value: number): number {
   return low;
 }
 
-/** The first `wanted` distinct members from that point on, around the ring, or all where there are fewer: hashring's `range`. */
+/** Returns up to `wanted` distinct members, clockwise from `point`, like hashring's `range`. */
 function successors({ ids, values, members }: Continuum, point: number, wanted: number): string[] {
   const count = Math.min(wanted, ids.length);
   const found: string[] = [];

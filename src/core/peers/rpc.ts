@@ -1,4 +1,4 @@
-/** Requests from node to node: one question, one answer, in time or not at all. What `op` and body mean is the asker's. */
+/** Request and response between nodes, with a timeout. The caller defines the meaning of `op` and the body. */
 import type { RpcRequest, RpcResponse } from '../frames/index.js';
 import type { Tuning } from '../mesh-options.js';
 import type { RpcOutcome } from '../message.js';
@@ -8,7 +8,7 @@ import type { Peer } from './peer.js';
 
 export type RpcHandler = (body: Uint8Array, reply: (ok: boolean, body: Uint8Array) => void) => void;
 
-/** A question to a peer that is not answered yet. */
+/** A request that is waiting for its response. */
 interface Question {
   readonly peer: Peer;
   readonly bytes: number;
@@ -21,16 +21,16 @@ const encoder = new TextEncoder();
 
 export class PeerRpc {
   private readonly answerers = new Map<string, RpcHandler>();
-  /** By id, oldest first. */
+  /** Pending requests by ID, oldest first. */
   private readonly questions = new Map<number, Question>();
-  /** How many there are to each peer, and their bytes. */
+  /** The number and total size of the pending requests to each peer. */
   private readonly openOf = new Map<Peer, { count: number; bytes: number }>();
   private lastId = 0;
   private timing = false;
 
   constructor(
     private readonly clock: Clock,
-    /** `queueBytes`: of the requests to one peer; the last one may go beyond. */
+    /** `queueBytes` limits the pending request bytes per peer. The last accepted request may exceed it. */
     private readonly limits: Pick<Tuning, 'askTimeoutMs' | 'maxAsks' | 'queueBytes'>,
   ) {}
 
@@ -38,12 +38,12 @@ export class PeerRpc {
     this.answerers.set(op, fn);
   }
 
-  /** `done` is called once, never within this call. */
+  /** Sends a request. `done` is called exactly once, and never synchronously. */
   request(peer: Peer, op: string, body: Uint8Array, done: (outcome: RpcOutcome) => void): void {
     const open = this.openOf.get(peer) ?? { count: 0, bytes: 0 };
     if (peer.session === null) return this.refuse(done, 'unreachable', `no session with ${peer.nodeId}`);
     if (open.count >= this.limits.maxAsks || open.bytes >= this.limits.queueBytes)
-      return this.refuse(done, 'queue_full', `${open.count} requests to ${peer.nodeId} wait, of ${open.bytes} bytes`);
+      return this.refuse(done, 'queue_full', `request queue for ${peer.nodeId} is full (${open.count} requests, ${open.bytes} bytes)`);
     open.count++;
     open.bytes += body.length;
     this.openOf.set(peer, open);
@@ -53,7 +53,7 @@ export class PeerRpc {
     if (!this.timing) this.time(this.limits.askTimeoutMs);
   }
 
-  /** A question to this very node, answered the same way. */
+  /** Sends a request to this node's own handler. */
   requestSelf(op: string, body: Uint8Array, done: (outcome: RpcOutcome) => void): void {
     this.clock.defer(() =>
       this.give(op, body, (ok, answer) =>
@@ -70,7 +70,10 @@ export class PeerRpc {
     this.clock.defer(() => done({ ok: false, reason, text }));
   }
 
-  /** A peer may ask what no node of this version does: that is refused. A bug in an answer shows where a node asks itself. */
+  /**
+   * Handles a peer's request. A handler error becomes an error response, because another version may send a body that
+   * this one cannot parse. `requestSelf` does not catch errors, so handler bugs still surface there.
+   */
   onRequest(peer: Peer, { id, op, body }: RpcRequest): void {
     const { session } = peer;
     const reply = (ok: boolean, answer: Uint8Array): void => {
@@ -79,13 +82,13 @@ export class PeerRpc {
     try {
       this.give(op, body, reply);
     } catch (error) {
-      reply(false, encoder.encode(`this node does not understand "${op}": ${(error as Error).message}`));
+      reply(false, encoder.encode(`cannot handle request "${op}": ${(error as Error).message}`));
     }
   }
 
   private give(op: string, body: Uint8Array, reply: (ok: boolean, body: Uint8Array) => void): void {
     const answerer = this.answerers.get(op);
-    if (answerer === undefined) return reply(false, encoder.encode(`this node has no answer to "${op}"`));
+    if (answerer === undefined) return reply(false, encoder.encode(`unknown request "${op}"`));
     let replied = false;
     answerer(body, (ok, answer) => {
       if (!replied) reply(ok, answer);
@@ -112,14 +115,14 @@ export class PeerRpc {
     question.done(outcome);
   }
 
-  /** One timer for all: questions are in the order of their deadlines. */
+  /** Starts the single timeout timer. One is enough because requests are stored in deadline order. */
   private time(ms: number): void {
     this.timing = true;
     timeoutAfterIo(this.clock, ms, () => {
       const now = this.clock.now();
       for (const [id, { peer, deadline }] of this.questions) {
         if (deadline > now) return this.time(deadline - now);
-        this.end(id, { ok: false, reason: 'timeout', text: `${peer.nodeId} did not answer in time` });
+        this.end(id, { ok: false, reason: 'timeout', text: `request to ${peer.nodeId} timed out` });
       }
       this.timing = false;
     });

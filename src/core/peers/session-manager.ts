@@ -1,6 +1,6 @@
 /**
- * Opening sessions: HELLO, ACCEPT and REJECT on a fresh link, and which of two links to one node is the session
- * (docs/routing.md "Links", rules 11 and 12). Whom to dial and when is dialer.ts.
+ * Performs the session handshake (HELLO, ACCEPT and REJECT) on a new link, and chooses between two links to the same
+ * node (rules 11 and 12 in docs/internals/routing.md). dialer.ts decides when to dial.
  */
 import { recordDrop } from '../drop-reasons.js';
 import type { Accept, DataFrame, Frame, Hello, Identity, MemberRecord, Reject } from '../frames/index.js';
@@ -10,55 +10,58 @@ import type { Cancel, DialEnd, Lane, LinkEnd, LinkId, Ports } from '../ports.js'
 import type { Peer } from './peer.js';
 import type { PeerTable } from './peer-table.js';
 
-/** Range of the peer protocol that this node speaks. */
+/** The range of peer protocol versions that this node supports. */
 const PROTOCOL = { min: 4, max: 4 };
-/** Data frames that may arrive before ACCEPT, which travels on the other lane; beyond it the link is closed. */
+/**
+ * Maximum number of data frames buffered before ACCEPT arrives on the control lane. The link is closed if there are
+ * more.
+ */
 const EARLY_FRAMES = 100_000;
 
-/** What a session does for the rest of the node. */
+/** The callbacks from the session manager to the rest of the node. */
 export interface SessionEvents {
-  /** This node passed its join gate. */
+  /** Returns true if this node has passed its join gate. */
   isReady(): boolean;
-  /** This node said goodbye to all: no session begins any more (rule 18). */
+  /** Returns true if this node has left the mesh and accepts no new sessions (rule 18). */
   hasLeft(): boolean;
-  /** The Peer of that process; what belonged to an earlier process of its name is over. */
+  /** Returns the Peer for a process, replacing any earlier process with the same node ID. */
   adopt(record: MemberRecord): Peer;
   began(peer: Peer): void;
   lost(peer: Peer, end: LinkEnd): void;
-  /** Frames of an open session. */
+  /** Receives the frames of an open session. */
   control(peer: Peer, frames: readonly Frame[]): void;
   data(peer: Peer, frames: readonly DataFrame[]): void;
-  /** A dial came to an end without a session, or with one. */
+  /** Reports the result of a dial, whether or not it opened a session. */
   dialEnded(address: string, end: DialEnd, why: string): void;
-  /** The node that a link runs through; null for a direct one (rule 15). */
+  /** Returns the node that relays a link, or null for a direct link (rule 15). */
   relayOf(link: LinkId): string | null;
 }
 
 export interface SessionSettings {
-  /** A link whose handshake is not done by then is closed. */
+  /** The timeout for the session handshake. */
   readonly handshakeMs: number;
   /** The protocol features that this node supports. */
   readonly features: readonly string[];
 }
 
-/** A link before it is a session. */
+/** A link whose session handshake is not complete. */
 interface PendingHandshake {
   readonly link: LinkId;
-  /** Address that this node dialed; null for an incoming link. */
+  /** The address that this node dialed, or null for an incoming link. */
   readonly dialed: string | null;
-  /** Node id of the other side; empty until the link is open. */
+  /** The peer's node ID, or an empty string until the link is open. */
   peer: string;
-  /** As whom this node introduced itself in HELLO, and whether it was ready. */
+  /** The identity and readiness that this node sent in HELLO. */
   said: Identity;
   saidReady: boolean;
-  /** Data frames that came before ACCEPT. */
+  /** Data frames that arrived before ACCEPT. */
   readonly early: DataFrame[];
   readonly timeout: Cancel;
 }
 
 export class SessionManager {
   private readonly openings = new Map<LinkId, PendingHandshake>();
-  /** The highest number of a session that was proposed or fixed, as far as this process has seen (a Lamport clock). */
+  /** The highest session number that this process has seen, proposed or accepted (a Lamport clock). */
   private lastNumber = 0;
   private stopped = false;
 
@@ -78,13 +81,13 @@ export class SessionManager {
   private begin(link: LinkId, dialed: string | null): PendingHandshake {
     const timeout = this.ports.clock.after(this.settings.handshakeMs, () => {
       this.openings.delete(link);
-      this.ports.links.close(link, 'no handshake in time');
-      if (dialed !== null) this.events.dialEnded(dialed, 'unreachable', 'no handshake in time');
+      this.ports.links.close(link, 'handshake timed out');
+      if (dialed !== null) this.events.dialEnded(dialed, 'unreachable', 'handshake timed out');
     });
     return { link, dialed, peer: '', said: this.membership.self(), saidReady: false, early: [], timeout };
   }
 
-  /** True while a dial to that address has not ended. */
+  /** Returns true if a dial to the address is in progress. */
   isDialing(address: string): boolean {
     for (const opening of this.openings.values()) if (opening.dialed === address) return true;
     return false;
@@ -99,7 +102,7 @@ export class SessionManager {
     this.openings.set(link, opening);
     if (dialed === null) return;
     const known = this.peers.find(peer);
-    // The other side has dialed in the meantime, or this is one more address of it.
+    // The peer has connected in the meantime, or this is another of its addresses.
     if (known?.session && known.session.relayedBy === null) return this.giveUp(opening, 'connected already', 'open');
     this.ports.links.send(link, 'control', [{ kind: 'hello', ...this.introduction(++this.lastNumber, known) }]);
   }
@@ -111,7 +114,7 @@ export class SessionManager {
     if (opening === undefined) return;
     if (lane === 'data') {
       if (opening.early.length + frames.length > EARLY_FRAMES)
-        this.giveUp(opening, 'data before the handshake', 'rejected');
+        this.giveUp(opening, 'too many data frames before the handshake', 'rejected');
       else opening.early.push(...(frames as readonly DataFrame[]));
       return;
     }
@@ -119,7 +122,7 @@ export class SessionManager {
     if (first.kind === 'hello' && opening.dialed === null) this.onHello(opening, first);
     else if (first.kind === 'accept' && opening.dialed !== null) this.onAccept(opening, first);
     else if (first.kind === 'reject') this.onReject(opening, first);
-    else this.giveUp(opening, `${first.kind} instead of a handshake`, 'rejected');
+    else this.giveUp(opening, `expected a handshake, got ${first.kind}`, 'rejected');
     if (rest.length > 0) this.received(link, lane, rest);
   }
 
@@ -131,7 +134,7 @@ export class SessionManager {
   closed(link: LinkId, end: LinkEnd, text: string): void {
     const peer = this.peers.ofLink(link);
     if (peer !== undefined) {
-      this.ports.log.info('lost the session with a peer', { peer: peer.nodeId, end, text });
+      this.ports.log.info('peer session lost', { peer: peer.nodeId, end, text });
       return this.forget(peer, end);
     }
     const opening = this.openings.get(link);
@@ -140,7 +143,7 @@ export class SessionManager {
     if (opening.dialed !== null) this.events.dialEnded(opening.dialed, end, text);
   }
 
-  /** Ends a session from this side. */
+  /** Closes a session from this side. */
   close(peer: Peer, reason: string, end: LinkEnd): void {
     if (peer.session === null) return;
     this.ports.links.close(peer.session.link, reason);
@@ -175,34 +178,37 @@ export class SessionManager {
     if (this.events.hasLeft()) return this.giveUp(opening, 'this node has left', 'rejected');
     const problem = this.judge(hello);
     if (problem !== null) {
-      // What its side holds of this one may be the same: then this one has to refute it as well.
+      // The peer's side may consider this node dead too, in which case this node must refute that.
       if (problem.reason === 'accused') this.membership.merge(hello.members);
-      // Two ready processes of one name do not stay: whoever is outranked learns it from here.
+      // Two ready processes cannot share a node ID. Merging the record tells this node if it has been replaced.
       if (problem.reason === 'name' && hello.ready) this.membership.merge([hello.self]);
       return this.reject(opening, problem.reason, problem.text, hello.self.nodeId);
     }
     this.lastNumber = Math.max(this.lastNumber, hello.session);
-    if (this.isOvertaken(hello)) return this.reject(opening, 'duplicate', 'there was a newer session');
+    if (this.isOvertaken(hello)) return this.reject(opening, 'duplicate', 'a newer session has already begun');
     const { nodeId } = hello.self;
     this.merge(hello);
     if (this.peers.selfId < nodeId && this.hasGreeted(nodeId)) {
-      return this.reject(opening, 'redirect', 'this node, with the lower node id, has dialed as well');
+      return this.reject(opening, 'redirect', 'both nodes dialed; using the link from the lower node ID');
     }
     if (!this.isMember(hello.self))
-      return this.reject(opening, 'accused', 'another record of that node outranks this one', nodeId);
+      return this.reject(opening, 'accused', 'a newer member record exists for this node ID', nodeId);
     const peer = this.events.adopt(hello.self);
     const number = this.nextNumber(nodeId < this.peers.selfId);
     this.ports.links.send(opening.link, 'control', [{ kind: 'accept', ...this.introduction(number, peer) }]);
     this.establish(peer, opening, { ...hello, session: number });
   }
 
-  /** This node's own dial has come as far as HELLO there. */
+  /** Returns true if this node has dialed the peer and sent HELLO. */
   private hasGreeted(nodeId: string): boolean {
     for (const { dialed, peer } of this.openings.values()) if (dialed !== null && peer === nodeId) return true;
     return false;
   }
 
-  /** Above all others, and different on both sides when each accepts the other's HELLO at the same time: both then keep the same one. */
+  /**
+   * Returns a new highest session number, which is odd if the lower node ID dialed. If both nodes accept a HELLO at the
+   * same time, the numbers differ and both keep the same session.
+   */
   private nextNumber(lowerDialed: boolean): number {
     this.lastNumber++;
     if ((this.lastNumber % 2 === 1) !== lowerDialed) this.lastNumber++;
@@ -218,45 +224,45 @@ export class SessionManager {
       return;
     }
     this.lastNumber = Math.max(this.lastNumber, accept.session);
-    // The other side took it for one that joins, and would not ask what it has published since (rule 12).
+    // The peer believes that this node is still joining, so it would not check for missed publishes (rule 12).
     if (opening.saidReady !== this.events.isReady())
-      return this.giveUp(opening, 'this node became ready meanwhile', 'redirect');
-    if (this.isOvertaken(accept)) return this.giveUp(opening, 'there was a newer session', 'redirect');
+      return this.giveUp(opening, 'this node became ready during the handshake', 'redirect');
+    if (this.isOvertaken(accept)) return this.giveUp(opening, 'a newer session has already begun', 'redirect');
     this.merge(accept);
     if (!this.isMember(accept.self)) {
-      this.reject(opening, 'accused', 'another record of that node outranks this one', accept.self.nodeId);
-      this.events.dialEnded(opening.dialed!, 'rejected', 'another record of that node outranks this one');
+      this.reject(opening, 'accused', 'a newer member record exists for this node ID', accept.self.nodeId);
+      this.events.dialEnded(opening.dialed!, 'rejected', 'a newer member record exists for this node ID');
       return;
     }
     this.establish(this.events.adopt(accept.self), opening, accept);
     this.events.dialEnded(opening.dialed!, 'open', '');
   }
 
-  /** Why no session can be with who speaks; null when it can. */
+  /** Returns the reason to reject a handshake, or null if it is acceptable. */
   private judge({ self: other, ...speech }: Accept | Hello): { reason: Reject['reason']; text: string } | null {
     const self = this.membership.self();
     if (speech.protocolMax < PROTOCOL.min || speech.protocolMin > PROTOCOL.max) {
-      const text = `this node speaks protocol ${PROTOCOL.min} to ${PROTOCOL.max}, the other ${speech.protocolMin} to ${speech.protocolMax}`;
+      const text = `incompatible peer protocol: this node supports ${PROTOCOL.min} to ${PROTOCOL.max}, the peer ${speech.protocolMin} to ${speech.protocolMax}`;
       return { reason: 'protocol', text };
     }
     if (other.nodeId === self.nodeId) {
-      if (other.boot === self.boot) return { reason: 'self', text: 'this is the node itself' };
-      return { reason: 'name', text: `${other.address} and ${self.address} have the same node id ${self.nodeId}` };
+      if (other.boot === self.boot) return { reason: 'self', text: 'the node connected to itself' };
+      return { reason: 'name', text: `${other.address} and ${self.address} have the same node ID ${self.nodeId}` };
     }
-    if (this.membership.isTombstoned(other)) return { reason: 'accused', text: 'that process was declared dead' };
+    if (this.membership.isTombstoned(other)) return { reason: 'accused', text: 'the process was declared dead' };
     const known = this.peers.find(other.nodeId);
     if (known?.session && !known.is(other)) {
       return {
         reason: 'name',
-        text: `a process with node id ${other.nodeId} is connected from ${known.record.address}`,
+        text: `a process with node ID ${other.nodeId} is already connected from ${known.record.address}`,
       };
     }
     return null;
   }
 
   /**
-   * A session with a higher number has begun already. Even when that one is lost by now, this speech and the frames behind
-   * it are from before it: interest and messages that it has replaced.
+   * Returns true if a session with this number or a higher one has already begun. Even if that session is lost, this
+   * handshake and the frames after it carry outdated interest and messages.
    */
   private isOvertaken({ self, session }: Hello | Accept): boolean {
     const peer = this.peers.find(self.nodeId);
@@ -273,8 +279,9 @@ export class SessionManager {
   }
 
   /**
-   * `about`: the name whose record is the reason. That record is told in any case, so that its process knows above which generation
-   * to go: `records` has neither the ends of members never met here nor old ones.
+   * Sends REJECT and closes the link. The record of node `about` is always included, so that the rejected process
+   * learns which generation to exceed. `records()` alone omits old tombstones and those of members that this node never
+   * knew.
    */
   private reject(opening: PendingHandshake, reason: Reject['reason'], text: string, about?: string): void {
     const records = this.membership.records();
@@ -292,11 +299,15 @@ export class SessionManager {
     this.rejected(reject, opening.said);
   }
 
-  /** Also of an open session: its dialer found this node's record dead. `said`: whom that is about, so that several accusers raise one generation. */
+  /**
+   * Handles a REJECT, which can also arrive in an open session if the dialer considers this node dead. `sentIdentity`
+   * is the rejected identity, so that several rejections raise the generation only once.
+   */
   rejected(reject: Reject, said: Identity = this.membership.self()): void {
     if (reject.reason === 'name' || reject.reason === 'protocol')
       recordDrop(this.ports, 'peer_denied', { why: reject.text });
-    // First what its side knows: where there was an earlier process of this name, this node goes far above it.
+    // Merge first: if the records show an earlier process with this node ID, this node must take a much higher
+    // generation.
     this.membership.merge(reject.members);
     if (reject.reason === 'accused') this.membership.accused(said);
   }
@@ -327,7 +338,7 @@ export class SessionManager {
     if ([...(peer.features ?? [])].some((feature) => !features.includes(feature))) peer.outbox.discardUnnumbered();
     this.peers.sessionBegins(peer, session, speech.session, features);
     peer.outbox.sessionBegins(speech.lastEpoch, speech.lastReceived);
-    this.ports.log.info('opened a session with a peer', {
+    this.ports.log.info('peer session opened', {
       peer: peer.nodeId,
       address: opening.dialed ?? peer.record.address,
     });
@@ -335,7 +346,7 @@ export class SessionManager {
     if (opening.early.length > 0) this.events.data(peer, opening.early);
   }
 
-  /** What waited for it, and what it was to be told, is over. */
+  /** Clears the session state of the peer and its queues, and reports the loss. */
   private forget(peer: Peer, end: LinkEnd): void {
     this.peers.sessionLost(peer, this.ports.clock.now());
     peer.outbox.sessionLost();

@@ -1,6 +1,7 @@
 /**
- * Telling every member what this node's view is, and noting what theirs is (rules 2 and 3). Views are compared by digest;
- * what differs is told as records, on the same ordered stream, so each side knows what the other knew when it acknowledged.
+ * Announces this node's view to every member and records their views (rules 2 and 3). Views are compared by digest.
+ * Changed member records travel on the same ordered stream, so each node knows what the other knew when it
+ * acknowledged.
  */
 import type { Announce, AnnounceAck, MemberRecord, Sync } from '../frames/index.js';
 import type { Membership } from '../membership/membership.js';
@@ -8,15 +9,15 @@ import type { Peer } from './peer.js';
 import type { PeerTable } from './peer-table.js';
 
 export class ViewAnnouncer {
-  /** Digests whose announcement is to be acknowledged at the end of the turn. */
+  /** The announced digests to acknowledge at the end of the event-loop iteration. */
   private readonly due = new Map<Peer, string>();
-  /** Change count of the membership that each was last told in its present session. */
+  /** The membership change count that was last sent to each peer in its current session. */
   private readonly told = new Map<Peer, number>();
 
   constructor(
     private readonly peers: PeerTable,
     private readonly membership: Pick<Membership, 'changeCount' | 'recordsSince' | 'merge'>,
-    /** The whole view acknowledged this node's digest. */
+    /** Called when every member has acknowledged this node's digest. */
     private readonly settled: () => void,
   ) {}
 
@@ -25,8 +26,9 @@ export class ViewAnnouncer {
   }
 
   /**
-   * HELLO and ACCEPT told it all records. What the dialer learned between the two only gossip tells; until then the peer
-   * knows from the announcement that the views differ, and sends (rule 7).
+   * Announces the view to a new session. HELLO and ACCEPT carried all records, and any that the dialer learned between
+   * the two arrive by gossip. Until then, the peer sees that the digests differ and sends all publishes to this node
+   * (rule 7).
    */
   sessionBegan(peer: Peer): void {
     this.told.set(peer, this.membership.changeCount());
@@ -55,7 +57,10 @@ export class ViewAnnouncer {
     this.membership.merge(members);
   }
 
-  /** At the end of the turn, so that what was merged in it is told with the acknowledgement. */
+  /**
+   * Sends the due acknowledgements. Runs at the end of the event-loop iteration, so that they include the records
+   * merged during it.
+   */
   acknowledge(): void {
     for (const [peer, digest] of this.due) {
       peer.outbox.sendControl({ kind: 'announceAck', digest, members: this.untold(peer) });

@@ -1,6 +1,6 @@
 /**
- * A view: all members known not to be dead or left, at one moment, with its digest (docs/routing.md "Identity and view") and its
- * ring. Never changes; two views with the same digest have the same members, roles and owners.
+ * An immutable snapshot of the live members, with its digest and ring (docs/internals/routing.md). Two views with the
+ * same digest have the same members, roles and owners.
  */
 import type { MemberRecord } from '../frames/index.js';
 import { byNodeId, isLive, sameIdentity } from '../membership/member.js';
@@ -11,7 +11,7 @@ import type { RingShape } from './ring.js';
 import { Ring } from './ring.js';
 
 export class View {
-  /** Sorted by nodeId; records as they were when the view was made, so their suspicion may be out of date. */
+  /** The members, sorted by node ID. Their suspicion state may be out of date. */
   readonly members: readonly MemberRecord[];
   readonly digest: string;
   readonly ring: Ring;
@@ -30,8 +30,8 @@ export class View {
 }
 
 /**
- * 16 hexadecimal digits: the sum of the members' hashes, so that the order does not matter and one change costs one hash.
- * Suspicion is not in it.
+ * Returns 16 hexadecimal digits. The digest is the sum of the members' hashes, so order does not matter and a change
+ * costs one hash. It does not include suspicion.
  */
 function digestOf(members: readonly MemberRecord[], shape: RingShape): string {
   let { a, b } = hash128(`ring ${shape.replicateAllUpTo} ${shape.replicas}`);
@@ -58,19 +58,27 @@ function hex(word: number): string {
   return word.toString(16).padStart(8, '0');
 }
 
-/** From one view to the next. This node itself is in `before` and `view`, but never in the lists. */
+/** The difference between two views. The local node is in both views but never in the lists. */
 export interface ViewChange {
   readonly before: View;
   readonly view: View;
-  /** Identities that were not in the view before. */
+  /** The identities that were not in the previous view. */
   readonly joined: readonly MemberRecord[];
-  /** Names among `joined` whose process was held for dead and is not: it was ready all along, and may have subscribers. */
+  /**
+   * The node IDs in `joined` that were wrongly declared dead. These processes stayed ready and may have subscribers.
+   */
   readonly returned: ReadonlySet<string>;
-  /** Identities that are no longer in it, as they were; `replaced`: another process or generation took the name. */
+  /**
+   * The previous records of the removed identities. `replaced` means that another process or generation took over the
+   * node ID.
+   */
   readonly gone: readonly { readonly member: MemberRecord; readonly how: 'dead' | 'left' | 'replaced' }[];
 }
 
-/** Null when both are the same. `newest`: the newest record of a name, dead or left ones included. */
+/**
+ * Returns the difference between two views, or null if there is none. `newest` returns a node's latest record,
+ * including a tombstone.
+ */
 export function compareViews(
   before: View,
   view: View,
@@ -102,16 +110,16 @@ function howGone(record: MemberRecord, now: MemberRecord | undefined): 'dead' | 
   return now.state === 'left' ? 'left' : 'dead';
 }
 
-/** The present view: made anew from the members' records when those have changed, and compared with the one before. */
+/** Holds the current view, rebuilds it when member records change, and reports the difference. */
 export class ViewTracker {
-  /** The view, its digest and its ring change together, at the moment of `changed`. */
+  /** The current view. It is replaced immediately before `changed` is called. */
   now: View;
 
   constructor(
     private readonly membership: Pick<Membership, 'self' | 'live' | 'member' | 'whyGone'>,
     private readonly shape: RingShape,
     private readonly log: Pick<Log, 'info' | 'warn'>,
-    /** The view is another one now. */
+    /** Called when the view has changed. */
     private readonly changed: (change: ViewChange) => void,
   ) {
     this.now = this.make();
@@ -121,7 +129,10 @@ export class ViewTracker {
     return new View(this.membership.live(), this.shape);
   }
 
-  /** Records have changed in this turn. `returned`: names that came back from the dead in it, as the same process. */
+  /**
+   * Rebuilds the view after records have changed. `returned` lists the processes that refuted their death since the
+   * last call.
+   */
   follow(returned: ReadonlySet<string>): void {
     const view = this.make();
     const { nodeId } = this.membership.self();
@@ -135,7 +146,9 @@ export class ViewTracker {
     this.changed(change);
   }
 
-  /** A death is for somebody to look at, a goodbye is not, and the same process under a new generation is no news at all. */
+  /**
+   * Logs a death as a warning and a graceful leave as information. A new generation of the same process is not logged.
+   */
   private tell({ nodeId: member, address, boot }: MemberRecord, how: ViewChange['gone'][number]['how']): void {
     if (how === 'replaced') {
       if (this.membership.member(member)?.boot !== boot)

@@ -1,6 +1,6 @@
 /**
- * What the core relies on in its Links port, as one suite for every implementation of it: gRPC between processes and the
- * simulator's network in memory. A world is a network with nodes on it; `until` lets it run, in real or in virtual time.
+ * A conformance suite for the Links port. It runs against both the gRPC transport and the simulator's in-memory
+ * network. A World is a network of nodes that runs in real or virtual time.
  */
 import type { Test } from 'tap';
 import type { Frame } from '../../../src/core/frames/index.js';
@@ -8,23 +8,23 @@ import type { Lane, LinkEnd, LinkEvents, LinkId, Links } from '../../../src/core
 
 export interface Side {
   readonly links: Links;
-  /** What others dial. */
+  /** The address that other nodes dial. */
   readonly address: string;
   attach(events: LinkEvents): void;
 }
 
 export interface World {
   node(name: string): Promise<Side>;
-  /** The process is gone without a word. */
+  /** Terminates the node without closing its links. */
   kill(side: Side): void;
-  /** An address at which nobody listens. */
+  /** Returns an address with no listener. */
   nobody(): Promise<string>;
-  /** Lets the world run until the condition holds; fails when it does not come to hold. */
+  /** Runs the network until the condition holds, and fails if it never does. */
   until(what: string, condition: () => boolean): Promise<void>;
   end(): Promise<void>;
 }
 
-/** A node that writes down what its links tell, and fails when one comes from within a call of Links. */
+/** Records a node's link events, and throws if an event is emitted synchronously from a Links method. */
 class Recorder implements LinkEvents {
   readonly opens: { link: LinkId; dialed: string | null; peer: string }[] = [];
   readonly ends: { link: LinkId; end: LinkEnd; text: string }[] = [];
@@ -104,7 +104,7 @@ const publish = (seq: number, bytes = 8): Frame => ({
 
 /** Registers the suite under `name`. */
 export function linksConformance(t: Test, name: string, makeWorld: () => Promise<World>): void {
-  t.test(`links conformance: ${name}`, async (t) => {
+  t.test(`Links conformance: ${name}`, async (t) => {
     const pair = async (t: Test) => {
       const world = await makeWorld();
       t.teardown(() => world.end());
@@ -120,7 +120,7 @@ export function linksConformance(t: Test, name: string, makeWorld: () => Promise
     };
 
     t.test(
-      'a dial opens a link on both sides: each knows who the other one is, and only the dialer an address',
+      'Links: a dial opens a link on both sides with the peer\'s ID, and only the dialer gets an address',
       async (t) => {
         const { a, b, ab, ba } = await open(t);
         t.same(a.opens, [{ link: ab, dialed: b.address, peer: 'b' }]);
@@ -129,7 +129,7 @@ export function linksConformance(t: Test, name: string, makeWorld: () => Promise
       },
     );
 
-    t.test('frames of a lane arrive as they were and in order, both ways', async (t) => {
+    t.test('Links: the frames of a lane arrive unchanged and in order in both directions', async (t) => {
       const { world, a, b, ab, ba } = await open(t);
       for (let i = 1; i <= 50; i++) {
         a.send(ab, 'data', [publish(i), publish(i + 1000)]);
@@ -150,19 +150,19 @@ export function linksConformance(t: Test, name: string, makeWorld: () => Promise
       t.equal((a.of('control')[49] as { seq: number }).seq, 50);
     });
 
-    t.test('where nobody listens a dial is refused', async (t) => {
+    t.test('Links: a dial to an address with no listener is refused', async (t) => {
       const { world, a } = await pair(t);
       const link = a.dial(await world.nobody());
       await world.until('the dial has ended', () => a.ends.length === 1);
       t.match(a.ends, [{ link, end: 'refused' }]);
-      t.notOk(a.send(link, 'control', [ping(1)]), 'nothing can be sent on it');
+      t.notOk(a.send(link, 'control', [ping(1)]), 'sending on the failed link returns false');
     });
 
-    t.test('a close sends what was given before, and only the other side hears of the end', async (t) => {
+    t.test('Links: close() flushes queued frames and notifies only the peer', async (t) => {
       const { world, a, b, ab, ba } = await open(t);
       for (let i = 1; i <= 20; i++) a.send(ab, i % 2 ? 'data' : 'control', [i % 2 ? publish(i) : ping(i)]);
       a.close(ab, 'enough');
-      t.notOk(a.send(ab, 'data', [publish(99)]), 'a closed link takes nothing');
+      t.notOk(a.send(ab, 'data', [publish(99)]), 'sending on a closed link returns false');
       await world.until('the end is heard', () => b.ends.length === 1);
       t.match(b.ends, [{ link: ba, end: 'ended' }]);
       t.equal(b.frames.length, 20);
@@ -172,7 +172,7 @@ export function linksConformance(t: Test, name: string, makeWorld: () => Promise
       b.close(ba, 'again');
     });
 
-    t.test('a dial that is closed before it opens says nothing more', async (t) => {
+    t.test('Links: a dial that is closed before it opens emits no events', async (t) => {
       const { world, a, b } = await pair(t);
       const given = a.dial(b.address);
       a.close(given, 'changed my mind');
@@ -182,7 +182,7 @@ export function linksConformance(t: Test, name: string, makeWorld: () => Promise
       t.strictSame(a.ends, []);
     });
 
-    t.test('a process that is gone resets its links', async (t) => {
+    t.test('Links: the links of a killed process are reset', async (t) => {
       const { world, a, b, ab } = await open(t);
       a.send(ab, 'control', [ping(1)]);
       await world.until('the ping is there', () => b.frames.length === 1);
@@ -191,7 +191,7 @@ export function linksConformance(t: Test, name: string, makeWorld: () => Promise
       t.match(a.ends, [{ link: ab, end: 'reset' }]);
     });
 
-    t.test('two links of one pair are apart', async (t) => {
+    t.test('Links: two links between the same nodes are independent', async (t) => {
       const { world, a, b, ab } = await open(t);
       const second = a.dial(b.address);
       await world.until('the second is open', () => a.opens.length === 2 && b.opens.length === 2);
@@ -203,11 +203,11 @@ export function linksConformance(t: Test, name: string, makeWorld: () => Promise
       t.equal(b.ends[0].link, b.opens[0].link);
     });
 
-    t.test('a full lane says so, loses nothing, and says when there is room again', async (t) => {
+    t.test('Links: a full lane reports backpressure, loses no frames and reports when it has drained', async (t) => {
       const { world, a, b, ab } = await open(t);
       let sent = 0;
       while (a.send(ab, 'data', [publish(++sent, 60_000)])) if (sent > 1000) break;
-      t.ok(sent <= 1000, 'the lane is full at some time');
+      t.ok(sent <= 1000, 'the lane eventually becomes full');
       await world.until('there is room', () => a.drains.length === 1);
       t.strictSame(a.drains, [{ link: ab, lane: 'data' }]);
       a.send(ab, 'data', [publish(++sent)]);

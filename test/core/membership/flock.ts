@@ -1,4 +1,7 @@
-/** Memberships joined by an in-memory network without sessions: frames arrive after a latency, unless a fault says otherwise. */
+/**
+ * Connects Membership instances through an in-memory network without sessions. Frames arrive after a fixed latency
+ * unless a fault is injected.
+ */
 import type { Identity, MembershipFrame } from '../../../src/core/frames/index.js';
 import { Membership } from '../../../src/core/membership/membership.js';
 import { PROFILES, type Timings } from '../../../src/core/membership/timing-profiles.js';
@@ -16,27 +19,30 @@ export interface Bird {
   readonly views: ViewTracker;
   readonly changes: ViewChange[];
   sent: number;
-  /** Receives and sends nothing; its timers go on. */
+  /** If true, the node neither sends nor receives frames, but its timers keep running. */
   silent: boolean;
-  /** It has passed its join gate. */
+  /** True if the node has passed its join gate. */
   ready: boolean;
-  /** Addresses of processes that took its name. */
+  /** The addresses of the processes that replaced this node. */
   readonly successors: string[];
-  /** Strangers of whose death it heard. */
+  /** The IDs of unknown nodes that were reported dead to this node. */
   readonly strangers: string[];
-  /** By name and label. */
+  /** Counter values by name and label. */
   readonly counters: Map<string, number>;
 }
 
 export class Flock {
   readonly random: SeededRandom;
   readonly birds = new Map<string, Bird>();
-  /** "a>b": frames from a to b are lost, and a has no session with b when `noSession`. */
+  /**
+   * Directed pairs in the form "a>b". Frames from a to b are lost if the pair is in `cut`, and cannot be sent if it is
+   * in `noSession`.
+   */
   readonly cut = new Set<string>();
   readonly noSession = new Set<string>();
   latencyMs = 1;
   private readonly time = new VirtualTime();
-  /** All birds are in one process, which has one clock. */
+  /** All nodes share one simulated process and clock. */
   private readonly host: Host = { alive: true, stalledUntil: 0, endTurn: () => this.endTurn() };
   private readonly clock = new SkewedClock(this.time, this.host, 1, 0);
 
@@ -47,7 +53,7 @@ export class Flock {
     this.random = new SeededRandom(seed);
   }
 
-  /** Lets so much time pass. */
+  /** Advances the clock by `ms`. */
   run(ms: number): void {
     this.endTurn();
     const end = this.time.now + ms;
@@ -58,7 +64,7 @@ export class Flock {
     while (this.clock.open) this.clock.endTurn();
   }
 
-  /** Stands still for so long, as a stopped process does: what was due runs late, all at once. */
+  /** Pauses the process for `ms`. Timers that became due then fire late. */
   stall(ms: number): void {
     this.host.stalledUntil = this.time.now + ms;
     this.run(ms);
@@ -104,7 +110,7 @@ export class Flock {
     return membership;
   }
 
-  /** `count` members that know each other: n-000, n-001 … */
+  /** Adds `count` members that know each other, named n-000, n-001 and so on. */
   addAll(count: number): Membership[] {
     const all = Array.from({ length: count }, (_, i) => this.add(name(i)));
     const records = all.map((membership) => membership.self());
@@ -113,7 +119,7 @@ export class Flock {
     return all;
   }
 
-  /** The first has no session with the second. */
+  /** Removes the session from the first node to the second. */
   part(one: number, other: number): void {
     this.noSession.add(`${name(one)}>${name(other)}`);
   }
@@ -126,14 +132,14 @@ export class Flock {
     return this.of(membership.self().nodeId).views.now;
   }
 
-  /** The process is gone, without a word; peers that dial it are refused when `refused`. */
+  /** Kills a process. If `refused` is true, the other nodes see their connections refused. */
   kill(nodeId: string, refused: boolean): void {
     this.of(nodeId).membership.stop();
     this.birds.delete(nodeId);
     if (refused) for (const { membership } of this.birds.values()) membership.linkLost(nodeId, 'refused');
   }
 
-  /** What HELLO, ACCEPT and ACCUSED do between two members. */
+  /** Simulates the session handshake between two members, including an `accused` rejection. */
   meet(a: string, b: string): void {
     for (const [one, other] of [
       [this.of(a).membership, this.of(b).membership],

@@ -1,4 +1,4 @@
-/** When a node may begin a mesh, and why it may not. Nodes that meet in the midst of it: test/sim/meeting.test.ts. */
+/** Tests when a node may become ready or bootstrap a mesh. Concurrent joins are tested in the simulator. */
 import t from 'tap';
 import { JoinGate, type JoinGateLimits } from '../../../src/core/membership/join-gate.js';
 import type { DialEnd } from '../../../src/core/ports.js';
@@ -12,7 +12,10 @@ interface MetPeer {
   acked: string;
 }
 
-/** The gate of a node at `me:1` with these seeds. `pass` lets time go by in steps; `peers` are those that it has met. */
+/**
+ * Creates the gate of a node at `me:1` with the given seeds. `pass` advances the clock in steps, and `meet` adds a
+ * peer.
+ */
 function gateOf(addresses: string[], limits: Partial<JoinGateLimits> = {}) {
   let now = 0;
   const peers = { inView: [] as MetPeer[], digest: 'd', isViewAcked: () => true };
@@ -46,7 +49,7 @@ function gateOf(addresses: string[], limits: Partial<JoinGateLimits> = {}) {
   return { gate, peers, problems, did, pass, meet, ended };
 }
 
-t.test('a node without seeds begins a mesh at once, but not before it was started', async (t) => {
+t.test('JoinGate: a node without seeds may bootstrap as soon as it is started', async (t) => {
   const { gate } = gateOf([]);
   t.match(gate.reasons(), [/is being built/]);
   t.notOk(gate.mayOpen());
@@ -55,7 +58,7 @@ t.test('a node without seeds begins a mesh at once, but not before it was starte
   t.ok(gate.mayOpen());
 });
 
-t.test('a node begins alone when every seed has refused it for a while, or is this node itself', async (t) => {
+t.test('JoinGate: a node bootstraps after every seed has refused connections for seedsRefusedMs or is the node itself', async (t) => {
   const { gate, pass, ended } = gateOf(['a:1', 'me:1']);
   gate.start();
   t.same(gate.reasons(), ['seed a:1 has not answered yet', 'seed me:1 has not answered yet']);
@@ -67,18 +70,18 @@ t.test('a node begins alone when every seed has refused it for a while, or is th
     'seed me:1 is this node itself; others may follow',
   ]);
   t.ok(gate.needs('a:1'));
-  t.notOk(gate.needs('me:1'), 'it would find itself again');
-  t.notOk(gate.needs('b:1'), 'no seed');
+  t.notOk(gate.needs('me:1'), 'the node\'s own address is not dialed again');
+  t.notOk(gate.needs('b:1'), 'an address that is not a seed is not needed');
   ended('refused', 'a:1');
   pass(250);
-  t.ok(gate.mayOpen(), 'what was refused again was refused all the time');
+  t.ok(gate.mayOpen(), 'a repeated refusal does not restart the wait');
   ended('unreachable', 'a:1');
   t.notOk(gate.mayOpen());
   ended('refused', 'a:1');
-  t.notOk(gate.mayOpen(), 'it counts anew');
+  t.notOk(gate.mayOpen(), 'another result restarts the wait');
 });
 
-t.test('time in which the process stood still is not waited, and of a busy one half of it or less', async (t) => {
+t.test('JoinGate: does not count a stall as waiting time, and counts at most half of the time while ticks are late', async (t) => {
   const waiting = () => {
     const all = gateOf(['a:1']);
     all.gate.start();
@@ -97,7 +100,7 @@ t.test('time in which the process stood still is not waited, and of a busy one h
   t.ok(busy.gate.mayOpen());
 });
 
-t.test('who does not answer may be a mesh, unless the operator says that this node is the first', async (t) => {
+t.test('JoinGate: an unreachable seed prevents bootstrapping unless cluster.bootstrap is always', async (t) => {
   for (const beginAlone of ['auto', 'always', 'never'] as const) {
     const { gate, problems, pass, ended } = gateOf(['a:1'], { beginAlone });
     gate.start();
@@ -113,14 +116,14 @@ t.test('who does not answer may be a mesh, unless the operator says that this no
   }
 });
 
-t.test('who has met somebody ready is through when all whom it has met know its view', async (t) => {
+t.test('JoinGate: after finding a ready node, waits for every seed and for every member\'s acknowledgement', async (t) => {
   const { gate, meet, ended } = gateOf(['a:1', 'b:1', 'c:1']);
   gate.start();
   const a = meet('a', { session: { peerReady: true }, acked: 'before' });
   meet('b', { session: null });
   meet('dead', { session: null });
   t.ok(gate.knowsMesh());
-  t.notOk(gate.needs('c:1'), 'the mesh is found');
+  t.notOk(gate.needs('c:1'), 'seeds are not redialed once the mesh is found');
   t.same(gate.reasons()[0], 'no answer from seed c:1 yet');
   ended('refused', 'c:1');
   const reasons = gate.reasons();
@@ -131,7 +134,7 @@ t.test('who has met somebody ready is through when all whom it has met know its 
   t.equal(gate.reasons().length, 2);
 });
 
-t.test('where all are joining they wait for a mesh that one may find, and ask each other once more', async (t) => {
+t.test('JoinGate: if all nodes are joining, waits for an existing mesh and then announces the view again', async (t) => {
   for (const [end, ms] of [
     ['redirect', 2000],
     ['unreachable', 10_000],
@@ -146,7 +149,7 @@ t.test('where all are joining they wait for a mesh that one may find, and ask ea
     t.same(did, []);
     peers.isViewAcked = () => false;
     pass(250);
-    t.same(did, [], 'not while somebody has yet to answer');
+    t.same(did, [], 'the view is not announced again while an acknowledgement is missing');
     peers.isViewAcked = () => true;
     pass(1000);
     t.same(did, [`asked again at ${ms + 250}`], 'once');
@@ -154,7 +157,7 @@ t.test('where all are joining they wait for a mesh that one may find, and ask ea
   }
 });
 
-t.test('among others that join as well, one seed that refuses this node may be the mesh', async (t) => {
+t.test('JoinGate: joining nodes do not bootstrap while a seed rejects this node or cannot be resolved', async (t) => {
   const { gate, did, problems, pass, meet, ended } = gateOf(['a:1', 'b:1']);
   gate.start();
   meet('a');

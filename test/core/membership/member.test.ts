@@ -18,7 +18,7 @@ const record: fc.Arbitrary<MemberRecord> = fc.record({
 });
 const base = recordOf('a');
 
-t.test('precedence is a total order: antisymmetric and transitive', async (t) => {
+t.test('precedence: is antisymmetric and transitive', async (t) => {
   fc.assert(
     fc.property(record, record, record, (a, b, c) => {
       t.equal(Math.sign(precedence(a, b)) + Math.sign(precedence(b, a)), 0);
@@ -28,7 +28,7 @@ t.test('precedence is a total order: antisymmetric and transitive', async (t) =>
   );
 });
 
-t.test('any order of the same news ends with an equal record', async (t) => {
+t.test('precedence: the same updates produce an equivalent record in any order', async (t) => {
   const last = (records: readonly MemberRecord[]): MemberRecord =>
     records.reduce((known, next) => (precedence(next, known) > 0 ? next : known));
   fc.assert(
@@ -43,13 +43,13 @@ t.test('any order of the same news ends with an equal record', async (t) => {
   );
 });
 
-t.test('what a living identity says of itself overrides any older living record', async (t) => {
-  t.ok(precedence({ ...base, incarnation: 1 }, { ...base, state: 'suspect' }) > 0, 'it refutes suspicion');
-  t.ok(precedence({ ...base, incarnation: 1, role: 'leaving' }, base) > 0, 'it leaves');
-  t.ok(precedence({ ...base, state: 'suspect' }, base) > 0, 'the same incarnation can be suspected');
+t.test('precedence: a higher incarnation overrides a live record, and suspect overrides alive at the same incarnation', async (t) => {
+  t.ok(precedence({ ...base, incarnation: 1 }, { ...base, state: 'suspect' }) > 0, 'a higher incarnation refutes a suspicion');
+  t.ok(precedence({ ...base, incarnation: 1, role: 'leaving' }, base) > 0, 'a higher incarnation changes the role');
+  t.ok(precedence({ ...base, state: 'suspect' }, base) > 0, 'suspect overrides alive at the same incarnation');
 });
 
-t.test('a death is final for one boot and gen, whatever the incarnation', async (t) => {
+t.test('precedence: a death is final for one instance and generation at any incarnation', async (t) => {
   fc.assert(
     fc.property(record, record, (a, b) => {
       if (a.boot !== b.boot || a.gen !== b.gen || isLive(a) || !isLive(b)) return;
@@ -57,11 +57,11 @@ t.test('a death is final for one boot and gen, whatever the incarnation', async 
     }),
     { numRuns: 2000 },
   );
-  t.ok(precedence({ ...base, gen: 1 }, { ...base, state: 'dead', incarnation: 9 }) > 0, 'the next gen lives again');
-  t.ok(precedence({ ...base, state: 'left' }, { ...base, state: 'dead' }) > 0, 'who said goodbye did not die');
+  t.ok(precedence({ ...base, gen: 1 }, { ...base, state: 'dead', incarnation: 9 }) > 0, 'the next generation overrides a death');
+  t.ok(precedence({ ...base, state: 'left' }, { ...base, state: 'dead' }) > 0, 'left overrides dead');
 });
 
-t.test('of two processes with one name the choice is the same whoever looks', async (t) => {
+t.test('precedence: orders two processes with the same node ID by generation, then by instance ID', async (t) => {
   t.ok(precedence({ ...base, boot: 2 }, { ...base, boot: 1, state: 'dead' }) > 0);
-  t.ok(precedence({ ...base, boot: 2 }, { ...base, boot: 1, gen: 1 }) < 0, 'the generation decides first');
+  t.ok(precedence({ ...base, boot: 2 }, { ...base, boot: 1, gen: 1 }) < 0, 'the generation takes priority');
 });

@@ -14,24 +14,24 @@ import { name } from './flock.js';
 
 const record = (nodeId: string, incarnation = 0): MemberRecord => recordOf(nodeId, { incarnation });
 
-t.test('suspicion is long alone, shortens with each independent accuser, and has a floor', async (t) => {
+t.test('Suspicion: the timeout starts at the maximum and falls to the minimum with independent confirmations', async (t) => {
   const suspicion = new Suspicion(PROFILES.lan, 10, 'a', 1000);
   t.equal(suspicion.deadline(), 1000 + 8000);
-  t.notOk(suspicion.confirm('a'), 'the first accuser cannot confirm itself');
+  t.notOk(suspicion.confirm('a'), 'the first accuser cannot confirm its own suspicion');
   t.ok(suspicion.confirm('b'));
   const once = suspicion.deadline();
   t.ok(once < 9000 && once > 5000);
   t.notOk(suspicion.confirm('b'));
   t.ok(suspicion.confirm('c'));
   t.equal(suspicion.deadline(), 1000 + 4000);
-  t.notOk(suspicion.confirm('d'), 'further ones are not worth telling');
+  t.notOk(suspicion.confirm('d'), 'further confirmations are not gossiped');
 });
 
-t.test('two members have nobody to confirm, so the suspicion is short from the start', async (t) => {
+t.test('Suspicion: starts with the minimum timeout in a mesh of two', async (t) => {
   t.equal(new Suspicion(PROFILES.lan, 2, 'a', 0).deadline(), 4000);
 });
 
-t.test('in a mesh of three one other can confirm a suspicion, and in a larger one two', async (t) => {
+t.test('Suspicion: accepts one confirmation in a mesh of three and two in a larger mesh', async (t) => {
   for (const [members, others] of [
     [3, 1],
     [4, 2],
@@ -43,11 +43,11 @@ t.test('in a mesh of three one other can confirm a suspicion, and in a larger on
   }
 });
 
-t.test('suspicion grows with the logarithm of the mesh', async (t) => {
+t.test('Suspicion: the timeout grows with the logarithm of the mesh size', async (t) => {
   t.equal(new Suspicion(PROFILES.lan, 100, 'a', 0).deadline(), 2 * new Suspicion(PROFILES.lan, 10, 'a', 0).deadline());
 });
 
-t.test('a refused connection shortens suspicion until somebody reaches the suspect', async (t) => {
+t.test('Suspicion: a refused connection shortens the timeout until the suspect is reached', async (t) => {
   const suspicion = new Suspicion(PROFILES.lan, 10, 'a', 0);
   suspicion.refused(500);
   t.equal(suspicion.deadline(), 500);
@@ -55,13 +55,13 @@ t.test('a refused connection shortens suspicion until somebody reaches the suspe
   t.equal(suspicion.deadline(), 8000);
 });
 
-t.test('local health stretches with what goes wrong here, and recovers with answers', async (t) => {
+t.test('LocalHealth: the multiplier rises with missed nacks and event-loop delay, and falls with successful probes', async (t) => {
   const health = new LocalHealth(250);
   t.equal(health.stretch, 1);
   health.unanswered(3, 3);
-  t.equal(health.stretch, 1, 'all helpers said no: it is the target');
+  t.equal(health.stretch, 1, 'a failed probe with all nacks received leaves the multiplier unchanged');
   health.unanswered(3, 1);
-  t.equal(health.stretch, 3, 'two helpers kept silent: it is me');
+  t.equal(health.stretch, 3, 'each missed nack raises the multiplier');
   health.loopDelay(249);
   t.equal(health.stretch, 3);
   health.loopDelay(499);
@@ -74,7 +74,7 @@ t.test('local health stretches with what goes wrong here, and recovers with answ
   t.equal(health.stretch, 1);
 });
 
-t.test('gossip sends what was sent least often first, and forgets after its number of times', async (t) => {
+t.test('GossipQueue: sends the least transmitted updates first and removes them at the retransmit limit', async (t) => {
   const queue = new GossipQueue();
   for (const id of ['a', 'b', 'c']) queue.add(record(id));
   const room = 2 * 70;
@@ -86,25 +86,25 @@ t.test('gossip sends what was sent least often first, and forgets after its numb
   t.same(queue.take(room, 2), []);
 });
 
-t.test('gossip keeps to its bytes, and one news per name', async (t) => {
+t.test('GossipQueue: respects the byte limit and holds one update per node', async (t) => {
   const queue = new GossipQueue();
   for (let i = 0; i < 500; i++) queue.add(record(name(i)));
   queue.add(record(name(0), 3));
   t.equal(queue.size, 500);
   const taken = queue.take(1400, 4);
   t.ok(taken.length > 10 && taken.length < 30, `${taken.length} records`);
-  t.equal(taken[0].incarnation, 3, 'the newest first');
-  t.equal(queue.take(1, 4).length, 1, 'one record always fits');
+  t.equal(taken[0].incarnation, 3, 'the newest update comes first');
+  t.equal(queue.take(1, 4).length, 1, 'at least one record is returned');
 });
 
-t.test('news is sent a logarithmic number of times', async (t) => {
+t.test('retransmits: grows with the logarithm of the mesh size', async (t) => {
   t.same(
     [2, 9, 99, 999].map((members) => retransmits(4, members)),
     [2, 4, 8, 12],
   );
 });
 
-t.test('tombstones end by age too, also where nobody ends after them', async (t) => {
+t.test('Tombstones: expire by age, even if no new tombstone is added', async (t) => {
   const forgotten: string[] = [];
   const tombstones = new Tombstones(1000, 10, (nodeId) => void forgotten.push(nodeId));
   tombstones.add(record('a'), 0, true);
@@ -114,7 +114,7 @@ t.test('tombstones end by age too, also where nobody ends after them', async (t)
   t.same(
     tombstones.newest(9).map(({ nodeId }) => nodeId),
     ['c'],
-    'b was hearsay',
+    'b is omitted because it was never a known member',
   );
   tombstones.sweep(2500);
   t.same([forgotten, tombstones.size], [['a', 'b'], 1]);
@@ -122,7 +122,7 @@ t.test('tombstones end by age too, also where nobody ends after them', async (t)
   t.same([forgotten, tombstones.size], [['a', 'b', 'c'], 0]);
 });
 
-t.test('samples are distinct, within the list, and leave it alone', async (t) => {
+t.test('sample: returns distinct items and does not modify its input', async (t) => {
   const random = new SeededRandom(7);
   const items = ['a', 'b', 'c', 'd'];
   for (let i = 0; i < 100; i++) t.equal(new Set(sample(items, 3, random)).size, 3);
@@ -131,7 +131,7 @@ t.test('samples are distinct, within the list, and leave it alone', async (t) =>
   t.same(items, ['a', 'b', 'c', 'd']);
 });
 
-t.test('news goes to three members at a time, as often as the size of the mesh asks for', async (t) => {
+t.test('Gossiper: sends an update to three members per round, up to the retransmit limit', async (t) => {
   const { clock, pass } = testClock();
   const told: string[] = [];
   const spread = new Gossiper(PROFILES.lan, {
@@ -139,7 +139,7 @@ t.test('news goes to three members at a time, as often as the size of the mesh a
     random: new SeededRandom(1),
     others: () => ['b', 'c', 'd', 'e', 'f', 'g'],
     records: () => [],
-    // With one of them there is no session.
+    // Member b has no session.
     send: (nodeId, frame) => nodeId !== 'b' && frame.kind === 'gossip' && told.push(nodeId) > 0,
   });
   const run = (ms: number): number => {
@@ -147,7 +147,7 @@ t.test('news goes to three members at a time, as often as the size of the mesh a
     return new Set(told.splice(0)).size;
   };
   spread.add(record('x'));
-  t.equal(run(1000), 0, 'not before the start');
+  t.equal(run(1000), 0, 'nothing is sent before start()');
   spread.start();
   t.same([run(199), run(1), run(199), run(1), run(1000)], [0, 3, 0, 1, 0]);
   spread.add(record('x', 1));
@@ -157,7 +157,7 @@ t.test('news goes to three members at a time, as often as the size of the mesh a
   t.equal(run(1000), 0);
 });
 
-t.test('the whole table goes to one member now and then, who is to answer with its own', async (t) => {
+t.test('Gossiper: periodically starts a push/pull with one member', async (t) => {
   const { clock, pass } = testClock();
   const frames: MembershipFrame[] = [];
   const members = [record('a'), record('b')];
@@ -166,7 +166,7 @@ t.test('the whole table goes to one member now and then, who is to answer with i
     random: { fraction: () => 0.5, uint32: () => 0 },
     others: () => ['b', 'c'],
     records: () => members,
-    // There is a session with one of them.
+    // Only member b has a session.
     send: (nodeId, frame) => {
       if (nodeId === 'b') frames.push(frame);
       return nodeId === 'b';

@@ -4,9 +4,9 @@ import { View } from '../../../src/core/peers/view.js';
 import { record } from '../record.js';
 import { Flock, name } from './flock.js';
 
-/** Control messages per member and second of a mesh at rest. */
+/** Returns the control messages per member per second in an idle mesh. */
 function atRest(count: number): number {
-  // What all learned at the start is told once each, so that the mesh comes to rest soon; at rest there is nothing to tell.
+  // The low multiplier sends each initial update only once, so that the mesh becomes idle quickly.
   const flock = new Flock({ ...PROFILES.lan, retransmitMultiplier: 0.1 });
   flock.addAll(count);
   flock.run(3000);
@@ -17,14 +17,14 @@ function atRest(count: number): number {
   return sent / count / 30;
 }
 
-t.test('control messages per member at rest are the same from 10 to 500 members', async (t) => {
+t.test('Membership: the idle message rate per member is the same with 10 and 500 members', async (t) => {
   const few = atRest(10);
   const many = atRest(500);
-  t.ok(few > 1 && few < 4, `${few.toFixed(2)} per second among 10`);
-  t.ok(Math.abs(many / few - 1) < 0.2, `${many.toFixed(2)} per second among 500`);
+  t.ok(few > 1 && few < 4, `${few.toFixed(2)} messages per second with 10 members`);
+  t.ok(Math.abs(many / few - 1) < 0.2, `${many.toFixed(2)} messages per second with 500 members`);
 });
 
-t.test('a join among 500 makes one new ring however many join in the turn', async (t) => {
+t.test('Membership: 500 joins in one event-loop iteration cause one view change', async (t) => {
   const flock = new Flock();
   const a = flock.add('a');
   for (let i = 0; i < 500; i++) a.merge([record(name(i), { boot: i + 1 })]);

@@ -5,12 +5,12 @@ import { Flock, name } from './flock.js';
 
 const names = (members: readonly MemberRecord[]): string[] => members.map((member) => member.nodeId);
 
-t.test('a member counts in the view as soon as news tells of it, and the view is reported once per turn', async (t) => {
+t.test('Membership: adds gossiped members to the view and reports one change per event-loop iteration', async (t) => {
   const flock = new Flock();
   const a = flock.add('a');
   const records = ['b', 'c', 'd'].map((id) => flock.add(id).self());
   for (const record of records) a.merge([record]);
-  t.same(names(flock.viewOf(a).members), ['a'], 'the view stands still within the turn');
+  t.same(names(flock.viewOf(a).members), ['a'], 'the view does not change within the iteration');
   const before = flock.viewOf(a).digest;
   flock.endTurn();
   t.same(names(flock.viewOf(a).members), ['a', 'b', 'c', 'd']);
@@ -22,7 +22,7 @@ t.test('a member counts in the view as soon as news tells of it, and the view is
   t.equal(a.memberByBoot(records[1].boot)?.nodeId, 'c');
 });
 
-t.test('news spreads by gossip until all views have one digest', async (t) => {
+t.test('Membership: gossip spreads updates until all views have the same digest', async (t) => {
   const flock = new Flock();
   for (let i = 0; i < 12; i++) flock.add(name(i));
   for (let i = 1; i < 12; i++) flock.meet(name(0), name(i));
@@ -32,15 +32,15 @@ t.test('news spreads by gossip until all views have one digest', async (t) => {
   t.equal(flock.viewOf(flock.of(name(7)).membership).members.length, 12);
 });
 
-t.test('suspicion is not in the digest, generation, role and ring are', async (t) => {
+t.test('Membership: a role change alters the digest, but a suspicion does not', async (t) => {
   const flock = new Flock();
   const [a, b] = flock.addAll(3);
-  t.ok(b.turnInto('full'), 'it was only joining');
+  t.ok(b.turnInto('full'), 'the role changes for a joining member');
   t.notOk(b.turnInto('full'));
   a.merge([b.self()]);
   flock.endTurn();
   const digest = flock.viewOf(a).digest;
-  t.same(flock.viewOf(a).ring.owners('c'), [name(1)], 'the others are joining');
+  t.same(flock.viewOf(a).ring.owners('c'), [name(1)], 'joining members own no channels');
   a.merge([{ ...b.self(), state: 'suspect', accuser: name(2) }]);
   flock.endTurn();
   t.equal(flock.viewOf(a).digest, digest);
@@ -49,10 +49,10 @@ t.test('suspicion is not in the digest, generation, role and ring are', async (t
   flock.endTurn();
   t.not(flock.viewOf(a).digest, digest);
   t.equal(flock.viewOf(a).members.length, 3, 'a leaving member stays in the view');
-  t.notOk(flock.viewOf(a).ring.owners('c').includes(name(1)), 'but owns nothing');
+  t.notOk(flock.viewOf(a).ring.owners('c').includes(name(1)), 'a leaving member owns no channels');
 });
 
-t.test('a suspected member refutes with a higher incarnation', async (t) => {
+t.test('Membership: a suspect refutes the suspicion with a higher incarnation', async (t) => {
   const flock = new Flock();
   const [a, b, c] = flock.addAll(3);
   a.merge([{ ...b.self(), state: 'suspect', accuser: name(2) }]);
@@ -67,7 +67,7 @@ t.test('a suspected member refutes with a higher incarnation', async (t) => {
   );
 });
 
-t.test('who missed a refutation, hears it from the suspect when its news is over', async (t) => {
+t.test('Membership: a node resends its refutation to a member that gossips an outdated suspicion', async (t) => {
   const flock = new Flock();
   const [a, b] = flock.addAll(2);
   const suspected: MemberRecord = { ...b.self(), state: 'suspect', accuser: name(0) };
@@ -80,7 +80,7 @@ t.test('who missed a refutation, hears it from the suspect when its news is over
   t.equal(late.member(name(1))?.incarnation, 1);
 });
 
-t.test('a member declared dead comes back only under the next generation', async (t) => {
+t.test('Membership: a dead member can return only with the next generation', async (t) => {
   const flock = new Flock();
   const [a, b] = flock.addAll(3);
   flock.part(0, 1);
@@ -91,23 +91,23 @@ t.test('a member declared dead comes back only under the next generation', async
   t.ok(a.isTombstoned(identity));
   a.merge([{ ...identity, incarnation: 7 }]);
   flock.endTurn();
-  t.same(names(flock.viewOf(a).members), [name(0), name(2)], 'an incarnation does not raise the dead');
+  t.same(names(flock.viewOf(a).members), [name(0), name(2)], 'a higher incarnation does not override a death');
 
   b.accused(identity);
   t.equal(b.self().gen, 1);
   b.accused(identity);
-  t.equal(b.self().gen, 1, 'a second accusation of the same identity is old news');
+  t.equal(b.self().gen, 1, 'a second accusation of the same identity is ignored');
   t.notOk(a.isTombstoned(b.self()));
   a.merge([b.self()]);
   flock.endTurn();
   t.same(names(flock.viewOf(a).members), [name(0), name(1), name(2)]);
-  t.ok(a.isTombstoned(identity), 'the old identity stays out');
+  t.ok(a.isTombstoned(identity), 'the old identity is still rejected');
   t.equal(a.tombstoneCount(), 0);
   t.equal(flock.of(name(1)).counters.get('refutations_total death'), 1);
   t.equal(a.candidates().length, 0);
 });
 
-t.test('who is in touch with a member that others hold for dead keeps it, and lets it refute that', async (t) => {
+t.test('Membership: keeps a connected member that another node declared dead, and lets it refute the death', async (t) => {
   const flock = new Flock();
   const [a, b] = flock.addAll(3);
   a.merge([{ ...b.self(), state: 'dead', accuser: name(2) }]);
@@ -125,10 +125,10 @@ t.test('who is in touch with a member that others hold for dead keeps it, and le
   flock.run(PROFILES.lan.probeIntervalMs * 5);
   t.equal(a.member(name(1))?.state, 'suspect');
   a.merge([{ ...b.self(), state: 'dead', accuser: name(2) }]);
-  t.equal(a.member(name(1))?.state, 'dead', 'but not one that does not answer here either');
+  t.equal(a.member(name(1))?.state, 'dead', 'the death of a suspect is accepted');
 });
 
-t.test('who hears that a member is dead looks for itself at once, however many there are', async (t) => {
+t.test('Membership: probes a member immediately when it is reported dead, even in a large mesh', async (t) => {
   const flock = new Flock();
   const [a, b] = flock.addAll(100);
   flock.of(name(1)).silent = true;
@@ -137,7 +137,7 @@ t.test('who hears that a member is dead looks for itself at once, however many t
   t.match(a.member(name(1)), { state: 'suspect', accuser: name(0) });
 });
 
-t.test('a node that hears of its own death lives on under the next generation', async (t) => {
+t.test('Membership: a node refutes its own death with the next generation', async (t) => {
   const flock = new Flock();
   const [a, b, c] = flock.addAll(4);
   c.merge([{ ...a.self(), state: 'dead', accuser: name(3) }]);
@@ -145,11 +145,11 @@ t.test('a node that hears of its own death lives on under the next generation', 
   t.equal(a.self().gen, 1);
   t.equal(new Set([a, b, c].map((membership) => flock.viewOf(membership).digest)).size, 1);
   const replaced = flock.of(name(1)).changes.flatMap((change) => change.gone.map(({ how }) => how));
-  t.ok(replaced.includes('dead') || replaced.includes('replaced'), 'its old identity went first');
+  t.ok(replaced.includes('dead') || replaced.includes('replaced'), 'the old identity was removed from the view');
 });
 
 t.test(
-  'no generation and no incarnation that somebody makes up keeps a member out, or a later process of its name',
+  'Membership: no generation or incarnation value can lock out a member or its restarted process',
   async (t) => {
     for (const count of [2 ** 20, 2 ** 50, 2 ** 52 - 1, Number.MAX_SAFE_INTEGER, 2 ** 63, 2 ** 64]) {
       const flock = new Flock(PROFILES.local);
@@ -179,7 +179,7 @@ t.test(
   },
 );
 
-t.test('a restarted process replaces the one of its name, whichever boot number it drew', async (t) => {
+t.test('Membership: a restarted process replaces its predecessor regardless of its instance ID', async (t) => {
   for (const [old, fresh] of [
     [5, 9],
     [9, 5],
@@ -206,7 +206,7 @@ t.test('a restarted process replaces the one of its name, whichever boot number 
   }
 });
 
-t.test('a killed process whose host refuses connections is gone everywhere in under a second', async (t) => {
+t.test('Membership: all nodes remove a killed process within one second if its host refuses connections', async (t) => {
   for (const count of [2, 3, 10]) {
     const flock = new Flock();
     flock.addAll(count);
@@ -217,11 +217,11 @@ t.test('a killed process whose host refuses connections is gone everywhere in un
       t.equal(flock.viewOf(membership).members.length, count - 1, `${id} of ${count}`);
     }
     const whys = [...flock.birds.values()].map(({ membership }) => membership.whyGone(name(1)));
-    t.ok(whys.includes('its process is gone, nobody listens at its address'), `one of ${count} says why`);
+    t.ok(whys.includes('its process is gone, nobody listens at its address'), `one of ${count} nodes reports the refused connection`);
   }
 });
 
-t.test('one path that refuses does not kill a member that others reach', async (t) => {
+t.test('Membership: refused connections from one node do not remove a member that others can reach', async (t) => {
   const flock = new Flock();
   const [a] = flock.addAll(5);
   flock.noSession.add(`${name(0)}>${name(1)}`);
@@ -243,7 +243,7 @@ for (const [profile, count, limitMs] of [
   ['local', 3, 3000],
   ['lan', 2, 10_000],
 ] as const) {
-  t.test(`a silent host among ${count} is gone within ${limitMs} ms in profile ${profile}`, async (t) => {
+  t.test(`Membership: removes an unresponsive host from a mesh of ${count} within ${limitMs} ms in profile ${profile}`, async (t) => {
     for (let seed = 1; seed <= 30; seed++) {
       const flock = new Flock(PROFILES[profile], seed);
       flock.addAll(count);
@@ -257,7 +257,7 @@ for (const [profile, count, limitMs] of [
   });
 }
 
-t.test('a quiet mesh declares nobody dead, and loses no member to a slow network', async (t) => {
+t.test('Membership: declares no member dead in an idle mesh with high latency', async (t) => {
   const flock = new Flock();
   flock.latencyMs = 100;
   flock.addAll(10);
@@ -269,7 +269,7 @@ t.test('a quiet mesh declares nobody dead, and loses no member to a slow network
     );
 });
 
-t.test('one probe serves both of a pair, and lasts for three intervals', async (t) => {
+t.test('Membership: sends about one probe per pair every three intervals in a small mesh', async (t) => {
   for (const [count, pairs] of [
     [2, 1],
     [3, 3],
@@ -282,11 +282,11 @@ t.test('one probe serves both of a pair, and lasts for three intervals', async (
     flock.run(300_000);
     const tables = 2 * 10 * count;
     const probes = (sent() - before - tables) / 2;
-    t.ok(probes <= pairs * 100 * 1.1, `${probes} probes in 300 intervals among ${count}`);
+    t.ok(probes <= pairs * 100 * 1.1, `${probes} probes in 300 intervals with ${count} members`);
   }
 });
 
-t.test('two members that cannot reach each other stay members while a third reaches both', async (t) => {
+t.test('Membership: indirect probes keep two members alive that cannot reach each other', async (t) => {
   const flock = new Flock();
   flock.addAll(4);
   flock.noSession.add(`${name(0)}>${name(1)}`);
@@ -299,7 +299,7 @@ t.test('two members that cannot reach each other stay members while a third reac
     );
 });
 
-t.test('a member that hears but is not heard is suspected, and dies', async (t) => {
+t.test('Membership: declares a member dead if it can receive but not send', async (t) => {
   const flock = new Flock();
   flock.addAll(4);
   for (let i = 1; i < 4; i++) flock.cut.add(`${name(0)}>${name(i)}`);
@@ -307,7 +307,7 @@ t.test('a member that hears but is not heard is suspected, and dies', async (t) 
   t.same(names(flock.viewOf(flock.of(name(2)).membership).members), [name(1), name(2), name(3)]);
 });
 
-t.test('a process that stood still blames nobody when it goes on', async (t) => {
+t.test('Membership: declares no member dead after the local process was paused', async (t) => {
   const flock = new Flock();
   const [a] = flock.addAll(3);
   a.merge([{ ...flock.of(name(1)).membership.self(), state: 'suspect', accuser: name(2) }]);
@@ -320,7 +320,7 @@ t.test('a process that stood still blames nobody when it goes on', async (t) => 
   );
 });
 
-t.test('a graceful leave: leaving, then left, and nobody holds it for dead', async (t) => {
+t.test('Membership: a graceful leave changes the role to leaving and then the state to left', async (t) => {
   const flock = new Flock();
   const [a, b] = flock.addAll(5);
   b.turnInto('full');
@@ -340,11 +340,11 @@ t.test('a graceful leave: leaving, then left, and nobody holds it for dead', asy
       ['left'],
     );
   }
-  t.same(a.candidates(), [], 'who left is not dialed again');
+  t.same(a.candidates(), [], 'a member that left is not dialed again');
 });
 
 t.test(
-  'a member that comes back from the dead is told apart, and not blamed for a probe of what it was before',
+  'Membership: reports a member that refutes its death as returned, and ignores failed probes of its old generation',
   async (t) => {
     for (let ms = 50; ms < 3000; ms += 50) {
       const flock = new Flock(PROFILES.lan, ms);
@@ -365,7 +365,7 @@ t.test(
   },
 );
 
-t.test('candidates are dead members and seeds that no live member has', async (t) => {
+t.test('Membership: reconnect candidates are dead members and seeds, except the addresses of live members', async (t) => {
   const flock = new Flock();
   const [a, b] = flock.addAll(3);
   flock.part(0, 1);
@@ -373,7 +373,7 @@ t.test('candidates are dead members and seeds that no live member has', async (t
   t.same(a.candidates(['n-000:6788', 'n-002:6788', 'seed:1', 'n-001:6788']), ['seed:1', 'n-001:6788']);
 });
 
-t.test('a healed partition: each side learns what was said of it, and all meet under one digest', async (t) => {
+t.test('Membership: all views converge after a partition heals', async (t) => {
   for (let seed = 1; seed <= 20; seed++) {
     const flock = new Flock(PROFILES.local, seed);
     flock.addAll(6);
@@ -389,7 +389,7 @@ t.test('a healed partition: each side learns what was said of it, and all meet u
       right.map((id) => `${id}:6788`),
     );
     flock.noSession.clear();
-    // As the mesh does: each dials one that it lost, now and then. News that somebody missed comes with the next exchange of tables.
+    // As in a real mesh, each node periodically dials one lost member. Push/pull repairs any missed updates.
     for (let round = 0; round < 30; round++) {
       for (const [id, { membership }] of flock.birds) {
         for (const address of membership.candidates().slice(0, 1)) flock.meet(id, address.split(':')[0]);
@@ -402,7 +402,7 @@ t.test('a healed partition: each side learns what was said of it, and all meet u
   }
 });
 
-t.test('records since a count are those that changed, and all of them for a stranger', async (t) => {
+t.test('Membership: recordsSince() returns the changed records, or all records for a count of 0', async (t) => {
   const flock = new Flock();
   const [a, b] = flock.addAll(4);
   const count = a.changeCount();
@@ -420,7 +420,7 @@ t.test('records since a count are those that changed, and all of them for a stra
   t.same(names(a.recordsSince(count)), [name(1), 'x', 'y']);
 });
 
-t.test('who joins goes far above an earlier process of its name, and no further for older news', async (t) => {
+t.test('Membership: a joining node starts 1,000 generations above its predecessor and ignores older records', async (t) => {
   const flock = new Flock();
   const a = flock.add('a', 5);
   flock.of('a').ready = false;
@@ -435,28 +435,28 @@ t.test('who joins goes far above an earlier process of its name, and no further 
 });
 
 t.test(
-  'who is ready gives way to a living process of its name elsewhere that outranks it, and to no other',
+  'Membership: a ready node is replaced only by an overriding live process at another address',
   async (t) => {
     const flock = new Flock();
     const a = flock.add('a', 5);
     const other: MemberRecord = { ...a.self(), boot: 4, address: 'elsewhere:1' };
     a.merge([other]);
-    t.same([a.self().gen, flock.of('a').successors], [0, []], 'it is outranked itself');
+    t.same([a.self().gen, flock.of('a').successors], [0, []], 'a record with lower precedence is ignored');
     a.merge([{ ...other, boot: 6 }]);
     t.same([a.self().gen, flock.of('a').successors], [0, ['elsewhere:1']]);
     a.merge([{ ...other, boot: 6, state: 'dead' }]);
-    t.equal(a.self().gen, 1000, 'that one is dead');
+    t.equal(a.self().gen, 1000, 'a dead process is superseded');
     a.merge([{ ...a.self(), boot: 7, gen: 1001 }]);
-    t.equal(a.self().gen, 2001, 'nobody else can live at its own address');
+    t.equal(a.self().gen, 2001, 'a process at this node\'s own address is superseded');
     t.equal(flock.of('a').successors.length, 1);
   },
 );
 
-t.test('a name is open to who lives under it, to its next generation, and to a process far above it', async (t) => {
+t.test('Membership: admits a node ID\'s current identity, its next generation, and a new process 1,000 generations higher', async (t) => {
   const flock = new Flock();
   const a = flock.add('a');
   const b: MemberRecord = { ...a.self(), nodeId: 'b', boot: 5, gen: 2 };
-  t.notOk(a.isTombstoned(b), 'nobody had it');
+  t.notOk(a.isTombstoned(b), 'an unknown node ID is admitted');
   a.merge([b]);
   const isClosed = (boot: number, gen: number): boolean => a.isTombstoned({ nodeId: 'b', boot, gen });
   t.same(
@@ -465,7 +465,7 @@ t.test('a name is open to who lives under it, to its next generation, and to a p
   );
 });
 
-t.test('a suspect is told as soon as there is a session with it again, and refutes at once', async (t) => {
+t.test('Membership: notifies a suspect when its session is restored, so that it refutes immediately', async (t) => {
   const flock = new Flock();
   const [a, b] = flock.addAll(3);
   flock.run(20_000);
@@ -477,7 +477,7 @@ t.test('a suspect is told as soon as there is a session with it again, and refut
   t.equal(flock.of(name(2)).membership.self().incarnation, 0);
 });
 
-t.test('who has left says no more, whatever is said of it', async (t) => {
+t.test('Membership: a node that has left sends nothing and refutes nothing', async (t) => {
   const flock = new Flock();
   const [a, b] = flock.addAll(2);
   a.left();
@@ -491,7 +491,7 @@ t.test('who has left says no more, whatever is said of it', async (t) => {
   t.equal(b.whyGone(name(0)), 'it said goodbye');
 });
 
-t.test('an end that came by hearsay keeps the identity out but is not passed on', async (t) => {
+t.test('Membership: stores the tombstone of an unknown node but does not pass it on', async (t) => {
   const flock = new Flock();
   const [a, b] = flock.addAll(2);
   const ghost: MemberRecord = { ...b.self(), nodeId: 'ghost', boot: 99, state: 'dead' };
@@ -499,10 +499,10 @@ t.test('an end that came by hearsay keeps the identity out but is not passed on'
   t.ok(a.isTombstoned(ghost));
   t.notOk(names(a.records()).includes('ghost'));
   a.merge([{ ...ghost, nodeId: 'guest', boot: 98, state: 'left' }]);
-  t.same(flock.of(name(0)).strangers, ['ghost'], 'who left is missed by nobody');
+  t.same(flock.of(name(0)).strangers, ['ghost'], 'only the death is reported, not the graceful leave');
 });
 
-t.test('tombstones are bounded', async (t) => {
+t.test('Membership: limits the number of tombstones', async (t) => {
   const flock = new Flock({ ...PROFILES.lan, tombstones: 10 });
   const a = flock.add('a');
   for (let i = 0; i < 50; i++) {
@@ -515,7 +515,7 @@ t.test('tombstones are bounded', async (t) => {
   t.ok(a.member(name(40)));
 });
 
-t.test('a suspicion that others confirm ends sooner, and one accuser counts once', async (t) => {
+t.test('Membership: confirmations shorten a suspicion, and each accuser counts once', async (t) => {
   for (const [accusers, isDead] of [
     [['x', 'x', 'x'], false],
     [['x', 'y', 'z'], true],
@@ -533,7 +533,7 @@ t.test('a suspicion that others confirm ends sooner, and one accuser counts once
   }
 });
 
-t.test('a host that refused is given its time when there is a session with it again', async (t) => {
+t.test('Membership: a restored session cancels the short timeout after a refused connection', async (t) => {
   for (const isBack of [true, false]) {
     const flock = new Flock();
     const [a] = flock.addAll(2);
@@ -544,11 +544,11 @@ t.test('a host that refused is given its time when there is a session with it ag
     t.equal(a.member(name(1))?.state, isBack ? 'suspect' : 'dead');
     a.stop();
     flock.run(60_000);
-    t.equal(a.member(name(1))?.state, isBack ? 'suspect' : 'dead', 'who has stopped judges nobody');
+    t.equal(a.member(name(1))?.state, isBack ? 'suspect' : 'dead', 'a stopped node declares no member dead');
   }
 });
 
-t.test('who is told a whole table learns it, and answers with its own', async (t) => {
+t.test('Membership: merges a pushed state and responds with its own', async (t) => {
   const flock = new Flock();
   const [a, b] = [flock.add('a'), flock.add('b')];
   a.apiAt('api:1');

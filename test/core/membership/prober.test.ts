@@ -1,4 +1,4 @@
-/** Probes, one step at a time. What a mesh makes of them: membership.test.ts. */
+/** Tests the prober step by step. membership.test.ts tests its effect on a mesh. */
 import t from 'tap';
 import type { MembershipFrame } from '../../../src/core/frames/index.js';
 import { LocalHealth } from '../../../src/core/membership/local-health.js';
@@ -6,7 +6,10 @@ import { Prober } from '../../../src/core/membership/prober.js';
 import { PROFILES } from '../../../src/core/membership/timing-profiles.js';
 import { testClock } from '../test-clock.js';
 
-/** A node that probes `names` every second from 500 ms on; `linked` are those that it has a session with. */
+/**
+ * Creates a prober that probes one of `names` every second, starting at 500 ms. `linked` holds the members that have a
+ * session.
+ */
 function probing(...names: string[]) {
   const { time, host, clock, pass } = testClock();
   const linked = new Set(names);
@@ -31,13 +34,13 @@ function probing(...names: string[]) {
       return `${to} ${frame.kind}${target}`;
     });
   };
-  /** By default through a helper, which tells nothing of when the member itself was heard. */
+  /** Delivers an ack. By default it is indirect, so it does not count as direct contact with the member. */
   const ack = (seq: number, from = 'helper'): void => prober.received(from, { kind: 'pingAck', seq, updates: [] });
   const said = (): string[] => found.splice(0);
   return { prober, health, host, time, dice, names, linked, run, ack, said };
 }
 
-t.test('one member after the other is probed, each once in a round', async (t) => {
+t.test('Prober: probes each member once per round', async (t) => {
   const { prober, run, ack, said } = probing('a', 'b', 'c');
   prober.start();
   t.same(run(499), []);
@@ -49,12 +52,12 @@ t.test('one member after the other is probed, each once in a round', async (t) =
   }
   t.same(new Set(order.slice(0, 3)), new Set(['a ping', 'b ping', 'c ping']));
   t.same(new Set(order.slice(3)), new Set(['a ping', 'b ping', 'c ping']));
-  t.equal(said().length, 6, 'an answer counts once');
+  t.equal(said().length, 6, 'a duplicate ack is ignored');
   prober.stop();
   t.same(run(5000), []);
 });
 
-t.test('who is to be looked at soon is probed next, once; who joins has its place in the same round', async (t) => {
+t.test('Prober: probes an urgent member next, and adds a new member to the current round', async (t) => {
   const { prober, names, linked, run, ack } = probing('a', 'b', 'c');
   let seq = 0;
   const next = (count: number): string[] => {
@@ -76,7 +79,7 @@ t.test('who is to be looked at soon is probed next, once; who joins has its plac
   t.same([first, ...next(3)].sort(), ['a ping', 'b ping', 'c ping', 'd ping']);
 });
 
-t.test('who does not answer is probed through others, and is silent when they have no answer either', async (t) => {
+t.test('Prober: probes indirectly after a timeout, and reports a failure if that also fails', async (t) => {
   const { prober, health, run, ack, said } = probing('a', 'b');
   prober.start();
   const [first] = run(500);
@@ -89,18 +92,18 @@ t.test('who does not answer is probed through others, and is silent when they ha
   t.same(said(), []);
   run(1);
   t.same(said(), [`${target} silent`]);
-  t.equal(health.stretch, 1, 'its helper answered: this node is well');
+  t.equal(health.stretch, 1, 'a nack shows that this node is healthy');
   run(500);
   ack(2);
   t.equal(said().length, 1);
   run(500);
   run(1000);
-  t.equal(health.stretch, 2, 'a helper that keeps silent accuses this node');
-  t.equal(run(999).filter((text) => text.endsWith('ping')).length, 0, 'and it probes half as often');
+  t.equal(health.stretch, 2, 'a missed nack raises the local health multiplier');
+  t.equal(run(999).filter((text) => text.endsWith('ping')).length, 0, 'the probe interval doubles');
 });
 
 t.test(
-  'a process that stood still blames nobody, and one without a session is asked for at others at once',
+  'Prober: ignores a probe that spans a local stall, and probes a member without a session indirectly',
   async (t) => {
     const { prober, health, host, time, linked, run, said } = probing('a', 'b');
     prober.start();
@@ -108,7 +111,7 @@ t.test(
     host.stalledUntil = time.now + 1500;
     run(1500);
     t.same(said(), []);
-    t.ok(health.stretch > 1, 'it doubts itself');
+    t.ok(health.stretch > 1, 'a stall raises the local health multiplier');
     prober.stop();
     const other = probing('a', 'b');
     other.linked.delete('a');
@@ -120,18 +123,18 @@ t.test(
     late.prober.joined('a');
     late.prober.probeSoon('a');
     late.prober.start();
-    t.same(late.run(500), [], 'its session may be about to begin');
+    t.same(late.run(500), [], 'a new member is not probed during its grace period');
     late.run(2000);
     late.prober.probeSoon('a');
     late.run(1000);
     late.prober.probeSoon('a');
-    t.ok(late.run(1000).includes('b pingRequest of a'), 'it had its time');
+    t.ok(late.run(1000).includes('b pingRequest of a'), 'the member is probed after its grace period');
     t.equal(linked.size, 2);
   },
 );
 
 t.test(
-  'who gets a link again is asked again over it: the question may have gone down with the one before',
+  'Prober: repeats an unanswered ping when the link is restored',
   async (t) => {
     const { prober, linked, run, ack, said } = probing('a');
     linked.delete('a');
@@ -146,7 +149,7 @@ t.test(
   },
 );
 
-t.test('a node answers probes, and makes them for others: it says soon when nobody is there', async (t) => {
+t.test('Prober: answers pings, performs indirect probes and sends a nack if the target does not respond', async (t) => {
   const { prober, linked, run, ack, said } = probing('a', 'b', 'c');
   prober.received('a', { kind: 'ping', seq: 7, updates: [] });
   t.same(run(0), ['a pingAck']);
@@ -159,7 +162,7 @@ t.test('a node answers probes, and makes them for others: it says soon when nobo
   ask('b');
   ack(2, 'b');
   t.same(run(1000), ['b ping', 'a pingAck']);
-  t.same(said(), [], 'it was not this node that wanted to know');
+  t.same(said(), [], 'an indirect probe for another member reports no local result');
   linked.delete('c');
   ask('c');
   t.same(run(0), ['a pingNack']);
@@ -169,7 +172,7 @@ t.test('a node answers probes, and makes them for others: it says soon when nobo
 });
 
 t.test(
-  'who was heard within three intervals is there, and whom others suspect is looked at by about six',
+  'Prober: skips members heard from within three intervals, and about six members probe a new suspect',
   async (t) => {
     const { prober, run, ack } = probing('a');
     prober.start();
@@ -180,7 +183,7 @@ t.test(
     t.same(run(1), ['a ping']);
     ack(1, 'a');
     t.same(run(2999), []);
-    t.same(run(1), ['a ping'], 'and so is who has answered');
+    t.same(run(1), ['a ping'], 'an ack also postpones the next probe');
     const names = Array.from({ length: 20 }, (_, i) => `n${i}`);
     const looks = [0.29, 0.3].map((at) => {
       const all = probing(...names);

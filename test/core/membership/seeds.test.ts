@@ -1,4 +1,4 @@
-/** How often the names of seeds are looked up, and what they stand for. */
+/** Creates Seeds with a stub resolver. `run` advances the clock and returns the times of the lookups. */
 import t from 'tap';
 import { Seeds } from '../../../src/core/membership/seeds.js';
 import type { Resolution } from '../../../src/core/ports.js';
@@ -32,7 +32,7 @@ function looking(seeds: string[], resolve: (text: string) => Resolution, state: 
 }
 const there = (...addresses: string[]): Resolution => ({ ok: true, addresses });
 
-t.test('names are looked up again soon while a node joins, later while it is alone, seldom in a mesh', async (t) => {
+t.test('Seeds: resolves names most often while joining, less often while alone, and rarely in a mesh', async (t) => {
   for (const [state, looks] of [
     ['joining', [0, 1000, 2000]],
     ['alone', [0, 5000, 10_000]],
@@ -46,7 +46,7 @@ t.test('names are looked up again soon while a node joins, later while it is alo
 });
 
 t.test(
-  'a name that cannot be resolved is tried again with growing pauses, and goes on to mean what it meant',
+  'Seeds: retries a failed lookup with exponential backoff and keeps the last resolved addresses',
   async (t) => {
     let isDown = true;
     const resolve = (): Resolution => (isDown ? { ok: false, why: 'no such name' } : there('1.1.1.1:1'));
@@ -60,11 +60,11 @@ t.test(
     isDown = true;
     run(5000);
     t.same([all.addresses(), all.problems()], [['1.1.1.1:1'], []]);
-    t.equal(found.filter((addresses) => addresses !== '').length, 1, 'found once');
+    t.equal(found.filter((addresses) => addresses !== '').length, 1, 'the address is reported once');
   },
 );
 
-t.test('each address is there once, whoever stands for it, and only new ones are told', async (t) => {
+t.test('Seeds: deduplicates addresses and reports only new ones', async (t) => {
   let next = ['x:1', 'y:1'];
   const { all, found, run } = looking(['a:1', 'b:1', 'a:1'], () => there(...next), 'joining');
   t.equal(all.count, 2);

@@ -1,9 +1,11 @@
-/** When an address is dialed again. */
+/** Tests the dialer's retry schedule. */
 import t from 'tap';
 import { Dialer } from '../../../src/core/peers/dialer.js';
 import { testClock } from '../test-clock.js';
 
-/** A dialer whose dials end in `fail` or `succeed`; says when it dialed what. */
+/**
+ * Creates a dialer. `end` finishes a dial, and `run` advances the clock and returns the time and address of each dial.
+ */
 function dialing(wanted: (address: string) => boolean) {
   const { clock, pass } = testClock();
   const dials: string[] = [];
@@ -33,7 +35,7 @@ function dialing(wanted: (address: string) => boolean) {
   return { dialer, end, run };
 }
 
-t.test('pauses between dials double up to the longest one, and begin anew after a success', async (t) => {
+t.test('Dialer: doubles the retry delay up to the maximum and resets it after a success', async (t) => {
   const { dialer, end, run } = dialing(() => true);
   dialer.want('a');
   dialer.want('a');
@@ -56,7 +58,7 @@ t.test('pauses between dials double up to the longest one, and begin anew after 
   t.same(run(1), ['11200 a']);
 });
 
-t.test('an address that nobody wants is dialed once, as a favour, and some stray one now and then', async (t) => {
+t.test('Dialer: dials an unwanted address once on request, and a reconnect candidate periodically', async (t) => {
   const { dialer, end, run } = dialing(() => false);
   dialer.want('a');
   t.same(run(0), []);

@@ -3,19 +3,19 @@ import { LostInstances } from '../../../src/core/peers/lost-instances.js';
 
 const one = (boot: number, nodeId = 'n1') => ({ nodeId, boot, gen: 0 });
 
-t.test('a process that follows a lost one of its name is known for that, once', async (t) => {
+t.test('LostInstances: reports once that a process replaces a lost instance of the same node', async (t) => {
   const absences = new LostInstances();
   t.notOk(absences.follows(one(1)));
   absences.ended(one(1));
   absences.ended(one(1));
-  t.notOk(absences.follows(one(2, 'n2')), 'another name');
+  t.notOk(absences.follows(one(2, 'n2')), 'another node ID is not affected');
   t.ok(absences.follows(one(2)));
   t.notOk(absences.follows(one(3)));
   absences.ended(one(1));
-  t.notOk(absences.follows(one(1)), 'the same process is back');
+  t.notOk(absences.follows(one(1)), 'a returning process does not replace itself');
 });
 
-t.test('who said goodbye was not lost, whether that was heard before its end or after', async (t) => {
+t.test('LostInstances: ignores an instance that left gracefully, whether the goodbye arrives before or after its removal', async (t) => {
   const absences = new LostInstances();
   absences.saidGoodbye(one(1));
   absences.ended(one(1));
@@ -23,13 +23,13 @@ t.test('who said goodbye was not lost, whether that was heard before its end or 
   absences.ended(one(3));
   absences.ended(one(4));
   absences.saidGoodbye(one(4));
-  t.ok(absences.follows(one(5)), 'the one before was lost');
+  t.ok(absences.follows(one(5)), 'the earlier instance is still lost');
   absences.ended(one(6));
   absences.saidGoodbye(one(6));
   t.notOk(absences.follows(one(7)));
 });
 
-t.test('the oldest names are forgotten first', async (t) => {
+t.test('LostInstances: evicts the oldest node ID at the limit', async (t) => {
   const absences = new LostInstances();
   for (let i = 0; i < 4097; i++) absences.ended(one(1, `n${i}`));
   t.same(

@@ -1,4 +1,4 @@
-/** What an outbox hands to its link, and when; what it counts and answers: outbox.test.ts. */
+/** Tests when an outbox writes to its link. Acknowledgements and counts are tested in outbox.test.ts. */
 import t from 'tap';
 import type { ControlFrame, DataFrame, Frame } from '../../../src/core/frames/index.js';
 import type { PublishResult } from '../../../src/core/message.js';
@@ -8,7 +8,10 @@ import { PublishTracker } from '../../../src/core/peers/publish-tracker.js';
 const control = (id: number): ControlFrame => ({ kind: 'leaseAck', id });
 const loose = (id: number): DataFrame => ({ kind: 'canary', id });
 
-/** An outbox in a session. `sent` has each batch as its lane and its frames; lanes in `full` take one batch, and no more. */
+/**
+ * Creates an outbox with an open session. `sent` records each batch. A lane in `full` reports backpressure after each
+ * batch.
+ */
 function laned(limits = { queueFrames: 10_000, queueBytes: 1e9 }) {
   const sent: { lane: string; frames: readonly Frame[] }[] = [];
   const full = new Set<string>();
@@ -45,7 +48,7 @@ function laned(limits = { queueFrames: 10_000, queueBytes: 1e9 }) {
 }
 
 t.test(
-  'what waits asks for the end of the turn, and leaves then as one batch for each lane, small frames first',
+  'Outbox: requests a flush for queued frames and sends one batch per lane, unsequenced frames first',
   async (t) => {
     const { outbox, publish, woken, batches } = laned();
     publish();
@@ -59,11 +62,11 @@ t.test(
     t.same(batches(), ['control: leaseAck', 'data: canary publish']);
     t.equal(outbox.waiting, 0);
     outbox.flush(1, 0);
-    t.same(batches(), [], 'nothing is left');
+    t.same(batches(), [], 'the second flush sends nothing');
   },
 );
 
-t.test('a full lane holds back what is its own alone, and since when is known', async (t) => {
+t.test('Outbox: a full lane holds back only its own frames and records when it stalled', async (t) => {
   const { outbox, full, publish, woken, batches } = laned();
   full.add('control');
   outbox.sendControl(control(1));
@@ -77,7 +80,7 @@ t.test('a full lane holds back what is its own alone, and since when is known', 
   publish();
   outbox.flush(1, 30);
   t.same(batches(), ['control: leaseAck', 'data: publish']);
-  t.equal(outbox.stalledSince, 10, 'the one that was first');
+  t.equal(outbox.stalledSince, 10, 'the earlier stall time is reported');
   t.notOk(outbox.takesData);
   full.clear();
   woken();
@@ -91,7 +94,7 @@ t.test('a full lane holds back what is its own alone, and since when is known', 
   t.same(batches(), ['data: publish']);
 });
 
-t.test('a full lane on which something is still answered is slow, not stalled', async (t) => {
+t.test('Outbox: a response from the peer restarts the stall time of a full data lane', async (t) => {
   const { outbox, full, publish } = laned();
   full.add('data');
   publish();
@@ -105,7 +108,7 @@ t.test('a full lane on which something is still answered is slow, not stalled', 
   t.equal(outbox.stalledSince, null);
 });
 
-t.test('a batch has at most 4,096 publishes, and ends with the one that makes a megabyte full', async (t) => {
+t.test('Outbox: ends a batch at 4,096 publishes or when it reaches 1 MiB', async (t) => {
   const { outbox, sent, publish } = laned();
   const lengths = (): number[] => sent.splice(0).map(({ frames }) => frames.length);
   for (let i = 0; i < 5000; i++) publish();
@@ -116,7 +119,7 @@ t.test('a batch has at most 4,096 publishes, and ends with the one that makes a 
   t.same(lengths(), [2, 2, 1]);
 });
 
-t.test('a publish takes 64 bytes beside its own until it is acknowledged; what does not fit is refused', async (t) => {
+t.test('Outbox: charges 64 bytes of overhead per unacknowledged publish and refuses publishes over the limit', async (t) => {
   const { outbox, publish } = laned({ queueFrames: 100, queueBytes: 300 });
   t.ok(publish(135));
   t.ok(publish(35));
@@ -124,7 +127,7 @@ t.test('a publish takes 64 bytes beside its own until it is acknowledged; what d
   t.notOk(publish(0));
   outbox.flush(1, 0);
   t.ok(outbox.delivered(1, [1, 1, 0]));
-  t.equal(outbox.bytes, 164, 'half of it was free, and there was room to say what was refused');
+  t.equal(outbox.bytes, 164, 'a dropped frame is queued once half of the queue is free');
   t.notOk(publish(100));
   outbox.flush(1, 0);
   t.ok(outbox.delivered(2, [2, 0, 0]));
@@ -134,12 +137,12 @@ t.test('a publish takes 64 bytes beside its own until it is acknowledged; what d
 });
 
 t.test(
-  'a queue that was full takes nothing until half of it is free, so that a slow link makes few gaps',
+  'Outbox: refuses publishes after an overflow until half of the queue is free, so that a slow link causes few gaps',
   async (t) => {
     const { outbox, sent, publish } = laned({ queueFrames: 10, queueBytes: 1e9 });
     for (let i = 0; i < 11; i++) publish();
     outbox.flush(1, 0);
-    // Twice as many are published as the link carries.
+    // Publish at twice the rate of the link.
     for (let i = 0; i < 100; i++) {
       outbox.delivered(i + 1, [1, 1, 0]);
       publish();
@@ -148,12 +151,12 @@ t.test(
     }
     const frames = sent.flatMap((batch) => batch.frames);
     const gaps = frames.filter(({ kind }) => kind === 'dropped').length;
-    t.ok(gaps >= 8 && gaps <= 12, `${gaps} gaps for ${outbox.refused} refused`);
+    t.ok(gaps >= 8 && gaps <= 12, `${gaps} gaps for ${outbox.refused} refused publishes`);
     t.ok(outbox.refused > 80);
   },
 );
 
-t.test('of too many refused publishes the channels are not named', async (t) => {
+t.test('Outbox: omits the channel names from a dropped frame for more than 64 publishes', async (t) => {
   const { outbox, sent, publish } = laned({ queueFrames: 1, queueBytes: 1e9 });
   for (const [channels, named] of [
     [64, 64],
@@ -172,7 +175,7 @@ t.test('of too many refused publishes the channels are not named', async (t) => 
   }
 });
 
-t.test('thousands of publishes under way keep their order, their numbers and their counts', async (t) => {
+t.test('Outbox: preserves the order, sequence numbers and counts of thousands of in-flight publishes', async (t) => {
   const { outbox, results, publish } = laned();
   let first = 1;
   for (let round = 0; round < 6; round++) {
@@ -190,13 +193,13 @@ t.test('thousands of publishes under way keep their order, their numbers and the
   );
 });
 
-t.test('who does not answer counts with as many subscribers as it had last', async (t) => {
+t.test('Outbox: counts a timed-out publish as failed for the peer\'s last known number of subscribers', async (t) => {
   const { outbox, results, row, publish } = laned();
   publish();
   t.ok(outbox.expire(100, 1000));
   publish();
   outbox.flush(1, 200);
-  t.ok(outbox.expire(1100, 1000), 'there is a later one');
+  t.ok(outbox.expire(1100, 1000), 'a later publish is still pending');
   t.same(results, [{ success: 0, fail: 5, unconfirmed: ['peer'] }]);
   outbox.delivered(1, [1, 2, 1]);
   t.equal(row.lastCount, 3);
@@ -205,7 +208,7 @@ t.test('who does not answer counts with as many subscribers as it had last', asy
 });
 
 t.test(
-  'what comes again in a new session, or not at all, says nothing of how many subscribers there are',
+  'Outbox: resent and discarded publishes do not update the last known subscriber count',
   async (t) => {
     const { outbox, row, publish } = laned();
     publish();
@@ -222,7 +225,7 @@ t.test(
 );
 
 t.test(
-  'what waited for a peer that does not come back is given up, and the next session begins behind it',
+  'Outbox: starts the next session after the publishes that were discarded',
   async (t) => {
     const { outbox, sent, publish } = laned();
     publish();

@@ -8,7 +8,7 @@ import type { Lane } from '../../../src/core/ports.js';
 
 const LIMITS = { queueFrames: 5, queueBytes: 100_000 };
 
-/** An outbox whose link keeps what it is given. */
+/** Creates an outbox whose link records the data frames. */
 function outboxOf(epoch = 7) {
   const sent: DataFrame[] = [];
   const links = {
@@ -32,7 +32,7 @@ function outboxOf(epoch = 7) {
   return { outbox, sent, results, publish, seqs };
 }
 
-t.test('publishes of a turn leave as one batch and their counts come back to each', async (t) => {
+t.test('Outbox: sends queued publishes in order and reports the delivery counts of each', async (t) => {
   const { outbox, results, publish, seqs } = outboxOf();
   outbox.sessionBegins(0, 0);
   for (const channel of ['a', 'b', 'c']) t.ok(publish(channel));
@@ -49,24 +49,24 @@ t.test('publishes of a turn leave as one batch and their counts come back to eac
   );
   t.equal(outbox.frames, 0);
   t.equal(outbox.bytes, 0);
-  t.notOk(outbox.expire(0, 10), 'nobody is waited for');
+  t.notOk(outbox.expire(0, 10), 'no publish is pending');
 });
 
-t.test('counts that do not fit what was sent are refused, and none of them is applied', async (t) => {
+t.test('Outbox: rejects an acknowledgement that does not match the frames sent, and applies none of its counts', async (t) => {
   const { outbox, publish, results } = outboxOf();
   outbox.sessionBegins(0, 0);
   publish('a');
   outbox.flush(1, 0);
   publish('b');
-  t.notOk(outbox.delivered(2, [1, 0, 0]), 'not the oldest');
-  t.notOk(outbox.delivered(1, [2, 0, 0]), 'more than was sent');
-  t.notOk(outbox.delivered(1, [1, 9, 0, 1, 0, 0]), 'more than was sent, in its second triple');
-  t.notOk(outbox.delivered(1, [1, 0]), 'no triple');
-  t.same(results, [], 'nobody has been told anything yet');
+  t.notOk(outbox.delivered(2, [1, 0, 0]), 'it must start at the oldest frame');
+  t.notOk(outbox.delivered(1, [2, 0, 0]), 'it must not cover unsent frames');
+  t.notOk(outbox.delivered(1, [1, 9, 0, 1, 0, 0]), 'its second triple must not cover unsent frames');
+  t.notOk(outbox.delivered(1, [1, 0]), 'it must consist of triples');
+  t.same(results, [], 'no publish has completed');
   t.ok(outbox.delivered(1, [1, 0, 0]));
 });
 
-t.test('over the bound a publish is refused, and the next frame says how many and of which channels', async (t) => {
+t.test('Outbox: refuses publishes over the limit and reports their number and channels before the next publish', async (t) => {
   const { outbox, sent, publish } = outboxOf();
   outbox.sessionBegins(0, 0);
   for (let i = 0; i < 5; i++) t.ok(publish(`c${i}`));
@@ -86,7 +86,7 @@ t.test('over the bound a publish is refused, and the next frame says how many an
   );
 });
 
-t.test('what is not answered in time is unconfirmed, and counts that come later change nothing', async (t) => {
+t.test('Outbox: reports a timed-out publish as unconfirmed and ignores its late counts', async (t) => {
   const { outbox, results, publish } = outboxOf();
   outbox.sessionBegins(0, 0);
   publish('a');
@@ -102,7 +102,7 @@ t.test('what is not answered in time is unconfirmed, and counts that come later 
   t.equal(results.length, 2);
 });
 
-t.test('nothing is given up where the other side has acknowledged more since it said what it has', async (t) => {
+t.test('Outbox: discards nothing if the peer acknowledged more frames than its handshake reports', async (t) => {
   const { outbox, sent, publish, seqs } = outboxOf();
   outbox.sessionBegins(0, 0);
   for (const channel of ['a', 'b', 'c']) publish(channel);
@@ -116,7 +116,7 @@ t.test('nothing is given up where the other side has acknowledged more since it 
   t.same(seqs(), [3]);
 });
 
-t.test('a session that comes back goes on after the last number that arrived', async (t) => {
+t.test('Outbox: resumes a session after the last sequence number that the peer received', async (t) => {
   const { outbox, sent, results, publish, seqs } = outboxOf();
   outbox.sessionBegins(0, 0);
   for (const channel of ['a', 'b', 'c']) publish(channel);
@@ -133,7 +133,7 @@ t.test('a session that comes back goes on after the last number that arrived', a
   t.same(seqs(), [3]);
 });
 
-t.test('a peer that had nothing of it yet is sent everything again, and then what was refused meanwhile', async (t) => {
+t.test('Outbox: resends all frames to a peer that received none, then reports the refused publishes', async (t) => {
   const { outbox, sent, publish, seqs } = outboxOf();
   outbox.sessionBegins(0, 0);
   for (let i = 0; i < 5; i++) publish('a');
@@ -152,7 +152,7 @@ t.test('a peer that had nothing of it yet is sent everything again, and then wha
   t.match(sent, [{ first: 6 }, { kind: 'dropped', seq: 6, channels: ['refused'] }, { channel: 'b', seq: 7 }]);
 });
 
-t.test('a peer that knows another numbering is not sent what it may have got', async (t) => {
+t.test('Outbox: resends nothing to a peer that reports another epoch', async (t) => {
   const { outbox, sent, publish } = outboxOf();
   outbox.sessionBegins(0, 0);
   publish('a');
@@ -164,12 +164,12 @@ t.test('a peer that knows another numbering is not sent what it may have got', a
   t.match(sent, [{ kind: 'sequenceStart', epoch: 7, first: 2 }]);
 });
 
-t.test('an inbox knows a resumed numbering from a hole and from a new one', async (t) => {
+t.test('Inbox: distinguishes a resumed sequence, a gap and a new epoch', async (t) => {
   const inbox = new Inbox();
   t.equal(inbox.numbering(5, 1), 'new');
   t.ok(inbox.accepts(1));
   t.ok(inbox.accepts(2));
-  t.notOk(inbox.accepts(2), 'seen before');
+  t.notOk(inbox.accepts(2), 'a duplicate is rejected');
   t.notOk(inbox.accepts(4), 'jumps');
   t.equal(inbox.numbering(5, 3), 'resumed');
   t.ok(inbox.accepts(3));
@@ -179,7 +179,7 @@ t.test('an inbox knows a resumed numbering from a hole and from a new one', asyn
   t.ok(inbox.accepts(1));
 });
 
-t.test('counts of equal results gather into runs', async (t) => {
+t.test('Inbox: combines consecutive equal counts into runs', async (t) => {
   const inbox = new Inbox();
   inbox.numbering(5, 10);
   for (const [seq, success] of [

@@ -2,7 +2,7 @@ import t from 'tap';
 import type { PublishResult, TraceStep } from '../../../src/core/message.js';
 import { TracingPublishTracker } from '../../../src/core/peers/publish-tracker.js';
 
-t.test('the way of a publish is written down, with times since it began', async (t) => {
+t.test('TracingPublishTracker: records each step with the time since the publish began', async (t) => {
   let now = 1000;
   const steps: TraceStep[] = [];
   const results: PublishResult[] = [];

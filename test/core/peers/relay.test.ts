@@ -1,4 +1,4 @@
-/** Links through a third node: as an end of them, and as that node. */
+/** Tests relayed links, both as an endpoint and as the relay. */
 import t from 'tap';
 import type { Frame, Publish, Relay } from '../../../src/core/frames/index.js';
 import type { Peer } from '../../../src/core/peers/peer.js';
@@ -9,7 +9,10 @@ import type { Lane } from '../../../src/core/ports.js';
 const canary: Frame = { kind: 'canary', id: 1 };
 const hello = { kind: 'hello' } as Frame;
 
-/** The relayed links of `me`, which has sessions with `a`, `b` and `c`. `did` has what its links tell, `sent` what its peers get. */
+/**
+ * Creates the relayed links of node `me`, which has sessions with `a`, `b` and `c`. `turn` returns the link events, and
+ * `sent` records the frames sent to peers.
+ */
 function relaying(queueFrames = 10) {
   const did: string[] = [];
   const sent: string[] = [];
@@ -52,7 +55,7 @@ function relaying(queueFrames = 10) {
   return { links, peers, peer, sent, relayed, turn, relay };
 }
 
-t.test('a link through a third node opens, carries frames and ends like any other', async (t) => {
+t.test('RelayedLinks: a relayed link opens, carries frames and closes like a direct link', async (t) => {
   const { links, sent, turn, relay, peer } = relaying();
   const link = links.dial(viaAddress('a', 'far/1'));
   t.ok(link < 0);
@@ -69,14 +72,14 @@ t.test('a link through a third node opens, carries frames and ends like any othe
   t.notOk(links.send(link, 'data', [canary]));
   t.equal(links.relayOf(link), null);
   relay('a', 'far/1', 'me');
-  t.same(sent, ['a: me>far/1 ends'], 'the other side is told again');
+  t.same(sent, ['a: me>far/1 ends'], 'a frame for a closed link is answered with relayEnd');
   const next = links.dial(viaAddress('b', 'far'));
   turn();
   links.onRelayEnd(peer('b'), { kind: 'relayEnd', from: 'far', to: 'me' });
   t.same(turn(), [`${next} closed: reset, the relayed session ended`]);
 });
 
-t.test('much at once travels in several frames, since each has to fit the link that it travels on', async (t) => {
+t.test('RelayedLinks: splits a large batch into relay frames that fit the frame size limit', async (t) => {
   const { links, relayed, turn } = relaying(1000);
   const link = links.dial(viaAddress('a', 'far'));
   turn();
@@ -93,11 +96,11 @@ t.test('much at once travels in several frames, since each has to fit the link t
   t.ok(relayed.length < 10);
   for (const { frames } of relayed) {
     const bytes = frames.reduce((sum, frame) => sum + (frame as Publish).data.length, 0);
-    t.ok(frames.length === 1 || bytes < 61_440, 'the smallest bound is 64 KiB');
+    t.ok(frames.length === 1 || bytes < 61_440, 'the frame fits the minimum limit of 64 KiB');
   }
 });
 
-t.test('a direct link is none of its business, and without a session there is no way through a node', async (t) => {
+t.test('RelayedLinks: delegates direct links, and fails a dial through a node that has no session', async (t) => {
   const { links, peers, turn } = relaying();
   links.dial('a:1');
   links.send(0, 'data', [canary]);
@@ -109,7 +112,7 @@ t.test('a direct link is none of its business, and without a session there is no
   t.notOk(links.send(link, 'data', [canary]));
 });
 
-t.test('a HELLO from afar opens a link, and another one a new link in its place', async (t) => {
+t.test('RelayedLinks: a relayed HELLO opens a link, and a second one replaces that link', async (t) => {
   const { turn, relay, links, peer } = relaying();
   relay('a', 'far', 'me', hello);
   t.same(turn(), ['-1 opened by null to far', '-1 got hello on data']);
@@ -121,12 +124,12 @@ t.test('a HELLO from afar opens a link, and another one a new link in its place'
   t.same(turn(), ['-2 closed: reset, lost the relaying node']);
 });
 
-t.test('a node passes on between two that it reaches directly, and tells both when that is over', async (t) => {
+t.test('RelayedLinks: forwards between directly connected peers and reports the end of the relayed link', async (t) => {
   const { links, peers, peer, sent, relay } = relaying(10);
   relay('a', 'a', 'b');
   t.same(sent.splice(0), ['b: a>b data']);
   relay('a', 'b', 'c');
-  t.same(sent.splice(0), ['a: c>b ends'], 'not in the name of others');
+  t.same(sent.splice(0), ['a: c>b ends'], 'the sender must be the origin of the frame');
   relay('a', 'a', 'unknown');
   peers.get('c')!.session = { relayedBy: 'b' };
   relay('a', 'a', 'c');
@@ -142,10 +145,10 @@ t.test('a node passes on between two that it reaches directly, and tells both wh
   peers.get('b')!.outbox.waiting = 10;
   sent.length = 0;
   relay('a', 'a', 'b');
-  t.same(sent, ['a: b>a ends', 'b: a>b ends'], 'too much waits for it');
+  t.same(sent, ['a: b>a ends', 'b: a>b ends'], 'a full outbox ends the link for both nodes');
 });
 
-t.test('a node relays for 512 pairs, and for another one when one of them has ended', async (t) => {
+t.test('RelayedLinks: relays for at most 512 pairs at a time', async (t) => {
   const { links, peers, peer, sent, relay } = relaying();
   const b = peers.get('b')!;
   for (let i = 0; i < 512; i++) {

@@ -8,27 +8,27 @@ const shape = { replicateAllUpTo: 8, replicas: 3 };
 const ids = (count: number): string[] => Array.from({ length: count }, (_, i) => name(i));
 const channels = Array.from({ length: 3000 }, (_, i) => `user:${i}`);
 
-t.test('up to replicateAllUpTo members every member owns every channel', async (t) => {
+t.test('Ring: every member owns every channel up to replicateAllUpTo members', async (t) => {
   const ring = new Ring(ids(8), shape);
   t.same(ring.owners('c'), ids(8));
-  t.equal(ring.owners('c'), ring.owners('d'), 'and it is one and the same list');
+  t.equal(ring.owners('c'), ring.owners('d'), 'all channels share one array');
   t.equal(new Ring(ids(9), shape).owners('c').length, 3);
   t.same(new Ring([], shape).owners('c'), [], 'a mesh of leaving members has no owners');
 });
 
-t.test('where every member owns every channel, each keeps some, and is the first of its share', async (t) => {
+t.test('Ring: spreads history replicas and leaders over the members when every member owns every channel', async (t) => {
   const ring = new Ring(ids(5), shape);
   const keepers = channels.map((channel) => ring.replicas(channel));
   t.ok(keepers.every((three) => new Set(three).size === 3));
   const leads = ids(5).map((id) => keepers.filter(([first]) => first === id).length);
-  t.ok(Math.min(...leads) > channels.length / 10, `they lead ${leads}`);
+  t.ok(Math.min(...leads) > channels.length / 10, `channels led by each member: ${leads}`);
 });
 
-t.test('no more owners than members, even where everything is on the ring', async (t) => {
+t.test('Ring: returns no more owners than there are members', async (t) => {
   t.equal(new Ring(ids(2), { replicateAllUpTo: 0, replicas: 3 }).owners('c').length, 2);
 });
 
-t.test('owners are distinct and the same for every ring of the same members', async (t) => {
+t.test('Ring: owners are distinct and equal for rings with the same members', async (t) => {
   const one = new Ring(ids(50), shape);
   const other = new Ring(ids(50), shape);
   const owners = channels.map((channel) => one.owners(channel));
@@ -40,7 +40,7 @@ t.test('owners are distinct and the same for every ring of the same members', as
 });
 
 t.test(
-  'the merged ring is the one that hashring builds at once, also where its default loses virtual nodes',
+  'Ring: matches hashring, including at sizes where its default loses virtual nodes',
   async (t) => {
     const hash = (text: string): Buffer => {
       const { a, b, c, d } = hash128(text);
@@ -61,8 +61,8 @@ t.test(
   },
 );
 
-t.test('a ring made from the one before is the same as one made anew', async (t) => {
-  // Rings of one process share what they are made from, so the order in which they are asked is the test.
+t.test('Ring: returns the same owners regardless of the previous ring', async (t) => {
+  // Rings in one process share a cache, so the test builds them in two different orders.
   const views = [ids(60), ids(61), ids(61).slice(3), ids(200), ids(40), ids(60)];
   const anew = views.map((view) => channels.slice(0, 200).map((channel) => new Ring(view, shape).owners(channel)));
   const shuffledViews = [3, 0, 5, 2, 4, 1];
@@ -75,7 +75,7 @@ t.test('a ring made from the one before is the same as one made anew', async (t)
   }
 });
 
-t.test('a member that joins takes channels only for itself, and no more than its share', async (t) => {
+t.test('Ring: a join moves a proportional share of channels, and only to the new member', async (t) => {
   const before = new Ring(ids(49), shape);
   const after = new Ring(ids(50), shape);
   let moved = 0;
@@ -91,7 +91,7 @@ t.test('a member that joins takes channels only for itself, and no more than its
   t.ok(moved < (2 * 3 * channels.length) / 50, `${moved} channels moved`);
 });
 
-t.test('channels spread evenly', async (t) => {
+t.test('Ring: distributes channels evenly', async (t) => {
   const ring = new Ring(ids(20), shape);
   const counts = new Map<string, number>();
   const many = 60_000;
@@ -99,10 +99,10 @@ t.test('channels spread evenly', async (t) => {
     for (const owner of ring.owners(`c${i}`)) counts.set(owner, (counts.get(owner) ?? 0) + 1);
   }
   const mean = (many * 3) / 20;
-  for (const [id, count] of counts) t.ok(Math.abs(count / mean - 1) < 0.15, `${id} has ${count}, the mean is ${mean}`);
+  for (const [id, count] of counts) t.ok(Math.abs(count / mean - 1) < 0.15, `${id} owns ${count} channels; the mean is ${mean}`);
 });
 
-t.test('names that hashring would read as something else are names all the same', async (t) => {
+t.test('Ring: accepts node IDs that have a special meaning in hashring', async (t) => {
   const odd = ['10.0.0.1:6788', '7', '__proto__', 'a:b:c', 'constructor', 'weight', 'x', 'y', 'z'].sort();
   const ring = new Ring(odd, shape);
   const seen = new Set(channels.flatMap((channel) => ring.owners(channel)));
@@ -110,7 +110,7 @@ t.test('names that hashring would read as something else are names all the same'
 });
 
 t.test(
-  'the hash of a text is the same in every version: nodes of two versions must find the same owners',
+  'hash128: returns fixed values, so that all versions compute the same owners',
   async (t) => {
     t.same(hash128(''), { a: 2082242419, b: 1879029316, c: 3947416195, d: 3038222121 });
     t.same(hash128('n1'), { a: 2153074076, b: 2337555196, c: 2369711429, d: 3237912989 });

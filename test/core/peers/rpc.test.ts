@@ -1,4 +1,4 @@
-/** Questions from node to node: how many may wait, for how long, and who still gets an answer. */
+/** Tests the limits, timeouts and session handling of requests between nodes. */
 import t from 'tap';
 import type { Frame, RpcRequest } from '../../../src/core/frames/index.js';
 import type { RpcOutcome } from '../../../src/core/message.js';
@@ -8,7 +8,10 @@ import { testClock } from '../test-clock.js';
 
 const nothing = new Uint8Array();
 
-/** Questions of one node, at most two to each peer, and how they ended. */
+/**
+ * Creates a PeerRpc that allows two pending requests per peer by default. `run` advances the clock and returns the
+ * outcomes.
+ */
 function asking(limits = { maxAsks: 2, queueBytes: 100 }) {
   const { time, clock, pass } = testClock();
   const asks = new PeerRpc(clock, { askTimeoutMs: 2000, ...limits });
@@ -31,7 +34,7 @@ function asking(limits = { maxAsks: 2, queueBytes: 100 }) {
   return { asks, peer, ask, sent, time, run };
 }
 
-t.test('so many questions may wait for one peer; an answer makes room for the next', async (t) => {
+t.test('PeerRpc: limits the pending requests per peer and accepts another after a response', async (t) => {
   const { asks, peer, ask, sent, run } = asking();
   const [one, other] = [peer('one'), peer('other')];
   for (const name of ['a', 'b', 'c']) ask(one, name);
@@ -43,7 +46,7 @@ t.test('so many questions may wait for one peer; an answer makes room for the ne
   t.same(run(1), ['b: timeout', 'd: timeout', 'e: timeout']);
 });
 
-t.test('one question may be as large as it likes, and several no larger together than a queue to a peer', async (t) => {
+t.test('PeerRpc: accepts a request of any size while the pending bytes are below queueBytes', async (t) => {
   const { asks, peer, ask, sent, run } = asking({ maxAsks: 100, queueBytes: 100 });
   const one = peer('one');
   ask(one, 'a', 99);
@@ -57,7 +60,7 @@ t.test('one question may be as large as it likes, and several no larger together
   t.same(run(0), ['b: answered', 'f: queue_full']);
 });
 
-t.test('each question has its own time, also after all before it have ended', async (t) => {
+t.test('PeerRpc: times out each request at its own deadline, including after an idle period', async (t) => {
   const { peer, ask, run } = asking();
   const one = peer('one');
   ask(one, 'a');
@@ -69,7 +72,7 @@ t.test('each question has its own time, also after all before it have ended', as
   t.same([run(1999), run(1)], [['e: queue_full'], ['c: timeout', 'd: timeout']]);
 });
 
-t.test('who asks again whenever the time is over keeps one timer, not one more each time', async (t) => {
+t.test('PeerRpc: uses one timer when timeout callbacks send new requests', async (t) => {
   const { asks, peer, time, run } = asking();
   let asked = 0;
   const ask = (to: Peer): void => {
@@ -84,7 +87,7 @@ t.test('who asks again whenever the time is over keeps one timer, not one more e
   t.equal(time.steps, 20);
 });
 
-t.test('an answer is sent once, and only in the session in which it was asked for', async (t) => {
+t.test('PeerRpc: sends a response once, and only in the session of the request', async (t) => {
   const { asks, peer, sent } = asking();
   const one = peer('one');
   const replies: ((ok: boolean, body: Uint8Array) => void)[] = [];
@@ -97,7 +100,7 @@ t.test('an answer is sent once, and only in the session in which it was asked fo
   t.equal(sent.length, 1);
 });
 
-t.test('with the session end the questions that went over it, and no others', async (t) => {
+t.test('PeerRpc: a lost session fails only the requests to that peer', async (t) => {
   const { asks, peer, ask, run } = asking();
   const [one, other] = [peer('one'), peer('other')];
   ask(one, 'a');

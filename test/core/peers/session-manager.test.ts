@@ -1,4 +1,4 @@
-/** Handshakes, one frame at a time. Those that cross on the way: test/sim/overtaken.test.ts and the seeds. */
+/** Tests the session handshake frame by frame. Concurrent handshakes are tested in the simulator. */
 import t from 'tap';
 import type { Frame, Hello, Identity, MemberRecord } from '../../../src/core/frames/index.js';
 import { Outbox } from '../../../src/core/peers/outbox.js';
@@ -13,8 +13,8 @@ import { testClock } from '../test-clock.js';
 const record = (nodeId: string, boot: number): MemberRecord => recordOf(nodeId, { boot });
 
 /**
- * The sessions of node `here`, which knows these members, and what it did with its links. A link below 0 runs through a third node;
- * `heard` has of whom it was told.
+ * Creates the session manager of node `here`, which knows the given members. Negative link IDs are relayed links. `run`
+ * returns the recorded events, and `merged` lists the member records that were merged.
  */
 function among(...others: MemberRecord[]) {
   const { clock, pass } = testClock();
@@ -71,7 +71,7 @@ function among(...others: MemberRecord[]) {
     pass(ms);
     return did.splice(0);
   };
-  /** Somebody dials, and says HELLO. What this node answers, and does. */
+  /** Simulates an incoming link and its HELLO. Returns this node's responses and events. */
   const hears = (link: number, self: MemberRecord, more: Partial<Hello> = {}): string[] => {
     sent.length = 0;
     sessions.opened(link, null, self.nodeId);
@@ -85,14 +85,14 @@ function among(...others: MemberRecord[]) {
   return { sessions, peers, sent, heard, run, hears, left, ready };
 }
 
-/** A HELLO of this version. */
+/** Returns a HELLO frame of the current version. */
 function speech(): Hello {
   const { sessions, sent } = among();
   sessions.opened(1, 'there:1', 'there');
   return sent[0] as Hello;
 }
 
-t.test('a link on which nobody answers in time is closed, and its dial has ended', async (t) => {
+t.test('SessionManager: closes a link and fails its dial when the handshake times out', async (t) => {
   const { sessions, run } = among();
   sessions.dial('there:1');
   sessions.opened(1, 'there:1', 'there');
@@ -107,7 +107,7 @@ t.test('a link on which nobody answers in time is closed, and its dial has ended
   t.notOk(sessions.isDialing('there:1'));
 });
 
-t.test('a node of another protocol is refused, and both logs say so', async (t) => {
+t.test('SessionManager: rejects an incompatible protocol version, and both nodes log the rejection', async (t) => {
   const [here, there] = [among(), among()];
   here.sessions.opened(1, 'there:1', 'there');
   there.sessions.opened(7, null, 'older');
@@ -123,7 +123,7 @@ t.test('a node of another protocol is refused, and both logs say so', async (t) 
   t.same(here.run(0), ['closed 1: protocol', 'dial of there:1 ended: rejected', 'logged: peer_denied']);
 });
 
-t.test('whoever cannot have a session hears why', async (t) => {
+t.test('SessionManager: reports the reason for each rejected HELLO', async (t) => {
   const { sessions, sent, run, left } = among();
   sessions.opened(1, 'there:1', 'x');
   const hello = sent.splice(0)[0] as Frame & { kind: 'hello' };
@@ -151,7 +151,7 @@ t.test('whoever cannot have a session hears why', async (t) => {
   t.same(say(record('x', 5)), [false, 'closed 2: this node has left']);
 });
 
-t.test('a dial ends with what the other side says, and a link without a handshake is closed', async (t) => {
+t.test('SessionManager: ends a dial with the peer\'s rejection, and closes a link that does not start with a handshake', async (t) => {
   const { sessions, run } = among();
   const hears = (link: number, dialed: string | null, frame: Frame): string[] => {
     sessions.opened(link, dialed, 'a');
@@ -184,7 +184,7 @@ t.test('a dial ends with what the other side says, and a link without a handshak
 });
 
 t.test(
-  'each session has a number above all before it, odd when the lower name dialed; older ones are refused',
+  'SessionManager: assigns increasing session numbers, odd if the lower node ID dialed, and rejects older ones',
   async (t) => {
     const [a, z] = [record('a', 2), record('z', 3)];
     const { sessions, hears, run } = among(a, z);
@@ -196,13 +196,13 @@ t.test(
     t.same(hears(5, a, { session: 9 }), ['duplicate: there was a newer session', 'closed 5: duplicate']);
     sessions.closed(3, 'reset', '');
     t.same(run(0), ['lost a: reset']);
-    t.same(hears(6, a, { session: 9 })[0], 'duplicate: there was a newer session', 'also when that is lost');
+    t.same(hears(6, a, { session: 9 })[0], 'duplicate: there was a newer session', 'an old number is rejected even after the newer session is lost');
     t.same(hears(7, a, { session: 10 }), ['accepted as 11', 'met a']);
-    t.same(run(1000), [], 'no handshake is left open');
+    t.same(run(1000), [], 'no handshake is still pending');
   },
 );
 
-t.test('who dials knows what arrived last, and what is sent before the answer waits for it', async (t) => {
+t.test('SessionManager: sends the last received sequence number in HELLO and buffers data frames until ACCEPT', async (t) => {
   const z = record('z', 3);
   const { sessions, peers, sent, heard, run, ready } = among(z);
   const { inbox, outbox } = peers.find('z')!;
@@ -221,16 +221,16 @@ t.test('who dials knows what arrived last, and what is sent before the answer wa
   t.same(run(1000), ['met z', 'z sends canary', 'dial of seed:1 ended: open', 'z says leaseAck', 'z sends canary']);
   t.match(peers.find('z')!.session, { link: 1, relayedBy: null, peerReady: true, bothReady: false });
   t.same(heard, ['z.3 here.1']);
-  t.equal(outbox.waiting, 1, 'where the numbers of this side go on');
+  t.equal(outbox.waiting, 1, 'the sequenceStart frame is queued');
   sessions.opened(2, 'z:1', 'z');
   t.same(run(0), ['closed 2: connected already', 'dial of z:1 ended: open']);
   inbox.count(1, 0);
   sessions.stop();
   t.same(run(0), ['closed 1: stopped', 'lost z: ended']);
-  t.same([outbox.waiting, inbox.takeCounts()], [0, null], 'nobody waits for it any more');
+  t.same([outbox.waiting, inbox.takeCounts()], [0, null], 'queued frames and counts are discarded');
 });
 
-t.test('who became ready since it said HELLO says so in another one', async (t) => {
+t.test('SessionManager: abandons the handshake if the node became ready after sending HELLO', async (t) => {
   const z = record('z', 3);
   const { sessions, ready, run } = among(z);
   ready.is = false;
@@ -244,7 +244,7 @@ t.test('who became ready since it said HELLO says so in another one', async (t) 
   t.same(meets(2), ['met z', 'dial of z:1 ended: open']);
 });
 
-t.test('a dial finds out who is there, and whether that is news', async (t) => {
+t.test('SessionManager: validates the identity and session number in ACCEPT', async (t) => {
   const z = record('z', 3);
   const { sessions, run, hears } = among(z, record('dead', 4));
   const finds = (link: number, self: MemberRecord, session = 50): string[] => {
@@ -263,7 +263,7 @@ t.test('a dial finds out who is there, and whether that is news', async (t) => {
 });
 
 t.test(
-  'a session through a third node gives way to a direct one, which nothing replaces but its own process',
+  'SessionManager: a direct session replaces a relayed one, and another process with the same node ID cannot replace it',
   async (t) => {
     const z = record('z', 3);
     const { sessions, peers, sent, hears, run } = among(z);
@@ -283,13 +283,13 @@ t.test(
 );
 
 t.test(
-  'who is refused is told of the record that speaks against it, and a namesake that is ready is heard of',
+  'SessionManager: includes the conflicting record in REJECT, and merges the record of a ready process with this node\'s ID',
   async (t) => {
     const { sessions, sent, heard, hears } = among(record('dead', 4));
     sessions.opened(1, null, 'dead');
     sessions.received(1, 'control', [{ ...speech(), self: record('dead', 3) }]);
     t.match(sent, [{ kind: 'reject', members: [{ nodeId: 'here' }, { nodeId: 'dead', boot: 4 }] }]);
-    t.same(heard.splice(0), ['here.1'], 'its side may hold the same of this node');
+    t.same(heard.splice(0), ['here.1'], 'the rejected peer\'s records are merged');
     hears(2, record('here', 2), { ready: false });
     t.same(heard, []);
     hears(3, record('here', 2));

@@ -10,7 +10,7 @@ const SHAPE = { replicateAllUpTo: 8, replicas: 3 };
 const [me, a, b] = ['me', 'a', 'b'].map((nodeId) => record(nodeId));
 
 t.test(
-  'two views are one when their members, deps and generations are, whatever the order and the suspicions',
+  'View: the digest depends on members, roles, generations and ring shape, but not on order or suspicion',
   async (t) => {
     const { digest } = new View([me, a, b], SHAPE);
     t.match(digest, /^[0-9a-f]{16}$/);
@@ -27,11 +27,11 @@ t.test(
       new View([me, a, b], { ...SHAPE, replicateAllUpTo: 0 }),
     ];
     t.equal(new Set([digest, ...others.map((view) => view.digest)]).size, 7);
-    t.same(others[3].ring.owners('c').includes('b'), false, 'who leaves owns nothing');
+    t.same(others[3].ring.owners('c').includes('b'), false, 'a leaving member owns no channels');
   },
 );
 
-t.test('from one view to the next it is known who came, who is gone and how', async (t) => {
+t.test('compareViews: reports the members that joined, died, left or were replaced', async (t) => {
   const before = new View([me, a, b], SHAPE);
   const change = (records: MemberRecord[], newest?: MemberRecord) => {
     const found = compareViews(before, new View(records, SHAPE), 'me', () => newest, new Set());
@@ -53,7 +53,7 @@ t.test('from one view to the next it is known who came, who is gone and how', as
   t.same(change([{ ...me, role: 'leaving' }, a, b]), ['', '']);
 });
 
-t.test('people are told who came and who is another process now, not of new generations', async (t) => {
+t.test('ViewTracker: logs joins and replaced processes, but not new generations', async (t) => {
   let records = [me, a];
   const lines: string[] = [];
   const say = (text: string, fields?: { readonly member?: unknown }): void =>
@@ -76,7 +76,7 @@ t.test('people are told who came and who is another process now, not of new gene
 });
 
 t.test(
-  'a view is whole when all that are not just joining have acknowledged it and said that this was all',
+  'PeerTable: a view is synced when every member that is not joining has acknowledged it and sent its sync barrier',
   async (t) => {
     const view = new View([me, a, record('new', { role: 'leaving' })], SHAPE);
     const peers = new PeerTable('me', new View([me], SHAPE));
@@ -94,7 +94,7 @@ t.test(
     peers.synced(first, 'another');
     t.same([peers.unsynced(), peers.mismatched()], [[first, joining], [joining]]);
     peers.synced(first, digest);
-    t.same(is(), [false, false], 'of the other one nothing is known');
+    t.same(is(), [false, false], 'a member without a session is not known to be joining');
     begin(joining, 2);
     t.same(is(), [false, true]);
     peers.acked(joining, digest);
