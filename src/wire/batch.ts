@@ -3,8 +3,8 @@
  * of one lane until the stream is writable, and readBatch decodes and validates a peer's batch.
  */
 
-import { BUSY, busySize, decodeFast, encodeFast, hasFastCodec } from './fast-codec.js';
-import { KIND_OF, KINDS, laneOfNumber, type WireFrame, type WireLane } from './frame-registry.js';
+import { decodeFast, encodeFast, FAST_FRAMES, fastSize, hasFastCodec } from './fast-codec.js';
+import { KIND_OF, KINDS, laneOfNumber, type OnSkipped, type WireFrame, type WireLane } from './frame-registry.js';
 import { ByteReader, MalformedBatch, UnknownEnumValue, varintLength, writeVarint } from './protobuf.js';
 import type { ChannelInterner } from './string-interner.js';
 
@@ -44,15 +44,16 @@ export class BatchWriter {
       case 'appended':
       case 'replicate':
       case 'replicateAck': {
-        if (!this.open(BUSY[frame.kind], busySize(frame))) return false;
+        if (!this.beginFrame(FAST_FRAMES[frame.kind], fastSize(frame))) return false;
         this.at = encodeFast(this.slab, this.at, frame);
         return true;
       }
       default: {
         const kind = KIND_OF.get(frame.kind);
-        if (kind === undefined) throw new Error(`cannot encode frame "${frame.kind}": proto/peer.proto has no message for it`);
+        if (kind === undefined)
+          throw new Error(`cannot encode frame "${frame.kind}": proto/peer.proto has no message for it`);
         const message = kind.encode(frame);
-        if (!this.open(kind.number, message.length)) return false;
+        if (!this.beginFrame(kind.number, message.length)) return false;
         this.slab.set(message, this.at);
         this.at += message.length;
         return true;
@@ -81,13 +82,13 @@ export class BatchWriter {
    * Reserves space for a message of `size` bytes and writes its tags and lengths. Returns false if the frame is too
    * large.
    */
-  private open(number: number, size: number): boolean {
+  private beginFrame(number: number, size: number): boolean {
     const tag = number * 8 + 2;
     const frameSize = varintLength(tag) + varintLength(size) + size;
-    const whole = 1 + varintLength(frameSize) + frameSize;
+    const totalBytes = 1 + varintLength(frameSize) + frameSize;
     if (frameSize > this.maxFrameBytes) return false;
-    if (this.at - this.start + whole > this.maxBatchBytes) this.cut();
-    if (this.at + whole > this.slab.length) this.renew(whole);
+    if (this.at - this.start + totalBytes > this.maxBatchBytes) this.cut();
+    if (this.at + totalBytes > this.slab.length) this.allocateSlab(totalBytes);
     let at = this.at;
     this.slab[at++] = FRAMES;
     at = writeVarint(this.slab, at, frameSize);
@@ -100,57 +101,73 @@ export class BatchWriter {
    * Allocates a new slab. The size doubles, up to `maxBatchBytes`, while batches fill it, so idle peers use little
    * memory.
    */
-  private renew(room: number): void {
+  private allocateSlab(minBytes: number): void {
     const filled = this.at - this.start > this.slab.length / 2;
     const size = filled ? this.slab.length * 2 : this.slab.length;
     this.cut();
-    this.slab = Buffer.allocUnsafeSlow(Math.max(room, Math.min(this.maxBatchBytes, Math.max(SMALLEST_SLAB, size))));
+    this.slab = Buffer.allocUnsafeSlow(Math.max(minBytes, Math.min(this.maxBatchBytes, Math.max(SMALLEST_SLAB, size))));
     this.start = 0;
     this.at = 0;
   }
 }
 
 /**
- * Decodes the frames of a batch in order. A frame of an unknown kind or with an unknown enum value is skipped, so the request that it
- * belongs to times out and the link stays up. Throws MalformedBatch for a corrupt frame or a frame on the wrong lane.
+ * Decodes the frames of a batch in order. A frame of an unknown kind or with an unknown enum value is reported to
+ * `onSkipped` and omitted, so its request times out and the link stays up. Throws MalformedBatch for a corrupt
+ * frame or a frame on the wrong lane.
  */
-export function readBatch(bytes: Buffer, lane: WireLane, names: ChannelInterner, maxFrameBytes: number): WireFrame[] {
+export function readBatch(
+  bytes: Buffer,
+  lane: WireLane,
+  names: ChannelInterner,
+  maxFrameBytes: number,
+  onSkipped: OnSkipped = () => {},
+): WireFrame[] {
   const frames: WireFrame[] = [];
   const reader = new ByteReader(bytes);
-  const whole = bytes.length;
-  while (reader.at < whole) {
+  const totalBytes = bytes.length;
+  while (reader.at < totalBytes) {
     const tag = reader.varint();
     if (tag !== FRAMES) {
       reader.skip(tag);
       continue;
     }
     const stop = reader.span();
-    if (stop - reader.at > maxFrameBytes) throw new MalformedBatch(`frame of ${stop - reader.at} bytes exceeds the limit of ${maxFrameBytes}`);
+    if (stop - reader.at > maxFrameBytes)
+      throw new MalformedBatch(`frame of ${stop - reader.at} bytes exceeds the limit of ${maxFrameBytes}`);
     reader.end = stop;
-    readFrame(reader, lane, names, frames);
+    readFrame(reader, lane, names, frames, onSkipped);
     reader.at = stop;
-    reader.end = whole;
+    reader.end = totalBytes;
   }
   return frames;
 }
 
 /** Reads one frame. A frame has a single field, whose number identifies its kind. */
-function readFrame(reader: ByteReader, lane: WireLane, names: ChannelInterner, into: WireFrame[]): void {
+function readFrame(
+  reader: ByteReader,
+  lane: WireLane,
+  names: ChannelInterner,
+  into: WireFrame[],
+  onSkipped: OnSkipped,
+): void {
   const tag = reader.varint();
   const number = tag >>> 3;
   if ((tag & 7) !== 2) throw new MalformedBatch(`frame ${number} is not a protobuf message`);
   if (reader.span() !== reader.end) throw new MalformedBatch(`frame ${number} has trailing bytes`);
   const kind = KINDS[number];
   // The frame probably comes from a newer version.
-  if (kind === undefined) return;
+  if (kind === undefined) return onSkipped(`unknown frame number ${number}`);
   // A closing frame can end any lane, and a relay frame uses the lane of the frames that it contains.
   const onEither = kind.name === 'closing' || (kind.name === 'relay' && lane !== 'link');
-  if (laneOfNumber(number) !== lane && !onEither) throw new MalformedBatch(`unexpected ${kind.name} frame on the ${lane} lane`);
+  if (laneOfNumber(number) !== lane && !onEither)
+    throw new MalformedBatch(`unexpected ${kind.name} frame on the ${lane} lane`);
   try {
     if (hasFastCodec(number)) into.push(decodeFast(number, reader, names));
-    else into.push(kind.decode(reader.bytes.subarray(reader.at, reader.end)));
+    else into.push(kind.decode(reader.bytes.subarray(reader.at, reader.end), onSkipped));
   } catch (error) {
     // A session cannot begin without its handshake, so there is no link to preserve in that case.
     if (!(error instanceof UnknownEnumValue) || kind.name === 'hello' || kind.name === 'accept') throw error;
+    onSkipped(error.message);
   }
 }

@@ -13,7 +13,7 @@ export const HISTORY = { append: 9, appended: 10, replicate: 11, replicateAck: 1
 export type HistoryFrame = Append | Appended | Replicate | ReplicateAck;
 
 const OUTCOMES = ['accepted', 'known', 'refused'] as const;
-const NOTHING: Uint8Array = new Uint8Array(0);
+const EMPTY: Uint8Array = new Uint8Array(0);
 
 // Sizes
 
@@ -111,7 +111,7 @@ export function writeHistory(bytes: Buffer, start: number, frame: HistoryFrame):
       for (const nodeId of frame.unconfirmed) at = to.putElement(bytes, at, to.BYTES_7, nodeId);
       return at;
     case 'replicate':
-      return writeStore(bytes, at, frame);
+      return writeReplicate(bytes, at, frame);
     case 'replicateAck':
       at = to.putNumber(bytes, at, to.VARINT_1, frame.first);
       at = to.putNumber(bytes, at, to.VARINT_2, frame.last);
@@ -119,7 +119,7 @@ export function writeHistory(bytes: Buffer, start: number, frame: HistoryFrame):
   }
 }
 
-function writeStore(bytes: Buffer, start: number, frame: Replicate): number {
+function writeReplicate(bytes: Buffer, start: number, frame: Replicate): number {
   let at = to.putText(bytes, start, to.BYTES_1, frame.channel);
   at = to.putText(bytes, at, to.BYTES_2, frame.epoch);
   at = to.putNumber(bytes, at, to.VARINT_3, frame.from);
@@ -162,9 +162,9 @@ export function readHistory(number: number, from: ByteReader, names: ChannelInte
     case HISTORY.appended:
       return readAppended(from, names);
     case HISTORY.replicate:
-      return readStore(from, names);
+      return readReplicate(from, names);
     default:
-      return readStored(from);
+      return readReplicateAck(from);
   }
 }
 
@@ -177,7 +177,7 @@ function readAppend(from: ByteReader, names: ChannelInterner): Append {
   let channel = '';
   let key = '';
   let binary = false;
-  let data = NOTHING;
+  let data = EMPTY;
   let headers = '';
   while (from.at < from.end) {
     const tag = from.varint();
@@ -220,7 +220,7 @@ function readAppended(from: ByteReader, names: ChannelInterner): Appended {
   return { kind: 'appended', id, outcome: OUTCOMES[outcome], epoch, offset, success, fail, unconfirmed };
 }
 
-function readStore(from: ByteReader, names: ChannelInterner): Replicate {
+function readReplicate(from: ByteReader, names: ChannelInterner): Replicate {
   let first = 0;
   let base = 0;
   let size = 0;
@@ -249,7 +249,7 @@ function readStore(from: ByteReader, names: ChannelInterner): Replicate {
     else if (tag === to.VARINT_11) purgedOffset = from.varint();
     else from.skip(tag);
   }
-  if (channel === '') throw new MalformedBatch('a replicate frame without a channel');
+  if (channel === '') throw new MalformedBatch('replicate frame has no channel');
   const all = entries ?? [];
   return {
     kind: 'replicate',
@@ -273,7 +273,7 @@ function readEntry(from: ByteReader, stop: number): StoredEntry {
   let seq = 0;
   let key = '';
   let binary = false;
-  let data = NOTHING;
+  let data = EMPTY;
   let headers = '';
   while (from.at < stop) {
     const tag = from.varint();
@@ -305,7 +305,7 @@ function readEpoch(from: ByteReader, stop: number): Epoch {
   return { epoch, from: start, unverified };
 }
 
-function readStored(from: ByteReader): ReplicateAck {
+function readReplicateAck(from: ByteReader): ReplicateAck {
   let first = 0;
   let last = 0;
   let fits = false;

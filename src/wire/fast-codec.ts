@@ -31,15 +31,15 @@ import {
 import type { ChannelInterner } from './string-interner.js';
 
 /** The field numbers in `Frame` of the hand-coded frames. All other kinds use reflection (frame-registry.ts). */
-export const BUSY = { publish: 1, publishAck: 2, rpcRequest: 3, rpcResponse: 4, ...HISTORY } as const;
-export type BusyFrame = Publish | PublishAck | RpcRequest | RpcResponse | HistoryFrame;
+export const FAST_FRAMES = { publish: 1, publishAck: 2, rpcRequest: 3, rpcResponse: 4, ...HISTORY } as const;
+export type FastFrame = Publish | PublishAck | RpcRequest | RpcResponse | HistoryFrame;
 
-const BY_HAND: boolean[] = [];
-for (const number of Object.values(BUSY)) BY_HAND[number] = true;
-export const hasFastCodec = (number: number): boolean => BY_HAND[number] === true;
+const HAS_FAST_CODEC: boolean[] = [];
+for (const number of Object.values(FAST_FRAMES)) HAS_FAST_CODEC[number] = true;
+export const hasFastCodec = (number: number): boolean => HAS_FAST_CODEC[number] === true;
 
 /** Returns the encoded size of the frame's message. */
-export function busySize(frame: BusyFrame): number {
+export function fastSize(frame: FastFrame): number {
   switch (frame.kind) {
     case 'publish':
       return (
@@ -63,7 +63,7 @@ export function busySize(frame: BusyFrame): number {
 }
 
 /** Writes the frame's message at `start` and returns the end offset. The buffer must have `fastSize` bytes free. */
-export function encodeFast(bytes: Buffer, start: number, frame: BusyFrame): number {
+export function encodeFast(bytes: Buffer, start: number, frame: FastFrame): number {
   let at = start;
   switch (frame.kind) {
     case 'publish':
@@ -90,19 +90,19 @@ export function encodeFast(bytes: Buffer, start: number, frame: BusyFrame): numb
   }
 }
 
-const NOTHING: Uint8Array = new Uint8Array(0);
+const EMPTY: Uint8Array = new Uint8Array(0);
 
 /** Decodes a frame's message, which ends at `from.end`. */
-export function decodeFast(number: number, from: ByteReader, names: ChannelInterner): BusyFrame {
+export function decodeFast(number: number, from: ByteReader, names: ChannelInterner): FastFrame {
   switch (number) {
-    case BUSY.publish:
+    case FAST_FRAMES.publish:
       return readPublish(from, names);
-    case BUSY.publishAck:
-      return readDelivered(from);
-    case BUSY.rpcRequest:
-      return readAsk(from);
-    case BUSY.rpcResponse:
-      return readReply(from);
+    case FAST_FRAMES.publishAck:
+      return readPublishAck(from);
+    case FAST_FRAMES.rpcRequest:
+      return readRpcRequest(from);
+    case FAST_FRAMES.rpcResponse:
+      return readRpcResponse(from);
     default:
       return readHistory(number, from, names);
   }
@@ -112,7 +112,7 @@ function readPublish(from: ByteReader, names: ChannelInterner): Publish {
   let seq = 0;
   let channel = '';
   let binary = false;
-  let data = NOTHING;
+  let data = EMPTY;
   let epoch = '';
   let offset = 0;
   let headers = '';
@@ -131,7 +131,7 @@ function readPublish(from: ByteReader, names: ChannelInterner): Publish {
   return { kind: 'publish', seq, channel, binary, data, epoch, offset, headers };
 }
 
-function readDelivered(from: ByteReader): PublishAck {
+function readPublishAck(from: ByteReader): PublishAck {
   let seq = 0;
   const counts: number[] = [];
   while (from.at < from.end) {
@@ -144,14 +144,15 @@ function readDelivered(from: ByteReader): PublishAck {
     } else if (tag === VARINT_2) counts.push(from.varint());
     else from.skip(tag);
   }
-  if (counts.length % 3 !== 0) throw new MalformedBatch(`publishAck has ${counts.length} counts; expected a multiple of 3`);
+  if (counts.length % 3 !== 0)
+    throw new MalformedBatch(`publishAck has ${counts.length} counts; expected a multiple of 3`);
   return { kind: 'publishAck', seq, counts };
 }
 
-function readAsk(from: ByteReader): RpcRequest {
+function readRpcRequest(from: ByteReader): RpcRequest {
   let id = 0;
   let op = '';
-  let body = NOTHING;
+  let body = EMPTY;
   while (from.at < from.end) {
     const tag = from.varint();
     if (tag === VARINT_1) id = from.varint();
@@ -162,10 +163,10 @@ function readAsk(from: ByteReader): RpcRequest {
   return { kind: 'rpcRequest', id, op, body };
 }
 
-function readReply(from: ByteReader): RpcResponse {
+function readRpcResponse(from: ByteReader): RpcResponse {
   let id = 0;
   let ok = false;
-  let body = NOTHING;
+  let body = EMPTY;
   while (from.at < from.end) {
     const tag = from.varint();
     if (tag === VARINT_1) id = from.varint();

@@ -29,6 +29,9 @@ export type LinkFrame =
 export type WireFrame = Frame | LinkFrame;
 export type WireLane = 'data' | 'control' | 'link';
 
+/** Called for each frame or member record that is skipped because it comes from a newer version. */
+export type OnSkipped = (cause: string) => void;
+
 export interface Kind {
   readonly name: WireFrame['kind'];
   readonly number: number;
@@ -36,7 +39,7 @@ export interface Kind {
   /** Encodes the frame's message without the enclosing `Frame`. */
   encode(frame: WireFrame): Buffer;
   /** Throws MalformedBatch if a field is missing or truncated, or has an unknown enum value. */
-  decode(bytes: Buffer): WireFrame;
+  decode(bytes: Buffer, onSkipped: OnSkipped): WireFrame;
 }
 
 /** A field descriptor from proto-loader. */
@@ -53,12 +56,13 @@ interface Message {
   readonly nestedType: readonly Message[];
 }
 type Value = Record<string, unknown>;
+type Check<T> = (value: T, onSkipped: OnSkipped) => void;
 
 const PACKAGE = 'lumesh.peer';
 export const PROTO_FILE = packagePath('proto/peer.proto');
 const definitions = loadSync(PROTO_FILE, { longs: Number, enums: String, defaults: true, arrays: true });
 
-const CHECKS = new Map<string, (value: Value) => void>();
+const CHECKS = new Map<string, Check<Value>>();
 
 /** The frame kinds, indexed by field number and by name. */
 export const KINDS: readonly (Kind | undefined)[] = [];
@@ -95,16 +99,16 @@ function kindOf(field: Field): Kind {
     number: field.number,
     lane: laneOfNumber(field.number),
     encode: (frame) => codec.serialize(frame.kind === 'relay' ? wrapRelay(frame) : frame),
-    decode: (bytes) => {
+    decode: (bytes, onSkipped) => {
       let value: Value;
       try {
         value = codec.deserialize(bytes) as Value;
       } catch (error) {
         throw new MalformedBatch(`${name}: ${(error as Error).message}`);
       }
-      check(value);
+      check(value, onSkipped);
       value.kind = name;
-      if (name === 'relay') unwrapRelay(value);
+      if (name === 'relay') unwrapRelay(value, onSkipped);
       return value as unknown as WireFrame;
     },
   };
@@ -116,27 +120,32 @@ function wrapRelay(relay: Relay): object {
 }
 
 /** Frames that this version cannot interpret are skipped, as they are on a direct link. */
-function unwrapRelay(relay: Value): void {
+function unwrapRelay(relay: Value, onSkipped: OnSkipped): void {
   relay.frames = (relay.frames as Value[]).flatMap((wrapped) => {
     const name = Object.keys(wrapped)[0];
     const kind = KIND_OF.get(name);
-    if (kind === undefined) return [];
-    if (kind.lane !== relay.lane || name === 'relay') throw new MalformedBatch(`unexpected ${name} frame inside a relay frame`);
+    if (kind === undefined) {
+      onSkipped('a relayed frame has an unknown number');
+      return [];
+    }
+    if (kind.lane !== relay.lane || name === 'relay')
+      throw new MalformedBatch(`unexpected ${name} frame inside a relay frame`);
     const frame = wrapped[name] as Value;
-    if (!isUnderstood(CHECKS.get(name)!, frame)) return [];
+    if (!isUnderstood(CHECKS.get(name)!, frame, onSkipped)) return [];
     frame.kind = name;
     return [frame];
   });
 }
 
 /** Runs `check` and returns false if it finds an unknown enum value. Other faults are thrown. */
-function isUnderstood<T>(check: (value: T) => void, value: T): boolean {
+function isUnderstood<T>(check: Check<T>, value: T, onSkipped: OnSkipped): boolean {
   try {
-    check(value);
+    check(value, onSkipped);
     return true;
   } catch (error) {
-    if (error instanceof UnknownEnumValue) return false;
-    throw error;
+    if (!(error instanceof UnknownEnumValue)) throw error;
+    onSkipped(error.message);
+    return false;
   }
 }
 
@@ -148,26 +157,27 @@ function messageType(name: string): Message {
  * Builds a validator for a message. Protobuf allows missing nested messages and unknown enum values, but the frame
  * types do not.
  */
-function checkOf(message: Message, path: string): (value: Value) => void {
-  const checks = message.field.flatMap((field) => {
+function checkOf(message: Message, path: string): Check<Value> {
+  const checks = message.field.flatMap((field): Check<Value>[] => {
     const where = `${path}.${field.name}`;
     const check = checkOfField(field, message, where);
     if (check === null) return [];
-    if (field.label !== 'LABEL_REPEATED') return [(value: Value) => check(value[field.name])];
-    if (field.typeName !== 'MemberRecord') return [(value: Value) => (value[field.name] as unknown[]).forEach(check)];
+    if (field.label !== 'LABEL_REPEATED') return [(value, onSkipped) => check(value[field.name], onSkipped)];
+    if (field.typeName !== 'MemberRecord')
+      return [(value, onSkipped) => (value[field.name] as unknown[]).forEach((element) => check(element, onSkipped))];
     // Member records are piggybacked on probes and announcements, which must still be answered if one record is unusable.
     return [
-      (value: Value) => {
-        value[field.name] = (value[field.name] as unknown[]).filter((record) => isUnderstood(check, record));
+      (value, onSkipped) => {
+        value[field.name] = (value[field.name] as unknown[]).filter((record) => isUnderstood(check, record, onSkipped));
       },
     ];
   });
-  return (value) => {
-    for (const check of checks) check(value);
+  return (value, onSkipped) => {
+    for (const check of checks) check(value, onSkipped);
   };
 }
 
-function checkOfField(field: Field, within: Message, where: string): ((value: unknown) => void) | null {
+function checkOfField(field: Field, within: Message, where: string): Check<unknown> | null {
   if (field.type === 'TYPE_ENUM') {
     return (value) => {
       if (typeof value !== 'string') throw new UnknownEnumValue(where, value);
@@ -177,8 +187,8 @@ function checkOfField(field: Field, within: Message, where: string): ((value: un
   if (field.type !== 'TYPE_MESSAGE' || field.typeName === 'Frame') return null;
   const nested = within.nestedType.find((type) => type.name === field.typeName) ?? messageType(field.typeName);
   const check = checkOf(nested, where);
-  return (value) => {
+  return (value, onSkipped) => {
     if (value === null || value === undefined) throw new MalformedBatch(`${where} is missing`);
-    check(value as Value);
+    check(value as Value, onSkipped);
   };
 }

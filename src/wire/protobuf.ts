@@ -92,7 +92,8 @@ export class ByteReader {
   span(): number {
     const length = this.varint();
     const stop = this.at + length;
-    if (stop > this.end) throw new MalformedBatch(`field declares ${length} bytes, but only ${this.end - this.at} remain`);
+    if (stop > this.end)
+      throw new MalformedBatch(`field declares ${length} bytes, but only ${this.end - this.at} remain`);
     return stop;
   }
 
@@ -132,7 +133,6 @@ export class UnknownEnumValue extends MalformedBatch {
     super(`${field} has the unknown value ${value}`);
   }
 }
-
 
 /** Field tags for the hand-written codecs: field number * 8 + wire type. */
 export const VARINT_1 = 0x08;

@@ -10,13 +10,13 @@ import { type ByteReader, MalformedBatch } from './protobuf.js';
 /** Must be a power of two. With the length limit below, the cache holds at most 4 MiB. */
 const SLOTS = 4096;
 /** Longer strings are unlikely to recur and are not cached. */
-const LONGEST = 1024;
+const MAX_LENGTH = 1024;
 
 export class StringInterner {
   private readonly slots: (string | undefined)[] = new Array(SLOTS);
 
   /** `validate` returns an error message for an invalid string, or null for a valid one. */
-  constructor(private readonly problemOf: (text: string) => string | null) {}
+  constructor(private readonly validate: (text: string) => string | null) {}
 
   /** Returns the string in `bytes` from `start` to `end`. Throws MalformedBatch if it is invalid. */
   read(bytes: Buffer, start: number, end: number): string {
@@ -26,10 +26,10 @@ export class StringInterner {
     const known = this.slots[slot];
     if (known !== undefined && same(known, bytes, start, end)) return known;
     const text = bytes.toString('utf8', start, end);
-    const problem = this.problemOf(text);
-    if (problem !== null) throw new MalformedBatch(problem);
+    const error = this.validate(text);
+    if (error !== null) throw new MalformedBatch(error);
     // Only strings with one character per byte are cached, because `same` compares characters with bytes.
-    if (text.length === end - start && text.length <= LONGEST) this.slots[slot] = text;
+    if (text.length === end - start && text.length <= MAX_LENGTH) this.slots[slot] = text;
     return text;
   }
 

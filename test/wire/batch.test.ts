@@ -14,13 +14,20 @@ const library = definitions['lumesh.peer.Batch'] as unknown as MessageTypeDefini
 
 function write(frames: readonly Frame[], maxBatchBytes = 65536, maxFrameBytes = 1 << 20): Buffer[] {
   const writer = new BatchWriter(maxBatchBytes, maxFrameBytes);
-  for (const frame of frames) if (!writer.add(frame)) throw new Error(`${frame.kind} was not taken`);
+  for (const frame of frames) if (!writer.add(frame)) throw new Error(`${frame.kind} was rejected`);
   const batches: Buffer[] = [];
   for (let batch = writer.take(); batch !== null; batch = writer.take()) batches.push(batch);
   return batches;
 }
 
 const read = (bytes: Buffer, lane: WireLane) => readBatch(bytes, lane, new ChannelInterner(), 1 << 20);
+
+/** Returns the causes that readBatch reports for skipped frames and records. */
+function skipped(bytes: Buffer, lane: WireLane): string[] {
+  const causes: string[] = [];
+  readBatch(bytes, lane, new ChannelInterner(), 1 << 20, (cause) => causes.push(cause));
+  return causes;
+}
 /** Converts a frame to the form that the protobuf library uses. */
 const wrapped = (frame: Frame): object => ({
   [frame.kind]: frame.kind === 'relay' ? { ...frame, frames: frame.frames.map(wrapped) } : frame,
@@ -75,11 +82,11 @@ t.test('BatchWriter: an unpaired surrogate in a key does not corrupt the surroun
 
 t.test('BatchWriter: splits batches at frame boundaries to stay within maxBatchBytes', async (t) => {
   fc.assert(
-    fc.property(fc.array(ofLane('data'), { maxLength: 60 }), fc.integer({ min: 64, max: 900 }), (frames, bound) => {
-      const batches = write(frames, bound);
+    fc.property(fc.array(ofLane('data'), { maxLength: 60 }), fc.integer({ min: 64, max: 900 }), (frames, limit) => {
+      const batches = write(frames, limit);
       t.strictSame(plain(batches.flatMap((batch) => read(batch, 'data'))), plain(frames));
       for (const batch of batches) {
-        if (batch.length > bound) t.equal(read(batch, 'data').length, 1, 'an oversized batch contains a single frame');
+        if (batch.length > limit) t.equal(read(batch, 'data').length, 1, 'an oversized batch contains a single frame');
       }
     }),
   );
@@ -154,19 +161,29 @@ t.test('readBatch: throws only MalformedBatch for random or corrupted bytes', as
 t.test('readBatch: rejects an invalid frame with a message that names the fault', async (t) => {
   const one = (frame: object) => library.serialize({ frames: [frame] });
   const cases: [string, Buffer, WireLane, RegExp][] = [
-    ['a frame of another lane', one({ ping: { seq: 1 } }), 'data', /a ping frame on the data lane/],
-    ['a handshake frame on an open lane', one({ greeting: {} }), 'control', /a greeting frame on the control lane/],
+    ['a frame of another lane', one({ ping: { seq: 1 } }), 'data', /unexpected ping frame on the data lane/],
+    [
+      'a handshake frame on an open lane',
+      one({ greeting: {} }),
+      'control',
+      /unexpected greeting frame on the control lane/,
+    ],
     ['a HELLO without its sender', one({ hello: { digest: 'x' } }), 'control', /hello\.self is missing/],
     ['a member without state', Buffer.from('0a07aa0104120228094a', 'hex'), 'control', /./],
-    ['a publish without a channel', one({ publish: { seq: 1 } }), 'data', /without a channel/],
+    ['a publish without a channel', one({ publish: { seq: 1 } }), 'data', /publish frame has no channel/],
     ['a channel with white space', one({ publish: { channel: 'a b' } }), 'data', /white space/],
-    ['counts that are no triples', one({ publishAck: { counts: [1, 2] } }), 'data', /no triples/],
+    ['counts that are not triples', one({ publishAck: { counts: [1, 2] } }), 'data', /expected a multiple of 3/],
     ['a number over 2^53', Buffer.from('0a0b0a09080fffffffffffffff', 'hex'), 'data', /./],
-    ['a relay in a relay', one({ relay: { frames: [{ relay: {} }] } }), 'control', /relay: a relay frame in it/],
+    [
+      'a relay in a relay',
+      one({ relay: { frames: [{ relay: {} }] } }),
+      'control',
+      /unexpected relay frame inside a relay frame/,
+    ],
     ['an empty frame', Buffer.from([0x0a, 0]), 'data', /./],
   ];
-  for (const [what, bytes, lane, words] of cases) {
-    t.throws(() => read(bytes, lane), { name: 'MalformedBatch', message: words }, what);
+  for (const [what, bytes, lane, message] of cases) {
+    t.throws(() => read(bytes, lane), { name: 'MalformedBatch', message: message }, what);
   }
   const unknownState = one({ hello: { self: { state: 77 } } });
   t.throws(() => read(unknownState, 'control'), { message: /hello\.self\.state has the unknown value 77/ });
@@ -176,6 +193,7 @@ t.test('readBatch: skips and reports a frame with an unknown number', async (t) 
   const unknown = Buffer.from([0x0a, 3, 0xf2, 0x03, 0]);
   const [known] = write([{ kind: 'canary', id: 7 }]);
   t.strictSame(read(Buffer.concat([unknown, known, unknown]), 'data'), [{ kind: 'canary', id: 7 }]);
+  t.strictSame(skipped(Buffer.concat([unknown, known]), 'data'), ['unknown frame number 62']);
 });
 
 t.test('Batch: the writer and the reader both reject a frame over maxFrameBytes', async (t) => {
@@ -194,7 +212,9 @@ t.test('Batch: the writer and the reader both reject a frame over maxFrameBytes'
   t.equal(writer.bytes, 0);
   t.equal(writer.take(), null);
   const [batch] = write([publish]);
-  t.throws(() => readBatch(batch, 'data', new ChannelInterner(), 500), { message: /a frame of \d+ bytes/ });
+  t.throws(() => readBatch(batch, 'data', new ChannelInterner(), 500), {
+    message: /frame of \d+ bytes exceeds the limit of 500/,
+  });
 });
 
 t.test('BatchWriter: puts a frame larger than maxBatchBytes in its own batch', async (t) => {
@@ -254,6 +274,9 @@ t.test('readBatch: a frame with an unknown enum value is skipped and the followi
     const frames = [newer, { canary }];
     t.strictSame(read(library.serialize({ frames }), 'data'), [canary], Object.keys(newer)[0]);
     const relay = { from: 'a', to: 'b', lane: 'data', frames };
+    const [[kind, fields]] = Object.entries(newer);
+    const cause = `${kind}.${Object.keys(fields)[0]} has the unknown value 77`;
+    t.strictSame(skipped(library.serialize({ frames: [...frames, { relay }] }), 'data'), [cause, cause]);
     t.strictSame(read(library.serialize({ frames: [{ relay }] }), 'data'), [
       { ...relay, kind: 'relay', frames: [canary] },
     ]);
@@ -263,6 +286,7 @@ t.test('readBatch: a frame with an unknown enum value is skipped and the followi
 t.test('readBatch: a relayed frame of an unknown kind is skipped', async (t) => {
   // A Relay (field 37) on the data lane that contains an empty frame with number 200 and a canary with id 7.
   const bytes = Buffer.from('0a10aa020d18012203c20c0022043a020807', 'hex');
+  t.strictSame(skipped(bytes, 'data'), ['a relayed frame has an unknown number']);
   t.strictSame(read(bytes, 'data'), [
     { kind: 'relay', from: '', to: '', lane: 'data', frames: [{ kind: 'canary', id: 7 }] },
   ]);
@@ -270,6 +294,9 @@ t.test('readBatch: a relayed frame of an unknown kind is skipped', async (t) => 
 
 t.test('readBatch: a member record with an unknown state is removed from the frame that carries it', async (t) => {
   const ping = { seq: 3, updates: [{ nodeId: 'newer', state: 77 }, { nodeId: 'known' }] };
+  t.strictSame(skipped(library.serialize({ frames: [{ ping }] }), 'control'), [
+    'ping.updates.state has the unknown value 77',
+  ]);
   const [frame] = read(library.serialize({ frames: [{ ping }] }), 'control');
   t.strictSame(frame.kind === 'ping' && frame.updates.map(({ nodeId }) => nodeId), ['known']);
 });

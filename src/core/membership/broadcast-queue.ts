@@ -5,11 +5,11 @@
 import { utf8Length } from '../channel-name.js';
 import type { MemberRecord } from '../frames/index.js';
 
-interface News {
+interface Broadcast {
   readonly record: MemberRecord;
   readonly bytes: number;
   /** The number of transmissions so far. */
-  sent: number;
+  transmits: number;
 }
 
 /** An upper bound for the encoded size of a record's numbers, tags and lengths. */
@@ -17,16 +17,16 @@ const RECORD_OVERHEAD = 48;
 
 export class GossipQueue {
   /** The updates in insertion order. `take` sorts them by transmission count. */
-  private news = new Map<string, News>();
+  private broadcasts = new Map<string, Broadcast>();
 
   get size(): number {
-    return this.news.size;
+    return this.broadcasts.size;
   }
 
   /** Queues an update, replacing any earlier update for the same node. */
   add(record: MemberRecord): void {
-    this.news.delete(record.nodeId);
-    this.news.set(record.nodeId, { record, bytes: recordBytes(record), sent: 0 });
+    this.broadcasts.delete(record.nodeId);
+    this.broadcasts.set(record.nodeId, { record, bytes: recordBytes(record), transmits: 0 });
   }
 
   /**
@@ -34,16 +34,16 @@ export class GossipQueue {
    * updates, then the newest. An update is removed after `limit` transmissions.
    */
   take(maxBytes: number, limit: number): MemberRecord[] {
-    if (this.news.size === 0) return [];
-    const order = [...this.news.values()].reverse().sort((a, b) => a.sent - b.sent);
+    if (this.broadcasts.size === 0) return [];
+    const order = [...this.broadcasts.values()].reverse().sort((a, b) => a.transmits - b.transmits);
     const taken: MemberRecord[] = [];
-    let room = maxBytes;
+    let remainingBytes = maxBytes;
     for (const entry of order) {
-      if (entry.bytes > room && taken.length > 0) continue;
-      room -= entry.bytes;
+      if (entry.bytes > remainingBytes && taken.length > 0) continue;
+      remainingBytes -= entry.bytes;
       taken.push(entry.record);
-      entry.sent += 1;
-      if (entry.sent >= limit) this.news.delete(entry.record.nodeId);
+      entry.transmits += 1;
+      if (entry.transmits >= limit) this.broadcasts.delete(entry.record.nodeId);
     }
     return taken;
   }

@@ -9,7 +9,7 @@ import { sample, shuffled } from '../util/random.js';
 import { GossipQueue, retransmits } from './broadcast-queue.js';
 import type { Timings } from './timing-profiles.js';
 
-export interface SpreadDeps {
+export interface GossiperDeps {
   readonly clock: Clock;
   readonly random: Random;
   send(nodeId: string, frame: MembershipFrame): boolean;
@@ -20,30 +20,30 @@ export interface SpreadDeps {
 export class Gossiper {
   private readonly queue = new GossipQueue();
   private cancelGossip: Cancel | null = null;
-  private cancelExchange: Cancel = () => {};
+  private cancelPushPull: Cancel = () => {};
   private running = false;
 
   constructor(
     private readonly timings: Timings,
-    private readonly deps: SpreadDeps,
+    private readonly deps: GossiperDeps,
   ) {}
 
   start(): void {
     this.running = true;
-    this.exchangeAfter(this.timings.stateExchangeMs * this.deps.random.fraction());
-    this.arm();
+    this.schedulePushPull(this.timings.stateExchangeMs * this.deps.random.fraction());
+    this.scheduleGossip();
   }
 
   stop(): void {
     this.running = false;
     this.cancelGossip?.();
     this.cancelGossip = null;
-    this.cancelExchange();
+    this.cancelPushPull();
   }
 
   add(record: MemberRecord): void {
     this.queue.add(record);
-    this.arm();
+    this.scheduleGossip();
   }
 
   /** Returns the updates to piggyback on a frame. */
@@ -52,12 +52,12 @@ export class Gossiper {
     return this.queue.take(this.timings.gossipBytes, limit);
   }
 
-  private arm(): void {
+  private scheduleGossip(): void {
     if (!this.running || this.cancelGossip !== null || this.queue.size === 0) return;
     this.cancelGossip = this.deps.clock.after(this.timings.gossipIntervalMs, () => {
       this.cancelGossip = null;
       this.gossip();
-      this.arm();
+      this.scheduleGossip();
     });
   }
 
@@ -78,13 +78,13 @@ export class Gossiper {
     }
   }
 
-  private exchangeAfter(ms: number): void {
-    this.cancelExchange = this.deps.clock.after(ms, () => {
+  private schedulePushPull(ms: number): void {
+    this.cancelPushPull = this.deps.clock.after(ms, () => {
       const members = this.deps.records();
       shuffled(this.deps.others(), this.deps.random).some((nodeId) =>
         this.deps.send(nodeId, { kind: 'state', reply: false, members }),
       );
-      this.exchangeAfter(this.timings.stateExchangeMs * (0.9 + 0.2 * this.deps.random.fraction()));
+      this.schedulePushPull(this.timings.stateExchangeMs * (0.9 + 0.2 * this.deps.random.fraction()));
     });
   }
 }

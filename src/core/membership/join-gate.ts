@@ -8,7 +8,7 @@ import type { Clock, DialEnd } from '../ports.js';
 import type { Seeds } from './seeds.js';
 
 /** The part of PeerTable that the join gate reads. */
-export interface Met {
+export interface JoinGatePeers {
   readonly inView: readonly {
     readonly nodeId: string;
     readonly record: { readonly address: string };
@@ -24,7 +24,7 @@ export interface Met {
 export type JoinGateLimits = Pick<Tuning, 'seedsRefusedMs' | 'seedsUnreachableMs' | 'watchMs' | 'beginAlone'>;
 
 export interface JoinGateDeps {
-  readonly peers: Met;
+  readonly peers: JoinGatePeers;
   readonly seeds: Pick<Seeds, 'count' | 'addresses' | 'problems'>;
   readonly clock: Clock;
   /** This node's advertised host:port. */
@@ -39,24 +39,24 @@ export interface JoinGateDeps {
 }
 
 /** The result of the last dial to a seed address. */
-interface Answer {
+interface DialResult {
   readonly end: DialEnd;
   readonly why: string;
   /** The value of `waitedMs` since which every dial has found no other node at the address. */
-  readonly nobodySince: number;
+  readonly vacantSince: number;
 }
 
 export class JoinGate {
   /** True once this node may serve clients. */
   open = false;
   private started = false;
-  private readonly answers = new Map<string, Answer>();
+  private readonly results = new Map<string, DialResult>();
   private tickedAt = 0;
   private waitedMs = 0;
   /** The time to credit at the next tick if the last tick was late. */
-  private owedMs = 0;
+  private deferredMs = 0;
   /** True once the wait for other joining nodes has ended and they have been asked for their records again. */
-  private askedAgain = false;
+  private reannounced = false;
 
   constructor(
     private readonly deps: JoinGateDeps,
@@ -71,15 +71,15 @@ export class JoinGate {
   /** Records the result of a dial. `why` is an optional description of the cause. */
   dialEnded(address: string, end: DialEnd, why: string): void {
     const isSelf = address === this.deps.selfAddress && NOT_REACHED.has(end);
-    const before = this.answers.get(address);
-    const nobody = isSelf || NOBODY.has(end);
-    const since = before !== undefined && NOBODY.has(before.end) ? before.nobodySince : this.waitedMs;
-    const answer = isSelf || end === 'self' ? ({ end: 'self', why: '' } as const) : { end, why };
-    this.answers.set(address, { ...answer, nobodySince: nobody ? since : Infinity });
+    const before = this.results.get(address);
+    const vacant = isSelf || VACANT.has(end);
+    const since = before !== undefined && VACANT.has(before.end) ? before.vacantSince : this.waitedMs;
+    const result = isSelf || end === 'self' ? ({ end: 'self', why: '' } as const) : { end, why };
+    this.results.set(address, { ...result, vacantSince: vacant ? since : Infinity });
     // Forget addresses that no seed resolves to. If one returns, it starts with no result.
     const known = this.deps.seeds.addresses();
-    if (this.answers.size <= known.length) return;
-    for (const other of this.answers.keys()) if (!known.includes(other)) this.answers.delete(other);
+    if (this.results.size <= known.length) return;
+    for (const other of this.results.keys()) if (!known.includes(other)) this.results.delete(other);
   }
 
   /**
@@ -92,13 +92,18 @@ export class JoinGate {
     const sinceLast = now - this.tickedAt;
     this.tickedAt = now;
     const isLate = sinceLast >= 2 * this.limits.watchMs;
-    this.waitedMs += isLate ? this.owedMs : sinceLast;
-    this.owedMs = isLate ? this.limits.watchMs : 0;
-    if (this.open || this.askedAgain || this.waitedMs < this.patience()) return;
+    this.waitedMs += isLate ? this.deferredMs : sinceLast;
+    this.deferredMs = isLate ? this.limits.watchMs : 0;
+    if (this.open || this.reannounced || this.waitedMs < this.waitLimitMs()) return;
     const { peers } = this.deps;
-    if (peers.inView.length === 0 || !peers.isViewAcked() || this.silent().length > 0 || this.doubts().length > 0)
+    if (
+      peers.inView.length === 0 ||
+      !peers.isViewAcked() ||
+      this.pendingSeeds().length > 0 ||
+      this.hiddenMeshSigns().length > 0
+    )
       return;
-    this.askedAgain = true;
+    this.reannounced = true;
     this.deps.askAgain();
   }
 
@@ -114,34 +119,34 @@ export class JoinGate {
    * Returns the seed addresses whose first dial has not finished. Members are excluded, because the gate waits for
    * their sessions anyway.
    */
-  private silent(): string[] {
-    return this.deps.seeds.addresses().filter((address) => !this.answers.has(address) && !this.isMember(address));
+  private pendingSeeds(): string[] {
+    return this.deps.seeds.addresses().filter((address) => !this.results.has(address) && !this.isMember(address));
   }
   private isMember(address: string): boolean {
     return this.deps.peers.inView.some(({ record }) => record.address === address);
   }
 
   /** Returns how long to wait for a ready node. The wait is shorter if every seed gave a definite result. */
-  private patience(): number {
+  private waitLimitMs(): number {
     const { seeds } = this.deps;
-    const sure = seeds
+    const definite = seeds
       .addresses()
-      .every((address) => ANSWERS.has(this.answers.get(address)?.end ?? 'unreachable') || this.isMember(address));
-    return sure && seeds.problems().length === 0 ? this.limits.seedsRefusedMs : this.limits.seedsUnreachableMs;
+      .every((address) => DEFINITE.has(this.results.get(address)?.end ?? 'unreachable') || this.isMember(address));
+    return definite && seeds.problems().length === 0 ? this.limits.seedsRefusedMs : this.limits.seedsUnreachableMs;
   }
 
   /** Returns true if the seed is worth dialing again because no other node has been found. */
   needs(address: string): boolean {
     const { peers, seeds } = this.deps;
     if (peers.inView.length > 0 || !seeds.addresses().includes(address)) return false;
-    return this.answers.get(address)?.end !== 'self';
+    return this.results.get(address)?.end !== 'self';
   }
 
   /** Returns the seed addresses that refused the connection, if this node has met no other node. */
   refusedSeeds(): string[] {
     const { peers, seeds } = this.deps;
     if (peers.inView.length > 0) return [];
-    return seeds.addresses().filter((address) => this.answers.get(address)?.end === 'refused');
+    return seeds.addresses().filter((address) => this.results.get(address)?.end === 'refused');
   }
 
   /** Returns the reasons why the node is not ready, or an empty array if the gate may open. */
@@ -159,13 +164,13 @@ export class JoinGate {
     const { peers } = this.deps;
     for (const peer of peers.inView) {
       const { nodeId, record } = peer;
-      if (peer.session === null) yield this.unreached(nodeId, record.address);
+      if (peer.session === null) yield this.describeUnreachable(nodeId, record.address);
       else if (peer.acked !== peers.digest) yield `member ${nodeId} has not acknowledged this node's view yet`;
     }
   }
 
   /** Describes a member with which no connection has succeeded in either direction. */
-  private unreached(nodeId: string, address: string): string {
+  private describeUnreachable(nodeId: string, address: string): string {
     const failure = this.deps.failureAt(address);
     if (failure === null) return `no session with member ${nodeId} at ${address} yet`;
     const { selfAddress } = this.deps;
@@ -180,13 +185,13 @@ export class JoinGate {
   private *seedReasons(): Generator<string, void> {
     const { inView } = this.deps.peers;
     if (inView.length === 0) return yield* this.aloneReasons();
-    const silent = this.silent();
-    if (silent.length > 0) return yield `no response from seed ${silent.join(', ')} yet`;
+    const pending = this.pendingSeeds();
+    if (pending.length > 0) return yield `no response from seed ${pending.join(', ')} yet`;
     if (this.deps.seeds.count === 0 || this.knowsMesh()) return;
-    const doubts = this.doubts();
-    if (doubts.length > 0) return yield* doubts;
+    const signs = this.hiddenMeshSigns();
+    if (signs.length > 0) return yield* signs;
     // Another node may have found the mesh after it acknowledged this view, and may since have become unreachable.
-    if (!this.askedAgain) yield 'all known nodes are also joining';
+    if (!this.reannounced) yield 'all known nodes are also joining';
   }
 
   /**
@@ -196,50 +201,50 @@ export class JoinGate {
   private *aloneReasons(): Generator<string, void> {
     const { seeds } = this.deps;
     if (this.limits.beginAlone === 'never') yield 'no other node has been found yet (cluster.bootstrap is never)';
-    yield* this.doubts();
+    yield* this.hiddenMeshSigns();
     for (const address of seeds.addresses()) {
-      const answer = this.answers.get(address) ?? UNASKED;
-      const { end, why, nobodySince } = answer;
+      const result = this.results.get(address) ?? NOT_DIALED;
+      const { end, why, vacantSince: nobodySince } = result;
       if (this.waitedMs - nobodySince >= this.limits.seedsRefusedMs) continue;
-      if (NOT_REACHED.has(end) && this.mustBegin()) continue;
-      if (answer === UNASKED) yield `seed ${address} has not responded yet`;
-      else if (!REFUSALS.has(end)) yield `seed ${address} ${STATES[end]}${why === '' ? '' : `: ${why}`}`;
+      if (NOT_REACHED.has(end) && this.mustBootstrap()) continue;
+      if (result === NOT_DIALED) yield `seed ${address} has not responded yet`;
+      else if (!REJECTIONS.has(end)) yield `seed ${address} ${DESCRIPTIONS[end]}${why === '' ? '' : `: ${why}`}`;
     }
   }
 
   /**
    * Returns the signs of a mesh that this node cannot see: seeds that reject it and seed names that have not resolved.
    */
-  private doubts(): string[] {
+  private hiddenMeshSigns(): string[] {
     const { seeds } = this.deps;
     const doubts: string[] = [];
     for (const address of seeds.addresses()) {
-      const answer = this.answers.get(address);
-      if (answer === undefined || !REFUSALS.has(answer.end) || this.isMember(address)) continue;
-      doubts.push(`seed ${address} rejected this node: ${answer.why || 'see the log'}`);
+      const result = this.results.get(address);
+      if (result === undefined || !REJECTIONS.has(result.end) || this.isMember(address)) continue;
+      doubts.push(`seed ${address} rejected this node: ${result.why || 'see the log'}`);
     }
-    if (!this.mustBegin()) doubts.push(...seeds.problems());
+    if (!this.mustBootstrap()) doubts.push(...seeds.problems());
     return doubts;
   }
 
   /** Returns true if `cluster.bootstrap` is `always` and the timeout for unreachable seeds has passed. */
-  private mustBegin(): boolean {
+  private mustBootstrap(): boolean {
     return this.limits.beginAlone === 'always' && this.waitedMs >= this.limits.seedsUnreachableMs;
   }
 }
 
-const UNASKED: Answer = { end: 'unreachable', why: '', nobodySince: Infinity };
+const NOT_DIALED: DialResult = { end: 'unreachable', why: '', vacantSince: Infinity };
 
 /** Dial results that prove that no other node is at the address. */
-const NOBODY: ReadonlySet<DialEnd> = new Set<DialEnd>(['refused', 'self']);
+const VACANT: ReadonlySet<DialEnd> = new Set<DialEnd>(['refused', 'self']);
 /** Dial results that show definitely whether a node is at the address. */
-const ANSWERS: ReadonlySet<DialEnd> = new Set<DialEnd>([...NOBODY, 'open', 'redirect', 'accused']);
+const DEFINITE: ReadonlySet<DialEnd> = new Set<DialEnd>([...VACANT, 'open', 'redirect', 'accused']);
 /** Dial results in which no node was reached. */
 const NOT_REACHED: ReadonlySet<DialEnd> = new Set<DialEnd>(['unreachable', 'reset', 'refused']);
 /** Dial results that prove that a mesh exists and rejects this node. */
-const REFUSALS: ReadonlySet<DialEnd> = new Set<DialEnd>(['denied', 'rejected']);
+const REJECTIONS: ReadonlySet<DialEnd> = new Set<DialEnd>(['denied', 'rejected']);
 
-const STATES: Readonly<Record<DialEnd, string>> = {
+const DESCRIPTIONS: Readonly<Record<DialEnd, string>> = {
   refused: 'refused the connection; retrying',
   self: 'is this node; waiting for other nodes',
   unreachable: 'is unreachable',

@@ -5,7 +5,7 @@
  */
 
 /** The maximum score. Probe intervals and timeouts are multiplied by the score plus 1. */
-const WORST = 8;
+const MAX_SCORE = 8;
 
 export class LocalHealth {
   private score = 0;
@@ -14,12 +14,12 @@ export class LocalHealth {
   constructor(private readonly lateMs: number) {}
 
   /** The multiplier for probe intervals and timeouts, which is 1 for a healthy node. */
-  get stretch(): number {
+  get multiplier(): number {
     return this.score + 1;
   }
 
   /** Records a successful probe. */
-  answered(): void {
+  probeSucceeded(): void {
     this.add(-1);
   }
 
@@ -27,8 +27,8 @@ export class LocalHealth {
    * Records a failed probe. Each missed nack from an indirect prober suggests that this node is at fault and raises the
    * score. If there were no indirect probers, the score rises by 1.
    */
-  unanswered(helpers: number, nacks: number): void {
-    this.add(helpers === 0 ? 1 : Math.max(0, helpers - nacks));
+  probeFailed(expectedNacks: number, nacks: number): void {
+    this.add(expectedNacks === 0 ? 1 : Math.max(0, expectedNacks - nacks));
   }
 
   /** Records that this node had to refute a suspicion about itself. */
@@ -42,6 +42,6 @@ export class LocalHealth {
   }
 
   private add(by: number): void {
-    this.score = Math.min(WORST, Math.max(0, this.score + by));
+    this.score = Math.min(MAX_SCORE, Math.max(0, this.score + by));
   }
 }

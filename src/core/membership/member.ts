@@ -33,19 +33,19 @@ export function precedence(a: MemberRecord, b: MemberRecord): number {
  * Generations and incarnations wrap around like serial numbers (RFC 1982). There is no highest value, so a member can
  * refute any record.
  */
-const ROUND = 2 ** 52;
+const SERIAL_MODULUS = 2 ** 52;
 
 /** Adds `by` to a generation or incarnation, with wraparound. */
 export function serialAdd(count: number, by = 1): number {
-  return (count + by) % ROUND;
+  return (count + by) % SERIAL_MODULUS;
 }
 
 /**
  * Compares two generations or incarnations. Returns a positive number if `a` is newer and a negative number if `b` is.
  */
 export function serialCompare(a: number, b: number): number {
-  const by = (a % ROUND) - (b % ROUND);
-  return Math.abs(by) > ROUND / 2 ? -by : by;
+  const by = (a % SERIAL_MODULUS) - (b % SERIAL_MODULUS);
+  return Math.abs(by) > SERIAL_MODULUS / 2 ? -by : by;
 }
 
 /**

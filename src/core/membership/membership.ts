@@ -50,7 +50,7 @@ export interface MembershipDeps {
  * Maximum number of tombstones in `records`. They let both sides of a healed partition learn that they were declared
  * dead.
  */
-const TOLD_TOMBSTONES = 128;
+const MAX_SENT_TOMBSTONES = 128;
 
 export class Membership {
   private me: MemberRecord;
@@ -61,16 +61,20 @@ export class Membership {
   private readonly suspects: SuspicionTimers;
   private readonly health: LocalHealth;
   private readonly prober: Prober;
-  private readonly spread: Gossiper;
+  private readonly gossiper: Gossiper;
   /** The change number at which each known node's record last changed. */
   private readonly changedAt = new Map<string, number>();
   private changeNumber = 0;
-  private lastTold: { since: number; at: number; records: readonly MemberRecord[] } = { since: 0, at: 0, records: [] };
-  private changing = false;
+  private cachedChanges: { since: number; at: number; records: readonly MemberRecord[] } = {
+    since: 0,
+    at: 0,
+    records: [],
+  };
+  private reportPending = false;
   /** The node IDs of the processes that refuted their death in this event-loop iteration. */
   private returned = new Set<string>();
   /** Caches the node IDs of the other live members. Null if the cache is invalid. */
-  private otherNames: readonly string[] | null = null;
+  private cachedOthers: readonly string[] | null = null;
 
   constructor(
     self: MembershipSelf,
@@ -78,7 +82,7 @@ export class Membership {
     private readonly deps: MembershipDeps,
   ) {
     this.me = { ...self, gen: 0, incarnation: 0, state: 'alive', role: 'leaving', accuser: '' };
-    this.keep(this.me);
+    this.store(this.me);
     this.tombstones = new Tombstones(timings.tombstoneMs, timings.tombstones, (nodeId) =>
       this.changedAt.delete(nodeId),
     );
@@ -90,11 +94,11 @@ export class Membership {
       send: (nodeId: string, frame: MembershipFrame) => this.deps.send(nodeId, frame),
       others: () => this.others(),
     };
-    this.spread = new Gossiper(timings, { ...shared, records: () => this.records() });
+    this.gossiper = new Gossiper(timings, { ...shared, records: () => this.records() });
     this.prober = new Prober(timings, this.health, {
       ...shared,
       isOther: (nodeId) => nodeId !== this.me.nodeId && this.table.has(nodeId),
-      news: (nodeId) => this.newsFor(nodeId),
+      updates: (nodeId) => this.updatesFor(nodeId),
       reached: (nodeId) => this.suspects.reached(nodeId),
       unreached: (nodeId) => this.suspect(nodeId),
     });
@@ -103,17 +107,17 @@ export class Membership {
   /** Sets the address of the HTTP API, which may be known only after its port is bound. Call this before `start`. */
   apiAt(address: string): void {
     this.me = { ...this.me, api: address };
-    this.keep(this.me);
+    this.store(this.me);
   }
 
   start(): void {
     this.prober.start();
-    this.spread.start();
+    this.gossiper.start();
   }
 
   stop(): void {
     this.prober.stop();
-    this.spread.stop();
+    this.gossiper.stop();
     this.suspects.closeAll();
   }
 
@@ -137,7 +141,7 @@ export class Membership {
 
   /** Returns all live members and the newest tombstones, for handshakes, announcements and push/pull. */
   records(): MemberRecord[] {
-    return [...this.table.values(), ...this.tombstones.newest(TOLD_TOMBSTONES)];
+    return [...this.table.values(), ...this.tombstones.newest(MAX_SENT_TOMBSTONES)];
   }
   /** Returns the number of changes to the table, including suspicions. */
   changeCount(): number {
@@ -149,10 +153,10 @@ export class Membership {
    */
   recordsSince(count: number): readonly MemberRecord[] {
     if (count === 0) return this.records();
-    if (this.lastTold.since !== count || this.lastTold.at !== this.changeNumber) {
-      this.lastTold = { since: count, at: this.changeNumber, records: this.changedSince(count) };
+    if (this.cachedChanges.since !== count || this.cachedChanges.at !== this.changeNumber) {
+      this.cachedChanges = { since: count, at: this.changeNumber, records: this.changedSince(count) };
     }
-    return this.lastTold.records;
+    return this.cachedChanges.records;
   }
   private changedSince(count: number): MemberRecord[] {
     const changed = [...this.changedAt].filter(([, at]) => at > count);
@@ -188,8 +192,8 @@ export class Membership {
   /** Merges member records from another node. */
   merge(records: readonly MemberRecord[]): void {
     for (const record of records) {
-      if (record.nodeId === this.me.nodeId) this.hearOfMyself(record);
-      else this.hearOf(record);
+      if (record.nodeId === this.me.nodeId) this.mergeSelf(record);
+      else this.mergeOther(record);
     }
   }
 
@@ -201,7 +205,7 @@ export class Membership {
     }
     if (frame.kind !== 'pingNack') {
       this.merge(frame.updates);
-      this.correct(from, frame.updates);
+      this.repeatRefutation(from, frame.updates);
     }
     if (frame.kind !== 'gossip') this.prober.received(from, frame);
   }
@@ -210,7 +214,7 @@ export class Membership {
    * Resends this node's record to a member that gossips an outdated suspicion. The member may have missed the
    * refutation, which is gossiped only briefly.
    */
-  private correct(from: string, updates: readonly MemberRecord[]): void {
+  private repeatRefutation(from: string, updates: readonly MemberRecord[]): void {
     const isOld = (record: MemberRecord) =>
       record.state === 'suspect' && sameIdentity(record, this.me) && precedence(record, this.me) < 0;
     if (isLive(this.me) && updates.some(isOld)) this.deps.send(from, { kind: 'gossip', updates: [this.me] });
@@ -226,7 +230,7 @@ export class Membership {
     if (end !== 'refused') return this.prober.probeSoon(nodeId);
     this.suspect(nodeId);
     this.suspects.refused(nodeId);
-    this.prober.askAround(nodeId);
+    this.prober.probeIndirectly(nodeId);
   }
 
   /**
@@ -246,7 +250,7 @@ export class Membership {
 
   /** Handles an `accused` rejection. If the identity is still current, this node moves to the next generation. */
   accused(identity: Identity = this.me): void {
-    if (sameIdentity(identity, this.me) && isLive(this.me)) this.raise(serialAdd(this.me.gen));
+    if (sameIdentity(identity, this.me) && isLive(this.me)) this.raiseGeneration(serialAdd(this.me.gen));
   }
 
   /**
@@ -255,7 +259,7 @@ export class Membership {
    */
   turnInto(role: MemberRecord['role']): boolean {
     if (this.me.role === role) return false;
-    this.become({ ...this.me, role, incarnation: serialAdd(this.me.incarnation) });
+    this.updateSelf({ ...this.me, role, incarnation: serialAdd(this.me.incarnation) });
     return true;
   }
 
@@ -277,12 +281,12 @@ export class Membership {
   candidates(seeds: readonly string[] = []): string[] {
     this.tombstones.sweep(this.deps.clock.now());
     const alive = new Set([...this.table.values()].map((member) => member.address));
-    const dead = this.tombstones.newest(TOLD_TOMBSTONES).filter((member) => member.state === 'dead');
+    const dead = this.tombstones.newest(MAX_SENT_TOMBSTONES).filter((member) => member.state === 'dead');
     const addresses = new Set([...seeds, ...dead.map((member) => member.address)]);
     return [...addresses].filter((address) => !alive.has(address));
   }
 
-  private hearOf(record: MemberRecord): void {
+  private mergeOther(record: MemberRecord): void {
     const known = this.member(record.nodeId);
     if (known !== undefined && isUnconfirmedDeath(record, known)) {
       this.prober.probeSoon(record.nodeId);
@@ -297,15 +301,15 @@ export class Membership {
    * Handles a record about this node. Refutes a suspicion with a higher incarnation and a death with a higher
    * generation.
    */
-  private hearOfMyself(record: MemberRecord): void {
+  private mergeSelf(record: MemberRecord): void {
     if (!isLive(this.me)) return;
-    if (record.boot !== this.me.boot) return this.hearOfNamesake(record);
+    if (record.boot !== this.me.boot) return this.mergeSameNodeId(record);
     if (precedence(record, this.me) <= 0) return;
     if (sameIdentity(record, this.me) && isLive(record)) {
       this.health.refuted();
       this.deps.meter.count('refutations_total', 1, 'suspicion');
-      this.become({ ...this.me, incarnation: serialAdd(record.incarnation) });
-    } else this.raise(serialAdd(record.gen));
+      this.updateSelf({ ...this.me, incarnation: serialAdd(record.incarnation) });
+    } else this.raiseGeneration(serialAdd(record.gen));
   }
 
   /**
@@ -313,29 +317,32 @@ export class Membership {
    * generation. A ready node that is overridden by a live record is the older process and has been replaced. The
    * exception is a record with this node's own address, which can only be late gossip about its predecessor.
    */
-  private hearOfNamesake(record: MemberRecord): void {
+  private mergeSameNodeId(record: MemberRecord): void {
     const above = serialAdd(record.gen, RESTART_GENERATION_STEP);
     if (!this.deps.isReady()) {
-      if (serialCompare(above, this.me.gen) > 0) this.raise(above);
+      if (serialCompare(above, this.me.gen) > 0) this.raiseGeneration(above);
     } else if (precedence(record, this.me) > 0) {
       if (isLive(record) && record.address !== this.me.address) this.deps.replaced(record);
-      else this.raise(above);
+      else this.raiseGeneration(above);
     }
   }
 
-  private raise(gen: number): void {
-    this.deps.log.info('this node ID was declared dead or used by an earlier process; continuing with a new generation', {
-      gen,
-    });
+  private raiseGeneration(gen: number): void {
+    this.deps.log.info(
+      'this node ID was declared dead or used by an earlier process; continuing with a new generation',
+      {
+        gen,
+      },
+    );
     this.deps.meter.count('refutations_total', 1, 'death');
-    this.become({ ...this.me, gen, incarnation: 0 });
+    this.updateSelf({ ...this.me, gen, incarnation: 0 });
   }
 
-  private become(me: MemberRecord): void {
+  private updateSelf(me: MemberRecord): void {
     this.me = me;
-    this.keep(me);
-    this.spread.add(me);
-    this.changes();
+    this.store(me);
+    this.gossiper.add(me);
+    this.scheduleReport();
   }
 
   private suspect(nodeId: string): void {
@@ -348,8 +355,8 @@ export class Membership {
 
   private confirm(record: MemberRecord): void {
     if (!this.suspects.confirm(record.nodeId, record.accuser)) return;
-    this.keep(record);
-    this.spread.add(record);
+    this.store(record);
+    this.gossiper.add(record);
   }
 
   private expired(nodeId: string, refused: boolean): void {
@@ -368,12 +375,12 @@ export class Membership {
       this.tombstones.remove(nodeId);
       if (known === undefined || !sameIdentity(record, known)) this.prober.joined(nodeId);
       if (known?.state === 'dead' && known.boot === record.boot) this.returned.add(nodeId);
-      this.keep(record);
+      this.store(record);
     } else {
       this.table.delete(nodeId);
       this.tombstones.add(record, this.deps.clock.now(), known !== undefined, why);
       if (known === undefined && record.state === 'dead') this.deps.heardOfEnd(record);
-      this.mark(nodeId);
+      this.markChanged(nodeId);
     }
     if (record.state === 'suspect') {
       this.suspects.open(nodeId, record.accuser, this.table.size);
@@ -384,46 +391,48 @@ export class Membership {
       this.deps.log.info('member suspicion cleared', { event: 'cleared', member: nodeId });
     }
     // Do not gossip the departure of a node that was never a known member.
-    if (isLive(record) || known !== undefined) this.spread.add(record);
-    this.changes();
+    if (isLive(record) || known !== undefined) this.gossiper.add(record);
+    this.scheduleReport();
   }
 
-  private keep(record: MemberRecord): void {
+  private store(record: MemberRecord): void {
     this.table.set(record.nodeId, record);
     this.byBoot.set(record.boot, record.nodeId);
-    this.mark(record.nodeId);
+    this.markChanged(record.nodeId);
   }
 
-  private mark(nodeId: string): void {
+  private markChanged(nodeId: string): void {
     this.changedAt.set(nodeId, ++this.changeNumber);
   }
 
   private others(): readonly string[] {
-    this.otherNames ??= [...this.table.keys()].filter((nodeId) => nodeId !== this.me.nodeId);
-    return this.otherNames;
+    this.cachedOthers ??= [...this.table.keys()].filter((nodeId) => nodeId !== this.me.nodeId);
+    return this.cachedOthers;
   }
 
   /**
    * Returns the updates to piggyback for a member. A suspect or dead member always gets its own record first, so that
    * it can refute it (Lifeguard's buddy system).
    */
-  private newsFor(nodeId: string): MemberRecord[] {
-    const news = this.spread.take();
+  private updatesFor(nodeId: string): MemberRecord[] {
+    const updates = this.gossiper.take();
     const record = this.member(nodeId);
-    return record === undefined || record.state === 'alive' || news.includes(record) ? news : [record, ...news];
+    return record === undefined || record.state === 'alive' || updates.includes(record)
+      ? updates
+      : [record, ...updates];
   }
 
-  private changes(): void {
-    this.otherNames = null;
-    if (this.changing) return;
-    this.changing = true;
+  private scheduleReport(): void {
+    this.cachedOthers = null;
+    if (this.reportPending) return;
+    this.reportPending = true;
     this.deps.clock.defer(() => this.reportNow());
   }
 
   /** Reports this iteration's changes immediately. Call this before sending a frame that must reflect them. */
   reportNow(): void {
-    if (!this.changing) return;
-    this.changing = false;
+    if (!this.reportPending) return;
+    this.reportPending = false;
     const { returned } = this;
     this.returned = new Set();
     this.deps.changed(returned);

@@ -17,7 +17,7 @@ export interface ProberDeps {
   others(): readonly string[];
   isOther(nodeId: string): boolean;
   /** Returns the updates to piggyback on a frame to the member. */
-  news(nodeId: string): readonly MemberRecord[];
+  updates(nodeId: string): readonly MemberRecord[];
   reached(nodeId: string): void;
   unreached(nodeId: string): void;
 }
@@ -26,21 +26,21 @@ interface Probe {
   readonly target: string;
   readonly seq: number;
   reached: boolean;
-  helpers: number;
+  expectedNacks: number;
   nacks: number;
 }
 
 /** An indirect probe that this node performs for another member. */
-interface Errand {
-  readonly asker: string;
-  readonly askersSeq: number;
+interface IndirectProbe {
+  readonly requester: string;
+  readonly requesterSeq: number;
   readonly cancelNack: Cancel;
 }
 
 /** The fraction of the probe timeout after which an indirect prober sends a nack, so that the nack arrives in time. */
 const NACK_AFTER = 0.8;
 /** Maximum number of concurrent indirect probes for other members. Further requests get a nack. */
-const MAX_ERRANDS = 1024;
+const MAX_INDIRECT_PROBES = 1024;
 /**
  * The expected number of members that probe a new suspect out of turn, so that the suspicion is confirmed or refuted
  * quickly.
@@ -50,7 +50,7 @@ const EXPECTED_WITNESSES = 6;
  * A member that sent a ping or an ack within this many intervals is skipped, so one probe serves both nodes of a pair.
  * A higher value saves messages in meshes of up to about ten members, but detects failures later.
  */
-const HEARD = 3;
+const RECENT_CONTACT_INTERVALS = 3;
 /** The number of intervals during which a new member's missing session does not count as a failed probe. */
 const GRACE_INTERVALS = 3;
 
@@ -63,9 +63,9 @@ export class Prober {
   /** The end of each new member's grace period. */
   private readonly newcomers = new Map<string, number>();
   /** The time of the last ping or ack from each member. */
-  private readonly heard = new Map<string, number>();
+  private readonly lastContact = new Map<string, number>();
   private readonly probes = new Map<number, Probe>();
-  private readonly errands = new Map<number, Errand>();
+  private readonly indirectProbes = new Map<number, IndirectProbe>();
   private current: Probe | null = null;
   private seq = 0;
   private cancelTick: Cancel = () => {};
@@ -84,8 +84,8 @@ export class Prober {
   stop(): void {
     this.cancelTick();
     this.cancelIndirect();
-    for (const errand of this.errands.values()) errand.cancelNack();
-    this.errands.clear();
+    for (const indirectProbe of this.indirectProbes.values()) indirectProbe.cancelNack();
+    this.indirectProbes.clear();
     this.probes.clear();
   }
 
@@ -116,17 +116,17 @@ export class Prober {
   }
 
   /** Starts an indirect probe immediately. Only a successful result has an effect. */
-  askAround(nodeId: string): void {
+  probeIndirectly(nodeId: string): void {
     const probe = this.begin(nodeId);
     this.indirect(probe);
     this.deps.clock.after(this.timings.probeIntervalMs, () => this.probes.delete(probe.seq));
   }
 
   received(from: string, frame: Ping | PingAck | PingRequest | PingNack): void {
-    if (frame.kind === 'ping' || frame.kind === 'pingAck') this.heard.set(from, this.deps.clock.now());
+    if (frame.kind === 'ping' || frame.kind === 'pingAck') this.lastContact.set(from, this.deps.clock.now());
     if (frame.kind === 'ping') {
-      this.deps.send(from, { kind: 'pingAck', seq: frame.seq, updates: this.deps.news(from) });
-    } else if (frame.kind === 'pingRequest') this.runErrand(from, frame);
+      this.deps.send(from, { kind: 'pingAck', seq: frame.seq, updates: this.deps.updates(from) });
+    } else if (frame.kind === 'pingRequest') this.probeForPeer(from, frame);
     else if (frame.kind === 'pingAck') this.acked(frame.seq);
     else this.nacked(frame.seq);
   }
@@ -140,19 +140,19 @@ export class Prober {
   private tick(lateMs: number): void {
     this.health.loopDelay(lateMs);
     const stalled = lateMs >= this.timings.probeTimeoutMs;
-    if (this.current !== null) this.judge(this.current, stalled);
+    if (this.current !== null) this.evaluate(this.current, stalled);
     const target = this.nextTarget();
     this.current = target === null ? null : this.begin(target);
     if (this.current !== null) this.direct(this.current);
-    this.tickAfter(this.timings.probeIntervalMs * this.health.stretch);
+    this.tickAfter(this.timings.probeIntervalMs * this.health.multiplier);
   }
 
   /** Reports a failed probe, unless this process was stalled and the ack may still be unread. */
-  private judge(probe: Probe, stalled: boolean): void {
+  private evaluate(probe: Probe, stalled: boolean): void {
     this.cancelIndirect();
     this.probes.delete(probe.seq);
     if (probe.reached || stalled || !this.deps.isOther(probe.target)) return;
-    this.health.unanswered(probe.helpers, probe.nacks);
+    this.health.probeFailed(probe.expectedNacks, probe.nacks);
     this.deps.unreached(probe.target);
   }
 
@@ -164,10 +164,10 @@ export class Prober {
     if (this.round.length === 0) {
       this.round = shuffled(this.deps.others(), this.deps.random);
       for (const nodeId of this.newcomers.keys()) this.isNewcomer(nodeId);
-      for (const nodeId of this.heard.keys()) if (!this.deps.isOther(nodeId)) this.heard.delete(nodeId);
+      for (const nodeId of this.lastContact.keys()) if (!this.deps.isOther(nodeId)) this.lastContact.delete(nodeId);
     }
     for (let nodeId = this.round.pop(); nodeId !== undefined; nodeId = this.round.pop()) {
-      if (this.deps.isOther(nodeId) && !this.wasHeard(nodeId)) return nodeId;
+      if (this.deps.isOther(nodeId) && !this.hadRecentContact(nodeId)) return nodeId;
     }
     return null;
   }
@@ -176,9 +176,12 @@ export class Prober {
    * Returns true if the member can be skipped. An unhealthy node skips none, because only successful probes restore its
    * local health.
    */
-  private wasHeard(nodeId: string): boolean {
-    const at = this.heard.get(nodeId) ?? Number.NEGATIVE_INFINITY;
-    return this.health.stretch === 1 && this.deps.clock.now() - at < HEARD * this.timings.probeIntervalMs;
+  private hadRecentContact(nodeId: string): boolean {
+    const at = this.lastContact.get(nodeId) ?? Number.NEGATIVE_INFINITY;
+    return (
+      this.health.multiplier === 1 &&
+      this.deps.clock.now() - at < RECENT_CONTACT_INTERVALS * this.timings.probeIntervalMs
+    );
   }
 
   private begin(target: string): Probe {
@@ -194,7 +197,7 @@ export class Prober {
       this.current = null;
       return;
     }
-    this.cancelIndirect = this.deps.clock.after(this.timings.probeTimeoutMs * this.health.stretch, () =>
+    this.cancelIndirect = this.deps.clock.after(this.timings.probeTimeoutMs * this.health.multiplier, () =>
       this.indirect(probe),
     );
   }
@@ -202,9 +205,9 @@ export class Prober {
   private indirect(probe: Probe): void {
     const candidates = this.deps.others().filter((nodeId) => nodeId !== probe.target);
     for (const helper of sample(candidates, this.timings.indirectProbes, this.deps.random)) {
-      const updates = this.deps.news(helper);
+      const updates = this.deps.updates(helper);
       if (this.deps.send(helper, { kind: 'pingRequest', seq: probe.seq, target: probe.target, updates }))
-        probe.helpers += 1;
+        probe.expectedNacks += 1;
     }
   }
 
@@ -217,29 +220,29 @@ export class Prober {
   }
 
   private ping(target: string, seq: number): boolean {
-    return this.deps.send(target, { kind: 'ping', seq, updates: this.deps.news(target) });
+    return this.deps.send(target, { kind: 'ping', seq, updates: this.deps.updates(target) });
   }
 
-  private runErrand(asker: string, { seq: askersSeq, target }: PingRequest): void {
-    const nack = (): void => void this.deps.send(asker, { kind: 'pingNack', seq: askersSeq });
+  private probeForPeer(requester: string, { seq: requesterSeq, target }: PingRequest): void {
+    const nack = (): void => void this.deps.send(requester, { kind: 'pingNack', seq: requesterSeq });
     const seq = ++this.seq;
-    if (this.errands.size >= MAX_ERRANDS || !this.ping(target, seq)) return nack();
+    if (this.indirectProbes.size >= MAX_INDIRECT_PROBES || !this.ping(target, seq)) return nack();
     const cancelNack = this.deps.clock.after(this.timings.probeTimeoutMs * NACK_AFTER, () => {
-      this.errands.delete(seq);
+      this.indirectProbes.delete(seq);
       nack();
     });
-    this.errands.set(seq, { asker, askersSeq, cancelNack });
+    this.indirectProbes.set(seq, { requester, requesterSeq, cancelNack });
   }
 
   private acked(seq: number): void {
-    const errand = this.errands.get(seq);
-    if (errand !== undefined) {
-      errand.cancelNack();
-      this.errands.delete(seq);
-      this.deps.send(errand.asker, {
+    const indirectProbe = this.indirectProbes.get(seq);
+    if (indirectProbe !== undefined) {
+      indirectProbe.cancelNack();
+      this.indirectProbes.delete(seq);
+      this.deps.send(indirectProbe.requester, {
         kind: 'pingAck',
-        seq: errand.askersSeq,
-        updates: this.deps.news(errand.asker),
+        seq: indirectProbe.requesterSeq,
+        updates: this.deps.updates(indirectProbe.requester),
       });
       return;
     }
@@ -247,7 +250,7 @@ export class Prober {
     if (probe === undefined || probe.reached) return;
     probe.reached = true;
     if (probe === this.current) this.cancelIndirect();
-    this.health.answered();
+    this.health.probeSucceeded();
     this.deps.reached(probe.target);
   }
 

@@ -57,7 +57,7 @@ export class Seeds {
 
   /** Returns a description of each seed that has not resolved yet. */
   problems(): string[] {
-    return this.seeds.filter(({ addresses }) => addresses.length === 0).map(problemOf);
+    return this.seeds.filter(({ addresses }) => addresses.length === 0).map(describeUnresolved);
   }
 
   private lookUp(seed: Seed): void {
@@ -67,7 +67,7 @@ export class Seeds {
       this.resolved(seed, resolution);
       this.timers.set(
         seed,
-        this.deps.clock.after(this.pauseAfter(seed), () => this.lookUp(seed)),
+        this.deps.clock.after(this.lookupDelay(seed), () => this.lookUp(seed)),
       );
     });
   }
@@ -89,17 +89,17 @@ export class Seeds {
    * Returns the delay before the next lookup. Failures back off exponentially, and jitter spreads the load on the DNS
    * server.
    */
-  private pauseAfter({ failures }: Seed): number {
+  private lookupDelay({ failures }: Seed): number {
     const { seedsRefusedMs, redialMinMs, redialMaxMs, lookUpMs } = this.limits;
     const state = this.deps.state();
     const usual = state === 'joining' ? Math.min(seedsRefusedMs / 2, redialMaxMs) : redialMaxMs;
-    let pause = state === 'together' ? lookUpMs : usual;
-    if (failures > 0) pause = Math.min(pause, redialMinMs * 2 ** (failures - 1));
-    return pause * (0.75 + this.deps.random.fraction() / 2);
+    let delay = state === 'together' ? lookUpMs : usual;
+    if (failures > 0) delay = Math.min(delay, redialMinMs * 2 ** (failures - 1));
+    return delay * (0.75 + this.deps.random.fraction() / 2);
   }
 }
 
-function problemOf({ text, failures, why }: Seed): string {
+function describeUnresolved({ text, failures, why }: Seed): string {
   const name = text.slice(0, text.lastIndexOf(':'));
   if (failures === 0) return `seed ${name} is being resolved`;
   return `seed ${name} cannot be resolved (${why}), tried ${failures} ${failures === 1 ? 'time' : 'times'}`;

@@ -7,10 +7,10 @@ import type { Timings } from './timing-profiles.js';
 
 export class Suspicion {
   private readonly accusers = new Set<string>();
-  private readonly shortestMs: number;
-  private readonly longestMs: number;
+  private readonly minMs: number;
+  private readonly maxMs: number;
   /** The number of confirmations that reduce the timeout to its minimum. */
-  private readonly enough: number;
+  private readonly expectedConfirmations: number;
   private refusedUntil = Number.POSITIVE_INFINITY;
 
   constructor(
@@ -20,10 +20,10 @@ export class Suspicion {
     private readonly since: number,
   ) {
     const scale = Math.max(1, Math.log10(Math.max(1, members)));
-    this.shortestMs = timings.suspicionMultiplier * scale * timings.probeIntervalMs;
-    this.longestMs = this.shortestMs * timings.suspicionMaxFactor;
+    this.minMs = timings.suspicionMultiplier * scale * timings.probeIntervalMs;
+    this.maxMs = this.minMs * timings.suspicionMaxFactor;
     // Neither the suspect nor the first accuser can confirm, so a small mesh expects fewer confirmations.
-    this.enough = Math.max(0, Math.min(timings.suspicionMultiplier - 2, members - 2));
+    this.expectedConfirmations = Math.max(0, Math.min(timings.suspicionMultiplier - 2, members - 2));
     this.accusers.add(accuser);
   }
 
@@ -31,7 +31,7 @@ export class Suspicion {
    * Records a confirmation. Returns true if it is new and shortens the timeout, in which case it should be gossiped.
    */
   confirm(accuser: string): boolean {
-    if (accuser === '' || this.accusers.has(accuser) || this.accusers.size > this.enough) return false;
+    if (accuser === '' || this.accusers.has(accuser) || this.accusers.size > this.expectedConfirmations) return false;
     this.accusers.add(accuser);
     return true;
   }
@@ -53,20 +53,21 @@ export class Suspicion {
   /** Returns the time at which the suspect is declared dead. */
   deadline(): number {
     const confirmations = this.accusers.size - 1;
-    const done = this.enough === 0 ? 1 : Math.log(confirmations + 1) / Math.log(this.enough + 1);
-    const ordinary = this.since + Math.max(this.shortestMs, this.longestMs - (this.longestMs - this.shortestMs) * done);
-    return Math.min(ordinary, this.refusedUntil);
+    const progress =
+      this.expectedConfirmations === 0 ? 1 : Math.log(confirmations + 1) / Math.log(this.expectedConfirmations + 1);
+    const normalDeadline = this.since + Math.max(this.minMs, this.maxMs - (this.maxMs - this.minMs) * progress);
+    return Math.min(normalDeadline, this.refusedUntil);
   }
 }
 
-interface Case {
+interface SuspicionTimer {
   readonly suspicion: Suspicion;
   cancel: Cancel;
 }
 
 /** Runs a Suspicion and its timer for each suspect. */
 export class SuspicionTimers {
-  private readonly cases = new Map<string, Case>();
+  private readonly timers = new Map<string, SuspicionTimer>();
 
   /**
    * `expired` is called when a suspicion times out. Its `refused` argument is true if the suspect's host refused a
@@ -83,13 +84,13 @@ export class SuspicionTimers {
     this.close(nodeId);
     const suspicion = new Suspicion(this.timings, members, accuser, this.clock.now());
     const opened = { suspicion, cancel: () => {} };
-    this.cases.set(nodeId, opened);
+    this.timers.set(nodeId, opened);
     this.arm(nodeId, opened, this.msLeft(suspicion));
   }
 
   /** Records a confirmation. Returns true if it should be gossiped. */
   confirm(nodeId: string, accuser: string): boolean {
-    const open = this.cases.get(nodeId);
+    const open = this.timers.get(nodeId);
     if (open === undefined || !open.suspicion.confirm(accuser)) return false;
     this.arm(nodeId, open, this.msLeft(open.suspicion));
     return true;
@@ -97,7 +98,7 @@ export class SuspicionTimers {
 
   /** Shortens the timeout, because the suspect's host refused a connection. */
   refused(nodeId: string): void {
-    const open = this.cases.get(nodeId);
+    const open = this.timers.get(nodeId);
     if (open === undefined) return;
     open.suspicion.refused(this.clock.now() + this.timings.refusedMs);
     this.arm(nodeId, open, this.msLeft(open.suspicion));
@@ -105,19 +106,19 @@ export class SuspicionTimers {
 
   /** Cancels the effect of a refused connection. The suspicion continues until the member itself refutes it. */
   reached(nodeId: string): void {
-    const open = this.cases.get(nodeId);
+    const open = this.timers.get(nodeId);
     if (open === undefined) return;
     open.suspicion.reached();
     this.arm(nodeId, open, this.msLeft(open.suspicion));
   }
 
   close(nodeId: string): void {
-    this.cases.get(nodeId)?.cancel();
-    this.cases.delete(nodeId);
+    this.timers.get(nodeId)?.cancel();
+    this.timers.delete(nodeId);
   }
 
   closeAll(): void {
-    for (const nodeId of [...this.cases.keys()]) this.close(nodeId);
+    for (const nodeId of [...this.timers.keys()]) this.close(nodeId);
   }
 
   private msLeft(suspicion: Suspicion): number {
@@ -128,13 +129,13 @@ export class SuspicionTimers {
    * Starts the timer. If it fires very late, this process was stalled (by SIGSTOP or garbage collection) and a
    * refutation may be unread, so the suspect gets one more probe interval.
    */
-  private arm(nodeId: string, open: Case, ms: number): void {
+  private arm(nodeId: string, open: SuspicionTimer, ms: number): void {
     open.cancel();
     const due = this.clock.now() + ms;
     open.cancel = this.clock.after(ms, () => {
       if (this.clock.now() - due >= this.timings.probeTimeoutMs)
         return this.arm(nodeId, open, this.timings.probeIntervalMs);
-      this.cases.delete(nodeId);
+      this.timers.delete(nodeId);
       this.expired(nodeId, open.suspicion.isRefused);
     });
   }

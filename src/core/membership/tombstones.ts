@@ -21,62 +21,62 @@ interface Tombstone extends Ended {
 
 export class Tombstones {
   /** Ordered from oldest to newest. */
-  private readonly stones = new Map<string, Tombstone>();
+  private readonly entries = new Map<string, Tombstone>();
 
   constructor(
-    private readonly keepMs: number,
+    private readonly maxAgeMs: number,
     private readonly limit: number,
     /** Called when a tombstone is evicted. */
-    private readonly forgotten: (nodeId: string) => void,
+    private readonly onEvicted: (nodeId: string) => void,
   ) {}
 
   get size(): number {
-    return this.stones.size;
+    return this.entries.size;
   }
 
   /** Adds a tombstone. `known` is true if the member was in this node's table, and `why` describes the cause. */
   add(record: MemberRecord, now: number, known: boolean, why = ''): void {
-    this.stones.delete(record.nodeId);
-    this.stones.set(record.nodeId, { record, since: now, known, why });
+    this.entries.delete(record.nodeId);
+    this.entries.set(record.nodeId, { record, since: now, known, why });
     this.sweep(now);
   }
 
   get(nodeId: string): MemberRecord | undefined {
-    return this.stones.get(nodeId)?.record;
+    return this.entries.get(nodeId)?.record;
   }
 
   /** Removes a tombstone that a live record has overridden. */
   remove(nodeId: string): void {
-    this.stones.delete(nodeId);
+    this.entries.delete(nodeId);
   }
 
   /** Returns up to `limit` tombstones of known members, newest first. */
   newest(limit: number): MemberRecord[] {
-    return [...this.stones.values()]
-      .filter((stone) => stone.known)
+    return [...this.entries.values()]
+      .filter((tombstone) => tombstone.known)
       .slice(-limit)
       .reverse()
-      .map((stone) => stone.record);
+      .map((tombstone) => tombstone.record);
   }
 
   /** Returns up to `limit` known members that were removed after `since`, newest first. */
   ended(since: number, limit: number): Ended[] {
-    return [...this.stones.values()]
-      .filter((stone) => stone.known && stone.since > since)
+    return [...this.entries.values()]
+      .filter((tombstone) => tombstone.known && tombstone.since > since)
       .slice(-limit)
       .reverse();
   }
 
   why(nodeId: string): string {
-    return this.stones.get(nodeId)?.why ?? '';
+    return this.entries.get(nodeId)?.why ?? '';
   }
 
   /** Evicts old and excess tombstones. Call this periodically, so that tombstones also expire when none are added. */
   sweep(now: number): void {
-    for (const [nodeId, stone] of this.stones) {
-      if (this.stones.size <= this.limit && now - stone.since <= this.keepMs) return;
-      this.stones.delete(nodeId);
-      this.forgotten(nodeId);
+    for (const [nodeId, tombstone] of this.entries) {
+      if (this.entries.size <= this.limit && now - tombstone.since <= this.maxAgeMs) return;
+      this.entries.delete(nodeId);
+      this.onEvicted(nodeId);
     }
   }
 }

@@ -19,20 +19,20 @@ export class Canaries {
   /** The canary in flight to each peer. */
   private readonly sent = new Map<Peer, { readonly id: number; readonly at: number }>();
   private readonly echoes = new Map<Peer, Echo>();
-  private turn = 0;
+  private nextIndex = 0;
   stop: Cancel = () => {};
 
   constructor(
     private readonly peers: PeerTable,
     private readonly clock: Clock,
-    private readonly everyMs: number,
+    private readonly intervalMs: number,
   ) {}
 
   /** Sends to one peer per interval, so that the cost does not grow with the mesh. */
   start(): void {
-    this.stop = this.clock.after(this.everyMs, () => {
+    this.stop = this.clock.after(this.intervalMs, () => {
       const { inView } = this.peers;
-      if (inView.length > 0) this.send(inView[this.turn++ % inView.length]);
+      if (inView.length > 0) this.send(inView[this.nextIndex++ % inView.length]);
       this.start();
     });
   }

@@ -19,17 +19,17 @@ export interface DialerDeps {
 }
 
 /** The retry state of one address. */
-interface Tries {
+interface RetryState {
   failures: number;
   /** The cause of the last failure, or an empty string if no dial has failed. */
-  why: string;
+  lastFailure: string;
   scheduled: boolean;
   /** The number of dials to make even if the address is not wanted. */
-  favours: number;
+  forcedDials: number;
 }
 
 export class Dialer {
-  private readonly tries = new Map<string, Tries>();
+  private readonly retries = new Map<string, RetryState>();
   private stopped = false;
 
   constructor(
@@ -46,13 +46,13 @@ export class Dialer {
 
   /** Dials after `delayMs` and retries with exponential backoff while the address is wanted. */
   want(address: string, delayMs = 0): void {
-    const tries = this.triesOf(address);
-    if (tries.scheduled || this.deps.isDialing(address)) return;
-    if (delayMs <= 0) return this.go(address, tries);
-    tries.scheduled = true;
+    const retries = this.retryStateOf(address);
+    if (retries.scheduled || this.deps.isDialing(address)) return;
+    if (delayMs <= 0) return this.dialIfWanted(address, retries);
+    retries.scheduled = true;
     this.deps.clock.after(delayMs, () => {
-      tries.scheduled = false;
-      this.go(address, tries);
+      retries.scheduled = false;
+      this.dialIfWanted(address, retries);
     });
   }
 
@@ -61,46 +61,46 @@ export class Dialer {
    * another mesh.
    */
   tryOnce(address: string): void {
-    this.triesOf(address).favours = 1;
+    this.retryStateOf(address).forcedDials = 1;
     this.want(address);
   }
 
   /** Records the result of a dial. A success resets the backoff. */
-  ended(address: string, success: boolean, why: string): void {
-    const tries = this.triesOf(address);
+  ended(address: string, success: boolean, cause: string): void {
+    const retries = this.retryStateOf(address);
     if (success) {
-      this.tries.delete(address);
+      this.retries.delete(address);
       return;
     }
-    tries.failures++;
-    tries.why = why;
-    if (tries.favours > 0) tries.favours--;
-    if (tries.favours === 0 && !this.deps.wanted(address)) {
-      this.tries.delete(address);
+    retries.failures++;
+    retries.lastFailure = cause;
+    if (retries.forcedDials > 0) retries.forcedDials--;
+    if (retries.forcedDials === 0 && !this.deps.wanted(address)) {
+      this.retries.delete(address);
       return;
     }
-    const pause = Math.min(this.limits.redialMaxMs, this.limits.redialMinMs * 2 ** (tries.failures - 1));
-    this.want(address, pause * (0.75 + this.deps.random.fraction() / 2));
+    const delayMs = Math.min(this.limits.redialMaxMs, this.limits.redialMinMs * 2 ** (retries.failures - 1));
+    this.want(address, delayMs * (0.75 + this.deps.random.fraction() / 2));
   }
 
   /** Returns the cause of the last failed dial to the address, or null if none has failed. */
   failureAt(address: string): string | null {
-    return this.tries.get(address)?.why || null;
+    return this.retries.get(address)?.lastFailure || null;
   }
 
-  private triesOf(address: string): Tries {
-    let tries = this.tries.get(address);
-    if (tries === undefined) {
-      tries = { failures: 0, why: '', scheduled: false, favours: 0 };
-      this.tries.set(address, tries);
+  private retryStateOf(address: string): RetryState {
+    let retries = this.retries.get(address);
+    if (retries === undefined) {
+      retries = { failures: 0, lastFailure: '', scheduled: false, forcedDials: 0 };
+      this.retries.set(address, retries);
     }
-    return tries;
+    return retries;
   }
 
-  private go(address: string, tries: Tries): void {
+  private dialIfWanted(address: string, retries: RetryState): void {
     if (this.stopped || this.deps.isDialing(address)) return;
-    if (tries.favours === 0 && !this.deps.wanted(address)) {
-      this.tries.delete(address);
+    if (retries.forcedDials === 0 && !this.deps.wanted(address)) {
+      this.retries.delete(address);
       return;
     }
     this.deps.dial(address);

@@ -12,7 +12,7 @@ export class Inbox {
    * The highest sequence number received in earlier sessions. Frames can still arrive on the old session after HELLO
    * has reported the last number, and the peer resends those frames in the new session.
    */
-  private had = 0;
+  private previousLast = 0;
   /** Unsent delivery counts for the frames up to `last`, as (frames, success, fail) triples. */
   private counts: number[] = [];
   private countsFrom = 0;
@@ -30,9 +30,9 @@ export class Inbox {
     const before = this.epoch;
     const last = this.last;
     this.epoch = epoch;
-    this.had = before === epoch ? Math.max(this.had, last) : 0;
+    this.previousLast = before === epoch ? Math.max(this.previousLast, last) : 0;
     this.last = first - 1;
-    if (before === epoch && first <= this.had + 1) return 'resumed';
+    if (before === epoch && first <= this.previousLast + 1) return 'resumed';
     return before === epoch ? 'hole' : 'new';
   }
 
@@ -45,7 +45,7 @@ export class Inbox {
 
   /** True if the last accepted frame was already received in an earlier session. */
   get isRepeated(): boolean {
-    return this.last <= this.had;
+    return this.last <= this.previousLast;
   }
 
   /** Records the delivery counts of the last accepted frame. */

@@ -10,14 +10,14 @@ export class JsonRequest<Request, Response> {
   private readonly op: string;
 
   constructor(
-    private readonly asks: PeerRpc,
+    private readonly rpc: PeerRpc,
     private readonly peers: PeerTable,
     private readonly feature: string,
     name: string,
     private readonly handler: (request: Request, respond: (response: Response) => void) => void,
   ) {
     this.op = `${feature}.${name}`;
-    asks.handle(this.op, (body, reply) =>
+    rpc.handle(this.op, (body, reply) =>
       handler(JSON.parse(decoder.decode(body)), (response) => reply(true, encoder.encode(JSON.stringify(response)))),
     );
   }
@@ -30,7 +30,7 @@ export class JsonRequest<Request, Response> {
     if (nodeId === this.peers.selfId) return this.handler(request, done);
     const peer = this.peers.find(nodeId);
     if (!peer?.supports(this.feature)) return done(null);
-    this.asks.request(peer, this.op, encoder.encode(JSON.stringify(request)), (outcome) =>
+    this.rpc.request(peer, this.op, encoder.encode(JSON.stringify(request)), (outcome) =>
       done(outcome.ok ? JSON.parse(decoder.decode(outcome.body)) : null),
     );
   }

@@ -7,37 +7,37 @@ import type { Identity } from '../frames/index.js';
 import { setBounded } from '../util/bounded-map.js';
 
 /** Maximum number of node IDs remembered, equal to the tombstone limit. The oldest is evicted first. */
-const MOST = 4096;
+const MAX_NODES = 4096;
 /** Maximum number of lost instances remembered for one node ID. More would not change the result. */
-const MOST_LIVES = 4;
+const MAX_INSTANCES = 4;
 
 export class LostInstances {
   /** The lost instance IDs of each node, with the most recently lost node last. */
   private readonly lost = new Map<string, readonly number[]>();
   /** The instance ID of each node that sent this node a goodbye, which proves that this node was in its last view. */
-  private readonly parted = new Map<string, number>();
+  private readonly leftGracefully = new Map<string, number>();
 
   /** Records that a process has left the view or was reported dead. */
   ended({ nodeId, boot }: Identity): void {
-    if (this.parted.get(nodeId) === boot) return;
-    const lives = this.lost.get(nodeId) ?? [];
-    if (!lives.includes(boot)) setBounded(this.lost, nodeId, [...lives, boot].slice(-MOST_LIVES), MOST);
+    if (this.leftGracefully.get(nodeId) === boot) return;
+    const instances = this.lost.get(nodeId) ?? [];
+    if (!instances.includes(boot)) setBounded(this.lost, nodeId, [...instances, boot].slice(-MAX_INSTANCES), MAX_NODES);
   }
 
   /** Records a graceful leave. The goodbye may arrive after gossip has already reported the departure. */
   saidGoodbye({ nodeId, boot }: Identity): void {
-    const lives = this.lost.get(nodeId)?.filter((one) => one !== boot) ?? [];
-    if (lives.length > 0) this.lost.set(nodeId, lives);
+    const instances = this.lost.get(nodeId)?.filter((instance) => instance !== boot) ?? [];
+    if (instances.length > 0) this.lost.set(nodeId, instances);
     else this.lost.delete(nodeId);
-    setBounded(this.parted, nodeId, boot, MOST);
+    setBounded(this.leftGracefully, nodeId, boot, MAX_NODES);
   }
 
   /**
    * Called when a session begins. Returns true, once, if the process replaces a lost instance with the same node ID.
    */
   follows({ nodeId, boot }: Identity): boolean {
-    const lives = this.lost.get(nodeId) ?? [];
+    const instances = this.lost.get(nodeId) ?? [];
     this.lost.delete(nodeId);
-    return lives.some((one) => one !== boot);
+    return instances.some((instance) => instance !== boot);
   }
 }

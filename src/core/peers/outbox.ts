@@ -15,14 +15,14 @@ export interface Counted {
 }
 
 /** The number of refused publishes and their channels. */
-type Refused = Pick<Dropped, 'count' | 'channels'>;
+type DroppedPublishes = Pick<Dropped, 'count' | 'channels'>;
 
 /**
  * An unacknowledged numbered frame. The frame is built when it is sent, and its queue position determines its sequence
  * number.
  */
 interface InFlight {
-  readonly content: Message | Refused;
+  readonly content: Message | DroppedPublishes;
   pending: PublishTracker | null;
   /** Null if the frame may be resent, because the peer acknowledges a duplicate with zero counts. */
   row: Counted | null;
@@ -34,16 +34,16 @@ export type OutboxLimits = Pick<Tuning, 'queueBytes' | 'queueFrames'>;
  * Maximum number of refused publishes for which a dropped frame lists channels. Without a list, the receiver assumes a
  * gap on every channel.
  */
-const NAMED_DROPS = 64;
+const MAX_NAMED_DROPS = 64;
 /** The approximate memory overhead of a frame, in addition to its payload and channel name. */
 const FRAME_BYTES = 64;
 /** A batch ends when its numbered frames reach either of these limits. */
 const BATCH_FRAMES = 4096;
 const BATCH_BYTES = 1_048_576;
 /** Minimum number of finished entries at the front of the queue before it is compacted. */
-const COMPACT = 1024;
+const COMPACT_THRESHOLD = 1024;
 
-const NOWHERE: Position = { epoch: '', offset: 0 };
+const NO_POSITION: Position = { epoch: '', offset: 0 };
 
 export class Outbox {
   /** The total size of the queued and unacknowledged numbered frames. */
@@ -55,9 +55,9 @@ export class Outbox {
   private dataFull: number | null = null;
 
   private control: ControlFrame[] = [];
-  private loose: DataFrame[] = [];
+  private unsequenced: DataFrame[] = [];
   /** Unacknowledged numbered frames, starting at `head`. The entry at `head` has the sequence number `firstSeq`. */
-  private flight: InFlight[] = [];
+  private inFlight: InFlight[] = [];
   private head = 0;
   private firstSeq = 1;
   /** The sequence number of the next frame to send. */
@@ -68,10 +68,10 @@ export class Outbox {
    * The time and the last sequence number at each call of `expire` while publishes are pending. This avoids reading the
    * clock for every publish.
    */
-  private readonly looks: { readonly at: number; readonly lastSeq: number }[] = [];
+  private readonly expiryChecks: { readonly at: number; readonly lastSeq: number }[] = [];
   /** The number and the channels of the refused publishes that have not been reported to the peer. */
-  private untold = 0;
-  private untoldChannels: string[] = [];
+  private unreported = 0;
+  private unreportedChannels: string[] = [];
 
   constructor(
     readonly nodeId: string,
@@ -85,14 +85,14 @@ export class Outbox {
 
   /** The number of queued and unacknowledged numbered frames. */
   get frames(): number {
-    return this.flight.length - this.head;
+    return this.inFlight.length - this.head;
   }
   get lastSeq(): number {
     return this.firstSeq + this.frames - 1;
   }
   /** The number of queued control frames and unsequenced data frames. */
   get waiting(): number {
-    return this.control.length + this.loose.length;
+    return this.control.length + this.unsequenced.length;
   }
 
   sendControl(frame: ControlFrame): void {
@@ -100,7 +100,7 @@ export class Outbox {
     this.wake();
   }
   sendUnsequenced(frame: DataFrame): void {
-    this.loose.push(frame);
+    this.unsequenced.push(frame);
     this.wake();
   }
 
@@ -108,27 +108,27 @@ export class Outbox {
   publish(message: Message, pending: PublishTracker | null, row: Counted | null): boolean {
     const size = sizeOf(message);
     this.reportDrops();
-    if (this.untold > 0 || !this.hasRoom(size)) {
+    if (this.unreported > 0 || !this.hasCapacity(size)) {
       this.refuse(message.channel);
       return false;
     }
     this.bytes += size;
-    this.flight.push({ content: message, pending, row });
+    this.inFlight.push({ content: message, pending, row });
     pending?.expect(this.nodeId);
     this.wake();
     return true;
   }
 
-  private hasRoom(size: number): boolean {
+  private hasCapacity(size: number): boolean {
     return this.frames < this.limits.queueFrames && this.bytes + size <= this.limits.queueBytes;
   }
 
   /** Records a dropped publish, to be reported to the peer later. */
   refuse(channel: string): void {
     this.refused++;
-    this.untold++;
-    if (this.untold > NAMED_DROPS) this.untoldChannels = [];
-    else if (!this.untoldChannels.includes(channel)) this.untoldChannels.push(channel);
+    this.unreported++;
+    if (this.unreported > MAX_NAMED_DROPS) this.unreportedChannels = [];
+    else if (!this.unreportedChannels.includes(channel)) this.unreportedChannels.push(channel);
   }
 
   /**
@@ -137,13 +137,13 @@ export class Outbox {
    * cause a separate gap.
    */
   reportDrops(): void {
-    if (this.untold === 0 || this.frames * 2 > this.limits.queueFrames || this.bytes * 2 > this.limits.queueBytes)
+    if (this.unreported === 0 || this.frames * 2 > this.limits.queueFrames || this.bytes * 2 > this.limits.queueBytes)
       return;
-    const content = { count: this.untold, channels: this.untoldChannels };
-    this.untold = 0;
-    this.untoldChannels = [];
+    const content = { count: this.unreported, channels: this.unreportedChannels };
+    this.unreported = 0;
+    this.unreportedChannels = [];
     this.bytes += FRAME_BYTES;
-    this.flight.push({ content, pending: null, row: null });
+    this.inFlight.push({ content, pending: null, row: null });
     this.wake();
   }
 
@@ -154,15 +154,15 @@ export class Outbox {
       this.control = [];
       if (!this.links.send(link, 'control', batch)) this.controlFull = now;
     }
-    while (this.dataFull === null && (this.loose.length > 0 || this.nextToSend <= this.lastSeq)) {
-      const batch: Frame[] = this.loose;
-      this.loose = [];
+    while (this.dataFull === null && (this.unsequenced.length > 0 || this.nextToSend <= this.lastSeq)) {
+      const batch: Frame[] = this.unsequenced;
+      this.unsequenced = [];
       const last = Math.min(this.lastSeq, this.nextToSend + BATCH_FRAMES - 1);
-      let room = BATCH_BYTES;
-      while (this.nextToSend <= last && room > 0) {
-        const { content } = this.flight[this.head + this.nextToSend - this.firstSeq];
+      let remainingBytes = BATCH_BYTES;
+      while (this.nextToSend <= last && remainingBytes > 0) {
+        const { content } = this.inFlight[this.head + this.nextToSend - this.firstSeq];
         batch.push(frameOf(content, this.nextToSend));
-        room -= sizeOf(content);
+        remainingBytes -= sizeOf(content);
         this.nextToSend++;
       }
       if (!this.links.send(link, 'data', batch)) this.dataFull = now;
@@ -223,8 +223,8 @@ export class Outbox {
 
   /** Removes and returns the oldest numbered frame. */
   private shift(): InFlight {
-    const entry = this.flight[this.head];
-    this.flight[this.head] = DONE;
+    const entry = this.inFlight[this.head];
+    this.inFlight[this.head] = DONE;
     this.head++;
     this.firstSeq++;
     this.bytes -= sizeOf(entry.content);
@@ -232,11 +232,11 @@ export class Outbox {
   }
 
   private compact(): void {
-    if (this.head === this.flight.length) {
-      this.flight.length = 0;
+    if (this.head === this.inFlight.length) {
+      this.inFlight.length = 0;
       this.head = 0;
-    } else if (this.head >= COMPACT && this.head * 2 >= this.flight.length) {
-      this.flight.splice(0, this.head);
+    } else if (this.head >= COMPACT_THRESHOLD && this.head * 2 >= this.inFlight.length) {
+      this.inFlight.splice(0, this.head);
       this.head = 0;
     }
   }
@@ -246,19 +246,19 @@ export class Outbox {
    * they are acknowledged. Returns true if other publishes are still pending.
    */
   expire(now: number, timeoutMs: number): boolean {
-    this.looks.push({ at: now, lastSeq: this.lastSeq });
+    this.expiryChecks.push({ at: now, lastSeq: this.lastSeq });
     let upTo = 0;
-    while (this.looks[0].at <= now - timeoutMs) upTo = this.looks.shift()!.lastSeq;
+    while (this.expiryChecks[0].at <= now - timeoutMs) upTo = this.expiryChecks.shift()!.lastSeq;
     this.expireUpTo(upTo);
     if (this.nextToExpire <= this.lastSeq) return true;
-    this.looks.length = 0;
+    this.expiryChecks.length = 0;
     return false;
   }
 
   private expireUpTo(seq: number): void {
     this.nextToExpire = Math.max(this.nextToExpire, this.firstSeq);
     for (; this.nextToExpire <= seq; this.nextToExpire++) {
-      this.unconfirm(this.flight[this.head + this.nextToExpire - this.firstSeq]);
+      this.unconfirm(this.inFlight[this.head + this.nextToExpire - this.firstSeq]);
     }
   }
 
@@ -271,7 +271,7 @@ export class Outbox {
   /** Discards the queued control and small data frames. Numbered frames stay, because every version understands them. */
   discardUnnumbered(): void {
     this.control = [];
-    this.loose = [];
+    this.unsequenced = [];
   }
 
   /**
@@ -284,7 +284,7 @@ export class Outbox {
     this.dataFull = null;
     this.nextToSend = this.firstSeq;
     this.expireUpTo(this.lastSeq);
-    for (let i = this.head; i < this.flight.length; i++) this.flight[i].row = null;
+    for (let i = this.head; i < this.inFlight.length; i++) this.inFlight[i].row = null;
   }
 
   /**
@@ -297,7 +297,7 @@ export class Outbox {
     while (this.firstSeq <= upTo) this.shift();
     this.compact();
     this.nextToSend = this.firstSeq;
-    this.loose.unshift({ kind: 'sequenceStart', epoch: this.epoch, first: this.firstSeq });
+    this.unsequenced.unshift({ kind: 'sequenceStart', epoch: this.epoch, first: this.firstSeq });
     this.wake();
   }
 
@@ -314,13 +314,13 @@ export class Outbox {
 
 const DONE: InFlight = { content: { count: 0, channels: [] }, pending: null, row: null };
 
-function frameOf(content: Message | Refused, seq: number): NumberedFrame {
+function frameOf(content: Message | DroppedPublishes, seq: number): NumberedFrame {
   if ('count' in content) return { kind: 'dropped', seq, ...content };
   const { channel, binary, data, headers = '', position } = content;
-  const { epoch, offset } = position ?? NOWHERE;
+  const { epoch, offset } = position ?? NO_POSITION;
   return { kind: 'publish', seq, channel, binary, data, epoch, offset, headers };
 }
 
-function sizeOf(content: Message | Refused): number {
+function sizeOf(content: Message | DroppedPublishes): number {
   return 'count' in content ? FRAME_BYTES : FRAME_BYTES + content.channel.length + bytesOf(content);
 }

@@ -10,17 +10,17 @@ import type { View } from './view.js';
 
 type Writable<T> = { -readonly [K in keyof T]: T[K] };
 
-const NOBODY: ReadonlySet<string> = new Set();
+const NO_NODES: ReadonlySet<string> = new Set();
 
 export class PeerTable {
   /** The other members of the view, sorted by node ID. Some may have no session. */
   inView: readonly Peer[] = [];
   private readonly byId = new Map<string, Peer>();
   private readonly byLink = new Map<LinkId, Peer>();
-  private unsyncedNow: readonly Peer[] | null = null;
-  private mismatchedNow: readonly Peer[] | null = null;
-  private settledNow: boolean | null = null;
-  private wholeNow: boolean | null = null;
+  private cachedUnsynced: readonly Peer[] | null = null;
+  private cachedMismatched: readonly Peer[] | null = null;
+  private cachedViewAcked: boolean | null = null;
+  private cachedViewSynced: boolean | null = null;
   /** Increases whenever an input of `isViewAcked`, `unsynced`, `mismatched` or the ring changes. */
   changes = 0;
 
@@ -68,7 +68,7 @@ export class PeerTable {
    * Installs a view whose members have all been added. `returned` lists members that were wrongly declared dead. They
    * still have their clients, so they count as ready even before they have a new session.
    */
-  installView(view: View, returned: ReadonlySet<string> = NOBODY): void {
+  installView(view: View, returned: ReadonlySet<string> = NO_NODES): void {
     this.view = view;
     for (const peer of this.byId.values()) writable(peer).inView = false;
     this.inView = view.members
@@ -78,7 +78,7 @@ export class PeerTable {
       writable(peer).inView = true;
       if (returned.has(peer.nodeId) || (peer.session !== null && isOwner(peer))) writable(peer).wasSeenReady = true;
     }
-    this.touch();
+    this.invalidate();
   }
 
   // Sessions
@@ -91,7 +91,7 @@ export class PeerTable {
     if (session.peerReady || isOwner(peer)) peer.wasSeenReady = true;
     peer.resumable = true;
     this.byLink.set(session.link, peer);
-    this.touch();
+    this.invalidate();
   }
   /** Clears all state that was learned through the session. */
   sessionLost(peer: Writable<Peer>, now: number): void {
@@ -101,7 +101,7 @@ export class PeerTable {
     peer.announced = '';
     peer.synced = '';
     peer.acked = '';
-    this.touch();
+    this.invalidate();
   }
   /** Restarts the peer's time without a session, because another path is being tried. */
   sessionSought(peer: Writable<Peer>, now: number): void {
@@ -118,45 +118,47 @@ export class PeerTable {
   announced(peer: Writable<Peer>, digest: string): void {
     peer.announced = digest;
     peer.synced = '';
-    this.touch();
+    this.invalidate();
   }
   /** Records that the peer has sent all its registrations for the view. */
   synced(peer: Writable<Peer>, digest: string): void {
     if (peer.announced !== digest) return;
     peer.synced = digest;
-    this.touch();
+    this.invalidate();
   }
   acked(peer: Writable<Peer>, digest: string): void {
     peer.acked = digest;
-    this.touch();
+    this.invalidate();
   }
   /** Requires every member to acknowledge the current view again. */
   forgetAcks(): void {
     for (const peer of this.inView) writable(peer).acked = '';
-    this.touch();
+    this.invalidate();
   }
 
   // Derived state
 
-  private touch(): void {
+  private invalidate(): void {
     this.changes++;
-    this.unsyncedNow = null;
-    this.mismatchedNow = null;
-    this.settledNow = null;
-    this.wholeNow = null;
+    this.cachedUnsynced = null;
+    this.cachedMismatched = null;
+    this.cachedViewAcked = null;
+    this.cachedViewSynced = null;
   }
 
   /** Returns true if every member has acknowledged this view (rule 3). */
   isViewAcked(): boolean {
-    this.settledNow ??= this.inView.every((peer) => peer.acked === this.view.digest);
-    return this.settledNow;
+    this.cachedViewAcked ??= this.inView.every((peer) => peer.acked === this.view.digest);
+    return this.cachedViewAcked;
   }
 
   /** Returns true if every member that is not joining has acknowledged this view and sent its sync barrier. */
   isViewSynced(): boolean {
     const { digest } = this;
-    this.wholeNow ??= this.inView.every((peer) => peer.isJoining || (peer.acked === digest && peer.synced === digest));
-    return this.wholeNow;
+    this.cachedViewSynced ??= this.inView.every(
+      (peer) => peer.isJoining || (peer.acked === digest && peer.synced === digest),
+    );
+    return this.cachedViewSynced;
   }
 
   /** Returns the members that are known not to support `feature`. A member that has never had a session is not included. */
@@ -168,8 +170,8 @@ export class PeerTable {
    * Returns the members without a sync barrier for this view. The directory may lack some of their interest (rule 6).
    */
   unsynced(): readonly Peer[] {
-    this.unsyncedNow ??= this.inView.filter((peer) => peer.synced !== this.view.digest);
-    return this.unsyncedNow;
+    this.cachedUnsynced ??= this.inView.filter((peer) => peer.synced !== this.view.digest);
+    return this.cachedUnsynced;
   }
 
   /**
@@ -177,8 +179,8 @@ export class PeerTable {
    * (rule 7).
    */
   mismatched(): readonly Peer[] {
-    this.mismatchedNow ??= this.inView.filter((peer) => peer.announced !== this.view.digest);
-    return this.mismatchedNow;
+    this.cachedMismatched ??= this.inView.filter((peer) => peer.announced !== this.view.digest);
+    return this.cachedMismatched;
   }
 }
 

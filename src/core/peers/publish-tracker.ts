@@ -44,7 +44,7 @@ export class PublishTracker {
 
 /** A tracker that also records the time of each lookup, send and acknowledgement. */
 export class TracingPublishTracker extends PublishTracker {
-  private readonly began: number;
+  private readonly startedAt: number;
 
   constructor(
     done: (result: PublishResult) => void,
@@ -52,25 +52,25 @@ export class TracingPublishTracker extends PublishTracker {
     private readonly now: () => number,
   ) {
     super(done);
-    this.began = now();
+    this.startedAt = now();
   }
 
   override expect(node: string | null): void {
-    this.note(node === null ? 'asked' : 'sent', node);
+    this.record(node === null ? 'asked' : 'sent', node);
     super.expect(node);
   }
 
   override settle(success: number, fail: number, node: string | null): void {
-    this.note(node === null ? 'answered' : 'delivered', node, success, fail);
+    this.record(node === null ? 'answered' : 'delivered', node, success, fail);
     super.settle(success, fail, node);
   }
 
   override unconfirm(node: string, lastCount: number): void {
-    this.note('silent', node);
+    this.record('silent', node);
     super.unconfirm(node, lastCount);
   }
 
-  private note(what: TraceStep['what'], node: string | null, success = 0, fail = 0): void {
-    this.steps.push({ ms: this.now() - this.began, what, node, success, fail });
+  private record(what: TraceStep['what'], node: string | null, success = 0, fail = 0): void {
+    this.steps.push({ ms: this.now() - this.startedAt, what, node, success, fail });
   }
 }

@@ -29,7 +29,7 @@ export function viaAddress(third: string, other: string): string {
 }
 
 export class RelayedLinks implements Links {
-  private readonly detours = new Map<LinkId, RelayedLink>();
+  private readonly relayed = new Map<LinkId, RelayedLink>();
   /** The pairs that this node relays for, keyed by "from>to" in both directions. */
   private readonly pairs = new Map<string, { readonly from: Peer; readonly to: Peer }>();
   /** Relayed link IDs are negative, so they never collide with direct ones. */
@@ -53,7 +53,7 @@ export class RelayedLinks implements Links {
     const via = this.peers.find(third);
     this.clock.defer(() => {
       if (!via?.session) return this.events.closed(link, 'unreachable', `no session with ${third}`);
-      this.detours.set(link, { link, via, other });
+      this.relayed.set(link, { link, via, other });
       this.events.opened(link, address, other);
     });
     return link;
@@ -61,24 +61,30 @@ export class RelayedLinks implements Links {
 
   send(link: LinkId, lane: Lane, frames: readonly Frame[]): boolean {
     if (link >= 0) return this.direct.send(link, lane, frames);
-    const detour = this.detours.get(link);
-    if (detour === undefined) return false;
+    const relayedLink = this.relayed.get(link);
+    if (relayedLink === undefined) return false;
     for (const piece of pieces(frames))
-      this.pass(detour.via, { kind: 'relay', from: this.peers.selfId, to: detour.other, lane, frames: piece });
+      this.enqueue(relayedLink.via, {
+        kind: 'relay',
+        from: this.peers.selfId,
+        to: relayedLink.other,
+        lane,
+        frames: piece,
+      });
     return true;
   }
 
   close(link: LinkId, reason: string): void {
     if (link >= 0) return this.direct.close(link, reason);
-    const detour = this.detours.get(link);
-    if (detour === undefined) return;
-    this.detours.delete(link);
-    detour.via.outbox.sendControl({ kind: 'relayEnd', from: this.peers.selfId, to: detour.other });
+    const relayedLink = this.relayed.get(link);
+    if (relayedLink === undefined) return;
+    this.relayed.delete(link);
+    relayedLink.via.outbox.sendControl({ kind: 'relayEnd', from: this.peers.selfId, to: relayedLink.other });
   }
 
   /** Returns the node that relays a link, or null for a direct link. */
   relayOf(link: LinkId): string | null {
-    return this.detours.get(link)?.via.nodeId ?? null;
+    return this.relayed.get(link)?.via.nodeId ?? null;
   }
 
   // Incoming relay frames
@@ -86,22 +92,22 @@ export class RelayedLinks implements Links {
   onRelay(peer: Peer, frame: Relay): void {
     // The decoder skips frames of newer versions, which can leave none.
     if (frame.frames.length === 0) return;
-    if (frame.to !== this.peers.selfId) return this.passOn(peer, frame);
-    let detour = this.find(peer, frame.from);
+    if (frame.to !== this.peers.selfId) return this.forward(peer, frame);
+    let relayedLink = this.find(peer, frame.from);
     if (frame.frames[0]?.kind === 'hello') {
-      if (detour !== undefined) this.end(detour, 'the peer started a new relayed session');
-      detour = { link: --this.lastLink, via: peer, other: frame.from };
-      this.detours.set(detour.link, detour);
-      this.events.opened(detour.link, null, frame.from);
+      if (relayedLink !== undefined) this.end(relayedLink, 'the peer started a new relayed session');
+      relayedLink = { link: --this.lastLink, via: peer, other: frame.from };
+      this.relayed.set(relayedLink.link, relayedLink);
+      this.events.opened(relayedLink.link, null, frame.from);
     }
-    if (detour !== undefined) this.events.received(detour.link, frame.lane, frame.frames);
+    if (relayedLink !== undefined) this.events.received(relayedLink.link, frame.lane, frame.frames);
     else peer.outbox.sendControl({ kind: 'relayEnd', from: this.peers.selfId, to: frame.from });
   }
 
   onRelayEnd(peer: Peer, { from, to }: RelayEnd): void {
     if (to === this.peers.selfId) {
-      const detour = this.find(peer, from);
-      if (detour !== undefined) this.end(detour, 'the relayed session ended');
+      const relayedLink = this.find(peer, from);
+      if (relayedLink !== undefined) this.end(relayedLink, 'the relayed session ended');
       return;
     }
     const pair = this.pairs.get(`${from}>${to}`);
@@ -112,8 +118,8 @@ export class RelayedLinks implements Links {
 
   /** Closes the links that the peer relayed, and the links that this node relayed to or from the peer. */
   sessionLost(peer: Peer): void {
-    for (const detour of [...this.detours.values()])
-      if (detour.via === peer) this.end(detour, 'lost the session with the relay node');
+    for (const relayedLink of [...this.relayed.values()])
+      if (relayedLink.via === peer) this.end(relayedLink, 'lost the session with the relay node');
     for (const [key, { from, to }] of this.pairs) {
       if (from !== peer && to !== peer) continue;
       this.pairs.delete(key);
@@ -122,7 +128,7 @@ export class RelayedLinks implements Links {
   }
 
   /** Forwards a frame. Only direct sessions are used, which prevents loops. */
-  private passOn(peer: Peer, frame: Relay): void {
+  private forward(peer: Peer, frame: Relay): void {
     const to = this.peers.find(frame.to);
     const possible = to?.session && to.session.relayedBy === null && frame.from === peer.nodeId;
     if (!possible || (this.pairs.size >= MAX_PAIRS && !this.pairs.has(`${frame.from}>${frame.to}`))) {
@@ -131,10 +137,10 @@ export class RelayedLinks implements Links {
     }
     this.pairs.set(`${frame.from}>${frame.to}`, { from: peer, to });
     this.pairs.set(`${frame.to}>${frame.from}`, { from: to, to: peer });
-    this.pass(to, frame.lane === 'control' ? limitFeatures(frame, peer, to) : frame);
+    this.enqueue(to, frame.lane === 'control' ? limitFeatures(frame, peer, to) : frame);
   }
 
-  private pass(to: Peer, frame: Relay): void {
+  private enqueue(to: Peer, frame: Relay): void {
     if (to.outbox.waiting >= this.limits.queueFrames) {
       this.onRelayEnd(to, { kind: 'relayEnd', from: to.nodeId, to: frame.from });
       to.outbox.sendControl({ kind: 'relayEnd', from: frame.from, to: frame.to });
@@ -143,13 +149,14 @@ export class RelayedLinks implements Links {
   }
 
   private find(via: Peer, other: string): RelayedLink | undefined {
-    for (const detour of this.detours.values()) if (detour.via === via && detour.other === other) return detour;
+    for (const relayedLink of this.relayed.values())
+      if (relayedLink.via === via && relayedLink.other === other) return relayedLink;
     return undefined;
   }
 
-  private end(detour: RelayedLink, why: string): void {
-    this.detours.delete(detour.link);
-    this.events.closed(detour.link, 'reset', why);
+  private end(relayedLink: RelayedLink, reason: string): void {
+    this.relayed.delete(relayedLink.link);
+    this.events.closed(relayedLink.link, 'reset', reason);
   }
 }
 
@@ -170,14 +177,14 @@ function* pieces(frames: readonly Frame[]): Iterable<readonly Frame[]> {
   let piece: Frame[] = [];
   let bytes = 0;
   for (const frame of frames) {
-    const more = sizeOf(frame);
-    if (bytes + more > PIECE_BYTES && piece.length > 0) {
+    const size = sizeOf(frame);
+    if (bytes + size > PIECE_BYTES && piece.length > 0) {
       yield piece;
       piece = [];
       bytes = 0;
     }
     piece.push(frame);
-    bytes += more;
+    bytes += size;
   }
   yield piece;
 }

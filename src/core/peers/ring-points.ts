@@ -28,47 +28,47 @@ const VNODES = 150;
  * Caches of each member's points and of recent rings. They depend only on node IDs, so all nodes in a process can share
  * them.
  */
-const pointsOf = new Map<string, Uint32Array>();
+const pointCache = new Map<string, Uint32Array>();
 const MAX_POINT_LISTS = 4096;
-const last: Continuum[] = [];
+const recentRings: Continuum[] = [];
 const MAX_CONTINUA = 4;
 
 /** Returns the ring points for `ids`, which must be sorted. */
 export function continuumOf(ids: readonly string[]): Continuum {
-  const known = last.find((one) => sameList(one.ids, ids));
+  const known = recentRings.find((one) => sameList(one.ids, ids));
   if (known) return known;
-  const continuum = { ids, ...(fromLast(ids) ?? mergeAll(ids.map(memberPoints))) };
-  last.unshift(continuum);
-  last.length = Math.min(last.length, MAX_CONTINUA);
+  const continuum = { ids, ...(fromPreviousRing(ids) ?? mergeAll(ids.map(memberPoints))) };
+  recentRings.unshift(continuum);
+  recentRings.length = Math.min(recentRings.length, MAX_CONTINUA);
   return continuum;
 }
 
 /** Derives the points from the previous ring. Returns null if more than half of the members are new. */
-function fromLast(ids: readonly string[]): Points | null {
-  if (last.length === 0) return null;
-  const [before] = last;
-  const place = new Map(ids.map((id, i) => [id, i]));
+function fromPreviousRing(ids: readonly string[]): Points | null {
+  if (recentRings.length === 0) return null;
+  const [before] = recentRings;
+  const index = new Map(ids.map((id, i) => [id, i]));
   const old = new Set(before.ids);
   const added = ids.flatMap((id, i) => (old.has(id) ? [] : [memberPoints(id, i)]));
   if (2 * added.length > ids.length) return null;
-  const kept = renumber(
+  const retained = renumber(
     before,
-    Int32Array.from(before.ids, (id) => place.get(id) ?? -1),
+    Int32Array.from(before.ids, (id) => index.get(id) ?? -1),
   );
-  return added.length === 0 ? kept : merge(kept, mergeAll(added));
+  return added.length === 0 ? retained : merge(retained, mergeAll(added));
 }
 
 /** Maps the points to the members' new indexes and omits the points of removed members. */
-function renumber({ values, members }: Points, places: Int32Array): Points {
-  const kept = { values: new Uint32Array(values.length), members: new Uint32Array(values.length) };
+function renumber({ values, members }: Points, indexes: Int32Array): Points {
+  const retained = { values: new Uint32Array(values.length), members: new Uint32Array(values.length) };
   let length = 0;
   for (let i = 0; i < values.length; i++) {
-    const place = places[members[i]];
-    if (place < 0) continue;
-    kept.values[length] = values[i];
-    kept.members[length++] = place;
+    const index = indexes[members[i]];
+    if (index < 0) continue;
+    retained.values[length] = values[i];
+    retained.members[length++] = index;
   }
-  return { values: kept.values.subarray(0, length), members: kept.members.subarray(0, length) };
+  return { values: retained.values.subarray(0, length), members: retained.members.subarray(0, length) };
 }
 
 /** Merges sorted point lists pairwise. */
@@ -98,18 +98,21 @@ function isBefore(a: Points, i: number, b: Points, j: number): boolean {
   return a.values[i] < b.values[j] || (a.values[i] === b.values[j] && a.members[i] < b.members[j]);
 }
 
-function memberPoints(id: string, place: number): Points {
-  let values = pointsOf.get(id);
+function memberPoints(id: string, index: number): Points {
+  let values = pointCache.get(id);
   if (values === undefined) {
     // hashring stores servers in a plain object, so the prefix protects names such as "__proto__".
     const name = `/${id}`;
-    const alone = new HashRing({ [name]: { vnodes: VNODES } }, ringHash, { 'max cache size': 1 });
-    const points = alone.points([name] as unknown as HashRing.Servers) as unknown as Record<string, number[]>;
+    const singleMemberRing = new HashRing({ [name]: { vnodes: VNODES } }, ringHash, { 'max cache size': 1 });
+    const points = singleMemberRing.points([name] as unknown as HashRing.Servers) as unknown as Record<
+      string,
+      number[]
+    >;
     values = Uint32Array.from(points[name]);
-    if (pointsOf.size >= MAX_POINT_LISTS) pointsOf.clear();
-    pointsOf.set(id, values);
+    if (pointCache.size >= MAX_POINT_LISTS) pointCache.clear();
+    pointCache.set(id, values);
   }
-  return { values, members: new Uint32Array(values.length).fill(place) };
+  return { values, members: new Uint32Array(values.length).fill(index) };
 }
 
 function sameList(a: readonly string[], b: readonly string[]): boolean {

@@ -50,13 +50,13 @@ export class Ring {
     const point = pointAfter(this.continuum, hash128(channel).a);
     let list = this.lists.get(point);
     if (list === undefined) {
-      list = this.shared(successors(this.continuum, point, this.shape.replicas));
+      list = this.intern(successors(this.continuum, point, this.shape.replicas));
       this.lists.set(point, list);
     }
     return list;
   }
 
-  private shared(list: readonly string[]): readonly string[] {
+  private intern(list: readonly string[]): readonly string[] {
     const names = JSON.stringify(list);
     const known = this.known.get(names) ?? list;
     if (known === list) this.known.set(names, list);

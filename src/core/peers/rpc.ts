@@ -9,7 +9,7 @@ import type { Peer } from './peer.js';
 export type RpcHandler = (body: Uint8Array, reply: (ok: boolean, body: Uint8Array) => void) => void;
 
 /** A request that is waiting for its response. */
-interface Question {
+interface PendingRequest {
   readonly peer: Peer;
   readonly bytes: number;
   readonly deadline: number;
@@ -20,13 +20,13 @@ const decoder = new TextDecoder();
 const encoder = new TextEncoder();
 
 export class PeerRpc {
-  private readonly answerers = new Map<string, RpcHandler>();
+  private readonly handlers = new Map<string, RpcHandler>();
   /** Pending requests by ID, oldest first. */
-  private readonly questions = new Map<number, Question>();
+  private readonly pending = new Map<number, PendingRequest>();
   /** The number and total size of the pending requests to each peer. */
-  private readonly openOf = new Map<Peer, { count: number; bytes: number }>();
+  private readonly usageByPeer = new Map<Peer, { count: number; bytes: number }>();
   private lastId = 0;
-  private timing = false;
+  private timerRunning = false;
 
   constructor(
     private readonly clock: Clock,
@@ -35,29 +35,33 @@ export class PeerRpc {
   ) {}
 
   handle(op: string, fn: RpcHandler): void {
-    this.answerers.set(op, fn);
+    this.handlers.set(op, fn);
   }
 
   /** Sends a request. `done` is called exactly once, and never synchronously. */
   request(peer: Peer, op: string, body: Uint8Array, done: (outcome: RpcOutcome) => void): void {
-    const open = this.openOf.get(peer) ?? { count: 0, bytes: 0 };
+    const usage = this.usageByPeer.get(peer) ?? { count: 0, bytes: 0 };
     if (peer.session === null) return this.refuse(done, 'unreachable', `no session with ${peer.nodeId}`);
-    if (open.count >= this.limits.maxAsks || open.bytes >= this.limits.queueBytes)
-      return this.refuse(done, 'queue_full', `request queue for ${peer.nodeId} is full (${open.count} requests, ${open.bytes} bytes)`);
-    open.count++;
-    open.bytes += body.length;
-    this.openOf.set(peer, open);
+    if (usage.count >= this.limits.maxAsks || usage.bytes >= this.limits.queueBytes)
+      return this.refuse(
+        done,
+        'queue_full',
+        `request queue for ${peer.nodeId} is full (${usage.count} requests, ${usage.bytes} bytes)`,
+      );
+    usage.count++;
+    usage.bytes += body.length;
+    this.usageByPeer.set(peer, usage);
     const id = ++this.lastId;
-    this.questions.set(id, { peer, bytes: body.length, deadline: this.clock.now() + this.limits.askTimeoutMs, done });
+    this.pending.set(id, { peer, bytes: body.length, deadline: this.clock.now() + this.limits.askTimeoutMs, done });
     peer.outbox.sendUnsequenced({ kind: 'rpcRequest', id, op, body });
-    if (!this.timing) this.time(this.limits.askTimeoutMs);
+    if (!this.timerRunning) this.startTimer(this.limits.askTimeoutMs);
   }
 
   /** Sends a request to this node's own handler. */
   requestSelf(op: string, body: Uint8Array, done: (outcome: RpcOutcome) => void): void {
     this.clock.defer(() =>
-      this.give(op, body, (ok, answer) =>
-        done(ok ? { ok, body: answer } : { ok, reason: 'refused', text: decoder.decode(answer) }),
+      this.dispatch(op, body, (ok, response) =>
+        done(ok ? { ok, body: response } : { ok, reason: 'refused', text: decoder.decode(response) }),
       ),
     );
   }
@@ -76,22 +80,22 @@ export class PeerRpc {
    */
   onRequest(peer: Peer, { id, op, body }: RpcRequest): void {
     const { session } = peer;
-    const reply = (ok: boolean, answer: Uint8Array): void => {
-      if (peer.session === session) peer.outbox.sendUnsequenced({ kind: 'rpcResponse', id, ok, body: answer });
+    const reply = (ok: boolean, response: Uint8Array): void => {
+      if (peer.session === session) peer.outbox.sendUnsequenced({ kind: 'rpcResponse', id, ok, body: response });
     };
     try {
-      this.give(op, body, reply);
+      this.dispatch(op, body, reply);
     } catch (error) {
       reply(false, encoder.encode(`cannot handle request "${op}": ${(error as Error).message}`));
     }
   }
 
-  private give(op: string, body: Uint8Array, reply: (ok: boolean, body: Uint8Array) => void): void {
-    const answerer = this.answerers.get(op);
-    if (answerer === undefined) return reply(false, encoder.encode(`unknown request "${op}"`));
+  private dispatch(op: string, body: Uint8Array, reply: (ok: boolean, body: Uint8Array) => void): void {
+    const handler = this.handlers.get(op);
+    if (handler === undefined) return reply(false, encoder.encode(`unknown request "${op}"`));
     let replied = false;
-    answerer(body, (ok, answer) => {
-      if (!replied) reply(ok, answer);
+    handler(body, (ok, response) => {
+      if (!replied) reply(ok, response);
       replied = true;
     });
   }
@@ -102,29 +106,29 @@ export class PeerRpc {
 
   sessionLost(peer: Peer): void {
     const outcome = { ok: false, reason: 'unreachable', text: `lost the session with ${peer.nodeId}` } as const;
-    for (const [id, question] of [...this.questions]) if (question.peer === peer) this.end(id, outcome);
+    for (const [id, request] of [...this.pending]) if (request.peer === peer) this.end(id, outcome);
   }
 
   private end(id: number, outcome: RpcOutcome): void {
-    const question = this.questions.get(id);
-    if (question === undefined) return;
-    this.questions.delete(id);
-    const open = this.openOf.get(question.peer)!;
-    open.bytes -= question.bytes;
-    if (--open.count === 0) this.openOf.delete(question.peer);
-    question.done(outcome);
+    const request = this.pending.get(id);
+    if (request === undefined) return;
+    this.pending.delete(id);
+    const usage = this.usageByPeer.get(request.peer)!;
+    usage.bytes -= request.bytes;
+    if (--usage.count === 0) this.usageByPeer.delete(request.peer);
+    request.done(outcome);
   }
 
   /** Starts the single timeout timer. One is enough because requests are stored in deadline order. */
-  private time(ms: number): void {
-    this.timing = true;
+  private startTimer(ms: number): void {
+    this.timerRunning = true;
     timeoutAfterIo(this.clock, ms, () => {
       const now = this.clock.now();
-      for (const [id, { peer, deadline }] of this.questions) {
-        if (deadline > now) return this.time(deadline - now);
+      for (const [id, { peer, deadline }] of this.pending) {
+        if (deadline > now) return this.startTimer(deadline - now);
         this.end(id, { ok: false, reason: 'timeout', text: `request to ${peer.nodeId} timed out` });
       }
-      this.timing = false;
+      this.timerRunning = false;
     });
   }
 }

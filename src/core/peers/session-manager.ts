@@ -16,7 +16,7 @@ const PROTOCOL = { min: 4, max: 4 };
  * Maximum number of data frames buffered before ACCEPT arrives on the control lane. The link is closed if there are
  * more.
  */
-const EARLY_FRAMES = 100_000;
+const MAX_EARLY_FRAMES = 100_000;
 
 /** The callbacks from the session manager to the rest of the node. */
 export interface SessionEvents {
@@ -52,15 +52,15 @@ interface PendingHandshake {
   /** The peer's node ID, or an empty string until the link is open. */
   peer: string;
   /** The identity and readiness that this node sent in HELLO. */
-  said: Identity;
-  saidReady: boolean;
+  sentIdentity: Identity;
+  sentReady: boolean;
   /** Data frames that arrived before ACCEPT. */
   readonly early: DataFrame[];
   readonly timeout: Cancel;
 }
 
 export class SessionManager {
-  private readonly openings = new Map<LinkId, PendingHandshake>();
+  private readonly handshakes = new Map<LinkId, PendingHandshake>();
   /** The highest session number that this process has seen, proposed or accepted (a Lamport clock). */
   private lastNumber = 0;
   private stopped = false;
@@ -75,54 +75,54 @@ export class SessionManager {
 
   dial(address: string): void {
     const link = this.ports.links.dial(address);
-    this.openings.set(link, this.begin(link, address));
+    this.handshakes.set(link, this.begin(link, address));
   }
 
   private begin(link: LinkId, dialed: string | null): PendingHandshake {
     const timeout = this.ports.clock.after(this.settings.handshakeMs, () => {
-      this.openings.delete(link);
+      this.handshakes.delete(link);
       this.ports.links.close(link, 'handshake timed out');
       if (dialed !== null) this.events.dialEnded(dialed, 'unreachable', 'handshake timed out');
     });
-    return { link, dialed, peer: '', said: this.membership.self(), saidReady: false, early: [], timeout };
+    return { link, dialed, peer: '', sentIdentity: this.membership.self(), sentReady: false, early: [], timeout };
   }
 
   /** Returns true if a dial to the address is in progress. */
   isDialing(address: string): boolean {
-    for (const opening of this.openings.values()) if (opening.dialed === address) return true;
+    for (const handshake of this.handshakes.values()) if (handshake.dialed === address) return true;
     return false;
   }
 
   opened(link: LinkId, dialed: string | null, peer: string): void {
     if (this.stopped) return this.ports.links.close(link, 'stopped');
-    const opening = this.openings.get(link) ?? this.begin(link, dialed);
-    opening.peer = peer;
-    opening.said = this.membership.self();
-    opening.saidReady = this.events.isReady();
-    this.openings.set(link, opening);
+    const handshake = this.handshakes.get(link) ?? this.begin(link, dialed);
+    handshake.peer = peer;
+    handshake.sentIdentity = this.membership.self();
+    handshake.sentReady = this.events.isReady();
+    this.handshakes.set(link, handshake);
     if (dialed === null) return;
     const known = this.peers.find(peer);
     // The peer has connected in the meantime, or this is another of its addresses.
-    if (known?.session && known.session.relayedBy === null) return this.giveUp(opening, 'connected already', 'open');
-    this.ports.links.send(link, 'control', [{ kind: 'hello', ...this.introduction(++this.lastNumber, known) }]);
+    if (known?.session && known.session.relayedBy === null) return this.abort(handshake, 'already connected', 'open');
+    this.ports.links.send(link, 'control', [{ kind: 'hello', ...this.handshakeFields(++this.lastNumber, known) }]);
   }
 
   received(link: LinkId, lane: Lane, frames: readonly Frame[]): void {
     const peer = this.peers.ofLink(link);
     if (peer !== undefined) return this.deliver(peer, lane, frames);
-    const opening = this.openings.get(link);
-    if (opening === undefined) return;
+    const handshake = this.handshakes.get(link);
+    if (handshake === undefined) return;
     if (lane === 'data') {
-      if (opening.early.length + frames.length > EARLY_FRAMES)
-        this.giveUp(opening, 'too many data frames before the handshake', 'rejected');
-      else opening.early.push(...(frames as readonly DataFrame[]));
+      if (handshake.early.length + frames.length > MAX_EARLY_FRAMES)
+        this.abort(handshake, 'too many data frames before the handshake', 'rejected');
+      else handshake.early.push(...(frames as readonly DataFrame[]));
       return;
     }
     const [first, ...rest] = frames;
-    if (first.kind === 'hello' && opening.dialed === null) this.onHello(opening, first);
-    else if (first.kind === 'accept' && opening.dialed !== null) this.onAccept(opening, first);
-    else if (first.kind === 'reject') this.onReject(opening, first);
-    else this.giveUp(opening, `expected a handshake, got ${first.kind}`, 'rejected');
+    if (first.kind === 'hello' && handshake.dialed === null) this.onHello(handshake, first);
+    else if (first.kind === 'accept' && handshake.dialed !== null) this.onAccept(handshake, first);
+    else if (first.kind === 'reject') this.onReject(handshake, first);
+    else this.abort(handshake, `expected a handshake, got ${first.kind}`, 'rejected');
     if (rest.length > 0) this.received(link, lane, rest);
   }
 
@@ -135,31 +135,31 @@ export class SessionManager {
     const peer = this.peers.ofLink(link);
     if (peer !== undefined) {
       this.ports.log.info('peer session lost', { peer: peer.nodeId, end, text });
-      return this.forget(peer, end);
+      return this.clearSession(peer, end);
     }
-    const opening = this.openings.get(link);
-    if (opening === undefined) return;
-    this.drop(opening);
-    if (opening.dialed !== null) this.events.dialEnded(opening.dialed, end, text);
+    const handshake = this.handshakes.get(link);
+    if (handshake === undefined) return;
+    this.drop(handshake);
+    if (handshake.dialed !== null) this.events.dialEnded(handshake.dialed, end, text);
   }
 
   /** Closes a session from this side. */
   close(peer: Peer, reason: string, end: LinkEnd): void {
     if (peer.session === null) return;
     this.ports.links.close(peer.session.link, reason);
-    this.forget(peer, end);
+    this.clearSession(peer, end);
   }
 
   stop(): void {
     this.stopped = true;
-    for (const opening of [...this.openings.values()]) {
-      this.drop(opening);
-      this.ports.links.close(opening.link, 'stopped');
+    for (const handshake of [...this.handshakes.values()]) {
+      this.drop(handshake);
+      this.ports.links.close(handshake.link, 'stopped');
     }
     for (const peer of this.peers.all()) this.close(peer, 'stopped', 'ended');
   }
 
-  private introduction(session: number, peer: Peer | undefined): Omit<Hello, 'kind'> {
+  private handshakeFields(session: number, peer: Peer | undefined): Omit<Hello, 'kind'> {
     return {
       protocolMin: PROTOCOL.min,
       protocolMax: PROTOCOL.max,
@@ -174,34 +174,34 @@ export class SessionManager {
     };
   }
 
-  private onHello(opening: PendingHandshake, hello: Hello): void {
-    if (this.events.hasLeft()) return this.giveUp(opening, 'this node has left', 'rejected');
-    const problem = this.judge(hello);
-    if (problem !== null) {
+  private onHello(handshake: PendingHandshake, hello: Hello): void {
+    if (this.events.hasLeft()) return this.abort(handshake, 'this node has left', 'rejected');
+    const rejection = this.validate(hello);
+    if (rejection !== null) {
       // The peer's side may consider this node dead too, in which case this node must refute that.
-      if (problem.reason === 'accused') this.membership.merge(hello.members);
+      if (rejection.reason === 'accused') this.membership.merge(hello.members);
       // Two ready processes cannot share a node ID. Merging the record tells this node if it has been replaced.
-      if (problem.reason === 'name' && hello.ready) this.membership.merge([hello.self]);
-      return this.reject(opening, problem.reason, problem.text, hello.self.nodeId);
+      if (rejection.reason === 'name' && hello.ready) this.membership.merge([hello.self]);
+      return this.reject(handshake, rejection.reason, rejection.text, hello.self.nodeId);
     }
     this.lastNumber = Math.max(this.lastNumber, hello.session);
-    if (this.isOvertaken(hello)) return this.reject(opening, 'duplicate', 'a newer session has already begun');
+    if (this.isSuperseded(hello)) return this.reject(handshake, 'duplicate', 'a newer session has already begun');
     const { nodeId } = hello.self;
     this.merge(hello);
-    if (this.peers.selfId < nodeId && this.hasGreeted(nodeId)) {
-      return this.reject(opening, 'redirect', 'both nodes dialed; using the link from the lower node ID');
+    if (this.peers.selfId < nodeId && this.hasSentHello(nodeId)) {
+      return this.reject(handshake, 'redirect', 'both nodes dialed; using the link from the lower node ID');
     }
     if (!this.isMember(hello.self))
-      return this.reject(opening, 'accused', 'a newer member record exists for this node ID', nodeId);
+      return this.reject(handshake, 'accused', 'a newer member record exists for this node ID', nodeId);
     const peer = this.events.adopt(hello.self);
     const number = this.nextNumber(nodeId < this.peers.selfId);
-    this.ports.links.send(opening.link, 'control', [{ kind: 'accept', ...this.introduction(number, peer) }]);
-    this.establish(peer, opening, { ...hello, session: number });
+    this.ports.links.send(handshake.link, 'control', [{ kind: 'accept', ...this.handshakeFields(number, peer) }]);
+    this.establish(peer, handshake, { ...hello, session: number });
   }
 
   /** Returns true if this node has dialed the peer and sent HELLO. */
-  private hasGreeted(nodeId: string): boolean {
-    for (const { dialed, peer } of this.openings.values()) if (dialed !== null && peer === nodeId) return true;
+  private hasSentHello(nodeId: string): boolean {
+    for (const { dialed, peer } of this.handshakes.values()) if (dialed !== null && peer === nodeId) return true;
     return false;
   }
 
@@ -215,34 +215,34 @@ export class SessionManager {
     return this.lastNumber;
   }
 
-  private onAccept(opening: PendingHandshake, accept: Accept): void {
-    if (this.events.hasLeft()) return this.giveUp(opening, 'this node has left', 'rejected');
-    const problem = this.judge(accept);
-    if (problem !== null) {
-      this.reject(opening, problem.reason, problem.text, accept.self.nodeId);
-      this.events.dialEnded(opening.dialed!, problem.reason === 'self' ? 'self' : 'rejected', problem.text);
+  private onAccept(handshake: PendingHandshake, accept: Accept): void {
+    if (this.events.hasLeft()) return this.abort(handshake, 'this node has left', 'rejected');
+    const rejection = this.validate(accept);
+    if (rejection !== null) {
+      this.reject(handshake, rejection.reason, rejection.text, accept.self.nodeId);
+      this.events.dialEnded(handshake.dialed!, rejection.reason === 'self' ? 'self' : 'rejected', rejection.text);
       return;
     }
     this.lastNumber = Math.max(this.lastNumber, accept.session);
     // The peer believes that this node is still joining, so it would not check for missed publishes (rule 12).
-    if (opening.saidReady !== this.events.isReady())
-      return this.giveUp(opening, 'this node became ready during the handshake', 'redirect');
-    if (this.isOvertaken(accept)) return this.giveUp(opening, 'a newer session has already begun', 'redirect');
+    if (handshake.sentReady !== this.events.isReady())
+      return this.abort(handshake, 'this node became ready during the handshake', 'redirect');
+    if (this.isSuperseded(accept)) return this.abort(handshake, 'a newer session has already begun', 'redirect');
     this.merge(accept);
     if (!this.isMember(accept.self)) {
-      this.reject(opening, 'accused', 'a newer member record exists for this node ID', accept.self.nodeId);
-      this.events.dialEnded(opening.dialed!, 'rejected', 'a newer member record exists for this node ID');
+      this.reject(handshake, 'accused', 'a newer member record exists for this node ID', accept.self.nodeId);
+      this.events.dialEnded(handshake.dialed!, 'rejected', 'a newer member record exists for this node ID');
       return;
     }
-    this.establish(this.events.adopt(accept.self), opening, accept);
-    this.events.dialEnded(opening.dialed!, 'open', '');
+    this.establish(this.events.adopt(accept.self), handshake, accept);
+    this.events.dialEnded(handshake.dialed!, 'open', '');
   }
 
   /** Returns the reason to reject a handshake, or null if it is acceptable. */
-  private judge({ self: other, ...speech }: Accept | Hello): { reason: Reject['reason']; text: string } | null {
+  private validate({ self: other, ...remote }: Accept | Hello): { reason: Reject['reason']; text: string } | null {
     const self = this.membership.self();
-    if (speech.protocolMax < PROTOCOL.min || speech.protocolMin > PROTOCOL.max) {
-      const text = `incompatible peer protocol: this node supports ${PROTOCOL.min} to ${PROTOCOL.max}, the peer ${speech.protocolMin} to ${speech.protocolMax}`;
+    if (remote.protocolMax < PROTOCOL.min || remote.protocolMin > PROTOCOL.max) {
+      const text = `incompatible peer protocol: this node supports ${PROTOCOL.min} to ${PROTOCOL.max}, the peer ${remote.protocolMin} to ${remote.protocolMax}`;
       return { reason: 'protocol', text };
     }
     if (other.nodeId === self.nodeId) {
@@ -264,7 +264,7 @@ export class SessionManager {
    * Returns true if a session with this number or a higher one has already begun. Even if that session is lost, this
    * handshake and the frames after it carry outdated interest and messages.
    */
-  private isOvertaken({ self, session }: Hello | Accept): boolean {
+  private isSuperseded({ self, session }: Hello | Accept): boolean {
     const peer = this.peers.find(self.nodeId);
     return peer?.is(self) === true && session <= peer.latestSession;
   }
@@ -283,71 +283,71 @@ export class SessionManager {
    * learns which generation to exceed. `records()` alone omits old tombstones and those of members that this node never
    * knew.
    */
-  private reject(opening: PendingHandshake, reason: Reject['reason'], text: string, about?: string): void {
+  private reject(handshake: PendingHandshake, reason: Reject['reason'], text: string, about?: string): void {
     const records = this.membership.records();
     const known = about === undefined ? undefined : this.membership.member(about);
     const members = known === undefined || records.includes(known) ? records : [...records, known];
-    this.ports.links.send(opening.link, 'control', [{ kind: 'reject', reason, text, members }]);
-    this.drop(opening);
-    this.ports.links.close(opening.link, reason);
+    this.ports.links.send(handshake.link, 'control', [{ kind: 'reject', reason, text, members }]);
+    this.drop(handshake);
+    this.ports.links.close(handshake.link, reason);
     if (reason === 'name' || reason === 'protocol') recordDrop(this.ports, 'peer_denied', { peer: about, why: text });
   }
 
-  private onReject(opening: PendingHandshake, reject: Reject): void {
+  private onReject(handshake: PendingHandshake, reject: Reject): void {
     const end = REJECTED[reject.reason];
-    this.giveUp(opening, reject.reason, end, reject.text);
-    this.rejected(reject, opening.said);
+    this.abort(handshake, reject.reason, end, reject.text);
+    this.rejected(reject, handshake.sentIdentity);
   }
 
   /**
    * Handles a REJECT, which can also arrive in an open session if the dialer considers this node dead. `sentIdentity`
    * is the rejected identity, so that several rejections raise the generation only once.
    */
-  rejected(reject: Reject, said: Identity = this.membership.self()): void {
+  rejected(reject: Reject, sentIdentity: Identity = this.membership.self()): void {
     if (reject.reason === 'name' || reject.reason === 'protocol')
       recordDrop(this.ports, 'peer_denied', { why: reject.text });
     // Merge first: if the records show an earlier process with this node ID, this node must take a much higher
     // generation.
     this.membership.merge(reject.members);
-    if (reject.reason === 'accused') this.membership.accused(said);
+    if (reject.reason === 'accused') this.membership.accused(sentIdentity);
   }
 
-  private giveUp(opening: PendingHandshake, reason: string, end: DialEnd, why = reason): void {
-    this.drop(opening);
-    this.ports.links.close(opening.link, reason);
-    if (opening.dialed !== null) this.events.dialEnded(opening.dialed, end, why);
+  private abort(handshake: PendingHandshake, reason: string, end: DialEnd, why = reason): void {
+    this.drop(handshake);
+    this.ports.links.close(handshake.link, reason);
+    if (handshake.dialed !== null) this.events.dialEnded(handshake.dialed, end, why);
   }
 
-  private drop(opening: PendingHandshake): void {
-    opening.timeout();
-    this.openings.delete(opening.link);
+  private drop(handshake: PendingHandshake): void {
+    handshake.timeout();
+    this.handshakes.delete(handshake.link);
   }
 
-  private establish(peer: Peer, opening: PendingHandshake, speech: Omit<Accept, 'kind'>): void {
+  private establish(peer: Peer, handshake: PendingHandshake, remote: Omit<Accept, 'kind'>): void {
     this.close(peer, 'replaced by a newer session', 'ended');
-    this.drop(opening);
+    this.drop(handshake);
     const session = {
-      link: opening.link,
-      relayedBy: this.events.relayOf(opening.link),
-      peerReady: speech.ready,
-      bothReady: speech.ready && this.events.isReady(),
+      link: handshake.link,
+      relayedBy: this.events.relayOf(handshake.link),
+      peerReady: remote.ready,
+      bothReady: remote.ready && this.events.isReady(),
     };
-    const features = this.settings.features.filter((feature) => speech.features.includes(feature));
+    const features = this.settings.features.filter((feature) => remote.features.includes(feature));
     // Frames queued between two sessions were built for the features of the previous one. A session through an older relay has
     // fewer features, and that relay would close its link on a frame that it does not know.
     if ([...(peer.features ?? [])].some((feature) => !features.includes(feature))) peer.outbox.discardUnnumbered();
-    this.peers.sessionBegins(peer, session, speech.session, features);
-    peer.outbox.sessionBegins(speech.lastEpoch, speech.lastReceived);
+    this.peers.sessionBegins(peer, session, remote.session, features);
+    peer.outbox.sessionBegins(remote.lastEpoch, remote.lastReceived);
     this.ports.log.info('peer session opened', {
       peer: peer.nodeId,
-      address: opening.dialed ?? peer.record.address,
+      address: handshake.dialed ?? peer.record.address,
     });
     this.events.began(peer);
-    if (opening.early.length > 0) this.events.data(peer, opening.early);
+    if (handshake.early.length > 0) this.events.data(peer, handshake.early);
   }
 
   /** Clears the session state of the peer and its queues, and reports the loss. */
-  private forget(peer: Peer, end: LinkEnd): void {
+  private clearSession(peer: Peer, end: LinkEnd): void {
     this.peers.sessionLost(peer, this.ports.clock.now());
     peer.outbox.sessionLost();
     peer.inbox.sessionLost();

@@ -10,15 +10,15 @@ import type { PeerTable } from './peer-table.js';
 
 export class ViewAnnouncer {
   /** The announced digests to acknowledge at the end of the event-loop iteration. */
-  private readonly due = new Map<Peer, string>();
+  private readonly pendingAcks = new Map<Peer, string>();
   /** The membership change count that was last sent to each peer in its current session. */
-  private readonly told = new Map<Peer, number>();
+  private readonly sentChangeCount = new Map<Peer, number>();
 
   constructor(
     private readonly peers: PeerTable,
     private readonly membership: Pick<Membership, 'changeCount' | 'recordsSince' | 'merge'>,
     /** Called when every member has acknowledged this node's digest. */
-    private readonly settled: () => void,
+    private readonly onViewAcked: () => void,
   ) {}
 
   announceAll(): void {
@@ -31,29 +31,29 @@ export class ViewAnnouncer {
    * (rule 7).
    */
   sessionBegan(peer: Peer): void {
-    this.told.set(peer, this.membership.changeCount());
+    this.sentChangeCount.set(peer, this.membership.changeCount());
     this.announce(peer);
   }
 
   sessionLost(peer: Peer): void {
-    this.due.delete(peer);
-    this.told.delete(peer);
+    this.pendingAcks.delete(peer);
+    this.sentChangeCount.delete(peer);
   }
 
   private announce(peer: Peer): void {
     if (peer.session === null) return;
-    peer.outbox.sendControl({ kind: 'announce', digest: this.peers.digest, members: this.untold(peer) });
+    peer.outbox.sendControl({ kind: 'announce', digest: this.peers.digest, members: this.unsentRecords(peer) });
   }
 
-  private untold(peer: Peer): readonly MemberRecord[] {
-    const members = this.membership.recordsSince(this.told.get(peer) ?? 0);
-    this.told.set(peer, this.membership.changeCount());
+  private unsentRecords(peer: Peer): readonly MemberRecord[] {
+    const members = this.membership.recordsSince(this.sentChangeCount.get(peer) ?? 0);
+    this.sentChangeCount.set(peer, this.membership.changeCount());
     return members;
   }
 
   onAnnounce(peer: Peer, { digest, members }: Announce): void {
     this.peers.announced(peer, digest);
-    this.due.set(peer, digest);
+    this.pendingAcks.set(peer, digest);
     this.membership.merge(members);
   }
 
@@ -62,16 +62,16 @@ export class ViewAnnouncer {
    * merged during it.
    */
   acknowledge(): void {
-    for (const [peer, digest] of this.due) {
-      peer.outbox.sendControl({ kind: 'announceAck', digest, members: this.untold(peer) });
+    for (const [peer, digest] of this.pendingAcks) {
+      peer.outbox.sendControl({ kind: 'announceAck', digest, members: this.unsentRecords(peer) });
     }
-    this.due.clear();
+    this.pendingAcks.clear();
   }
 
   onAnnounceAck(peer: Peer, { digest, members }: AnnounceAck): void {
     this.membership.merge(members);
     this.peers.acked(peer, digest);
-    if (this.peers.isViewAcked()) this.settled();
+    if (this.peers.isViewAcked()) this.onViewAcked();
   }
 
   onSync(peer: Peer, { digest }: Sync): void {

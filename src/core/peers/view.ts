@@ -100,12 +100,12 @@ export function compareViews(
       joined.push(record);
     }
   }
-  for (const [nodeId, record] of old) gone.push({ member: record, how: howGone(record, newest(nodeId)) });
+  for (const [nodeId, record] of old) gone.push({ member: record, how: removalKind(record, newest(nodeId)) });
   const same = before.digest === view.digest && !selfChanged && joined.length === 0 && gone.length === 0;
   return same ? null : { before, view, joined, returned, gone };
 }
 
-function howGone(record: MemberRecord, now: MemberRecord | undefined): 'dead' | 'left' | 'replaced' {
+function removalKind(record: MemberRecord, now: MemberRecord | undefined): 'dead' | 'left' | 'replaced' {
   if (now === undefined || !sameIdentity(record, now)) return 'replaced';
   return now.state === 'left' ? 'left' : 'dead';
 }
@@ -139,7 +139,7 @@ export class ViewTracker {
     const change = compareViews(this.now, view, nodeId, (name) => this.membership.member(name), returned);
     if (change === null) return;
     this.now = view;
-    for (const { member, how } of change.gone) this.tell(member, how);
+    for (const { member, how } of change.gone) this.logRemoval(member, how);
     const replaced = new Set(change.gone.map(({ member }) => member.nodeId));
     for (const { nodeId: member, address } of change.joined)
       if (!replaced.has(member)) this.log.info('member joined', { event: 'joined', member, address });
@@ -149,7 +149,7 @@ export class ViewTracker {
   /**
    * Logs a death as a warning and a graceful leave as information. A new generation of the same process is not logged.
    */
-  private tell({ nodeId: member, address, boot }: MemberRecord, how: ViewChange['gone'][number]['how']): void {
+  private logRemoval({ nodeId: member, address, boot }: MemberRecord, how: ViewChange['gone'][number]['how']): void {
     if (how === 'replaced') {
       if (this.membership.member(member)?.boot !== boot)
         this.log.info('member replaced', { event: how, member, address });

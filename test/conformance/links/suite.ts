@@ -57,22 +57,22 @@ class Recorder implements LinkEvents {
   }
 
   opened(link: LinkId, dialed: string | null, peer: string): void {
-    this.heard();
+    this.assertAsync();
     this.opens.push({ link, dialed, peer });
   }
 
   received(link: LinkId, lane: Lane, frames: readonly Frame[]): void {
-    this.heard();
+    this.assertAsync();
     for (const frame of frames) this.frames.push({ link, lane, frame });
   }
 
   drained(link: LinkId, lane: Lane): void {
-    this.heard();
+    this.assertAsync();
     this.drains.push({ link, lane });
   }
 
   closed(link: LinkId, end: LinkEnd, text: string): void {
-    this.heard();
+    this.assertAsync();
     this.ends.push({ link, end, text });
   }
 
@@ -85,8 +85,8 @@ class Recorder implements LinkEvents {
     }
   }
 
-  private heard(): void {
-    if (this.calling) throw new Error('an event came from within a call of Links');
+  private assertAsync(): void {
+    if (this.calling) throw new Error('a Links method emitted an event synchronously');
   }
 }
 
@@ -120,11 +120,11 @@ export function linksConformance(t: Test, name: string, makeWorld: () => Promise
     };
 
     t.test(
-      'Links: a dial opens a link on both sides with the peer\'s ID, and only the dialer gets an address',
+      "Links: a dial opens a link on both sides with the peer's ID, and only the dialer gets an address",
       async (t) => {
         const { a, b, ab, ba } = await open(t);
-        t.same(a.opens, [{ link: ab, dialed: b.address, peer: 'b' }]);
-        t.same(b.opens, [{ link: ba, dialed: null, peer: 'a' }]);
+        t.strictSame(a.opens, [{ link: ab, dialed: b.address, peer: 'b' }]);
+        t.strictSame(b.opens, [{ link: ba, dialed: null, peer: 'a' }]);
         t.strictSame([a.ends, b.ends], [[], []]);
       },
     );
@@ -136,7 +136,7 @@ export function linksConformance(t: Test, name: string, makeWorld: () => Promise
         a.send(ab, 'control', [ping(i)]);
         b.send(ba, 'control', [ping(-i + 100)]);
       }
-      await world.until('all have arrived', () => b.frames.length === 150 && a.frames.length === 50);
+      await world.until('all frames have arrived', () => b.frames.length === 150 && a.frames.length === 50);
       t.match(
         b.of('control').map((frame) => (frame as { seq: number }).seq),
         Array.from({ length: 50 }, (_, i) => i + 1),
@@ -163,7 +163,7 @@ export function linksConformance(t: Test, name: string, makeWorld: () => Promise
       for (let i = 1; i <= 20; i++) a.send(ab, i % 2 ? 'data' : 'control', [i % 2 ? publish(i) : ping(i)]);
       a.close(ab, 'enough');
       t.notOk(a.send(ab, 'data', [publish(99)]), 'sending on a closed link returns false');
-      await world.until('the end is heard', () => b.ends.length === 1);
+      await world.until('the peer sees the close', () => b.ends.length === 1);
       t.match(b.ends, [{ link: ba, end: 'ended' }]);
       t.equal(b.frames.length, 20);
       t.notOk(b.send(ba, 'control', [ping(1)]));
@@ -185,7 +185,7 @@ export function linksConformance(t: Test, name: string, makeWorld: () => Promise
     t.test('Links: the links of a killed process are reset', async (t) => {
       const { world, a, b, ab } = await open(t);
       a.send(ab, 'control', [ping(1)]);
-      await world.until('the ping is there', () => b.frames.length === 1);
+      await world.until('the ping has arrived', () => b.frames.length === 1);
       world.kill(b.side);
       await world.until('the link has ended', () => a.ends.length === 1);
       t.match(a.ends, [{ link: ab, end: 'reset' }]);
@@ -208,10 +208,10 @@ export function linksConformance(t: Test, name: string, makeWorld: () => Promise
       let sent = 0;
       while (a.send(ab, 'data', [publish(++sent, 60_000)])) if (sent > 1000) break;
       t.ok(sent <= 1000, 'the lane eventually becomes full');
-      await world.until('there is room', () => a.drains.length === 1);
+      await world.until('the lane has drained', () => a.drains.length === 1);
       t.strictSame(a.drains, [{ link: ab, lane: 'data' }]);
       a.send(ab, 'data', [publish(++sent)]);
-      await world.until('all have arrived', () => b.of('data').length === sent);
+      await world.until('all frames have arrived', () => b.of('data').length === sent);
       t.strictSame(
         b.of('data').map((frame) => (frame as { seq: number }).seq),
         Array.from({ length: sent }, (_, i) => i + 1),

@@ -12,9 +12,9 @@ import { SkewedClock } from '../../../src/sim/world/skewed-clock.js';
 import { type Host, VirtualTime } from '../../../src/sim/world/time.js';
 
 const RING = { replicateAllUpTo: 8, replicas: 3 };
-const nothing = (): void => {};
+const noop = (): void => {};
 
-export interface Bird {
+export interface TestNode {
   readonly membership: Membership;
   readonly views: ViewTracker;
   readonly changes: ViewChange[];
@@ -26,14 +26,14 @@ export interface Bird {
   /** The addresses of the processes that replaced this node. */
   readonly successors: string[];
   /** The IDs of unknown nodes that were reported dead to this node. */
-  readonly strangers: string[];
+  readonly unknownDead: string[];
   /** Counter values by name and label. */
   readonly counters: Map<string, number>;
 }
 
 export class Flock {
   readonly random: SeededRandom;
-  readonly birds = new Map<string, Bird>();
+  readonly nodes = new Map<string, TestNode>();
   /**
    * Directed pairs in the form "a>b". Frames from a to b are lost if the pair is in `cut`, and cannot be sent if it is
    * in `noSession`.
@@ -71,7 +71,7 @@ export class Flock {
   }
 
   add(nodeId: string, boot = this.random.uint32() & 0x7fffffff): Membership {
-    const log = { debug: nothing, info: nothing, warn: nothing, error: nothing };
+    const log = { debug: noop, info: noop, warn: noop, error: noop };
     const membership: Membership = new Membership(
       { nodeId, address: `${nodeId}:6788`, api: '', version: '1', boot },
       this.timings,
@@ -82,19 +82,19 @@ export class Flock {
         meter: {
           count: (counter, by = 1, label = '') => {
             const key = `${counter} ${label}`.trim();
-            bird.counters.set(key, (bird.counters.get(key) ?? 0) + by);
+            node.counters.set(key, (node.counters.get(key) ?? 0) + by);
           },
-          observe: nothing,
+          observe: noop,
         },
-        send: (to, frame) => this.send(nodeId, bird, to, frame),
-        changed: (returned) => bird.views.follow(returned),
-        heardOfEnd: (record) => void bird.strangers.push(record.nodeId),
-        isReady: () => bird.ready,
-        replaced: ({ address }) => void bird.successors.push(address),
+        send: (to, frame) => this.send(nodeId, node, to, frame),
+        changed: (returned) => node.views.follow(returned),
+        heardOfEnd: (record) => void node.unknownDead.push(record.nodeId),
+        isReady: () => node.ready,
+        replaced: ({ address }) => void node.successors.push(address),
       },
     );
-    const views = new ViewTracker(membership, RING, log, (change) => bird.changes.push(change));
-    const bird: Bird = {
+    const views = new ViewTracker(membership, RING, log, (change) => node.changes.push(change));
+    const node: TestNode = {
       membership,
       views,
       changes: [],
@@ -102,10 +102,10 @@ export class Flock {
       silent: false,
       ready: true,
       successors: [],
-      strangers: [],
+      unknownDead: [],
       counters: new Map(),
     };
-    this.birds.set(nodeId, bird);
+    this.nodes.set(nodeId, node);
     membership.start();
     return membership;
   }
@@ -120,12 +120,12 @@ export class Flock {
   }
 
   /** Removes the session from the first node to the second. */
-  part(one: number, other: number): void {
+  disconnect(one: number, other: number): void {
     this.noSession.add(`${name(one)}>${name(other)}`);
   }
 
-  of(nodeId: string): Bird {
-    return this.birds.get(nodeId) as Bird;
+  of(nodeId: string): TestNode {
+    return this.nodes.get(nodeId) as TestNode;
   }
 
   viewOf(membership: Membership): View {
@@ -135,8 +135,8 @@ export class Flock {
   /** Kills a process. If `refused` is true, the other nodes see their connections refused. */
   kill(nodeId: string, refused: boolean): void {
     this.of(nodeId).membership.stop();
-    this.birds.delete(nodeId);
-    if (refused) for (const { membership } of this.birds.values()) membership.linkLost(nodeId, 'refused');
+    this.nodes.delete(nodeId);
+    if (refused) for (const { membership } of this.nodes.values()) membership.linkLost(nodeId, 'refused');
   }
 
   /** Simulates the session handshake between two members, including an `accused` rejection. */
@@ -155,16 +155,16 @@ export class Flock {
     }
   }
 
-  private send(from: string, bird: Bird, to: string, frame: MembershipFrame): boolean {
+  private send(from: string, node: TestNode, to: string, frame: MembershipFrame): boolean {
     if (this.noSession.has(`${from}>${to}`)) return false;
-    if (this.birds.get(from) !== bird) return false;
-    const target = this.birds.get(to);
+    if (this.nodes.get(from) !== node) return false;
+    const target = this.nodes.get(to);
     if (target === undefined) return false;
-    if (bird.silent) return true;
-    bird.sent += 1;
+    if (node.silent) return true;
+    node.sent += 1;
     if (this.cut.has(`${from}>${to}`)) return true;
     this.clock.after(this.latencyMs, () => {
-      if (!target.silent && this.birds.get(to) === target) target.membership.received(from, frame);
+      if (!target.silent && this.nodes.get(to) === target) target.membership.received(from, frame);
     });
     return true;
   }

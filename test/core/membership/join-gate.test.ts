@@ -16,11 +16,11 @@ interface MetPeer {
  * Creates the gate of a node at `me:1` with the given seeds. `pass` advances the clock in steps, and `meet` adds a
  * peer.
  */
-function gateOf(addresses: string[], limits: Partial<JoinGateLimits> = {}) {
+function createGate(addresses: string[], limits: Partial<JoinGateLimits> = {}) {
   let now = 0;
   const peers = { inView: [] as MetPeer[], digest: 'd', isViewAcked: () => true };
   const problems: string[] = [];
-  const did: string[] = [];
+  const events: string[] = [];
   const gate = new JoinGate(
     {
       peers,
@@ -28,7 +28,7 @@ function gateOf(addresses: string[], limits: Partial<JoinGateLimits> = {}) {
       clock: { now: () => now, after: () => () => {}, defer: () => {} },
       selfAddress: 'me:1',
       failureAt: (address) => (address === 'dead:1' ? 'refused' : null),
-      askAgain: () => void did.push(`asked again at ${now}`),
+      askAgain: () => void events.push(`asked again at ${now}`),
     },
     { ...LIMITS, ...limits },
   );
@@ -46,63 +46,69 @@ function gateOf(addresses: string[], limits: Partial<JoinGateLimits> = {}) {
   const ended = (end: DialEnd, ...of: string[]): void => {
     for (const address of of) gate.dialEnded(address, end, '');
   };
-  return { gate, peers, problems, did, pass, meet, ended };
+  return { gate, peers, problems, did: events, pass, meet, ended };
 }
 
 t.test('JoinGate: a node without seeds may bootstrap as soon as it is started', async (t) => {
-  const { gate } = gateOf([]);
-  t.match(gate.reasons(), [/is being built/]);
+  const { gate } = createGate([]);
+  t.match(gate.reasons(), [/is starting/]);
   t.notOk(gate.mayOpen());
   gate.start();
-  t.same(gate.reasons(), []);
+  t.strictSame(gate.reasons(), []);
   t.ok(gate.mayOpen());
 });
 
-t.test('JoinGate: a node bootstraps after every seed has refused connections for seedsRefusedMs or is the node itself', async (t) => {
-  const { gate, pass, ended } = gateOf(['a:1', 'me:1']);
-  gate.start();
-  t.same(gate.reasons(), ['seed a:1 has not answered yet', 'seed me:1 has not answered yet']);
-  ended('refused', 'a:1');
-  gate.dialEnded('me:1', 'self', 'this is the node itself');
-  pass(1750);
-  t.same(gate.reasons(), [
-    'seed a:1 refuses connections, perhaps not for long',
-    'seed me:1 is this node itself; others may follow',
-  ]);
-  t.ok(gate.needs('a:1'));
-  t.notOk(gate.needs('me:1'), 'the node\'s own address is not dialed again');
-  t.notOk(gate.needs('b:1'), 'an address that is not a seed is not needed');
-  ended('refused', 'a:1');
-  pass(250);
-  t.ok(gate.mayOpen(), 'a repeated refusal does not restart the wait');
-  ended('unreachable', 'a:1');
-  t.notOk(gate.mayOpen());
-  ended('refused', 'a:1');
-  t.notOk(gate.mayOpen(), 'another result restarts the wait');
-});
+t.test(
+  'JoinGate: a node bootstraps after every seed has refused connections for seedsRefusedMs or is the node itself',
+  async (t) => {
+    const { gate, pass, ended } = createGate(['a:1', 'me:1']);
+    gate.start();
+    t.strictSame(gate.reasons(), ['seed a:1 has not responded yet', 'seed me:1 has not responded yet']);
+    ended('refused', 'a:1');
+    gate.dialEnded('me:1', 'self', 'the node connected to itself');
+    pass(1750);
+    t.strictSame(gate.reasons(), [
+      'seed a:1 refused the connection; retrying',
+      'seed me:1 is this node; waiting for other nodes',
+    ]);
+    t.ok(gate.needs('a:1'));
+    t.notOk(gate.needs('me:1'), "the node's own address is not dialed again");
+    t.notOk(gate.needs('b:1'), 'an address that is not a seed is not needed');
+    ended('refused', 'a:1');
+    pass(250);
+    t.ok(gate.mayOpen(), 'a repeated refusal does not restart the wait');
+    ended('unreachable', 'a:1');
+    t.notOk(gate.mayOpen());
+    ended('refused', 'a:1');
+    t.notOk(gate.mayOpen(), 'another result restarts the wait');
+  },
+);
 
-t.test('JoinGate: does not count a stall as waiting time, and counts at most half of the time while ticks are late', async (t) => {
-  const waiting = () => {
-    const all = gateOf(['a:1']);
-    all.gate.start();
-    all.ended('refused', 'a:1');
-    return all;
-  };
-  const { gate, pass } = waiting();
-  pass(10_000, 10_000);
-  t.notOk(gate.mayOpen());
-  pass(2000, 400);
-  t.ok(gate.mayOpen());
-  const busy = waiting();
-  busy.pass(4000, 500);
-  t.notOk(busy.gate.mayOpen());
-  busy.pass(500, 500);
-  t.ok(busy.gate.mayOpen());
-});
+t.test(
+  'JoinGate: does not count a stall as waiting time, and counts at most half of the time while ticks are late',
+  async (t) => {
+    const waiting = () => {
+      const all = createGate(['a:1']);
+      all.gate.start();
+      all.ended('refused', 'a:1');
+      return all;
+    };
+    const { gate, pass } = waiting();
+    pass(10_000, 10_000);
+    t.notOk(gate.mayOpen());
+    pass(2000, 400);
+    t.ok(gate.mayOpen());
+    const busy = waiting();
+    busy.pass(4000, 500);
+    t.notOk(busy.gate.mayOpen());
+    busy.pass(500, 500);
+    t.ok(busy.gate.mayOpen());
+  },
+);
 
 t.test('JoinGate: an unreachable seed prevents bootstrapping unless cluster.bootstrap is always', async (t) => {
   for (const beginAlone of ['auto', 'always', 'never'] as const) {
-    const { gate, problems, pass, ended } = gateOf(['a:1'], { beginAlone });
+    const { gate, problems, pass, ended } = createGate(['a:1'], { beginAlone });
     gate.start();
     ended('unreachable', 'a:1');
     problems.push('seed b cannot be resolved');
@@ -110,66 +116,72 @@ t.test('JoinGate: an unreachable seed prevents bootstrapping unless cluster.boot
     t.notOk(gate.mayOpen());
     pass(250);
     t.equal(gate.mayOpen(), beginAlone === 'always');
-    if (beginAlone === 'never') t.match(gate.reasons()[0], /no other node was met yet/);
+    if (beginAlone === 'never') t.match(gate.reasons()[0], /no other node has been found yet/);
     ended('denied', 'a:1');
-    t.match(gate.reasons().at(beginAlone === 'never' ? 1 : 0), /seed a:1 refuses this node: see the log/);
+    t.match(gate.reasons().at(beginAlone === 'never' ? 1 : 0), /seed a:1 rejected this node: see the log/);
   }
 });
 
-t.test('JoinGate: after finding a ready node, waits for every seed and for every member\'s acknowledgement', async (t) => {
-  const { gate, meet, ended } = gateOf(['a:1', 'b:1', 'c:1']);
-  gate.start();
-  const a = meet('a', { session: { peerReady: true }, acked: 'before' });
-  meet('b', { session: null });
-  meet('dead', { session: null });
-  t.ok(gate.knowsMesh());
-  t.notOk(gate.needs('c:1'), 'seeds are not redialed once the mesh is found');
-  t.same(gate.reasons()[0], 'no answer from seed c:1 yet');
-  ended('refused', 'c:1');
-  const reasons = gate.reasons();
-  t.equal(reasons[0], "member a did not acknowledge this node's view yet");
-  t.equal(reasons[1], 'no session with member b at b:1 yet');
-  t.match(reasons[2], /^no session with member dead: dead:1 does not answer this node \(refused\), and .* at me:1;/);
-  a.acked = 'd';
-  t.equal(gate.reasons().length, 2);
-});
-
-t.test('JoinGate: if all nodes are joining, waits for an existing mesh and then announces the view again', async (t) => {
-  for (const [end, ms] of [
-    ['redirect', 2000],
-    ['unreachable', 10_000],
-  ] as const) {
-    const { gate, peers, did, pass, meet, ended } = gateOf(['a:1', 'b:1']);
+t.test(
+  "JoinGate: after finding a ready node, waits for every seed and for every member's acknowledgement",
+  async (t) => {
+    const { gate, meet, ended } = createGate(['a:1', 'b:1', 'c:1']);
     gate.start();
-    meet('a');
-    ended(end, 'b:1');
-    t.notOk(gate.knowsMesh());
-    t.same(gate.reasons(), ['everybody met so far is joining as well']);
-    pass(ms - 250);
-    t.same(did, []);
-    peers.isViewAcked = () => false;
-    pass(250);
-    t.same(did, [], 'the view is not announced again while an acknowledgement is missing');
-    peers.isViewAcked = () => true;
-    pass(1000);
-    t.same(did, [`asked again at ${ms + 250}`], 'once');
-    t.ok(gate.mayOpen());
-  }
-});
+    const a = meet('a', { session: { peerReady: true }, acked: 'before' });
+    meet('b', { session: null });
+    meet('dead', { session: null });
+    t.ok(gate.knowsMesh());
+    t.notOk(gate.needs('c:1'), 'seeds are not redialed once the mesh is found');
+    t.strictSame(gate.reasons()[0], 'no response from seed c:1 yet');
+    ended('refused', 'c:1');
+    const reasons = gate.reasons();
+    t.equal(reasons[0], "member a has not acknowledged this node's view yet");
+    t.equal(reasons[1], 'no session with member b at b:1 yet');
+    t.match(reasons[2], /^no session with member dead: cannot connect to dead:1 \(refused\), and .* at me:1;/);
+    a.acked = 'd';
+    t.equal(gate.reasons().length, 2);
+  },
+);
+
+t.test(
+  'JoinGate: if all nodes are joining, waits for an existing mesh and then announces the view again',
+  async (t) => {
+    for (const [end, ms] of [
+      ['redirect', 2000],
+      ['unreachable', 10_000],
+    ] as const) {
+      const { gate, peers, did: events, pass, meet, ended } = createGate(['a:1', 'b:1']);
+      gate.start();
+      meet('a');
+      ended(end, 'b:1');
+      t.notOk(gate.knowsMesh());
+      t.strictSame(gate.reasons(), ['all known nodes are also joining']);
+      pass(ms - 250);
+      t.strictSame(events, []);
+      peers.isViewAcked = () => false;
+      pass(250);
+      t.strictSame(events, [], 'the view is not announced again while an acknowledgement is missing');
+      peers.isViewAcked = () => true;
+      pass(1000);
+      t.strictSame(events, [`asked again at ${ms + 250}`], 'the view is announced again only once');
+      t.ok(gate.mayOpen());
+    }
+  },
+);
 
 t.test('JoinGate: joining nodes do not bootstrap while a seed rejects this node or cannot be resolved', async (t) => {
-  const { gate, did, problems, pass, meet, ended } = gateOf(['a:1', 'b:1']);
+  const { gate, did: events, problems, pass, meet, ended } = createGate(['a:1', 'b:1']);
   gate.start();
   meet('a');
   ended('denied', 'b:1');
   pass(20_000);
-  t.same([gate.reasons(), did], [['seed b:1 refuses this node: see the log'], []]);
+  t.strictSame([gate.reasons(), events], [['seed b:1 rejected this node: see the log'], []]);
   ended('refused', 'b:1');
   problems.push('seed c cannot be resolved');
   pass(1000);
-  t.same([gate.reasons(), did], [['seed c cannot be resolved'], []]);
+  t.strictSame([gate.reasons(), events], [['seed c cannot be resolved'], []]);
   problems.length = 0;
   pass(250);
-  t.equal(did.length, 1);
-  t.same(gate.reasons(), []);
+  t.equal(events.length, 1);
+  t.strictSame(gate.reasons(), []);
 });

@@ -43,11 +43,17 @@ t.test('precedence: the same updates produce an equivalent record in any order',
   );
 });
 
-t.test('precedence: a higher incarnation overrides a live record, and suspect overrides alive at the same incarnation', async (t) => {
-  t.ok(precedence({ ...base, incarnation: 1 }, { ...base, state: 'suspect' }) > 0, 'a higher incarnation refutes a suspicion');
-  t.ok(precedence({ ...base, incarnation: 1, role: 'leaving' }, base) > 0, 'a higher incarnation changes the role');
-  t.ok(precedence({ ...base, state: 'suspect' }, base) > 0, 'suspect overrides alive at the same incarnation');
-});
+t.test(
+  'precedence: a higher incarnation overrides a live record, and suspect overrides alive at the same incarnation',
+  async (t) => {
+    t.ok(
+      precedence({ ...base, incarnation: 1 }, { ...base, state: 'suspect' }) > 0,
+      'a higher incarnation refutes a suspicion',
+    );
+    t.ok(precedence({ ...base, incarnation: 1, role: 'leaving' }, base) > 0, 'a higher incarnation changes the role');
+    t.ok(precedence({ ...base, state: 'suspect' }, base) > 0, 'suspect overrides alive at the same incarnation');
+  },
+);
 
 t.test('precedence: a death is final for one instance and generation at any incarnation', async (t) => {
   fc.assert(
@@ -57,7 +63,10 @@ t.test('precedence: a death is final for one instance and generation at any inca
     }),
     { numRuns: 2000 },
   );
-  t.ok(precedence({ ...base, gen: 1 }, { ...base, state: 'dead', incarnation: 9 }) > 0, 'the next generation overrides a death');
+  t.ok(
+    precedence({ ...base, gen: 1 }, { ...base, state: 'dead', incarnation: 9 }) > 0,
+    'the next generation overrides a death',
+  );
   t.ok(precedence({ ...base, state: 'left' }, { ...base, state: 'dead' }) > 0, 'left overrides dead');
 });
 

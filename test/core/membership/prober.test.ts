@@ -10,22 +10,22 @@ import { testClock } from '../test-clock.js';
  * Creates a prober that probes one of `names` every second, starting at 500 ms. `linked` holds the members that have a
  * session.
  */
-function probing(...names: string[]) {
+function createProber(...names: string[]) {
   const { time, host, clock, pass } = testClock();
   const linked = new Set(names);
   const sent: { to: string; frame: MembershipFrame }[] = [];
-  const found: string[] = [];
-  const dice = { at: 0.5 };
+  const results: string[] = [];
+  const random = { at: 0.5 };
   const health = new LocalHealth(500);
   const prober = new Prober(PROFILES.lan, health, {
     clock,
-    random: { fraction: () => dice.at, uint32: () => 0 },
+    random: { fraction: () => random.at, uint32: () => 0 },
     send: (to, frame) => linked.has(to) && sent.push({ to, frame }) > 0,
     others: () => names,
     isOther: (nodeId) => names.includes(nodeId),
-    news: () => [],
-    reached: (nodeId) => void found.push(`${nodeId} reached`),
-    unreached: (nodeId) => void found.push(`${nodeId} silent`),
+    updates: () => [],
+    reached: (nodeId) => void results.push(`${nodeId} reached`),
+    unreached: (nodeId) => void results.push(`${nodeId} silent`),
   });
   const run = (ms: number): string[] => {
     pass(ms);
@@ -36,29 +36,29 @@ function probing(...names: string[]) {
   };
   /** Delivers an ack. By default it is indirect, so it does not count as direct contact with the member. */
   const ack = (seq: number, from = 'helper'): void => prober.received(from, { kind: 'pingAck', seq, updates: [] });
-  const said = (): string[] => found.splice(0);
-  return { prober, health, host, time, dice, names, linked, run, ack, said };
+  const takeResults = (): string[] => results.splice(0);
+  return { prober, health, host, time, dice: random, names, linked, run, ack, said: takeResults };
 }
 
 t.test('Prober: probes each member once per round', async (t) => {
-  const { prober, run, ack, said } = probing('a', 'b', 'c');
+  const { prober, run, ack, said: takeResults } = createProber('a', 'b', 'c');
   prober.start();
-  t.same(run(499), []);
+  t.strictSame(run(499), []);
   const order: string[] = [];
   for (let seq = 1; seq <= 6; seq++) {
     order.push(...run(seq === 1 ? 1 : 1000));
     ack(seq);
     ack(seq);
   }
-  t.same(new Set(order.slice(0, 3)), new Set(['a ping', 'b ping', 'c ping']));
-  t.same(new Set(order.slice(3)), new Set(['a ping', 'b ping', 'c ping']));
-  t.equal(said().length, 6, 'a duplicate ack is ignored');
+  t.strictSame(new Set(order.slice(0, 3)), new Set(['a ping', 'b ping', 'c ping']));
+  t.strictSame(new Set(order.slice(3)), new Set(['a ping', 'b ping', 'c ping']));
+  t.equal(takeResults().length, 6, 'a duplicate ack is ignored');
   prober.stop();
-  t.same(run(5000), []);
+  t.strictSame(run(5000), []);
 });
 
 t.test('Prober: probes an urgent member next, and adds a new member to the current round', async (t) => {
-  const { prober, names, linked, run, ack } = probing('a', 'b', 'c');
+  const { prober, names, linked, run, ack } = createProber('a', 'b', 'c');
   let seq = 0;
   const next = (count: number): string[] => {
     const probed = Array.from({ length: count }, () => {
@@ -70,60 +70,60 @@ t.test('Prober: probes an urgent member next, and adds a new member to the curre
   };
   prober.probeSoon('c');
   prober.start();
-  t.same(next(1), ['c ping']);
-  t.same(next(3), ['a ping', 'b ping', 'c ping']);
+  t.strictSame(next(1), ['c ping']);
+  t.strictSame(next(3), ['a ping', 'b ping', 'c ping']);
   const [first] = next(1);
   names.push('d');
   linked.add('d');
   prober.joined('d');
-  t.same([first, ...next(3)].sort(), ['a ping', 'b ping', 'c ping', 'd ping']);
+  t.strictSame([first, ...next(3)].sort(), ['a ping', 'b ping', 'c ping', 'd ping']);
 });
 
 t.test('Prober: probes indirectly after a timeout, and reports a failure if that also fails', async (t) => {
-  const { prober, health, run, ack, said } = probing('a', 'b');
+  const { prober, health, run, ack, said: takeResults } = createProber('a', 'b');
   prober.start();
   const [first] = run(500);
   const target = first[0];
   const helper = target === 'a' ? 'b' : 'a';
-  t.same(run(499), []);
-  t.same(run(1), [`${helper} pingRequest of ${target}`]);
+  t.strictSame(run(499), []);
+  t.strictSame(run(1), [`${helper} pingRequest of ${target}`]);
   prober.received(helper, { kind: 'pingNack', seq: 1 });
   run(499);
-  t.same(said(), []);
+  t.strictSame(takeResults(), []);
   run(1);
-  t.same(said(), [`${target} silent`]);
-  t.equal(health.stretch, 1, 'a nack shows that this node is healthy');
+  t.strictSame(takeResults(), [`${target} silent`]);
+  t.equal(health.multiplier, 1, 'a nack shows that this node is healthy');
   run(500);
   ack(2);
-  t.equal(said().length, 1);
+  t.equal(takeResults().length, 1);
   run(500);
   run(1000);
-  t.equal(health.stretch, 2, 'a missed nack raises the local health multiplier');
+  t.equal(health.multiplier, 2, 'a missed nack raises the local health multiplier');
   t.equal(run(999).filter((text) => text.endsWith('ping')).length, 0, 'the probe interval doubles');
 });
 
 t.test(
   'Prober: ignores a probe that spans a local stall, and probes a member without a session indirectly',
   async (t) => {
-    const { prober, health, host, time, linked, run, said } = probing('a', 'b');
+    const { prober, health, host, time, linked, run, said: takeResults } = createProber('a', 'b');
     prober.start();
     run(500);
     host.stalledUntil = time.now + 1500;
     run(1500);
-    t.same(said(), []);
-    t.ok(health.stretch > 1, 'a stall raises the local health multiplier');
+    t.strictSame(takeResults(), []);
+    t.ok(health.multiplier > 1, 'a stall raises the local health multiplier');
     prober.stop();
-    const other = probing('a', 'b');
+    const other = createProber('a', 'b');
     other.linked.delete('a');
     other.prober.probeSoon('a');
     other.prober.start();
-    t.same(other.run(500), ['b pingRequest of a']);
-    const late = probing('a', 'b');
+    t.strictSame(other.run(500), ['b pingRequest of a']);
+    const late = createProber('a', 'b');
     late.linked.delete('a');
     late.prober.joined('a');
     late.prober.probeSoon('a');
     late.prober.start();
-    t.same(late.run(500), [], 'a new member is not probed during its grace period');
+    t.strictSame(late.run(500), [], 'a new member is not probed during its grace period');
     late.run(2000);
     late.prober.probeSoon('a');
     late.run(1000);
@@ -133,66 +133,63 @@ t.test(
   },
 );
 
-t.test(
-  'Prober: repeats an unanswered ping when the link is restored',
-  async (t) => {
-    const { prober, linked, run, ack, said } = probing('a');
-    linked.delete('a');
-    prober.start();
-    t.same(run(500), []);
-    linked.add('a');
-    prober.linkRestored('a');
-    t.same(run(0), ['a ping']);
-    ack(1);
-    t.same(run(1000), ['a ping']);
-    t.same(said(), ['a reached']);
-  },
-);
+t.test('Prober: repeats an unanswered ping when the link is restored', async (t) => {
+  const { prober, linked, run, ack, said: takeResults } = createProber('a');
+  linked.delete('a');
+  prober.start();
+  t.strictSame(run(500), []);
+  linked.add('a');
+  prober.linkRestored('a');
+  t.strictSame(run(0), ['a ping']);
+  ack(1);
+  t.strictSame(run(1000), ['a ping']);
+  t.strictSame(takeResults(), ['a reached']);
+});
 
 t.test('Prober: answers pings, performs indirect probes and sends a nack if the target does not respond', async (t) => {
-  const { prober, linked, run, ack, said } = probing('a', 'b', 'c');
+  const { prober, linked, run, ack, said: takeResults } = createProber('a', 'b', 'c');
   prober.received('a', { kind: 'ping', seq: 7, updates: [] });
-  t.same(run(0), ['a pingAck']);
+  t.strictSame(run(0), ['a pingAck']);
   const ask = (target: string): void => prober.received('a', { kind: 'pingRequest', seq: 7, target, updates: [] });
   ask('b');
-  t.same(run(399), ['b ping']);
-  t.same(run(1), ['a pingNack']);
+  t.strictSame(run(399), ['b ping']);
+  t.strictSame(run(1), ['a pingNack']);
   ack(1, 'b');
-  t.same(run(0), []);
+  t.strictSame(run(0), []);
   ask('b');
   ack(2, 'b');
-  t.same(run(1000), ['b ping', 'a pingAck']);
-  t.same(said(), [], 'an indirect probe for another member reports no local result');
+  t.strictSame(run(1000), ['b ping', 'a pingAck']);
+  t.strictSame(takeResults(), [], 'an indirect probe for another member reports no local result');
   linked.delete('c');
   ask('c');
-  t.same(run(0), ['a pingNack']);
+  t.strictSame(run(0), ['a pingNack']);
   ask('b');
   prober.stop();
-  t.same(run(1000), ['b ping']);
+  t.strictSame(run(1000), ['b ping']);
 });
 
 t.test(
   'Prober: skips members heard from within three intervals, and about six members probe a new suspect',
   async (t) => {
-    const { prober, run, ack } = probing('a');
+    const { prober, run, ack } = createProber('a');
     prober.start();
     run(0);
     prober.received('a', { kind: 'ping', seq: 1, updates: [] });
-    t.same(run(500), ['a pingAck']);
-    t.same(run(2999), []);
-    t.same(run(1), ['a ping']);
+    t.strictSame(run(500), ['a pingAck']);
+    t.strictSame(run(2999), []);
+    t.strictSame(run(1), ['a ping']);
     ack(1, 'a');
-    t.same(run(2999), []);
-    t.same(run(1), ['a ping'], 'an ack also postpones the next probe');
+    t.strictSame(run(2999), []);
+    t.strictSame(run(1), ['a ping'], 'an ack also postpones the next probe');
     const names = Array.from({ length: 20 }, (_, i) => `n${i}`);
-    const looks = [0.29, 0.3].map((at) => {
-      const all = probing(...names);
+    const firstProbes = [0.29, 0.3].map((at) => {
+      const all = createProber(...names);
       all.dice.at = at;
       all.prober.suspectedElsewhere('n7');
       all.prober.start();
       return all.run(500)[0];
     });
-    t.equal(looks[0], 'n7 ping');
-    t.not(looks[1], 'n7 ping');
+    t.equal(firstProbes[0], 'n7 ping');
+    t.not(firstProbes[1], 'n7 ping');
   },
 );

@@ -6,7 +6,7 @@ import { testClock } from '../test-clock.js';
 /**
  * Creates a dialer. `end` finishes a dial, and `run` advances the clock and returns the time and address of each dial.
  */
-function dialing(wanted: (address: string) => boolean) {
+function createDialer(wanted: (address: string) => boolean) {
   const { clock, pass } = testClock();
   const dials: string[] = [];
   const open = new Set<string>();
@@ -36,7 +36,7 @@ function dialing(wanted: (address: string) => boolean) {
 }
 
 t.test('Dialer: doubles the retry delay up to the maximum and resets it after a success', async (t) => {
-  const { dialer, end, run } = dialing(() => true);
+  const { dialer, end, run } = createDialer(() => true);
   dialer.want('a');
   dialer.want('a');
   const all: string[] = run(0);
@@ -47,31 +47,31 @@ t.test('Dialer: doubles the retry delay up to the maximum and resets it after a 
     all.push(...run(1000));
   }
   t.equal(dialer.failureAt('a'), 'nobody listens');
-  t.same(all, ['0 a', '100 a', '1200 a', '2400 a', '3800 a', '5000 a', '6000 a']);
+  t.strictSame(all, ['0 a', '100 a', '1200 a', '2400 a', '3800 a', '5000 a', '6000 a']);
   end('a', true);
   t.equal(dialer.failureAt('a'), null);
-  t.same(run(5000), []);
+  t.strictSame(run(5000), []);
   dialer.want('a', 50);
-  t.same(run(100), ['11050 a']);
+  t.strictSame(run(100), ['11050 a']);
   end('a', false);
-  t.same(run(99), []);
-  t.same(run(1), ['11200 a']);
+  t.strictSame(run(99), []);
+  t.strictSame(run(1), ['11200 a']);
 });
 
 t.test('Dialer: dials an unwanted address once on request, and a reconnect candidate periodically', async (t) => {
-  const { dialer, end, run } = dialing(() => false);
+  const { dialer, end, run } = createDialer(() => false);
   dialer.want('a');
-  t.same(run(0), []);
+  t.strictSame(run(0), []);
   dialer.tryOnce('a');
-  t.same(run(0), ['0 a']);
+  t.strictSame(run(0), ['0 a']);
   end('a', false);
-  t.same(run(5000), []);
+  t.strictSame(run(5000), []);
   t.equal(dialer.failureAt('a'), null);
   dialer.start();
-  t.same(run(15_000), ['15000 y']);
+  t.strictSame(run(15_000), ['15000 y']);
   end('y', false);
-  t.same(run(10_000), ['25000 y']);
+  t.strictSame(run(10_000), ['25000 y']);
   dialer.stop();
   end('y', false);
-  t.same(run(50_000), []);
+  t.strictSame(run(50_000), []);
 });

@@ -37,9 +37,9 @@ t.test('Outbox: sends queued publishes in order and reports the delivery counts 
   outbox.sessionBegins(0, 0);
   for (const channel of ['a', 'b', 'c']) t.ok(publish(channel));
   outbox.flush(1, 0);
-  t.same(seqs(), [1, 2, 3]);
+  t.strictSame(seqs(), [1, 2, 3]);
   t.ok(outbox.delivered(1, [2, 1, 0, 1, 0, 3]));
-  t.same(
+  t.strictSame(
     results.map(({ success, fail }) => [success, fail]),
     [
       [1, 0],
@@ -52,39 +52,45 @@ t.test('Outbox: sends queued publishes in order and reports the delivery counts 
   t.notOk(outbox.expire(0, 10), 'no publish is pending');
 });
 
-t.test('Outbox: rejects an acknowledgement that does not match the frames sent, and applies none of its counts', async (t) => {
-  const { outbox, publish, results } = outboxOf();
-  outbox.sessionBegins(0, 0);
-  publish('a');
-  outbox.flush(1, 0);
-  publish('b');
-  t.notOk(outbox.delivered(2, [1, 0, 0]), 'it must start at the oldest frame');
-  t.notOk(outbox.delivered(1, [2, 0, 0]), 'it must not cover unsent frames');
-  t.notOk(outbox.delivered(1, [1, 9, 0, 1, 0, 0]), 'its second triple must not cover unsent frames');
-  t.notOk(outbox.delivered(1, [1, 0]), 'it must consist of triples');
-  t.same(results, [], 'no publish has completed');
-  t.ok(outbox.delivered(1, [1, 0, 0]));
-});
+t.test(
+  'Outbox: rejects an acknowledgement that does not match the frames sent, and applies none of its counts',
+  async (t) => {
+    const { outbox, publish, results } = outboxOf();
+    outbox.sessionBegins(0, 0);
+    publish('a');
+    outbox.flush(1, 0);
+    publish('b');
+    t.notOk(outbox.delivered(2, [1, 0, 0]), 'it must start at the oldest frame');
+    t.notOk(outbox.delivered(1, [2, 0, 0]), 'it must not cover unsent frames');
+    t.notOk(outbox.delivered(1, [1, 9, 0, 1, 0, 0]), 'its second triple must not cover unsent frames');
+    t.notOk(outbox.delivered(1, [1, 0]), 'it must consist of triples');
+    t.strictSame(results, [], 'no publish has completed');
+    t.ok(outbox.delivered(1, [1, 0, 0]));
+  },
+);
 
-t.test('Outbox: refuses publishes over the limit and reports their number and channels before the next publish', async (t) => {
-  const { outbox, sent, publish } = outboxOf();
-  outbox.sessionBegins(0, 0);
-  for (let i = 0; i < 5; i++) t.ok(publish(`c${i}`));
-  t.notOk(publish('x'));
-  t.notOk(publish('y'));
-  t.notOk(publish('x'));
-  outbox.flush(1, 0);
-  t.equal(outbox.refused, 3);
-  outbox.delivered(1, [3, 1, 0]);
-  t.ok(publish('late'));
-  outbox.flush(1, 0);
-  const dropped = sent.find((frame) => frame.kind === 'dropped');
-  t.match(dropped, { seq: 6, count: 3, channels: ['x', 'y'] });
-  t.equal(
-    sent.findIndex((frame) => frame.kind === 'dropped') + 1,
-    sent.findIndex((frame) => frame.kind === 'publish' && frame.channel === 'late'),
-  );
-});
+t.test(
+  'Outbox: refuses publishes over the limit and reports their number and channels before the next publish',
+  async (t) => {
+    const { outbox, sent, publish } = outboxOf();
+    outbox.sessionBegins(0, 0);
+    for (let i = 0; i < 5; i++) t.ok(publish(`c${i}`));
+    t.notOk(publish('x'));
+    t.notOk(publish('y'));
+    t.notOk(publish('x'));
+    outbox.flush(1, 0);
+    t.equal(outbox.refused, 3);
+    outbox.delivered(1, [3, 1, 0]);
+    t.ok(publish('late'));
+    outbox.flush(1, 0);
+    const dropped = sent.find((frame) => frame.kind === 'dropped');
+    t.match(dropped, { seq: 6, count: 3, channels: ['x', 'y'] });
+    t.equal(
+      sent.findIndex((frame) => frame.kind === 'dropped') + 1,
+      sent.findIndex((frame) => frame.kind === 'publish' && frame.channel === 'late'),
+    );
+  },
+);
 
 t.test('Outbox: reports a timed-out publish as unconfirmed and ignores its late counts', async (t) => {
   const { outbox, results, publish } = outboxOf();
@@ -94,11 +100,11 @@ t.test('Outbox: reports a timed-out publish as unconfirmed and ignores its late 
   publish('b');
   outbox.flush(1, 9);
   outbox.expire(9, 10);
-  t.same(results, []);
+  t.strictSame(results, []);
   outbox.expire(10, 10);
-  t.same(results, [{ success: 0, fail: 1, unconfirmed: ['peer'] }]);
+  t.strictSame(results, [{ success: 0, fail: 1, unconfirmed: ['peer'] }]);
   t.ok(outbox.delivered(1, [2, 4, 0]));
-  t.same(results[1], { success: 4, fail: 0, unconfirmed: [] });
+  t.strictSame(results[1], { success: 4, fail: 0, unconfirmed: [] });
   t.equal(results.length, 2);
 });
 
@@ -113,7 +119,7 @@ t.test('Outbox: discards nothing if the peer acknowledged more frames than its h
   outbox.sessionBegins(7, 1);
   outbox.flush(2, 0);
   t.match(sent[0], { kind: 'sequenceStart', epoch: 7, first: 3 });
-  t.same(seqs(), [3]);
+  t.strictSame(seqs(), [3]);
 });
 
 t.test('Outbox: resumes a session after the last sequence number that the peer received', async (t) => {
@@ -122,7 +128,7 @@ t.test('Outbox: resumes a session after the last sequence number that the peer r
   for (const channel of ['a', 'b', 'c']) publish(channel);
   outbox.flush(1, 0);
   outbox.sessionLost();
-  t.same(
+  t.strictSame(
     results.map(({ unconfirmed }) => unconfirmed),
     [['peer'], ['peer'], ['peer']],
   );
@@ -130,7 +136,7 @@ t.test('Outbox: resumes a session after the last sequence number that the peer r
   outbox.sessionBegins(7, 2);
   outbox.flush(2, 0);
   t.match(sent[0], { kind: 'sequenceStart', epoch: 7, first: 3 });
-  t.same(seqs(), [3]);
+  t.strictSame(seqs(), [3]);
 });
 
 t.test('Outbox: resends all frames to a peer that received none, then reports the refused publishes', async (t) => {
@@ -143,7 +149,7 @@ t.test('Outbox: resends all frames to a peer that received none, then reports th
   sent.length = 0;
   outbox.sessionBegins(7, 0);
   outbox.flush(2, 0);
-  t.same(seqs(), [1, 2, 3, 4, 5]);
+  t.strictSame(seqs(), [1, 2, 3, 4, 5]);
   outbox.sessionLost();
   sent.length = 0;
   outbox.sessionBegins(7, 5);
@@ -170,7 +176,7 @@ t.test('Inbox: distinguishes a resumed sequence, a gap and a new epoch', async (
   t.ok(inbox.accepts(1));
   t.ok(inbox.accepts(2));
   t.notOk(inbox.accepts(2), 'a duplicate is rejected');
-  t.notOk(inbox.accepts(4), 'jumps');
+  t.notOk(inbox.accepts(4), 'a skipped number is rejected');
   t.equal(inbox.numbering(5, 3), 'resumed');
   t.ok(inbox.accepts(3));
   t.equal(inbox.numbering(5, 6), 'hole');
@@ -190,6 +196,6 @@ t.test('Inbox: combines consecutive equal counts into runs', async (t) => {
     inbox.accepts(seq);
     inbox.count(success, 0);
   }
-  t.same(inbox.takeCounts(), { kind: 'publishAck', seq: 10, counts: [2, 1, 0, 1, 0, 0] });
+  t.strictSame(inbox.takeCounts(), { kind: 'publishAck', seq: 10, counts: [2, 1, 0, 1, 0, 0] });
   t.equal(inbox.takeCounts(), null);
 });

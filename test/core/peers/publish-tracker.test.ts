@@ -19,10 +19,10 @@ t.test('TracingPublishTracker: records each step with the time since the publish
   now += 3;
   trace.settle(4, 1, 'n2');
   trace.settle(1, 0, 'n1');
-  t.same(results, []);
+  t.strictSame(results, []);
   trace.unconfirm('n3', 0);
-  t.same(results, [{ success: 5, fail: 2, unconfirmed: ['n3'] }]);
-  t.same(
+  t.strictSame(results, [{ success: 5, fail: 2, unconfirmed: ['n3'] }]);
+  t.strictSame(
     steps.map(({ ms, what, node, success, fail }) => [ms, what, node, success, fail].join(' ')),
     [
       '0 asked  0 0',

@@ -10,19 +10,22 @@ const channels = Array.from({ length: 3000 }, (_, i) => `user:${i}`);
 
 t.test('Ring: every member owns every channel up to replicateAllUpTo members', async (t) => {
   const ring = new Ring(ids(8), shape);
-  t.same(ring.owners('c'), ids(8));
+  t.strictSame(ring.owners('c'), ids(8));
   t.equal(ring.owners('c'), ring.owners('d'), 'all channels share one array');
   t.equal(new Ring(ids(9), shape).owners('c').length, 3);
-  t.same(new Ring([], shape).owners('c'), [], 'a mesh of leaving members has no owners');
+  t.strictSame(new Ring([], shape).owners('c'), [], 'a mesh of leaving members has no owners');
 });
 
-t.test('Ring: spreads history replicas and leaders over the members when every member owns every channel', async (t) => {
-  const ring = new Ring(ids(5), shape);
-  const keepers = channels.map((channel) => ring.replicas(channel));
-  t.ok(keepers.every((three) => new Set(three).size === 3));
-  const leads = ids(5).map((id) => keepers.filter(([first]) => first === id).length);
-  t.ok(Math.min(...leads) > channels.length / 10, `channels led by each member: ${leads}`);
-});
+t.test(
+  'Ring: spreads history replicas and leaders over the members when every member owns every channel',
+  async (t) => {
+    const ring = new Ring(ids(5), shape);
+    const replicas = channels.map((channel) => ring.replicas(channel));
+    t.ok(replicas.every((three) => new Set(three).size === 3));
+    const leads = ids(5).map((id) => replicas.filter(([first]) => first === id).length);
+    t.ok(Math.min(...leads) > channels.length / 10, `channels led by each member: ${leads}`);
+  },
+);
 
 t.test('Ring: returns no more owners than there are members', async (t) => {
   t.equal(new Ring(ids(2), { replicateAllUpTo: 0, replicas: 3 }).owners('c').length, 2);
@@ -33,44 +36,41 @@ t.test('Ring: owners are distinct and equal for rings with the same members', as
   const other = new Ring(ids(50), shape);
   const owners = channels.map((channel) => one.owners(channel));
   t.ok(owners.every((three) => new Set(three).size === 3));
-  t.same(
+  t.strictSame(
     channels.map((channel) => other.owners(channel)),
     owners,
   );
 });
 
-t.test(
-  'Ring: matches hashring, including at sizes where its default loses virtual nodes',
-  async (t) => {
-    const hash = (text: string): Buffer => {
-      const { a, b, c, d } = hash128(text);
-      const bytes = Buffer.alloc(16);
-      [a, b, c, d].forEach((word, i) => bytes.writeUInt32LE(word, 4 * i));
-      return bytes;
-    };
-    for (const count of [9, 14, 28, 49, 98]) {
-      const ring = new Ring(ids(count), shape);
-      const whole = new HashRing(Object.fromEntries(ids(count).map((id) => [`/${id}`, { vnodes: 150 }])), hash);
-      const some = channels.slice(0, 300);
-      t.same(
-        some.map((channel) => ring.owners(channel)),
-        some.map((channel) => whole.range(channel, 3).map((server) => server.slice(1))),
-        `${count} members`,
-      );
-    }
-  },
-);
+t.test('Ring: matches hashring, including at sizes where its default loses virtual nodes', async (t) => {
+  const hash = (text: string): Buffer => {
+    const { a, b, c, d } = hash128(text);
+    const bytes = Buffer.alloc(16);
+    [a, b, c, d].forEach((word, i) => bytes.writeUInt32LE(word, 4 * i));
+    return bytes;
+  };
+  for (const count of [9, 14, 28, 49, 98]) {
+    const ring = new Ring(ids(count), shape);
+    const reference = new HashRing(Object.fromEntries(ids(count).map((id) => [`/${id}`, { vnodes: 150 }])), hash);
+    const some = channels.slice(0, 300);
+    t.strictSame(
+      some.map((channel) => ring.owners(channel)),
+      some.map((channel) => reference.range(channel, 3).map((server) => server.slice(1))),
+      `${count} members`,
+    );
+  }
+});
 
 t.test('Ring: returns the same owners regardless of the previous ring', async (t) => {
   // Rings in one process share a cache, so the test builds them in two different orders.
   const views = [ids(60), ids(61), ids(61).slice(3), ids(200), ids(40), ids(60)];
-  const anew = views.map((view) => channels.slice(0, 200).map((channel) => new Ring(view, shape).owners(channel)));
+  const expected = views.map((view) => channels.slice(0, 200).map((channel) => new Ring(view, shape).owners(channel)));
   const shuffledViews = [3, 0, 5, 2, 4, 1];
   for (const i of shuffledViews) {
     const ring = new Ring(views[i], shape);
-    t.same(
+    t.strictSame(
       channels.slice(0, 200).map((channel) => ring.owners(channel)),
-      anew[i],
+      expected[i],
     );
   }
 });
@@ -85,7 +85,7 @@ t.test('Ring: a join moves a proportional share of channels, and only to the new
     const added = now.filter((id) => !old.includes(id));
     if (added.length > 0) {
       moved += 1;
-      t.same(added, [name(49)], `${channel} moves to the new member only`);
+      t.strictSame(added, [name(49)], `${channel} moves to the new member only`);
     }
   }
   t.ok(moved < (2 * 3 * channels.length) / 50, `${moved} channels moved`);
@@ -99,21 +99,19 @@ t.test('Ring: distributes channels evenly', async (t) => {
     for (const owner of ring.owners(`c${i}`)) counts.set(owner, (counts.get(owner) ?? 0) + 1);
   }
   const mean = (many * 3) / 20;
-  for (const [id, count] of counts) t.ok(Math.abs(count / mean - 1) < 0.15, `${id} owns ${count} channels; the mean is ${mean}`);
+  for (const [id, count] of counts)
+    t.ok(Math.abs(count / mean - 1) < 0.15, `${id} owns ${count} channels; the mean is ${mean}`);
 });
 
 t.test('Ring: accepts node IDs that have a special meaning in hashring', async (t) => {
   const odd = ['10.0.0.1:6788', '7', '__proto__', 'a:b:c', 'constructor', 'weight', 'x', 'y', 'z'].sort();
   const ring = new Ring(odd, shape);
   const seen = new Set(channels.flatMap((channel) => ring.owners(channel)));
-  t.same([...seen].sort(), odd);
+  t.strictSame([...seen].sort(), odd);
 });
 
-t.test(
-  'hash128: returns fixed values, so that all versions compute the same owners',
-  async (t) => {
-    t.same(hash128(''), { a: 2082242419, b: 1879029316, c: 3947416195, d: 3038222121 });
-    t.same(hash128('n1'), { a: 2153074076, b: 2337555196, c: 2369711429, d: 3237912989 });
-    t.same(hash128('zürich 7'), { a: 2297200063, b: 3859778165, c: 3818134058, d: 2866268915 });
-  },
-);
+t.test('hash128: returns fixed values, so that all versions compute the same owners', async (t) => {
+  t.strictSame(hash128(''), { a: 2082242419, b: 1879029316, c: 3947416195, d: 3038222121 });
+  t.strictSame(hash128('n1'), { a: 2153074076, b: 2337555196, c: 2369711429, d: 3237912989 });
+  t.strictSame(hash128('zürich 7'), { a: 2297200063, b: 3859778165, c: 3818134058, d: 2866268915 });
+});

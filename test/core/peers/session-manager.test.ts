@@ -16,22 +16,22 @@ const record = (nodeId: string, boot: number): MemberRecord => recordOf(nodeId, 
  * Creates the session manager of node `here`, which knows the given members. Negative link IDs are relayed links. `run`
  * returns the recorded events, and `merged` lists the member records that were merged.
  */
-function among(...others: MemberRecord[]) {
+function createManager(...others: MemberRecord[]) {
   const { clock, pass } = testClock();
-  const did: string[] = [];
-  const heard: string[] = [];
+  const recorded: string[] = [];
+  const merged: string[] = [];
   const left = { has: false };
   const ready = { is: true };
   const sent: Frame[] = [];
   const links = {
     dial: () => 1,
-    close: (link: number, reason: string) => void did.push(`closed ${link}: ${reason}`),
+    close: (link: number, reason: string) => void recorded.push(`closed ${link}: ${reason}`),
     send: (_link: number, _lane: string, frames: readonly Frame[]) => {
       sent.push(...frames);
       return true;
     },
   };
-  const write = (message: string, fields?: LogFields) => void did.push(`logged: ${fields?.reason ?? message}`);
+  const write = (message: string, fields?: LogFields) => void recorded.push(`logged: ${fields?.reason ?? message}`);
   const meter = { count: () => {}, observe: () => {} };
   const log = { debug: () => {}, info: () => {}, warn: write, error: write };
   const self = record('here', 1);
@@ -39,9 +39,9 @@ function among(...others: MemberRecord[]) {
     self: () => self,
     records: () => [self],
     member: (nodeId) => others.find((other) => other.nodeId === nodeId),
-    merge: (records) => void heard.push(records.map(({ nodeId, boot }) => `${nodeId}.${boot}`).join(' ')),
+    merge: (records) => void merged.push(records.map(({ nodeId, boot }) => `${nodeId}.${boot}`).join(' ')),
     isTombstoned: ({ nodeId }) => nodeId === 'dead',
-    accused: ({ nodeId }: Identity) => void did.push(`${nodeId} was accused`),
+    accused: ({ nodeId }: Identity) => void recorded.push(`${nodeId} was accused`),
   };
   const peers = new PeerTable('here', new View([self], { replicateAllUpTo: 8, replicas: 3 }));
   for (const other of others) {
@@ -50,14 +50,14 @@ function among(...others: MemberRecord[]) {
   }
   const kinds = (frames: readonly Frame[]): string => frames.map(({ kind }) => kind).join(' ');
   const events: SessionEvents = {
-    dialEnded: (address, end) => void did.push(`dial of ${address} ended: ${end}`),
+    dialEnded: (address, end) => void recorded.push(`dial of ${address} ended: ${end}`),
     hasLeft: () => left.has,
     isReady: () => ready.is,
     adopt: ({ nodeId }) => peers.find(nodeId)!,
-    began: ({ nodeId }) => void did.push(`met ${nodeId}`),
-    lost: ({ nodeId }, end) => void did.push(`lost ${nodeId}: ${end}`),
-    control: ({ nodeId }, frames) => void did.push(`${nodeId} says ${kinds(frames)}`),
-    data: ({ nodeId }, frames) => void did.push(`${nodeId} sends ${kinds(frames)}`),
+    began: ({ nodeId }) => void recorded.push(`met ${nodeId}`),
+    lost: ({ nodeId }, end) => void recorded.push(`lost ${nodeId}: ${end}`),
+    control: ({ nodeId }, frames) => void recorded.push(`${nodeId} says ${kinds(frames)}`),
+    data: ({ nodeId }, frames) => void recorded.push(`${nodeId} sends ${kinds(frames)}`),
     relayOf: (link) => (link < 0 ? 'third' : null),
   };
   const sessions = new SessionManager(
@@ -69,213 +69,241 @@ function among(...others: MemberRecord[]) {
   );
   const run = (ms: number): string[] => {
     pass(ms);
-    return did.splice(0);
+    return recorded.splice(0);
   };
   /** Simulates an incoming link and its HELLO. Returns this node's responses and events. */
-  const hears = (link: number, self: MemberRecord, more: Partial<Hello> = {}): string[] => {
+  const receive = (link: number, self: MemberRecord, more: Partial<Hello> = {}): string[] => {
     sent.length = 0;
     sessions.opened(link, null, self.nodeId);
-    sessions.received(link, 'control', [{ ...speech(), self, ...more }]);
-    const answers = sent.splice(0).map((frame) => {
+    sessions.received(link, 'control', [{ ...helloFrame(), self, ...more }]);
+    const responses = sent.splice(0).map((frame) => {
       if (frame.kind === 'accept') return `accepted as ${frame.session}`;
       return frame.kind === 'reject' ? `${frame.reason}: ${frame.text}` : frame.kind;
     });
-    return [...answers, ...run(0)];
+    return [...responses, ...run(0)];
   };
-  return { sessions, peers, sent, heard, run, hears, left, ready };
+  return { sessions, peers, sent, heard: merged, run, hears: receive, left, ready };
 }
 
 /** Returns a HELLO frame of the current version. */
-function speech(): Hello {
-  const { sessions, sent } = among();
+function helloFrame(): Hello {
+  const { sessions, sent } = createManager();
   sessions.opened(1, 'there:1', 'there');
   return sent[0] as Hello;
 }
 
 t.test('SessionManager: closes a link and fails its dial when the handshake times out', async (t) => {
-  const { sessions, run } = among();
+  const { sessions, run } = createManager();
   sessions.dial('there:1');
   sessions.opened(1, 'there:1', 'there');
   sessions.opened(2, null, 'there');
-  t.same(run(499), []);
+  t.strictSame(run(499), []);
   t.ok(sessions.isDialing('there:1'));
-  t.same(run(1), [
-    'closed 1: no handshake in time',
+  t.strictSame(run(1), [
+    'closed 1: handshake timed out',
     'dial of there:1 ended: unreachable',
-    'closed 2: no handshake in time',
+    'closed 2: handshake timed out',
   ]);
   t.notOk(sessions.isDialing('there:1'));
 });
 
 t.test('SessionManager: rejects an incompatible protocol version, and both nodes log the rejection', async (t) => {
-  const [here, there] = [among(), among()];
+  const [here, there] = [createManager(), createManager()];
   here.sessions.opened(1, 'there:1', 'there');
   there.sessions.opened(7, null, 'older');
   const [hello] = here.sent;
   if (hello.kind !== 'hello') throw new Error('no HELLO');
   const older = { ...hello, self: record('older', 2), protocolMin: 1, protocolMax: hello.protocolMin - 1 };
   there.sessions.received(7, 'control', [older]);
-  t.match(there.sent, [
-    { kind: 'reject', reason: 'protocol', text: /this node speaks protocol \d to \d, the other 1 to/ },
-  ]);
-  t.same(there.run(0), ['closed 7: protocol', 'logged: peer_denied']);
+  t.match(there.sent, [{ kind: 'reject', reason: 'protocol', text: /this node supports \d to \d, the peer 1 to/ }]);
+  t.strictSame(there.run(0), ['closed 7: protocol', 'logged: peer_denied']);
   here.sessions.received(1, 'control', there.sent);
-  t.same(here.run(0), ['closed 1: protocol', 'dial of there:1 ended: rejected', 'logged: peer_denied']);
+  t.strictSame(here.run(0), ['closed 1: protocol', 'dial of there:1 ended: rejected', 'logged: peer_denied']);
 });
 
 t.test('SessionManager: reports the reason for each rejected HELLO', async (t) => {
-  const { sessions, sent, run, left } = among();
+  const { sessions, sent, run, left } = createManager();
   sessions.opened(1, 'there:1', 'x');
   const hello = sent.splice(0)[0] as Frame & { kind: 'hello' };
   t.match(hello, { session: 1, lastEpoch: 0, lastReceived: 0, ready: true });
-  const say = (self: MemberRecord): unknown[] => {
+  const sendHello = (self: MemberRecord): unknown[] => {
     sessions.opened(2, null, self.nodeId);
     sessions.received(2, 'control', [{ ...hello, self }]);
     const [frame] = sent.splice(0);
     return [frame?.kind === 'reject' && `${frame.reason}: ${frame.text}`, ...run(0)];
   };
-  t.same(say(record('here', 1)), ['self: this is the node itself', 'closed 2: self']);
-  t.same(say({ ...record('here', 2), address: 'x:1' }), [
-    'name: x:1 and here:1 have the same node id here',
+  t.strictSame(sendHello(record('here', 1)), ['self: the node connected to itself', 'closed 2: self']);
+  t.strictSame(sendHello({ ...record('here', 2), address: 'x:1' }), [
+    'name: x:1 and here:1 have the same node ID here',
     'closed 2: name',
     'logged: peer_denied',
   ]);
-  t.same(say(record('dead', 3)), ['accused: that process was declared dead', 'closed 2: accused']);
-  t.same(say(record('unknown', 4)), ['accused: another record of that node outranks this one', 'closed 2: accused']);
-  t.same(say(record('x', 5)), [
-    'redirect: this node, with the lower node id, has dialed as well',
+  t.strictSame(sendHello(record('dead', 3)), ['accused: the process was declared dead', 'closed 2: accused']);
+  t.strictSame(sendHello(record('unknown', 4)), [
+    'accused: a newer member record exists for this node ID',
+    'closed 2: accused',
+  ]);
+  t.strictSame(sendHello(record('x', 5)), [
+    'redirect: both nodes dialed; using the link from the lower node ID',
     'closed 2: redirect',
   ]);
-  t.match(say(record('a', 5)), ['accused: another record of that node outranks this one']);
+  t.match(sendHello(record('a', 5)), ['accused: a newer member record exists for this node ID']);
   left.has = true;
-  t.same(say(record('x', 5)), [false, 'closed 2: this node has left']);
+  t.strictSame(sendHello(record('x', 5)), [false, 'closed 2: this node has left']);
 });
 
-t.test('SessionManager: ends a dial with the peer\'s rejection, and closes a link that does not start with a handshake', async (t) => {
-  const { sessions, run } = among();
-  const hears = (link: number, dialed: string | null, frame: Frame): string[] => {
-    sessions.opened(link, dialed, 'a');
-    sessions.received(link, 'data', [{ kind: 'canary', id: 1 }]);
-    sessions.received(link, 'control', [frame]);
-    sessions.received(link, 'control', [frame]);
-    return run(0);
-  };
-  const reject = (reason: 'redirect' | 'accused' | 'self'): Frame => ({
-    kind: 'reject',
-    reason,
-    text: 'so',
-    members: [],
-  });
-  t.same(hears(1, 'a:1', reject('redirect')), ['closed 1: redirect', 'dial of a:1 ended: redirect']);
-  t.same(hears(2, 'a:1', reject('accused')), ['closed 2: accused', 'dial of a:1 ended: accused', 'here was accused']);
-  t.same(hears(3, 'a:1', { kind: 'leaseAck', id: 1 }), [
-    'closed 3: leaseAck instead of a handshake',
-    'dial of a:1 ended: rejected',
-  ]);
-  t.same(hears(4, null, { kind: 'leaseAck', id: 1 }), ['closed 4: leaseAck instead of a handshake']);
-  sessions.opened(5, 'a:1', 'a');
-  sessions.closed(5, 'reset', 'gone');
-  sessions.closed(5, 'reset', 'gone');
-  t.same(run(0), ['dial of a:1 ended: reset']);
-  sessions.opened(6, 'b:1', 'b');
-  sessions.stop();
-  sessions.opened(7, null, 'b');
-  t.same(run(1000), ['closed 6: stopped', 'closed 7: stopped']);
-});
+t.test(
+  "SessionManager: ends a dial with the peer's rejection, and closes a link that does not start with a handshake",
+  async (t) => {
+    const { sessions, run } = createManager();
+    const receive = (link: number, dialed: string | null, frame: Frame): string[] => {
+      sessions.opened(link, dialed, 'a');
+      sessions.received(link, 'data', [{ kind: 'canary', id: 1 }]);
+      sessions.received(link, 'control', [frame]);
+      sessions.received(link, 'control', [frame]);
+      return run(0);
+    };
+    const reject = (reason: 'redirect' | 'accused' | 'self'): Frame => ({
+      kind: 'reject',
+      reason,
+      text: 'so',
+      members: [],
+    });
+    t.strictSame(receive(1, 'a:1', reject('redirect')), ['closed 1: redirect', 'dial of a:1 ended: redirect']);
+    t.strictSame(receive(2, 'a:1', reject('accused')), [
+      'closed 2: accused',
+      'dial of a:1 ended: accused',
+      'here was accused',
+    ]);
+    t.strictSame(receive(3, 'a:1', { kind: 'leaseAck', id: 1 }), [
+      'closed 3: expected a handshake, got leaseAck',
+      'dial of a:1 ended: rejected',
+    ]);
+    t.strictSame(receive(4, null, { kind: 'leaseAck', id: 1 }), ['closed 4: expected a handshake, got leaseAck']);
+    sessions.opened(5, 'a:1', 'a');
+    sessions.closed(5, 'reset', 'gone');
+    sessions.closed(5, 'reset', 'gone');
+    t.strictSame(run(0), ['dial of a:1 ended: reset']);
+    sessions.opened(6, 'b:1', 'b');
+    sessions.stop();
+    sessions.opened(7, null, 'b');
+    t.strictSame(run(1000), ['closed 6: stopped', 'closed 7: stopped']);
+  },
+);
 
 t.test(
   'SessionManager: assigns increasing session numbers, odd if the lower node ID dialed, and rejects older ones',
   async (t) => {
     const [a, z] = [record('a', 2), record('z', 3)];
-    const { sessions, hears, run } = among(a, z);
-    t.same(hears(1, a, { session: 4 }), ['accepted as 5', 'met a']);
-    t.same(hears(2, z, { session: 5 }), ['accepted as 6', 'met z']);
+    const { sessions, hears: receive, run } = createManager(a, z);
+    t.strictSame(receive(1, a, { session: 4 }), ['accepted as 5', 'met a']);
+    t.strictSame(receive(2, z, { session: 5 }), ['accepted as 6', 'met z']);
     const replaced = ['closed 1: replaced by a newer session', 'lost a: ended'];
-    t.same(hears(3, a, { session: 7 }), ['accepted as 9', ...replaced, 'met a']);
-    t.same(hears(4, z, { session: 8 })[0], 'accepted as 10');
-    t.same(hears(5, a, { session: 9 }), ['duplicate: there was a newer session', 'closed 5: duplicate']);
+    t.strictSame(receive(3, a, { session: 7 }), ['accepted as 9', ...replaced, 'met a']);
+    t.strictSame(receive(4, z, { session: 8 })[0], 'accepted as 10');
+    t.strictSame(receive(5, a, { session: 9 }), [
+      'duplicate: a newer session has already begun',
+      'closed 5: duplicate',
+    ]);
     sessions.closed(3, 'reset', '');
-    t.same(run(0), ['lost a: reset']);
-    t.same(hears(6, a, { session: 9 })[0], 'duplicate: there was a newer session', 'an old number is rejected even after the newer session is lost');
-    t.same(hears(7, a, { session: 10 }), ['accepted as 11', 'met a']);
-    t.same(run(1000), [], 'no handshake is still pending');
+    t.strictSame(run(0), ['lost a: reset']);
+    t.strictSame(
+      receive(6, a, { session: 9 })[0],
+      'duplicate: a newer session has already begun',
+      'an old number is rejected even after the newer session is lost',
+    );
+    t.strictSame(receive(7, a, { session: 10 }), ['accepted as 11', 'met a']);
+    t.strictSame(run(1000), [], 'no handshake is still pending');
   },
 );
 
-t.test('SessionManager: sends the last received sequence number in HELLO and buffers data frames until ACCEPT', async (t) => {
-  const z = record('z', 3);
-  const { sessions, peers, sent, heard, run, ready } = among(z);
-  const { inbox, outbox } = peers.find('z')!;
-  inbox.numbering(5, 3);
-  inbox.accepts(3);
-  ready.is = false;
-  sessions.dial('seed:1');
-  sessions.opened(1, 'seed:1', 'z');
-  t.match(sent, [{ kind: 'hello', lastEpoch: 5, lastReceived: 3, ready: false }]);
-  const canary: Frame = { kind: 'canary', id: 1 };
-  sessions.received(1, 'data', [canary]);
-  t.same(run(0), []);
-  const accept: Frame = { ...speech(), kind: 'accept', self: z, session: 2, lastEpoch: 7, lastReceived: 0 };
-  sessions.received(1, 'control', [accept, { kind: 'leaseAck', id: 1 }]);
-  sessions.received(1, 'data', [canary]);
-  t.same(run(1000), ['met z', 'z sends canary', 'dial of seed:1 ended: open', 'z says leaseAck', 'z sends canary']);
-  t.match(peers.find('z')!.session, { link: 1, relayedBy: null, peerReady: true, bothReady: false });
-  t.same(heard, ['z.3 here.1']);
-  t.equal(outbox.waiting, 1, 'the sequenceStart frame is queued');
-  sessions.opened(2, 'z:1', 'z');
-  t.same(run(0), ['closed 2: connected already', 'dial of z:1 ended: open']);
-  inbox.count(1, 0);
-  sessions.stop();
-  t.same(run(0), ['closed 1: stopped', 'lost z: ended']);
-  t.same([outbox.waiting, inbox.takeCounts()], [0, null], 'queued frames and counts are discarded');
-});
+t.test(
+  'SessionManager: sends the last received sequence number in HELLO and buffers data frames until ACCEPT',
+  async (t) => {
+    const z = record('z', 3);
+    const { sessions, peers, sent, heard: merged, run, ready } = createManager(z);
+    const { inbox, outbox } = peers.find('z')!;
+    inbox.numbering(5, 3);
+    inbox.accepts(3);
+    ready.is = false;
+    sessions.dial('seed:1');
+    sessions.opened(1, 'seed:1', 'z');
+    t.match(sent, [{ kind: 'hello', lastEpoch: 5, lastReceived: 3, ready: false }]);
+    const canary: Frame = { kind: 'canary', id: 1 };
+    sessions.received(1, 'data', [canary]);
+    t.strictSame(run(0), []);
+    const accept: Frame = { ...helloFrame(), kind: 'accept', self: z, session: 2, lastEpoch: 7, lastReceived: 0 };
+    sessions.received(1, 'control', [accept, { kind: 'leaseAck', id: 1 }]);
+    sessions.received(1, 'data', [canary]);
+    t.strictSame(run(1000), [
+      'met z',
+      'z sends canary',
+      'dial of seed:1 ended: open',
+      'z says leaseAck',
+      'z sends canary',
+    ]);
+    t.match(peers.find('z')!.session, { link: 1, relayedBy: null, peerReady: true, bothReady: false });
+    t.strictSame(merged, ['z.3 here.1']);
+    t.equal(outbox.waiting, 1, 'the sequenceStart frame is queued');
+    sessions.opened(2, 'z:1', 'z');
+    t.strictSame(run(0), ['closed 2: already connected', 'dial of z:1 ended: open']);
+    inbox.count(1, 0);
+    sessions.stop();
+    t.strictSame(run(0), ['closed 1: stopped', 'lost z: ended']);
+    t.strictSame([outbox.waiting, inbox.takeCounts()], [0, null], 'queued frames and counts are discarded');
+  },
+);
 
 t.test('SessionManager: abandons the handshake if the node became ready after sending HELLO', async (t) => {
   const z = record('z', 3);
-  const { sessions, ready, run } = among(z);
+  const { sessions, ready, run } = createManager(z);
   ready.is = false;
   const meets = (link: number): string[] => {
     sessions.opened(link, 'z:1', 'z');
     ready.is = true;
-    sessions.received(link, 'control', [{ ...speech(), kind: 'accept', self: z, session: 2 * link }]);
+    sessions.received(link, 'control', [{ ...helloFrame(), kind: 'accept', self: z, session: 2 * link }]);
     return run(0);
   };
-  t.same(meets(1), ['closed 1: this node became ready meanwhile', 'dial of z:1 ended: redirect']);
-  t.same(meets(2), ['met z', 'dial of z:1 ended: open']);
+  t.strictSame(meets(1), ['closed 1: this node became ready during the handshake', 'dial of z:1 ended: redirect']);
+  t.strictSame(meets(2), ['met z', 'dial of z:1 ended: open']);
 });
 
 t.test('SessionManager: validates the identity and session number in ACCEPT', async (t) => {
   const z = record('z', 3);
-  const { sessions, run, hears } = among(z, record('dead', 4));
+  const { sessions, run, hears: receive } = createManager(z, record('dead', 4));
   const finds = (link: number, self: MemberRecord, session = 50): string[] => {
     sessions.opened(link, 'x:1', self.nodeId);
-    sessions.received(link, 'control', [{ ...speech(), kind: 'accept', self, session }]);
+    sessions.received(link, 'control', [{ ...helloFrame(), kind: 'accept', self, session }]);
     return run(0);
   };
-  t.same(finds(1, record('here', 1)), ['closed 1: self', 'dial of x:1 ended: self']);
-  t.same(finds(2, record('dead', 4)), ['closed 2: accused', 'dial of x:1 ended: rejected']);
-  t.same(finds(3, record('unknown', 4)), ['closed 3: accused', 'dial of x:1 ended: rejected']);
-  t.same(hears(4, z, { session: 50 }), ['accepted as 52', 'met z']);
+  t.strictSame(finds(1, record('here', 1)), ['closed 1: self', 'dial of x:1 ended: self']);
+  t.strictSame(finds(2, record('dead', 4)), ['closed 2: accused', 'dial of x:1 ended: rejected']);
+  t.strictSame(finds(3, record('unknown', 4)), ['closed 3: accused', 'dial of x:1 ended: rejected']);
+  t.strictSame(receive(4, z, { session: 50 }), ['accepted as 52', 'met z']);
   sessions.closed(4, 'reset', '');
   run(0);
-  t.same(finds(5, z, 52), ['closed 5: there was a newer session', 'dial of x:1 ended: redirect']);
-  t.same(finds(6, z, 53).at(-1), 'dial of x:1 ended: open');
+  t.strictSame(finds(5, z, 52), ['closed 5: a newer session has already begun', 'dial of x:1 ended: redirect']);
+  t.strictSame(finds(6, z, 53).at(-1), 'dial of x:1 ended: open');
 });
 
 t.test(
   'SessionManager: a direct session replaces a relayed one, and another process with the same node ID cannot replace it',
   async (t) => {
     const z = record('z', 3);
-    const { sessions, peers, sent, hears, run } = among(z);
-    t.same(hears(-1, z), ['accepted as 2', 'met z']);
+    const { sessions, peers, sent, hears: receive, run } = createManager(z);
+    t.strictSame(receive(-1, z), ['accepted as 2', 'met z']);
     t.equal(peers.find('z')!.session?.relayedBy, 'third');
     sessions.opened(1, 'seed:1', 'z');
     t.match(sent, [{ kind: 'hello' }]);
     sessions.closed(1, 'reset', '');
     run(0);
-    t.same(hears(2, z, { session: 8 }).slice(1), ['closed -1: replaced by a newer session', 'lost z: ended', 'met z']);
-    t.same(hears(3, { ...z, boot: 9 }, { session: 21 }), [
-      'name: a process with node id z is connected from z:1',
+    t.strictSame(receive(2, z, { session: 8 }).slice(1), [
+      'closed -1: replaced by a newer session',
+      'lost z: ended',
+      'met z',
+    ]);
+    t.strictSame(receive(3, { ...z, boot: 9 }, { session: 21 }), [
+      'name: a process with node ID z is already connected from z:1',
       'closed 3: name',
       'logged: peer_denied',
     ]);
@@ -283,26 +311,26 @@ t.test(
 );
 
 t.test(
-  'SessionManager: includes the conflicting record in REJECT, and merges the record of a ready process with this node\'s ID',
+  "SessionManager: includes the conflicting record in REJECT, and merges the record of a ready process with this node's ID",
   async (t) => {
-    const { sessions, sent, heard, hears } = among(record('dead', 4));
+    const { sessions, sent, heard: merged, hears: receive } = createManager(record('dead', 4));
     sessions.opened(1, null, 'dead');
-    sessions.received(1, 'control', [{ ...speech(), self: record('dead', 3) }]);
+    sessions.received(1, 'control', [{ ...helloFrame(), self: record('dead', 3) }]);
     t.match(sent, [{ kind: 'reject', members: [{ nodeId: 'here' }, { nodeId: 'dead', boot: 4 }] }]);
-    t.same(heard.splice(0), ['here.1'], 'the rejected peer\'s records are merged');
-    hears(2, record('here', 2), { ready: false });
-    t.same(heard, []);
-    hears(3, record('here', 2));
-    t.same(heard, ['here.2']);
+    t.strictSame(merged.splice(0), ['here.1'], "the rejected peer's records are merged");
+    receive(2, record('here', 2), { ready: false });
+    t.strictSame(merged, []);
+    receive(3, record('here', 2));
+    t.strictSame(merged, ['here.2']);
   },
 );
 
-t.test('Sessions: a peer supports only the features that both sides listed', async (t) => {
+t.test('SessionManager: a peer supports only the features that both sides listed', async (t) => {
   const [current, released, unseen] = [record('current', 2), record('released', 3), record('unseen', 4)];
-  const { peers, hears } = among(current, released, unseen);
+  const { peers, hears: receive } = createManager(current, released, unseen);
   peers.installView(new View([record('here', 1), current, released, unseen], { replicateAllUpTo: 8, replicas: 3 }));
-  hears(1, current, { features: ['shared', 'remote-only'] });
-  hears(2, released, { features: [] });
+  receive(1, current, { features: ['shared', 'remote-only'] });
+  receive(2, released, { features: [] });
   t.strictSame([...peers.find('current')!.features!], ['shared']);
   t.strictSame(
     peers.lacking('shared').map(({ nodeId }) => nodeId),
@@ -310,22 +338,25 @@ t.test('Sessions: a peer supports only the features that both sides listed', asy
   );
 });
 
-t.test('Sessions: frames queued between sessions are discarded if the new session has fewer features', async (t) => {
-  for (const [features, expected] of [
-    [['shared'], ['sequenceStart', 'canary']],
-    [[], ['sequenceStart']],
-  ]) {
-    const other = record('other', 2);
-    const { sessions, peers, sent, hears } = among(other);
-    hears(1, other, { features: ['shared'] });
-    sessions.closed(1, 'reset', 'connection reset');
-    const { outbox } = peers.find('other')!;
-    outbox.sendUnsequenced({ kind: 'canary', id: 1 });
-    hears(-1, other, { features, session: 100 });
-    outbox.flush(-1, 0);
-    t.strictSame(
-      sent.map(({ kind }) => kind),
-      expected,
-    );
-  }
-});
+t.test(
+  'SessionManager: frames queued between sessions are discarded if the new session has fewer features',
+  async (t) => {
+    for (const [features, expected] of [
+      [['shared'], ['sequenceStart', 'canary']],
+      [[], ['sequenceStart']],
+    ]) {
+      const other = record('other', 2);
+      const { sessions, peers, sent, hears: receive } = createManager(other);
+      receive(1, other, { features: ['shared'] });
+      sessions.closed(1, 'reset', 'connection reset');
+      const { outbox } = peers.find('other')!;
+      outbox.sendUnsequenced({ kind: 'canary', id: 1 });
+      receive(-1, other, { features, session: 100 });
+      outbox.flush(-1, 0);
+      t.strictSame(
+        sent.map(({ kind }) => kind),
+        expected,
+      );
+    }
+  },
+);

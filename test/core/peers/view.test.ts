@@ -27,7 +27,7 @@ t.test(
       new View([me, a, b], { ...SHAPE, replicateAllUpTo: 0 }),
     ];
     t.equal(new Set([digest, ...others.map((view) => view.digest)]).size, 7);
-    t.same(others[3].ring.owners('c').includes('b'), false, 'a leaving member owns no channels');
+    t.strictSame(others[3].ring.owners('c').includes('b'), false, 'a leaving member owns no channels');
   },
 );
 
@@ -43,36 +43,36 @@ t.test('compareViews: reports the members that joined, died, left or were replac
     );
   };
   t.equal(change([me, { ...a, state: 'suspect' }, b]), null);
-  t.same(change([me, a, b, record('c')]), ['c.1', '']);
-  t.same(change([me, a], { ...b, state: 'dead' }), ['', 'b.1 dead']);
-  t.same(change([me, a], { ...b, state: 'left' }), ['', 'b.1 left']);
-  t.same(change([me, a]), ['', 'b.1 replaced']);
-  t.same(change([me, a], { ...b, boot: 2, state: 'dead' }), ['', 'b.1 replaced']);
-  t.same(change([me, a, { ...b, boot: 2 }]), ['b.2', 'b.1 replaced']);
-  t.same(change([{ ...me, gen: 1 }, a, b]), ['', '']);
-  t.same(change([{ ...me, role: 'leaving' }, a, b]), ['', '']);
+  t.strictSame(change([me, a, b, record('c')]), ['c.1', '']);
+  t.strictSame(change([me, a], { ...b, state: 'dead' }), ['', 'b.1 dead']);
+  t.strictSame(change([me, a], { ...b, state: 'left' }), ['', 'b.1 left']);
+  t.strictSame(change([me, a]), ['', 'b.1 replaced']);
+  t.strictSame(change([me, a], { ...b, boot: 2, state: 'dead' }), ['', 'b.1 replaced']);
+  t.strictSame(change([me, a, { ...b, boot: 2 }]), ['b.2', 'b.1 replaced']);
+  t.strictSame(change([{ ...me, gen: 1 }, a, b]), ['', '']);
+  t.strictSame(change([{ ...me, role: 'leaving' }, a, b]), ['', '']);
 });
 
 t.test('ViewTracker: logs joins and replaced processes, but not new generations', async (t) => {
   let records = [me, a];
   const lines: string[] = [];
-  const say = (text: string, fields?: { readonly member?: unknown }): void =>
+  const log = (text: string, fields?: { readonly member?: unknown }): void =>
     void lines.push(`${text}: ${fields?.member}`);
-  const roster = {
+  const membership = {
     self: () => me,
     live: () => records,
     member: (nodeId: string) => records.find((one) => one.nodeId === nodeId),
     whyGone: () => '',
   };
-  const views = new ViewTracker(roster, SHAPE, { info: say, warn: say }, () => {});
-  const told = (...now: MemberRecord[]): string[] => {
+  const views = new ViewTracker(membership, SHAPE, { info: log, warn: log }, () => {});
+  const logged = (...now: MemberRecord[]): string[] => {
     records = now;
     views.follow(new Set());
     return lines.splice(0);
   };
-  t.same(told(me, a, b), ['member joined: b']);
-  t.same(told(me, a, { ...b, gen: 1 }), []);
-  t.same(told(me, a, { ...b, boot: 2 }), ['member replaced: b']);
+  t.strictSame(logged(me, a, b), ['member joined: b']);
+  t.strictSame(logged(me, a, { ...b, gen: 1 }), []);
+  t.strictSame(logged(me, a, { ...b, boot: 2 }), ['member replaced: b']);
 });
 
 t.test(
@@ -90,19 +90,19 @@ t.test(
     begin(first, 1);
     peers.announced(first, digest);
     peers.acked(first, digest);
-    t.same(is(), [false, false]);
+    t.strictSame(is(), [false, false]);
     peers.synced(first, 'another');
-    t.same([peers.unsynced(), peers.mismatched()], [[first, joining], [joining]]);
+    t.strictSame([peers.unsynced(), peers.mismatched()], [[first, joining], [joining]]);
     peers.synced(first, digest);
-    t.same(is(), [false, false], 'a member without a session is not known to be joining');
+    t.strictSame(is(), [false, false], 'a member without a session is not known to be joining');
     begin(joining, 2);
-    t.same(is(), [false, true]);
+    t.strictSame(is(), [false, true]);
     peers.acked(joining, digest);
-    t.same(is(), [true, true]);
+    t.strictSame(is(), [true, true]);
     peers.forgetAcks();
-    t.same(is(), [false, false]);
+    t.strictSame(is(), [false, false]);
     peers.acked(first, digest);
     peers.sessionLost(joining, 0);
-    t.same(is(), [false, false]);
+    t.strictSame(is(), [false, false]);
   },
 );

@@ -14,18 +14,21 @@ import { name } from './flock.js';
 
 const record = (nodeId: string, incarnation = 0): MemberRecord => recordOf(nodeId, { incarnation });
 
-t.test('Suspicion: the timeout starts at the maximum and falls to the minimum with independent confirmations', async (t) => {
-  const suspicion = new Suspicion(PROFILES.lan, 10, 'a', 1000);
-  t.equal(suspicion.deadline(), 1000 + 8000);
-  t.notOk(suspicion.confirm('a'), 'the first accuser cannot confirm its own suspicion');
-  t.ok(suspicion.confirm('b'));
-  const once = suspicion.deadline();
-  t.ok(once < 9000 && once > 5000);
-  t.notOk(suspicion.confirm('b'));
-  t.ok(suspicion.confirm('c'));
-  t.equal(suspicion.deadline(), 1000 + 4000);
-  t.notOk(suspicion.confirm('d'), 'further confirmations are not gossiped');
-});
+t.test(
+  'Suspicion: the timeout starts at the maximum and falls to the minimum with independent confirmations',
+  async (t) => {
+    const suspicion = new Suspicion(PROFILES.lan, 10, 'a', 1000);
+    t.equal(suspicion.deadline(), 1000 + 8000);
+    t.notOk(suspicion.confirm('a'), 'the first accuser cannot confirm its own suspicion');
+    t.ok(suspicion.confirm('b'));
+    const once = suspicion.deadline();
+    t.ok(once < 9000 && once > 5000);
+    t.notOk(suspicion.confirm('b'));
+    t.ok(suspicion.confirm('c'));
+    t.equal(suspicion.deadline(), 1000 + 4000);
+    t.notOk(suspicion.confirm('d'), 'further confirmations are not gossiped');
+  },
+);
 
 t.test('Suspicion: starts with the minimum timeout in a mesh of two', async (t) => {
   t.equal(new Suspicion(PROFILES.lan, 2, 'a', 0).deadline(), 4000);
@@ -39,7 +42,7 @@ t.test('Suspicion: accepts one confirmation in a mesh of three and two in a larg
   ]) {
     const suspicion = new Suspicion(PROFILES.lan, members, 'a', 0);
     const confirmed = ['a', '', 'b', 'b', 'c', 'd'].filter((accuser) => suspicion.confirm(accuser));
-    t.same(confirmed, ['b', 'c'].slice(0, others));
+    t.strictSame(confirmed, ['b', 'c'].slice(0, others));
   }
 });
 
@@ -55,35 +58,38 @@ t.test('Suspicion: a refused connection shortens the timeout until the suspect i
   t.equal(suspicion.deadline(), 8000);
 });
 
-t.test('LocalHealth: the multiplier rises with missed nacks and event-loop delay, and falls with successful probes', async (t) => {
-  const health = new LocalHealth(250);
-  t.equal(health.stretch, 1);
-  health.unanswered(3, 3);
-  t.equal(health.stretch, 1, 'a failed probe with all nacks received leaves the multiplier unchanged');
-  health.unanswered(3, 1);
-  t.equal(health.stretch, 3, 'each missed nack raises the multiplier');
-  health.loopDelay(249);
-  t.equal(health.stretch, 3);
-  health.loopDelay(499);
-  t.equal(health.stretch, 4);
-  health.loopDelay(500);
-  t.equal(health.stretch, 6);
-  for (let i = 0; i < 50; i++) health.unanswered(0, 0);
-  t.equal(health.stretch, 9, 'bounded');
-  for (let i = 0; i < 50; i++) health.answered();
-  t.equal(health.stretch, 1);
-});
+t.test(
+  'LocalHealth: the multiplier rises with missed nacks and event-loop delay, and falls with successful probes',
+  async (t) => {
+    const health = new LocalHealth(250);
+    t.equal(health.multiplier, 1);
+    health.probeFailed(3, 3);
+    t.equal(health.multiplier, 1, 'a failed probe with all nacks received leaves the multiplier unchanged');
+    health.probeFailed(3, 1);
+    t.equal(health.multiplier, 3, 'each missed nack raises the multiplier');
+    health.loopDelay(249);
+    t.equal(health.multiplier, 3);
+    health.loopDelay(499);
+    t.equal(health.multiplier, 4);
+    health.loopDelay(500);
+    t.equal(health.multiplier, 6);
+    for (let i = 0; i < 50; i++) health.probeFailed(0, 0);
+    t.equal(health.multiplier, 9, 'the multiplier is at most 9');
+    for (let i = 0; i < 50; i++) health.probeSucceeded();
+    t.equal(health.multiplier, 1);
+  },
+);
 
 t.test('GossipQueue: sends the least transmitted updates first and removes them at the retransmit limit', async (t) => {
   const queue = new GossipQueue();
   for (const id of ['a', 'b', 'c']) queue.add(record(id));
-  const room = 2 * 70;
-  const seen = [queue.take(room, 2), queue.take(room, 2), queue.take(room, 2)].map((taken) =>
+  const maxBytes = 2 * 70;
+  const seen = [queue.take(maxBytes, 2), queue.take(maxBytes, 2), queue.take(maxBytes, 2)].map((taken) =>
     taken.map(({ nodeId }) => nodeId),
   );
-  t.same(seen.flat().sort(), ['a', 'a', 'b', 'b', 'c', 'c']);
+  t.strictSame(seen.flat().sort(), ['a', 'a', 'b', 'b', 'c', 'c']);
   t.equal(queue.size, 0);
-  t.same(queue.take(room, 2), []);
+  t.strictSame(queue.take(maxBytes, 2), []);
 });
 
 t.test('GossipQueue: respects the byte limit and holds one update per node', async (t) => {
@@ -98,7 +104,7 @@ t.test('GossipQueue: respects the byte limit and holds one update per node', asy
 });
 
 t.test('retransmits: grows with the logarithm of the mesh size', async (t) => {
-  t.same(
+  t.strictSame(
     [2, 9, 99, 999].map((members) => retransmits(4, members)),
     [2, 4, 8, 12],
   );
@@ -111,49 +117,49 @@ t.test('Tombstones: expire by age, even if no new tombstone is added', async (t)
   tombstones.add(record('b'), 900, false);
   tombstones.add(record('c'), 1500, true);
   t.equal(tombstones.get('a'), undefined);
-  t.same(
+  t.strictSame(
     tombstones.newest(9).map(({ nodeId }) => nodeId),
     ['c'],
     'b is omitted because it was never a known member',
   );
   tombstones.sweep(2500);
-  t.same([forgotten, tombstones.size], [['a', 'b'], 1]);
+  t.strictSame([forgotten, tombstones.size], [['a', 'b'], 1]);
   tombstones.sweep(2501);
-  t.same([forgotten, tombstones.size], [['a', 'b', 'c'], 0]);
+  t.strictSame([forgotten, tombstones.size], [['a', 'b', 'c'], 0]);
 });
 
 t.test('sample: returns distinct items and does not modify its input', async (t) => {
   const random = new SeededRandom(7);
   const items = ['a', 'b', 'c', 'd'];
   for (let i = 0; i < 100; i++) t.equal(new Set(sample(items, 3, random)).size, 3);
-  t.same(shuffled(items, random).sort(), items);
-  t.same(sample(items, 9, random).sort(), items);
-  t.same(items, ['a', 'b', 'c', 'd']);
+  t.strictSame(shuffled(items, random).sort(), items);
+  t.strictSame(sample(items, 9, random).sort(), items);
+  t.strictSame(items, ['a', 'b', 'c', 'd']);
 });
 
 t.test('Gossiper: sends an update to three members per round, up to the retransmit limit', async (t) => {
   const { clock, pass } = testClock();
-  const told: string[] = [];
-  const spread = new Gossiper(PROFILES.lan, {
+  const recipients: string[] = [];
+  const gossiper = new Gossiper(PROFILES.lan, {
     clock,
     random: new SeededRandom(1),
     others: () => ['b', 'c', 'd', 'e', 'f', 'g'],
     records: () => [],
     // Member b has no session.
-    send: (nodeId, frame) => nodeId !== 'b' && frame.kind === 'gossip' && told.push(nodeId) > 0,
+    send: (nodeId, frame) => nodeId !== 'b' && frame.kind === 'gossip' && recipients.push(nodeId) > 0,
   });
   const run = (ms: number): number => {
     pass(ms);
-    return new Set(told.splice(0)).size;
+    return new Set(recipients.splice(0)).size;
   };
-  spread.add(record('x'));
+  gossiper.add(record('x'));
   t.equal(run(1000), 0, 'nothing is sent before start()');
-  spread.start();
-  t.same([run(199), run(1), run(199), run(1), run(1000)], [0, 3, 0, 1, 0]);
-  spread.add(record('x', 1));
+  gossiper.start();
+  t.strictSame([run(199), run(1), run(199), run(1), run(1000)], [0, 3, 0, 1, 0]);
+  gossiper.add(record('x', 1));
   t.equal(run(200), 3);
-  spread.stop();
-  spread.add(record('x', 2));
+  gossiper.stop();
+  gossiper.add(record('x', 2));
   t.equal(run(1000), 0);
 });
 
@@ -161,7 +167,7 @@ t.test('Gossiper: periodically starts a push/pull with one member', async (t) =>
   const { clock, pass } = testClock();
   const frames: MembershipFrame[] = [];
   const members = [record('a'), record('b')];
-  const spread = new Gossiper(PROFILES.lan, {
+  const gossiper = new Gossiper(PROFILES.lan, {
     clock,
     random: { fraction: () => 0.5, uint32: () => 0 },
     others: () => ['b', 'c'],
@@ -172,11 +178,11 @@ t.test('Gossiper: periodically starts a push/pull with one member', async (t) =>
       return nodeId === 'b';
     },
   });
-  spread.start();
+  gossiper.start();
   pass(60_000);
   const state = { kind: 'state', reply: false, members };
-  t.same(frames, [state, state]);
-  spread.stop();
+  t.strictSame(frames, [state, state]);
+  gossiper.stop();
   pass(60_000);
   t.equal(frames.length, 2);
 });
