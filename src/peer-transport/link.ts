@@ -26,6 +26,8 @@ export interface LinkOwner {
   /** The link has released its sockets. */
   released(link: Link): void;
   refused(link: Link, frame: WireFrame): void;
+  /** The peer sent a frame or member record that this version cannot interpret. */
+  skipped(link: Link, cause: string): void;
 }
 
 /** The connections that carry the lanes. */
@@ -46,6 +48,7 @@ const NO_FRAMES: readonly WireFrame[] = [];
 
 export class Link {
   private readonly names = new ChannelInterner();
+  private readonly onSkipped = (cause: string): void => this.owner.skipped(this, cause);
   /** Lanes on which the peer has sent a closing frame or whose stream has closed. */
   private readonly over = { control: false, data: false };
   private readonly streamOver = { control: false, data: false };
@@ -113,7 +116,7 @@ export class Link {
     else this.controlReceivedAt = performance.now();
     let frames: WireFrame[];
     try {
-      frames = readBatch(bytes, lane, this.names, this.limits.maxFrameBytes);
+      frames = readBatch(bytes, lane, this.names, this.limits.maxFrameBytes, this.onSkipped);
     } catch (error) {
       if (!(error instanceof MalformedBatch)) throw error;
       this.meter.count('drops_total', 1, 'malformed_batch');

@@ -4,6 +4,8 @@ import http2 from 'node:http2';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import t, { type Test } from 'tap';
 import type { Frame } from '../../src/core/frames/index.js';
+import type { LogFields } from '../../src/core/ports.js';
+import { EventLog } from '../../src/node/admin/event-log.js';
 import { Dial, PATHS } from '../../src/peer-transport/dial.js';
 import { addressGroup } from '../../src/peer-transport/handshake-limiter.js';
 import { deriveKeys } from '../../src/peer-transport/key-derivation.js';
@@ -58,14 +60,32 @@ t.test('Link: an invalid batch closes only its own link and logs the reason', as
   await until('the bad link is open', () => b.events.opens.length === 2);
   bad.data.send([{ kind: 'ping', seq: 1, updates: [] }], never);
   await until('the bad link has ended', () => b.events.ends.length === 1);
-  t.match(b.events.ends, [{ link: b.events.opens[1], end: 'reset', text: /a ping frame on the data lane/ }]);
+  t.match(b.events.ends, [{ link: b.events.opens[1], end: 'reset', text: /unexpected ping frame on the data lane/ }]);
   t.match(
     b.log.lines.filter((line) => line.message === 'peer link ended'),
-    [{ fields: { peer: 'renegade', remote: /127\.0\.0\.1/, why: /a ping frame on the data lane/ } }],
+    [{ fields: { peer: 'renegade', remote: /127\.0\.0\.1/, why: /unexpected ping frame on the data lane/ } }],
   );
   t.equal(b.meter.counts.get('drops_total malformed_batch'), 1);
   b.links.send(b.events.opens[0], 'data', [publish(3)]);
   await until('the valid link still delivers', () => a.events.frames.length === 1);
+});
+
+t.test('Link: frames with an unknown enum value are counted and logged once, and the link stays open', async (t) => {
+  const b = await node(t, 'node-b');
+  const events = new EventLog(10);
+  const written: unknown[] = [];
+  const write = (_message: string, fields?: LogFields) =>
+    void written.push([fields?.reason, fields?.peer, fields?.why]);
+  const limited = events.keepOf({ debug: write, info: write, warn: write, error: write, change: () => {} });
+  const newer = await openRawLink(t, b.links.address());
+  await until('the link is open', () => b.events.opens.length === 1);
+  const read = { kind: 'read', what: 77 } as unknown as Frame;
+  newer.data.send([...Array(50).fill(read), publish(3)], never);
+  await until('the publish has arrived', () => b.events.frames.length === 1);
+  t.equal(b.meter.counts.get('drops_total unknown_frame'), 50);
+  t.strictSame(b.events.ends, []);
+  for (const { message, fields } of b.log.lines) if (fields?.event === 'limit') limited.warn(message, fields);
+  t.strictSame(written, [['unknown_frame', 'renegade', 'read.what has the unknown value 77']]);
 });
 
 t.test('Link: an oversized batch closes the link without being delivered', async (t) => {
