@@ -185,7 +185,7 @@ export class Prober {
   }
 
   private begin(target: string): Probe {
-    const probe = { target, seq: ++this.seq, reached: false, helpers: 0, nacks: 0 };
+    const probe: Probe = { target, seq: ++this.seq, reached: false, expectedNacks: 0, nacks: 0 };
     this.probes.set(probe.seq, probe);
     return probe;
   }
