@@ -156,5 +156,5 @@ t.test('ScatterGather: refuses a request that it does not understand', async (t)
     ['close', 'null'],
     ['call', newer],
   ])
-    t.match(await ask(op, body), { ok: false, reason: 'refused', text: `this node does not understand "${op}"` });
+    t.match(await ask(op, body), { ok: false, reason: 'refused', text: `cannot handle request "${op}"` });
 });
