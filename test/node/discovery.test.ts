@@ -75,7 +75,7 @@ t.test('Discovery: two joining nodes become ready only after the seed lookup com
   const peer = await joiningNode('node-2', { cluster: { seeds: [node.addresses.peers] } });
   t.teardown(() => peer.close());
   await until(() => node.mesh.members().some(({ connected }) => connected) && node.mesh.isViewAcked());
-  t.strictSame(await readiness(node), { status: 503, reasons: 'seed mesh.test is being looked up' });
+  t.strictSame(await readiness(node), { status: 503, reasons: 'seed mesh.test is being resolved' });
   t.equal(names.asked.length, 1, 'only one lookup is in flight');
   t.strictSame(await roles(node), ['joining', 'joining']);
   names.asked[0].answer({ ok: true, addresses: [peer.addresses.peers] });
@@ -106,7 +106,7 @@ t.test('Discovery: a node with cluster.bootstrap set to never waits for another 
   const never = await joiningNode('never', { cluster: { beginAlone: 'never' } }, quietLog(), names);
   t.teardown(() => never.close());
   await until(() => never.mesh.notReadyReasons().length > 0);
-  t.match((await readiness(never)).reasons, /no other node was met yet \(cluster\.bootstrap is never\)/);
+  t.match((await readiness(never)).reasons, /no other node has been found yet \(cluster\.bootstrap is never\)/);
   const seeds = [never.addresses.peers];
   const second = await startNode('second', { cluster: { beginAlone: 'never', seeds } });
   t.teardown(() => second.close());
