@@ -36,7 +36,7 @@ if (why !== null) {
     await until(async () => (await node.readiness()) !== null, 'its API answers');
     const { status, reasons } = (await node.readiness()) ?? { status: 0, reasons: [] };
     t.equal(status, 503);
-    t.match(reasons[0], /^seed silent\.test (is being looked up|cannot be resolved \(EAI_AGAIN\))/);
+    t.match(reasons[0], /^seed silent\.test (is being resolved|cannot be resolved \(EAI_AGAIN\))/);
     node.process.signal('SIGTERM');
     t.equal(await node.process.ended, 0);
   });
