@@ -75,7 +75,9 @@ t.test('readStrictly: detects invalid UTF-8 among many strings that contain U+FF
   for (const at of [bytes.indexOf('0'), bytes.lastIndexOf('9'), bytes.lastIndexOf('k')]) {
     const wrong = Buffer.from(bytes);
     wrong[at] = 0xff;
-    t.throws(() => readStrictly(Subscribe.requestDeserialize, wrong), { message: 'a string field contains invalid UTF-8' });
+    t.throws(() => readStrictly(Subscribe.requestDeserialize, wrong), {
+      message: 'a string field contains invalid UTF-8',
+    });
   }
 });
 
