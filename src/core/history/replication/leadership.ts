@@ -168,8 +168,8 @@ export class Leadership {
     }: FetchLogResponse,
   ): void {
     const stream = this.streams.find(channel);
-    const fetch = stream && this.fetches.get(stream);
-    if (!stream || fetch?.peer !== peer || fetch.session !== peer.session || stream.leaderState !== null) return;
+    const pending = stream && this.fetches.get(stream);
+    if (!stream || pending?.peer !== peer || pending.session !== peer.session || stream.leaderState !== null) return;
     if (epochHistory.length === 0) {
       this.fetches.delete(stream);
       stream.replicaReports?.delete(peer);
@@ -177,19 +177,19 @@ export class Leadership {
       this.waiting.add(stream);
       return this.start(stream);
     }
-    if (fetch.entries.length === 0) fetch.first = first;
-    for (const entry of entries) fetch.entries.push(entry);
+    if (pending.entries.length === 0) pending.first = first;
+    for (const entry of entries) pending.entries.push(entry);
     if (first - 1 + entries.length < lastOffset) return;
     this.fetches.delete(stream);
     const purgeUpTo = Math.max(stream.purgedOffset, purgedOffset);
-    this.streams.resetLog(stream, epochHistory, 0, fetch.first);
+    this.streams.resetLog(stream, epochHistory, 0, pending.first);
     this.streams.applyRule(stream, rule);
-    this.streams.store(stream, fetch.entries);
+    this.streams.store(stream, pending.entries);
     this.streams.remove(stream, purgeUpTo);
     // This node's shorter log may have a later notification offset.
     stream.notifyOffset = laterNotifyOffset(notifyOffset, stream.notifyOffset);
-    if (fetch.divergedOffset === null) this.begin(stream, { delivered: fetch.delivered });
-    else this.begin(stream, { reset: 'diverged', lastOffset: Math.max(fetch.divergedOffset, stream.lastOffset) });
+    if (pending.divergedOffset === null) this.begin(stream, { delivered: pending.delivered });
+    else this.begin(stream, { reset: 'diverged', lastOffset: Math.max(pending.divergedOffset, stream.lastOffset) });
     this.check();
   }
 
@@ -334,8 +334,8 @@ export class Leadership {
 
   sessionLost(peer: Peer): void {
     this.clearReports(peer);
-    for (const [stream, fetch] of [...this.fetches]) {
-      if (fetch.peer !== peer) continue;
+    for (const [stream, pending] of [...this.fetches]) {
+      if (pending.peer !== peer) continue;
       this.fetches.delete(stream);
       this.waiting.add(stream);
     }
