@@ -55,7 +55,8 @@ async function measure(scenario) {
   }
   const medians = (key) => systems.map(({ name }, i) => [name, median(runs[i].map((result) => result[key]))]);
   const keys = Object.keys(scenario.metrics).filter((key) => key in runs[0][0]);
-  return { rounds, versions, values: Object.fromEntries(keys.map((key) => [key, Object.fromEntries(medians(key))])) };
+  const values = Object.fromEntries(keys.map((key) => [key, Object.fromEntries(medians(key))]));
+  return { rounds, versions: versions.join(', '), values };
 }
 
 /** Measures a scenario in a new process, so that it inherits no heap or sockets. Resolves with null on failure. */

@@ -53,7 +53,7 @@ export function renderPage(scenarios, results) {
     scenarios: recorded.length,
     singleRounds: recorded.filter(({ rounds }) => rounds === 1).length,
     machines: machines.join('; '),
-    versions: distinct(recorded.flatMap(({ versions }) => versions.flatMap((text) => text.split(', ')))).join(', '),
+    versions: distinct(recorded.flatMap(({ versions }) => versions.split(', ').filter(Boolean))).join(', '),
     losses: table(
       ['Scenario', 'Metric', 'Best system', 'Ratio'],
       losses.map(({ title, label, system, ratio }) => [title, label, system, ratio.toFixed(2)]),
