@@ -3,6 +3,8 @@
 --   {"op":"subscribe","channel":"c"}           → {"op":"subscribe","channel":"c","success":true}
 --   {"op":"unsubscribe","channel":"c"}         → {"op":"unsubscribe","channel":"c","success":true}
 --   {"op":"publish","channel":"c","data":"…"}  → {"op":"publish","success":2,"fail":0}
+--   {"op":"history","channel":"c"}             → {"op":"history","channel":"c","messages":[…],"position":"…",…}
+--   {"op":"presence","channel":"c"}            → {"op":"presence","channel":"c","members":[…],"clients":2,…}
 --   {"op":"login","token":"…"}                 → {"op":"login","success":true} (renews the token)
 --   {"op":"ping"}                              → {"op":"pong"}
 --   anything else                              → {"error":"…"}
@@ -63,6 +65,28 @@ function operations.publish(_, request)
   return '{"op":"publish","success":' .. success .. ',"fail":' .. fail .. position_field .. "}"
 end
 
+-- Responds to a history or presence request with the fields of its result.
+local function query_response(request, result, err)
+  if not result then return error_response(request.op .. ": " .. err) end
+  local json, encode_err = to_json(result)
+  if not json then return error_response(request.op .. ': cannot encode the response; try a lower "limit": ' .. encode_err) end
+  return '{"op":"' .. request.op .. '","channel":' .. to_json(request.channel) .. "," .. json:sub(2)
+end
+
+function operations.history(_, request)
+  local options = { since = request.since, limit = request.limit, reverse = request.reverse }
+  local history, err = mix.mesh.history(request.channel, options)
+  -- Messages have the same fields as in on_publish.
+  for _, message in ipairs(history and history.messages or {}) do
+    if message.type == "binary" then message.data = mix.base64_encode(message.data) else message.type = nil end
+  end
+  return query_response(request, history, err)
+end
+
+function operations.presence(_, request)
+  return query_response(request, mix.mesh.presence(request.channel, { limit = request.limit }))
+end
+
 function operations.login(conn, request)
   if type(request.token) ~= "string" then return error_response('login: "token" must be a string') end
   local err = access.login(conn, request.token)
@@ -74,8 +98,21 @@ function operations.ping()
 end
 
 -- The expected type of "channel" for each operation.
-local CHANNEL_TYPE = { subscribe = "a string or a list", unsubscribe = "a string or a list", publish = "a string" }
-local NEEDS_AUTHORIZATION = { subscribe = true, publish = true }
+local ONE, MANY = "a string", "a string or a list"
+local CHANNEL_TYPE = { subscribe = MANY, unsubscribe = MANY, publish = ONE, history = ONE, presence = ONE }
+-- The types of optional fields, for all operations and for particular ones.
+local COMMON_FIELDS = { since = "string", key = "string" }
+local OWN_FIELDS = { history = { limit = "number", reverse = "boolean" }, presence = { limit = "number" } }
+-- The channel rule that applies to each operation.
+local RULE = { subscribe = "subscribe", history = "subscribe", presence = "subscribe", publish = "publish" }
+
+-- Returns the reason if an optional field has the wrong type.
+local function check_fields(request, types)
+  if not types then return end
+  for name, expected in pairs(types) do
+    if request[name] ~= nil and type(request[name]) ~= expected then return '"' .. name .. '" must be a ' .. expected end
+  end
+end
 
 -- Returns the reason if the operation is denied on the channel, or on any channel in a list.
 local function check_access(conn, op, channel)
@@ -88,17 +125,16 @@ end
 
 local function handle_request(conn, request)
   local operation = operations[request.op]
-  if not operation then return error_response('"op" must be one of subscribe, unsubscribe, publish, login, ping') end
+  if not operation then
+    return error_response('"op" must be one of subscribe, unsubscribe, publish, history, presence, login, ping')
+  end
   local channel_type, expected = type(request.channel), CHANNEL_TYPE[request.op]
-  if expected and channel_type ~= "string" and (channel_type ~= "table" or request.op == "publish") then
+  if expected and channel_type ~= "string" and (channel_type ~= "table" or expected == ONE) then
     return error_response(request.op .. ': "channel" must be ' .. expected)
   end
-  for _, name in ipairs { "since", "key" } do
-    if request[name] ~= nil and type(request[name]) ~= "string" then
-      return error_response(request.op .. ': "' .. name .. '" must be a string')
-    end
-  end
-  local refusal = NEEDS_AUTHORIZATION[request.op] and check_access(conn, request.op, request.channel)
+  local refusal = check_fields(request, COMMON_FIELDS)
+    or check_fields(request, OWN_FIELDS[request.op])
+    or RULE[request.op] and check_access(conn, RULE[request.op], request.channel)
   if refusal then return error_response(request.op .. ": " .. refusal) end
   return operation(conn, request)
 end

@@ -19,7 +19,7 @@ export const RELEASED_SCRIPTS: ReadonlySet<string> = new Set([
   '4b6c0337ee7e9933', // entry.centrifuge.lua, 0.1.0
   '045267d75a0b1d70', // access.lua, 0.1.0
   'cb3c0ea25bfb3dfb', // rate.lua, 0.1.0
-  '65cae8b190b8f042', // entry.websocket.lua
+  '0f5b1c696b035607', // entry.websocket.lua
   'f5fd052a2ceb44a5', // access.lua
   'fbcb70cfab2083b5', // rate.lua
 ]);

@@ -148,6 +148,17 @@ const TRANSPORTS: readonly Transport[] = [
       return client && (async (op, channel) => !('error' in (await client.ask({ op, channel, data: 'x' }))));
     },
   },
+  ...['history', 'presence'].map(
+    (op): Transport => ({
+      name: `WebSocket ${op}`,
+      listener: 0,
+      receiveOnly: true,
+      async open(t, address, token) {
+        const client = await webSocket(t, address, token ? `/?token=${token}` : '/');
+        return client && (async (_, channel) => (await client.ask({ op, channel })).op === op);
+      },
+    }),
+  ),
   serverSentEvents(0),
   tcp(
     'TCP lines',
@@ -275,7 +286,7 @@ const CONFIGURATIONS = {
 
 for (const [source, settings] of Object.entries(CONFIGURATIONS)) {
   await t.test(`Client access: rules from ${source}`, async (t) => {
-    const node = await startNode('node', settings);
+    const node = await startNode('node', { ...settings, history: [{ channels: ['*'], presence: true }] });
     t.teardown(() => node.close());
     for (const [index, { name, listener, receiveOnly, open }] of TRANSPORTS.entries()) {
       await t.test(name, async (t) => {
