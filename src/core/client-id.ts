@@ -1,22 +1,22 @@
 /**
- * Client ids: decimal strings, unique in the mesh (docs/lua.md).
- * An id is `boot * 2^32 + counter`: `boot` is the random 31-bit number of the node's process, so an id tells which process
- * holds the connection, stays below 2^63 (PHP's and Lua's integers) and dies with that process.
+ * Client IDs are decimal strings that are unique in the cluster. An ID is `boot * 2^32 + counter`, where `boot` is the
+ * random 31-bit instance ID of the node's process. It therefore identifies the process that holds the connection and
+ * stays below 2^63, the integer limit of PHP and Lua.
  */
 
 const SHIFT = 32n;
 const MASK = 0xffffffffn;
 
-/** Builds the id of the `counter`-th connection (1 .. 2^32-1) of the process `boot` (1 .. 2^31-1). */
+/** Returns the ID of connection number `counter` (1 to 2^32-1) of the process `boot` (1 to 2^31-1). */
 export function formatClientId(boot: number, counter: number): string {
   return ((BigInt(boot) << SHIFT) | BigInt(counter)).toString();
 }
 
-/** Ids that a process has before it begins anew with those that nobody has any more. */
+/** The counter wraps around after this value and then skips IDs that are still in use. */
 const MOST = 2 ** 32 - 1;
 
 export class ClientIds {
-  /** Who was there when the last round began keeps its id. */
+  /** The IDs that were in use when the counter last wrapped around. */
   private taken: ReadonlySet<string> = new Set();
 
   constructor(
@@ -37,13 +37,13 @@ export class ClientIds {
   }
 }
 
-/** The `boot` of the process that gave out this id, or null when `id` is no client id. */
+/** Returns the instance ID of the process that issued `id`, or null if `id` is not a client ID. */
 export function bootOfClientId(id: string): number | null {
   if (id !== last.id) last = { id, boot: readBoot(id) };
   return last.boot;
 }
 
-/** Who asks about an id asks some times in a row, and big numbers are slow. */
+/** Caches the last result, because callers often parse the same ID repeatedly and BigInt is slow. */
 let last: { readonly id: string; readonly boot: number | null } = { id: '', boot: null };
 
 function readBoot(id: string): number | null {

@@ -1,59 +1,78 @@
-/** A client's connection on its node: the gateway has it, and scripts, adapters and the API work with it. */
+/** The interface through which scripts, adapters and the API use a client connection. The gateway implements it. */
 import type { Message, SubscribeOutcome } from './message.js';
 import type { Subscriber } from './ports.js';
 
-/** `dropped`: over the outbound bound of a server with `onSlow: drop`; `slow_consumer`: over it and being closed; `refused`: protocol_encode failed. */
+/**
+ * The result of a send.
+ * - `dropped`: the send buffer is full and `slowConsumerPolicy` is `drop`.
+ * - `slow_consumer`: the send buffer is full and the connection is being closed.
+ * - `refused`: `protocol_encode` failed.
+ */
 export type SendOutcome = 'sent' | 'dropped' | 'slow_consumer' | 'closed' | 'refused';
 
 /** A client's connection on this node. */
 export interface Connection extends Subscriber {
-  /** The script of the server that it came in by, which keeps its context. */
+  /** The script of the listener that accepted the connection. It stores the connection's context. */
   readonly contexts: ContextStore;
   readonly maxSubscriptions: number;
   readonly maxPatterns: number;
   readonly protocol: 'websocket' | 'socket';
-  /** "ip:port" */
+  /** The client's address as "ip:port". */
   readonly remoteAddress: string;
-  /** Who the client is, as its login or its script says; empty while nobody has said. */
+  /** The user ID set by authentication or by the script. Empty if none is set. */
   user: string;
-  /** What it is shown with on channels with presence: JSON, or empty. */
+  /** The client's presence info as JSON, or empty. */
   info: string;
-  /** How long it has been connected. */
+  /** The time since the client connected. */
   readonly ageSeconds: number;
-  /** Bytes that wait for the client. */
+  /** The number of bytes in the send buffer. */
   readonly bufferedBytes: number;
-  /** False from the moment the socket is gone or being closed. */
+  /** False once the socket is closing or closed. */
   readonly isOpen: boolean;
-  /** This node ends it (the script, the API, a bound): nothing more of what the client sent is handled. */
+  /** True if this node is closing the connection (script, API call or limit). Further client input is ignored. */
   readonly isEnding: boolean;
-  /** The script's own notes on this connection; the gateway never looks. */
+  /** State owned by the script. The gateway does not read it. */
   scriptState: unknown;
-  /** Who has to know of its subscriptions; null where the mesh alone does. */
+  /** The protocol adapter that tracks this connection's subscriptions, or null if there is none. */
   readonly adapter: AdapterSession | null;
   /**
-   * Its messages of that channel are what the script makes of them (`publication`), or their bytes. To be set before it subscribes;
-   * forgotten when it leaves the channel.
+   * Sets whether the channel's messages pass through the script's `on_publish`. Call it before subscribing. The setting
+   * is cleared on unsubscribe.
    */
   setPublishHook(channel: string, yes: boolean): void;
   usesPublishHook(channel: string): boolean;
-  /** Takes what it missed, in order, beyond the bound of what may wait for it: else a slow client could never catch up. */
+  /**
+   * Sends missed messages in order. It ignores the send buffer limit, because a slow client could otherwise never catch
+   * up.
+   */
   replay(messages: readonly Message[]): void;
-  /** Writes bytes to the client as they are (`conn:send`). `data` may be lent: it is copied or written before the call returns. */
+  /**
+   * Writes bytes to the client unchanged (`conn:send`). `data` may be borrowed: it is copied or written before the call
+   * returns.
+   */
   send(data: Uint8Array, binary: boolean): SendOutcome;
-  /** Hands over what came through the mesh (publish, mesh.send): like send, but framed by `protocol_encode` on a socket server. */
+  /**
+   * Sends a message from the cluster (publish or `mesh.send`). Unlike `send`, it applies `protocol_encode` on TCP
+   * listeners.
+   */
   deliver(data: Uint8Array, binary: boolean): SendOutcome;
-  /** Closes politely. WebSocket: close frame with code (default 1000) and reason (at most 123 bytes); socket: end after what is queued. */
+  /**
+   * Closes gracefully. A WebSocket gets a close frame with `code` (default 1000) and `reason` (at most 123 bytes). A
+   * TCP socket ends after its send buffer is flushed.
+   */
   close(code?: number, reason?: string): void;
-  /** Stops and restarts reading from the client, as far as the transport can. */
+  /** Pauses reading from the client until `resume`, if the transport supports it. */
   pause(): void;
   resume(): void;
 }
 
-/** What an adapter keeps for a connection. Subscribing goes through it, so that its client is told. */
+/**
+ * An adapter's state for one connection. Subscription changes go through it so that the adapter can notify its client.
+ */
 export interface AdapterSession {
-  /** `done` is called once, perhaps at once. */
+  /** Calls `done` once, possibly synchronously. */
   subscribe(channel: string, done: (outcome: SubscribeOutcome) => void): void;
-  /** False when it was not on the channel. */
+  /** Returns false if the client was not subscribed to the channel. */
   unsubscribe(channel: string): boolean;
   unsubscribeAll(): void;
 }
@@ -68,32 +87,32 @@ export interface ChannelView {
   dropped?(): void;
 }
 
-/** A connection of a websocket server, with what an adapter needs of it beside. */
+/** A WebSocket connection with the additional methods that adapters need. */
 export interface FramedConnection extends Connection {
   adapter: AdapterSession | null;
   /** Sets the view of a channel before subscribing to it. Null removes the view after unsubscribing. */
   setView(channel: string, view: ChannelView | null): void;
-  /** Writes a frame as it is, where `send` puts bytes into the adapter's idiom. `data` may be lent. */
+  /** Writes a frame unchanged, whereas `send` applies the adapter's codec. `data` may be borrowed. */
   write(data: Uint8Array, binary: boolean): SendOutcome;
-  /** The same, for messages that the client had missed: beyond the bound of what may wait for it, as `replay`. */
+  /** Like `write`, but for replayed messages, so it ignores the send buffer limit. */
   writeMissed(data: Uint8Array, binary: boolean): void;
 }
 
-/** The upgrade request, as `on_handshake` sees it. */
+/** The HTTP upgrade request that is passed to `on_handshake`. */
 export interface HandshakeRequest {
   readonly method: string;
-  /** Path with query. */
+  /** The path, including the query string. */
   readonly requestUri: string;
-  /** "HTTP/1.1" */
+  /** For example, "HTTP/1.1". */
   readonly serverProtocol: string;
   readonly host: string;
-  /** "ip:port" */
+  /** The client's address as "ip:port". */
   readonly remoteAddress: string;
-  /** Lower-case name, value; in the order received. */
+  /** Pairs of lowercase name and value, in the order received. */
   readonly headers: readonly (readonly [string, string])[];
 }
 
-/** What scripts know of their connections, as the API reaches it. `done` is told why it could not be set, else null. */
+/** Lets the API write to a connection's script context. `done` receives an error message, or null on success. */
 export interface ContextStore {
   setContextValue(connection: Connection, key: string, value: unknown, done: (problem: string | null) => void): void;
   setContext(

@@ -1,19 +1,19 @@
 /**
- * Why a message or a connection was given up: the labels of `drops_total`, each with what happened and what its operator can do.
- * Whoever counts a new reason adds its row here; docs/operations.md has the same table.
+ * The values of the `reason` label of `drops_total`, each with a log message and a hint for the operator. Add new
+ * reasons here and to docs/reference/metrics.md.
  */
 import type { Log, LogFields, Meter } from './ports.js';
 
 export interface Drop {
   readonly what: string;
   readonly cure: string;
-  /** It happens on any healthy node: counted, but no event. */
+  /** Set if the drop also occurs on healthy nodes. It is counted but not logged. */
   readonly routine?: true;
 }
 
 /**
- * Counts one, and says whose it was: who looks for the cause wants to know which. It may be said of thousands: the node writes the first
- * ones, and how many more there were (node/admin/drop-log-limiter.ts).
+ * Counts a drop and logs it with fields that identify the affected client or peer. node/admin/drop-log-limiter.ts
+ * limits the rate of these log lines.
  */
 export function recordDrop(
   { log, meter }: { readonly log: Log; readonly meter: Pick<Meter, 'count'> },
@@ -25,7 +25,7 @@ export function recordDrop(
   if (!routine) log.warn(what, { event: 'limit', reason, ...whose, cure });
 }
 
-/** How a client is named in such a line. */
+/** Returns the log fields that identify a client. */
 export const clientFields = (client: {
   readonly id: string;
   readonly user: string;
@@ -34,186 +34,186 @@ export const clientFields = (client: {
 
 export const DROPS: Readonly<Record<string, Drop>> = {
   slow_consumer: {
-    what: 'More than `maxBackpressureBytes` would have waited for a client, and it was closed.',
-    cure: 'Look at that client; raise the bound if bursts are large.',
+    what: 'A client was disconnected because its send buffer exceeded `maxBackpressureBytes`.',
+    cure: 'Raise `maxBackpressureBytes` if bursts are large.',
   },
   slow_consumer_skipped: {
-    what: 'More than `maxBackpressureBytes` would have waited for a client, and a message to it was left out (`slowConsumerPolicy: drop`).',
-    cure: 'Look at that client; raise the bound if bursts are large.',
+    what: 'A message was skipped because the client’s send buffer exceeded `maxBackpressureBytes` (`slowConsumerPolicy: drop`).',
+    cure: 'Raise `maxBackpressureBytes` if bursts are large.',
   },
   subscribe_backlog: {
-    what: 'A client has asked for a channel, and more came on it than is kept until the mesh knows: 1 MB (Centrifugo), or 1,000 messages (Redis). The rest was left out.',
-    cure: 'Does a node answer late? `lumesh members` has the round trips.',
+    what: 'Messages were dropped because more than 1 MB (Centrifugo) or 1,000 messages (Redis) arrived before a subscription was confirmed.',
+    cure: 'Check the round-trip times with `lumesh members`.',
   },
   history_bytes: {
-    what: 'All kept messages together would have had more than `historyBytes`: the channels that were longest without a message lost theirs, and who comes back to them is told that it missed something.',
-    cure: 'Raise it, or keep fewer messages of each channel (`history.0.size`).',
+    what: 'History exceeded `historyBytes`, so the least recently written channels lost their messages. Clients cannot recover those messages.',
+    cure: 'Raise `historyBytes`, or lower `history[].size`.',
   },
   waiting_bytes: {
-    what: 'More than `maxBufferedBytes` waited for all clients together; those for whom most waited were cut off.',
-    cure: 'Look at who does not read, or give the node more memory.',
+    what: 'All send buffers together exceeded `maxBufferedBytes`, so the connections with the largest buffers were closed.',
+    cure: 'Find the slow readers, or add memory.',
   },
   unfinished: {
-    what: 'More than `maxBufferedBytes` had come of requests and messages that were not whole, or that scripts did not take; those that had begun first were refused.',
-    cure: 'Look at who stops half way, and at what scripts wait for, or give the node more memory.',
+    what: 'Partial requests and unprocessed messages together exceeded `maxBufferedBytes`, so the oldest were rejected.',
+    cure: 'Find stalled senders or slow Lua callbacks, or add memory.',
   },
   too_many_calls: {
-    what: 'Calls of a back end were refused: over `api.requestsPerSecond`, or on one connection over `api.connectionRequestsPerSecond`.',
-    cure: 'Raise the limit, or look at that back end.',
+    what: 'API calls were rejected because they exceeded `api.requestsPerSecond` or `api.connectionRequestsPerSecond`.',
+    cure: 'Raise the limit, or reduce the backend’s request rate.',
   },
   slow_back_end: {
-    what: 'A back end did not read what it asked for and was closed.',
+    what: 'A backend was disconnected because it read its responses or messages too slowly.',
     cure: 'Read faster, or use several connections.',
   },
   silent_back_end: {
-    what: 'A back end did not answer pings, or did not end a request that it had begun, and was closed.',
-    cure: 'Its network is gone, or it stands still.',
+    what: 'A backend was disconnected because it did not answer pings or did not finish a request.',
+    cure: 'Check the backend’s process and network.',
   },
   unanswered: {
-    what: 'A client went on sending beyond `maxBackpressureBytes` (Centrifugo over HTTP: 1 MB) while nothing of it was taken, or sent 40,000 messages at once, and was closed.',
-    cure: 'Look at that client.',
+    what: 'A client was disconnected because its unprocessed input exceeded `maxBackpressureBytes` (1 MB for Centrifugo over HTTP) or 40,000 messages.',
+    cure: 'Make the client wait for replies before it sends more.',
   },
   control_frames: {
-    what: 'A WebSocket client sent more than 1,000 pings and pongs within a tenth of `idleTimeoutSeconds`, and was closed with 1008.',
-    cure: 'Look at that client.',
+    what: 'A WebSocket client was closed with code 1008 because it sent more than 1,000 pings and pongs within 10% of `idleTimeoutSeconds`.',
+    cure: 'Reduce the client’s ping rate.',
   },
   unsent: {
-    what: 'A client was gone while bytes for it still waited here: messages counted as success that it did not get.',
-    cure: 'See [what success means](#what-success-means).',
+    what: 'A client disconnected with buffered messages that were already counted as delivered.',
+    cure: 'Enable history so that clients can recover missed messages.',
     routine: true,
   },
   closed: {
-    what: 'A message was for a client that is being closed.',
-    cure: 'Nothing: it has gone.',
+    what: 'A message was addressed to a connection that was closing.',
+    cure: 'No action is needed.',
     routine: true,
   },
   idle_timeout: {
-    what: 'A client was silent for `idleTimeoutSeconds` and was closed.',
-    cure: 'Nothing; if clients should stay, let them send pings.',
+    what: 'A client was disconnected because it sent nothing for `idleTimeoutSeconds`.',
+    cure: 'Send pings from clients that should stay connected.',
     routine: true,
   },
   handshake_timeout: {
-    what: 'A script did not answer `on_handshake` in time.',
-    cure: 'Look at what it waits for.',
+    what: 'A handshake timed out because `on_handshake` did not return in time.',
+    cure: 'Check the services that `on_handshake` calls.',
   },
   protocol_error: {
-    what: 'A client broke the protocol of its port, or the `protocol_input` of a script refused what it sent, and it was closed.',
-    cure: 'Look at that client.',
+    what: 'A client was disconnected because it violated the protocol or `protocol_input` rejected its data.',
+    cure: 'Check that the client uses this listener’s protocol.',
   },
   invalid_utf8: {
-    what: 'A client sent text that is no UTF-8 and was closed.',
-    cure: 'Let it send binary messages.',
+    what: 'A client was disconnected because it sent a text message with invalid UTF-8.',
+    cure: 'Send binary data in binary messages.',
   },
   too_large: {
-    what: 'A client sent more than `maxPayloadBytes` and was closed.',
-    cure: 'Raise the bound, or look at the client.',
+    what: 'A client was disconnected because a message exceeded `maxPayloadBytes`.',
+    cure: 'Raise `maxPayloadBytes`, or send smaller messages.',
   },
   packet_too_large: {
-    what: 'A TCP client sent a packet of more than `maxPayloadBytes` and was closed.',
-    cure: 'Raise the bound, or look at the client.',
+    what: 'A TCP client was disconnected because a packet exceeded `maxPayloadBytes`.',
+    cure: 'Raise `maxPayloadBytes`, or send smaller packets.',
   },
   encode_failed: {
-    what: 'The `protocol_encode` of a script gave nothing for a message.',
-    cure: 'The log has its error.',
+    what: 'A message was dropped because `protocol_encode` returned no data.',
+    cure: 'Fix the script error shown in the log.',
   },
   on_publish_failed: {
-    what: 'The `on_publish` of a script failed, so those who asked for positions did not get a message.',
-    cure: 'The log has its error.',
+    what: '`on_publish` failed, so subscribers that requested positions missed a message.',
+    cure: 'Fix the script error shown in the log.',
   },
   binary_event: {
-    what: 'A binary message was on a channel that somebody follows as server-sent events, which are text.',
-    cure: 'Publish text there, or base64.',
+    what: 'A binary message was not delivered to a server-sent events subscriber, which can receive only text.',
+    cure: 'Publish text or base64 to this channel.',
   },
   origin: {
-    what: 'A web page that is not in `origins` wanted to connect.',
-    cure: 'Add its origin, if it is yours.',
+    what: 'A connection was rejected because its origin is not in `origins`.',
+    cure: 'Add the origin to `origins` if you trust it.',
   },
   head_too_large: {
-    what: 'An upgrade request had more than `maxHeaderBytes`.',
-    cure: 'Raise the bound; large cookies are the usual cause.',
+    what: 'An upgrade request was rejected because its headers exceeded `maxHeaderBytes`.',
+    cure: 'Raise `maxHeaderBytes`; large cookies are the usual cause.',
   },
   proxy_header: {
-    what: 'A trusted proxy sent a broken PROXY header.',
-    cure: 'The log names it.',
+    what: 'A trusted proxy sent an invalid PROXY header.',
+    cure: 'Check the PROXY protocol settings of the proxy.',
   },
   connection_limit: {
-    what: 'A connection was refused: `maxConnections` were there.',
-    cure: 'Raise it, or add nodes.',
+    what: 'A connection was rejected because the listener reached `maxConnections`.',
+    cure: 'Raise `maxConnections`, or add nodes.',
   },
   too_many_connections: {
-    what: 'A client of the Redis door was refused: `api.maxConnections` were there.',
-    cure: 'Raise it, or look at who connects.',
+    what: 'A Redis connection was rejected because the listener reached `api.maxConnections`.',
+    cure: 'Raise `api.maxConnections`, or look for leaked connections.',
   },
   no_descriptors: {
-    what: 'The process had no file descriptors left; its ports for clients were closed until it had (counted once per burst).',
+    what: 'The process ran out of file descriptors and paused its client listeners (counted once per burst).',
     cure: 'Raise `ulimit -n` (LimitNOFILE), or lower `maxConnections`.',
   },
   pending_messages: {
-    what: 'A client that kept sending while its callback waited was closed.',
-    cure: 'Look at what the script waits for, and at `lua.pendingMessages`.',
+    what: 'A client was disconnected because it kept sending while its Lua callback was suspended.',
+    cure: 'Speed up the callback, or raise `lua.pendingMessages`.',
   },
   too_many_subscriptions: {
-    what: 'A connection wanted more than `maxSubscriptions` channels and patterns.',
-    cure: 'Raise it, or look at the script.',
+    what: 'A subscription was rejected because the connection reached `maxSubscriptions`.',
+    cure: 'Raise `maxSubscriptions`, or unsubscribe from unused channels.',
   },
   too_many_patterns: {
-    what: 'Clients wanted more patterns than one connection, or this node (`cluster.maxPatterns`), may have.',
-    cure: 'Raise it, or look at the script.',
+    what: 'A pattern subscription was rejected because the connection reached `maxPatterns` or the node reached `cluster.maxPatterns`.',
+    cure: 'Raise the limit, or use fewer patterns.',
   },
   presence_too_large: {
     what: 'A client is listed in presence without its `info`, because `info` is over 1 KB, `user` is over 255 bytes, or one of them is invalid Unicode. An invalid `user` is omitted too.',
     cure: 'Shorten the `info` or `user` that the token, proxy or script sets.',
   },
   too_many_channels: {
-    what: 'Clients of this node wanted more channels than there is memory for: a quarter of what V8 may use.',
-    cure: 'Who has so many? Lower `maxSubscriptions`, give the node more memory, or spread its clients over more nodes.',
+    what: 'A subscription was rejected because subscriptions already fill 25% of the V8 heap.',
+    cure: 'Lower `maxSubscriptions`, or add memory or nodes.',
   },
   queue_full: {
-    what: '`mix.queue.push` failed: the topic has `lua.queue.topicSize` values.',
-    cure: 'Is a consumer running? `queue_age_seconds` says since when not.',
+    what: '`mix.queue.push` failed because the topic reached `lua.queue.topicSize`.',
+    cure: 'Check that a consumer is running; `lumesh_queue_age_seconds` shows the age of the oldest value.',
   },
   queue_topics: {
-    what: '`mix.queue.push` failed: there are `lua.queue.maxTopics` topics.',
-    cure: 'Does a script make up names of topics?',
+    what: '`mix.queue.push` failed because the node reached `lua.queue.maxTopics`.',
+    cure: 'Use a fixed set of topic names.',
   },
   queue_bytes: {
-    what: '`mix.queue.push` failed: all topics together keep `lua.queue.maxBytes`.',
-    cure: 'Is a consumer running, and does it acknowledge?',
+    what: '`mix.queue.push` failed because the queue reached `lua.queue.maxBytes`.',
+    cure: 'Check that consumers are running and acknowledge their values.',
   },
   context_full: {
-    what: 'A context would have had more than `lua.contextBytes`.',
-    cure: 'What does the script, or a back end, keep there?',
+    what: 'A context update was rejected because the context would exceed `lua.contextBytes`.',
+    cure: 'Store less in the context, or raise `lua.contextBytes`.',
   },
   redis_full: {
-    what: 'Scripts asked a Redis for more than `maxPending` at once.',
-    cure: 'Is that server slow? Its calls are waiting.',
+    what: 'A script’s Redis command was rejected because pending commands reached `lua.redis[].maxPending`.',
+    cure: 'Check the Redis server’s latency.',
   },
   http_full: {
-    what: 'Scripts had more than `maxPending` HTTP requests at once.',
-    cure: 'Is that server slow? Its calls are waiting.',
+    what: 'A script’s HTTP request was rejected because pending requests reached `lua.http.maxPending`.',
+    cure: 'Check the HTTP server’s latency.',
   },
   peer_queue_full: {
-    what: 'More than `cluster.queueBytes` or `cluster.queueFrames` would have waited for a peer, and messages were not sent to it.',
-    cure: 'The link or the peer is overloaded: `lumesh members` shows which.',
+    what: 'Messages to a peer were dropped because its queue reached `cluster.queueBytes` or `cluster.queueFrames`.',
+    cure: 'Find the overloaded link or node with `lumesh members`.',
   },
   peer_denied: {
-    what: 'Two nodes refused each other: their cluster names, secrets or protocols differ, a certificate is not accepted, or both have one `node.id`.',
-    cure: 'The log names it.',
+    what: 'A peer connection was rejected because of a mismatched cluster name, secret or protocol, an untrusted certificate, or a duplicate `node.id`.',
+    cure: 'Compare the `cluster` settings and `node.id` of both nodes.',
   },
   peer_openings: {
-    what: 'Too many connections to the peers’ port at once that had not become links.',
-    cure: 'Something else talks to `cluster.port`.',
+    what: 'A connection to the peer port was rejected because too many handshakes were incomplete.',
+    cure: 'Block other programs from connecting to `cluster.port`.',
   },
   peer_silent: {
-    what: 'A connection to the peers’ port that never became a link.',
-    cure: 'Something else talks to `cluster.port`.',
+    what: 'A connection to the peer port never completed the handshake.',
+    cure: 'Block other programs from connecting to `cluster.port`.',
   },
   frame_too_large: {
-    what: 'A frame between nodes over `cluster.maxFrameBytes`.',
-    cure: 'Is the setting the same on all nodes?',
+    what: 'A frame between nodes exceeded `cluster.maxFrameBytes`.',
+    cure: 'Use the same `cluster.maxFrameBytes` on all nodes.',
   },
   malformed_batch: {
-    what: 'A peer sent what this node does not understand.',
-    cure: 'Are their versions neighbours?',
+    what: 'A peer sent data that this node cannot decode.',
+    cure: 'Check that the nodes run compatible versions.',
   },
 };

@@ -1,34 +1,34 @@
 /**
- * What happens to a mesh that its operator wants to know afterwards. Names and words only: a line of the log that carries one of
- * them as its field `event` is kept by the node besides being written (node/admin/event-log.ts), for `/v1/events` and the console.
+ * The names and descriptions of operational events. node/admin/event-log.ts retains log lines that have one of these
+ * names in their `event` field, for `/v1/events` and the console.
  */
 export const EVENTS = {
-  ready: 'The node is ready: it takes clients.',
+  ready: 'This node started accepting clients.',
   bootstrapped: 'The node started a new cluster because its seeds refused the connection.',
-  leaving: 'The node leaves the mesh politely.',
-  joined: 'A node has become a member.',
-  suspected: 'A member does not answer; it has some time to do so.',
-  cleared: 'A suspected member has answered.',
-  dead: 'A member was given up: it did not answer in time.',
-  left: 'A member has left politely.',
-  detour: 'This node and a member do not reach each other; their messages go through another one.',
-  moved: 'The address that others are told of this node is none of its machine any more: restart the node.',
-  replaced: 'A member came back as a new process before its end was known.',
-  gap: 'Messages may have been missed; scripts were told (on_gap).',
-  limit: 'Something was given up because of a bound or a fault; the reason says which.',
+  leaving: 'This node started a graceful shutdown.',
+  joined: 'A node joined the cluster.',
+  suspected: 'A member stopped responding.',
+  cleared: 'A suspected member responded again.',
+  dead: 'A suspected member timed out and was removed.',
+  left: 'A member left gracefully.',
+  detour: 'A member is reachable only through another node.',
+  moved: 'This node’s advertised address no longer belongs to its machine; restart the node.',
+  replaced: 'A member restarted before its failure was detected.',
+  gap: 'Messages may have been lost, and subscribers were notified (on_gap).',
+  limit: 'A message, request or connection was dropped; the reason field has the cause.',
   stalled:
-    'The process stood still for more than a second; the CPU time says whether it was busy or did not get to run.',
-  script_failed: 'A callback of a script ended with an error.',
-  webhook_failed: 'A webhook did not take what it was told.',
-  rules_differ: 'Members have different rules of history: nothing is recovered until they are the same.',
-  scripts_reloaded: 'Changed scripts have taken over.',
-  scripts_refused: 'Changed scripts do not load; the running ones stay.',
-  certificate_replaced: 'New certificates hold for new connections.',
-  certificate_refused: 'Changed certificates cannot be used; the old ones stay.',
-  certificate_ends: 'A certificate in use has ended, or does so within a week.',
-  settings_changed: 'A changed configuration was taken over.',
-  settings_refused: 'A changed configuration cannot be used; the running one stays.',
-  wrong_login: 'Somebody gave a wrong name or password to the API, or wanted what their deps do not allow.',
+    'The process stalled for more than a second; the logged CPU time shows whether it was busy or paused.',
+  script_failed: 'A Lua callback raised an error.',
+  webhook_failed: 'A webhook request failed.',
+  rules_differ: 'Members have different history settings, which disables recovery until they match.',
+  scripts_reloaded: 'Changed scripts were loaded.',
+  scripts_refused: 'Changed scripts failed to load, and the previous version keeps running.',
+  certificate_replaced: 'New certificates were loaded for new connections.',
+  certificate_refused: 'Changed certificates are invalid, and the previous ones stay in use.',
+  certificate_ends: 'A certificate has expired or expires within a week.',
+  settings_changed: 'The configuration was reloaded.',
+  settings_refused: 'The changed configuration is invalid, and the previous one stays in use.',
+  wrong_login: 'An API request had wrong credentials or lacked the required role.',
 } as const;
 
 export type EventName = keyof typeof EVENTS;

@@ -1,130 +1,179 @@
-/** Who the node is. */
+/** The node's identity. */
 export interface NodeIdentity {
-  /** Stable across restarts, unique in the mesh. */
+  /** Unique in the cluster and stable across restarts. */
   readonly nodeId: string;
-  /** host:port that peers dial. */
+  /** The host:port that peers dial. */
   readonly address: string;
-  /** host:port of the HTTP API, for people and tools; may be empty. */
+  /** The host:port of the HTTP API, for operators and tools. May be empty. */
   readonly api: string;
   readonly version: string;
   /** The protocol features that the node announces. Defaults to all of features.ts; an empty list behaves like release 0.1.0. */
   readonly features?: readonly string[];
 }
 
-/** The numbers of the mesh. */
+/** The timeouts and limits of the core. */
 export interface Tuning {
-  /** Timings of failure detection (membership/timing-profiles.ts): local finds a silent host in 3 s, lan in 10 s, wan tolerates slow links. */
+  /**
+   * The failure detection timings (membership/timing-profiles.ts). `local` detects a silent host in 3 s and `lan` in 10
+   * s; `wan` tolerates slow links.
+   */
   readonly profile: 'local' | 'lan' | 'wan';
-  /** Up to so many members, each owns every channel. Higher: more memory and traffic per node; lower: look-ups on cold channels. Same on all nodes. */
+  /**
+   * Up to this cluster size, every member owns every channel. Higher values cost memory and traffic, and lower values
+   * cause lookups on cold channels. Must be equal on all nodes.
+   */
   readonly replicateAllUpTo: number;
-  /** Owners of a channel in a larger mesh. Higher: more acknowledgements per subscribe; lower: fewer crashes survived without flooding. Same on all nodes. */
+  /**
+   * The number of owners per channel in a larger cluster. More owners mean more acknowledgements per subscribe, and
+   * more crashes survived without flooding. Must be equal on all nodes.
+   */
   readonly replicas: number;
 
-  /** Whether this node may begin a mesh alone: when every seed refused the connection (auto), also when seeds do not answer (always), never. */
+  /**
+   * When this node may start a new cluster: if every seed refuses the connection (`auto`), also if seeds do not respond
+   * (`always`), or `never`.
+   */
   readonly beginAlone: 'auto' | 'always' | 'never';
-  /** Seeds that all refused for so long leave the node alone in a mesh of its own. Lower: two nodes started together may each begin alone. */
+  /**
+   * How long all seeds must refuse connections before this node starts a new cluster. If it is too low, nodes that
+   * start together may form separate clusters.
+   */
   readonly seedsRefusedMs: number;
-  /** So long nodes that are all joining wait for a seed that does not answer, before they begin a mesh together. Lower: more meshes begin split. */
+  /**
+   * How long a group of joining nodes waits for an unresponsive seed before it starts a cluster. Lower values make a
+   * split start more likely.
+   */
   readonly seedsUnreachableMs: number;
-  /** First pause before a failed dial is tried again; doubles up to `redialMaxMs`, with jitter. Lower: more dials at dead hosts. */
+  /** The first delay before a failed dial is retried. It doubles up to `redialMaxMs`, with jitter. */
   readonly redialMinMs: number;
   readonly redialMaxMs: number;
-  /** A link whose handshake is not done by then is closed. Lower: slow hosts never join. */
+  /** The handshake timeout of a peer link. If it is too low, slow hosts can never join. */
   readonly handshakeMs: number;
-  /** One dead member or seed is dialed again every so often, and seeds' names are looked up. Default: the profile's. */
+  /**
+   * The intervals for redialing one dead member or seed, and for resolving seed names. They default to the profile's
+   * values.
+   */
   readonly healMs: number;
   readonly lookUpMs: number;
-  /** How long a member waits to be dialed, or to dial, before it asks a third one to relay (rule 15). */
+  /** How long two members may be disconnected before they relay through a third (rule 15). */
   readonly relayAfterMs: number;
 
   /**
-   * A view change is announced to every member; the next announcement waits members / this seconds after the last one, so
-   * that a burst of joins is few rounds. Lower: less traffic in bursts, later subscribes.
+   * Paces view announcements. The next round waits (members / this value) seconds, so a burst of joins takes few
+   * rounds. Lower values reduce traffic but delay subscribes.
    */
   readonly announcementsPerSecond: number;
-  /** Registrations gather for so long before they leave (rule 4). Higher: fewer frames and slower subscribes. */
+  /** How long registrations are batched (rule 4). Higher values mean fewer frames and slower subscribes. */
   readonly registerBatchMs: number;
-  /** Interest outlives its last subscriber by so long, so that churn costs nothing (rule 4); of the last 100,000 channels. Higher: more stray messages. */
+  /**
+   * How long interest stays registered after the last unsubscribe, for up to 100,000 channels (rule 4). Higher values
+   * make churn cheaper but cause more unneeded messages.
+   */
   readonly lingerMs: number;
   /** A subscribe (rule 5) or a history read fails after this time. The default outlasts the profile's failure detection. */
   readonly subscribeTimeoutMs: number;
-  /** Memory for the channels that have a local subscriber, and for its subscriptions, about; one more is refused with `node_limit`. */
+  /** The approximate memory limit for local channels and subscriptions. Further subscribes fail with `node_limit`. */
   readonly subscriptionBytes: number;
   /**
-   * Patterns that may have a local subscriber at once; one more is refused with `node_limit`. Higher: more to tell each new
-   * peer, and more to compare with every publish of the mesh for those that begin alike.
+   * The maximum number of patterns with a local subscriber. Further patterns fail with `node_limit`. Each pattern is
+   * sent to every peer and compared with every publish that shares its prefix.
    */
   readonly maxPatterns: number;
-  /** Channels looked at in one turn after a view change. Higher: settles sooner, blocks the event loop longer. */
+  /**
+   * The number of channels processed per event-loop iteration after a view change. Higher values converge sooner but
+   * block the event loop longer.
+   */
   readonly walkChannels: number;
 
-  /** A publish whose nodes have not all answered by then is incomplete (rule 13). */
+  /** A publish is incomplete if a recipient has not acknowledged it within this time (rule 13). */
   readonly publishTimeoutMs: number;
-  /** Publishes that may wait for one channel's look-up; one more is refused. */
+  /** The maximum number of publishes that wait for one channel's lookup. Further publishes are rejected. */
   readonly lookupQueue: number;
-  /** Publishes that may wait for look-ups of all channels; one more is refused. */
+  /** The same limit for all channels together. */
   readonly lookupQueueTotal: number;
-  /** The second owner is asked after this, and the look-up given up after that (rule 17). */
+  /** The delay before a lookup is also sent to the second owner, and the lookup timeout (rule 17). */
   readonly lookupHedgeMs: number;
   readonly lookupGiveUpMs: number;
-  /** Whole-view sends per second, and how many may come at once (rule 17). Higher: more traffic while the view is in doubt. */
+  /** The rate and burst limits for floods (rule 17). Higher values allow more traffic while views disagree. */
   readonly floodsPerSecond: number;
   readonly floodBurst: number;
-  /** From so many publishes per second on, a channel's publisher asks for a lease (rule 9). */
+  /** A publisher requests a lease once a channel reaches this many publishes per second (rule 9). */
   readonly leaseFromPerSecond: number;
-  /** Time a publisher keeps an owner's answer (rule 9). Higher: fewer look-ups, later acknowledgement when a holder dies. */
+  /** The lease duration (rule 9). Higher values mean fewer lookups, but delay subscribes longer when a holder dies. */
   readonly leaseMs: number;
-  /** An owner waits that much longer than the holder keeps: ten percent of clock drift and this. */
+  /** An owner honors a lease for its duration plus 10% for clock drift plus this margin. */
   readonly leaseGraceMs: number;
-  /** Lease records an owner keeps, and leases a publisher holds; beyond it questions are answered without lease. */
+  /** The maximum number of leases granted, and of leases held. Above it, lookups are answered without a lease. */
   readonly maxLeases: number;
 
-  /** Bound of what waits for one peer or is not acknowledged by it (rule 14). Beyond it, messages to that peer are refused. */
+  /**
+   * The limits for messages queued for one peer or unacknowledged by it. Further messages to that peer are dropped
+   * (rule 14).
+   */
   readonly queueBytes: number;
   readonly queueFrames: number;
-  /** A lane that takes nothing for so long closes the session (rule 14). */
+  /** A session is closed if one of its lanes is blocked for this long (rule 14). */
   readonly stalledMs: number;
-  /** How often stalled lanes and the join gate's patience are looked at. */
+  /** The interval for checking stalled lanes and the join gate's timeouts. */
   readonly watchMs: number;
-  /** Time for a lost session to come back before its unsent messages are given up (rule 16). */
+  /** How long unsent messages are retained for a lost session to resume (rule 16). */
   readonly resumeMs: number;
 
-  /** A request to another node fails when it is not answered by then. */
+  /** The timeout of a request to another node. */
   readonly askTimeoutMs: number;
-  /** Requests to one peer that may wait for an answer; one more fails. */
+  /** The maximum number of pending requests to one peer. Further requests fail. */
   readonly maxAsks: number;
-  /** One peer is sent a canary every so often, each in turn; a new session at once. Lower: fresher round trips for people, more wakes at rest. */
+  /**
+   * The interval between canaries, which go to each peer in turn. A new session gets one immediately. Lower values give
+   * fresher round-trip times but wake an idle process more often.
+   */
   readonly canaryEveryMs: number;
-  /** The longest a leave waits for the others at each of its steps (rule 18). */
+  /** The timeout of each step of a graceful leave (rule 18). */
   readonly leaveStepMs: number;
 
-  /** Bytes of history of a node, all copies together; beyond it the streams that were longest without a message lose their entries. */
+  /**
+   * The memory limit for all history replicas on a node. Above it, the least recently written streams lose their
+   * entries.
+   */
   readonly historyBytes: number;
   /**
-   * So many entries of the last two `publishTimeoutMs` stay where the channel's rule keeps fewer and half of `historyBytes` is free. Higher: fewer
-   * messages that come twice, or are missed, on a busy channel that gets another sequencer.
+   * Retains up to this many entries from the last two `publishTimeoutMs`, even if the channel's policy retains fewer,
+   * while half of `historyBytes` is free. This reduces duplicated and missed messages when a busy channel changes its
+   * leader.
    */
   readonly historyRecent: number;
-  /** Positions of a channel without messages are remembered so long. Higher: memory for channels that nobody uses. */
+  /** How long the position of a channel without messages is retained. Higher values use memory for unused channels. */
   readonly historyMetaTtlMs: number;
-  /** A stream that is used again within that time stays awake (history/storage/idle-streams.ts). Higher: more memory, less work for channels that are used now and then. */
+  /**
+   * A stream is packed after it has been idle for this long (history/storage/idle-streams.ts). Higher values use more
+   * memory and less CPU.
+   */
   readonly historyAwakeMs: number;
-  /** One that has slept for so long is compressed (history/storage/log.ts). Higher: the same. */
+  /** A packed stream is compressed after this long (history/storage/log.ts). The trade-off is the same. */
   readonly historyCompressMs: number;
-  /** Publishes on channels with history that may wait for their sequencer at the publishing node, and their bytes. */
+  /** The limits, in messages and bytes, for publishes that wait on the publishing node for a channel's leader. */
   readonly historyQueue: number;
   readonly historyQueueBytes: number;
-  /** Messages, and their bytes, that are held for one channel while a hole is read or a subscriber recovers. */
+  /** The limits, in messages and bytes, for one channel's buffer during a backfill or a recovery. */
   readonly historyHeld: number;
   readonly historyHeldBytes: number;
-  /** Whole copies that may be under way to one keeper. Higher: a rejoined node is whole sooner, and its link busier. */
+  /**
+   * The maximum number of concurrent full syncs to one replica. Higher values restore a node sooner but load its link
+   * more.
+   */
   readonly historyCopies: number;
 
-  /** A client with a user that goes counts as there for so long, in case that user comes back; 0: it does not. */
+  /**
+   * How long a disconnected client with a user ID stays listed, in case that user reconnects. 0 disables the grace
+   * period.
+   */
   readonly presenceGraceMs: number;
-  /** With more members than that on a channel, single changes are sent to nobody. Higher: more traffic, members times changes. */
+  /**
+   * Presence events are suppressed on channels with more members than this, because their traffic grows with members
+   * times changes.
+   */
   readonly presenceChangesUpTo: number;
-  /** Members in one answer to who is there. */
+  /** The maximum number of members in a presence response. */
   readonly presenceListed: number;
 
   /** How long an idempotency key suppresses further publishes with that key. */
@@ -190,20 +239,20 @@ export const DEFAULTS: Tuning = {
   idempotencyBytes: 67_108_864,
 };
 
-/** One entry of the configuration's `history`. */
+/** One entry of the `history` setting. */
 export interface HistoryRule {
-  /** Patterns of channels (core/pattern.ts). */
+  /** Channel patterns (core/pattern.ts). */
   readonly channels: readonly string[];
-  /** Entries kept of a channel; 0: none, the rule is for presence alone. */
+  /** The number of entries retained per channel. 0 is for policies that only enable presence. */
   readonly size: number;
   readonly ttlMs: number;
-  /** The mesh knows who is on these channels. */
+  /** Enables presence on these channels. */
   readonly presence?: boolean;
 }
 
 export interface MeshOptions {
   readonly node: NodeIdentity;
   readonly tuning?: Partial<Tuning>;
-  /** Channels with a history (docs/history.md); none without. */
+  /** The history policies. Without any, no channel has history. */
   readonly history?: readonly HistoryRule[];
 }

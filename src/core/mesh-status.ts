@@ -1,10 +1,10 @@
-/** What a Mesh says about itself to people and tools: shapes only. */
+/** The types in which a Mesh reports its state to operators and tools. */
 
 import type { MemberRecord } from './frames/index.js';
 
 export type Phase = 'joining' | 'ready' | 'leaving' | 'left';
 
-/** One other member, as this node sees it. Times in milliseconds. */
+/** This node's view of another member. Times are in milliseconds. */
 export interface PeerReport {
   readonly nodeId: string;
   readonly boot: number;
@@ -13,23 +13,26 @@ export interface PeerReport {
   readonly address: string;
   readonly api: string;
   readonly version: string;
-  /** True while there is a session with it; `relayedBy` names the third node when it runs through one (rule 15). */
+  /** True while a session is open. If it is relayed, `relayedBy` names the third node (rule 15). */
   readonly connected: boolean;
   readonly relayedBy: string | null;
-  /** False while it was never met: no publish goes there. */
+  /** False until the first session with the member. No publishes are routed to it before then. */
   readonly mayBeOwed: boolean;
-  /** Of the last canary; null before the first echo. */
+  /** The round-trip time of the last canary, or null before the first echo. */
   readonly roundTripMs: number | null;
-  /** Since the last canary echo; null before the first. */
+  /** The time since the last canary echo, or null before the first. */
   readonly lastCanaryMs: number | null;
-  /** Messages that wait for it or are not acknowledged by it. */
+  /** The messages that are queued for the member or unacknowledged by it. */
   readonly queueBytes: number;
   readonly queueFrames: number;
-  /** Messages that it did not get because its queue was full or it was out of reach for too long, since it is known. */
+  /** The number of messages dropped because the member's queue was full or it was unreachable for too long. */
   readonly dropped: number;
-  /** The view that it announced; empty before the first announcement. */
+  /** The digest of the member's announced view, or empty before its first announcement. */
   readonly announcedDigest: string;
-  /** It acknowledged this node's present view (rule 3), and it sent all its interest for it (rule 2). */
+  /**
+   * Whether the member acknowledged this node's current view (rule 3), and sent all its registrations for that view
+   * (rule 2).
+   */
   readonly settled: boolean;
   readonly synced: boolean;
 }
@@ -37,9 +40,9 @@ export interface PeerReport {
 /** A member that is dead or has left. */
 export interface DepartedMember {
   readonly member: MemberRecord;
-  /** Since this node learned of it. */
+  /** The time since this node learned of the departure. */
   readonly endedMs: number;
-  /** For people. */
+  /** A human-readable cause. */
   readonly why: string;
 }
 
@@ -52,40 +55,42 @@ export type RouteReason =
   | 'no sync mark'
   | 'no owner answered';
 
-/** Where a publish goes, and why to each. */
+/** The recipients of a publish, each with the reason for including it. */
 export type Route = readonly { readonly nodeId: string; readonly why: RouteReason }[];
 
-/** How a publish on a channel would go now, as far as one node knows by itself. */
+/** How a publish to a channel would be routed now, based on one node's local state. */
 export interface ChannelExplanation {
   readonly channel: string;
-  /** The view in which it says so. */
+  /** The digest of the view that this explanation is based on. */
   readonly digest: string;
-  /** Subscriptions here that a message would be handed to: of the channel, and of patterns. */
+  /** The number of local channel and pattern subscriptions that would receive a message. */
   readonly subscribers: number;
-  /** Patterns of any node that the channel matches. */
+  /** The patterns on any node that match the channel. */
   readonly patterns: readonly string[];
-  /** It counts as interested: it has subscribers, or had some lately (rule 4). */
+  /** True if this node has subscribers or its interest is still lingering (rule 4). */
   readonly interested: boolean;
   readonly owners: readonly string[];
   readonly route: Route;
-  /** A publish now would first ask an owner, whose rows the route lacks. */
+  /** True if a publish would first send a lookup. `route` then lacks the nodes that the owner would return. */
   readonly lookup: boolean;
 }
 
 export interface MeshCounts {
-  /** Channels and patterns with a local subscriber, subscriptions of both, and both as far as interest is still registered. */
+  /**
+   * The channels and patterns with a local subscriber, their subscriptions, and the number with registered interest.
+   */
   readonly channels: number;
   readonly patterns: number;
   readonly subscriptions: number;
   readonly interest: number;
-  /** (channel, node) rows that this node keeps as an owner. */
+  /** The number of (channel, node) entries that this node stores as an owner. */
   readonly directory: number;
-  /** Leases granted to others and held from others; look-ups and publishes that wait now. */
+  /** The leases granted and held, the pending lookups, and the publishes waiting for them. */
   readonly leasesGranted: number;
   readonly leasesHeld: number;
   readonly lookups: number;
   readonly publishesWaiting: number;
-  /** Subscribes that wait for the mesh. */
+  /** The number of subscribes waiting for confirmation. */
   readonly subscribesWaiting: number;
   readonly tombstones: number;
 }

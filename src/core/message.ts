@@ -1,102 +1,120 @@
-/** What a publish carries, from the edge it entered by to the subscriber that gets it. */
+/** The types of messages, and the options and results of publishing and subscribing. */
 
-/** A payload under way on a channel. `data` belongs to the message: whoever builds one copies bytes that are only lent. */
+/** A published message. It owns `data`, so the creator must copy borrowed bytes. */
 export interface Message {
   readonly channel: string;
   readonly data: Uint8Array;
-  /** True for a binary WebSocket frame, false for text (the bytes are UTF-8 then, as the publisher promised). */
+  /** True for binary data. If false, the publisher guarantees that `data` is UTF-8 text. */
   readonly binary: boolean;
-  /** Where it stands on a channel with history; on others there is none. */
+  /** The message's position. Set only on channels with history. */
   readonly position?: Position;
-  /** What edges tell each other beside the payload; nobody in between looks at it. Missing or empty: nothing, as for nearly all messages. */
+  /** Metadata that adapters pass along with the payload. The core does not read it. Usually absent or empty. */
   readonly headers?: string;
 }
 
-/** What counts where the bytes of messages are bounded. */
+/** Returns the size that a message counts toward byte limits. */
 export function bytesOf({ data, headers }: Pick<Message, 'data' | 'headers'>): number {
   return headers ? data.length + headers.length : data.length;
 }
 
-/** A place on a channel with history (docs/history.md): everything up to that offset. */
+/** A position on a channel with history. It covers all messages up to and including `offset`. */
 export interface Position {
-  /** The sequencer's process and a counter; empty for a place that is told from the beginning or the end of the channel. */
+  /** The leader's instance ID and a counter. Empty for a position relative to the start or end of the channel. */
   readonly epoch: string;
-  /** From 1 on for messages; 0: before the first; below 0, without an epoch: so many of those that are kept before the end. */
+  /**
+   * Message offsets start at 1, and 0 is before the first message. Without an epoch, -n is before the last n retained
+   * messages.
+   */
   readonly offset: number;
 }
 
-/** From where on somebody wants a channel's messages. */
+/** The position after which a caller wants a channel's messages. */
 export interface Since extends Position {
   /**
-   * The epoch is one of the same history, perhaps not the one that wrote the offset: for clients that keep one epoch while offsets go
-   * on. Two sides of a partition that both wrote cannot be told apart by it.
+   * Accepts any epoch of the same history, not only the one that wrote the offset. This supports clients that store one
+   * epoch while offsets advance, but cannot distinguish two sides of a partition that both wrote.
    */
   readonly anyEpoch?: boolean;
 }
 
-/** The result of a publish over the mesh (docs/routing.md rule 13). */
+/** The result of a publish (rule 13 in docs/internals/routing.md). */
 export interface PublishResult {
-  /** Subscribers that got it; exact when `unconfirmed` is empty, else a lower bound. */
+  /** The number of subscribers that the message was delivered to. It is a lower bound unless `unconfirmed` is empty. */
   readonly success: number;
-  /** Subscribers that could not get it; an unconfirmed node adds its last known subscriber count, at least 1. */
+  /** The number of failed deliveries. Each unconfirmed node adds its last known subscriber count, or at least 1. */
   readonly fail: number;
-  /** Ids of the interested nodes that did not confirm in time. Empty: the counts are complete. */
+  /** The IDs of the recipient nodes that did not acknowledge in time. If it is empty, the counts are exact. */
   readonly unconfirmed: readonly string[];
-  /** On a channel with history: where it stands. Missing when it is not known to be kept; then `problem` says so. */
+  /**
+   * The message's position on a channel with history. If storage was not confirmed, it is absent and `problem` is set.
+   */
   readonly position?: Position;
-  /** On a channel with history: why it is not known to be kept. It may still come; to publish it again with the same key is safe. */
+  /**
+   * Why storage in the history was not confirmed. The message may still be delivered, and retrying with the same key is
+   * safe.
+   */
   readonly problem?: string;
-  /** On a channel with history: a message with that key was there already, at `position`; this one was not delivered. */
+  /**
+   * True if the idempotency key was seen before, so this message was not delivered. `position` is that of the original.
+   */
   readonly known?: boolean;
 }
 
-/** How to subscribe. */
+/** Options for `Mesh.subscribe`. */
 export interface SubscribeOptions {
-  /** Where the mesh does not answer in time, a subscription without its promise is better than none. */
+  /** If the cluster does not confirm in time, succeed without the delivery guarantee instead of failing. */
   readonly allowDegraded?: boolean;
-  /** On a channel with history: everything after that position comes as well, first (`SubscribeOutcome.history`). */
+  /** On a channel with history, first replay the messages after this position (`SubscribeOutcome.history`). */
   readonly since?: Since;
 }
 
-/** How a client's connection subscribes. */
+/** Options for subscribing a client connection. */
 export interface ClientSubscribeOptions {
-  /** On a channel with history: what came after it is given to the connection first, before `done` is called. */
+  /** On a channel with history, the messages after this position are sent to the connection before `done` is called. */
   readonly since?: Position;
-  /** It gets messages as the script's `on_publish` makes them, with their positions. */
+  /** Passes messages and their positions through the script's `on_publish`. */
   readonly positions?: boolean;
 }
 
-/** One step of a publish whose way is written down. */
+/** One step of a traced publish. */
 export interface TraceStep {
-  /** Since the publish began. */
+  /** The time since the publish began. */
   readonly ms: number;
-  /** `asked` an owner who is interested, which `answered`; `sent` to a node, which has `delivered`, or was `silent`. */
+  /**
+   * `asked` and `answered` are the start and end of a lookup. A node that the message was `sent` to has either
+   * `delivered` it or stayed `silent`.
+   */
   readonly what: 'asked' | 'answered' | 'sent' | 'delivered' | 'silent';
-  /** Null: whichever owner it was. */
+  /** Null for lookup steps, which any owner may handle. */
   readonly node: string | null;
-  /** Of `delivered`. */
+  /** The counts of a `delivered` step. */
   readonly success: number;
   readonly fail: number;
 }
 
-/** And how to publish. */
+/** Options for `Mesh.publish`. */
 export interface PublishOptions {
-  /** On a channel with history: a second publish with the same key, while the first is kept, is answered with its position and not delivered. */
+  /**
+   * The idempotency key. A repeated publish with the same key is not delivered, and returns the original's position if
+   * it has one.
+   */
   readonly key?: string;
-  /** Of the message. */
+  /** See `Message.headers`. */
   readonly headers?: string;
-  /** On a channel with history: whoever is there gets it, and it is not kept. */
+  /** Delivers to current subscribers without storing the message in the channel's history. */
   readonly skipHistory?: boolean;
   /**
    * Also sends the message to nodes with no known subscriber, so that it reaches subscriptions that are not confirmed yet. Deliveries
    * on those nodes are neither awaited nor counted. Channels with history are not affected.
    */
   readonly allNodes?: boolean;
-  /** Its way is written down here; not on a channel with history, where it is the sequencer's. */
+  /**
+   * Receives the trace of the publish. Channels with history are not traced, because their leader routes the message.
+   */
   readonly steps?: TraceStep[];
 }
 
-/** How a subscribe ended (docs/routing.md rule 5). `limit`: of the subscriber; `node_limit`: of the whole node. */
+/** The result of a subscribe (rule 5). `limit` is the subscriber's limit, and `node_limit` is the node's. */
 export type SubscribeOutcome =
   | { readonly ok: true; readonly degraded: boolean; readonly history?: RecoveryResult }
   | {
@@ -104,15 +122,20 @@ export type SubscribeOutcome =
       readonly reason: 'timeout' | 'not_ready' | 'leaving' | 'limit' | 'pattern_limit' | 'node_limit' | 'closed';
     };
 
-/** How a subscription to a channel with history begins. */
+/** The starting state of a subscription to a channel with history. */
 export interface RecoveryResult {
-  /** Live messages begin after it. Null: not known, because no sequencer answered in time. */
+  /** Live messages start after this position. Null if no leader responded in time. */
   readonly position: Position | null;
-  /** Every message since the asked position is in `replay` or comes live, once, in order. Null: no position was asked for. */
+  /**
+   * True if every message after the requested position is replayed or delivered live, once and in order. Null if no
+   * position was requested.
+   */
   readonly recovered: boolean | null;
-  /** Why it is not recovered. */
+  /** Why recovery failed. */
   readonly reason: RecoveryFailure | null;
-  /** To be handed to the subscriber before the call that brings this ends; live messages come after them. */
+  /**
+   * The missed messages. The callback must pass them to the subscriber before it returns, because live messages follow.
+   */
   readonly replay: readonly Message[];
   /** The number of missed messages that were passed to `ReplaySubscriber.replay` before `replay`. Absent if there were none. */
   readonly streamed?: number;
@@ -124,10 +147,15 @@ export interface RecoveryResult {
 }
 
 /**
- * Why a subscriber did not get everything since its position: `no_history`: the channel has none; `unknown_epoch`: the position is of
- * another channel, or the past cannot be proved; `future`: it is after the last message; `too_old`: entries since then are gone;
- * `rules_differ`: members have different rules of history; `held_too_much`: the subscriber stopped reading its replay; `unavailable`: no
- * sequencer answered in time; `subscribed`: the subscriber was on the channel already.
+ * Why a subscriber could not recover from its position:
+ * - `no_history`: the channel has no history.
+ * - `unknown_epoch`: the position belongs to another channel, or the history was reset.
+ * - `future`: the position is after the last message.
+ * - `too_old`: later entries are no longer retained.
+ * - `rules_differ`: members have different history settings.
+ * - `held_too_much`: the subscriber stopped reading its replay.
+ * - `unavailable`: no leader responded in time.
+ * - `subscribed`: the subscriber was already subscribed.
  */
 export type RecoveryFailure =
   | 'no_history'
@@ -139,39 +167,42 @@ export type RecoveryFailure =
   | 'unavailable'
   | 'subscribed';
 
-/** Why a channel's history did not answer. */
+/** Why a history request failed. */
 export type NotAnswered = 'no_history' | 'not_ready' | 'unavailable';
 
-/** What a channel's history answered. */
+/** The result of a history query. */
 export type HistoryOutcome =
   | {
       readonly ok: true;
-      /** The newest position. */
+      /** The channel's latest position. */
       readonly position: Position;
-      /** False with a reason: what was asked for since a position is not all there, and `messages` is empty. */
+      /**
+       * False if some messages after the requested position are unavailable. `reason` is then set and `messages` is
+       * empty.
+       */
       readonly recovered: boolean;
       readonly reason: RecoveryFailure | null;
-      /** Oldest first, or newest first where it was asked for. */
+      /** Oldest first, or newest first if the query set `reverse`. */
       readonly messages: readonly Message[];
     }
   | { readonly ok: false; readonly reason: NotAnswered };
 
-/** Who is on a channel. */
+/** The result of a presence query. */
 export type PresenceOutcome =
   | {
       readonly ok: true;
-      /** Where the hidden stream stood then: what is heard there after it is what has changed since. */
+      /** The position of the presence stream at the time of the list. Later entries are changes to it. */
       readonly position: Position;
-      /** Clients, and different users among them; all without a user count as one. */
+      /** The number of clients and of distinct users. All clients without a user ID count as one user. */
       readonly clients: number;
       readonly users: number;
       readonly members: readonly { readonly client: string; readonly user: string; readonly info: string }[];
-      /** `members` are all of them. */
+      /** True if `members` was not truncated. */
       readonly complete: boolean;
     }
   | { readonly ok: false; readonly reason: 'no_presence' | 'not_ready' | 'unavailable' };
 
-/** What one request to another node's connection or to a node came back with. */
+/** The result of a request to a node. */
 export type RpcOutcome =
   | { readonly ok: true; readonly body: Uint8Array }
   | {
@@ -180,12 +211,14 @@ export type RpcOutcome =
       readonly text: string;
     };
 
-/** How a send to one connection, or a call on one, ended. */
+/** The result of a send or call to one connection. */
 export type CallOutcome =
   | { readonly ok: true }
   | {
       readonly ok: false;
-      /** `no_connection`: gone or never there; `unreachable`: its node did not answer; `refused`: it said no. */
+      /**
+       * `no_connection`: it does not exist. `unreachable`: its node did not respond. `refused`: it rejected the call.
+       */
       readonly reason: 'no_connection' | 'unreachable' | 'refused' | 'invalid';
       readonly text: string;
     };

@@ -1,97 +1,100 @@
 /**
- * Every number that a node counts, with its help text and unit: names only, no library. observability/prometheus.ts turns the table into
- * Prometheus metrics with the prefix `lumesh_`; whoever counts something adds its row here.
+ * Declares every metric with its type and help text. observability/prometheus.ts exports them with the prefix
+ * `lumesh_`. Add new metrics here and to docs/reference/metrics.md.
  */
 
 export interface MetricRow {
   readonly type: 'counter' | 'gauge' | 'histogram';
   readonly help: string;
-  /** Name of the one label, for metrics that have one. */
+  /** The name of the metric's label, if it has one. */
   readonly label?: string;
   /** Upper bounds of a histogram's buckets, in the metric's unit. */
   readonly buckets?: readonly number[];
 }
 
-/** Gauges are read when asked for (observability/prometheus.ts `gauge`), counters and histograms are fed through the Meter port. */
+/**
+ * Gauges are read at scrape time (`gauge` in observability/prometheus.ts). Counters and histograms are updated through
+ * the Meter port.
+ */
 export const METRICS = {
   connections: { type: 'gauge', help: 'Open client connections.', label: 'protocol' },
-  subscriptions: { type: 'gauge', help: 'Subscriptions of local subscribers, to channels and to patterns.' },
+  subscriptions: { type: 'gauge', help: 'Local subscriptions to channels and patterns.' },
   channels: { type: 'gauge', help: 'Channels with at least one local subscriber.' },
   patterns: { type: 'gauge', help: 'Patterns with at least one local subscriber.' },
   peers: {
     type: 'gauge',
-    help: 'Members in the view, by state; detour: reached only through another one.',
+    help: 'Other members, by state: alive, suspect or detour (reachable only through a relay).',
     label: 'state',
   },
   peer_queue_bytes: { type: 'gauge', help: 'Bytes waiting to be sent to a peer.', label: 'peer' },
   peer_sent_bytes_total: { type: 'counter', help: 'Bytes of frames sent to peers, by lane.', label: 'lane' },
   peer_received_bytes_total: { type: 'counter', help: 'Bytes of frames received from peers, by lane.', label: 'lane' },
   messages_received_total: { type: 'counter', help: 'Messages received from clients.', label: 'protocol' },
-  publishes_total: { type: 'counter', help: 'Publishes that entered the mesh at this node.' },
-  deliveries_total: { type: 'counter', help: 'Messages handed to local subscribers.' },
-  drops_total: { type: 'counter', help: 'Messages or connections given up, by reason.', label: 'reason' },
+  publishes_total: { type: 'counter', help: 'Publishes that entered the cluster at this node.' },
+  deliveries_total: { type: 'counter', help: 'Messages delivered to local subscribers.' },
+  drops_total: { type: 'counter', help: 'Dropped messages, requests and connections, by reason.', label: 'reason' },
   tokens_rejected_total: { type: 'counter', help: 'Client tokens that were rejected, by reason.', label: 'reason' },
   jwks_fetch_errors_total: { type: 'counter', help: 'Failed requests for a JSON Web Key Set.' },
-  log_lines_dropped_total: { type: 'counter', help: 'Log lines that standard output did not take.' },
-  lookups_total: { type: 'counter', help: 'Times that an owner was asked who is interested in a channel.' },
+  log_lines_dropped_total: { type: 'counter', help: 'Log lines dropped because standard output was blocked.' },
+  lookups_total: { type: 'counter', help: 'Requests to a channel owner for the list of subscribed nodes.' },
   floods_total: {
     type: 'counter',
-    help: 'Publishes sent to all or most of the view because nothing proved who is interested.',
+    help: 'Publishes sent to all or most nodes because the route was unknown.',
   },
-  gaps_total: { type: 'counter', help: 'Times that messages from a peer may have been missed.' },
-  suspicions_total: { type: 'counter', help: 'Members that came under suspicion, as this node sees it.' },
+  gaps_total: { type: 'counter', help: 'Times that messages from a peer may have been lost.' },
+  suspicions_total: { type: 'counter', help: 'Times that a member was suspected of having failed.' },
   refutations_total: {
     type: 'counter',
-    help: 'Times this node had to contradict what others said of it.',
+    help: 'Times that this node refuted a report about itself, by kind: suspicion or death.',
     label: 'of',
   },
   publish_seconds: {
     type: 'histogram',
-    help: 'Time from a publish to its complete counts, in seconds.',
+    help: 'Time from a publish until its delivery counts are complete, in seconds.',
     buckets: [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5],
   },
   peer_round_trip_seconds: {
     type: 'gauge',
-    help: 'Round trip of the last canary to a peer, in seconds.',
+    help: 'Latest round-trip time to a peer, in seconds.',
     label: 'peer',
   },
   peer_dropped: {
     type: 'gauge',
-    help: 'Messages that a peer did not get because its queue was full or it was out of reach for too long, since it is known.',
+    help: 'Messages to a peer that were dropped because its queue was full or it was unreachable for too long.',
     label: 'peer',
   },
-  leases: { type: 'gauge', help: 'Leases of channels, by side: granted to others, held from others.', label: 'side' },
+  leases: { type: 'gauge', help: 'Route leases, by side: granted to other nodes or held by this node.', label: 'side' },
   directory_entries: {
     type: 'gauge',
-    help: 'Pairs of a channel that this node owns, or a pattern, and an interested node.',
+    help: 'Directory entries, each a channel or pattern and one subscribed node.',
   },
-  publishes_waiting: { type: 'gauge', help: 'Publishes that wait for a look-up.' },
-  subscribes_waiting: { type: 'gauge', help: 'Subscribes that wait until the whole mesh knows.' },
-  history_streams: { type: 'gauge', help: 'Channels with history of which this node holds a copy.' },
-  history_entries: { type: 'gauge', help: 'Messages in those copies.' },
-  history_bytes: { type: 'gauge', help: 'Bytes of those copies, about; the limit is historyBytes.' },
-  history_leading: { type: 'gauge', help: 'Channels with history whose sequencer this node is.' },
-  history_appends_total: { type: 'counter', help: 'Messages that got a position here.' },
+  publishes_waiting: { type: 'gauge', help: 'Publishes waiting for a lookup.' },
+  subscribes_waiting: { type: 'gauge', help: 'Subscriptions waiting for confirmation from the cluster.' },
+  history_streams: { type: 'gauge', help: 'Channels for which this node stores a history replica.' },
+  history_entries: { type: 'gauge', help: 'Messages in the history replicas on this node.' },
+  history_bytes: { type: 'gauge', help: 'Approximate size of the history replicas on this node, in bytes; limited by historyBytes.' },
+  history_leading: { type: 'gauge', help: 'Channels with history for which this node is the leader.' },
+  history_appends_total: { type: 'counter', help: 'Messages that this node appended to a history as leader.' },
   history_append_seconds: {
     type: 'histogram',
-    help: 'Time from a publish on a channel with history to its complete counts, at the publishing node, in seconds.',
+    help: 'Duration of publishes to channels with history, measured on the publishing node, in seconds.',
     buckets: [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5],
   },
   history_publishes_failed_total: {
     type: 'counter',
-    help: 'Publishes on channels with history that not all keepers acknowledged in time.',
+    help: 'Publishes to channels with history that were not acknowledged by all replicas in time.',
   },
-  history_handovers_total: { type: 'counter', help: 'Streams that this node took over as their sequencer.' },
+  history_handovers_total: { type: 'counter', help: 'Times that this node took over as the leader of a channel.' },
   history_roots_total: {
     type: 'counter',
-    help: 'Streams whose past could not be proved: their older positions are not recoverable.',
+    help: 'History resets, which invalidate older positions, by reason: diverged (replicas disagreed) or rules (settings differed).',
     label: 'reason',
   },
-  history_evictions_total: { type: 'counter', help: 'Streams that lost their entries because of historyBytes.' },
-  history_recoveries_total: { type: 'counter', help: 'Subscribers that came back with a position.', label: 'outcome' },
+  history_evictions_total: { type: 'counter', help: 'Channels whose messages were evicted to stay within historyBytes.' },
+  history_recoveries_total: { type: 'counter', help: 'Subscriptions that requested recovery from a position, by outcome.', label: 'outcome' },
   history_received_total: {
     type: 'counter',
-    help: 'Messages of channels with history that were read to fill a hole (healed), dropped as doubles, or channels that began anew (reset).',
+    help: 'Repairs of live delivery on channels with history: healed (messages backfilled), doubles (duplicates dropped) or reset (channels reset).',
     label: 'what',
   },
   idempotency_keys_total: {
@@ -101,53 +104,53 @@ export const METRICS = {
   },
   presence_clients: {
     type: 'gauge',
-    help: 'Clients of this node on channels with presence, each counted on each of them.',
+    help: 'Local clients on presence channels, counted once per channel.',
   },
-  presence_channels: { type: 'gauge', help: 'Channels with somebody on them whose presence this node records.' },
-  presence_changes_total: { type: 'counter', help: 'Changes of presence that this node recorded.', label: 'event' },
+  presence_channels: { type: 'gauge', help: 'Non-empty channels whose presence this node records.' },
+  presence_changes_total: { type: 'counter', help: 'Presence changes that this node recorded, by event: join, update or leave.', label: 'event' },
   presence_withheld_total: {
     type: 'counter',
-    help: 'Changes that were sent to nobody, because the channel has too many members.',
+    help: 'Presence events suppressed because the channel exceeds presence.maxMembersForEvents.',
   },
   presence_recalls_total: {
     type: 'counter',
-    help: 'Times that a node was asked for all its clients on a channel, because what it said before differed.',
+    help: 'Requests for the full member list of a node after a presence mismatch.',
   },
   presence_untold_total: {
     type: 'counter',
-    help: 'Changes that hooks never heard of, because they were too far behind.',
+    help: 'Presence notifications dropped because on_presence or a webhook fell too far behind.',
   },
   webhook_requests_total: {
     type: 'counter',
-    help: 'Requests that told a webhook of presence, by outcome: delivered, failed and tried again, given_up.',
+    help: 'Presence webhook requests, by outcome: delivered, failed (will be retried) or given_up (abandoned).',
     label: 'outcome',
   },
-  lua_callbacks_total: { type: 'counter', help: 'Lua callbacks that were started, by name.', label: 'callback' },
-  lua_pauses_total: { type: 'counter', help: 'Times reading from a client paused because its callbacks wait.' },
-  lua_errors_total: { type: 'counter', help: 'Lua callbacks that ended with an error, by name.', label: 'callback' },
+  lua_callbacks_total: { type: 'counter', help: 'Lua callbacks started, by name.', label: 'callback' },
+  lua_pauses_total: { type: 'counter', help: 'Times that reading from a client paused because its Lua callbacks were backed up.' },
+  lua_errors_total: { type: 'counter', help: 'Lua callbacks that raised an error, by name.', label: 'callback' },
   lua_callback_seconds: {
     type: 'histogram',
-    help: 'Time that a Lua callback ran, waiting not included, in seconds.',
+    help: 'Run time of Lua callbacks, excluding time spent suspended, in seconds.',
     buckets: [0.000005, 0.00001, 0.000025, 0.00005, 0.0001, 0.00025, 0.001, 0.005, 0.025, 0.1, 1],
   },
-  lua_waiting: { type: 'gauge', help: 'Lua callbacks that wait for something now, by server.', label: 'server' },
-  lua_memory_bytes: { type: 'gauge', help: 'Memory that a Lua VM uses, in bytes, by server.', label: 'server' },
-  api_requests_total: { type: 'counter', help: 'Calls of back ends, by transport.', label: 'transport' },
-  api_errors_total: { type: 'counter', help: 'Errors that back ends were answered with, by kind.', label: 'kind' },
-  api_connections: { type: 'gauge', help: 'Open WebSocket API connections and gRPC streams.', label: 'transport' },
-  queue_depth: { type: 'gauge', help: 'Values of mix.queue that wait for a consumer, by topic.', label: 'topic' },
+  lua_waiting: { type: 'gauge', help: 'Suspended Lua callbacks, by server.', label: 'server' },
+  lua_memory_bytes: { type: 'gauge', help: 'Memory used by the Lua VM, in bytes, by server.', label: 'server' },
+  api_requests_total: { type: 'counter', help: 'API calls, by transport.', label: 'transport' },
+  api_errors_total: { type: 'counter', help: 'API errors, by error name.', label: 'kind' },
+  api_connections: { type: 'gauge', help: 'Open WebSocket API connections, gRPC streams and Redis connections.', label: 'transport' },
+  queue_depth: { type: 'gauge', help: 'Values in mix.queue that are waiting for a consumer, by topic.', label: 'topic' },
   queue_unacknowledged: {
     type: 'gauge',
-    help: 'Values of mix.queue that consumers have and did not acknowledge, by topic.',
+    help: 'Values from mix.queue that were sent to a consumer but not yet acknowledged, by topic.',
     label: 'topic',
   },
-  queue_bytes: { type: 'gauge', help: 'Bytes of all values of mix.queue that nobody is done with yet.' },
+  queue_bytes: { type: 'gauge', help: 'Size of all waiting and unacknowledged values in mix.queue, in bytes.' },
   certificate_ends_seconds: {
     type: 'gauge',
-    help: 'Time until a certificate in use ends, in seconds; below 0 when it has.',
+    help: 'Time until a certificate in use expires, in seconds; negative after expiry.',
     label: 'cert',
   },
-  queue_age_seconds: { type: 'gauge', help: 'Age of the oldest waiting value, in seconds.', label: 'topic' },
+  queue_age_seconds: { type: 'gauge', help: 'Age of the oldest waiting value in mix.queue, in seconds.', label: 'topic' },
 } as const satisfies Readonly<Record<string, MetricRow>>;
 
 export type MetricName = keyof typeof METRICS;

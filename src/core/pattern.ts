@@ -1,15 +1,15 @@
 /**
- * Patterns of channels: in `room.*`, `*` stands for any run of characters, also for none, and nothing else is special. A
- * channel's name has no parts (`room.1`, `room:1` and `room_1` are alike to lumesh), so neither has a pattern.
+ * Channel patterns. `*` matches any sequence of characters, including an empty one, and no other character is special.
+ * Channel names have no segments, so `.` and `:` are ordinary characters.
  *
- * A pattern is kept, registered and subscribed to like a channel, under a name that no channel can have: a space and the
- * pattern. So a channel that is called `room.*` is something else.
+ * A pattern is stored, registered and subscribed to like a channel, under its text with a leading space. No channel can
+ * have such a name, so a channel named `room.*` is distinct from the pattern.
  */
 import { validateChannelName } from './channel-name.js';
 
 const MARK = ' ';
 
-/** The name under which the mesh takes subscriptions to a pattern. */
+/** Returns the internal name under which a pattern is subscribed. */
 export function patternName(pattern: string): string {
   return MARK + pattern;
 }
@@ -18,21 +18,21 @@ export function isPatternName(name: string): boolean {
   return name.startsWith(MARK);
 }
 
-/** The pattern that such a name stands for; null for a channel's. */
+/** Returns the pattern for an internal name, or null if the name is a channel. */
 export function patternOf(name: string): Pattern | null {
   return isPatternName(name) ? new Pattern(name.slice(MARK.length)) : null;
 }
 
-/** Why `pattern` cannot be one, in words for the caller's error; null when it can. It is made of what a channel is made of. */
+/** Returns an error message if `pattern` is invalid, and null otherwise. The rules for channel names apply. */
 export function validatePattern(pattern: unknown): string | null {
   return validateChannelName(pattern)?.replace('a channel', 'a pattern') ?? null;
 }
 
 export class Pattern {
-  /** What a channel's name must begin with. */
+  /** The text before the first `*`. */
   readonly prefix: string;
   private readonly middle: readonly string[];
-  /** What it must end with; null when there is no `*`, and the name is the prefix. */
+  /** The text after the last `*`. Null if there is no `*`, in which case the name must equal the prefix. */
   private readonly suffix: string | null;
   private readonly minLength: number;
 
@@ -45,8 +45,8 @@ export class Pattern {
   }
 
   /**
-   * Each piece is taken where it comes first, which leaves most room for the next ones: nothing is ever tried twice, whatever
-   * the pattern.
+   * Matches each literal piece at its first occurrence, which leaves the most room for later pieces and never
+   * backtracks.
    */
   matches(name: string): boolean {
     const suffix = this.suffix;

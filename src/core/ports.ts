@@ -1,104 +1,109 @@
 /**
- * All the ways in which the core affects the world, and learns of it. The process plugs in uWebSockets.js, gRPC and the
- * operating system's clock; the simulator plugs in a virtual clock, a seeded random source and an in-memory network.
- * Nothing else in core/ may reach outside.
+ * The interfaces through which the core performs all I/O. A real process supplies sockets, gRPC and the system clock.
+ * The simulator supplies a virtual clock, a seeded random source and an in-memory network.
  */
 import type { EventName } from './events.js';
 import type { Frame } from './frames/index.js';
 import type { Message } from './message.js';
 import type { CounterName, HistogramName } from './metrics.js';
 
-/** Time. The only source of "now" and of "later" in the core. */
+/** The core's only source of time and timers. */
 export interface Clock {
-  /** Milliseconds on a monotonic clock, with fractions. The zero point means nothing. */
+  /** Returns fractional milliseconds on a monotonic clock with an arbitrary origin. */
   now(): number;
-  /** Calls `fn` once, `ms` milliseconds from now. The returned function cancels it (and does nothing once it has run). */
+  /** Calls `fn` once after `ms` milliseconds. The returned function cancels the timer if it has not fired. */
   after(ms: number, fn: () => void): Cancel;
-  /** Calls `fn` when the current event-loop turn's work is done: the moment at which batches leave. */
+  /** Calls `fn` at the end of the current event-loop iteration, which is when batches are sent. */
   defer(fn: () => void): void;
 }
 export type Cancel = () => void;
 
-/** Chance. Seeded in the simulator. */
+/** A source of random numbers. The simulator seeds it. */
 export interface Random {
-  /** Uniform in [0, 1). */
+  /** Returns a uniform value in [0, 1). */
   fraction(): number;
-  /** Uniform integer in [0, 2^32). */
+  /** Returns a uniform integer in [0, 2^32). */
   uint32(): number;
 }
 
-/** A link as the core names it: one control stream and one data stream between two processes. */
+/** Identifies a link: one control stream and one data stream between two processes. */
 export type LinkId = number;
 
-/** Control frames are small and never wait behind payloads; payloads and their acknowledgements use the data lane. */
+/** Payloads and their acknowledgements use the data lane, so that they never delay control frames. */
 export type Lane = 'control' | 'data';
 
-/** Streams to other nodes. Opens and authenticates (cluster name and secret), carries frames in order per lane, loses nothing silently. */
+/**
+ * The transport to other nodes. It authenticates links by cluster name and secret, preserves order within a lane, and
+ * never drops frames silently.
+ */
 export interface Links {
-  /** Starts opening a link; ends in `opened` or `closed` of LinkEvents, later, never within this call. */
+  /** Starts opening a link. The result is reported asynchronously through `opened` or `closed` of LinkEvents. */
   dial(address: string): LinkId;
   /**
-   * Hands frames to a lane, in order; they are one batch. True: send on. False: taken, but the lane is full now; wait for
-   * `drained` before sending more. A call on a closed link does nothing and returns false.
+   * Sends one batch of frames in order. Returns false if the lane accepted them but is now full; wait for `drained`
+   * before sending more. On a closed link, it does nothing and returns false.
    */
   send(link: LinkId, lane: Lane, frames: readonly Frame[]): boolean;
-  /** Closes both lanes after what was sent before has been flushed (bounded by a short time). No `closed` event follows. */
+  /** Flushes both lanes, with a short timeout, and closes them. No `closed` event follows. */
   close(link: LinkId, reason: string): void;
 }
 
-/** Why a link ended. `refused`: nobody listens there (the process is gone); `denied`: wrong cluster name, secret or certificate. */
+/**
+ * Why a link ended. `refused` means that no process is listening, and `denied` a wrong cluster name, secret or
+ * certificate.
+ */
 export type LinkEnd = 'refused' | 'denied' | 'unreachable' | 'reset' | 'ended';
 
-/** How a dial ended: its link did, or the handshake over it (peers/session-manager.ts). */
+/** The result of a dial: either its link ended, or the handshake finished (peers/session-manager.ts). */
 export type DialEnd = LinkEnd | 'open' | 'self' | 'redirect' | 'accused' | 'rejected';
 
-/** What the links tell the core. Never called from within a call of Links. */
+/** The transport's callbacks into the core. They are never invoked from within a Links method. */
 export interface LinkEvents {
   /**
-   * Both lanes are open and authenticated. `dialed` is the address given to dial, null for an incoming link; `peer` is the node id of
-   * the other side, by its own word: one node may have several addresses, and one address stand for several nodes.
+   * Reports that both lanes are open and authenticated. `dialed` is the dialed address, or null for an incoming link.
+   * `peer` is the node ID that the other side reported, because addresses and nodes do not map one-to-one.
    */
   opened(link: LinkId, dialed: string | null, peer: string): void;
-  /** Frames of one batch, in the order they were sent. Payload bytes belong to the receiver. */
+  /** Passes one batch of frames in the order sent. The receiver owns the payload bytes. */
   received(link: LinkId, lane: Lane, frames: readonly Frame[]): void;
   drained(link: LinkId, lane: Lane): void;
   closed(link: LinkId, end: LinkEnd, text: string): void;
 }
 
-/** As whom a client is shown on channels with presence. */
+/** How a client appears in presence lists. */
 export interface PresenceIdentity {
-  /** Empty: nobody in particular. 255 bytes at most. */
+  /** The user ID, at most 255 bytes. Empty for an anonymous client. */
   readonly user: string;
-  /** Whatever it is to be shown with, 1 KB at most; JSON by custom. */
+  /** Additional data, at most 1 KB. By convention it is JSON. */
   readonly info: string;
 }
 
-/** Whom a message can be handed to: a client's connection, a back end's stream, a function of the embedding process. */
+/** A recipient of messages: a client connection, a backend's stream, or a callback in the embedding process. */
 export interface Subscriber {
-  /** Client id, unique in the mesh. */
+  /** The client ID, unique in the cluster. */
   readonly id: string;
-  /** The id of the client that it stands for, where it has none. */
+  /** The ID of the client that this subscriber represents, if it has no ID of its own. */
   readonly standsFor?: string;
   /** False once the connection is closing or closed. The mesh refuses to subscribe it, because nothing would unsubscribe it again. */
   readonly isOpen?: boolean;
-  /** As whom it is on channels with presence, unless `Mesh.setPresence` said otherwise; absent: it is not shown. */
+  /** The presence identity, unless `Mesh.setPresence` overrides it. If absent, the subscriber is not listed. */
   readonly presence?: PresenceIdentity;
-  /** Channels and patterns that it may be subscribed to; absent: no bound. */
+  /** The maximum number of channel and pattern subscriptions. Unlimited if absent. */
   readonly maxSubscriptions?: number;
-  /** Most patterns among them. Without it there is no bound. */
+  /** The maximum number of pattern subscriptions. Unlimited if absent. */
   readonly maxPatterns?: number;
-  /** Which messages of its channels and patterns are meant for it; absent: all. Others count neither as success nor as failure. */
+  /** Filters messages. Rejected messages count neither as delivered nor as failed. */
   wants?(message: Message): boolean;
-  /** False while it has much to read: what it missed on another channel waits until it has caught up. Absent: it always has. */
+  /** Returns false while the subscriber is lagging, which postpones its replays. Defaults to true. */
   hasRoom?(): boolean;
   /**
-   * Hands over one message now, without waiting; false when it could not be taken (the taker has counted why). `name`: of the pattern
-   * by which it comes, else of its channel.
+   * Delivers a message synchronously. Returns false on failure, after counting the drop. `name` is the pattern or
+   * channel that matched.
    */
   onMessage(message: Message, name?: string): boolean;
   /**
-   * Told, where it wants to know, that messages of that channel were missed here and cannot be had any more. Null: of any channel some
-   * may have been, but for those with a history, which are told of one by one.
+   * Reports that messages on `channel` were lost and cannot be recovered. Null means any channel without history;
+   * channels with history are reported individually.
    */
   gap?(channel: string | null): void;
 }
@@ -114,59 +119,59 @@ export interface ReplaySubscriber extends Subscriber {
   readonly acceptsPartialReplay?: boolean;
 }
 
-/** The local subscribers of one channel. Made and kept by core/routing/subscription-registry.ts. */
+/** The local subscribers of one channel. routing/subscription-registry.ts maintains them. */
 export interface ChannelSubscribers {
   readonly channel: string;
   readonly subscribers: Iterable<Subscriber> & { readonly size: number };
-  /** The sockets' own notes on this channel (which of its subscribers are on a native topic …), null at first. The core never looks. */
+  /** Per-channel state owned by the gateway, initially null. The core does not read it. */
   fanoutState: unknown;
 }
 
-/** Counts of one delivery on this node; a subscriber is in exactly one of them. */
+/** The counts of one local delivery. No subscriber is counted twice. */
 export interface Delivered {
   readonly success: number;
   readonly fail: number;
 }
 
-/** The connections of this node, as the core sees them. */
+/** The core's interface to the node's client connections. */
 export interface LocalDelivery {
-  /** Hands the message to every subscriber of the audience, keeping the order of calls per subscriber and channel. */
+  /** Delivers the message to every subscriber in `audience`, preserving order per subscriber and channel. */
   deliver(audience: ChannelSubscribers, message: Message): Delivered;
-  /** A subscriber was added to the audience (it is already in the set). */
+  /** Called after a subscriber is added to `audience`. */
   joined(audience: ChannelSubscribers, subscriber: Subscriber): void;
-  /** A subscriber was removed from the audience (it is no longer in the set). */
+  /** Called after a subscriber is removed from `audience`. */
   left(audience: ChannelSubscribers, subscriber: Subscriber): void;
-  /** Client ids of all connections, subscribed or not; absent: nobody is there but subscribers. */
+  /** Returns the client IDs of all connections, subscribed or not. If absent, only subscribers have IDs. */
   ids?(): Iterable<string>;
 }
 
 /**
- * What the sockets have to send at the end of this event-loop turn. A turn must stay short, because others wait for it: the node that
- * probes this one first of all, which would think it dead.
+ * Limits the socket output of one event-loop iteration. A long iteration delays responses to probes, so peers could
+ * declare this node dead.
  */
 export interface OutputThrottle {
-  /** It is enough for one turn: who can wait with more messages waits. */
+  /** True if this iteration has enough output. Producers that can wait should do so. */
   readonly isFull: boolean;
-  /** Calls `go` once there is room again, by turns with others who wait. */
+  /** Calls `go` when there is capacity again. Waiting producers take turns. */
   whenFree(go: () => void): void;
 }
-/** Nobody ever waits for it. */
+/** A throttle that is never full. */
 export const ENDLESS: OutputThrottle = { isFull: false, whenFree: (go) => go() };
 
-/** What names stand for. */
+/** Resolves seed names. */
 export interface Resolver {
-  /** Finds all addresses (host:port) of a seed (host:port, its host a name or an address). `done` is called once, at once or much later. */
+  /** Resolves a seed (host:port) to all its addresses. Calls `done` once, possibly synchronously. */
   resolve(seed: string, done: (resolution: Resolution) => void): void;
 }
-/** At least one address, each once; or why not, for people: `ENOTFOUND`. */
+/** At least one address, without duplicates, or an error code such as `ENOTFOUND`. */
 export type Resolution =
   | { readonly ok: true; readonly addresses: readonly string[] }
   | { readonly ok: false; readonly why: string };
 
-/** Plain values. A line with an `event` is kept for the operator besides. */
+/** Plain values. A log line with an `event` field is also retained in the event log. */
 export type LogFields = Readonly<Record<string, unknown>> & { readonly event?: EventName };
 
-/** Structured log lines. Levels as in docs/lua.md. */
+/** A structured logger. */
 export interface Log {
   debug(message: string, fields?: LogFields): void;
   info(message: string, fields?: LogFields): void;
@@ -174,7 +179,7 @@ export interface Log {
   error(message: string, fields?: LogFields): void;
 }
 
-/** Numbers for operators; the names are rows of core/metrics.ts. `label` is the value of the row's label, where it has one. */
+/** Records the metrics declared in metrics.ts. `label` is the value of the metric's label, if it has one. */
 export interface Meter {
   /** Adds to a counter. */
   count(name: CounterName, by?: number, label?: string): void;
@@ -182,7 +187,7 @@ export interface Meter {
   observe(name: HistogramName, value: number): void;
 }
 
-/** Everything the mesh needs of the world. */
+/** All external dependencies of the mesh. */
 export interface Ports {
   readonly clock: Clock;
   readonly random: Random;

@@ -1,6 +1,6 @@
 /**
- * The hidden channel on which everybody hears who comes to a channel and who goes (docs/history.md "Presence"): a channel like any other
- * for routing and history, under a name that no client can use, because it has a space in it.
+ * A presence stream is the internal channel that carries another channel's presence changes. It is routed and stored
+ * like any channel. Its name contains a space, so clients cannot use it.
  */
 import { isPatternName } from './pattern.js';
 
@@ -10,7 +10,7 @@ export function presenceStreamOf(channel: string): string {
   return MARK + channel;
 }
 
-/** The channel whose presence is told there; null for an ordinary channel, and for a pattern. */
+/** Returns the channel that a presence stream belongs to, or null if `name` is an ordinary channel or a pattern. */
 export function channelOfPresenceStream(name: string): string | null {
   return name.startsWith(MARK) && !isPatternName(name) ? name.slice(MARK.length) : null;
 }

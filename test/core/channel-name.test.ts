@@ -2,7 +2,7 @@ import t from 'tap';
 import { utf8Length, validateChannelName } from '../../src/core/channel-name.js';
 import fc from '../property.js';
 
-t.test('a channel has 1 to 1,024 bytes of UTF-8 without white space and control characters', async (t) => {
+t.test('validateChannelName: accepts 1 to 1,024 bytes of UTF-8 without white space or control characters', async (t) => {
   for (const name of ['c', '!', '~', 'zürich', '😀', 'c'.repeat(1024), 'é'.repeat(512)])
     t.equal(validateChannelName(name), null);
   t.match(validateChannelName(''), 'must not be empty');
@@ -15,7 +15,7 @@ t.test('a channel has 1 to 1,024 bytes of UTF-8 without white space and control 
   t.match(validateChannelName(5), 'not number');
 });
 
-t.test('the bytes of a text are counted as an encoder would write them', async (t) => {
+t.test('utf8Length: agrees with TextEncoder', async (t) => {
   const encoder = new TextEncoder();
   const half = fc.constantFrom('\ud800', '\udbff', '\udc00', '\udfff', 'a', 'é', '€');
   const text = fc.oneof(fc.string({ unit: 'binary' }), fc.string({ unit: 'grapheme' }), fc.string({ unit: half }));

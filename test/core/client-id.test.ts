@@ -1,7 +1,7 @@
 import t from 'tap';
 import { bootOfClientId, ClientIds, formatClientId } from '../../src/core/client-id.js';
 
-t.test('a client id says which process gave it out, and nothing else is one', async (t) => {
+t.test('bootOfClientId: returns the issuing process\'s instance ID, and null for invalid IDs', async (t) => {
   t.equal(formatClientId(1, 1), '4294967297');
   for (const boot of [1, 77, 0x7fffffff])
     for (const counter of [1, 0xffffffff]) t.equal(bootOfClientId(formatClientId(boot, counter)), boot);
@@ -19,7 +19,7 @@ t.test('a client id says which process gave it out, and nothing else is one', as
   for (const id of none) t.equal(bootOfClientId(id), null, id);
 });
 
-t.test('after four billion ids those come again that nobody has any more', async (t) => {
+t.test('ClientIds: skips IDs that are still in use after the counter wraps around', async (t) => {
   const there = [formatClientId(7, 1), formatClientId(7, 3), formatClientId(7, 0xffffffff)];
   const ids = new ClientIds(7, () => there, 0xfffffffd);
   for (const counter of [0xfffffffe, 0xffffffff, 2, 4, 5]) t.equal(ids.next(), formatClientId(7, counter));

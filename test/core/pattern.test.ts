@@ -3,7 +3,7 @@ import { isPatternName, Pattern, patternName, validatePattern } from '../../src/
 import { ChannelTable } from '../../src/core/routing/channel-table.js';
 import fc from '../property.js';
 
-t.test('a star stands for any run of characters, also for none, and nothing else is special', async (t) => {
+t.test('Pattern: * matches any sequence of characters, and no other character is special', async (t) => {
   const matches = (pattern: string, ...names: string[]): boolean[] =>
     names.map((name) => new Pattern(pattern).matches(name));
   t.same(matches('room.*', 'room.1', 'room.', 'room.1.chat', 'room', 'Room.1', 'xroom.1'), [
@@ -13,16 +13,16 @@ t.test('a star stands for any run of characters, also for none, and nothing else
   t.same(matches('*', 'a', 'room.1', '*'), [true, true, true]);
   t.same(matches('*.chat', 'room.chat', '.chat', 'room.chat.1'), [true, true, false]);
   t.same(matches('a*b*c', 'abc', 'a-b-c', 'a-c-b-c', 'ac', 'acb'), [true, true, true, false, false]);
-  t.same(matches('ab*ba', 'abba', 'aba', 'ab-ba'), [true, false, true], 'the two ends do not share characters');
+  t.same(matches('ab*ba', 'abba', 'aba', 'ab-ba'), [true, false, true], 'the prefix and suffix do not overlap');
   t.same(matches('*a*aa', 'aa', 'aaa', 'abaa'), [false, true, true]);
-  t.same(matches('news', 'news', 'news.1', ''), [true, false, false], 'without a star it is one name');
+  t.same(matches('news', 'news', 'news.1', ''), [true, false, false], 'a pattern without * matches one name');
   t.same(matches('a?[b-c]\\+.', 'a?[b-c]\\+.', 'axb+.'), [true, false]);
   t.same(matches('é*😀', 'éx😀', 'é😀', 'e😀'), [true, true, false]);
 });
 
 const letters = fc.string({ unit: fc.constantFrom('a', 'b', '.', '*'), maxLength: 12 });
 
-t.test('it matches what the regular expression of the same meaning matches', async () => {
+t.test('Pattern: agrees with the equivalent regular expression', async () => {
   fc.assert(
     fc.property(letters, letters, (pattern, name) => {
       const escaped = pattern.split('*').map((piece) => piece.replaceAll('.', '\\.'));
@@ -32,7 +32,7 @@ t.test('it matches what the regular expression of the same meaning matches', asy
   );
 });
 
-t.test('of many patterns, those are found that match, also while others come and go', async () => {
+t.test('ChannelTable: finds the matching patterns while patterns are added and removed', async () => {
   const change = fc.record({ pattern: letters, on: fc.boolean() });
   fc.assert(
     fc.property(fc.array(change, { maxLength: 40 }), fc.array(letters, { minLength: 1 }), (changes, names) => {
@@ -44,7 +44,7 @@ t.test('of many patterns, those are found that match, also while others come and
         return found.sort().join(' ') === expected.sort().join(' ');
       };
       for (const { pattern, on } of changes) {
-        // The same question before and after a change.
+        // Repeat the query before and after each change, to exercise the cached result.
         if (!right(names[0])) return false;
         const record = channels.get(patternName(pattern));
         if (on) kept.add(pattern);
@@ -59,16 +59,16 @@ t.test('of many patterns, those are found that match, also while others come and
   );
 });
 
-t.test('a pattern that would take a backtracking matcher forever is no work', async (t) => {
+t.test('Pattern: handles input that takes a backtracking matcher exponential time', async (t) => {
   const name = 'a'.repeat(255);
   const pattern = new Pattern(`${'*a'.repeat(126)}*b`);
-  for (let i = 0; i < 10_000; i++) if (pattern.matches(name)) t.fail('there is no b in it');
+  for (let i = 0; i < 10_000; i++) if (pattern.matches(name)) t.fail('the name contains no b and must not match');
   t.ok(new Pattern('*a'.repeat(127)).matches(name));
 });
 
-t.test('its name is none that a channel can have, and what it is made of is what channels are made of', async (t) => {
+t.test('Pattern: has a name distinct from any channel and is validated like a channel', async (t) => {
   t.ok(isPatternName(patternName('room.*')));
-  t.notOk(isPatternName('room.*'), 'a channel may be called so');
+  t.notOk(isPatternName('room.*'), 'a channel name may contain *');
   t.equal(validatePattern('room.*'), null);
   t.equal(validatePattern('room.1'), null);
   t.match(validatePattern(''), /^a pattern must not be empty/);

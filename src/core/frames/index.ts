@@ -1,39 +1,45 @@
 /**
- * The frames that two nodes exchange, as the core sees them. wire/ turns them into bytes (proto/peer.proto has one message
- * per kind with the same field names); the simulator passes them as they are. docs/routing.md says when each is sent.
- * Fields are plain: strings, numbers (whole, not negative, below 2^53), booleans, bytes, and arrays of such records.
+ * The frames that nodes exchange. wire/ encodes them according to proto/peer.proto, which has one message per kind with
+ * the same field names. The simulator passes them unencoded. docs/internals/routing.md explains the numbered rules.
+ *
+ * Fields are strings, non-negative integers below 2^53, booleans, bytes, or arrays of such records.
  */
 
 import type { HistoryDataFrame, HistoryRulesFrame, ReplicaState } from './history.js';
 import type { PresenceFrame } from './presence.js';
 
-/** A member as gossip tells of it. `incarnation` refutes suspicion (SWIM), `gen` refutes death (docs/routing.md "Identity and view"). */
+/**
+ * A member's gossiped state. A member raises `incarnation` to refute a suspicion (SWIM) and `gen` to refute its death.
+ */
 export interface MemberRecord {
   readonly nodeId: string;
-  /** Random 31-bit number of the process. */
+  /** The instance ID: a random 31-bit number that identifies one run of the process. */
   readonly boot: number;
   readonly gen: number;
   readonly incarnation: number;
   readonly state: 'alive' | 'suspect' | 'dead' | 'left';
-  /** leaving: in the view, and owns nothing. So is who joins, until it has a session with everybody. */
+  /**
+   * A `leaving` member is in the view but owns no channels. A joining node also has this role until it has a session
+   * with every member.
+   */
   readonly role: 'full' | 'leaving';
-  /** host:port that peers dial. */
+  /** The host:port that peers dial. */
   readonly address: string;
-  /** host:port of the node's HTTP API, for people and tools; may be empty. */
+  /** The host:port of the node's HTTP API, for operators and tools. May be empty. */
   readonly api: string;
   readonly version: string;
-  /** nodeId of the member that suspects it or declared it dead (Lifeguard counts independent ones); empty otherwise. */
+  /** The node that suspects this member or declared it dead, or empty. Lifeguard counts independent accusers. */
   readonly accuser: string;
 }
 
-/** A process: (nodeId, boot, gen). */
+/** Identifies one generation of one process. */
 export interface Identity {
   readonly nodeId: string;
   readonly boot: number;
   readonly gen: number;
 }
 
-// ── control lane: sessions ──
+// ── Control lane: sessions ──
 /** The dialer's first frame on a link. */
 export interface Hello {
   readonly kind: 'hello';
@@ -43,46 +49,51 @@ export interface Hello {
   readonly digest: string;
   readonly members: readonly MemberRecord[];
   /**
-   * Number of the session: of two between the same processes the higher one is the newer, whoever dialed. HELLO proposes one above
-   * all that the dialer has seen; ACCEPT fixes one that is also above all that its sender has proposed. Odd where the lower node id dialed.
+   * The session number. Of two sessions between the same processes, the higher number is newer. HELLO proposes a number
+   * above all that the dialer has seen, and ACCEPT fixes one that is also above all that its sender has proposed. The
+   * number is odd if the lower node ID dialed.
    */
   readonly session: number;
-  /** Epoch and number of the last numbered data frame that arrived from the other side, 0 and 0 for none (rule 16). */
+  /** The epoch and sequence number of the last sequenced frame received from the peer, or 0 and 0 (rule 16). */
   readonly lastEpoch: number;
   readonly lastReceived: number;
-  /** True when this node has passed its join gate. */
+  /** True if the sender has passed its join gate. */
   readonly ready: boolean;
   /** The protocol features that the sender supports (features.ts). */
   readonly features: readonly string[];
 }
-/** The answer to HELLO that opens the session; precedes every other frame of it. */
+/** The response to HELLO that opens the session. It precedes all other frames of the session. */
 export interface Accept extends Omit<Hello, 'kind'> {
   readonly kind: 'accept';
 }
-/** The answer to HELLO, or to ACCEPT, that opens no session. */
+/** The response to HELLO or ACCEPT that refuses the session. */
 export interface Reject {
   readonly kind: 'reject';
   /**
-   * accused: that identity was declared dead; redirect: the other side has dialed as well, and its node id is lower; duplicate:
-   * there was a newer session; protocol: no common version; name: another living process has that node id.
+   * Why the session is refused:
+   * - `accused`: the identity was declared dead.
+   * - `redirect`: the sender has dialed too and has the lower node ID.
+   * - `duplicate`: a newer session exists or existed.
+   * - `protocol`: there is no common protocol version.
+   * - `name`: another running process has that node ID.
    */
   readonly reason: 'accused' | 'redirect' | 'duplicate' | 'protocol' | 'self' | 'name';
   readonly text: string;
-  /** All that the sender tells others of members; of accused and name also the record that is the reason. */
+  /** The sender's member records. For `accused` and `name`, they include the record that caused the rejection. */
   readonly members: readonly MemberRecord[];
 }
-/** A member that leaves says so to each member: from now on send me nothing (rule 18). */
+/** Sent by a leaving node to each member, which then stops sending to it (rule 18). */
 export interface Goodbye {
   readonly kind: 'goodbye';
   readonly members: readonly MemberRecord[];
 }
-/** The answer to GOODBYE: the last number that was sent to the leaving member, so that it knows what is still under way. */
+/** The response to GOODBYE. The last sequence number sent tells the leaving node which frames are still in flight. */
 export interface GoodbyeAck {
   readonly kind: 'goodbyeAck';
   readonly lastSent: number;
 }
 
-// ── control lane: membership (SWIM) ──
+// ── Control lane: membership (SWIM) ──
 export interface Ping {
   readonly kind: 'ping';
   readonly seq: number;
@@ -99,7 +110,7 @@ export interface PingRequest {
   readonly target: string;
   readonly updates: readonly MemberRecord[];
 }
-/** The indirect prober says that it could not reach the target in time (Lifeguard: its own health is fine). */
+/** Reports that an indirect probe timed out. This shows the requester that its own network is healthy (Lifeguard). */
 export interface PingNack {
   readonly kind: 'pingNack';
   readonly seq: number;
@@ -108,69 +119,76 @@ export interface Gossip {
   readonly kind: 'gossip';
   readonly updates: readonly MemberRecord[];
 }
-/** Full state exchange; the receiver of `reply: false` answers with its own. */
+/** A full state exchange. If `reply` is false, the receiver responds with its own state. */
 export interface State {
   readonly kind: 'state';
   readonly reply: boolean;
   readonly members: readonly MemberRecord[];
 }
 
-// ── control lane: views and interest ──
-/** "My view is `digest` now"; `members` are the records that changed since this session was last told any. */
+// ── Control lane: views and interest ──
+/**
+ * Announces the sender's view. `members` has only the records that changed since they were last sent in this session.
+ */
 export interface Announce {
   readonly kind: 'announce';
   readonly digest: string;
   readonly members: readonly MemberRecord[];
 }
-/** Repeats the announced digest; `members` as in Announce, so that both know what the other knows. */
+/** Acknowledges the announced digest. `members` is a delta as in Announce, so both sides learn each other's members. */
 export interface AnnounceAck {
   readonly kind: 'announceAck';
   readonly digest: string;
   readonly members: readonly MemberRecord[];
 }
-/** "You have all my interest for the channels that you own in the view `digest`." */
+/**
+ * The sync barrier: the sender has registered all its interest in the channels that the receiver owns in view `digest`.
+ */
 export interface Sync {
   readonly kind: 'sync';
   readonly digest: string;
 }
-/** "These channels have subscribers here": REG, and UNREG. Each registration of a session has its number, the next one's is one more. */
+/**
+ * Registers or unregisters the sender's interest in channels. Registrations are numbered consecutively within a
+ * session.
+ */
 export interface Register {
   readonly kind: 'register';
-  /** Number of the first one. */
+  /** The number of the first registration in this frame. */
   readonly first: number;
-  /** Or names of patterns (pattern.ts). */
+  /** Channel names or pattern names (pattern.ts). */
   readonly channels: readonly string[];
-  /** Which of them have no subscriber any more, by their places in `channels`, ascending. */
+  /** The ascending indexes of the entries in `channels` that are unregistered. */
   readonly off: readonly number[];
 }
 export interface RegisterAck {
   readonly kind: 'registerAck';
-  /** Pairs: the number of a registration, and how many from it on are acknowledged. */
+  /** Pairs of a registration number and the count of consecutive registrations acknowledged from it. */
   readonly runs: readonly number[];
 }
 
-// ── control lane: look-ups and leases ──
-/** "Who is interested in `channel`?", asked of an owner by a node whose view is `digest` (rule 6). */
+// ── Control lane: lookups and leases ──
+/** Asks an owner which nodes are interested in `channel`. `digest` is the requester's view (rule 6). */
 export interface Lookup {
   readonly kind: 'lookup';
   readonly id: number;
   readonly channel: string;
   readonly digest: string;
-  /** The asker would like to keep the answer for a while (rule 9). */
+  /** True if the requester wants to cache the response (rule 9). */
   readonly lease: boolean;
 }
 export interface LookupAnswer {
   readonly kind: 'lookupAnswer';
   readonly id: number;
-  /** The answering node's view. */
+  /** The responder's view. */
   readonly digest: string;
-  /** False: WRONG_VIEW, `nodes` is empty. */
+  /** False if the views differ or the responder does not own the channel. `nodes` is then empty. */
   readonly valid: boolean;
   readonly nodes: readonly string[];
-  /** How long the asker may keep the answer, counted from when it sent the question; 0: not at all. */
+  /** How long the requester may cache the response, measured from when it sent the lookup. 0 means no lease. */
   readonly leaseMs: number;
 }
-/** To a lease holder: `nodeId` became interested, or no longer is. */
+/** Tells a lease holder that `nodeId` gained or lost interest in the channel. */
 export interface LeaseUpdate {
   readonly kind: 'leaseUpdate';
   readonly id: number;
@@ -178,19 +196,19 @@ export interface LeaseUpdate {
   readonly nodeId: string;
   readonly on: boolean;
 }
-/** To a lease holder: drop all leases that this node gave. */
+/** Tells a lease holder to drop all leases granted by the sender. */
 export interface LeaseRevoke {
   readonly kind: 'leaseRevoke';
   readonly id: number;
 }
-/** Answers LeaseUpdate and LeaseRevoke. */
+/** Acknowledges a LeaseUpdate or LeaseRevoke. */
 export interface LeaseAck {
   readonly kind: 'leaseAck';
   readonly id: number;
 }
 
-// ── both lanes: relay around a one-way break (rule 15) ──
-/** Frames of a session between `from` and `to` that runs through the receiver; the last hop hands them to `to`. */
+// ── Both lanes: relaying around a broken link (rule 15) ──
+/** Carries frames of a session between `from` and `to` through a third node. */
 export interface Relay {
   readonly kind: 'relay';
   readonly from: string;
@@ -198,46 +216,56 @@ export interface Relay {
   readonly lane: 'control' | 'data';
   readonly frames: readonly Frame[];
 }
-/** The relayed session between `from` and `to` cannot go on. */
+/** Ends the relayed session between `from` and `to`. */
 export interface RelayEnd {
   readonly kind: 'relayEnd';
   readonly from: string;
   readonly to: string;
 }
 
-// ── data lane ──
-/** First data frame of every session: my numbered frames are of `epoch`, the next one is `first` (rule 16). */
+// ── Data lane ──
+/**
+ * The first data frame of every session. It gives the epoch and next number of the sender's sequenced frames (rule 16).
+ */
 export interface SequenceStart {
   readonly kind: 'sequenceStart';
   readonly epoch: number;
   readonly first: number;
 }
-/** Numbered. `seq` counts the numbered frames from this node to that peer; `delivered` names it. */
+/**
+ * A published message. `seq` numbers the sequenced frames from the sender to this peer, and PublishAck refers to it.
+ */
 export interface Publish {
   readonly kind: 'publish';
   readonly seq: number;
   readonly channel: string;
   readonly binary: boolean;
   readonly data: Uint8Array;
-  /** Its position, on a channel with history; `epoch` is empty on others. */
+  /** The message's position on a channel with history. `epoch` is empty on other channels. */
   readonly epoch: string;
   readonly offset: number;
   readonly headers: string;
 }
-/** Numbered. So many messages to you were refused since the last one (rule 14); `channels` are theirs, empty when too many. */
+/**
+ * Reports `count` messages to the receiver that were dropped since the last report (rule 14). `channels` lists their
+ * channels, and is empty if there are too many.
+ */
 export interface Dropped {
   readonly kind: 'dropped';
   readonly seq: number;
   readonly count: number;
   readonly channels: readonly string[];
 }
-/** Counts of the numbered frames from `seq` on, in order: triples of (how many frames, success of each, fail of each). */
+/**
+ * Delivery counts for the sequenced frames starting at `seq`, as triples of (number of frames, success each, fail
+ * each).
+ */
 export interface PublishAck {
   readonly kind: 'publishAck';
   readonly seq: number;
   readonly counts: readonly number[];
 }
-/** A request to the node itself: `op` names it (send, call, channel …), `body` is its own business. */
+/** A request to the node. `op` selects the handler, which defines the format of `body`. */
 export interface RpcRequest {
   readonly kind: 'rpcRequest';
   readonly id: number;
@@ -250,7 +278,7 @@ export interface RpcResponse {
   readonly ok: boolean;
   readonly body: Uint8Array;
 }
-/** A message that only tests the way; the receiver answers with its echo. */
+/** Tests the data lane. The receiver responds with CanaryEcho. */
 export interface Canary {
   readonly kind: 'canary';
   readonly id: number;
@@ -283,7 +311,7 @@ export type ControlFrame =
   | HistoryRulesFrame
   | ReplicaState;
 export type NumberedFrame = Publish | Dropped;
-/** RELAY travels on the lane that its frames are for. */
+/** A Relay frame travels on the same lane as the frames that it carries. */
 export type DataFrame =
   | SequenceStart
   | NumberedFrame

@@ -161,8 +161,8 @@ export class FrameDispatcher {
         if (!peer.inbox.accepts(frame.seq)) return this.misfit(peer, frame);
         peer.inbox.count(0, 0);
         if (peer.inbox.isRepeated) return;
-        if (frame.channels.length === 0) this.deps.gap(null, peer, 'its queue for this node was full');
-        for (const channel of frame.channels) this.deps.gap(channel, peer, 'its queue for this node was full');
+        if (frame.channels.length === 0) this.deps.gap(null, peer, 'the peer’s send queue for this node was full');
+        for (const channel of frame.channels) this.deps.gap(channel, peer, 'the peer’s send queue for this node was full');
         return;
       case 'sequenceStart':
         return this.numbering(peer, frame);
@@ -202,9 +202,9 @@ export class FrameDispatcher {
   /** Where the peer's numbers go on tells whether anything was lost between the sessions (rules 12 and 16). */
   private numbering(peer: Peer, { epoch, first }: SequenceStart): void {
     const start = peer.inbox.numbering(epoch, first);
-    if (start === 'hole') this.deps.gap(null, peer, 'it gave up messages while there was no session');
+    if (start === 'hole') this.deps.gap(null, peer, 'the peer dropped messages while it was disconnected');
     if (start === 'new' && peer.session?.bothReady) {
-      this.deps.gap(null, peer, 'both were ready when they met: a partition has healed');
+      this.deps.gap(null, peer, 'a partition healed: both nodes were already ready when they connected');
     }
   }
 

@@ -59,7 +59,7 @@ export class GracefulLeave {
   begin(): void {
     this.parts.membership.turnInto('leaving');
     this.wait(
-      'all members to know that this node leaves',
+      'all members to acknowledge the leave',
       () => this.parts.peers.isViewAcked(),
       () => this.revoke(),
     );
@@ -79,7 +79,7 @@ export class GracefulLeave {
     const { history } = this.parts;
     if (history === null) return this.drainClients();
     this.wait(
-      'the histories of channels to be taken over',
+      'history to be transferred to other nodes',
       () => history.handedOver(),
       () => this.drainClients(),
     );
@@ -95,7 +95,7 @@ export class GracefulLeave {
     this.drained = true;
     interests.withdrawAll();
     this.wait(
-      'owners to forget this node’s interest, and its own publishes to leave',
+      'unregistrations and pending publishes to finish',
       () =>
         interests.quiet() &&
         lookups.queued + deduplicator.queued === 0 &&
@@ -112,7 +112,7 @@ export class GracefulLeave {
     this.parts.membership.left();
     for (const peer of others) peer.outbox.sendControl({ kind: 'goodbye', members: [this.parts.membership.self()] });
     const isOver = (peer: Peer): boolean => peer.session === null || (this.hasAll(peer) && peer.outbox.frames === 0);
-    this.wait('answers to the goodbye', () => others.every(isOver), this.gone);
+    this.wait('goodbye acknowledgements', () => others.every(isOver), this.gone);
   }
 
   private hasAll(peer: Peer): boolean {
@@ -137,7 +137,7 @@ export class GracefulLeave {
     this.step = step;
     this.ports.clock.after(this.stepMs, () => {
       if (this.step !== step) return;
-      this.ports.log.warn(`left without waiting longer for ${what}`);
+      this.ports.log.warn(`graceful leave timed out waiting for ${what}; continuing`);
       this.step = null;
       next();
     });

@@ -136,7 +136,7 @@ export class Mesh implements LinkEvents {
   replaced(by: MemberRecord): void {
     if (this.replacedBy !== null || this.phase !== 'ready') return;
     this.replacedBy = by;
-    this.ports.log.error(`the name ${this.nodeId} is taken by another process, at ${by.address}; this one ends`);
+    this.ports.log.error(`stopping because another process at ${by.address} uses the node ID ${this.nodeId}; give each node a unique node.id`);
     this.ports.clock.defer(() => {
       this.stop();
       this.onReplaced();
@@ -145,18 +145,18 @@ export class Mesh implements LinkEvents {
 
   /** Why this node is not ready, in words; empty when it is. */
   notReadyReasons(): string[] {
-    if (this.replacedBy !== null) return [`its name is taken by another process, at ${this.replacedBy.address}`];
+    if (this.replacedBy !== null) return [`another process at ${this.replacedBy.address} uses this node ID`];
     if (this.phase === 'joining') {
       const reasons = this.parts.gate.reasons();
-      return reasons.length > 0 ? reasons : ['it takes part in a moment'];
+      return reasons.length > 0 ? reasons : ['this node is about to finish joining'];
     }
     if (this.phase !== 'ready')
-      return [this.phase === 'left' ? 'this node has left the mesh' : `this node is ${this.phase}`];
+      return [this.phase === 'left' ? 'this node has left the cluster' : `this node is ${this.phase}`];
     if (this.hasHeardAll) return [];
     const silent = this.parts.peers.inView.filter((peer) => this.parts.canaries.lastEcho(peer) === null);
     this.hasHeardAll = silent.length === 0;
     const linked = silent.filter(({ session }) => session !== null);
-    return linked.map((peer) => `no message came back over the data link to ${peer.nodeId} yet`);
+    return linked.map((peer) => `waiting for the first response from ${peer.nodeId} on the data link`);
   }
 
   /** A client id for a new subscriber. */
@@ -360,7 +360,7 @@ export class Mesh implements LinkEvents {
     if (target === this.nodeId || target === this.boot) return this.parts.asks.requestSelf(op, body, done);
     const nodeId = typeof target === 'string' ? target : this.parts.membership.memberByBoot(target)?.nodeId;
     const peer = nodeId === undefined ? undefined : this.parts.peers.find(nodeId);
-    if (peer === undefined) return this.parts.asks.refuse(done, 'no_such_node', `no node ${target} in this mesh`);
+    if (peer === undefined) return this.parts.asks.refuse(done, 'no_such_node', `no node ${target} in this cluster`);
     this.parts.asks.request(peer, op, body, done);
   }
   handle(op: string, fn: RpcHandler): void {

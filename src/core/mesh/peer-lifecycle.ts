@@ -144,13 +144,13 @@ export class PeerLifecycle {
   /** All works, more slowly; but somebody has to mend that network, or a firewall. */
   private tellDetour({ nodeId: member, record: { address } }: Peer, through: string): void {
     const why = this.parts.dialer.failureAt(address) ?? 'the connection was lost';
-    this.ports.log.warn('member reached only through another one', { event: 'detour', member, address, through, why });
+    this.ports.log.warn('member is reachable only through a relay', { event: 'detour', member, address, through, why });
   }
 
   /** Linked with a process whose name another one had that was lost: that one's last messages cannot be asked for any more. */
   private gapOfEarlier(peer: Peer): void {
     if (!this.parts.absences.follows(peer.record) || !this.parts.gate.open) return;
-    const why = 'an earlier process of its name was lost without a goodbye, and may have published meanwhile';
+    const why = 'the peer restarted without a graceful leave, and its previous process may have published messages';
     this.gap(null, peer, why);
   }
 
@@ -249,7 +249,7 @@ export class PeerLifecycle {
       if (peer.session !== null) peer.outbox.reportDrops();
       const since = peer.outbox.stalledSince ?? Number.POSITIVE_INFINITY;
       if (since > limit && peer.outbox.waiting <= this.limits.queueFrames) continue;
-      this.parts.sessions.close(peer, 'the peer takes nothing any more', 'unreachable');
+      this.parts.sessions.close(peer, 'the peer stopped reading', 'unreachable');
     }
   }
 }

@@ -84,7 +84,7 @@ export class Lookups {
       if (rows !== null && this.forwarding.forwardTo(rows, queued)) return null;
     }
     if (side.queue.length >= this.limits.lookupQueue || this.queued >= this.limits.lookupQueueTotal) {
-      return `overloaded: ${side.queue.length} publishes wait for the owners of ${channel.name}`;
+      return `overloaded: ${side.queue.length} publishes are waiting for a lookup of ${channel.name}`;
     }
     queued.pending?.expect(null);
     side.queue.push({ ...queued, at: now });

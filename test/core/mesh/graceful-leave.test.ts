@@ -112,7 +112,7 @@ t.test(
     t.equal(state.leftAt, Number.POSITIVE_INFINITY);
     stage.run(1000);
     t.ok(state.leftAt < stage.now);
-    t.same(said(), ['leaving', 'not ready: this node has left the mesh', 'left', ['this node has left the mesh']]);
+    t.same(said(), ['leaving', 'not ready: this node has left the cluster', 'left', ['this node has left the cluster']]);
   },
 );
 

@@ -64,7 +64,7 @@ t.test('a node is asked by its name or its boot, also by itself, and says what i
   );
   t.same(
     ['n3', 5].map((target) => ask(target)),
-    ['no_such_node: no node n3 in this mesh', 'no_such_node: no node 5 in this mesh'],
+    ['no_such_node: no node n3 in this cluster', 'no_such_node: no node 5 in this cluster'],
   );
   t.same(
     ['n1', 'n2'].map((target) => ask(target, 'why')),
@@ -149,7 +149,7 @@ t.test('a node whose name a living process has taken ends, and says where that o
   stage.sim.time.turn(stage.node(0), () => {
     for (const gen of [5000, 5001])
       mesh.received(endpoint.openLinks()[0].link, 'control', [{ kind: 'gossip', updates: [{ ...other, gen }] }]);
-    const reason = 'its name is taken by another process, at other:1';
+    const reason = 'another process at other:1 uses this node ID';
     t.same(mesh.notReadyReasons(), [reason]);
     t.equal(mesh.publish('c', bytes('x'), false, null), `not ready: ${reason}`);
     t.equal(mesh.phase, 'ready', 'until the end of the turn');
@@ -188,7 +188,7 @@ t.test('a node is ready when a message has come back from each peer, and stays s
     t.equal(mesh.members()[0].roundTripMs, null);
     return mesh.notReadyReasons();
   };
-  t.same(newLink(), ['no message came back over the data link to n2 yet']);
+  t.same(newLink(), ['waiting for the first response from n2 on the data link']);
   stage.run(1000);
   t.same(mesh.notReadyReasons(), []);
   t.same(newLink(), []);

@@ -76,9 +76,9 @@ function unheard(tuning: object): (channel: string) => string | null {
 
 t.test('as many publishes wait for the owners of a channel, and of all channels, as may wait', async (t) => {
   const publish = unheard({ lookupQueue: 2, lookupQueueTotal: 5 });
-  t.same(['a', 'a', 'a'].map(publish), [null, null, 'overloaded: 2 publishes wait for the owners of a']);
-  t.same(['b', 'b', 'b'].map(publish), [null, null, 'overloaded: 2 publishes wait for the owners of b']);
-  t.same(['c', 'c'].map(publish), [null, 'overloaded: 1 publishes wait for the owners of c']);
+  t.same(['a', 'a', 'a'].map(publish), [null, null, 'overloaded: 2 publishes are waiting for a lookup of a']);
+  t.same(['b', 'b', 'b'].map(publish), [null, null, 'overloaded: 2 publishes are waiting for a lookup of b']);
+  t.same(['c', 'c'].map(publish), [null, 'overloaded: 1 publishes are waiting for a lookup of c']);
 });
 
 t.test(

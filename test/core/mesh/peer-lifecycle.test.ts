@@ -209,10 +209,10 @@ t.test('a peer that takes nothing for too long is closed, and so is one for whic
   neighbours.lookAfterLanes();
   t.same(run(1), []);
   neighbours.lookAfterLanes();
-  t.same(run(0), ['closed a: the peer takes nothing any more']);
+  t.same(run(0), ['closed a: the peer stopped reading']);
   queue();
   neighbours.lookAfterLanes();
-  t.same(run(0), ['closed b: the peer takes nothing any more']);
+  t.same(run(0), ['closed b: the peer stopped reading']);
 });
 
 t.test('members without a direct way are reached through one that has it, tried by the lower name', async (t) => {
@@ -229,7 +229,7 @@ t.test('members without a direct way are reached through one that has it, tried 
   t.same(around(499), [], 'it has as long for that');
   lose('y');
   t.same(around(1), ['dials via/b/z']);
-  const told = 'member reached only through another one: b, connect ETIMEDOUT';
+  const told = 'member is reachable only through a relay: b, connect ETIMEDOUT';
   t.same(link('z', 'b'), ['canary to z', told], 'and people are told why');
   t.same(around(499), ['dials z:1 in 0', 'dials via/b/y'], 'the direct way is looked for all the time');
   lose('b');
